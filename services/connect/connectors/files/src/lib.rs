@@ -1,22 +1,26 @@
-//! A source that follows a file, and a sink that appends to one.
+//! A source that follows a file, sources that read the files of a folder, and a sink that appends to a file.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod sink;
 mod source;
+mod spool;
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::Arc;
 
 use highwater_connect_api::{Access, Connector, Error, Result};
 use highwater_connect_net::allowed_path;
 
-/// `FileStreamSource` and `FileStreamSink`.
+/// `FileStreamSource`, `FileStreamSink` and SpoolDir's sources.
 pub fn connectors() -> Vec<Arc<dyn Connector>> {
-    vec![Arc::new(source::FileStreamSource), Arc::new(sink::FileStreamSink)]
+    let mut connectors: Vec<Arc<dyn Connector>> =
+        vec![Arc::new(source::FileStreamSource), Arc::new(sink::FileStreamSink)];
+    connectors.extend(spool::connectors());
+    connectors
 }
 
 /// Opens a regular file that `access` allows. Returns `None` if it, or its folder, does not exist.
@@ -37,6 +41,18 @@ fn open_regular(access: &Access, path: &Path, options: &mut OpenOptions) -> Resu
         Ok(_) => Err(irregular()),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(explain(&error).about(format_args!("cannot open {}", path.display()))),
+    }
+}
+
+/// Reads `length` bytes, or as many as the file has.
+fn read_at(file: &File, position: u64, length: usize) -> Result<Vec<u8>> {
+    let available = file.metadata().map_err(|error| explain(&error))?.len().saturating_sub(position);
+    let mut bytes = vec![0; available.min(length as u64) as usize];
+    match file.read_exact_at(&mut bytes, position) {
+        Ok(()) => Ok(bytes),
+        // It has just been truncated.
+        Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(Vec::new()),
+        Err(error) => Err(explain(&error)),
     }
 }
 

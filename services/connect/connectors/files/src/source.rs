@@ -1,13 +1,13 @@
 //! `FileStreamSource`: its keys, and the task that polls a [`Follower`].
 
-mod csv;
+pub(crate) mod csv;
 mod follower;
 mod layout;
 mod reader;
 mod rotated;
 #[cfg(test)]
 mod tests;
-mod text;
+pub(crate) mod text;
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};

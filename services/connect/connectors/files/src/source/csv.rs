@@ -120,15 +120,16 @@ impl Table {
     }
 }
 
+/// How the rows of one file are split.
 #[derive(Clone, Copy)]
-struct Dialect {
-    charset: Charset,
-    delimiter: u8,
+pub(crate) struct Dialect {
+    pub(crate) charset: Charset,
+    pub(crate) delimiter: u8,
 }
 
 impl Dialect {
     /// The dialect that splits the first row into the most cells.
-    fn guess(bytes: &[u8], charset: Charset) -> Self {
+    pub(crate) fn guess(bytes: &[u8], charset: Charset) -> Self {
         let cell_count = |dialect: &Self| {
             let row = &bytes[..dialect.row_end(bytes).map_or(bytes.len(), |end| end.content)];
             // With one column, any delimiter gives the same count.
@@ -138,14 +139,19 @@ impl Dialect {
         dialects.max_by_key(cell_count).expect("there are delimiters")
     }
 
-    fn row_end(self, bytes: &[u8]) -> Option<End> {
+    pub(crate) fn row_end(self, bytes: &[u8]) -> Option<End> {
         let width = self.charset.width();
         let units = (0..).map_while(|position| self.charset.unit(bytes, position * width));
         let position = csv::row_end(units, self.delimiter)?;
         self.charset.break_at(bytes, position * width)
     }
 
-    fn cells(self, row: &[u8]) -> Result<Vec<String>> {
+    pub(crate) fn cells(self, row: &[u8]) -> Result<Vec<String>> {
+        Ok(self.fields(row)?.into_iter().map(Option::unwrap_or_default).collect())
+    }
+
+    /// The cells of a row, with `None` for one that is empty and has no quotes.
+    pub(crate) fn fields(self, row: &[u8]) -> Result<Vec<Option<String>>> {
         let text = self.charset.decode_spreadsheet(row)?;
 
         let mut cells = Vec::new();
@@ -154,14 +160,14 @@ impl Dialect {
                 return Err(Error::data("a quoted value does not end at its closing quote")
                     .with_remedy("Double the quotes inside the value, or set errors.tolerance=all to skip the row."));
             };
-            cells.push(cell.unwrap_or_default().into_owned());
+            cells.push(cell.map(String::from));
         }
         Ok(cells)
     }
 }
 
 /// The delimiter of Excel's `sep=` line, and the length of that line and the skipped ones.
-fn preamble(head: &[u8], charset: Charset, skip_lines: usize) -> Option<(Option<u8>, usize)> {
+pub(crate) fn preamble(head: &[u8], charset: Charset, skip_lines: usize) -> Option<(Option<u8>, usize)> {
     let first = charset.line_end(head)?;
     let line = charset.decode_lossy(&head[..first.content]);
     let (delimiter, mut start) = match line.trim_matches('"').as_bytes() {
@@ -175,11 +181,11 @@ fn preamble(head: &[u8], charset: Charset, skip_lines: usize) -> Option<(Option<
     Some((delimiter, start))
 }
 
-fn is_blank(cells: &[String]) -> bool {
+pub(crate) fn is_blank(cells: &[String]) -> bool {
     cells.iter().all(|cell| cell.trim().is_empty())
 }
 
-fn check_names(names: &[String]) -> Result<()> {
+pub(crate) fn check_names(names: &[String]) -> Result<()> {
     let mut seen = BTreeSet::new();
     let cause = match names.iter().find(|name| !name.is_empty() && !seen.insert(*name)) {
         Some(name) => format!("two columns are called {name:.100?}"),

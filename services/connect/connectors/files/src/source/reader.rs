@@ -4,15 +4,14 @@
 //! that was truncated is noticed even if it has grown past the position again.
 
 use std::fs::{File, Metadata};
-use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::MetadataExt;
 
 use highwater_connect_api::{Data, Error, Object, Result};
 
 use super::Settings;
 use super::layout::Layout;
 use super::text::End;
-use crate::explain;
+use crate::{explain, read_at};
 
 /// How many bytes before the position identify the file's content.
 const TAIL_BYTES: usize = 1024;
@@ -220,16 +219,4 @@ impl Reader {
 fn too_long(settings: &Settings) -> Error {
     Error::config(format_args!("it is longer than {} bytes", settings.line_bytes_max))
         .with_remedy("Raise line.bytes.max. In CSV, look for a quote that is not closed.")
-}
-
-/// Reads `length` bytes, or as many as the file has.
-fn read_at(file: &File, position: u64, length: usize) -> Result<Vec<u8>> {
-    let available = file.metadata().map_err(|error| explain(&error))?.len().saturating_sub(position);
-    let mut bytes = vec![0; available.min(length as u64) as usize];
-    match file.read_exact_at(&mut bytes, position) {
-        Ok(()) => Ok(bytes),
-        // It has just been truncated.
-        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(Vec::new()),
-        Err(error) => Err(explain(&error)),
-    }
 }

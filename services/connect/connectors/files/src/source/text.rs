@@ -8,7 +8,7 @@ use highwater_connect_api::{Error, Problem, Result};
 const BYTE_ORDER_MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
 
 /// The encoding that the key `encoding` names.
-pub(super) fn encoding(label: &str) -> std::result::Result<&'static Encoding, Problem> {
+pub(crate) fn encoding(label: &str) -> std::result::Result<&'static Encoding, Problem> {
     Encoding::for_label(label.as_bytes())
         .filter(|found| found.is_ascii_compatible() || [UTF_16LE, UTF_16BE].contains(found))
         .ok_or_else(|| Problem::new("encoding", "must be an encoding such as UTF-8, UTF-16LE or windows-1252"))
@@ -16,7 +16,7 @@ pub(super) fn encoding(label: &str) -> std::result::Result<&'static Encoding, Pr
 
 /// The encoding of one file.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Charset {
+pub(crate) struct Charset {
     encoding: &'static Encoding,
     /// Whether UTF-8 is only the fallback: there is neither a byte order mark nor a configured encoding.
     is_assumed: bool,
@@ -24,17 +24,17 @@ pub(super) struct Charset {
 
 /// The end of a line or row, in bytes from its start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct End {
+pub(crate) struct End {
     /// Before its line break.
-    pub(super) content: usize,
+    pub(crate) content: usize,
     /// After its line break.
-    pub(super) next: usize,
+    pub(crate) next: usize,
 }
 
 impl Charset {
     /// The encoding of a file that starts with `head`, and the length of its byte order mark. `None` if `head` is too
     /// short to tell.
-    pub(super) fn detect(head: &[u8], given: Option<&'static Encoding>, may_guess: bool) -> Option<(Self, usize)> {
+    pub(crate) fn detect(head: &[u8], given: Option<&'static Encoding>, may_guess: bool) -> Option<(Self, usize)> {
         if let Some((encoding, length)) = Encoding::for_bom(head) {
             return Some((Self { encoding, is_assumed: false }, length));
         }
@@ -51,12 +51,12 @@ impl Charset {
     }
 
     /// The bytes of a code unit.
-    pub(super) fn width(self) -> usize {
+    pub(crate) fn width(self) -> usize {
         if self.encoding.is_ascii_compatible() { 1 } else { 2 }
     }
 
     /// The code unit at byte `at`. One that does not fit a byte is 0xff, which is no ASCII character either.
-    pub(super) fn unit(self, bytes: &[u8], at: usize) -> Option<u8> {
+    pub(crate) fn unit(self, bytes: &[u8], at: usize) -> Option<u8> {
         if self.width() == 1 {
             return bytes.get(at).copied();
         }
@@ -66,7 +66,7 @@ impl Charset {
     }
 
     /// The end of a line that has its LF, CR LF or CR at byte `at`.
-    pub(super) fn break_at(self, bytes: &[u8], at: usize) -> Option<End> {
+    pub(crate) fn break_at(self, bytes: &[u8], at: usize) -> Option<End> {
         let units = match (self.unit(bytes, at)?, self.unit(bytes, at + self.width())) {
             (b'\r', Some(b'\n')) => 2,
             (b'\r' | b'\n', _) => 1,
@@ -76,7 +76,7 @@ impl Charset {
     }
 
     /// The end of the first line, if it has a line break.
-    pub(super) fn line_end(self, bytes: &[u8]) -> Option<End> {
+    pub(crate) fn line_end(self, bytes: &[u8]) -> Option<End> {
         match self.width() {
             1 => self.break_at(bytes, bytes.iter().position(|byte| matches!(byte, b'\r' | b'\n'))?),
             width => (0..bytes.len()).step_by(width).find_map(|at| self.break_at(bytes, at)),
@@ -84,12 +84,12 @@ impl Charset {
     }
 
     /// Decodes text, with U+FFFD for what is malformed.
-    pub(super) fn decode_lossy(self, bytes: &[u8]) -> Cow<'_, str> {
+    pub(crate) fn decode_lossy(self, bytes: &[u8]) -> Cow<'_, str> {
         self.encoding.decode_without_bom_handling(bytes).0
     }
 
     /// Decodes text that must be well-formed.
-    pub(super) fn decode(self, bytes: &[u8]) -> Result<Cow<'_, str>> {
+    pub(crate) fn decode(self, bytes: &[u8]) -> Result<Cow<'_, str>> {
         self.encoding.decode_without_bom_handling_and_without_replacement(bytes).ok_or_else(|| {
             Error::data(format_args!("the text is not valid {}", self.encoding.name()))
                 .with_remedy("Set encoding to the encoding of the file.")
@@ -97,7 +97,7 @@ impl Charset {
     }
 
     /// Like [`decode`](Self::decode), but undeclared text that is not UTF-8 is Windows-1252, as Excel saves it.
-    pub(super) fn decode_spreadsheet(self, bytes: &[u8]) -> Result<Cow<'_, str>> {
+    pub(crate) fn decode_spreadsheet(self, bytes: &[u8]) -> Result<Cow<'_, str>> {
         match self.decode(bytes) {
             Err(_) if self.is_assumed => Ok(WINDOWS_1252.decode_without_bom_handling(bytes).0),
             decoded => decoded,

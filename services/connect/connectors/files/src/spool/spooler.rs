@@ -1,0 +1,243 @@
+//! Takes each file through its steps: listed, read, committed, removed, and watched for late writes.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::mem;
+use std::time::{Duration, SystemTime};
+
+use highwater_connect_api::{
+    Error, Result, SourceBatch, SourceOffset, SourceOffsets, SourcePartition, WarningKind, Warnings,
+};
+
+use super::cleanup::clean_up;
+use super::folder::{Candidate, Listing, is_old_enough};
+use super::input::Input;
+use super::progress::{Progress, Version};
+use super::settings::{Policy, Settings};
+
+/// The most files that wait for a commit, and the most that are watched. Each takes a file descriptor.
+const OPEN_FILES_MAX: usize = 64;
+/// How long a removed file stays open, in case its writer has only paused.
+const WATCH_TIME: Duration = Duration::from_secs(600);
+
+/// The state of a task. Its methods block.
+pub(super) struct Spooler {
+    settings: Settings,
+    warnings: Warnings,
+    /// The latest offset of each name.
+    offsets: BTreeMap<String, Progress>,
+    /// The names that have an offset of Java's connector.
+    foreign_offsets: BTreeSet<String>,
+    /// The changes to `offsets` that the next batch carries.
+    changes: Vec<SourceOffset>,
+    queue: VecDeque<Candidate>,
+    current: Option<Input>,
+    /// The files that are cleaned up after the next commit.
+    finished: Vec<Input>,
+    /// Removed files, each with the time at which it is closed.
+    watched: VecDeque<(Input, SystemTime)>,
+    /// The error that fails the task once the records before it are committed.
+    halt: Option<Error>,
+    /// The columns of the last generated schema.
+    columns: Option<Vec<String>>,
+    awaits_commit: bool,
+    is_trial: bool,
+}
+
+impl Spooler {
+    pub fn new(settings: Settings, stored: &SourceOffsets, warnings: Warnings, is_trial: bool) -> Self {
+        let mut offsets = BTreeMap::new();
+        let mut foreign_offsets = BTreeSet::new();
+        for (partition, offset) in stored {
+            let Some(serde_json::Value::String(name)) = partition.fields().remove("fileName") else { continue };
+            if let Some(progress) = Progress::parse(offset) {
+                offsets.insert(name, progress);
+            } else {
+                foreign_offsets.insert(name);
+            }
+        }
+
+        Self {
+            settings,
+            warnings,
+            offsets,
+            foreign_offsets,
+            changes: Vec::new(),
+            queue: VecDeque::new(),
+            current: None,
+            finished: Vec::new(),
+            watched: VecDeque::new(),
+            halt: None,
+            columns: None,
+            awaits_commit: false,
+            is_trial,
+        }
+    }
+
+    pub fn poll(&mut self, now: SystemTime) -> Result<SourceBatch> {
+        let mut batch = match self.next_input(now) {
+            Ok(Some(input)) => SourceBatch { has_more: true, ..self.read(input, now)? },
+            Ok(None) => SourceBatch::default(),
+            // Failing now would abort the earlier records, and again after every restart.
+            Err(error) if self.awaits_commit && !self.is_trial => {
+                self.halt = Some(error);
+                SourceBatch::default()
+            }
+            Err(error) => return Err(error),
+        };
+
+        let queued: u64 = self.queue.iter().map(|candidate| candidate.version.length).sum();
+        let unread = self.current.as_ref().map_or(0, |input| input.progress.version.length - input.progress.position);
+        batch.lag.bytes = Some(queued + unread);
+        batch.offsets = mem::take(&mut self.changes);
+        self.awaits_commit |= !batch.offsets.is_empty() || !batch.records.is_empty();
+        Ok(batch)
+    }
+
+    /// Cleans up, now that all batches are committed.
+    pub fn confirm(&mut self, now: SystemTime) -> Result<()> {
+        self.awaits_commit = false;
+        for mut input in mem::take(&mut self.finished) {
+            if !clean_up(&input, &self.settings)? {
+                continue;
+            }
+
+            // A failed file keeps its offset, so that it continues there when it is corrected and moved back.
+            if let Some(failure) = &input.failure {
+                self.warnings.raise(WarningKind::Other, &input.name, format_args!("moved to error.path: {failure}"));
+            } else {
+                self.store(&input.name, None);
+                input.is_removed = true;
+                self.watch(input, now);
+            }
+        }
+        Ok(())
+    }
+
+    fn next_input(&mut self, now: SystemTime) -> Result<Option<Input>> {
+        if let Some(error) = self.halt.take() {
+            return Err(error);
+        }
+        if self.current.is_some() || self.finished.len() >= OPEN_FILES_MAX {
+            return Ok(self.current.take());
+        }
+        if let Some(input) = self.next_late_write(now)? {
+            return Ok(Some(input));
+        }
+
+        // Finished files are still in the folder, and their offsets must not be replaced before their cleanup.
+        if self.queue.is_empty() && self.finished.is_empty() {
+            let listing = Listing::new(&self.settings, &self.warnings, now);
+            self.queue = listing.run(|candidate| !self.is_kept(candidate))?.into();
+        }
+        while let Some(candidate) = self.queue.pop_front() {
+            if let Some(mut input) = Input::open(candidate, &self.settings)? {
+                self.resume(&mut input)?;
+                return Ok(Some(input));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether a file has been read, and stays in the folder.
+    fn is_kept(&self, candidate: &Candidate) -> bool {
+        let is_read = |stored: &Progress| stored.is_complete() && stored.version == candidate.version;
+        self.settings.policy == Policy::Keep && self.offsets.get(&candidate.name).is_some_and(is_read)
+    }
+
+    fn resume(&mut self, input: &mut Input) -> Result<()> {
+        let name = input.name.clone();
+        let version = input.progress.version;
+        self.watched.retain(|(removed, _)| !removed.progress.version.is_same_file(version));
+        self.warnings.clear(WarningKind::Other, &name);
+        if self.foreign_offsets.remove(&name) {
+            let message = format!("{name} is read from its start, since Java's offset may be that of an earlier file");
+            self.warnings.raise(WarningKind::Other, &name, message);
+        }
+        let Some(&stored) = self.offsets.get(&name) else { return Ok(()) };
+
+        // A crash after a cleanup leaves an offset behind. A new file is a new delivery, even with the same content.
+        if stored.is_complete() && !stored.version.is_same_file(version) && self.settings.policy != Policy::Keep {
+            return Ok(());
+        }
+        // Without records there is nothing to repeat, and the keys that locate the header may have been corrected.
+        if stored.records > 0 && !input.resume(stored, version)? && !stored.is_complete() {
+            let message =
+                format!("{name} was replaced after {} of its records, and is read from its start", stored.records);
+            self.warnings.raise(WarningKind::LostInput, &name, message);
+        }
+        Ok(())
+    }
+
+    fn read(&mut self, mut input: Input, now: SystemTime) -> Result<SourceBatch> {
+        let batch = input.read(&self.settings).map_err(|error| error.about(input.path.display()))?;
+        if batch.is_some() && !input.is_removed {
+            self.store(&input.name, Some(input.progress));
+        }
+        self.check_columns(&input);
+
+        match &input.failure {
+            Some(failure) if input.is_removed => self.warnings.raise(WarningKind::LostInput, &input.name, failure),
+            Some(failure) if self.settings.halts_on_error => self.halt = Some(failure.clone()),
+            None if batch.is_some() && !input.progress.is_complete() => self.current = Some(input),
+            None if input.is_removed => self.watch(input, now),
+            // It is listed again when its writer is done.
+            None if batch.is_none() => {}
+            Some(_) | None => self.finished.push(input),
+        }
+        Ok(batch.unwrap_or_default())
+    }
+
+    fn check_columns(&mut self, input: &Input) {
+        if let Some(column) = input.omitted() {
+            let message = format!("{column:.100} of {} is left out, since value.schema lacks it", input.name);
+            self.warnings.raise(WarningKind::OmittedColumn, "value.schema", message);
+        }
+
+        // A writer that reopens its file after the cleanup creates one whose first row is taken for the header.
+        if let Some(columns) = input.generated_columns()
+            && self.columns.replace(columns.to_vec()).is_some_and(|previous| previous != columns)
+        {
+            let message = format!("{} has other columns than the file before it. Check its first row.", input.name);
+            self.warnings.raise(WarningKind::Other, "schema.generation.enabled", message);
+        }
+    }
+
+    fn watch(&mut self, input: Input, now: SystemTime) {
+        if self.watched.len() == OPEN_FILES_MAX {
+            self.watched.pop_front();
+        }
+        self.watched.push_back((input, now + WATCH_TIME));
+    }
+
+    /// A removed file to which its writer has appended.
+    fn next_late_write(&mut self, now: SystemTime) -> Result<Option<Input>> {
+        for _ in 0..self.watched.len() {
+            let Some((mut input, deadline)) = self.watched.pop_front() else { break };
+            // On NFS, the handle of a file that another machine has deleted is stale.
+            let Ok(metadata) = input.metadata() else { continue };
+
+            let has_grown = metadata.len() > input.progress.position;
+            if has_grown {
+                let message = format!("{} has grown after its cleanup. Raise file.minimum.age.ms.", input.name);
+                self.warnings.raise(WarningKind::WeakDelivery, &input.name, message);
+            }
+            if has_grown && is_old_enough(&metadata, &self.settings, now) {
+                if input.resume(input.progress, Version::of(&metadata))? {
+                    return Ok(Some(input));
+                }
+            } else if has_grown || now < deadline {
+                self.watched.push_back((input, deadline));
+            }
+        }
+        Ok(None)
+    }
+
+    fn store(&mut self, name: &str, progress: Option<Progress>) {
+        match progress {
+            Some(progress) => self.offsets.insert(name.to_owned(), progress),
+            None => self.offsets.remove(name),
+        };
+        let partition = SourcePartition::new([("fileName", name)]);
+        self.changes.push(SourceOffset { partition, offset: progress.map(Progress::to_offset) });
+    }
+}
