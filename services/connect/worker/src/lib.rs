@@ -18,6 +18,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod admin;
+mod alternatives;
 mod assignment;
 mod host;
 mod job;

@@ -15,6 +15,7 @@ use highwater_connect_api::{
 };
 use highwater_wire::records;
 
+use crate::alternatives::missing_plugin;
 use crate::keys::STEP_KEYS;
 use crate::outline::STEPS_MAX;
 use crate::own_registry::{self, Completed};
@@ -307,7 +308,7 @@ impl Place<'_> {
     ) -> Result<Instance<T>, Vec<Problem>> {
         let Self { class_key, prefix, keys, side, is_workers } = self;
         let plugin = find_plugin(plugins, class, |plugin| &plugin.description)
-            .ok_or_else(|| vec![Problem::new(class_key, format_args!("no plug-in has the class {class}"))])?;
+            .ok_or_else(|| vec![Problem::new(class_key, missing_plugin(class))])?;
 
         let keys = with_prefix(keys, prefix);
         let completed = own_registry::complete(&plugin.description, keys, &recipe.settings.registry);

@@ -12,6 +12,7 @@ use highwater_connect_api::{
     Problem, Properties, Warnings, replace_secrets, with_prefix,
 };
 
+use crate::alternatives::missing_connector;
 use crate::keys::COMMON_KEYS;
 use crate::outline::keys_of;
 use crate::owner::{Gate, share};
@@ -86,8 +87,9 @@ impl Order {
         }
 
         let common = Config::new(config.clone(), COMMON_KEYS);
-        let Some(connector) = config.get("connector.class").and_then(|class| self.plugins.connector(class)) else {
-            let unknown = Problem::new("connector.class", "no connector has this class; see /connector-plugins");
+        let class = config.get("connector.class").map_or("", String::as_str);
+        let Some(connector) = self.plugins.connector(class) else {
+            let unknown = Problem::new("connector.class", missing_connector(class));
             return Err(common.err().unwrap_or_else(|| vec![unknown]));
         };
 
