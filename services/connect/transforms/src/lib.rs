@@ -36,8 +36,10 @@ mod headers;
 mod hints;
 mod hoist_field;
 mod insert_field;
+mod json_path;
 mod keys;
 mod mask_field;
+mod path_filter;
 mod replace_field;
 mod routers;
 mod schema_metadata;
@@ -67,6 +69,7 @@ pub fn transforms() -> Vec<Plugin<dyn Transform>> {
         with_hints!(timestamp_converter::TIMESTAMP_CONVERTER),
         routers::TIMESTAMP_ROUTER,
         value_to_key::VALUE_TO_KEY,
+        path_filter::PATH_FILTER,
         debezium::EXTRACT_NEW_RECORD_STATE,
         debezium::BY_LOGICAL_TABLE_ROUTER,
         with_hints!(debezium::EVENT_ROUTER),

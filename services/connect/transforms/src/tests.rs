@@ -253,3 +253,18 @@ fn the_old_key_in_a_header_is_masked_with_the_key() {
     let result = create("MaskField$Key", &[("fields", "a")]).unwrap().apply(record).unwrap().unwrap();
     assert_eq!(result.headers[0].data.value, key(0).value);
 }
+
+#[test]
+fn the_path_filter_treats_a_null_as_configured_and_rejects_unparsed_text() {
+    let is_kept = |behavior, value| {
+        let keys =
+            [("filter.condition", "$[?(@.n > 1)]"), ("filter.type", "exclude"), ("missing.or.null.behavior", behavior)];
+        apply("Filter$Value", &keys, value).ok().map(|record| record.is_some())
+    };
+    assert_eq!(is_kept("fail", row(vec![("n", Kind::Int32, Value::Int32(2))])), Some(false));
+    assert_eq!(is_kept("fail", row(vec![("n", Kind::Float64, Value::Float64(f64::NAN))])), Some(true));
+    assert_eq!(is_kept("fail", Data::NULL), None);
+    assert_eq!(is_kept("include", Data::NULL), Some(true));
+    assert_eq!(is_kept("exclude", Data::NULL), Some(false));
+    assert_eq!(is_kept("exclude", Data::schemaless(Value::String(r#"{"n": 2}"#.into()))), None);
+}
