@@ -9,6 +9,7 @@ use slog::{Logger, warn};
 /// The built-in connectors, transforms, predicates and converters.
 pub fn plugins() -> Plugins {
     let mut connectors = Vec::new();
+    connectors.extend(highwater_connect_datagen::connectors());
     connectors.extend(highwater_connect_elasticsearch::connectors());
     connectors.extend(highwater_connect_files::connectors());
     connectors.extend(highwater_connect_http::connectors());
