@@ -72,7 +72,11 @@ impl Catalog {
         self.tables.iter()
     }
 
-    pub fn insert(&mut self, name: TableName, table: TableDefinition) {
+    /// If the table is known already, its columns keep their ids.
+    pub fn insert(&mut self, name: TableName, mut table: TableDefinition) {
+        if let Some(replaced) = self.table(&name) {
+            table.continue_lineage(replaced);
+        }
         self.tables.insert(name, table);
     }
 
@@ -168,13 +172,12 @@ impl Catalog {
 
     /// Replaces whatever has this name with a new table, whose definition may be unknown.
     fn define_new(&mut self, name: &TableName, table: Option<TableDefinition>) -> Change {
-        let replaced = self.remove(name);
-        let Some(mut table) = table else { return Change::Unknown(name.clone()) };
+        let Some(mut table) = table else {
+            self.remove(name);
+            return Change::Unknown(name.clone());
+        };
 
         table.start_lineage(name);
-        if let Some(replaced) = replaced {
-            table.continue_lineage(&replaced);
-        }
         self.insert(name.clone(), table);
         Change::Defined(name.clone())
     }
@@ -186,6 +189,7 @@ impl Catalog {
             let charset = self.databases.get(&name.database).map(String::as_str);
             let Alteration { table, changes_rows, .. } = Alteration::apply(old, actions, charset, session)?;
             *old = table;
+            old.has_changed_values |= changes_rows;
             has_changed_rows = changes_rows;
             changes = vec![Change::Defined(name.clone())];
         }
@@ -226,6 +230,7 @@ impl Catalog {
             | Action::SetCharset(_)
             | Action::ConvertCharset(_)
             | Action::SetVersioning(_)
+            | Action::AddPeriod(_)
             | Action::RenameTable(_) => None,
         }
     }
@@ -246,6 +251,9 @@ impl Catalog {
             departed.insert(from.clone(), table.clone());
             if let Some(replaced) = departed.get(&to) {
                 table.continue_lineage(replaced);
+                if std::mem::take(&mut table.has_changed_values) {
+                    changes.push(Change::RowsChanged(to.clone()));
+                }
             }
             self.insert(to.clone(), table);
             changes.push(Change::Renamed { from, to });

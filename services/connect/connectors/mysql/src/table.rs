@@ -109,7 +109,7 @@ impl Table {
 }
 
 fn key_columns(common: &Common, table: &str, definition: &TableDefinition) -> Result<Vec<usize>> {
-    let Some(patterns) = common.key_columns(table) else { return Ok(definition.key()) };
+    let Some(patterns) = common.key_columns(table) else { return Ok(definition.primary_key()) };
     let mut key = Vec::new();
     for pattern in patterns {
         for (index, column) in definition.columns.iter().enumerate() {

@@ -119,6 +119,8 @@ pub enum Action {
     /// Sets the character set of all columns.
     ConvertCharset(String),
     SetVersioning(bool),
+    /// Makes these columns the bounds of one of MariaDB's periods, which cannot be null.
+    AddPeriod(Vec<String>),
     RenameTable(TableName),
     /// Adds or removes rows without logging them.
     ChangeRows,
@@ -315,7 +317,14 @@ impl Parser<'_> {
         let has_name = is_constraint && !self.is_at_any(&["PRIMARY", "UNIQUE", "FOREIGN", "CHECK"]);
         let constraint = if has_name { self.name()? } else { String::new() };
 
-        if self.take_any(&["FOREIGN KEY", "CHECK", "PERIOD FOR", "PERIOD IF"]) {
+        if self.take_any(&["PERIOD FOR", "PERIOD IF NOT EXISTS FOR"]) {
+            self.name()?;
+            self.require("(")?;
+            let bounds = self.list(Self::name)?;
+            self.require(")")?;
+            return Ok(Some(Action::AddPeriod(bounds)));
+        }
+        if self.take_any(&["FOREIGN KEY", "CHECK"]) {
             self.skip_item();
             return Ok(None);
         }

@@ -104,6 +104,10 @@ impl<'a> Alteration<'a> {
             }
         } else if let Action::AddIndex { index, if_absent } = action {
             self.new_indexes.push((index.clone(), *if_absent));
+        } else if let Action::AddPeriod(bounds) = action {
+            for column in &mut self.table.columns {
+                column.is_nullable &= !bounds.iter().any(|bound| is_same_name(bound, &column.name));
+            }
         }
 
         if self.table.columns.len().max(self.new_indexes.len()) > ELEMENTS_MAX {
@@ -244,7 +248,8 @@ impl<'a> Alteration<'a> {
                 }
             } else if column.default.is_some() || !column.is_nullable {
                 column.backfill = types::backfill(column);
-                self.changes_rows |= column.backfill.is_none();
+                // An implicit default is not in the schema, from which most sinks fill their old rows.
+                self.changes_rows |= column.backfill.is_none() || column.default.is_none();
             }
         }
         Ok(())

@@ -23,6 +23,9 @@ pub struct TableDefinition {
     /// Whether MariaDB keeps old versions of rows in the table.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_versioned: bool,
+    /// Whether an alteration has converted or computed values. It is reported when the table replaces another.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_changed_values: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -132,12 +135,6 @@ impl fmt::Display for TableName {
 }
 
 impl TableDefinition {
-    /// The columns of a record's key: the [primary key](Self::primary_key), or else a unique key that allows nulls.
-    pub fn key(&self) -> Vec<usize> {
-        let primary = self.primary_key();
-        if primary.is_empty() { self.unique_keys().next().unwrap_or_default() } else { primary }
-    }
-
     /// The columns that identify a row: the primary key, or else the first unique key without nulls. There may be none.
     pub fn primary_key(&self) -> Vec<usize> {
         let declared = self.index(Index::PRIMARY).filter(|index| index.is_unique).map(|index| self.positions(index));
@@ -174,6 +171,7 @@ impl TableDefinition {
     /// The server has no such numbers. If they are assigned again after the offsets were lost, other columns give another
     /// table id, so that a sink does not take the new numbers for renames.
     pub(super) fn start_lineage(&mut self, name: &TableName) {
+        self.has_changed_values = false;
         let mut names = name.to_string();
         for (id, column) in (1..).zip(&mut self.columns) {
             names.extend(["\0", &column.name]);

@@ -33,7 +33,7 @@ fn check(session: &Session, script: &str, expected: &str) {
     let (catalog, _) = run(session, script).unwrap();
     let table = catalog.table(&name()).unwrap();
     let describe = |(index, column): (usize, &Column)| {
-        let key = if table.key().contains(&index) { "*" } else { "" };
+        let key = if table.primary_key().contains(&index) { "*" } else { "" };
         let required = if column.is_nullable { "" } else { "!" };
         let details = column.ty.charset.clone().unwrap_or_else(|| column.ty.labels.join("|"));
         format!("{} {}{key}{required} {:?} {details}", column.id, column.name, column.ty.base).trim_end().to_owned()
@@ -100,17 +100,22 @@ fn unknown_syntax_is_an_error_only_for_a_captured_table() {
 
 #[test]
 fn changes_without_row_events_are_reported() {
+    let (_, changes) = run(&session(MYSQL), "CREATE TABLE t (a INT); ALTER TABLE t DROP PARTITION p0, p1").unwrap();
+    assert_eq!(changes, [Change::Defined(name()), Change::RowsChanged(name())]);
+
     for (alteration, is_reported) in [
-        ("DROP PARTITION p0, p1", true),
         ("MODIFY a DECIMAL(9,1)", true),
         ("MODIFY a DECIMAL(5,2)", true),
         ("ADD b DATETIME DEFAULT NOW()", true),
-        ("ADD b INT NOT NULL", false),
+        ("ADD b INT NOT NULL", true),
+        ("ADD b INT NOT NULL DEFAULT 1", false),
         ("MODIFY a DECIMAL(12,4)", false),
     ] {
-        let script = format!("CREATE TABLE t (a DECIMAL(9,2)); ALTER TABLE t {alteration}");
-        let (_, changes) = run(&session(MYSQL), &script).unwrap();
-        assert_eq!(changes.contains(&Change::RowsChanged(name())), is_reported, "{alteration}");
+        let online = format!("CREATE TABLE u LIKE t; ALTER TABLE u {alteration}; RENAME TABLE t TO old, u TO t");
+        for migration in [format!("ALTER TABLE t {alteration}"), online] {
+            let (_, changes) = run(&session(MYSQL), &format!("CREATE TABLE t (a DECIMAL(9,2)); {migration}")).unwrap();
+            assert_eq!(changes.contains(&Change::RowsChanged(name())), is_reported, "{migration}");
+        }
     }
 }
 
@@ -120,5 +125,5 @@ fn a_truncated_statement_defines_nothing() {
     for (end, _) in statement.char_indices() {
         assert!(!run(&session(MYSQL), &statement[..end]).is_ok_and(|(catalog, _)| catalog.table(&name()).is_some()));
     }
-    check(&session(MYSQL), statement, "1 é Float, 2 b* Set '|a");
+    check(&session(MYSQL), statement, "1 é Float, 2 b Set '|a");
 }

@@ -7,11 +7,23 @@ use encoding_rs::Encoding;
 /// Characters of a web encoding, each with what the server means by the same bytes.
 type Corrections = &'static [(char, char)];
 
+const JIS: Corrections = &[
+    ('\u{2225}', '\u{2016}'),
+    ('\u{ff0d}', '\u{2212}'),
+    ('\u{ff3c}', '\u{5c}'),
+    ('\u{ff5e}', '\u{301c}'),
+    ('\u{ffe0}', '\u{a2}'),
+    ('\u{ffe1}', '\u{a3}'),
+    ('\u{ffe2}', '\u{ac}'),
+];
+
 #[derive(Clone, Copy, Debug)]
 pub enum Charset {
     Utf8,
     Utf32,
     Web(&'static Encoding, Corrections),
+    /// A single-byte code page of Windows, but with ISO's control characters below 0xA0.
+    WithControls(&'static Encoding),
 }
 
 impl Charset {
@@ -24,26 +36,29 @@ impl Charset {
             "utf16le" => Self::Web(encoding_rs::UTF_16LE, &[]),
             "latin1" => Self::Web(encoding_rs::WINDOWS_1252, &[]),
             "latin2" => Self::Web(encoding_rs::ISO_8859_2, &[]),
-            "latin5" => Self::Web(encoding_rs::WINDOWS_1254, &[]),
+            "latin5" => Self::WithControls(encoding_rs::WINDOWS_1254),
             "latin7" => Self::Web(encoding_rs::ISO_8859_13, &[]),
             "cp1250" => Self::Web(encoding_rs::WINDOWS_1250, &[]),
             "cp1251" => Self::Web(encoding_rs::WINDOWS_1251, &[]),
             "cp1256" => Self::Web(encoding_rs::WINDOWS_1256, &[]),
             "cp1257" => Self::Web(encoding_rs::WINDOWS_1257, &[]),
-            "cp866" => Self::Web(encoding_rs::IBM866, &[]),
+            "cp866" => Self::Web(encoding_rs::IBM866, &[('\u{a4}', '\u{b2}'), ('\u{2116}', '\u{207f}')]),
             "koi8r" => Self::Web(encoding_rs::KOI8_R, &[]),
-            "koi8u" => Self::Web(encoding_rs::KOI8_U, &[]),
-            "greek" => Self::Web(encoding_rs::ISO_8859_7, &[]),
-            "hebrew" => Self::Web(encoding_rs::ISO_8859_8, &[]),
+            "koi8u" => Self::Web(
+                encoding_rs::KOI8_U,
+                &[('\u{40e}', '\u{256c}'), ('\u{45e}', '\u{255d}'), ('\u{2219}', '\u{2022}')],
+            ),
+            "greek" => Self::Web(encoding_rs::ISO_8859_7, &[('\u{2018}', '\u{2bd}'), ('\u{2019}', '\u{2bc}')]),
+            "hebrew" => Self::Web(encoding_rs::ISO_8859_8, &[('\u{af}', '\u{203e}')]),
             "macroman" => Self::Web(encoding_rs::MACINTOSH, &[]),
-            "tis620" => Self::Web(encoding_rs::WINDOWS_874, &[]),
+            "tis620" => Self::WithControls(encoding_rs::WINDOWS_874),
             "gbk" => Self::Web(encoding_rs::GBK, &[]),
-            "gb2312" => Self::Web(encoding_rs::GBK, &[]),
+            "gb2312" => Self::Web(encoding_rs::GBK, &[('\u{b7}', '\u{30fb}'), ('\u{2014}', '\u{2015}')]),
             "gb18030" => Self::Web(encoding_rs::GB18030, &[]),
             "euckr" => Self::Web(encoding_rs::EUC_KR, &[]),
             "cp932" => Self::Web(encoding_rs::SHIFT_JIS, &[]),
-            "sjis" => Self::Web(encoding_rs::SHIFT_JIS, &[]),
-            "ujis" => Self::Web(encoding_rs::EUC_JP, &[]),
+            "sjis" => Self::Web(encoding_rs::SHIFT_JIS, JIS),
+            "ujis" => Self::Web(encoding_rs::EUC_JP, JIS),
             _ => return None,
         })
     }
@@ -70,6 +85,9 @@ impl Charset {
             Some(Self::Web(encoding, corrections)) => {
                 corrected(encoding.decode_without_bom_handling(bytes).0, corrections)
             }
+            Some(Self::WithControls(encoding)) => {
+                with_controls(&encoding.decode_without_bom_handling(bytes).0, bytes).into()
+            }
             Some(Self::Utf32) | None => bytes.iter().map(ascii).collect(),
         }
     }
@@ -81,12 +99,19 @@ impl Charset {
             Self::Utf32 => {
                 bytes.chunks(4).map(|unit| char::from_u32(u32::from_be_bytes(unit.try_into().ok()?))).collect()
             }
+            Self::WithControls(encoding) => {
+                Some(with_controls(&encoding.decode_without_bom_handling_and_without_replacement(&bytes)?, &bytes))
+            }
             Self::Web(encoding, corrections) => {
                 let text = encoding.decode_without_bom_handling_and_without_replacement(&bytes)?;
                 Some(corrected(text, corrections).into_owned())
             }
         }
     }
+}
+
+fn with_controls(text: &str, bytes: &[u8]) -> String {
+    text.chars().zip(bytes).map(|(character, &byte)| if byte < 0xa0 { char::from(byte) } else { character }).collect()
 }
 
 fn corrected(text: Cow<'_, str>, corrections: Corrections) -> Cow<'_, str> {

@@ -1,6 +1,7 @@
 //! The type of a column's field, and the value of each cell in it.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use highwater_calendar::Date;
@@ -55,6 +56,11 @@ impl Mapping {
                 "List the column in column.exclude.list, or convert it to utf8mb4 and take a new snapshot.",
             )
         })?;
+
+        if has_lost_labels(&column.ty) {
+            return Err(Error::config("the server describes several labels alike, with ? in place of emojis")
+                .with_remedy("List the column in column.exclude.list, or make it a VARCHAR and take a new snapshot."));
+        }
 
         let ty = column.ty.clone();
         let mapping = Self { ty, modes: *modes, charset, is_optional: column.is_nullable, default: None };
@@ -235,6 +241,12 @@ impl Mapping {
     }
 }
 
+/// `SHOW CREATE TABLE` has `?` for a character of four bytes. Only a duplicate proves that it is no question mark.
+fn has_lost_labels(ty: &ColumnType) -> bool {
+    let mut seen = BTreeSet::new();
+    ty.labels.iter().any(|label| label.contains('?') && !seen.insert(label))
+}
+
 fn printed(value: impl ToString) -> Value {
     Value::String(value.to_string())
 }
@@ -263,7 +275,11 @@ fn geometry_type(structs: &mut SchemaBuilder) -> Type {
         Field::new("srid", Type::optional(Kind::Int32)),
         Field::new("extensions", Type::optional(extensions)),
     ];
-    Type { doc: Some("Geometry".to_owned()), ..versioned(structs, "io.debezium.data.geometry.Geometry", fields) }
+    Type {
+        version: Some(2),
+        doc: Some("Geometry".to_owned()),
+        ..versioned(structs, "io.debezium.data.geometry.Geometry", fields)
+    }
 }
 
 /// The server stores the SRID, and then well-known binary in little-endian order.

@@ -103,3 +103,13 @@ fn a_value_that_its_field_cannot_hold_is_a_data_error() {
         assert!(error.kind == ErrorKind::Data && error.to_string().contains(remedy), "{error}");
     }
 }
+
+#[test]
+fn a_column_that_cannot_be_read_is_an_error_unless_it_is_excluded() {
+    for ty in ["ENUM('?', '?')", "TEXT CHARSET big5"] {
+        let table = table_after(&format!("CREATE TABLE t (a {ty})"));
+        for is_used in [false, true] {
+            assert_eq!(RowType::new(&name(), &table, &MODES, &|_| is_used).is_err(), is_used, "{ty}");
+        }
+    }
+}
