@@ -1,0 +1,68 @@
+"""A run whose source is MySQL or MariaDB."""
+
+from contextlib import suppress
+from datetime import UTC, datetime
+
+import psycopg
+import pymysql
+from binlog_scenario import BinlogScenario, listed
+from databases import Binlog
+from replication import Run, first_difference
+from servers import PgBouncer, Worker
+
+
+class BinlogRun(Run):
+    def __init__(self, source: str, database: Binlog, pooler: PgBouncer, worker: Worker, seed: int) -> None:
+        super().__init__(source, seed, [f"app{seed}.t"], pooler, worker)
+        self.scenario = BinlogScenario(seed)
+        self.schema = f"app{seed}"
+        self.capture_keys = database.capture(self.name) | {
+            "database.include.list": self.schema, "table.include.list": rf"{self.schema}\.t",
+            "database.user": self.name, "skipped.operations": "none"}
+
+        database.sql(f"CREATE DATABASE {self.schema}")
+        database.sql(f"CREATE USER {self.name}@'127.0.0.1' IDENTIFIED BY 'secret'")
+        database.sql(f"GRANT SELECT, RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {self.name}@'127.0.0.1'")
+        self.source = database.connect(database=self.schema, init_command="SET time_zone = '+00:00'")
+
+    def start(self) -> None:
+        self.execute("; ".join(self.scenario.setup))
+        self.replica.execute(f"CREATE SCHEMA {self.name}")
+        self.worker.put(self.name, self.capture_keys)
+        self.worker.put(self.sink, self.sink_keys)
+        self.await_equality()
+
+    def query(self, statement: str) -> list[tuple]:
+        with self.source.cursor() as cursor:
+            cursor.execute(statement)
+            return list(cursor.fetchall())
+
+    def execute(self, statements: str) -> None:
+        self.history.append(f"{statements};")
+        for statement in statements.split("; "):
+            self.query(statement)
+
+    def disconnect(self) -> None:
+        for (session,) in self.query(f"SELECT id FROM information_schema.processlist WHERE user = '{self.name}'"):
+            # The session may have ended meanwhile.
+            with suppress(pymysql.OperationalError):
+                self.query(f"KILL {session}")
+
+    def difference(self) -> str | None:
+        columns = listed(self.scenario.columns)
+        expected = self.query(f"SELECT {columns} FROM t ORDER BY 1")
+        try:
+            rows = self.replica.execute(f"SELECT {columns} FROM {self.name}.t ORDER BY 1".replace("`", '"'))
+        except psycopg.ProgrammingError as error:
+            return error.diag.message_primary
+        return first_difference("t", self.scenario.columns, expected, [tuple(map(without_zone, row)) for row in rows])
+
+    def close(self) -> None:
+        self.delete_connectors()
+        self.query(f"DROP DATABASE {self.schema}")
+        self.source.close()
+        self.replica.close()
+
+
+def without_zone(value: object) -> object:
+    return value.astimezone(UTC).replace(tzinfo=None) if isinstance(value, datetime) and value.tzinfo else value

@@ -1,0 +1,67 @@
+"""A run whose source is PostgreSQL. The application connects through the pooler."""
+
+import psycopg
+from replication import Run, first_difference
+from scenario import PARTITIONS_MAX, Scenario
+from servers import PgBouncer, Postgres, Worker, wait_for
+from values import DEFINITIONS, comparable
+
+RELATIONS = ["t", "p", *(f"p{index}" for index in range(PARTITIONS_MAX))]
+
+
+class PostgresRun(Run):
+    def __init__(self, seed: int, postgres: Postgres, pooler: PgBouncer, worker: Worker) -> None:
+        super().__init__("postgres", seed, [f"public.{relation}" for relation in RELATIONS], pooler, worker)
+        self.scenario = Scenario(seed)
+        self.capture_keys = postgres.capture(self.name) | {
+            "database.dbname": self.name, "slot.name": self.name, "skipped.operations": "none",
+            "table.include.list": r"public\.[tp]" if self.scenario.is_via_root else r"public\.(t|p\d?)",
+            "publish.via.partition.root": self.scenario.is_via_root}
+
+        postgres.sql(f"CREATE DATABASE {self.name}")
+        self.source = pooler.connect(self.name)
+
+    def start(self) -> None:
+        self.execute("; ".join([DEFINITIONS, *self.scenario.setup]))
+        self.replica.execute(f"CREATE SCHEMA {self.name}; SET LOCAL search_path = {self.name}, public;"
+                             + self.scenario.replica_setup)
+        self.worker.put(self.name, self.capture_keys)
+        self.worker.put(self.sink, self.sink_keys)
+        self.await_equality()
+
+    def execute(self, statements: str) -> None:
+        self.history.append(f"{statements};")
+        self.source.execute(statements)
+
+    def disconnect(self) -> None:
+        self.source.execute("SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots "
+                            "WHERE database = current_database()")
+
+    def takes_requested_snapshot(self) -> bool:
+        requests = self.snapshot_requests()
+        for request in requests:
+            assert request["subject"].removeprefix("public.") in self.scenario.may_need_snapshot, request
+        if requests and not self.has_new_snapshot:
+            self.has_new_snapshot = True
+            self.worker.put(self.name, self.capture_keys | {"snapshot.mode": "when_needed"})
+        return bool(requests)
+
+    def difference(self) -> str | None:
+        for name, table in self.scenario.copies().items():
+            columns = ", ".join(comparable(column.name, column.kind) for column in table.columns)
+            expected = sorted(self.source.execute(f"SELECT {columns} FROM {name}"))
+            try:
+                found = sorted(self.replica.execute(f"SELECT {columns} FROM {self.name}.{name}"))
+            except (psycopg.ProgrammingError, psycopg.DataError) as error:
+                return f"{name}: {error.diag.message_primary}"
+            if difference := first_difference(name, table.columns, expected, found):
+                return difference
+        return None
+
+    def close(self) -> None:
+        self.delete_connectors()
+        active = "SELECT 1 FROM pg_replication_slots WHERE active AND database = current_database()"
+        wait_for("idle slot", lambda: not self.source.execute(active).fetchall())
+        self.source.close()
+        self.replica.execute(f"DROP DATABASE {self.name} WITH (FORCE)")
+        self.replica.close()
