@@ -1,8 +1,8 @@
 //! The snapshot: reads the existing rows of the captured tables, in slices between which the stream catches up.
 //!
-//! A *slice* is one database transaction, and its *view* is its MVCC snapshot with a binlog position. Rows are sent only
-//! while the stream stands exactly at that position. On its way to the next view, the stream sends the changes of rows
-//! that are read and drops the others, which that view includes. The offset thus needs no view, and survives a failover.
+//! A *slice* is one database transaction, and its *view* is its MVCC snapshot with a position. Rows are sent only
+//! while the stream stands there in the binlog. On its way to the next view, the stream sends the changes of rows
+//! that are read and drops the others, which that view includes. The offset has no view, so it survives a failover.
 
 mod order;
 mod progress;

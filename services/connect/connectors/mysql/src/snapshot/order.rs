@@ -26,6 +26,8 @@ struct SortColumn {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Notation {
     Number,
+    /// The bits of a `SET`, which the server sorts as unsigned but compares as signed.
+    Members,
     /// Hexadecimal, in the column's character set.
     Characters,
     /// Hexadecimal.
@@ -110,7 +112,7 @@ impl Order {
         let mut alternatives = Vec::new();
         let mut equal_prefix = String::new();
         for (column, value) in self.columns.iter().zip(&bound.values) {
-            let name = quote(&column.name);
+            let name = if column.notation == Notation::Members { column.expression() } else { quote(&column.name) };
             let value = column.notation.literal(value, &column.sorting)?;
             alternatives.push(format!("{equal_prefix}{name} > {value}"));
             equal_prefix += &format!("{name} = {value} AND ");
@@ -125,6 +127,7 @@ impl SortColumn {
         match self.notation {
             Notation::Number => format!("{name} + 0"),
             Notation::Characters | Notation::Bytes => format!("HEX({name})"),
+            Notation::Members => format!("CAST({name} AS UNSIGNED)"),
             Notation::Printed => format!("CAST({name} AS CHAR)"),
         }
     }
@@ -134,9 +137,10 @@ impl Notation {
     fn of(column: &Column) -> Self {
         use Base::*;
         match column.ty.base {
-            TinyInt | SmallInt | MediumInt | Int | BigInt | Decimal | Float | Double | Bit | Enum | Set | Year => {
+            TinyInt | SmallInt | MediumInt | Int | BigInt | Decimal | Float | Double | Bit | Enum | Year => {
                 Self::Number
             }
+            Set => Self::Members,
             Char | VarChar | Text | Json => Self::Characters,
             Binary | VarBinary | Blob | Point | Geometry | Vector => Self::Bytes,
             Date | Time | DateTime | Timestamp | Uuid | Inet4 | Inet6 => Self::Printed,
@@ -147,11 +151,11 @@ impl Notation {
     fn literal(self, value: &str, sorting: &str) -> Result<String> {
         let is_hex = value.bytes().all(|digit| digit.is_ascii_hexdigit());
         match self {
-            Self::Number if value.parse().is_ok_and(f64::is_finite) => Ok(value.to_owned()),
+            Self::Number | Self::Members if value.parse().is_ok_and(f64::is_finite) => Ok(value.to_owned()),
             Self::Characters if is_hex => Ok(collated(&format!("X'{value}'"), sorting)),
             Self::Bytes if is_hex => Ok(format!("X'{value}'")),
             Self::Printed => Ok(literal(value)),
-            Self::Number | Self::Characters | Self::Bytes => {
+            Self::Number | Self::Members | Self::Characters | Self::Bytes => {
                 Err(Error::config("the snapshot's offset has an invalid key")
                     .with_remedy("Stop the connector, and correct or reset its offsets."))
             }

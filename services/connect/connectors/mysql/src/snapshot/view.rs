@@ -18,6 +18,8 @@ const BEGIN: &str = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY";
 const SHORT_WAITS: &str = "SET SESSION lock_wait_timeout = 1";
 /// Makes the server release the lock of a worker that is paused or cut off.
 const SHORT_IDLENESS: &str = "SET SESSION wait_timeout = 10";
+/// Makes the server end a view, which blocks DDL, if the task is paused or its brokers are down.
+const BOUNDED_STALLS: &str = "SET SESSION wait_timeout = 30, net_write_timeout = 30";
 const LOCK_ATTEMPTS_MAX: u32 = 5;
 const LOCK_PAUSE: Duration = Duration::from_secs(1);
 const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -27,7 +29,7 @@ const VISIBILITY_PAUSE: Duration = Duration::from_millis(5);
 pub async fn open(shared: &Shared, tables: &[TableName], frontier: &Checkpoint) -> Result<(Connection, Position)> {
     let mut reader = shared.connect().await?;
     let mut guard = shared.connect().await?;
-    reader.query(SHORT_WAITS).await?;
+    reader.query(&format!("{SHORT_WAITS}; {BOUNDED_STALLS}")).await?;
     guard.query(&format!("{SHORT_WAITS}; {SHORT_IDLENESS}")).await?;
 
     for _ in 0..LOCK_ATTEMPTS_MAX {
@@ -48,7 +50,7 @@ pub async fn open(shared: &Shared, tables: &[TableName], frontier: &Checkpoint) 
         .with_remedy("Look for a long statement in SHOW PROCESSLIST, or set snapshot.locking.mode=none."))
 }
 
-/// Starts a transaction once the server shows everything up to `frontier`: it sends a transaction to its replicas before
+/// Starts a transaction once the server shows everything up to `frontier`: it sends a transaction to replicas before
 /// it commits it. Returns a position that the view includes, or `None` if MySQL has no GTIDs to wait for.
 pub async fn begin_after(
     connection: &mut Connection,

@@ -6,6 +6,7 @@ use super::{Emitter, SKIP_REMEDY};
 use crate::binlog::Statement;
 use crate::history::tables_of;
 use crate::schema::{Change, TableName};
+use crate::server::is_system_database;
 use crate::shared::{Shared, session};
 use crate::table::Table;
 
@@ -76,11 +77,12 @@ impl Emitter<'_> {
 
         match change {
             Change::Truncated(name) => self.truncate(name)?,
-            Change::RowsChanged(name) => self.shared.ask_for_snapshot(name, "has gained or lost rows through DDL"),
+            Change::RowsChanged(name) => self.shared.ask_for_snapshot(name, "has had rows changed by DDL"),
             Change::Renamed { from, to } => {
                 // An online migration replaces a table with a copy that has the same rows.
                 let is_swap = all.iter().any(|other| matches!(other, Change::Renamed { from, .. } if from == to));
-                if !is_swap && !self.shared.history.unread().contains(to) {
+                let is_migration = is_swap && is_ghost(&from.table);
+                if !is_migration && !self.shared.history.unread().contains(to) {
                     self.shared.ask_for_snapshot(to, &format!("was {from}, so its topic lacks the earlier rows"));
                 }
             }
@@ -122,13 +124,19 @@ impl Emitter<'_> {
                 .reject(error.with_remedy(format_args!("Use binlog_format=ROW in all sessions. {SKIP_REMEDY}")));
         }
 
-        if settings.captures_database(database) {
+        // Managed servers write their own heartbeats as statements.
+        if !is_system_database(database) && !sql.contains(" mysql.") {
             let message = "A write was logged as a statement. Any change that it has made to captured tables through a \
                 view, a trigger or a function is missing. Use binlog_format=ROW in all sessions.";
             self.shared.context.warnings.raise(WarningKind::LostInput, database, message);
         }
         Ok(())
     }
+}
+
+/// Whether gh-ost or pt-online-schema-change gives its copies such a name.
+fn is_ghost(table: &str) -> bool {
+    table.starts_with('_') && (table.ends_with("_gho") || table.ends_with("_new"))
 }
 
 /// The first word of a statement in lower case, after comments and MariaDB's `SET STATEMENT ... FOR`.

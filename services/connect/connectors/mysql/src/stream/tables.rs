@@ -89,6 +89,6 @@ impl Tables {
 fn undefined(name: &TableName) -> Error {
     let cause = format!("the columns of {name} are unknown here: the user cannot see it, or later DDL has changed it");
     Error::data(cause).with_remedy(format_args!(
-        "Grant SELECT on the table, or exclude it. If the offset is Debezium's, let Debezium pass the DDL. {SKIP_REMEDY}"
+        "Grant SELECT on the table, or exclude it. If the offset is Debezium's, run it past the DDL. {SKIP_REMEDY}"
     ))
 }
