@@ -1,0 +1,45 @@
+"""Runs each check on both servers. The checks share the processes, and each has a database and a connector."""
+
+import sys
+import time
+import traceback
+from contextlib import ExitStack
+
+import operation
+import snapshot
+import stream
+from capture import WORKER, Capture
+from databases import BinlogMariaDb, MySql
+from servers import Broker, Worker
+
+CHECKS = [*stream.CHECKS, *snapshot.CHECKS, *operation.CHECKS]
+
+
+def has_passed(check, server, broker, worker):
+    kind = type(server).__name__
+    start = time.monotonic()
+    try:
+        with ExitStack() as stack:
+            check(Capture(f"{kind.lower()}{CHECKS.index(check)}", stack, server, broker, worker))
+    except Exception:
+        print(f"{kind}:{check.__name__} FAILED\n{traceback.format_exc()}{worker.log()[-1500:]}", flush=True)
+        return False
+    print(f"{kind}:{check.__name__} passed in {time.monotonic() - start:.0f} s", flush=True)
+    return True
+
+
+def main():
+    words = sys.argv[1:] or [""]
+    outcomes = []
+    with Broker() as broker, Worker(broker.bootstrap, WORKER) as worker:
+        for kind in (BinlogMariaDb, MySql):
+            checks = [check for check in CHECKS if any(word in f"{kind.__name__}:{check.__name__}" for word in words)]
+            if checks:
+                with kind() as server:
+                    outcomes += [has_passed(check, server, broker, worker) for check in checks]
+    assert outcomes, "no check has such a name"
+    sys.exit(outcomes.count(False))
+
+
+if __name__ == "__main__":
+    main()

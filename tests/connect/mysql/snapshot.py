@@ -1,0 +1,137 @@
+"""Initial and incremental snapshots."""
+
+import json
+import os
+import signal
+import subprocess
+
+
+def request_snapshot(it, *arguments):
+    subprocess.run([os.environ["HIGHWATER"] + "-connect", "snapshot", "--url", it.worker.url, it.name, *arguments],
+                   check=True, stdout=subprocess.DEVNULL)
+
+
+def the_snapshot_meets_the_stream_across_kills(it):
+    # The collation orders these keys differently from their bytes.
+    tables = {"items": range(25_000), "words": [f"{'aBéZ'[number % 4]}{number}" for number in range(25_000)]}
+    it.sql("CREATE TABLE words (id varchar(9) CHARACTER SET latin1 PRIMARY KEY, n int)")
+    for table, ids in tables.items():
+        it.fill(table, ids)
+
+    with it.load(tables):
+        it.put({"snapshot.slice.ms": 0})
+        for table in tables:
+            it.wait(f"cursor in {table}", lambda table=table: table in it.offset().get("snapshot_progress", ""))
+            it.crash()
+        it.catch_up()
+    it.catch_up()
+    for table in tables:
+        it.expect_exact_history(table)
+
+
+def a_partly_read_table_may_be_migrated(it):
+    it.fill("items", range(30_000))
+    it.put({"snapshot.slice.ms": 0, "table.exclude.list": ".*_items_.*"})
+    it.wait("cursor", lambda: "items" in it.offset().get("snapshot_progress", ""))
+    it.worker.kill()
+    it.sql("DELETE FROM items WHERE id % 1000 = 0", "CREATE TABLE _items_gho (n int, id bigint PRIMARY KEY)",
+           "INSERT INTO _items_gho SELECT n, id FROM items", "RENAME TABLE items TO _items_del, _items_gho TO items",
+           "UPDATE items SET n = 1 WHERE id % 1000 = 1", "DELETE FROM items WHERE id % 1000 = 2")
+    it.worker.start()
+    it.catch_up()
+
+    rows = {(event["after"] or event["before"])["id"]: event["after"] for event in it.events()}
+    assert {id: row["n"] for id, row in rows.items() if row} == dict(it.sql("SELECT id, n FROM items"))
+    it.expect_status("starts over")
+
+
+def a_stalled_snapshot_releases_its_locks(it):
+    it.fill("items", range(30_000))
+    it.start()
+    it.worker.process.send_signal(signal.SIGSTOP)
+    try:
+        assert it.sql("SELECT 1 FROM information_schema.innodb_trx"), "the slice has ended too early"
+        it.sql("SET lock_wait_timeout = 90", "ALTER TABLE items ADD extra int")
+    finally:
+        it.worker.process.send_signal(signal.SIGCONT)
+    it.catch_up()
+    it.expect_exact_history()
+
+
+def a_trial_prints_rows(it):
+    it.fill("items", [4711])
+    path = it.worker.dir / "trial.properties"
+    path.write_text("".join(f"{key}={value}\n" for key, value in (it.config() | {"name": it.name}).items()))
+    printed = subprocess.check_output([os.environ["HIGHWATER"] + "-connect", "try", path], text=True, timeout=60)
+    assert "4711" in printed, printed
+
+
+def snapshot_modes_are_followed(it):
+    it.sql("CREATE TABLE keyless (id int, n int)", "INSERT INTO keyless VALUES (1, 0)")
+    it.fill("items", [1])
+    it.start({"snapshot.mode": "schema_only"})
+    it.expect("")
+    with it.stopped():
+        it.put({"snapshot.mode": "always", "snapshot.locking.mode": "none"})
+    it.wait("rows", it.events)
+    it.expect("r1")
+    it.expect_exact_history("keyless")
+
+    with it.stopped():
+        it.sql("SET sql_log_bin = 0", "ALTER TABLE items ADD unlogged int", "SET sql_log_bin = 1", "DELETE FROM items")
+        it.put({"snapshot.mode": "recovery"})
+    it.expect("r1 d1")
+
+    for mode in ("initial_only", "never"):
+        prefix = f"{it.name}-{mode}"
+        it.put({"snapshot.mode": mode, "topic.prefix": prefix, "table.include.list": ".*keyless"})
+        events = it.wait(mode, lambda prefix=prefix: it.values(f"{prefix}.{it.name}.keyless"))
+        assert [event["op"] for event in events] == ["c" if mode == "never" else "r"]
+
+
+def an_incremental_snapshot_survives_writes_and_a_kill(it):
+    ids = range(3000)
+    it.fill("items", ids)
+    it.sql("CREATE TABLE shop.signals (id varchar(42) PRIMARY KEY, type varchar(32), data text)")
+    it.start({"snapshot.mode": "no_data", "signal.data.collection": "shop.signals",
+              "incremental.snapshot.chunk.size": 20})
+    with it.load({"items": ids[:-1]}):
+        data = json.dumps({"data-collections": [f"{it.name}.items"]})
+        it.sql(f"INSERT INTO shop.signals VALUES ('1', 'execute-snapshot', '{data}')")
+        it.wait("chunk", lambda: any(event["op"] == "r" for event in it.events()))
+        it.crash()
+        it.wait("last row", lambda: any(event["after"] == {"id": ids[-1], "n": 0} for event in it.events()))
+    it.catch_up()
+
+    rows = {}
+    read = set()
+    for event in it.events():
+        id = (event["after"] or event["before"])["id"]
+        if event["op"] == "r":
+            assert id not in read and rows.get(id, event["after"]) == event["after"], event
+            read.add(id)
+        rows[id] = event["after"]
+    assert {id: row["n"] for id, row in rows.items() if row} == dict(it.sql("SELECT * FROM items"))
+
+
+def chunks_follow_keys_of_any_type(it):
+    keys = {"enum('z', 'a')": "'z','a'", "datetime(6)": "'2020-01-01 00:00:00.000001','2020-01-01'",
+            "varbinary(2)": "0xff,0x0027", "decimal(30, 1)": f"{10**25}.1,{10**25}.2", "float": "0.1,0.2",
+            "char(2) CHARACTER SET utf16": "'a''','B'", "bit(9)": "1,256", "time": "'-01:00','99:00'"}
+    keys[f"set{tuple(f's{bit}' for bit in range(64))}"] = "'s1','s63'"
+    for number, (kind, values) in enumerate(keys.items()):
+        rows = ",".join(f"({value}, {n})" for value in values.split(",") for n in range(3))
+        it.sql(f"CREATE TABLE t{number} (`a``b` {kind}, n int, PRIMARY KEY (`a``b`, n))",
+               f"INSERT INTO t{number} VALUES {rows}")
+    it.sql("CREATE TABLE t_keyless (n int)")
+    it.start({"snapshot.mode": "no_data", "incremental.snapshot.chunk.size": 1})
+
+    request_snapshot(it, f"{it.name}.t.*", "--where", "n < 2")
+    for number, kind in enumerate(keys):
+        it.wait(kind, lambda number=number: [event["after"]["n"] for event in it.events(f"t{number}")] == [0, 1, 0, 1])
+    it.expect_status("RUNNING", "no primary key")
+
+
+CHECKS = [the_snapshot_meets_the_stream_across_kills, a_partly_read_table_may_be_migrated, a_trial_prints_rows,
+          snapshot_modes_are_followed, an_incremental_snapshot_survives_writes_and_a_kill, chunks_follow_keys_of_any_type,
+          a_stalled_snapshot_releases_its_locks]

@@ -1,0 +1,120 @@
+"""What the binlog can contain."""
+
+from servers import consume
+
+
+def changes_arrive_with_the_older_keys(it):
+    it.fill("items", [1])
+    config = it.config() | {"database.history.kafka.topic": "unused", "skipped.operations": "none"}
+    config["database.server.name"] = config.pop("topic.prefix")
+    config["database.whitelist"] = config.pop("database.include.list")
+    it.worker.put(it.name, config | {"heartbeat.interval.ms": 100, "column.blacklist": ".*[.]n"})
+    it.wait("offset", it.offset)
+    it.sql("INSERT INTO items VALUES (2, 0)", "UPDATE items SET n = 1 WHERE id = 1", "FLUSH BINARY LOGS",
+           "UPDATE items SET id = 3 WHERE id = 2", "DELETE FROM items WHERE id = 1", "TRUNCATE items")
+    it.expect("r1 c2 u1 d2 c3 d1 t")
+
+    messages = consume(it.bootstrap, f"{it.name}.{it.name}.items")
+    assert [message.key() for message in messages if not message.value()] == [b'{"id":2}', b'{"id":1}']
+    read, created, *_ = it.events()
+    assert (read["source"]["snapshot"], read["after"], created["after"]) == ("last", {"id": 1}, {"id": 2})
+    [event] = it.sql("SHOW BINLOG EVENTS IN '{file}' FROM {pos} LIMIT 1".format(**created["source"]))
+    assert event[2].startswith("Write_rows"), event
+    assert it.values(f"__debezium-heartbeat.{it.name}")
+
+
+def ddl_while_stopped_applies_at_its_place(it):
+    it.start()
+    with it.stopped():
+        it.sql("INSERT INTO items VALUES (1, 1)", "ALTER TABLE items ADD s text FIRST",
+               "INSERT INTO items VALUES ('é', 2, 2)", "ALTER TABLE items DROP n", "INSERT INTO items VALUES ('x', 3)",
+               "CREATE TABLE copy SELECT id FROM items", "DROP TABLE copy")
+    it.catch_up()
+    rows = [event["after"] for event in it.events()]
+    assert rows == [{"id": 1, "n": 1}, {"s": "é", "id": 2, "n": 2}, {"s": "x", "id": 3}], rows
+    assert len(it.events("copy")) == 3
+    kinds = [record["tableChanges"][0]["type"] for record in it.values(it.name)]
+    assert kinds == ["CREATE", "CREATE", "ALTER", "ALTER", "CREATE", "DROP"], kinds
+
+
+def a_table_from_another_database_is_looked_up(it):
+    it.sql("CREATE TABLE shop.outside (id int PRIMARY KEY, n int)")
+    it.start()
+    it.sql("RENAME TABLE shop.outside TO inside", "BEGIN", "INSERT INTO items VALUES (1, 0)",
+           "INSERT INTO inside VALUES (2, 0)", "COMMIT")
+    it.expect("c1")
+    it.expect_exact_history("inside")
+    it.expect_status("highwater connect snapshot")
+
+
+def only_committed_rows_of_xa_and_savepoints_arrive(it):
+    it.sql("CREATE TABLE plain (id int) ENGINE = MyISAM")
+    it.start()
+    for id in (1, 2):
+        it.sql(f"XA START '{id}'", f"INSERT INTO items VALUES ({id}, 0)", f"XA END '{id}'", f"XA PREPARE '{id}'")
+    it.sql("XA START '3'", "INSERT INTO items VALUES (3, 0)", "XA END '3'", "XA COMMIT '3' ONE PHASE")
+    it.expect("c3")
+    with it.stopped():
+        it.sql("XA ROLLBACK '1'", "XA COMMIT '2'")
+
+    it.sql("BEGIN", "INSERT INTO plain VALUES (1)", "INSERT INTO items VALUES (4, 0)", "SAVEPOINT a",
+           "INSERT INTO items VALUES (5, 0)", "ROLLBACK TO A", "INSERT INTO items VALUES (6, 0)", "COMMIT")
+    it.expect("c3 c2 c4 c6")
+    assert "prepared" not in it.offset()
+
+
+def compressed_events_are_read(it):
+    variable = "log_bin_compress" if it.is_mariadb else "binlog_transaction_compression"
+    it.start()
+    it.sql(f"SET GLOBAL {variable} = ON")
+    it.stack.callback(it.sql, f"SET GLOBAL {variable} = OFF")
+    it.sql(f"ALTER TABLE items ADD s text COMMENT '{'long ' * 100}'",
+           "INSERT INTO items VALUES (1, 0, REPEAT('a', 999))", "UPDATE items SET n = 1", "DELETE FROM items")
+    it.expect("c1 u1 d1")
+    assert it.events()[-1]["before"] == {"id": 1, "n": 1, "s": "a" * 999}
+
+
+def a_large_transaction_resumes_in_its_middle(it):
+    count = 40_000
+    it.start({"provide.transaction.metadata": True})
+    it.fill("items", range(count))
+    it.wait("offset inside the transaction", lambda: "sent" in it.offset())
+    it.crash()
+    it.catch_up()
+
+    places = [(event["after"]["id"], event["transaction"]["total_order"]) for event in it.events()]
+    assert places == [(id, id + 1) for id in range(count)]
+    assert [record["event_count"] for record in it.values(f"{it.name}.transaction")][:2] == [None, count]
+
+
+def expect_failure_until_tolerated(it, setting, remedy):
+    it.fill("items", [1])
+    it.start()
+    it.sql(f"SET SESSION {setting}", "/* note */ UPDATE items SET n = 1")
+    it.expect_status("FAILED", f"{it.name}.items", remedy)
+    it.put({"errors.tolerance": "all"})
+    it.fill("items", [2])
+    it.expect("r1 c2")
+
+
+def a_write_in_statement_format_fails(it):
+    expect_failure_until_tolerated(it, "binlog_format = STATEMENT", "binlog_format=ROW")
+
+
+def a_partial_row_image_fails(it):
+    expect_failure_until_tolerated(it, "binlog_row_image = MINIMAL", "binlog_row_image=FULL")
+
+
+def changes_without_row_events_raise_warnings(it):
+    it.fill("items", [1])
+    it.start({"table.include.list": ".*items"})
+    it.sql("CREATE VIEW shop.disguise AS SELECT * FROM items", "USE shop", "SET binlog_format = STATEMENT",
+           "UPDATE disguise SET n = 1")
+    it.sql("CREATE TABLE reloaded LIKE items", "RENAME TABLE items TO former, reloaded TO items")
+    it.expect_status("RUNNING", "logged as a statement", "lacks the earlier rows")
+
+
+CHECKS = [changes_arrive_with_the_older_keys, ddl_while_stopped_applies_at_its_place,
+          a_table_from_another_database_is_looked_up, only_committed_rows_of_xa_and_savepoints_arrive,
+          compressed_events_are_read, a_large_transaction_resumes_in_its_middle, a_write_in_statement_format_fails,
+          a_partial_row_image_fails, changes_without_row_events_raise_warnings]
