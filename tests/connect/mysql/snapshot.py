@@ -133,5 +133,5 @@ def chunks_follow_keys_of_any_type(it):
 
 
 CHECKS = [the_snapshot_meets_the_stream_across_kills, a_partly_read_table_may_be_migrated, a_trial_prints_rows,
-          snapshot_modes_are_followed, an_incremental_snapshot_survives_writes_and_a_kill, chunks_follow_keys_of_any_type,
-          a_stalled_snapshot_releases_its_locks]
+          snapshot_modes_are_followed, an_incremental_snapshot_survives_writes_and_a_kill,
+          chunks_follow_keys_of_any_type, a_stalled_snapshot_releases_its_locks]
