@@ -8,6 +8,7 @@ use highwater_connect_api::{Config, Error, Result};
 use mongodb::bson::{Bson, Document};
 
 use crate::convert::{Documents, integer};
+use crate::id::ID;
 use crate::keys::{Checked, simple_name, unknown_class};
 use crate::projection::remove_nulls;
 use crate::statement::{Filter, Statement};
@@ -84,6 +85,11 @@ impl Envelopes {
         }
         if self.removes_nulls {
             remove_nulls(&mut row);
+        }
+
+        if !key.is_empty() && row.contains_key(ID) {
+            return Err(Error::data("the row has a column _id outside its key, but the document's _id holds the key")
+                .with_remedy("Rename or exclude the column at the source, or unwrap the rows and use ReplaceField."));
         }
         Ok(row)
     }

@@ -103,7 +103,18 @@ fn projected(mut id: Document, projection: &Projection) -> Result<Bson> {
         return Err(Error::data("the id's projection leaves an empty document, so records would overwrite each other")
             .with_remedy("List fields that every record has. Write name.** for a whole nested document."));
     }
+    if id.values().all(has_only_nulls) {
+        return Err(Error::data("all fields of the id are null, so records would overwrite each other")
+            .with_remedy("List a field that is never null, or skip with errors.tolerance=all."));
+    }
     Ok(id.into())
+}
+
+fn has_only_nulls(value: &Bson) -> bool {
+    match value {
+        Bson::Document(document) => document.values().all(has_only_nulls),
+        value => *value == Bson::Null,
+    }
 }
 
 fn has_empty_document(document: &Document) -> bool {

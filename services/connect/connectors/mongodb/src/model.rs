@@ -85,7 +85,7 @@ impl Strategies {
 
         let Some(value) = &documents.value else { return self.tombstone(record, &documents) };
         if self.overwrites_id || !value.contains_key(ID) {
-            let id = self.id.generate(record, &documents)?;
+            let id = self.generate_id(self.write.lookup(), record, &documents)?;
             documents.value.as_mut().expect("the record is no tombstone").insert(ID, id);
         }
 
@@ -126,7 +126,21 @@ impl Strategies {
                 "Set {DELETES}=true, or drop tombstones with the transform Filter and the predicate RecordIsTombstone."
             )));
         };
-        Statement::delete(self.filter(lookup, Some(self.id.generate(record, documents)?))?)
+        Statement::delete(self.filter(lookup, Some(self.generate_id(lookup, record, documents)?))?)
+    }
+
+    fn generate_id(&self, lookup: Lookup, record: &Record, documents: &Documents) -> Result<Bson> {
+        let id = self.id.generate(record, documents)?;
+        if lookup == Lookup::BusinessKey
+            && let IdStrategy::Partial(part, projection) = &self.id
+            && let Some(path) = projection.missing_path(&id)
+        {
+            let cause = format!("the {part} lacks {path}, so its business key would match other records' documents");
+            return Err(
+                Error::data(cause).with_remedy("Send the field even if it is null, or skip with errors.tolerance=all.")
+            );
+        }
+        Ok(id)
     }
 
     fn filter(&self, lookup: Lookup, id: Option<Bson>) -> Result<Filter> {

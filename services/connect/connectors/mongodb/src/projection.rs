@@ -30,6 +30,14 @@ impl Projection {
             }
         }
     }
+
+    /// The first path of an allow list that names a field which `value` lacks.
+    pub(crate) fn missing_path(&self, value: &Bson) -> Option<String> {
+        match self {
+            Self::Allow(paths) => paths.iter().find(|path| lacks(value, path)).map(|path| path.join(".")),
+            Self::Block(_) => None,
+        }
+    }
 }
 
 /// Removes the fields that are null, at every level.
@@ -84,6 +92,13 @@ fn block(document: &mut Document, path: &[String]) {
             }
         }
     }
+}
+
+/// Follows a path up to its first wildcard, or to a value that is no document.
+fn lacks(value: &Bson, path: &[String]) -> bool {
+    let Some(document) = value.as_document() else { return false };
+    let Some((step, rest)) = path.split_first() else { return false };
+    !step.ends_with('*') && document.get(step).is_none_or(|inner| lacks(inner, rest))
 }
 
 fn has_prefix(name: &str, step: &str) -> bool {

@@ -5,6 +5,7 @@ use highwater_connect_api::{Access, Config, Connector, Data, ErrorKind, Hosts, R
 use mongodb::bson::{Bson, Document, RawDocumentBuf, doc, rawdoc};
 
 use crate::convert::Documents;
+use crate::model::Model;
 use crate::projection::Projection;
 use crate::{MongoConnector, extended_json, keys, response};
 
@@ -22,6 +23,50 @@ fn problems(key: &str, value: &str) -> String {
 fn convert(value: Value) -> Result<Document, String> {
     let record = Record::new("orders".into(), Data::NULL, Data::schemaless(value));
     Documents::of(&record).map(|documents| documents.value.unwrap()).map_err(|error| error.cause)
+}
+
+/// Why a record with this JSON is rejected, if it is.
+fn rejection(properties: &[(&str, &str)], key: &str, value: Option<&str>) -> Option<String> {
+    let properties = properties.iter().copied().chain([("database", "shop")]);
+    let config = Config::new(properties.map(|(key, value)| (key.into(), value.into())).collect(), keys::KEYS).unwrap();
+    let data = |json: &str| Data::schemaless(Value::String(json.to_owned()));
+    let record = Record::new("orders".into(), data(key), value.map_or(Data::NULL, data));
+
+    let statement = Model::new(&config).unwrap().statement(&record, Documents::of(&record).unwrap());
+    statement.err().map(|error| error.cause)
+}
+
+/// A filter on only some of the key's fields replaced or deleted the document of another key.
+#[test]
+fn an_incomplete_business_key_is_rejected() {
+    let properties = [
+        ("document.id.strategy", "PartialKeyStrategy"),
+        ("key.projection.type", "allowlist"),
+        ("key.projection.list", "a,b.x,b.y.**,extra*"),
+        ("writemodel.strategy", "ReplaceOneBusinessKeyStrategy"),
+        ("delete.on.null.values", "true"),
+    ];
+    for value in [Some(r#"{"v": 1}"#), None] {
+        assert_eq!(rejection(&properties, r#"{"a": null, "b": {"x": 1, "y": {"z": 1}}}"#, value), None);
+        for (key, expected) in [
+            (r#"{"a": 1}"#, "lacks b.x"),
+            (r#"{"a": 1, "b": {"x": 1}}"#, "lacks b.y"),
+            (r#"{"a": null, "b": {"x": null, "y": null}}"#, "are null"),
+        ] {
+            assert!(rejection(&properties, key, value).unwrap().contains(expected), "{key}");
+        }
+    }
+
+    // An `_id` is compared as a whole, so it may lack fields.
+    assert_eq!(rejection(&properties[..3], r#"{"a": 1}"#, Some("{}")), None);
+}
+
+#[test]
+fn a_column_named_like_the_id_is_rejected_outside_the_key() {
+    let properties = [("change.data.capture.handler", "MysqlHandler")];
+    let event = Some(r#"{"op": "c", "after": {"id": 1, "_id": 2}}"#);
+    assert!(rejection(&properties, r#"{"id": 1}"#, event).unwrap().contains("outside its key"));
+    assert_eq!(rejection(&properties, r#"{"_id": 2}"#, event), None);
 }
 
 #[test]
