@@ -94,6 +94,7 @@ def a_schema_becomes_the_mapping_unless_a_template_has_one(it):
     found = {name: field.get("type") for name, field in mappings["typed"]["mappings"]["properties"].items()}
     assert found == {"small": "short", "day": "date", "at": "date", "price": "double", "raw": "binary", "tags": "text",
                      "names": None, "pairs": None}, found
+    assert mappings["typed"]["mappings"]["properties"]["at"]["format"].startswith("epoch_millis||")
     assert mappings["own"]["mappings"] == own
 
 

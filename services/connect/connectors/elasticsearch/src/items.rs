@@ -50,6 +50,10 @@ pub(crate) fn id(record: &Record, origin: &Origin, position: &Position, settings
     }
 
     let cause = match &record.key.value {
+        Value::String(key) if key.contains(char::REPLACEMENT_CHARACTER) => {
+            return Err(Error::data("the key has U+FFFD, which replaces invalid text, so other keys may get its id")
+                .with_remedy("Set key.converter to the keys' format, such as IntegerConverter or AvroConverter."));
+        }
         Value::String(key) if (1..=ID_BYTES_MAX).contains(&key.len()) => return Ok(key.clone()),
         Value::String(key) => format!("the key has {} bytes, and an id must have 1 to {ID_BYTES_MAX}", key.len()),
         key => match integer(key) {

@@ -10,6 +10,8 @@ const DEPTH_MAX: usize = 20;
 const TYPES_MAX: usize = 10_000;
 /// The longest string that is also indexed as a keyword, as in the server's dynamic mappings.
 const KEYWORD_CHARS_MAX: usize = 256;
+/// The server's default has the opposite order, and so reads a number of four digits as a year.
+const MILLISECONDS_FIRST: &str = "epoch_millis||strict_date_optional_time";
 
 struct Mapper<'a> {
     schema: &'a Schema,
@@ -43,7 +45,8 @@ impl Mapper<'_> {
             Kind::Float32 => leaf("float"),
             Kind::Float64 | Kind::Decimal { .. } => leaf("double"),
             Kind::Bytes => leaf("binary"),
-            Kind::Date | Kind::Time | Kind::Timestamp => leaf("date"),
+            Kind::Date => leaf("date"),
+            Kind::Time | Kind::Timestamp => Some(json!({"type": "date", "format": MILLISECONDS_FIRST})),
             Kind::String | Kind::Enum(_) => {
                 let keyword = json!({"type": "keyword", "ignore_above": KEYWORD_CHARS_MAX});
                 Some(json!({"type": "text", "fields": {"keyword": keyword}}))

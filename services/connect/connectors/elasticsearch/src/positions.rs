@@ -196,10 +196,10 @@ impl Entry {
                 self.revision = Some(reply.seq_no.zip(reply.primary_term).ok_or_else(unexpected_response)?);
                 Ok(())
             }
-            409 => Err(Error::failed(format_args!("another task has taken over {partition}, or a response was lost"))
-                .with_remedy(
-                    "If this recurs, give connectors of equal names in different clusters their own indices.",
-                )),
+            409 => Err(Error::failed(format_args!(
+                "another task has taken over {partition}, a response was lost, or this index was deleted"
+            ))
+            .with_remedy("If this recurs, give connectors of equal names in different clusters their own indices.")),
             status => Err(reply.error.unwrap_or_default().with_status(status)),
         }
     }

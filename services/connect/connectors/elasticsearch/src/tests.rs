@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use highwater_base::ids::PartitionIndex;
+use highwater_connect_api::model::{Field, Kind, SchemaBuilder};
 use highwater_connect_api::{
     Data, Error, ErrorKind, Flush, Hosts, Origin, Record, Rejections, Sink, SinkBatch, TopicPartition, restore,
 };
@@ -278,5 +279,24 @@ fn a_topic_names_exactly_one_index() {
     assert_eq!(settings.target_of("_Shop:Orders").unwrap(), "shop_orders");
     for topic in ["a,b", "a*", "__all", "..", "a/b", "<a-{now}>", "", "highwater-connect-positions"] {
         assert_eq!(settings.target_of(topic).unwrap_err().kind, ErrorKind::Data, "{topic}");
+    }
+}
+
+/// `StringConverter` reads different binary keys as the same text, and their documents overwrote each other.
+#[test]
+fn a_key_that_was_not_valid_text_is_rejected() {
+    check(&[], "a\u{fffd}é", vec![], &["a@0 é@2"], &[1]);
+}
+
+/// A timestamp of 2020 ms was indexed as the year 2020.
+#[test]
+fn a_time_is_mapped_as_milliseconds_before_any_other_format() {
+    for kind in [Kind::Time, Kind::Timestamp] {
+        let mut builder = SchemaBuilder::default();
+        let id = builder.declare("event");
+        builder.define(id, vec![Field::new("at", kind)]);
+
+        let mapping = mapping::of(&builder.finish(Kind::Struct(id)), true).unwrap();
+        assert_eq!(mapping["properties"]["at"]["format"], "epoch_millis||strict_date_optional_time");
     }
 }
