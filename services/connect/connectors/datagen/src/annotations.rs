@@ -13,6 +13,7 @@ use crate::rule::{Rule, Rules};
 use crate::text::Text;
 
 const DEFAULT_LENGTHS: Range<usize> = 8..16;
+const RANDOM_UUID: &str = "[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}";
 
 /// `json` is the canonical form of the Avro schema that `schema` was made from.
 pub(crate) fn compile(schema: &Schema, json: &Json) -> Result<Rules> {
@@ -35,6 +36,9 @@ impl Compiler<'_> {
         }
         let properties = member(json, "arg.properties");
         if *kind == Kind::String {
+            if *properties == Json::Null && member(json, "logicalType").as_str() == Some("uuid") {
+                return Text::matching(RANDOM_UUID, None).map(Rule::Text);
+            }
             return self.string(properties);
         }
 

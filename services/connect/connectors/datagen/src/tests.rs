@@ -53,6 +53,7 @@ fn values_obey_their_properties() {
             annotated("string", json!({"regex": r"\d+(a|bc)", "length": 4, "prefix": "x"})),
             r#"String\("x[0-9]{2}([0-9]a|bc)"\)"#,
         ),
+        (json!({"type": "string", "logicalType": "uuid"}), r#"String\("[0-9a-f]{8}(-[0-9a-f]{4}){4}[0-9a-f]{8}"\)"#),
         (annotated("boolean", json!({"odds": 1})), r"Boolean\(true\)"),
         (json!(["null", annotated("long", json!({"options": [7]}))]), r"Null|Int64\(7\)"),
         (json!(["int", "null", "boolean"]), r"Null|Struct\(\[(Int32.*, Null|Null, Boolean.*)\]\)"),
