@@ -64,8 +64,12 @@ pub(super) fn parse(bytes: &[u8], charset: Charset) -> Result<Option<Json>> {
         return Ok(None);
     }
     let json = Json::parse(&text).map_err(|error| {
-        Error::data(format_args!("invalid JSON: {error}"))
-            .with_remedy("Correct it, or set errors.tolerance=all to skip it.")
+        // A truncated value can take the next line for its continuation.
+        let cause = match text.trim_end().lines().count() {
+            1 => format!("invalid JSON: {error}"),
+            lines => format!("invalid JSON that spans {lines} lines: {error}"),
+        };
+        Error::data(cause).with_remedy("Correct it, or set errors.tolerance=all to skip it.")
     })?;
     Ok(Some(json))
 }

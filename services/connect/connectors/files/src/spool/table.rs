@@ -128,7 +128,10 @@ impl Table {
         let cells = self.dialect.fields(row)?;
         let has_value = |column: &usize| cells[*column].as_ref().is_some_and(|cell| !cell.trim().is_empty());
         let mut filled = (0..cells.len()).filter(has_value).peekable();
-        if filled.peek().is_none() {
+
+        // Writers quote the empty value of a single column to distinguish it from a blank line.
+        let is_quoted_empty = self.names.len() == 1 && cells == [Some(String::new())];
+        if filled.peek().is_none() && !is_quoted_empty {
             return Ok(None);
         }
         if cells.len() < self.names.len() {

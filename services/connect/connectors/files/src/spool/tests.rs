@@ -211,6 +211,12 @@ fn a_file_with_skipped_records_is_kept_in_the_error_folder() {
 }
 
 #[test]
+fn the_error_for_a_truncated_value_counts_the_lines_that_it_takes() {
+    let error = read(Format::Json, &[], "{\"a\":\n{\"a\":6}\n{\"a\":7}\n").unwrap_err();
+    assert!(error.cause.contains("spans 2 lines"), "{error}");
+}
+
+#[test]
 fn a_file_that_may_lack_its_header_raises_a_warning() {
     let mut spool = Spool::new(Format::Csv, &[]);
     for (content, warnings) in [("n\n1\n", 0), ("n\n2\n", 0), ("3\n", 1)] {
@@ -224,6 +230,7 @@ fn a_file_that_may_lack_its_header_raises_a_warning() {
 fn files_are_read_as_people_save_them() {
     let cases = [
         (Format::Csv, "sep=;\r\n\r\na;b;\r\n\"x\n\";1,5;\r\n;;\r\né;", r"{a:x\n,b:1,5} {a:é,b:}"),
+        (Format::Csv, "a\n1\n\"\"\n\n2", "{a:1} {a:} {a:2}"),
         (Format::Csv, "a,b", ""),
         (Format::Csv, "", ""),
         (Format::Json, "[\n {\"a\": 1.10},\n {\"b\":\n [\"}\\\\\"]}\n]\n", r"{a:1.10} {a:null,b:['}\\\\']}"),
