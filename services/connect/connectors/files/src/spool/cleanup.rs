@@ -4,7 +4,7 @@
 //! that no writer uses, and checked there. A claimed file that stays behind is listed under its original name.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Seek};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
@@ -39,6 +39,19 @@ pub(super) fn clean_up(input: &Input, settings: &Settings) -> Result<bool> {
     let claimed = with_suffix(&settings.input_folder.join(&input.name), CLAIM_SUFFIX);
     remove(input, &allowed_path(&settings.access, claimed)?, target.as_deref())
         .map_err(|error| explain(&error).about(format_args!("{}: cannot {action}", input.path.display())))
+}
+
+/// Copies an open file to `error.path` if it has been deleted, and returns the copy's path.
+pub(super) fn maybe_restore(input: &Input, settings: &Settings) -> Result<Option<PathBuf>> {
+    // On NFS, a deleted file keeps a link while it is open.
+    if settings.policy != Policy::Delete && input.metadata()?.nlink() > 0 {
+        return Ok(None);
+    }
+
+    let target = allowed_path(&settings.access, unused_path(&settings.error_folder, input, settings))?;
+    fs::create_dir_all(target.parent().unwrap_or(&settings.error_folder)).map_err(|error| explain(&error))?;
+    copy_file(&input.file, &target).map_err(|error| explain(&error))?;
+    Ok(Some(target))
 }
 
 pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
@@ -88,19 +101,24 @@ fn remove(input: &Input, claimed: &Path, target: Option<&Path>) -> io::Result<bo
     Ok(true)
 }
 
-fn move_file(mut file: &File, from: &Path, to: &Path) -> io::Result<()> {
+fn move_file(file: &File, from: &Path, to: &Path) -> io::Result<()> {
     match fs::rename(from, to) {
         Err(error) if error.kind() == ErrorKind::CrossesDevices => {}
         outcome => return outcome.and_then(|()| sync_parent(to)),
     }
 
+    copy_file(file, to)?;
+    fs::remove_file(from)
+}
+
+fn copy_file(mut file: &File, to: &Path) -> io::Result<()> {
+    file.rewind()?;
     let mut copy = File::options().write(true).create_new(true).mode(file.metadata()?.mode() & 0o777).open(to)?;
     if let Err(error) = io::copy(&mut file, &mut copy).and_then(|_| copy.sync_all()) {
         fs::remove_file(to)?;
         return Err(error);
     }
-    sync_parent(to)?;
-    fs::remove_file(from)
+    sync_parent(to)
 }
 
 fn sync_parent(path: &Path) -> io::Result<()> {

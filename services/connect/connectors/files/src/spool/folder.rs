@@ -19,6 +19,8 @@ use crate::explain;
 const CANDIDATES_MAX: usize = 10_000;
 /// The output of `export > file` stays empty until the program has its first result.
 const EMPTY_AGE_MIN: Duration = Duration::from_secs(60);
+/// Of the 255 bytes that a file name may have, the cleanup needs up to 14 for a suffix.
+const NAME_BYTES_MAX: usize = 241;
 
 /// A file as it was listed.
 pub(super) struct Candidate {
@@ -134,10 +136,13 @@ impl<'a> Listing<'a> {
 
     fn obstacle(&self, path: &Path, metadata: &Metadata) -> Option<String> {
         let marker = with_suffix(path, &self.settings.marker_suffix);
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
         if !metadata.is_file() {
             Some("it is a link, a pipe or a device. Replace it by a regular file.".to_owned())
         } else if path.to_str().is_none() {
             Some("its name is not UTF-8. Rename it.".to_owned())
+        } else if name.strip_suffix(CLAIM_SUFFIX).unwrap_or(&name).len() > NAME_BYTES_MAX {
+            Some(format!("its name is longer than {NAME_BYTES_MAX} bytes. Rename it."))
         } else {
             marker.exists().then(|| format!("{} exists. Delete that once the file is complete.", marker.display()))
         }

@@ -8,7 +8,7 @@ use highwater_connect_api::{
     Error, Result, SourceBatch, SourceOffset, SourceOffsets, SourcePartition, WarningKind, Warnings,
 };
 
-use super::cleanup::clean_up;
+use super::cleanup::{clean_up, maybe_restore};
 use super::folder::{Candidate, Listing, is_old_enough};
 use super::input::Input;
 use super::progress::{Progress, Version};
@@ -176,7 +176,7 @@ impl Spooler {
         self.check_columns(&input);
 
         match &input.failure {
-            Some(failure) if input.is_removed => self.warnings.raise(WarningKind::LostInput, &input.name, failure),
+            Some(failure) if input.is_removed => self.handle_late_failure(&input, failure),
             Some(failure) if self.settings.halts_on_error => self.halt = Some(failure.clone()),
             None if batch.is_some() && !input.progress.is_complete() => self.current = Some(input),
             None if input.is_removed => self.watch(input, now),
@@ -185,6 +185,16 @@ impl Spooler {
             Some(_) | None => self.finished.push(input),
         }
         Ok(batch.unwrap_or_default())
+    }
+
+    /// The open file may be the only copy of what was written after its cleanup.
+    fn handle_late_failure(&self, input: &Input, failure: &Error) {
+        let message = match maybe_restore(input, &self.settings) {
+            Ok(None) => failure.to_string(),
+            Ok(Some(copy)) => format!("copied to {}: {failure}", copy.display()),
+            Err(error) => format!("the deleted file cannot be copied to error.path ({error}): {failure}"),
+        };
+        self.warnings.raise(WarningKind::LostInput, &input.name, message);
     }
 
     fn check_columns(&mut self, input: &Input) {
@@ -218,7 +228,10 @@ impl Spooler {
 
             let has_grown = metadata.len() > input.progress.position;
             if has_grown {
-                let message = format!("{} has grown after its cleanup. Raise file.minimum.age.ms.", input.name);
+                let message = format!(
+                    "{} has grown after its cleanup. Unless you have edited it, raise file.minimum.age.ms.",
+                    input.name
+                );
                 self.warnings.raise(WarningKind::WeakDelivery, &input.name, message);
             }
             if has_grown && is_old_enough(&metadata, &self.settings, now) {

@@ -1,5 +1,7 @@
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::Write;
+use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
 use highwater_connect_api::{Properties, Warnings};
@@ -187,6 +189,29 @@ fn a_writer_may_append_at_any_step() {
     file.write_all(b"4\n").unwrap();
     assert_eq!(spool.drain().unwrap(), "1 22 3 4");
     assert_eq!(spool.warnings.active().len(), 1);
+}
+
+/// A writer continued a line of a deleted file, and the later rows existed nowhere.
+#[test]
+fn a_deleted_file_with_a_malformed_late_write_is_restored() {
+    let mut spool = Spool::new(Format::Lines, &[("cleanup.policy", "DELETE")]);
+    let mut file = spool.deliver("a", "1\n2");
+    spool.drain().unwrap();
+    assert_eq!(spool.count("input"), 0);
+
+    file.write_all(b"2\n3\n").unwrap();
+    assert_eq!(spool.drain().unwrap(), "1 2");
+    assert_eq!(fs::read_to_string(spool.path("error/a")).unwrap(), "1\n22\n3\n");
+}
+
+#[test]
+fn an_unusable_name_raises_a_warning_and_blocks_no_other_file() {
+    let mut spool = Spool::new(Format::Lines, &[]);
+    spool.deliver(&"a".repeat(252), "1\n");
+    fs::write(spool.path("input").join(OsStr::from_bytes(b"\xe9")), "2\n").unwrap();
+    spool.deliver(&"b".repeat(241), "3\n");
+    assert_eq!(spool.drain().unwrap(), "3");
+    assert_eq!(spool.warnings.active().len(), 2);
 }
 
 #[test]
