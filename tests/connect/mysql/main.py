@@ -5,6 +5,7 @@ import time
 import traceback
 from contextlib import ExitStack
 
+import divergence
 import operation
 import snapshot
 import stream
@@ -12,7 +13,7 @@ from capture import WORKER, Capture
 from databases import BinlogMariaDb, MySql
 from servers import Broker, Worker
 
-CHECKS = [*stream.CHECKS, *snapshot.CHECKS, *operation.CHECKS]
+CHECKS = [*stream.CHECKS, *snapshot.CHECKS, *operation.CHECKS, *divergence.CHECKS]
 
 
 def has_passed(check, server, broker, worker):

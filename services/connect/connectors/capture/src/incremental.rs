@@ -197,6 +197,15 @@ impl<W> Incremental<W> {
         self.held = None;
     }
 
+    /// Returns to the first row of a table, if it is being read.
+    pub fn start_over(&mut self, table: &str) {
+        if let Some(request) = self.state.queue.front_mut().filter(|request| request.table == table) {
+            request.after = None;
+            request.last = None;
+            self.held = None;
+        }
+    }
+
     /// Adds the held chunk to the batch. Returns the table's name if that completes a snapshot without a condition.
     pub fn release(&mut self, batch: &mut Batch) -> Result<Option<String>> {
         let Some(Held { chunk, current, .. }) = self.held.take() else { return Ok(None) };

@@ -13,8 +13,8 @@ use tokio::time::{Instant, timeout_at};
 pub use self::event::{Content, Fields, Group, Operation, Rows, Stamp, Statement};
 use self::framing::{Framing, Held};
 pub use self::framing::{Outcome, Step};
-pub use self::reader::OpenError;
 use self::reader::Reader;
+pub use self::reader::{OpenError, check_continuity};
 use crate::connection::OUTAGE_REMEDY;
 use crate::offset::{Checkpoint, Offset, Position};
 use crate::shared::Shared;
@@ -53,6 +53,10 @@ impl Binlog {
     /// The end of the last event received. It is the end of a transaction when [`Step::End`] is returned.
     pub fn position(&self) -> &Position {
         &self.reader.position
+    }
+
+    pub fn file_created(&self) -> Option<u32> {
+        self.reader.file_created
     }
 
     pub fn is_idle(&self) -> bool {

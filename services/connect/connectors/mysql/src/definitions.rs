@@ -26,6 +26,7 @@ pub struct Shown {
 ///
 /// No other replication connection of the task may be open.
 pub async fn adopt(shared: &mut Shared, at: &Checkpoint) -> std::result::Result<Vec<(TableName, String)>, OpenError> {
+    let is_first = shared.history.catalog().databases().next().is_none();
     let sql = "SELECT schema_name, default_character_set_name FROM information_schema.schemata";
     let rows = shared.connection.query(sql).await?;
     let mut databases: BTreeMap<_, _> = rows.iter().map(|row| (row.text(0), row.text(1))).collect();
@@ -43,6 +44,9 @@ pub async fn adopt(shared: &mut Shared, at: &Checkpoint) -> std::result::Result<
     }
     let mut statements = Vec::new();
     for (name, shown) in tables {
+        if !is_first && shared.history.catalog().table(&name).is_none() {
+            shared.note_late_table(&name);
+        }
         if shared.history.catalog().table(&name).is_none_or(|known| !known.has_same_columns(&shown.definition)) {
             shared.history.define(&name, shown.definition);
             statements.push((name, shown.ddl));

@@ -3,7 +3,7 @@
 //! Each table and each database has an offset of its own, which is committed with the records and written only when it
 //! changes. DDL that runs while the connector is stopped is therefore applied at its place in the binlog.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_connect_api::{Object, Result, SourceOffset, SourcePartition};
 use serde_json::{Value, json};
@@ -15,11 +15,16 @@ pub struct History {
     prefix: String,
     catalog: Catalog,
     unread: BTreeSet<TableName>,
+    gaps: BTreeMap<TableName, String>,
+    /// The tables that the filters of the previous task left out.
+    excluded: BTreeSet<TableName>,
     /// The tables and databases whose offsets are to be written.
     changed_tables: BTreeSet<TableName>,
     changed_databases: BTreeSet<String>,
     /// Whether missing definitions have been looked for since the last DDL.
     pub has_searched: bool,
+    /// Whether definitions or gaps have changed since the warnings were updated.
+    pub needs_report: bool,
 }
 
 impl History {
@@ -28,9 +33,12 @@ impl History {
             prefix: prefix.to_owned(),
             catalog: Catalog::default(),
             unread: BTreeSet::new(),
+            gaps: BTreeMap::new(),
+            excluded: BTreeSet::new(),
             changed_tables: BTreeSet::new(),
             changed_databases: BTreeSet::new(),
             has_searched: false,
+            needs_report: true,
         }
     }
 
@@ -46,6 +54,12 @@ impl History {
             let name = TableName::new(database, table);
             if offset.get("unread") == Some(&Value::Bool(true)) {
                 self.unread.insert(name.clone());
+            }
+            if offset.get("excluded") == Some(&Value::Bool(true)) {
+                self.excluded.insert(name.clone());
+            }
+            if let Some(reason) = offset.get("snapshot_needed").and_then(Value::as_str) {
+                self.gaps.insert(name.clone(), reason.to_owned());
             }
             if let Some(definition) = nested(offset, "definition")? {
                 self.catalog.insert(name, definition);
@@ -65,6 +79,33 @@ impl History {
         &self.unread
     }
 
+    /// The tables that need a snapshot, with the reasons.
+    pub fn gaps(&self) -> &BTreeMap<TableName, String> {
+        &self.gaps
+    }
+
+    pub fn open_gap(&mut self, name: &TableName, reason: &str) {
+        self.gaps.insert(name.clone(), reason.to_owned());
+        self.changed_tables.insert(name.clone());
+        self.needs_report = true;
+    }
+
+    pub fn close_gap(&mut self, qualified_name: &str) {
+        if let Some(name) = self.gaps.keys().find(|name| name.to_string() == qualified_name).cloned() {
+            self.gaps.remove(&name);
+            self.changed_tables.insert(name);
+            self.needs_report = true;
+        }
+    }
+
+    /// Compares the filters with those of the previous task. Returns the tables that they have gained.
+    pub fn apply_filters(&mut self, is_captured: impl Fn(&TableName) -> bool) -> Vec<TableName> {
+        let excluded = std::mem::take(&mut self.excluded);
+        let known = self.catalog.tables().map(|(name, _)| name);
+        self.changed_tables.extend(known.filter(|name| is_captured(name) == excluded.contains(*name)).cloned());
+        excluded.into_iter().filter(is_captured).collect()
+    }
+
     pub fn clear(&mut self) {
         let catalog = std::mem::take(&mut self.catalog);
         self.changed_tables.extend(catalog.tables().map(|(name, _)| name.clone()));
@@ -74,6 +115,7 @@ impl History {
 
     pub fn define(&mut self, name: &TableName, definition: TableDefinition) {
         self.catalog.insert(name.clone(), definition);
+        self.needs_report = true;
         self.changed_tables.insert(name.clone());
     }
 
@@ -110,6 +152,7 @@ impl History {
         let mut vacated = BTreeSet::new();
         for change in &changes {
             self.has_searched = false;
+            self.needs_report = true;
             self.changed_tables.extend(tables_of(change).into_iter().cloned());
             match change {
                 Change::Renamed { from, to } => {
@@ -119,7 +162,9 @@ impl History {
                     vacated.insert(from);
                     vacated.remove(to);
                 }
-                Change::Dropped(name) => self.mark_read(name),
+                Change::Dropped(name) => {
+                    vacated.insert(name);
+                }
                 Change::Database(name) => {
                     self.changed_databases.insert(name.clone());
                 }
@@ -128,12 +173,13 @@ impl History {
         }
         for name in vacated {
             self.mark_read(name);
+            self.gaps.remove(name);
         }
         Ok(changes)
     }
 
     /// The offsets that have changed since the last call.
-    pub fn take_offsets(&mut self) -> Vec<SourceOffset> {
+    pub fn take_offsets(&mut self, is_captured: impl Fn(&TableName) -> bool) -> Vec<SourceOffset> {
         let server = ("server", self.prefix.as_str());
         let mut offsets = Vec::new();
         for name in std::mem::take(&mut self.changed_databases) {
@@ -148,6 +194,12 @@ impl History {
             let mut offset = Object::new();
             if let Some(definition) = self.catalog.table(&name) {
                 offset.insert("definition".into(), json!(definition).to_string().into());
+                if !is_captured(&name) {
+                    offset.insert("excluded".into(), true.into());
+                }
+            }
+            if let Some(reason) = self.gaps.get(&name) {
+                offset.insert("snapshot_needed".into(), reason.as_str().into());
             }
             if self.unread.contains(&name) {
                 offset.insert("unread".into(), true.into());

@@ -12,6 +12,7 @@
 mod binlog;
 mod chunks;
 mod connection;
+mod coverage;
 mod ddl;
 mod definitions;
 mod envelope;

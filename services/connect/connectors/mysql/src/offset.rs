@@ -14,6 +14,9 @@ use serde_json::{Value, json};
 use crate::gtid::GtidSet;
 use crate::snapshot::Progress;
 
+/// Where the first event of a binlog file starts.
+pub const FIRST_EVENT_POS: u64 = 4;
+
 /// Determines the next record, together with the table definitions.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Offset {
@@ -46,6 +49,9 @@ pub struct Checkpoint {
     /// The UUID or id of the server whose binlog has the position.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub binlog_server: Option<String>,
+    /// When the position's file was created, in seconds. After a reset, another file has its name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file_created: Option<u32>,
 }
 
 /// A place in one server's binlog.

@@ -118,7 +118,7 @@ impl Server {
         } else {
             (self.variable("gtid_mode") == "ON").then(|| status.text(4).try_into()).transpose()?
         };
-        Ok(Checkpoint { position, gtids, binlog_server: Some(self.identity().to_owned()) })
+        Ok(Checkpoint { position, gtids, binlog_server: Some(self.identity().to_owned()), file_created: None })
     }
 
     /// The tables that the user can see, the smallest first.

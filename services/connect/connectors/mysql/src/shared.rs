@@ -1,7 +1,7 @@
 //! The state that the snapshots and the stream all use.
 
-use highwater_connect_api::{Context, Result, SourceOffsets, WarningKind};
-use highwater_connect_capture::incremental::{self, Incremental};
+use highwater_connect_api::{Context, Result, SourceOffsets};
+use highwater_connect_capture::incremental::Incremental;
 
 use crate::binlog::Statement;
 use crate::connection::Connection;
@@ -73,17 +73,6 @@ impl Shared {
 
     pub async fn list_tables(&mut self) -> Result<Vec<TableName>> {
         self.server.tables(&mut self.connection).await
-    }
-
-    /// Warns that a table has rows that its topic lacks.
-    pub fn ask_for_snapshot(&self, table: &TableName, reason: &str) {
-        let table = table.to_string();
-        let remedy = incremental::remedy(&self.context.connector, &table);
-        self.context.warnings.raise(
-            WarningKind::SnapshotNeeded,
-            &table,
-            format_args!("Table {table} {reason}. {remedy}"),
-        );
     }
 }
 

@@ -4,21 +4,18 @@ use std::collections::BTreeSet;
 
 use highwater_connect_api::{Error, Object, Record, Result, WarningKind};
 
-use crate::binlog::OpenError;
+use crate::binlog::{OpenError, check_continuity};
 use crate::connection::malformed;
 use crate::definitions;
 use crate::envelope::Provenance;
 use crate::gtid::GtidSet;
-use crate::offset::{Checkpoint, Offset, Position};
+use crate::offset::{Checkpoint, FIRST_EVENT_POS, Offset, Position};
 use crate::schema::Change;
 use crate::server::mariadb_gtids;
 use crate::settings::SnapshotMode;
 use crate::shared::Shared;
 use crate::snapshot::Progress;
 use crate::stream::Stream;
-
-/// Where the first event of a binlog file starts.
-const FIRST_EVENT_POS: u64 = 4;
 
 pub struct Start {
     pub offset: Offset,
@@ -67,10 +64,16 @@ impl Start {
     async fn resume(shared: &mut Shared, stored: &Object) -> std::result::Result<Self, OpenError> {
         let mode = shared.settings.snapshot_mode;
         let mut offset = Offset::parse(stored)?;
+        if shared.streams() {
+            check_continuity(shared, &offset.resume).await?;
+        }
         if offset.resume.binlog_server.is_none() && shared.streams() {
             take_over(shared, stored, &mut offset.resume).await?;
         }
 
+        for name in shared.history.apply_filters(|name| shared.settings.captures(name)) {
+            shared.note_late_table(&name);
+        }
         let tables = shared.list_tables().await?;
         let catalog = shared.history.catalog();
         let lacks_tables = tables.iter().any(|name| shared.settings.decodes(name) && catalog.table(name).is_none());
@@ -122,6 +125,7 @@ async fn begin_snapshot(shared: &mut Shared, is_repeat: bool) -> Result<Progress
     for name in shared.list_tables().await? {
         if shared.settings.snapshots(&name) {
             shared.history.mark_unread(&name);
+            shared.history.close_gap(&name.to_string());
         }
     }
     Ok(Progress::new(is_repeat || !shared.has_exact_views()))
@@ -151,7 +155,7 @@ async fn first_checkpoint(shared: &mut Shared) -> Result<Checkpoint> {
         Some(_) => Some(GtidSet::try_from(connection.query_one("SELECT @@GLOBAL.gtid_purged").await?.text(0))?),
         None => None,
     };
-    Ok(Checkpoint { position, gtids, binlog_server: end.binlog_server })
+    Ok(Checkpoint { position, gtids, ..end })
 }
 
 /// Completes an offset that Debezium or a user has written.

@@ -216,6 +216,7 @@ impl Stream {
         }
         resume.position.file.clone_from(&position.file);
         resume.position.pos = position.pos;
+        resume.file_created = self.binlog.file_created();
     }
 }
 

@@ -33,7 +33,11 @@ impl Table {
         let columns = &definition.columns;
         let primary_key = definition.primary_key();
         let key_columns = key_columns(common, &qualified_name, definition)?;
-        let is_allowed = |index: &usize| common.columns.allows(&format!("{name}.{}", columns[*index].name));
+        let is_allowed = |index: &usize| {
+            let column = &columns[*index];
+            let names = column.former_names.iter().chain([&column.name]).map(String::as_str);
+            common.columns.allows_column(std::slice::from_ref(&qualified_name), names)
+        };
         let value_columns: Vec<_> = (0..columns.len()).filter(is_allowed).collect();
         let is_used = |index| {
             has_signals || [&value_columns, &key_columns, &primary_key].iter().any(|used| used.contains(&index))

@@ -70,8 +70,9 @@ impl Capture {
             self.read_changes(&mut batch).await?
         };
         self.maybe_add_heartbeat(&mut batch).await?;
+        self.shared.maybe_report_coverage();
 
-        let mut offsets = self.shared.history.take_offsets();
+        let mut offsets = self.shared.history.take_offsets(|name| self.shared.settings.captures(name));
         offsets.extend(self.shared.incremental.take_offset());
         if self.reported.as_ref() != Some(&self.offset) {
             self.reported = Some(self.offset.clone());
@@ -135,7 +136,7 @@ impl Capture {
         if stop == Stop::Target
             && let Some(table) = self.shared.incremental.release(batch)?
         {
-            self.shared.context.warnings.clear(WarningKind::SnapshotNeeded, &table);
+            self.shared.history.close_gap(&table);
         }
         Ok(stop == Stop::Full)
     }

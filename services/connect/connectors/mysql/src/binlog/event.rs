@@ -12,6 +12,7 @@ use crate::gtid::{Gtid, Source};
 
 const QUERY: u8 = 2;
 pub const ROTATE: u8 = 4;
+pub const FORMAT_DESCRIPTION: u8 = 15;
 const XID: u8 = 16;
 const EXECUTE_LOAD_QUERY: u8 = 18;
 const TABLE_MAP: u8 = 19;
@@ -28,7 +29,7 @@ const COMPRESSED_QUERY: u8 = 165;
 /// Events about files, the context of statements, and group replication. The driver unpacks type 40, a compressed
 /// transaction, and returns its events next.
 const WITHOUT_CHANGES: &[u8] =
-    &[3, ROTATE, 5, 9, 11, 13, 14, 15, 17, HEARTBEAT, 28, 35, 36, 37, 40, 41, 160, 161, 163, 164];
+    &[3, ROTATE, 5, 9, 11, 13, 14, FORMAT_DESCRIPTION, 17, HEARTBEAT, 28, 35, 36, 37, 40, 41, 160, 161, 163, 164];
 const IGNORABLE_FLAG: u16 = 0x80;
 const INFLATED_BYTES_MAX: u64 = 1 << 30;
 

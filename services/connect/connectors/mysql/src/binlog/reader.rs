@@ -9,9 +9,9 @@ use mysql_async::binlog::events::Event as RawEvent;
 use mysql_async::{BinlogStream, BinlogStreamRequest};
 use tokio::time::timeout;
 
-use super::event::{Event, Fields, HEARTBEAT, ROTATE, Stamp, lossy};
+use super::event::{Event, FORMAT_DESCRIPTION, Fields, HEARTBEAT, ROTATE, Stamp, lossy};
 use crate::connection::{Connection, OUTAGE_REMEDY, RESPONSE_TIMEOUT, explain, literal, malformed, timed_out};
-use crate::offset::{Checkpoint, Position};
+use crate::offset::{Checkpoint, FIRST_EVENT_POS, Position};
 use crate::server::Server;
 use crate::shared::Shared;
 
@@ -22,11 +22,15 @@ const CANNOT_READ_BINLOG: u16 = 1236;
 const DUPLICATE_SERVER_ID: u16 = 4052;
 const LOST_REMEDY: &str = "If the server is a replica that lags, wait. If the binlog is purged, connect to a server \
     that has it, or set snapshot.mode=when_needed for a new snapshot, and raise binlog_expire_logs_seconds.";
+const RESET_REMEDY: &str = "Set snapshot.mode=when_needed for a new snapshot. If the server's GTIDs still name the \
+    same transactions, remove binlog_server from the offset instead.";
 
 pub struct Reader {
     stream: BinlogStream,
     /// The end of the last event.
     pub position: Position,
+    /// The time of the first event of that file.
+    pub file_created: Option<u32>,
     /// Where the last event starts that has a place of its own. Those of a compressed transaction have none.
     start: u64,
     /// Whether the last event was a heartbeat, which the server sends when it has nothing else.
@@ -49,7 +53,8 @@ impl Reader {
 
         let opened = async {
             let stream = connection.driver.get_binlog_stream(request).await.map_err(explain)?;
-            let mut reader = Self { stream, position: Position::default(), start: 0, is_idle: false };
+            let mut reader =
+                Self { stream, position: Position::default(), file_created: None, start: 0, is_idle: false };
 
             // The file's name and its format description come first, unless the server rejects the request.
             for _ in 0..2 {
@@ -94,7 +99,11 @@ impl Reader {
         if header.event_type_raw() == ROTATE {
             let mut fields = Fields(without_checksum(raw));
             self.position = Position { pos: fields.integer(8)?, file: lossy(fields.0) };
+            self.file_created = None;
             return Ok(());
+        }
+        if header.event_type_raw() == FORMAT_DESCRIPTION {
+            self.file_created = Some(header.timestamp());
         }
 
         // The header has only 32 bits, and a large transaction can extend a file beyond them.
@@ -122,6 +131,31 @@ impl From<OpenError> for Error {
             OpenError::Lost(error) | OpenError::Other(error) => error,
         }
     }
+}
+
+/// Fails if the checkpoint's own server has another binlog now. After a reset or a restore it uses the same GTIDs and
+/// positions for other transactions, and accepts a request for them.
+pub async fn check_continuity(shared: &mut Shared, from: &Checkpoint) -> std::result::Result<(), OpenError> {
+    if from.binlog_server.as_deref() != Some(shared.server.identity()) || is_continued(shared, from).await? {
+        return Ok(());
+    }
+    let cause = format!("the binlog does not continue from {}: it was reset or restored", from.position);
+    Err(OpenError::Lost(Error::config(cause).with_remedy(RESET_REMEDY)))
+}
+
+async fn is_continued(shared: &mut Shared, from: &Checkpoint) -> Result<bool> {
+    let files = shared.connection.query("SHOW BINARY LOGS").await?;
+    let Some(file) = files.iter().find(|row| row.text(0) == from.position.file) else {
+        // The server itself reports whether a purged file is needed.
+        return Ok(shared.binlog_end().await?.has_reached(&from.position));
+    };
+    if file.number::<u64>(1)? < from.position.pos {
+        return Ok(false);
+    }
+
+    let position = Position { file: file.text(0), pos: FIRST_EVENT_POS };
+    let start = Checkpoint { position, ..Checkpoint::default() };
+    Ok(from.file_created.is_none() || Reader::open(shared, &start).await?.file_created == from.file_created)
 }
 
 /// Makes the request start at the checkpoint.

@@ -3,6 +3,8 @@
 //! The server does not execute them from left to right. Names of existing columns and conditions refer to the table before
 //! the statement, so `CHANGE a b INT, CHANGE b a INT` swaps two names. `AFTER` and new indexes refer to the new names.
 
+use std::collections::BTreeSet;
+
 use super::{Base, Column, ColumnType, Index, Literal, Session, SqlMode, TableDefinition, is_same_name};
 use crate::ddl::{Action, ColumnClause, Placement, Understood};
 use crate::types;
@@ -137,6 +139,7 @@ impl<'a> Alteration<'a> {
             is_nullable: true,
             default: None,
             original_name: None,
+            former_names: BTreeSet::new(),
             backfill: None,
         });
         self.changes_rows |= clause.is_auto_increment;
@@ -233,7 +236,7 @@ impl<'a> Alteration<'a> {
 
     /// Works out what has happened to the values of existing rows.
     fn compare_values(&mut self) -> Understood<()> {
-        let mut names = std::collections::BTreeSet::new();
+        let mut names = BTreeSet::new();
         for column in &mut self.table.columns {
             if !names.insert(column.name.to_lowercase()) {
                 return Err(format!("the column {} exists already", column.name));
@@ -259,6 +262,7 @@ impl<'a> Alteration<'a> {
 fn rename(column: &mut Column, name: &str) {
     if column.name != name {
         let old = std::mem::replace(&mut column.name, name.to_owned());
+        column.former_names.insert(old.clone());
         column.original_name.get_or_insert(old);
     }
 }

@@ -1,5 +1,6 @@
 //! The definition of one table. Its JSON is stored with the offsets, so the names of fields and variants must not change.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -42,6 +43,9 @@ pub struct Column {
     /// The name before the first rename. It identifies the column when its table replaces another.
     #[serde(default, skip_serializing_if = "is_default")]
     pub original_name: Option<String>,
+    /// All earlier names, under which the column lists still apply.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub former_names: BTreeSet<String>,
     /// The text of the value in the rows that are older than the column.
     #[serde(default, skip_serializing_if = "is_default")]
     pub backfill: Option<String>,
@@ -198,6 +202,7 @@ impl TableDefinition {
             let position = original.or_else(|| replaced.position(&column.name));
             if let Some(predecessor) = position.and_then(|position| unclaimed[position].take()) {
                 column.id = predecessor.id;
+                column.former_names.extend(predecessor.former_names.iter().cloned());
                 column.backfill = predecessor.backfill.clone().filter(|_| column.ty.is_like(&predecessor.ty));
             } else {
                 self.last_column_id += 1;

@@ -82,18 +82,21 @@ impl Emitter<'_> {
                 // An online migration replaces a table with a copy that has the same rows.
                 let is_swap = all.iter().any(|other| matches!(other, Change::Renamed { from, .. } if from == to));
                 let is_migration = is_swap && is_ghost(&from.table);
-                if !is_migration && !self.shared.history.unread().contains(to) {
+                let last_change = all.iter().rfind(|other| tables_of(other).contains(&to));
+                let is_temporary = matches!(last_change, Some(Change::Renamed { from, .. }) if from == to);
+                if !is_migration && !is_temporary && !self.shared.history.unread().contains(to) {
                     self.shared.ask_for_snapshot(to, &format!("was {from}, so its topic lacks the earlier rows"));
                 }
             }
-            Change::Dropped(name) => self.shared.context.warnings.clear(WarningKind::SnapshotNeeded, &name.to_string()),
-            Change::Defined(_) | Change::Unknown(_) | Change::Database(_) => {}
+            Change::Dropped(name) if !is_migration_leftover(&name.table) => self.warn_of_kept_rows(name, "dropped"),
+            Change::Dropped(_) | Change::Defined(_) | Change::Unknown(_) | Change::Database(_) => {}
         }
         Ok(())
     }
 
     fn truncate(&mut self, name: &TableName) -> Result<()> {
         if self.shared.settings.common.skip_counted("t", &self.shared.context.warnings) {
+            self.warn_of_kept_rows(name, "truncated while skipped.operations has t");
             return Ok(());
         }
         let Some(definition) = self.shared.history.catalog().table(name) else {
@@ -103,6 +106,14 @@ impl Emitter<'_> {
         let table = Table::new(name, definition, self.shared)?;
         self.send(&table, "t", [None, None], None);
         Ok(())
+    }
+
+    fn warn_of_kept_rows(&self, name: &TableName, event: &str) {
+        let message = format!(
+            "Table {name} was {event}. No record deletes the rows that it had. Empty its copies, and take a snapshot \
+             if it has new rows."
+        );
+        self.shared.context.warnings.raise(WarningKind::Other, &name.to_string(), message);
     }
 
     /// Reports a write in statement format. Its text is not shown, since it has users' values.
@@ -137,6 +148,11 @@ impl Emitter<'_> {
 /// Whether gh-ost or pt-online-schema-change gives its copies such a name.
 fn is_ghost(table: &str) -> bool {
     table.starts_with('_') && (table.ends_with("_gho") || table.ends_with("_new"))
+}
+
+/// Whether these tools drop a table of such a name when they end.
+fn is_migration_leftover(table: &str) -> bool {
+    is_ghost(table) || (table.starts_with('_') && ["_del", "_ghc", "_old"].iter().any(|end| table.ends_with(end)))
 }
 
 /// The first word of a statement in lower case, after comments and MariaDB's `SET STATEMENT ... FOR`.

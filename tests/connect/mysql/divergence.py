@@ -1,0 +1,99 @@
+"""A topic never stops mirroring its table in silence."""
+
+from snapshot import request_snapshot
+
+
+def expect_gaps(it, *tables):
+    def gaps():
+        warnings = [warning for task in it.worker.status(it.name)["tasks"] for warning in task.get("warnings", [])]
+        return [warning["message"].split()[1] for warning in warnings if warning["kind"] == "snapshot_needed"]
+
+    it.catch_up()
+    it.wait(f"gaps in {tables}", lambda: gaps() == [f"{it.name}.{table}" for table in tables])
+
+
+def a_gap_stays_until_its_table_is_read(it):
+    it.sql("CREATE TABLE other LIKE items")
+    it.start()
+    it.catch_up()
+    it.sql(*(f"ALTER TABLE {table} ADD twice int AS (id * 2) STORED" for table in ("items", "other")))
+    expect_gaps(it, "items", "other")
+    request_snapshot(it, f"{it.name}.items")
+    expect_gaps(it, "other")
+
+
+def a_gap_restarts_a_running_snapshot(it):
+    it.fill("items", range(300))
+    it.sql("CREATE TABLE signals (id serial, type text, data text)")
+    it.start({"snapshot.mode": "no_data", "incremental.snapshot.chunk.size": 2,
+              "signal.data.collection": f"{it.name}.signals"})
+    signal = "INSERT INTO signals (type, data) VALUES ('{}-snapshot', '{}')".format
+    it.sql(signal("execute", '{"data-collections": [".*items"]}'), "DO SLEEP(0.3)", signal("pause", ""))
+    it.catch_up()
+    assert 0 < len(it.events()) < 300, "the table must be partly read"
+
+    it.sql("ALTER TABLE items ADD twice int AS (id * 2) STORED", signal("resume", ""))
+    it.wait("all rows", lambda: sum("twice" in event["after"] for event in it.events()) == 300)
+    expect_gaps(it)
+
+
+def a_table_that_is_granted_or_included_later_has_a_gap(it):
+    user = "narrow@'127.0.0.1'"
+    it.sql("CREATE TABLE hidden LIKE items", f"CREATE USER {user} IDENTIFIED BY 'secret'",
+           f"GRANT RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {user}",
+           f"GRANT SELECT ON items TO {user}", f"GRANT SELECT ON marks TO {user}")
+    it.start({"database.user": "narrow", "table.include.list": ".*marks,.*hidden"})
+    it.expect_status(".*hidden in table.include.list matches no table")
+    expect_gaps(it)
+    with it.stopped():
+        it.sql(f"GRANT SELECT ON hidden TO {user}", "CREATE TABLE fresh LIKE items", f"GRANT SELECT ON fresh TO {user}")
+        it.put({"database.user": "narrow"})
+    expect_gaps(it, "hidden", "items")
+
+
+def shared_topics_and_kept_rows_raise_warnings(it):
+    it.start()
+    it.sql("CREATE TABLE `订单` LIKE items", "CREATE TABLE `用户` LIKE items", "TRUNCATE items")
+    it.expect_status("share the topic", "items was truncated")
+    it.sql("DROP TABLE `订单`")
+    it.expect_status("订单 was dropped")
+    it.wait("one table per topic", lambda: "share the topic" not in it.status())
+
+
+def an_excluded_column_stays_hidden_when_renamed(it):
+    it.start({"column.exclude.list": ".*items.secret"})
+    it.catch_up()
+    it.sql("ALTER TABLE items RENAME COLUMN n TO secret", "ALTER TABLE items CHANGE secret plain int")
+    it.fill("items", [1])
+    it.catch_up()
+    with it.stopped():
+        it.sql("CREATE TABLE _items_new (id int PRIMARY KEY, plain int)",
+               "RENAME TABLE items TO _items_old, _items_new TO items")
+        it.fill("items", [2])
+    it.catch_up()
+    assert [event["after"] for event in it.events()] == [{"id": 1}, {"id": 2}]
+
+
+def gtids_that_are_used_again_fail(it):
+    reset = "RESET MASTER" if it.is_mariadb else "RESET BINARY LOGS AND GTIDS"
+
+    def reset_binlog():
+        it.wait("no reader", lambda: "Binlog Dump" not in str(it.sql("SHOW PROCESSLIST")))
+        it.sql("DO SLEEP(1)", reset)
+
+    reset_binlog()
+    it.start()
+    it.catch_up()
+    with it.stopped():
+        reset_binlog()
+        # The same GTIDs end at the same position of a file with the same name.
+        it.sql("INSERT INTO marks VALUES (0)", "INSERT INTO items VALUES (1, 0)")
+    it.expect_status("FAILED", "reset or restored")
+    it.put({"snapshot.mode": "when_needed"})
+    it.wait("rows", it.events)
+    it.expect("r1")
+
+
+CHECKS = [a_gap_stays_until_its_table_is_read, a_gap_restarts_a_running_snapshot,
+          a_table_that_is_granted_or_included_later_has_a_gap, shared_topics_and_kept_rows_raise_warnings,
+          an_excluded_column_stays_hidden_when_renamed, gtids_that_are_used_again_fail]
