@@ -21,10 +21,15 @@ struct Mapper<'a> {
     visited: usize,
 }
 
-/// `{"properties":…}`, if the schema names its fields.
+/// The mapping of an index, if the schema names its fields.
 pub(crate) fn of(schema: &Schema, has_compact_maps: bool) -> Option<Json> {
     let mut mapper = Mapper { schema, has_compact_maps, enclosing: Vec::new(), visited: 0 };
-    mapper.mapping(schema.root(), 0).filter(|mapping| mapping.get("properties").is_some())
+    let mut mapping = mapper.mapping(schema.root(), 0).filter(|mapping| mapping.get("properties").is_some())?;
+
+    // For a field that is added later, the server would infer `float`, which keeps only seven digits.
+    let doubles = json!({"match_mapping_type": "double", "mapping": {"type": "double"}});
+    mapping["dynamic_templates"] = json!([{"doubles": doubles}]);
+    Some(mapping)
 }
 
 impl Mapper<'_> {
@@ -35,13 +40,15 @@ impl Mapper<'_> {
         }
 
         let leaf = |name: &str| Some(json!({"type": name}));
+        // With coercion, the server would index 9.99 as 9 after the field's type has changed.
+        let integer = |name: &str| Some(json!({"type": name, "coerce": false}));
         match &ty.kind {
             Kind::Any => None,
             Kind::Boolean => leaf("boolean"),
-            Kind::Int8 => leaf("byte"),
-            Kind::Int16 => leaf("short"),
-            Kind::Int32 => leaf("integer"),
-            Kind::Int64 => leaf("long"),
+            Kind::Int8 => integer("byte"),
+            Kind::Int16 => integer("short"),
+            Kind::Int32 => integer("integer"),
+            Kind::Int64 => integer("long"),
             Kind::Float32 => leaf("float"),
             Kind::Float64 | Kind::Decimal { .. } => leaf("double"),
             Kind::Bytes => leaf("binary"),

@@ -288,15 +288,25 @@ fn a_key_that_was_not_valid_text_is_rejected() {
     check(&[], "a\u{fffd}é", vec![], &["a@0 é@2"], &[1]);
 }
 
+fn mapping_with_field(kind: Kind) -> Json {
+    let mut builder = SchemaBuilder::default();
+    let id = builder.declare("event");
+    builder.define(id, vec![Field::new("v", kind)]);
+    mapping::of(&builder.finish(Kind::Struct(id)), true).unwrap()
+}
+
 /// A timestamp of 2020 ms was indexed as the year 2020.
 #[test]
 fn a_time_is_mapped_as_milliseconds_before_any_other_format() {
     for kind in [Kind::Time, Kind::Timestamp] {
-        let mut builder = SchemaBuilder::default();
-        let id = builder.declare("event");
-        builder.define(id, vec![Field::new("at", kind)]);
-
-        let mapping = mapping::of(&builder.finish(Kind::Struct(id)), true).unwrap();
-        assert_eq!(mapping["properties"]["at"]["format"], "epoch_millis||strict_date_optional_time");
+        assert_eq!(mapping_with_field(kind)["properties"]["v"]["format"], "epoch_millis||strict_date_optional_time");
     }
+}
+
+/// After a schema change, 9.99 was indexed as 9, and a new field's 12345678.91 as 12345679.
+#[test]
+fn a_mapping_forbids_truncation_and_infers_doubles() {
+    let mapping = mapping_with_field(Kind::Int32);
+    assert_eq!(mapping["properties"]["v"], json!({"type": "integer", "coerce": false}));
+    assert_eq!(mapping["dynamic_templates"][0]["doubles"]["mapping"]["type"], "double");
 }
