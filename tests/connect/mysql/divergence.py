@@ -1,5 +1,6 @@
 """A topic never stops mirroring its table in silence."""
 
+from servers import consume
 from snapshot import request_snapshot
 
 
@@ -74,6 +75,21 @@ def an_excluded_column_stays_hidden_when_renamed(it):
     assert [event["after"] for event in it.events()] == [{"id": 1}, {"id": 2}]
 
 
+def columns_with_one_field_name_fail(it):
+    it.sql("CREATE TABLE twins (`a-b` int UNIQUE, a_b int)", "INSERT INTO twins VALUES (NULL, 2)")
+    it.put({"field.name.adjustment.mode": "avro"})
+    it.expect_status("FAILED", "the same field name")
+    it.put()
+    messages = it.wait("row", lambda: consume(it.bootstrap, f"{it.name}.{it.name}.twins"))
+    assert messages[0].key() is None, "a unique column with nulls is no key"
+
+
+def a_request_without_a_stream_is_rejected(it):
+    request = '{"type": "execute-snapshot", "data": {"data-collections": [".*"]}}'
+    it.start({"snapshot.mode": "initial_only", "signal.request.1": request})
+    it.wait("rejection", lambda: "no table whose changes" in str(it.worker.call("GET", f"{it.path}/offsets")))
+
+
 def gtids_that_are_used_again_fail(it):
     reset = "RESET MASTER" if it.is_mariadb else "RESET BINARY LOGS AND GTIDS"
 
@@ -96,4 +112,5 @@ def gtids_that_are_used_again_fail(it):
 
 CHECKS = [a_gap_stays_until_its_table_is_read, a_gap_restarts_a_running_snapshot,
           a_table_that_is_granted_or_included_later_has_a_gap, shared_topics_and_kept_rows_raise_warnings,
-          an_excluded_column_stays_hidden_when_renamed, gtids_that_are_used_again_fail]
+          an_excluded_column_stays_hidden_when_renamed, columns_with_one_field_name_fail,
+          a_request_without_a_stream_is_rejected, gtids_that_are_used_again_fail]

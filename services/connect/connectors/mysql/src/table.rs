@@ -1,5 +1,7 @@
 //! One version of a captured table: which columns its keys and values have, and how its rows become records.
 
+use std::collections::BTreeMap;
+
 use highwater_connect_api::model::{Field, SchemaBuilder, Value};
 use highwater_connect_api::{Data, Error, Record, Result};
 use highwater_connect_capture::{Collection, Common};
@@ -55,6 +57,7 @@ impl Table {
             key_columns,
             value_columns,
         };
+        table.check_field_names(common)?;
         table.define_schemas(common, &shared.sources);
         Ok(table)
     }
@@ -92,6 +95,21 @@ impl Table {
             return Value::Struct(row);
         }
         Value::Struct(self.value_columns.iter().map(|index| std::mem::replace(&mut row[*index], Value::Null)).collect())
+    }
+
+    fn check_field_names(&self, common: &Common) -> Result<()> {
+        for indexes in [&self.key_columns, &self.value_columns] {
+            let mut fields = BTreeMap::new();
+            for column in indexes.iter().map(|index| &self.definition.columns[*index].name) {
+                if let Some(other) = fields.insert(common.field_name(column), column) {
+                    let cause = format!("the columns {other} and {column} of {} get the same field name", self.name);
+                    return Err(
+                        Error::config(cause).with_remedy("Exclude one, or set field.name.adjustment.mode=none.")
+                    );
+                }
+            }
+        }
+        Ok(())
     }
 
     fn define_schemas(&mut self, common: &Common, sources: &Sources) {

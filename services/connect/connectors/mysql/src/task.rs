@@ -162,6 +162,8 @@ impl Capture {
 
     async fn handle_signals(&mut self) -> Result<()> {
         if self.stream.is_none() {
+            // No changes are captured, so any request is rejected.
+            self.shared.incremental.resolve(&[]);
             return Ok(());
         }
         self.shared.incremental.poll_signals().await;

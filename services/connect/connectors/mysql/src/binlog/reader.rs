@@ -197,6 +197,9 @@ fn lost(from: &Checkpoint, reason: &str) -> OpenError {
 
 fn explain_interruption(error: mysql_async::Error) -> Error {
     match &error {
+        mysql_async::Error::Server(cause) if cause.message.contains("GTID_MODE") => {
+            explain(error).with_remedy("Restore the server's gtid_mode, or reset the offsets for a new snapshot.")
+        }
         mysql_async::Error::Server(cause) if [CANNOT_READ_BINLOG, DUPLICATE_SERVER_ID].contains(&cause.code) => {
             explain(error).with_remedy("Check that no other connector or replica has this database.server.id.")
         }
