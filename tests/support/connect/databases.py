@@ -68,7 +68,7 @@ class BinlogMariaDb(Binlog, MariaDb):
 
 
 class OpenSearch(Server):
-    """One node, without security. It refuses to run as root, so it gets a copy of its program that any user can read."""
+    """One node, without security. It does not run as root, so its user gets a copy of the program."""
 
     user = "nobody" if os.geteuid() == 0 else None
 
