@@ -9,13 +9,13 @@ import time
 from typing import Any
 
 # They have no types.
+databases: Any = importlib.import_module("databases")
 servers: Any = importlib.import_module("servers")
 kafka: Any = importlib.import_module("confluent_kafka")
 footprint: Any = importlib.import_module("footprint")
 
 COLUMNS = ("id bigint PRIMARY KEY, customer int NOT NULL, status text NOT NULL, note text, "
            "total numeric(12, 2) NOT NULL, placed timestamp NOT NULL")
-ROWS = "SELECT i, i % 9973, 'placed', md5(i::text), i % 100000 / 100.0, now() FROM generate_series({}, {}) i"
 ROWS_PER_TRANSACTION = 10
 # Larger batches in Debezium's queue and in the producer.
 TUNING = {"max.batch.size": 8192, "max.queue.size": 32768, "producer.override.batch.size": 262144,
@@ -24,17 +24,80 @@ TUNING = {"max.batch.size": 8192, "max.queue.size": 32768, "producer.override.ba
 QUIET_SECONDS = 2.0
 
 
+class Postgres:
+    """The database of a benchmark."""
+
+    ROWS = "SELECT i, i % 9973, 'placed', md5(i::text), i % 100000 / 100.0, now() FROM generate_series({}, {}) i"
+    namespace = "public"
+
+    def __init__(self) -> None:
+        self.server = servers.Postgres("synchronous_commit=off", "max_wal_size=8GB")
+
+    def insert(self, table: str, rows: int, rows_per_transaction: int) -> None:
+        batch = self.ROWS.format("base", f"base + {rows_per_transaction - 1}")
+        self.server.sql(f"DO $$ BEGIN FOR base IN 1..{rows} BY {rows_per_transaction} LOOP "
+                        f"INSERT INTO {table} {batch}; COMMIT; END LOOP; END $$")
+        self.server.sql(f"VACUUM ANALYZE {table}")
+        self.server.sql("CHECKPOINT")
+
+    def keys(self, name: str, _bootstrap: str) -> dict[str, Any]:
+        return {"plugin.name": "pgoutput", "slot.name": name, "publication.name": name,
+                "publication.autocreate.mode": "filtered"}
+
+    def is_streaming(self) -> bool:
+        return bool(self.server.sql("SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'"))
+
+    def disconnect(self) -> None:
+        servers.wait_for("idle slots", lambda: not self.server.sql("SELECT 1 FROM pg_replication_slots WHERE active"))
+
+    def discard_changes(self) -> None:
+        self.server.sql("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots")
+
+
+class MySql:
+    """The same for MySQL."""
+
+    READERS = "SELECT id FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'"
+    namespace = "shop"
+
+    def __init__(self) -> None:
+        self.server = databases.MySql("--sync-binlog=0", "--innodb-flush-log-at-trx-commit=0",
+                                      "--innodb-buffer-pool-size=1G", "--cte-max-recursion-depth=100000000")
+
+    def insert(self, table: str, rows: int, rows_per_transaction: int) -> None:
+        with self.server.connect() as connection, connection.cursor() as cursor:
+            for base in range(0, rows, rows_per_transaction):
+                numbers = f"SELECT {base} + 1 UNION ALL SELECT i + 1 FROM n WHERE i < {base + rows_per_transaction}"
+                cursor.execute(f"INSERT INTO {table} WITH RECURSIVE n(i) AS ({numbers}) SELECT i, i % 9973, 'placed', "
+                               "left(sha2(i, 256), 32), i % 100000 / 100.0, now() FROM n")
+
+    def keys(self, name: str, bootstrap: str) -> dict[str, Any]:
+        return {"schema.history.internal.kafka.bootstrap.servers": bootstrap,
+                "schema.history.internal.kafka.topic": f"{name}-history"}
+
+    def is_streaming(self) -> bool:
+        return bool(self.server.sql(self.READERS))
+
+    def disconnect(self) -> None:
+        """The server notices that a reader has left only when it has an event to send."""
+        servers.wait_for("end of the readers", lambda: self.server.sql("FLUSH BINARY LOGS") or not self.is_streaming())
+
+    def discard_changes(self) -> None:
+        self.server.sql("PURGE BINARY LOGS BEFORE now()")
+
+
 class Bench:
     """One broker and one database, which the workers use in turn."""
 
-    def __init__(self, broker: Any, postgres: Any) -> None:
-        self.broker, self.postgres = broker, postgres
+    def __init__(self, broker: Any, database: Postgres | MySql) -> None:
+        self.broker = broker
+        self.database = database
         self.names = (f"run{number}" for number in itertools.count())
 
     def create_table(self, name: str, rows: int) -> None:
-        self.postgres.sql(f"CREATE TABLE {name} ({COLUMNS})")
-        self.postgres.sql(f"INSERT INTO {name} {ROWS.format(1, rows)}")
-        self.postgres.sql(f"VACUUM ANALYZE {name}")
+        self.database.server.sql(f"CREATE TABLE {name} ({COLUMNS})")
+        if rows:
+            self.database.insert(name, rows, rows)
 
     def snapshot(self, worker: Any, keys: dict[str, Any], table: str, rows: int) -> Any:
         name = next(self.names)
@@ -48,27 +111,24 @@ class Bench:
         self.create_table(name, 0)
         topic = self.create_topic(name, name)
         worker.put(name, self.config(name, name) | keys | {"snapshot.mode": "no_data"})
-        servers.wait_for("slot", lambda: self.postgres.sql(
-            "SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'"))
+        servers.wait_for("stream", self.database.is_streaming)
+        # A worker has time to store where it has begun.
+        time.sleep(QUIET_SECONDS)
         worker.call("PUT", f"/connectors/{name}/stop")
-        self.wait_for_idle_slots()
-        batch = ROWS.format("base", f"base + {rows_per_transaction - 1}")
-        self.postgres.sql(f"DO $$ BEGIN FOR base IN 1..{rows} BY {rows_per_transaction} LOOP "
-                          f"INSERT INTO {name} {batch}; COMMIT; END LOOP; END $$")
-        self.postgres.sql("CHECKPOINT")
+        self.database.disconnect()
+
+        self.database.insert(name, rows, rows_per_transaction)
         worker.call("PUT", f"/connectors/{name}/resume")
         result = self.finish(worker, name, topic, rows)
-        self.postgres.sql(f"DROP TABLE {name}")
+        self.database.server.sql(f"DROP TABLE {name}")
         return result
 
     def config(self, name: str, table: str) -> dict[str, Any]:
-        return dict(self.postgres.capture(name)) | {
-            "plugin.name": "pgoutput", "slot.name": name, "publication.name": name,
-            "publication.autocreate.mode": "filtered", "table.include.list": f"public.{table}",
-            "extended.headers.enabled": False}
+        return dict(self.database.server.capture(name)) | self.database.keys(name, self.broker.bootstrap) | {
+            "table.include.list": f"{self.database.namespace}.{table}", "extended.headers.enabled": False}
 
     def create_topic(self, name: str, table: str) -> str:
-        topic = f"{name}.public.{table}"
+        topic = f"{name}.{self.database.namespace}.{table}"
         self.highwater("topic", "create", topic, "--partitions", "1")
         return topic
 
@@ -80,8 +140,8 @@ class Bench:
                                    "--format", "x"))
         assert count == rows, f"{topic} has {count} records, not {rows}"
         self.highwater("topic", "delete", topic)
-        self.wait_for_idle_slots()
-        self.postgres.sql("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots")
+        self.database.disconnect()
+        self.database.discard_changes()
         return result
 
     def measure(self, pid: int, topic: str, rows: int) -> Any:
@@ -109,9 +169,6 @@ class Bench:
         return footprint.Result(measured / (ended - began), (cpu_after - cpu_before) * 1e6 / measured,
                                 footprint.peak_mib(pid))
 
-    def wait_for_idle_slots(self) -> None:
-        servers.wait_for("idle slots", lambda: not self.postgres.sql("SELECT 1 FROM pg_replication_slots WHERE active"))
-
     def highwater(self, *arguments: str) -> bytes:
         command = [os.environ["HIGHWATER"], *arguments, "--bootstrap", self.broker.bootstrap]
         return subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout
@@ -131,12 +188,12 @@ def compare(bench: Bench, settings: dict[str, str], rows: int, rounds: int, is_t
             footprint.print_comparison(workload, "row", [it[0] for it in results], [it[1] for it in results])
 
 
-def measure_large(bench: Bench, settings: dict[str, str]) -> None:
-    bench.create_table("orders", 10_000_000)
+def measure_large(bench: Bench, settings: dict[str, str], table_rows: int) -> None:
+    bench.create_table("orders", table_rows)
     print("| Workload | Rows/s | Peak memory |\n|---|---|---|")
-    for workload in ("A table of 10 million rows", "A transaction of a million rows"):
+    for workload in (f"A table of {table_rows:,} rows", "A transaction of a million rows"):
         with servers.Worker(bench.broker.bootstrap, settings, f"large-{next(bench.names)}") as worker:
-            result = (bench.snapshot(worker, {}, "orders", 10_000_000) if "table" in workload
+            result = (bench.snapshot(worker, {}, "orders", table_rows) if "table" in workload
                       else bench.stream(worker, {}, 1_000_000, 1_000_000))
         print(f"| {workload} | {result.per_second:,.0f} | {result.peak_mib:.0f} MiB |", flush=True)
 
@@ -147,13 +204,15 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3, help="the runs of each worker that count")
     parser.add_argument("--schemas", action="store_true", help="put the schema in each record, as by default")
     parser.add_argument("--tuned", action="store_true", help="give Java larger batches")
-    parser.add_argument("--large", action="store_true", help="measure only Highwater, with much more data")
+    parser.add_argument("--large", action="store_true", help="measure only Highwater, with 20 times the rows")
+    parser.add_argument("--mysql", action="store_true", help="capture from MySQL")
     options = parser.parse_args()
     settings = {f"{side}.converter.schemas.enable": str(options.schemas).lower() for side in ("key", "value")}
-    with servers.Broker() as broker, servers.Postgres("synchronous_commit=off", "max_wal_size=8GB") as postgres:
-        bench = Bench(broker, postgres)
+    database = MySql() if options.mysql else Postgres()
+    with servers.Broker() as broker, database.server:
+        bench = Bench(broker, database)
         if options.large:
-            measure_large(bench, settings)
+            measure_large(bench, settings, 20 * options.rows)
         else:
             compare(bench, settings, options.rows, options.rounds, options.tuned)
 
