@@ -12,7 +12,7 @@ use std::sync::Arc;
 use highwater_connect_api::model::{Kind, Schema, Value};
 use highwater_connect_api::{Error, Result};
 
-pub(crate) use self::new_record_state::EXTRACT_NEW_RECORD_STATE;
+pub(crate) use self::new_record_state::{EXTRACT_NEW_RECORD_STATE, UNWRAP_FROM_ENVELOPE};
 pub(crate) use self::outbox::EVENT_ROUTER;
 pub(crate) use self::table_router::BY_LOGICAL_TABLE_ROUTER;
 use crate::fields::{Layout, Nulls, Row};

@@ -71,6 +71,7 @@ pub fn transforms() -> Vec<Plugin<dyn Transform>> {
         value_to_key::VALUE_TO_KEY,
         path_filter::PATH_FILTER,
         debezium::EXTRACT_NEW_RECORD_STATE,
+        debezium::UNWRAP_FROM_ENVELOPE,
         debezium::BY_LOGICAL_TABLE_ROUTER,
         with_hints!(debezium::EVENT_ROUTER),
     ]

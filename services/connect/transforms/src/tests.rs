@@ -268,3 +268,11 @@ fn the_path_filter_treats_a_null_as_configured_and_rejects_unparsed_text() {
     assert_eq!(is_kept("exclude", Data::NULL), Some(false));
     assert_eq!(is_kept("exclude", Data::schemaless(Value::String(r#"{"n": 2}"#.into()))), None);
 }
+
+#[test]
+fn the_oldest_name_of_the_unwrapping_transform_drops_deletes() {
+    let columns = json!({"id": "1"});
+    assert_eq!(payload("UnwrapFromEnvelope", &[], change("c", &columns)), columns);
+    assert!(apply("UnwrapFromEnvelope", &[], change("d", &columns)).unwrap().is_none());
+    assert!(create("UnwrapFromEnvelope", &[("drop.deletes", "false")]).is_err());
+}

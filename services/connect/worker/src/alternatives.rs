@@ -62,7 +62,6 @@ const PLUGINS: Alternatives = &[
     ),
     (&["messagetimestamprouter"], "Use TimestampRouter, which takes the record's timestamp instead of a field."),
     (&["topicregexrouter", "changetopiccase"], "Use RegexRouter."),
-    (&["unwrapfromenvelope"], "Use its successor, io.debezium.transforms.ExtractNewRecordState."),
     (&["transforms.drop$", "transforms.hash$"], "Use ReplaceField to remove fields, or MaskField to hide them."),
     (&["changecase", "patternrename"], "Use ReplaceField$Key or ReplaceField$Value with renames."),
     (&["avroconverter"], "Use io.confluent.connect.avro.AvroConverter, which has Confluent's wire format."),

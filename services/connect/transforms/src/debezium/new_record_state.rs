@@ -50,7 +50,16 @@ pub(crate) const EXTRACT_NEW_RECORD_STATE: Plugin<dyn Transform> = Plugin {
             Key::ignored("drop.fields.keep.schema.compatible", "It only modifies `drop.fields.header.name`."),
         ],
     },
-    create: NewRecordState::create,
+    create: |setup| NewRecordState::create(setup, None),
+};
+
+pub(crate) const UNWRAP_FROM_ENVELOPE: Plugin<dyn Transform> = Plugin {
+    description: Description {
+        classes: &["io.debezium.transforms.UnwrapFromEnvelope"],
+        summary: "The name of `ExtractNewRecordState` before Debezium 1.0. It drops deletes by default.",
+        ..EXTRACT_NEW_RECORD_STATE.description
+    },
+    create: NewRecordState::create_older,
 };
 
 struct NewRecordState {
@@ -114,12 +123,26 @@ struct Metadatum {
 }
 
 impl NewRecordState {
-    fn create(Setup { config, .. }: &Setup) -> Result<Box<dyn Transform>> {
+    fn create_older(setup: &Setup) -> Result<Box<dyn Transform>> {
+        for (key, successor) in [
+            ("drop.deletes", "delete.handling.mode"),
+            ("operation.header", "add.headers"),
+            ("add.source.fields", "add.fields"),
+        ] {
+            if setup.config.properties().contains_key(key) {
+                return Err(Problem::new(key, format!("is not supported; use {successor}")).into());
+            }
+        }
+        Self::create(setup, Some("drop"))
+    }
+
+    /// `older_mode` is the default of `delete.handling.mode`.
+    fn create(Setup { config, .. }: &Setup, older_mode: Option<&str>) -> Result<Box<dyn Transform>> {
         if config.optional("drop.fields.header.name").is_some_and(|name| !name.is_empty()) {
             return Err(Problem::new("drop.fields.header.name", "is not supported; ReplaceField removes fields").into());
         }
 
-        let (mode, keeps_tombstones) = match config.optional("delete.handling.mode") {
+        let (mode, keeps_tombstones) = match config.optional("delete.handling.mode").or(older_mode) {
             Some(older) if !config.is_set(MODE) => (older, !config.boolean("drop.tombstones")),
             _ => (config.string(MODE), config.string(MODE) == "rewrite-with-tombstone"),
         };
