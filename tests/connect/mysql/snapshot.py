@@ -58,6 +58,20 @@ def a_stalled_snapshot_releases_its_locks(it):
     it.expect_exact_history()
 
 
+def an_awaited_lock_does_not_block_other_tables(it):
+    it.sql("CREATE TABLE report (id int)")
+    with it.server.connect(database=it.name, autocommit=False) as session:
+        session.query("INSERT INTO items VALUES (1, 0)")
+        # This keeps the table open, as a long query does.
+        session.query("HANDLER report OPEN")
+        it.put({"table.exclude.list": ".*report"})
+        it.expect_status("RUNNING" if it.is_mariadb else "brief lock")
+        it.sql("SET lock_wait_timeout = 1", "SELECT * FROM report")
+        session.commit()
+    it.wait("row", it.events)
+    it.expect_exact_history()
+
+
 def a_trial_prints_rows(it):
     it.fill("items", [4711])
     path = it.worker.dir / "trial.properties"
@@ -134,4 +148,5 @@ def chunks_follow_keys_of_any_type(it):
 
 CHECKS = [the_snapshot_meets_the_stream_across_kills, a_partly_read_table_may_be_migrated, a_trial_prints_rows,
           snapshot_modes_are_followed, an_incremental_snapshot_survives_writes_and_a_kill,
-          chunks_follow_keys_of_any_type, a_stalled_snapshot_releases_its_locks]
+          chunks_follow_keys_of_any_type, a_stalled_snapshot_releases_its_locks,
+          an_awaited_lock_does_not_block_other_tables]

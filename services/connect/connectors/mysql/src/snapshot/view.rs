@@ -47,7 +47,7 @@ pub async fn open(shared: &Shared, tables: &[TableName], frontier: &Checkpoint) 
         sleep(LOCK_PAUSE).await;
     }
     Err(Error::unavailable("the snapshot cannot get its brief lock on the tables")
-        .with_remedy("Look for a long statement in SHOW PROCESSLIST, or set snapshot.locking.mode=none."))
+        .with_remedy("Look for a long statement or an open transaction, or set snapshot.locking.mode=none."))
 }
 
 /// Starts a transaction once the server shows everything up to `frontier`: it sends a transaction to replicas before
@@ -93,16 +93,19 @@ async fn attempt(
     Ok(position)
 }
 
-/// Table locks come first, since they disturb least. Steady writes can starve them, but not the global lock.
+/// Table locks come first, since they disturb least. Steady writes can starve them, but not the locks of a flush.
+/// A flush blocks a table until a long query on it has ended, so only a user without LOCK TABLES flushes all tables.
 async fn lock_out_writers(guard: &mut Connection, tables: &[TableName]) -> Result<()> {
-    let locks: Vec<_> = tables.iter().map(|table| format!("{} READ", quote_table(table))).collect();
-    let lock_tables = format!("LOCK TABLES {}", locks.join(", "));
+    let names: Vec<_> = tables.iter().map(quote_table).collect();
+    let lock_tables = format!("LOCK TABLES {} READ", names.join(" READ, "));
 
     let mut outcome = guard.query(&lock_tables).await;
-    if guard.has_failed_with(LOCKED) || guard.has_failed_with(DENIED) {
+    if guard.has_failed_with(LOCKED) {
+        outcome = guard.query(&format!("FLUSH TABLES {} WITH READ LOCK", names.join(", "))).await;
+    } else if guard.has_failed_with(DENIED) {
         outcome = guard.query("FLUSH TABLES WITH READ LOCK").await;
     }
-    // Managed servers deny the global lock to everybody.
+    // Managed servers deny a flush to everybody.
     if guard.has_failed_with(DENIED) {
         outcome = guard.query(&lock_tables).await;
     }
