@@ -3,6 +3,8 @@
 #[path = "../../../tests/support/manual.rs"]
 mod tables;
 
+use std::collections::BTreeSet;
+
 use highwater_connect_api::Description;
 use highwater_connect_worker::{COMMON_KEYS, SINK_KEYS, SOURCE_KEYS, STEP_KEYS};
 use highwater_keys::manual::typed_rows;
@@ -26,9 +28,13 @@ fn the_tables_of_keys_are_what_can_be_configured() {
 
 #[test]
 fn every_connector_has_its_table_of_keys() {
+    let mut listed = BTreeSet::new();
     for connector in crate::plugins().connectors {
         let Description { classes, keys, .. } = connector.description();
-        check("connect/connector-keys.md", &format!("`{}`", classes[0]), &typed_rows(keys));
+        // Classes with the same keys share the table of the first.
+        if listed.insert(typed_rows(keys)) {
+            check("connect/connector-keys.md", &format!("`{}`", classes[0]), &typed_rows(keys));
+        }
     }
 }
 
