@@ -72,7 +72,7 @@ def a_slow_writer_loses_nothing(broker: Broker, worker: Worker) -> None:
 
     wait_for_messages(broker.bootstrap, "slow", 3)
     assert payloads(broker, "slow") == ["one", "two", "three"]
-    wait_for("a warning", lambda: "Raise file.minimum.age.ms" in str(worker.status("slow")))
+    wait_for("a warning", lambda: "raise file.minimum.age.ms" in str(worker.status("slow")))
 
 
 def a_malformed_file_halts_until_it_is_corrected(broker: Broker, worker: Worker) -> None:
