@@ -197,9 +197,10 @@ fn explain_reason(reason: DropReason, stats: &Stats) -> String {
         DropReason::Late => "a window had closed; check their timestamps and the GRACE PERIOD",
         DropReason::NullKey => "the key, or a column of GROUP BY or ON, is NULL",
         DropReason::NullValue => "they have no value",
-        _ => {
-            &format!("the query's last error: {:.MESSAGE_CHARS_MAX$}", stats.last_skipped.as_deref().unwrap_or("none"))
-        }
+        _ => match &stats.last_skipped {
+            Some(error) => &format!("the query's last error: {error:.MESSAGE_CHARS_MAX$}"),
+            None => "the processing log has the errors",
+        },
     };
     format!("{} ({explanation})", reason_name(reason).replace('_', " "))
 }

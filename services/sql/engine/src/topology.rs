@@ -11,6 +11,7 @@ mod extreme;
 mod flow;
 mod join;
 mod over;
+mod oversized;
 mod projection;
 mod rows;
 mod scan;

@@ -17,6 +17,16 @@ impl Step {
         })
     }
 
+    /// Whether its rows are a table that comes from a Top-N, or from an aggregation of a table. If one of them cannot
+    /// be written, skipping the update would leave an old row behind.
+    pub fn has_retractions(&self) -> bool {
+        let retracts = |step: &&Self| match &step.operation {
+            Operation::Aggregate(_) => step.inputs[0].kind() == SourceKind::Table,
+            operation => matches!(operation, Operation::TopN(_)),
+        };
+        self.kind() == SourceKind::Table && self.steps().iter().any(retracts)
+    }
+
     /// The expressions of it and of earlier steps whose values for an old row decide what is taken out.
     pub fn recomputed(&self) -> Vec<&Expr> {
         let mut exprs = Vec::new();

@@ -64,6 +64,19 @@ impl Accumulators {
         self.0.iter().any(|call| call.growth.is_some() || call.call.keeps_values)
     }
 
+    /// Whether one is `MIN` or `MAX` over a table.
+    pub fn has_extremes(&self) -> bool {
+        self.0.iter().any(|call| call.call.keeps_values)
+    }
+
+    /// The size of a row, or that of a group's entry if all its extremes were as large as the row's largest value.
+    pub fn ranked_bytes(&self, row: &Row) -> usize {
+        let extremes = self.0.iter().filter(|call| call.call.keeps_values);
+        let values = extremes.clone().flat_map(|call| call.arguments(&row.0).unwrap_or_default());
+        let largest = values.map(|value| Row(vec![value.into_owned()]).to_bytes().len()).max().unwrap_or(0);
+        row.to_bytes().len().max(largest * extremes.count())
+    }
+
     /// Adds a row to inline states, or with a `sign` of -1 takes it out. A call with DISTINCT asks `is_new` about its
     /// index and arguments. Returns the last error of a call, which has then ignored the row.
     pub fn update(

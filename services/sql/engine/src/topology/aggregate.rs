@@ -11,6 +11,7 @@ use highwater_sql_syntax::{Result, Type};
 use highwater_streams_engine::{DropReason, Grouped, Sessions, Table, Windows};
 
 use super::accumulators::{Accumulators, StoredAccumulators};
+use super::oversized::without_oversized;
 use super::{Assembly, DEFAULT_GRACE_MS, Evaluator, Flow, Key, Row, duration, parts_of, types_of};
 use crate::plan::{Aggregation, Step};
 
@@ -47,7 +48,7 @@ impl Assembly<'_> {
         };
 
         Ok(match (rows, aggregation.window) {
-            (Flow::Table(table), None) => aggregator.over_table(&table, self.evaluator(step, &aggregation.group)?),
+            (Flow::Table(table), None) => aggregator.over_table(table, self.evaluator(step, &aggregation.group)?),
             (rows, None) => aggregator.over_stream(&rows.into_stream()?.group_by_key()),
             (rows, Some(window)) => {
                 let observer = self.observer_of(step);
@@ -59,7 +60,12 @@ impl Assembly<'_> {
 }
 
 impl Aggregator {
-    fn over_table(self, table: &Table<Key, Row>, group: Evaluator) -> Flow {
+    fn over_table(self, mut table: Table<Key, Row>, group: Evaluator) -> Flow {
+        if self.stored.calls.has_extremes() {
+            let stored = Arc::clone(&self.stored);
+            table = without_oversized(&table, stored.observer.clone(), move |row| stored.calls.ranked_bytes(row));
+        }
+
         // The function of `group_by` also gets old rows, so the dropped ones are counted on a branch.
         let parts = group.clone();
         _ = table.to_stream().peek(move |_, row| {

@@ -26,6 +26,8 @@ struct Encoder {
     values: Selection,
     topic: String,
     observer: StepObserver,
+    /// Whether a row that cannot be written is deleted from the sink, so that its update still takes effect on state.
+    deletes_unwritable: bool,
 }
 
 /// An [`Encoder`] as an operator, whose keys are [`Written`].
@@ -52,7 +54,8 @@ impl Assembly<'_> {
         self.builder.require_outputs();
         let writer = Writer::new(source, &self.services.registry)?;
         let Some(values) = Selection::new(values) else { fail!("the plan writes a column twice") };
-        let encoder = Encoder { writer, key, values, topic: source.topic.clone(), observer };
+        let deletes_unwritable = self.plan.root.has_retractions();
+        let encoder = Encoder { writer, key, values, topic: source.topic.clone(), observer, deletes_unwritable };
         // A key ends in 8 bytes for a time window and 16 for a session. Streams takes that length from the key's type.
         match encoder.writer.window_bytes() {
             0 => write::<0>(&changes, encoder),
@@ -75,6 +78,24 @@ impl<const WINDOW: usize> Processor<Key, Option<Row>> for Encoding<WINDOW> {
     fn process(
         &self,
         context: &mut ProcessorContext<'_, '_, Self::Key, Self::Value>,
+        record: Record<Key, Option<Row>>,
+    ) -> highwater_streams_engine::Result<()> {
+        if !self.0.deletes_unwritable || record.value.is_none() {
+            return self.write(context, record);
+        }
+
+        let deletion = Record::new(record.key.clone(), None, record.timestamp);
+        self.write(context, record).or_else(|error| {
+            context.skip_result(error)?;
+            self.write(context, deletion)
+        })
+    }
+}
+
+impl<const WINDOW: usize> Encoding<WINDOW> {
+    fn write(
+        &self,
+        context: &mut ProcessorContext<'_, '_, Option<Written<WINDOW>>, Option<Vec<u8>>>,
         record: Record<Key, Option<Row>>,
     ) -> highwater_streams_engine::Result<()> {
         let Self(encoder) = self;

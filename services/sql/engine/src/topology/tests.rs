@@ -93,6 +93,37 @@ fn the_first_rows_and_the_extremes_of_a_table_are_right_after_every_change() {
     }
 }
 
+/// Such an update failed behind the repartition, so its old row stayed, and its own row was later taken out.
+#[test]
+fn a_row_that_is_too_large_to_rank_counts_as_deleted() {
+    let mut fixture = fixture("TABLE texts (k STRING PRIMARY KEY, v STRING) WITH (VALUE_FORMAT='JSON', PARTITIONS=1)");
+    fixture.run(
+        "CREATE TABLE e AS SELECT 1 AS g, COUNT(*) AS c, MIN(v) AS v FROM texts GROUP BY 1;
+         CREATE TABLE r AS SELECT * FROM (SELECT k, ROW_NUMBER() OVER (ORDER BY v) AS n FROM texts) WHERE n <= 2;
+         INSERT INTO texts VALUES ('1', 'a'), ('2', 'b'), ('3', 'c');",
+    );
+    for (bytes, extremes, first) in
+        [(400_000, "2|b", ["2", "3"]), (1, "3|b", ["2", "3"]), (600_000, "2|b", ["2", "3"]), (0, "3|", ["1", "2"])]
+    {
+        fixture.run(&format!("INSERT INTO texts VALUES ('1', LPAD('', {bytes}, 'z'));"));
+        assert_eq!(fixture.rows("SELECT c, v FROM e;"), [extremes], "{bytes}");
+        assert_eq!(fixture.rows("SELECT k FROM r ORDER BY n;"), first, "{bytes}");
+    }
+    assert_eq!(["E", "R"].map(|sink| fixture.status_of(sink).counts.errors()), [2, 2]);
+}
+
+#[test]
+fn a_result_that_is_too_large_for_the_sink_is_deleted_until_it_fits_again() {
+    let mut fixture = fixture("TABLE e AS SELECT 1 AS g, SUM(x) AS x, LPAD('', SUM(x), 'z') FROM t GROUP BY 1");
+    fixture.run(&format!("CREATE {};", TOP.replace('*', "n, x, LPAD('', x, 'z')")));
+
+    for (length, expected) in [(1, &["1"][..]), (2_000_000, &[]), (2, &["2"])] {
+        fixture.run(&format!("INSERT INTO t VALUES ('1', {length});"));
+        assert_eq!(fixture.rows("SELECT x FROM e;"), expected);
+        assert_eq!(fixture.rows("SELECT x FROM r;"), expected);
+    }
+}
+
 #[test]
 fn sliding_frames_equal_the_sums_of_their_rows() {
     let mut fixture = fixture(

@@ -16,6 +16,7 @@ use highwater_sql_expr::{Value, value};
 use highwater_sql_syntax::Type;
 use highwater_streams_engine::{DropReason, Group, GroupOperator, Result, RowChange, Table};
 
+use super::oversized::without_oversized;
 use super::sorter::{Sorter, partition_key, partition_parts};
 use super::{Assembly, Evaluator, Flow, Key, Row, parts_of, types_of};
 use crate::plan::{Expiry, Step, TopN};
@@ -50,7 +51,7 @@ impl Assembly<'_> {
         let sender = Arc::clone(&ranking);
         let placed = rows.into_stream()?.flat_map(move |key, row| {
             let row = sender.partition.observer.require_value(row)?;
-            Some(sender.place(&key, row))
+            Some((sender.group_of(&row), sender.with_position(&key, row)))
         });
         Ok(Flow::Table(placed.process_groups(&name, ranking)))
     }
@@ -66,16 +67,19 @@ impl Ranking {
             }
         });
 
+        let sorter = Arc::clone(&self);
+        let positioned = table.map_values(move |key, row| sorter.with_position(key, row));
+        let fitting = without_oversized(&positioned, self.partition.observer.clone(), |row| row.to_bytes().len());
+
         let sender = Arc::clone(&self);
-        table.group_by(move |key, row| sender.place(key, row)).process_groups(name, self)
+        fitting.group_by(move |_, row| (sender.group_of(&row), row)).process_groups(name, self)
     }
 
-    /// A row's group, and the row with its position.
-    fn place(&self, key: &Key, mut row: Row) -> (Key, Row) {
+    fn with_position(&self, key: &Key, mut row: Row) -> Row {
         let ties = self.table_key.as_ref().map(|types| parts_of(key, types)).unwrap_or_default();
         let position = self.sorter.unique_position(&row, &ties);
         row.0.push(Value::Bytes(position.into()));
-        (self.group_of(&row), row)
+        row
     }
 
     /// A group with a single result has that result's key, so that joins and lookups find it.

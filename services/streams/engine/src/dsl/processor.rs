@@ -166,6 +166,15 @@ impl<K: Clone + 'static, V: Clone + 'static> ProcessorContext<'_, '_, K, V> {
         };
         if self.is_punctuation { self.cx.isolate(node, forward, || None) } else { forward(self.cx) }
     }
+
+    /// Passes the error of a result to the handler, and keeps what the record has done so far.
+    ///
+    /// # Errors
+    /// The handler does not skip it.
+    #[doc(hidden)]
+    pub fn skip_result(&mut self, error: crate::Error) -> Result<()> {
+        self.cx.isolate(self.node, |_| Err(error), || None)
+    }
 }
 
 impl<'b, K, V> ProcessorContext<'_, 'b, K, V> {
