@@ -20,7 +20,7 @@ use crate::{Columns, Source};
 
 const FIRST_VERSION: u32 = 1;
 const VERSION_WITH_PARTIALS: u32 = 2;
-/// Adds topics with several scans, and all that [`Operation::needs_version_with_over`] lists.
+/// Adds topics with several scans, scattered tables, and all that [`Operation::needs_version_with_over`] lists.
 const VERSION_WITH_OVER: u32 = 3;
 /// The versions of the plans that this program reads.
 pub(crate) const PLAN_VERSIONS: RangeInclusive<u32> = FIRST_VERSION..=VERSION_WITH_OVER;
@@ -55,6 +55,9 @@ pub(crate) struct Layout {
     /// Whether sums are combined too, which changes the result of one that overflows.
     #[serde(default)]
     pub combines_sums: bool,
+    /// The topics of the tables that have a `TIMESTAMP` column, and keys in several partitions.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub scattered_tables: BTreeSet<String>,
 }
 
 /// How computed columns get their types and names.
@@ -183,8 +186,8 @@ impl Plan {
 
     /// The lowest version that has all that its state depends on. An older server would ignore a field of the layout.
     pub(crate) fn version(&self) -> u32 {
-        let has_shared_topics = !self.root.shared_topics().is_empty();
-        if has_shared_topics || self.root.steps().iter().any(|step| step.operation.needs_version_with_over()) {
+        let has_new_scans = !self.root.shared_topics().is_empty() || !self.layout.scattered_tables.is_empty();
+        if has_new_scans || self.root.steps().iter().any(|step| step.operation.needs_version_with_over()) {
             return VERSION_WITH_OVER;
         }
 

@@ -15,6 +15,7 @@ mod oversized;
 mod projection;
 mod rows;
 mod scan;
+mod scattered;
 mod sink;
 mod sorter;
 #[cfg(test)]

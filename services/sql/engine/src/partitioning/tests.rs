@@ -1,3 +1,5 @@
+use highwater_streams_engine::RawRecord;
+
 use super::*;
 use crate::Venue;
 use crate::fixture::Fixture;
@@ -90,4 +92,31 @@ fn a_key_in_two_partitions_is_one_row_of_a_table_or_is_reported() {
 
     assert_eq!(fixture.rows("SELECT * FROM late;"), ["1|40"]);
     assert_eq!(["EARLY", "COPY", "LATE"].map(|sink| fixture.status_of(sink).counts.errors() > 0), [true, true, false]);
+}
+
+/// The partitions were merged by the column alone, so the older record came last and stayed.
+#[test]
+fn a_timestamp_column_does_not_decide_between_the_partitions_of_a_key() {
+    let mut fixture = Fixture::default();
+    fixture.run(
+        "CREATE TABLE t (id STRING PRIMARY KEY, at BIGINT) WITH (VALUE_FORMAT='JSON', PARTITIONS=4, TIMESTAMP='at');",
+    );
+    for partition in 0..4 {
+        fixture.produce("T", partition, Some("scattered"), None);
+    }
+    fixture.run("CREATE TABLE copy AS SELECT * FROM t; CREATE OR REPLACE TABLE copy AS SELECT * FROM t;");
+
+    for (partition, timestamp, key, value) in [
+        (1, 2, "moved", Some(r#"{"at":5}"#)),
+        (1, 2, "deleted", None),
+        (0, 1, "moved", Some(r#"{"at":900}"#)),
+        (0, 1, "deleted", Some(r#"{"at":900}"#)),
+    ] {
+        let record =
+            RawRecord { timestamp, key: Some(key.into()), value: value.map(Into::into), ..RawRecord::default() };
+        fixture.sandbox.produce("T", vec![(partition, record)]).unwrap();
+    }
+
+    assert_eq!(fixture.rows("SELECT * FROM t;"), ["moved|5"]);
+    assert_eq!(fixture.rows("SELECT * FROM copy;"), ["moved|5"]);
 }

@@ -3,6 +3,8 @@
 //! Each creates a *persistent query*, which runs on the servers and writes to a stream or table, its *sink*. A *queries
 //! file* has the fixed statements of a headless server.
 
+use std::collections::BTreeSet;
+
 use highwater_sql_syntax::ast::{Create, Name, Properties, Query, Role, SourceKind};
 use highwater_sql_syntax::{Error, Quoted, Result, fail};
 
@@ -11,7 +13,7 @@ use super::{COALESCE_PROPERTY, COMBINE_PROPERTY, Execution, PROPERTIES, Venue, r
 use crate::codec::is_native;
 use crate::explain::list;
 use crate::partitioning::{Partitioning, REPARTITION_PROPERTY};
-use crate::plan::{ColumnRules, Layout, Sink};
+use crate::plan::{ColumnRules, Layout, Operation, Sink};
 use crate::planner::{Evidence, Mode, Planner, StreamingPlan};
 use crate::source::{Column, Encoding, Part, WINDOW_BOUNDS, With};
 use crate::{Access, Change, PersistentQuery, Plan, Source, topics};
@@ -139,7 +141,26 @@ impl<'a> Execution<'a> {
             planned.plan.layout.combines_rows = self.flag(COMBINE_PROPERTY).unwrap_or(!self.is_queries_file());
             planned.plan.layout.combines_sums = self.flag(COMBINE_PROPERTY).unwrap_or(false);
         }
+        if old.is_none() && !self.is_queries_file() {
+            planned.plan.layout.scattered_tables = self.scattered_tables(&planned.plan)?;
+        }
         Ok(planned)
+    }
+
+    /// See [`Layout::scattered_tables`].
+    fn scattered_tables(&self, plan: &Plan) -> Result<BTreeSet<String>> {
+        let mut topics = BTreeSet::new();
+        for step in plan.root.steps() {
+            if step.operation == Operation::Repartition
+                && let Operation::Scan(source, _) = &step.inputs[0].operation
+                && source.timestamp.is_some()
+                && (self.flag(REPARTITION_PROPERTY) == Some(true)
+                    || Partitioning::of(source, &self.catalog, self.platform)? == Partitioning::Scattered)
+            {
+                topics.insert(source.topic.clone());
+            }
+        }
+        Ok(topics)
     }
 
     fn flag(&self, property: &str) -> Option<bool> {

@@ -13,7 +13,7 @@ use highwater_sql_syntax::ast::SourceKind;
 use highwater_sql_syntax::{Result, fail};
 use highwater_streams_engine::{RawRecord, Record};
 
-use super::{Assembly, Changes, Flow, Key, KeyEncoding, Row};
+use super::{Assembly, Changes, Flow, Key, KeyEncoding, Row, scattered};
 use crate::observer::{Stage, StepObserver};
 use crate::plan::Step;
 use crate::records::{Reader, RecordError};
@@ -100,6 +100,15 @@ impl Assembly<'_> {
 
         let observer = self.observer_of(step);
         let scanner = Scanner::new(source, columns, self.plan.layout.key_encoding, self.services, observer.clone())?;
+        if self.plan.layout.scattered_tables.contains(&source.topic) {
+            let changes = self.builder.decoded(&source.topic, is_table, move |partition, record| {
+                let mut read = scanner.read(partition, record).map_err(SerdeError::from)?;
+                read.value = Some(scattered::change(read.value, partition, record.timestamp));
+                Ok(read)
+            });
+            return Ok(scattered::last_rows(&changes, &format!("{}-last", step.store_name(&self.plan.root))));
+        }
+
         let mut rows = self.builder.decoded(&source.topic, is_table, move |partition, record| {
             Ok(scanner.read(partition, record).map_err(SerdeError::from)?)
         });
