@@ -158,6 +158,13 @@ def a_key_has_its_windows_past_their_retention(server: SqlServer) -> None:
         assert connection.execute("SELECT count(*) FROM hourly WHERE page = 'home'").fetchall() == [(2,)]
 
 
+def an_old_backlog_gives_a_warning_about_retention(server: SqlServer) -> None:
+    server.run("""CREATE STREAM old (at BIGINT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1, RETENTION_MS=-1);
+        INSERT INTO old (ROWTIME, at) VALUES (1000, 1);""")
+    for definition, expected in (("lost", True), ("kept WITH (RETENTION_MS=-1)", False)):
+        assert ("may expire" in str(server.run(f"CREATE STREAM {definition} AS SELECT * FROM old;"))) == expected
+
+
 def main() -> None:
     with Broker() as broker, SqlServer(broker, {"highwater.statements.max": STATEMENTS_MAX}) as server:
         server.run(declare("sales", "item STRING, price DECIMAL(5, 2), sold TIMESTAMP, tags ARRAY<STRING>"))
@@ -173,6 +180,7 @@ def main() -> None:
         the_query_routes_have_the_dialect(server)
         skipped_records_give_a_notice(broker, server)
         a_key_has_its_windows_past_their_retention(server)
+        an_old_backlog_gives_a_warning_about_retention(server)
     print("PostgreSQL's dialect worked through psycopg, the shell and the REST API")
 
 

@@ -194,7 +194,7 @@ impl StepObserver {
 
 fn explain_reason(reason: DropReason, stats: &Stats) -> String {
     let explanation = match reason {
-        DropReason::Late => "a window had closed; check their timestamps and the GRACE PERIOD",
+        DropReason::Late => "a window had closed; check their timestamps, the GRACE PERIOD and highwater.state.ttl.ms",
         DropReason::NullKey => "the key, or a column of GROUP BY or ON, is NULL",
         DropReason::NullValue => "they have no value",
         _ => match &stats.last_skipped {

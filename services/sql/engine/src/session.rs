@@ -18,6 +18,7 @@ mod print;
 mod replace;
 #[cfg(test)]
 mod tests;
+mod warnings;
 
 use std::collections::BTreeMap;
 

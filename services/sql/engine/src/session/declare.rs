@@ -5,7 +5,7 @@ use highwater_sql_syntax::ast::{self, Create, Name, Role, SourceKind};
 use highwater_sql_syntax::{Error, Result, Type, did_you_mean, fail};
 
 use super::define::Definition;
-use super::{Execution, replace};
+use super::{Execution, replace, warnings};
 use crate::records::Writer;
 use crate::source::{Column, Encoding, Part, With};
 use crate::{Access, Change, NewTopic, Source, inference};
@@ -119,10 +119,15 @@ impl Execution<'_> {
             replace::check_source(old, &source)?;
         }
         let new_topic = self.plan_topic(&mut source, with, None)?;
+        let mut warnings = Vec::new();
+        if new_topic.is_none() && source.value.encoding.is_debezium() {
+            warnings = warnings::of_change_events(self.platform, &source)?;
+        }
 
         let message = if *kind == SourceKind::Table { "Table created" } else { "Stream created" };
         let mut definition =
             Definition::new((kind.noun(), &name.text, "create"), message, vec![Change::PutSource(source)]);
+        definition.warnings.extend(warnings);
         definition.new_topic = new_topic;
         Ok(definition)
     }

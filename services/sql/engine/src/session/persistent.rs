@@ -9,7 +9,7 @@ use highwater_sql_syntax::ast::{Create, Name, Properties, Query, Role, SourceKin
 use highwater_sql_syntax::{Error, Quoted, Result, fail};
 
 use super::define::Definition;
-use super::{COALESCE_PROPERTY, COMBINE_PROPERTY, Execution, PROPERTIES, Venue, replace};
+use super::{COALESCE_PROPERTY, COMBINE_PROPERTY, Execution, PROPERTIES, Venue, replace, warnings};
 use crate::codec::is_native;
 use crate::explain::list;
 use crate::partitioning::{Partitioning, REPARTITION_PROPERTY};
@@ -55,9 +55,10 @@ impl<'a> Execution<'a> {
         let new_topic = self.plan_topic(&mut sink.source, with, Some(plan.root.sources()[0].partitions))?;
         plan.sink = Some(sink.clone());
         let query = self.persistent(id, &plan, true)?;
-        if new_topic.is_none() {
-            warnings.extend(self.reuse_warning(&sink.source, &plan, old_plan.as_ref())?);
-        }
+        warnings.extend(match &new_topic {
+            Some(topic) => warnings::of_retention(self.platform, &plan, &sink.source, topic),
+            None => self.reuse_warning(&sink.source, &plan, old_plan.as_ref())?,
+        });
 
         // The sink has the query's text.
         sink.source.owner = sink.source.owner.or_else(|| query.owner.clone());

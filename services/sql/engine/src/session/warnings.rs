@@ -1,0 +1,99 @@
+//! Warnings about a new source or query, from the records that its topics already have.
+
+use std::collections::BTreeMap;
+
+use highwater_sql_expr::value::is_null;
+use highwater_sql_syntax::Result;
+use highwater_sql_syntax::ast::SourceKind;
+
+use crate::records::Reader;
+use crate::topics::{self, Edge};
+use crate::topology::Row;
+use crate::{NewTopic, Plan, Platform, Source};
+
+/// What Debezium puts in the place of a large value that PostgreSQL has not repeated.
+const PLACEHOLDER: &str = "__debezium_unavailable_value";
+/// Kafka's default for `retention.ms`.
+const DEFAULT_RETENTION_MS: i64 = 7 * 86_400_000;
+
+/// What would make the rows of a table of Debezium's events differ from those of the database.
+pub(super) fn of_change_events(platform: &dyn Platform, table: &Source) -> Result<Vec<String>> {
+    let sample = topics::sample(platform, &table.topic, table.partitions, Edge::Newest)?;
+    let reader = Reader::new(table, &[], false, &platform.services().registry)?;
+    let mut warnings = Vec::new();
+
+    let mut record_keys = BTreeMap::new();
+    let loses_rows = sample.iter().any(|(_, record)| {
+        let Ok(key) = reader.key(record.key.as_deref()) else { return true };
+        key.iter().all(is_null)
+            || record_keys.insert(Row(key).to_bytes(), &record.key).is_some_and(|other| *other != record.key)
+    });
+    if loses_rows {
+        warnings.push(format!(
+            "The PRIMARY KEY does not tell all keys of {} apart, so rows may be missing. Declare each field of the \
+             records' keys as PRIMARY KEY, with its name and type",
+            table.topic
+        ));
+    }
+
+    let mut values = sample.iter().filter_map(|(_, record)| record.value.as_deref());
+    if values.any(|value| String::from_utf8_lossy(value).contains(PLACEHOLDER)) {
+        warnings.push(format!(
+            "Some events have {PLACEHOLDER} in the place of a large value that an update has not changed. Give the \
+             table REPLICA IDENTITY FULL in PostgreSQL, and take a new snapshot"
+        ));
+    }
+    Ok(warnings)
+}
+
+/// A result has the timestamp of its input, so the results of an old backlog may expire as soon as they are written.
+pub(super) fn of_retention(platform: &dyn Platform, plan: &Plan, sink: &Source, topic: &NewTopic) -> Option<String> {
+    let is_compacted = sink.kind == SourceKind::Table && sink.window.is_none();
+    let cutoff_ms = platform.services().environment.now_ms() - DEFAULT_RETENTION_MS;
+    if is_compacted || cutoff_ms < 0 || topic.configs.iter().any(|(key, _)| *key == "retention.ms") {
+        return None;
+    }
+
+    let is_old = |source: &&Source| {
+        let reader = Reader::new(source, &[], true, &platform.services().registry);
+        let sample = topics::sample(platform, &source.topic, source.partitions, Edge::Oldest);
+        let (Ok(reader), Ok(sample)) = (reader, sample) else { return false };
+        sample
+            .iter()
+            .any(|(partition, record)| reader.read(*partition, record).is_ok_and(|row| row.timestamp < cutoff_ms))
+    };
+    let source = plan.root.sources().into_iter().filter(|source| source.kind == SourceKind::Stream).find(is_old)?;
+    Some(format!(
+        "{} has rows that are older than 7 days, and the new topic {} has the brokers' default retention, so their \
+         results may expire at once. To keep them, create it WITH (RETENTION_MS = -1)",
+        source.name, topic.name
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::PLACEHOLDER;
+    use crate::fixture::Fixture;
+
+    #[test]
+    fn a_table_of_change_events_gets_a_warning_if_its_rows_would_differ() {
+        let whole_key = "a INT PRIMARY KEY, b INT PRIMARY KEY";
+        for (key, text, expected) in [
+            (whole_key, "", "[]"),
+            (whole_key, PLACEHOLDER, "REPLICA IDENTITY FULL"),
+            ("a INT PRIMARY KEY", "", "rows may be missing"),
+            ("id INT PRIMARY KEY", "", "rows may be missing"),
+        ] {
+            let mut fixture = Fixture::default();
+            fixture.produce_values("T", [""; 0]);
+            let event = format!(r#"{{"op":"u","after":{{"v":"{text}"}}}}"#);
+            for record_key in [r#"{"a":1,"b":1}"#, r#"{"a":1,"b":2}"#, r#"{"a":1,"b":2}"#] {
+                fixture.produce("T", 0, Some(record_key), Some(event.as_bytes()));
+            }
+
+            let created =
+                fixture.run(&format!("CREATE TABLE t ({key}, v STRING) WITH (VALUE_FORMAT='DEBEZIUM_JSON');"));
+            assert!(created["warnings"].to_string().contains(expected), "{key}: {created}");
+        }
+    }
+}
