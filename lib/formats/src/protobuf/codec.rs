@@ -10,10 +10,12 @@ mod logical;
 mod plan;
 mod scalar;
 
-use prost_reflect::MessageDescriptor;
+use prost_reflect::prost_types::field_descriptor_proto::Type as FieldType;
+use prost_reflect::{FieldDescriptor, MessageDescriptor};
 
 pub(crate) use self::json::JsonMapping;
 use super::{Schema, qualify};
+use crate::avro::FieldAliases;
 use crate::model::{self, Codec, CodecError, Value};
 
 /// Converts between the payloads of one message and values.
@@ -52,6 +54,25 @@ impl Schema {
         Ok(message.path().chunks(2).map(|step| step[1] as usize).collect())
     }
 
+    /// The other names that its fields have in another version, by their numbers.
+    pub fn field_aliases(&self, other: &Self) -> FieldAliases {
+        let mut aliases = FieldAliases::new();
+        for message in self.file.parent_pool().all_messages() {
+            let Some(counterpart) = other.file.parent_pool().get_message_by_name(message.full_name()) else { continue };
+            for field in message.fields() {
+                // A name that both versions have was renumbered, as in the schemas that converters derive.
+                if let Some(renamed) = counterpart.get_field(field.number())
+                    && message.get_field_by_name(renamed.name()).is_none()
+                    && widened_type(&renamed) == widened_type(&field)
+                {
+                    let of_message = aliases.entry(message.full_name().to_owned()).or_default();
+                    of_message.insert(field.name().to_owned(), vec![renamed.name().to_owned()]);
+                }
+            }
+        }
+        aliases
+    }
+
     /// Indexes count the entry types of maps, as a descriptor does. Confluent's Java serializer leaves them out if its
     /// schema says `map<K, V>`. No record is a map's entry, so indexes that lead to one are counted in that way.
     fn message(&self, indexes: &[usize]) -> Result<MessageDescriptor, CodecError> {
@@ -88,6 +109,16 @@ impl Codec for MessageCodec {
             Err(_) if payload.len() <= DECODED_BYTES_MAX => self.decode(payload).map(drop),
             outcome => outcome.map(drop),
         }
+    }
+}
+
+/// A field's type, with 64 bits for an integer of variable length.
+fn widened_type(field: &FieldDescriptor) -> FieldType {
+    match field.field_descriptor_proto().r#type() {
+        FieldType::Int32 => FieldType::Int64,
+        FieldType::Uint32 => FieldType::Uint64,
+        FieldType::Sint32 => FieldType::Sint64,
+        other => other,
     }
 }
 

@@ -66,7 +66,7 @@ struct Writer {
 
 struct Reader {
     decoding: Decoding,
-    /// Avro's reader schema, if the writer's lacks a column.
+    /// The reader's schema, if the writer's lacks a column.
     defaults: Option<ReaderSchema>,
 }
 
@@ -189,14 +189,17 @@ impl Schemas {
         let decoding = Decoding::new(&schema, indexes, Options::default()).map_err(SerdeError::new)?;
 
         let view = decoding.schema();
-        let needs_defaults =
-            self.format.encoding == Encoding::Avro && model::lacks_field(view, view.root(), &self.read);
-        let defaults = if needs_defaults { self.reader_schema()? } else { None };
+        // Declared columns have no field numbers, and only a schema's first message supplies columns.
+        let has_numbers =
+            self.format.encoding == Encoding::Protobuf && self.format.schema_id.is_some() && indexes == &[0];
+        let needs_defaults = (self.format.encoding == Encoding::Avro || has_numbers)
+            && model::lacks_field(view, view.root(), &self.read);
+        let defaults = if needs_defaults { self.reader_schema(&schema)? } else { None };
         Ok(Reader { decoding, defaults })
     }
 
     /// The schema that the columns come from, or for declared columns the subject's latest.
-    fn reader_schema(&self) -> Result<Option<ReaderSchema>> {
+    fn reader_schema(&self, written: &ParsedSchema) -> Result<Option<ReaderSchema>> {
         let id = match self.format.schema_id {
             Some(id) => Some(id),
             None => self.registry.latest(&self.subject)?,
@@ -204,7 +207,11 @@ impl Schemas {
         let Some(id) = id else { return Ok(None) };
 
         let parsed = self.fetch(SchemaRef::Id(id))?;
-        let aliases = if let ParsedSchema::Avro(schema) = &parsed { schema.field_aliases() } else { BTreeMap::new() };
+        let aliases = match (&parsed, written) {
+            (ParsedSchema::Avro(schema), _) => schema.field_aliases(),
+            (ParsedSchema::Protobuf(schema), ParsedSchema::Protobuf(written)) => schema.field_aliases(written),
+            _ => BTreeMap::new(),
+        };
         Ok(Some(ReaderSchema { view: view_of(&parsed)?, aliases }))
     }
 }

@@ -106,6 +106,17 @@ fn a_renamed_avro_field_is_found_by_its_alias() {
 }
 
 #[test]
+fn a_renamed_protobuf_field_is_found_by_its_number() {
+    let mut fixture = Fixture::default();
+    for (fields, value) in [("int32 n = 1;", 1), ("int64 amount = 1; int32 added = 2;", 2)] {
+        let schema = format!(r#"syntax = "proto3"; package shop; message R {{ {fields} }}"#);
+        fixture.produce_values("t", [framed(&fixture, SchemaType::Protobuf, &schema, &[0, 8, value])]);
+    }
+    assert_eq!(fixture.rows("SELECT amount, added FROM t;"), ["1|null", "2|0"]);
+    assert_eq!(read(&mut fixture, "", "PROTOBUF"), ["1|null", "2|0"]);
+}
+
+#[test]
 fn avro_microseconds_are_read_and_written_as_such() {
     let field = json!({"name": "at", "type": {"type": "long", "logicalType": "timestamp-micros"}});
     let schema = json!({"type": "record", "name": "R", "fields": [field]});
