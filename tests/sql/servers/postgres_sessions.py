@@ -2,6 +2,7 @@
 
 import json
 import os
+import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
@@ -86,6 +87,20 @@ def statements_can_be_ended(server: SqlServer) -> None:
         wait_for("cancellation", lambda: connection.cancel() or running.done(), 20)
         assert running.result() == "57014"
         assert state_of(connection, "SELECT 1; SELECT 2") is None
+
+
+def planning_can_be_ended_while_the_broker_hangs(broker: Broker, server: SqlServer) -> None:
+    with connect(server, options="-c statement_timeout=200") as limited, connect(server) as connection:
+        broker.process.send_signal(signal.SIGSTOP)
+        try:
+            assert state_of(limited, "SELECT * FROM sales") == "57014"
+            with ThreadPoolExecutor() as pool:
+                running = pool.submit(state_of, connection, "SELECT * FROM information_schema.columns")
+                wait_for("cancellation", lambda: connection.cancel() or running.done(), 20)
+            assert running.result() == "57014"
+        finally:
+            broker.process.send_signal(signal.SIGCONT)
+        assert state_of(connection, "SELECT * FROM sales") is None
 
 
 def cursors_are_limited_and_end_with_their_client(server: SqlServer) -> None:
@@ -175,6 +190,7 @@ def main() -> None:
         a_prepared_statement_notices_new_columns(server)
         cursors_and_portals_stream(server)
         statements_can_be_ended(server)
+        planning_can_be_ended_while_the_broker_hangs(broker, server)
         cursors_are_limited_and_end_with_their_client(server)
         the_shell_has_the_dialect(broker, server)
         the_query_routes_have_the_dialect(server)

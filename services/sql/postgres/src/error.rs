@@ -102,6 +102,13 @@ impl SqlState {
     }
 }
 
+impl Error {
+    /// The error of a statement that its client has cancelled or left.
+    pub fn cancelled() -> Self {
+        SqlState::QUERY_CANCELED.error("canceling statement due to user request")
+    }
+}
+
 impl From<highwater_sql_syntax::Error> for Error {
     fn from(error: highwater_sql_syntax::Error) -> Self {
         let state = match error.kind {

@@ -28,6 +28,8 @@ pub use self::error::{Error, Result, SqlState};
 pub use self::execution::Cursor;
 pub use self::functions::function_names;
 pub use self::planning::Query;
-pub use self::session::{Binding, Client, Column, Completion, Scope, Session, Status, is_complete, split};
+pub use self::session::{
+    Binding, Client, Column, Completion, Scope, Session, Status, check_planning, is_complete, split,
+};
 pub use self::syntax::parse;
 pub use self::types::{PgType, read_numeric, write_numeric};

@@ -10,6 +10,7 @@
 //! Deliberately absent: snapshots across statements, and cursors that move backward.
 
 mod command;
+mod interruption;
 mod portal;
 mod prepared;
 mod rows;
@@ -21,10 +22,12 @@ mod transaction;
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use highwater_sql_engine::{Platform, Reservation};
 
 use self::command::{Command, Control};
+pub use self::interruption::check_planning;
 pub use self::portal::Completion;
 use self::portal::Portal;
 pub use self::prepared::Binding;
@@ -47,6 +50,7 @@ pub struct Session {
     caller: Caller,
     user: String,
     process_id: Option<i32>,
+    is_cancelled: Arc<AtomicBool>,
     limits: Limits,
     settings: Settings,
     /// The values that the client was last sent.
@@ -101,6 +105,7 @@ impl Session {
             caller,
             user,
             process_id: None,
+            is_cancelled: Arc::default(),
             limits,
             settings,
             reported: BTreeMap::new(),
@@ -111,9 +116,10 @@ impl Session {
         })
     }
 
-    /// Sets the number by which a request for cancellation names this session.
+    /// Sets the number by which a request for cancellation names this session, and the flag that it sets.
     #[must_use]
-    pub fn with_process_id(mut self, process_id: i32) -> Self {
+    pub fn with_cancellation(mut self, process_id: i32, is_cancelled: Arc<AtomicBool>) -> Self {
+        self.is_cancelled = is_cancelled;
         self.process_id = Some(process_id);
         self
     }

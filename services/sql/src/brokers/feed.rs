@@ -6,6 +6,7 @@ use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_client::Session;
 use highwater_client_machine::{Command, Completion, ConsumeError, Operation, Position, TopicPartition};
 use highwater_sql_engine::{Error, Feed, Polled, Result};
+use highwater_sql_postgres::check_planning;
 use highwater_sql_syntax::fail;
 use highwater_streams_engine::RawRecord;
 use highwater_wire::ErrorCode;
@@ -47,6 +48,7 @@ impl<'a> Fetcher<'a> {
 
 impl Feed for Fetcher<'_> {
     fn poll(&mut self) -> Result<Polled> {
+        check_planning().map_err(Error::new)?;
         let wait = async { tokio::time::timeout(POLL_TIMEOUT, self.session.next()).await };
         let Ok(completion) = self.runtime.block_on(wait) else { return Ok(Polled::Idle) };
 

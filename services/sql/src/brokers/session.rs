@@ -2,11 +2,13 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use highwater_client::Session;
 use highwater_client_machine::{Acks, Isolation, OutOfRange, Target};
 use highwater_sql_engine::{Error, Result};
+use highwater_sql_postgres::check_planning;
 use highwater_sql_syntax::fail;
 use highwater_wire::{AnyRequest, ErrorCode, RequestMessage};
 
@@ -15,6 +17,8 @@ use super::Brokers;
 /// How long a retriable error is retried.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// How often a wait checks whether its statement is cancelled.
+const CANCEL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A caller's session while it is not in use.
 #[derive(Default)]
@@ -55,7 +59,7 @@ impl Brokers {
         };
 
         // After an error the session may have requests under way, so it is dropped.
-        let result = self.context.runtime.block_on(work(&mut session))?;
+        let result = self.context.runtime.block_on(interruptible(work(&mut session)))?;
         self.session.idle.replace(Some(session));
         Ok(result)
     }
@@ -71,6 +75,17 @@ impl Brokers {
 
         let _runtime = self.context.runtime.enter();
         Ok(Session::with_connector(&config, connector))
+    }
+}
+
+/// Waits for `work`, unless the statement that this thread plans is cancelled first.
+async fn interruptible<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
+    let mut work = pin!(work);
+    loop {
+        check_planning().map_err(Error::new)?;
+        if let Ok(outcome) = tokio::time::timeout(CANCEL_INTERVAL, &mut work).await {
+            return outcome;
+        }
     }
 }
 

@@ -61,7 +61,7 @@ pub(super) fn serve(
 
     let user = startup.remove("user").unwrap_or_default();
     let session = match run_time_parameters(startup).and_then(|given| Session::new(caller, user, limits, &given)) {
-        Ok(session) => session.with_process_id(process_id),
+        Ok(session) => session.with_cancellation(process_id, Arc::clone(&is_cancelled)),
         Err(error) => return wire.end(error.state.0, &error.message),
     };
 
@@ -229,7 +229,7 @@ impl Client for Peer {
 
     fn progress(&mut self, _: u64, _: u64) -> Result<()> {
         if self.is_cancelled.swap(false, Ordering::Relaxed) || self.wire.is_closed() {
-            return Err(SqlState::QUERY_CANCELED.error("canceling statement due to user request"));
+            return Err(Error::cancelled());
         }
         if self.checked_at.elapsed() >= CHECK_INTERVAL {
             self.authenticate()?;

@@ -162,9 +162,11 @@ impl Session {
         client: &dyn Client,
     ) -> Result<(Vec<Column>, Rows)> {
         let share = self.admit(client)?;
-        let (query, values) = self.plan_with_values(statement, &select, texts, client.platform())?;
-        let columns = columns_of(&select, &query)?;
-        Ok((columns, Rows::of_query(query.execute(values)?, select.assignments, share)))
+        self.interruptibly(|session| {
+            let (query, values) = session.plan_with_values(statement, &select, texts, client.platform())?;
+            let columns = columns_of(&select, &query)?;
+            Ok((columns, Rows::of_query(query.execute(values)?, select.assignments, share)))
+        })
     }
 
     fn admit(&self, client: &dyn Client) -> Result<Option<Box<dyn Any>>> {

@@ -64,7 +64,7 @@ impl Session {
         let declared = oids.iter().map(|oid| declared_type(*oid)).collect::<Result<Vec<_>>>()?;
         let query = match &command {
             Command::Select(select) | Command::Declare(_, select) => {
-                Some(self.plan(select, &self.fields(&declared), platform)?)
+                Some(self.interruptibly(|session| session.plan(select, &session.fields(&declared), platform))?)
             }
             Command::Empty | Command::Fetch(_) | Command::Show(_) | Command::Control(_) => None,
         };

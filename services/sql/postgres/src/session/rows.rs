@@ -8,6 +8,7 @@ use datafusion::arrow::array::{ArrayRef, RecordBatch, StringArray};
 use datafusion::arrow::datatypes::{DataType, Field, Schema};
 
 use super::Client;
+use super::interruption::check_deadline;
 use super::settings::{Settings, spelling};
 use crate::functions::Zone;
 use crate::types::{Datum, PgType, to_text};
@@ -123,9 +124,7 @@ impl Rows {
             let Some(cursor) = &mut self.cursor else { return Ok(false) };
 
             let batch = cursor.next(&mut |done, total| {
-                if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-                    return Err(SqlState::QUERY_CANCELED.error("canceling statement due to statement timeout"));
-                }
+                check_deadline(deadline)?;
                 client.progress(done, total)
             })?;
             if let Some(batch) = batch {
