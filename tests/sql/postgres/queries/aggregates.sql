@@ -82,3 +82,4 @@ select sum(id) over w from sales
 select sum(id) over (order by id rows -1 preceding) from sales
 select sum(id) over (order by id rows between 1 preceding and 1 following exclude current row) from sales -- refused
 select lag(id, qty) over (order by id) from sales -- refused
+select bit_or(qty) over (order by id rows 1 preceding) from sales -- refused

@@ -64,6 +64,13 @@ pub(crate) fn is_aggregate(name: &str) -> bool {
     [&GENERAL[..], &DEVIATIONS, &REGRESSIONS, &ORDERED_SETS].iter().any(|names| names.contains(&name))
 }
 
+impl Rows {
+    /// Whether they are a frame that rows also leave.
+    fn is_moving(&self) -> bool {
+        self.window.as_ref().is_some_and(|window| !window.window_frame.is_ever_expanding())
+    }
+}
+
 impl Binder<'_> {
     pub fn aggregate_call(
         &mut self,
@@ -116,6 +123,9 @@ impl Binder<'_> {
             ("min" | "max", [value]) => self.min_or_max(name, value.clone(), rows),
             ("bool_and" | "bool_or", [_]) if ty.name() == "bool" => self.apply(name, arguments, ty, rows),
             ("every", [_]) if ty.name() == "bool" => self.apply("bool_and", arguments, ty, rows),
+            ("bit_and" | "bit_or", [_]) if rows.is_moving() => {
+                Err(unsupported(format_args!("{name} over a moving frame")))
+            }
             ("bit_and" | "bit_or" | "bit_xor", [_]) if ty.is_integer() => self.apply(name, arguments, ty, rows),
             ("array_agg", [_]) => self.apply(name, arguments, ty.array(), rows),
             ("string_agg", [value, separator]) if ty.is_string() && separator.ty.is_string() => {
@@ -147,8 +157,7 @@ impl Binder<'_> {
                 self.apply("sum", vec![self.cast(value, &ty)?], ty, rows)
             }
             "float4" | "float8" => {
-                let is_moving = rows.window.as_ref().is_some_and(|window| !window.window_frame.is_ever_expanding());
-                let name = if is_moving { moving_sum::NAME } else { "sum" };
+                let name = if rows.is_moving() { moving_sum::NAME } else { "sum" };
                 casts::cast(self.of_floats(name, vec![value.clone()], rows)?, &value.ty)
             }
             "interval" if rows.distinct => Err(unsupported("the sum of distinct intervals")),

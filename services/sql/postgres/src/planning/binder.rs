@@ -199,13 +199,22 @@ impl<'a> Binder<'a> {
                 return Ok(if depth == 0 { column.value.clone() } else { outer_reference(&column.value) });
             }
             if table.is_some() && scope.columns.iter().any(|column| column.table.as_ref() == table) {
-                return Err(undefined_column(&path.join(".")));
+                return Err(self.with_spelling_hint(undefined_column(&path.join(".")), name));
             }
         }
         match table {
             Some(table) => Err(missing_table(table)),
-            None => self.whole_row(name).map_err(|_| undefined_column(name)),
+            None => self.whole_row(name).map_err(|_| self.with_spelling_hint(undefined_column(name), name)),
         }
+    }
+
+    /// Names a column that differs only in case, such as a JSON field in camel case.
+    fn with_spelling_hint(&self, mut error: crate::Error, name: &str) -> crate::Error {
+        let mut names = self.scopes().flat_map(|scope| &scope.columns).map(|column| &column.name);
+        if let Some(other) = names.find(|other| *other != name && other.eq_ignore_ascii_case(name)) {
+            error.message += &format!("; did you mean \"{other}\", in double quotes?");
+        }
+        error
     }
 
     pub fn whole_row(&self, table: &str) -> Result<Typed> {

@@ -129,3 +129,9 @@ fn conditions_on_pseudocolumns_limit_what_is_read() {
         assert!(plan.split([' ', ';', '\n']).any(|word| word == format!("offsets={offsets}")), "{plan}");
     }
 }
+
+#[test]
+fn an_error_names_the_column_that_needs_quotes() {
+    let error = Fixture::new("STREAM s (`userId` INT)").run("SELECT userId FROM s").unwrap_err();
+    assert!(error.message.contains(r#"did you mean "userId""#), "{error}");
+}
