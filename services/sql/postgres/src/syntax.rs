@@ -1,6 +1,7 @@
 //! Parses statements, and rejects those on which the library would recurse too deeply or plan for too long.
 
 mod grammar;
+mod in_lists;
 pub(crate) mod tree;
 
 use std::collections::HashMap;
@@ -52,7 +53,7 @@ pub(crate) fn tokenize(text: &str) -> Result<Vec<TokenWithSpan>> {
 
 /// Parses the result of [`tokenize`], or a part of it.
 pub(crate) fn parse_tokens(tokens: Vec<TokenWithSpan>) -> Result<Vec<Statement>> {
-    let tokens = crate::functions::complete_trim(tokens);
+    let tokens = in_lists::wrap_first_subqueries(crate::functions::complete_trim(tokens));
     let grammar = Grammar::new(tokens.len());
     let parser = Parser::new(&grammar).with_recursion_limit(NESTING_MAX);
     let parse = || contain(|| Ok(parser.with_tokens_with_locations(tokens).parse_statements()?));

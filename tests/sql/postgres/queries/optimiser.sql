@@ -57,7 +57,7 @@ select a from pairs where (a * 0.7)::int = 1
 select a from pairs where a::text = '01'
 select a, a::text like '%', a::text not like '%' from pairs
 select a, a = all (select 1 where false), (select count(*) from pairs having false) is null from pairs
-select 1 in ((select 1), 2)  -- refused
+select 1 in ((select 1), 2)
 select case a when 1 then 1 when 1 then 2 when null then 3 else 4 end, case -(a::float8) when 0 then 1 when 5 then 2 end from pairs
 
 -- Windows in opposite orders

@@ -71,3 +71,6 @@ select id, v.* from sales, lateral (values ('qty', qty), ('buyer', buyer)) v(nam
 select name, s.* from buyers b, lateral (select id, rank() over (order by qty) from sales where qty >= b.buyer) s
 select name, s.* from buyers b, lateral (select qty from sales where buyer = b.buyer union select 0) s
 select * from buyers b, (select b.buyer) s
+select id from sales where qty in ((select min(qty) from sales), 2)
+select id from sales where qty not in ((select min(qty) from sales where qty in ((select 1), 3)) + 1, (select 5))
+select id from sales where qty in ((select 1) union (select 2))
