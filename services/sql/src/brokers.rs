@@ -30,7 +30,7 @@ use highwater_streams_engine::{Query, RawRecord, Rows};
 
 pub(crate) use self::context::Context;
 pub(crate) use self::identity::Identity;
-use self::session::SessionCache;
+use self::session::{SessionCache, session_error};
 use crate::audit;
 use crate::cluster::{Cluster, lock};
 
@@ -115,7 +115,7 @@ impl Brokers {
             Access::Describe => DESCRIBE,
         };
         let topics = vec![topic.to_owned()];
-        self.with_session(async |session| may_use(session, topics, operation).await.map_err(Error::new))
+        self.with_session(async |session| may_use(session, topics, operation).await.map_err(session_error))
     }
 }
 

@@ -30,12 +30,15 @@ pub(crate) enum CheckError {
     NotPermitted(String),
     #[error("cannot check permissions: {0}")]
     Unavailable(String),
+    #[error("cannot check permissions: {0}")]
+    Unauthenticated(String),
 }
 
 impl From<SessionError> for CheckError {
     fn from(error: SessionError) -> Self {
         match error {
             SessionError::Call(CallError::Unsupported(_)) => Self::Unsupported,
+            SessionError::Refused(_) => Self::Unauthenticated(error.to_string()),
             other => Self::Unavailable(other.to_string()),
         }
     }
@@ -88,7 +91,7 @@ pub(crate) async fn granted_to(
     match require_privilege(session).await {
         Ok(()) => granted(session, Some(&owner.principal()), &wanted).await.map_err(Error::new),
         Err(CheckError::Unsupported | CheckError::NotPermitted(_)) => Ok(wanted),
-        Err(error @ CheckError::Unavailable(_)) => Err(Error::new(error)),
+        Err(error @ (CheckError::Unavailable(_) | CheckError::Unauthenticated(_))) => Err(Error::new(error)),
     }
 }
 

@@ -45,6 +45,15 @@ def each_user_sees_its_own_relations(broker: SecuredBroker, server: SqlServer) -
         assert found == [of_alice, of_bob], f"{query}: {found}"
 
 
+def a_deleted_user_gets_an_error_of_authorization(broker: SecuredBroker, server: SqlServer) -> None:
+    with server.connect(user="alice", password=PASSWORD, dbname=DATABASE, autocommit=True) as connection:
+        broker.cli("user delete alice")
+        try:
+            raise AssertionError(connection.execute('SELECT * FROM "SHOP_RAW"').fetchall())
+        except psycopg.Error as error:
+            assert error.sqlstate == "28000", f"{error.sqlstate}: {error}"
+
+
 def only_the_topics_in_question_are_sampled(broker: Broker, server: SqlServer) -> None:
     """There are more topics than one statement may sample, so a statement that tried all of them would fail."""
     admin = AdminClient({"bootstrap.servers": broker.bootstrap})
@@ -66,6 +75,7 @@ def only_the_topics_in_question_are_sampled(broker: Broker, server: SqlServer) -
 def main() -> None:
     with SecuredBroker() as broker, broker.sql_server() as server:
         each_user_sees_its_own_relations(broker, server)
+        a_deleted_user_gets_an_error_of_authorization(broker, server)
     with Broker() as broker, SqlServer(broker) as server:
         only_the_topics_in_question_are_sampled(broker, server)
     print("the catalog followed the permissions, and sampled only the topics in question")

@@ -113,6 +113,7 @@ impl From<highwater_sql_syntax::Error> for Error {
     fn from(error: highwater_sql_syntax::Error) -> Self {
         let state = match error.kind {
             ErrorKind::Denied => SqlState::INSUFFICIENT_PRIVILEGE,
+            ErrorKind::Unauthenticated => SqlState::INVALID_AUTHORIZATION_SPECIFICATION,
             ErrorKind::OutputClosed => SqlState::CONNECTION_FAILURE,
             ErrorKind::Failed | ErrorKind::Undecided => SqlState::SYSTEM_ERROR,
         };

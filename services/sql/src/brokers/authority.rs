@@ -36,6 +36,7 @@ impl Authority for Brokers {
         }
         match self.with_session(async |session| Ok(permissions::granted(session, None, &wanted).await))? {
             Err(CheckError::Unsupported) => self.granted_on_topics(wanted),
+            Err(CheckError::Unauthenticated(why)) => Err(Error::unauthenticated(why)),
             outcome => outcome.map_err(Error::new),
         }
     }

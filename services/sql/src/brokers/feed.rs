@@ -12,6 +12,8 @@ use highwater_streams_engine::RawRecord;
 use highwater_wire::ErrorCode;
 use tokio::runtime::Handle;
 
+use super::session::session_error;
+
 const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// A consumer with a session of its own. The engine names a partition by its index in `partitions`.
@@ -52,7 +54,7 @@ impl Feed for Fetcher<'_> {
         let wait = async { tokio::time::timeout(POLL_TIMEOUT, self.session.next()).await };
         let Ok(completion) = self.runtime.block_on(wait) else { return Ok(Polled::Idle) };
 
-        match completion.map_err(Error::new)? {
+        match completion.map_err(session_error)? {
             Completion::Fetched { partition, records, .. } => {
                 let Some(next) = records.last().map(|record| record.offset + 1) else { return Ok(Polled::Idle) };
                 Ok(self.polled(&partition, records, next))

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use highwater_client::Session;
+use highwater_client::{Session, SessionError};
 use highwater_client_machine::{Acks, Isolation, OutOfRange, Target};
 use highwater_sql_engine::{Error, Result};
 use highwater_sql_postgres::check_planning;
@@ -48,7 +48,7 @@ impl SessionCache {
 impl Brokers {
     /// Sends a request, and waits for its response.
     pub fn call<R: RequestMessage + Into<AnyRequest>>(&self, target: Target, request: R) -> Result<R::Response> {
-        self.with_session(async |session| session.call(target, request).await.map_err(Error::new))
+        self.with_session(async |session| session.call(target, request).await.map_err(session_error))
     }
 
     /// Runs `work` to its end on the cached session, or on a new one.
@@ -76,6 +76,11 @@ impl Brokers {
         let _runtime = self.context.runtime.enter();
         Ok(Session::with_connector(&config, connector))
     }
+}
+
+/// A user can be deleted after the server has checked its password.
+pub(super) fn session_error(error: SessionError) -> Error {
+    if matches!(error, SessionError::Refused(_)) { Error::unauthenticated(error) } else { Error::new(error) }
 }
 
 /// Waits for `work`, unless the statement that this thread plans is cancelled first.

@@ -120,7 +120,7 @@ impl Guard {
         };
         round.verdicts = Arc::new(match judge(session, &catalog).await {
             Ok(verdicts) => verdicts,
-            Err(error @ CheckError::Unavailable(_)) => return Err(error),
+            Err(error @ (CheckError::Unavailable(_) | CheckError::Unauthenticated(_))) => return Err(error),
             Err(obstacle @ (CheckError::Unsupported | CheckError::NotPermitted(_))) => {
                 round.obstacle = Some(obstacle);
                 self.unchecked_verdicts(&catalog)

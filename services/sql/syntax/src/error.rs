@@ -35,6 +35,8 @@ pub enum ErrorKind {
     Failed,
     /// A permission is missing. The message has only names, so it can go into the audit log.
     Denied,
+    /// The brokers no longer accept the credentials.
+    Unauthenticated,
     /// The statement may still take effect.
     Undecided,
     /// Nobody reads the result any more.
@@ -58,6 +60,11 @@ impl Error {
     /// An error of the kind [`ErrorKind::Denied`].
     pub fn denied(message: impl fmt::Display) -> Self {
         Self { kind: ErrorKind::Denied, ..Self::new(message) }
+    }
+
+    /// An error of the kind [`ErrorKind::Unauthenticated`].
+    pub fn unauthenticated(message: impl fmt::Display) -> Self {
+        Self { kind: ErrorKind::Unauthenticated, ..Self::new(message) }
     }
 
     /// Whether a permission is missing.

@@ -156,7 +156,7 @@ impl<'a> Execution<'a> {
                 && let Operation::Scan(source, _) = &step.inputs[0].operation
                 && source.timestamp.is_some()
                 && (self.flag(REPARTITION_PROPERTY) == Some(true)
-                    || Partitioning::of(source, &self.catalog, self.platform)? == Partitioning::Scattered)
+                    || Partitioning::of(source, self.catalog, self.platform)? == Partitioning::Scattered)
             {
                 topics.insert(source.topic.clone());
             }
