@@ -3,7 +3,7 @@
 use std::fmt::{self, Display};
 
 use highwater_formats::model::CodecError;
-use highwater_keys::Problem;
+use highwater_keys::{Config, Problem};
 
 /// The result of a plug-in's operation.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -95,6 +95,11 @@ impl From<Vec<Problem>> for Error {
     fn from(problems: Vec<Problem>) -> Self {
         Self::config(problems.iter().map(Problem::to_string).collect::<Vec<_>>().join("; "))
     }
+}
+
+/// Whether `errors.tolerance` lets the worker skip a record with an error of the kind [`ErrorKind::Data`].
+pub fn tolerates_errors(config: &Config) -> bool {
+    config.properties().get("errors.tolerance").is_some_and(|value| value.trim().eq_ignore_ascii_case("all"))
 }
 
 #[cfg(test)]

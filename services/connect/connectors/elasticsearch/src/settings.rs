@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_connect_api::{Config, Error, Problem, Result};
+use highwater_connect_api::{Config, Error, Problem, Result, tolerates_errors};
 
 const TOPIC_PLACEHOLDER: &str = "${topic}";
 const TIMESTAMP_FIELD: &str = "@timestamp";
@@ -202,8 +202,7 @@ fn tombstones(config: &Config, vendor: Vendor) -> Tombstones {
 
 fn behavior(config: &Config, choice: &str) -> Behavior {
     // A worker that tolerates errors skips the record too, and also writes its dead letter.
-    let tolerance = config.properties().get("errors.tolerance");
-    let is_tolerant = tolerance.is_some_and(|value| value.trim().eq_ignore_ascii_case("all"));
+    let is_tolerant = tolerates_errors(config);
     match choice {
         "warn" if !is_tolerant => Behavior::Warn,
         "ignore" if !is_tolerant => Behavior::Ignore,

@@ -16,6 +16,7 @@ use encoding_rs::Encoding;
 use highwater_connect_api::{
     Access, Config, Connector, Context, Delivery, Description, Direction, Error, Importance, Key, KeyType,
     OffsetChange, Pending, Problem, Result, Source, SourceBatch, SourceOffsets, SourcePartition, Task,
+    tolerates_errors,
 };
 use highwater_connect_net::allowed_path;
 
@@ -185,7 +186,6 @@ impl Settings {
             Some(ms) => u64::try_from(ms).ok().map(Duration::from_millis),
             None => (format != Format::Lines).then_some(UNTERMINATED_WAIT),
         };
-        let tolerance = config.properties().get("errors.tolerance");
 
         Ok(Self {
             file: config.string("file").to_owned(),
@@ -195,7 +195,7 @@ impl Settings {
             encoding: config.optional("encoding").filter(|name| !name.is_empty()).map(text::encoding).transpose()?,
             line_bytes_max: config.integer("line.bytes.max"),
             unterminated_wait,
-            skips_bad_records: tolerance.is_some_and(|value| value.trim().eq_ignore_ascii_case("all")),
+            skips_bad_records: tolerates_errors(config),
             csv: csv::Options::new(config)?,
         })
     }

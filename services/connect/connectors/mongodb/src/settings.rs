@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_connect_api::{Config, Problem, Properties, Record, Result, with_prefix};
+use highwater_connect_api::{Config, Problem, Properties, Record, Result, tolerates_errors, with_prefix};
 
 use crate::convert::Documents;
 use crate::keys::{Checked, KEYS, given};
@@ -107,7 +107,7 @@ impl TopicSettings {
 impl Tolerance {
     fn new(config: &Config) -> Self {
         let common = |key| config.properties().get(key).map_or("", |value| value.trim());
-        let is_tolerant = common("errors.tolerance").eq_ignore_ascii_case("all");
+        let is_tolerant = tolerates_errors(config);
         let has_dead_letters = !common("errors.deadletterqueue.topic.name").is_empty();
         match given(config, "mongo.errors.tolerance") {
             Some("none") => Self::Fail,

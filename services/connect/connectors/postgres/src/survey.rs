@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_connect_api::{Error, Result, WarningKind};
+use highwater_connect_api::{Error, Result, WarningKind, tolerates_errors};
 use highwater_connect_net::postgres::quote;
 use postgres_protocol::escape::escape_literal;
 
@@ -186,7 +186,7 @@ pub async fn check_tables(shared: &mut Shared) -> Result<()> {
     if let Some(problem) = exclusions::bypassed(connection, settings, &tables).await? {
         return Err(problem);
     }
-    if settings.config.properties().get("errors.tolerance").is_some_and(|value| value.eq_ignore_ascii_case("all")) {
+    if tolerates_errors(&settings.config) {
         return Ok(());
     }
 

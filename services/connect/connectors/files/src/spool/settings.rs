@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use encoding_rs::Encoding;
-use highwater_connect_api::{Access, Config, Pattern, Problem};
+use highwater_connect_api::{Access, Config, Pattern, Problem, tolerates_errors};
 use highwater_connect_net::allowed_path;
 
 use super::folder::Order;
@@ -69,7 +69,6 @@ impl Settings {
 
         let pattern = Pattern::new(config.string("input.file.pattern"));
         let encoding = non_empty(config, "file.charset").map(text::encoding).transpose();
-        let tolerance = config.properties().get("errors.tolerance");
         Ok(Self {
             topic: config.string("topic").into(),
             content: Content::new(format, config)?,
@@ -88,7 +87,7 @@ impl Settings {
             keeps_subfolders: config.boolean("cleanup.policy.maintain.relative.path"),
             uses_file_time: config.string("timestamp.mode") == "FILE_TIME",
             halts_on_error: config.boolean("halt.on.error"),
-            skips_bad_records: tolerance.is_some_and(|value| value.trim().eq_ignore_ascii_case("all")),
+            skips_bad_records: tolerates_errors(config),
         })
     }
 
