@@ -29,6 +29,16 @@ def the_snapshot_meets_the_stream_across_kills(it):
         it.expect_exact_history(table)
 
 
+def tables_of_one_row_have_debeziums_marks(it):
+    tables = ["a", "b", "c"]
+    for table in tables:
+        it.sql(f"CREATE TABLE {table} LIKE items", f"INSERT INTO {table} VALUES (1, 0)")
+    it.start()
+    it.catch_up()
+    marks = [it.events(table)[0]["source"]["snapshot"] for table in tables]
+    assert marks == ["first", "last_in_data_collection", "last"], marks
+
+
 def a_partly_read_table_may_be_migrated(it):
     it.fill("items", range(30_000))
     it.put({"snapshot.slice.ms": 0, "table.exclude.list": ".*_items_.*"})
@@ -146,7 +156,8 @@ def chunks_follow_keys_of_any_type(it):
     it.expect_status("RUNNING", "no primary key")
 
 
-CHECKS = [the_snapshot_meets_the_stream_across_kills, a_partly_read_table_may_be_migrated, a_trial_prints_rows,
+CHECKS = [tables_of_one_row_have_debeziums_marks,
+          the_snapshot_meets_the_stream_across_kills, a_partly_read_table_may_be_migrated, a_trial_prints_rows,
           snapshot_modes_are_followed, an_incremental_snapshot_survives_writes_and_a_kill,
           chunks_follow_keys_of_any_type, a_stalled_snapshot_releases_its_locks,
           an_awaited_lock_does_not_block_other_tables]

@@ -31,7 +31,7 @@ use serde::{Deserialize, Serialize};
 use self::signal::Signal;
 use self::state::State;
 use self::topic::SignalTopic;
-use crate::progress::Bound;
+use crate::snapshot::Bound;
 use crate::{Batch, Common};
 
 /// The rows of a table's first chunk. Chunks grow from there, since the size of the rows is unknown.

@@ -12,7 +12,7 @@ mod filter;
 pub mod hints;
 pub mod incremental;
 pub mod keys;
-pub mod progress;
+pub mod snapshot;
 pub mod types;
 
 pub use self::batch::Batch;

@@ -10,11 +10,11 @@ mod query;
 pub mod view;
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{Error, Result};
 use highwater_connect_capture::Batch;
+use highwater_connect_capture::snapshot::{Edge, SliceTimer, mark};
 use tokio::time::{Instant, timeout_at};
 
 pub use self::order::Order;
@@ -42,8 +42,7 @@ pub struct Slice {
     /// The tables that are not started.
     tables: VecDeque<TableName>,
     scan: Option<Scan>,
-    /// When the first row was asked for.
-    reading_since: Option<Instant>,
+    timer: SliceTimer,
 }
 
 /// A table that is being read.
@@ -78,13 +77,13 @@ impl Slice {
             connection: Some(connection),
             tables: tables.into(),
             scan: None,
-            reading_since: None,
+            timer: SliceTimer::default(),
         }))
     }
 
     /// Adds a page of rows to the batch, and notes them in `progress`. Returns whether the slice goes on.
     pub async fn read(&mut self, shared: &mut Shared, progress: &mut Progress, batch: &mut Batch) -> Result<bool> {
-        let since = *self.reading_since.get_or_insert_with(Instant::now);
+        let deadline = self.timer.deadline(&shared.context.config);
         if self.scan.is_none() {
             self.scan = self.start_table(shared, progress).await?;
         }
@@ -103,8 +102,7 @@ impl Slice {
         }
         self.send(&scan, page, shared, progress, batch)?;
 
-        let limit = Duration::from_millis(shared.context.config.integer("snapshot.slice.ms"));
-        if self.connection.is_some() && shared.streams() && since.elapsed() >= limit {
+        if self.connection.is_some() && shared.streams() && Instant::now() >= deadline {
             return Ok(false);
         }
         if is_table_read {
@@ -146,7 +144,8 @@ impl Slice {
 
     fn send(&self, scan: &Scan, page: Page, shared: &Shared, progress: &mut Progress, batch: &mut Batch) -> Result<()> {
         let Scan { table, order, .. } = scan;
-        let mut first_mark = progress.first_mark();
+        let mut begins = progress.next_edge();
+        let ends = if shared.history.unread().is_empty() { Edge::Snapshot } else { Edge::Table };
         if let Some(row) = page.rows.last() {
             progress.advance(&table.name, order.bound(row));
         }
@@ -158,11 +157,7 @@ impl Slice {
         let count = page.rows.len();
         for (index, cells) in page.rows.into_iter().enumerate() {
             let is_last = page.is_last && index + 1 == count;
-            at.snapshot = Some(match first_mark.take() {
-                _ if is_last && shared.history.unread().is_empty() => "last",
-                _ if is_last => "last_in_data_collection",
-                mark => mark.unwrap_or("true"),
-            });
+            at.snapshot = Some(mark(begins.take(), is_last.then_some(ends)));
             match table.row_type.snapshot_row(cells) {
                 Ok(row) => batch.records.push(table.record("r", [None, Some(row)], &at, Value::Null, &shared.sources)),
                 Err(error) => batch.reject(error)?,

@@ -69,7 +69,7 @@ impl Offset {
         }
 
         if let Some(progress) = &mut self.snapshot {
-            progress.pass(&lsn);
+            progress.pass(lsn);
             if progress.is_read() && progress.open_slices() == 0 {
                 self.snapshot = None;
             }

@@ -6,6 +6,7 @@
 
 mod chunks;
 mod order;
+mod progress;
 mod view;
 
 use std::collections::VecDeque;
@@ -14,13 +15,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{Data, Error, ErrorKind, Result, WarningKind};
-use highwater_connect_capture::progress::{self, Bound, Cursor};
+use highwater_connect_capture::snapshot::{Bound, Edge, SliceTimer, mark};
 use highwater_connect_capture::{Batch, now_ns};
 use highwater_connect_net::postgres::quote;
 use tokio::time::{Instant, sleep, timeout_at};
 
 pub use self::chunks::Chunks;
 pub use self::order::Order;
+use self::progress::Cursor;
+pub use self::progress::Progress;
 pub use self::view::View;
 use crate::catalog::{self, Listed, Scope};
 use crate::connection::{Connection, LOCK_TIMEOUT, malformed};
@@ -40,8 +43,6 @@ const FLUSH_PAUSE: Duration = Duration::from_millis(20);
 /// How often a view is opened again because tables were locked, created or dropped meanwhile.
 const OPEN_ATTEMPTS_MAX: u32 = 100;
 
-pub type Progress = progress::Progress<View>;
-
 /// One database transaction of the snapshot.
 pub struct Slice {
     pub view: View,
@@ -50,8 +51,7 @@ pub struct Slice {
     /// The tables that are not started.
     tables: VecDeque<Listed>,
     scan: Option<Scan>,
-    /// When the first row was asked for.
-    reading_since: Option<Instant>,
+    timer: SliceTimer,
     /// Whether the next row is the first of the snapshot.
     is_first: bool,
 }
@@ -109,7 +109,15 @@ impl Slice {
                 }
                 let time_us = now_ns() / 1000;
                 let is_first = progress.cursor().is_none();
-                return Ok(Self { view, connection, time_us, tables, scan: None, reading_since: None, is_first });
+                return Ok(Self {
+                    view,
+                    connection,
+                    time_us,
+                    tables,
+                    scan: None,
+                    timer: SliceTimer::default(),
+                    is_first,
+                });
             }
             connection.query("ROLLBACK").await?;
         }
@@ -120,8 +128,7 @@ impl Slice {
 
     /// Adds rows to the batch, and notes them in `progress`.
     pub async fn read(&mut self, shared: &mut Shared, progress: &mut Progress, batch: &mut Batch) -> Result<Stop> {
-        let since = *self.reading_since.get_or_insert_with(Instant::now);
-        let limit = Duration::from_millis(shared.settings.config.integer("snapshot.slice.ms"));
+        let deadline = self.timer.deadline(&shared.settings.config);
         loop {
             let Some(mut scan) = self.scan.take() else {
                 let Some(listed) = self.tables.pop_front() else {
@@ -138,7 +145,7 @@ impl Slice {
             }
 
             // Without a stream the view has no position, and one slice reads everything.
-            let is_over = self.view.lsn != Lsn(0) && since.elapsed() >= limit;
+            let is_over = self.view.lsn != Lsn(0) && Instant::now() >= deadline;
             // A query in hash order has no LIMIT, so it returns the whole rest of the table.
             let is_table_read = scan.order.is_hashed || scan.rows < CHUNK_ROWS;
             if is_table_read {
@@ -242,7 +249,7 @@ impl Slice {
                 Some((b'D', row)) => {
                     scan.rows += 1;
                     let Some(previous) = scan.held.replace(row.clone()) else { continue };
-                    self.send(scan, &previous, self.mark(scan).unwrap_or("true"), shared, batch)?;
+                    self.send(scan, &previous, None, shared, batch)?;
                     // The cursor cannot stand between equal rows.
                     if !scan.order.is_hashed || scan.order.bound_of_row(&previous)? != scan.order.bound_of_row(&row)? {
                         sent = Some(previous);
@@ -291,8 +298,8 @@ impl Slice {
         self.skip_empty_tables(shared, progress, batch).await?;
 
         let is_last = self.tables.is_empty();
-        let mark = if is_last { "last" } else { self.mark(&scan).unwrap_or("last_in_data_collection") };
-        self.send(&mut scan, &row, mark, shared, batch)?;
+        let ends = if is_last { Edge::Snapshot } else { Edge::Table };
+        self.send(&mut scan, &row, Some(ends), shared, batch)?;
         progress.advance(&self.view, if is_last { Cursor::END } else { Cursor { table: scan.rank, key: None } });
         Ok(())
     }
@@ -313,16 +320,11 @@ impl Slice {
         Ok(())
     }
 
-    /// The mark of the next row, if it is the first of its table.
-    fn mark(&self, scan: &Scan) -> Option<&'static str> {
-        scan.is_first.then_some(if self.is_first { "first" } else { "first_in_data_collection" })
-    }
-
     fn send(
         &mut self,
         scan: &mut Scan,
         row: &[u8],
-        mark: &'static str,
+        ends: Option<Edge>,
         shared: &Shared,
         batch: &mut Batch,
     ) -> Result<()> {
@@ -335,10 +337,11 @@ impl Slice {
             Ok(row) => row,
             Err(error) => return batch.reject(error),
         };
+        let begins = scan.is_first.then_some(if self.is_first { Edge::Snapshot } else { Edge::Table });
         scan.is_first = false;
         self.is_first = false;
 
-        let at = self.provenance(mark);
+        let at = self.provenance(mark(begins, ends));
         let mut record = shared.envelopes.change(&scan.table, "r", key, [Value::Null, after], &at, Value::Null);
         record.headers.extend(scan.table.row_headers(cells));
         batch.records.push(record);

@@ -10,7 +10,6 @@ use bytes::Bytes;
 use highwater_connect_api::{Error, Result};
 use highwater_connect_capture::Batch;
 use highwater_connect_capture::envelope::Counts;
-use highwater_connect_capture::progress::View as _;
 use tokio::time::{Instant, timeout_at};
 
 use crate::changes::{Tables, Transaction, Writer};

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{Error, Result};
-use highwater_connect_capture::progress::Bound;
+use highwater_connect_capture::snapshot::Bound;
 
 use super::query::Cells;
 use crate::connection::{Connection, hex, literal, quote, quote_table};

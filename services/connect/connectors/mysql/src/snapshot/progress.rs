@@ -2,7 +2,7 @@
 
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{Result, WarningKind};
-use highwater_connect_capture::progress::Bound;
+use highwater_connect_capture::snapshot::{Bound, Edge};
 use serde::{Deserialize, Serialize};
 
 use super::order::{self, Order};
@@ -43,9 +43,9 @@ impl Progress {
         self.cursor.as_ref()?.bound.as_ref()
     }
 
-    /// The mark of the next row, if it is the first of its table.
-    pub fn first_mark(&self) -> Option<&'static str> {
-        self.cursor.is_none().then_some(if self.has_rows { "first_in_data_collection" } else { "first" })
+    /// What the next row begins.
+    pub fn next_edge(&self) -> Option<Edge> {
+        self.cursor.is_none().then_some(if self.has_rows { Edge::Table } else { Edge::Snapshot })
     }
 
     /// Prepares to read a table, from the cursor if that is valid in this order.

@@ -13,7 +13,7 @@ use highwater_connect_api::model::Value;
 use highwater_connect_api::{Error, ErrorKind, Record, Result, WarningKind};
 use highwater_connect_capture::incremental::{Chunk, Request};
 use highwater_connect_capture::now_ns;
-use highwater_connect_capture::progress::Bound;
+use highwater_connect_capture::snapshot::Bound;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Order, View, flushed_position, selected_columns};

@@ -7,7 +7,7 @@
 use std::cmp::Ordering;
 
 use highwater_connect_api::Result;
-use highwater_connect_capture::progress::Bound;
+use highwater_connect_capture::snapshot::Bound;
 use highwater_connect_net::postgres::quote;
 use postgres_protocol::escape::escape_literal;
 

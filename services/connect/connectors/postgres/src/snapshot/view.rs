@@ -3,7 +3,6 @@
 use std::str::FromStr;
 
 use highwater_connect_api::{Error, Result};
-use highwater_connect_capture::progress;
 use serde::{Deserialize, Serialize};
 
 use crate::connection::malformed;
@@ -23,18 +22,10 @@ impl View {
     pub fn sees(&self, xid: u32) -> bool {
         xid.wrapping_sub(self.xmax).cast_signed() < 0 && !self.running.contains(&xid)
     }
-}
 
-impl progress::View for View {
-    type Transaction = Begin;
-    type Position = Lsn;
-
-    fn includes(&self, begin: &Begin) -> bool {
+    /// Whether the rows in this view have the changes of a transaction of the stream.
+    pub fn includes(&self, begin: &Begin) -> bool {
         begin.commit < self.lsn && self.sees(begin.xid)
-    }
-
-    fn is_passed_at(&self, position: &Lsn) -> bool {
-        self.lsn <= *position
     }
 }
 
@@ -58,9 +49,10 @@ impl FromStr for View {
 
 #[cfg(test)]
 mod tests {
-    use highwater_connect_capture::progress::{Bound, Cursor, Progress, View as _};
+    use highwater_connect_capture::snapshot::Bound;
 
     use super::*;
+    use crate::snapshot::progress::{Cursor, Progress};
 
     fn view(text: &str, lsn: u64) -> View {
         View { lsn: Lsn(lsn), ..text.parse().unwrap() }
@@ -89,7 +81,7 @@ mod tests {
         assert_eq!(progress.verdicts(1, &between), (vec![], true));
         assert_eq!(progress.verdicts(2, &between), (vec![(&bound, true)], false));
         assert_eq!(progress.verdicts(2, &begin(5, 50)), (vec![], false));
-        progress.pass(&Lsn(200));
+        progress.pass(Lsn(200));
         assert_eq!([2, 3, 4].map(|table| progress.verdicts(table, &begin(25, 250)).1), [true, true, false]);
         assert_eq!(progress.open_slices(), 0);
     }

@@ -9,30 +9,20 @@
 //!
 //! So each row's records are its state at one moment and then each later change, once.
 
+use highwater_connect_capture::snapshot::Bound;
 use serde::{Deserialize, Serialize};
 
-/// The state of the database that one of its transactions reads.
-pub trait View: Clone + PartialEq {
-    /// A transaction of the stream.
-    type Transaction;
-    /// A position in the stream.
-    type Position;
-
-    /// Whether the rows in this view have the changes of a transaction.
-    fn includes(&self, transaction: &Self::Transaction) -> bool;
-
-    /// Whether this view includes no transaction after `position`.
-    fn is_passed_at(&self, position: &Self::Position) -> bool;
-}
+use super::View;
+use crate::pgoutput::{Begin, Lsn};
 
 /// The part of the offset that describes the snapshot.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Progress<V> {
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Progress {
     /// The ids of the tables that are read last, in ascending order.
     large: Vec<u32>,
     /// The end of the slices whose views the stream has passed.
     passed: Option<Cursor>,
-    slices: Vec<Slice<V>>,
+    slices: Vec<Slice>,
     /// Whether the topics may have rows from before. No change is dropped then, since it may delete such a row.
     pub is_repeat: bool,
     /// The ids of the tables to read, if not all.
@@ -41,8 +31,8 @@ pub struct Progress<V> {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct Slice<V> {
-    view: V,
+struct Slice {
+    view: View,
     end: Cursor,
 }
 
@@ -55,26 +45,12 @@ pub struct Cursor {
     pub key: Option<Bound>,
 }
 
-/// A place in the order of a table's rows.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Bound {
-    /// The names of the columns that rows are sorted by.
-    pub columns: Vec<String>,
-    /// The COLLATE clause of each column. The offsets of earlier versions have none.
-    #[serde(default)]
-    pub collations: Vec<String>,
-    /// Whether rows are ordered by a hash of the columns. `values` then has the hash.
-    pub is_hashed: bool,
-    /// The text of the sort values.
-    pub values: Vec<String>,
-}
-
 impl Cursor {
     /// All tables.
     pub const END: Self = Self { table: u64::MAX, key: None };
 }
 
-impl<V: View> Progress<V> {
+impl Progress {
     /// A new snapshot of all tables, whose topics may have rows.
     pub fn repeating() -> Self {
         Self { is_repeat: true, ..Self::default() }
@@ -118,7 +94,7 @@ impl<V: View> Progress<V> {
     }
 
     /// Notes that the rows up to `end` were read in `view`.
-    pub fn advance(&mut self, view: &V, end: Cursor) {
+    pub fn advance(&mut self, view: &View, end: Cursor) {
         match self.slices.last_mut() {
             Some(slice) if slice.view == *view => slice.end = end,
             _ => self.slices.push(Slice { view: view.clone(), end }),
@@ -126,15 +102,15 @@ impl<V: View> Progress<V> {
     }
 
     /// Forgets the views that include no transaction after `position`.
-    pub fn pass(&mut self, position: &V::Position) {
-        let count = self.slices.iter().take_while(|slice| slice.view.is_passed_at(position)).count();
+    pub fn pass(&mut self, position: Lsn) {
+        let count = self.slices.iter().take_while(|slice| slice.view.lsn <= position).count();
         if let Some(last_passed) = self.slices.drain(..count).next_back() {
             self.passed = Some(last_passed.end);
         }
     }
 
     /// Whether a change of `table` in this transaction is sent: up to each bound in turn, and after the last.
-    pub fn verdicts(&self, table: u32, transaction: &V::Transaction) -> (Vec<(&Bound, bool)>, bool) {
+    pub fn verdicts(&self, table: u32, transaction: &Begin) -> (Vec<(&Bound, bool)>, bool) {
         if self.is_repeat {
             return (Vec::new(), true);
         }
@@ -159,11 +135,5 @@ impl<V: View> Progress<V> {
         // A comparison may cost a query, so the last bounds are dropped if they make no difference.
         while bounded.pop_if(|(_, is_sent)| *is_sent == rest).is_some() {}
         (bounded, rest)
-    }
-}
-
-impl<V> Default for Progress<V> {
-    fn default() -> Self {
-        Self { large: Vec::new(), passed: None, slices: Vec::new(), is_repeat: false, only: None }
     }
 }
