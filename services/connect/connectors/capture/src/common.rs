@@ -2,8 +2,6 @@
 //!
 //! A *namespace* is PostgreSQL's schema or MySQL's database. A *qualified name* is `NAMESPACE.TABLE`.
 
-use std::time::Duration;
-
 use highwater_connect_api::{Config, Pattern, Problem, SourcePartition, Warnings};
 
 use crate::filter::{Filter, patterns};
@@ -22,8 +20,6 @@ pub struct Common {
     pub has_tombstones: bool,
     /// Whether transaction metadata is sent.
     pub has_transactions: bool,
-    /// Zero if there are no heartbeats.
-    pub heartbeat_interval: Duration,
     /// The qualified name of the signalling table, if that channel is enabled.
     pub signal_table: Option<String>,
     /// The topic with signals, if that channel is enabled.
@@ -51,7 +47,6 @@ impl Common {
             snapshot_tables: Filter::including(config, "snapshot.include.collection.list")?,
             has_tombstones: config.boolean("tombstones.on.delete"),
             has_transactions: config.boolean("provide.transaction.metadata"),
-            heartbeat_interval: Duration::from_millis(config.integer("heartbeat.interval.ms")),
             signal_table: given("signal.data.collection").filter(|_| channels.contains(&"source")),
             signal_topic: channels.contains(&"kafka").then_some(signal_topic),
             namespaces: Filter::new(config, namespace)?,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use highwater_connect_api::{
     Context, Lag, Pending, Record, Result, Source, SourceBatch, SourceOffset, SourceOffsets, WarningKind,
 };
-use highwater_connect_capture::Batch;
+use highwater_connect_capture::{Batch, Heartbeats};
 use tokio::time::{Instant, sleep};
 
 use crate::chunks::Chunks;
@@ -33,7 +33,7 @@ pub struct Capture {
     chunks: Chunks,
     /// Records for the first batch.
     first_records: Vec<Record>,
-    next_heartbeat: Instant,
+    heartbeats: Heartbeats,
 }
 
 impl Capture {
@@ -42,6 +42,7 @@ impl Capture {
         let stored = offsets.get(&shared.settings.common.partition());
         let Start { offset, stream, records } = Start::decide(&mut shared, stored).await?;
         let mut capture = Self {
+            heartbeats: Heartbeats::new(&shared.context.config),
             shared,
             offset,
             reported: None,
@@ -50,7 +51,6 @@ impl Capture {
             backlog_end: None,
             chunks: Chunks::default(),
             first_records: records,
-            next_heartbeat: Instant::now(),
         };
 
         // The first view precedes every change that is made once the task is reported as running.
@@ -181,14 +181,12 @@ impl Capture {
     }
 
     async fn maybe_add_heartbeat(&mut self, batch: &mut Batch) -> Result<()> {
-        let Shared { settings, connection, sources, .. } = &mut self.shared;
-        let interval = settings.common.heartbeat_interval;
-        if self.stream.is_none() || interval.is_zero() || Instant::now() < self.next_heartbeat {
+        let Shared { connection, sources, .. } = &mut self.shared;
+        if self.stream.is_none() || !self.heartbeats.take_due(Instant::now()) {
             return Ok(());
         }
 
-        self.next_heartbeat = Instant::now() + interval;
-        if let Some(sql) = settings.common.config.optional("heartbeat.action.query").filter(|sql| !sql.is_empty()) {
+        if let Some(sql) = &self.heartbeats.action {
             connection.query(sql).await.map_err(|error| error.about("heartbeat.action.query"))?;
         }
         batch.records.push(sources.envelopes.heartbeat());

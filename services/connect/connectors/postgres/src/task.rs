@@ -12,7 +12,7 @@ use highwater_connect_api::{
     WarningKind,
 };
 use highwater_connect_capture::incremental::Incremental;
-use highwater_connect_capture::{Batch, now_ns};
+use highwater_connect_capture::{Batch, Heartbeats, now_ns};
 use highwater_connect_net::warn_while_stalled;
 use tokio::time::{Instant, sleep};
 
@@ -47,7 +47,7 @@ pub struct Capture {
     /// Whether the stream has reached the slice's view.
     is_caught_up: bool,
     next_status: Instant,
-    next_heartbeat: Instant,
+    heartbeats: Heartbeats,
     retained_bytes: Option<u64>,
     /// The last survey, until the stream has reached it.
     survey: Option<Survey>,
@@ -101,6 +101,7 @@ impl Capture {
         let now = Instant::now();
         let mut capture = Self {
             next_survey: now + shared.settings.status_interval,
+            heartbeats: Heartbeats::new(&shared.settings.config),
             shared,
             offset,
             reported: stored,
@@ -109,7 +110,6 @@ impl Capture {
             slice: None,
             is_caught_up: false,
             next_status: now,
-            next_heartbeat: now,
             retained_bytes: None,
             survey,
             has_gaps_to_check: true,
@@ -284,13 +284,12 @@ impl Capture {
     }
 
     async fn maybe_add_heartbeat(&mut self, now: Instant, batch: &mut Batch) -> Result<()> {
-        let Shared { settings, connection, envelopes, .. } = &mut self.shared;
-        if self.stream.is_none() || settings.common.heartbeat_interval.is_zero() || now < self.next_heartbeat {
+        let Shared { connection, envelopes, .. } = &mut self.shared;
+        if self.stream.is_none() || !self.heartbeats.take_due(now) {
             return Ok(());
         }
 
-        self.next_heartbeat = now + settings.common.heartbeat_interval;
-        if let Some(sql) = settings.config.optional("heartbeat.action.query") {
+        if let Some(sql) = &self.heartbeats.action {
             connection.query(sql).await.map_err(|error| error.about("heartbeat.action.query"))?;
         }
         batch.records.push(envelopes.common.heartbeat());
