@@ -6,6 +6,7 @@ import traceback
 from contextlib import ExitStack
 
 import certificates
+import collisions
 import debezium
 import incremental
 import migrations
@@ -28,8 +29,8 @@ def has_passed(check):
 
 
 def main():
-    checks = [check for part in (pasted, operation, migrations, certificates, snapshot, incremental, debezium)
-              for check in part.CHECKS]
+    parts = (pasted, operation, migrations, collisions, certificates, snapshot, incremental, debezium)
+    checks = [check for part in parts for check in part.CHECKS]
     checks = [check for check in checks if any(word in check.__name__ for word in sys.argv[1:] or [""])]
     assert checks, "no check has such a name"
     sys.exit([has_passed(check) for check in checks].count(False))

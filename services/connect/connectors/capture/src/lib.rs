@@ -6,6 +6,7 @@
 
 mod batch;
 mod collection;
+mod collisions;
 mod common;
 pub mod envelope;
 mod filter;

@@ -11,9 +11,6 @@ use crate::schema::TableName;
 use crate::settings::SnapshotMode;
 use crate::shared::Shared;
 
-/// Starts the subjects of the warnings about a topic with several tables.
-const SHARED_TOPIC: &str = "shared topic: ";
-
 impl Shared {
     /// Notes that a table has rows that its topic lacks. An incremental snapshot that is reading it starts over.
     pub fn ask_for_snapshot(&mut self, table: &TableName, reason: &str) {
@@ -38,8 +35,10 @@ impl Shared {
         let known = self.history.catalog().tables().map(|(name, _)| name);
         let captured: Vec<_> = known.filter(|name| self.settings.captures(name)).collect();
         self.report_gaps();
-        self.report_shared_topics(&captured);
         self.report_unmatched_patterns(&captured);
+
+        let names = captured.iter().map(|name| (name.database.as_str(), name.table.as_str()));
+        self.settings.common.report_shared_topics(names, &self.context.warnings);
     }
 
     fn report_gaps(&self) {
@@ -51,28 +50,6 @@ impl Shared {
         for (table, reason) in &reasons {
             let remedy = incremental::remedy(&self.context.connector, table);
             warnings.raise(WarningKind::SnapshotNeeded, table, format_args!("Table {table} {reason}. {remedy}"));
-        }
-    }
-
-    fn report_shared_topics(&self, captured: &[&TableName]) {
-        let common = &self.settings.common;
-        let mut topics = BTreeMap::<_, Vec<_>>::new();
-        for name in captured {
-            let topic = common.topic(&[&common.prefix, &name.database, &name.table]);
-            topics.entry(topic).or_default().push(name.to_string());
-        }
-        topics.retain(|_, tables| tables.len() > 1);
-
-        let warnings = &self.context.warnings;
-        let still_holds = |subject: &str| subject.strip_prefix(SHARED_TOPIC).is_none_or(|own| topics.contains_key(own));
-        warnings.retain(WarningKind::Other, still_holds);
-        for (topic, tables) in &topics {
-            let message = format!(
-                "The tables {} share the topic {topic}, so rows with equal keys overwrite each other. Rename them, or \
-                 capture them with connectors that have different prefixes.",
-                tables.join(", ")
-            );
-            warnings.raise(WarningKind::Other, &format!("{SHARED_TOPIC}{topic}"), message);
         }
     }
 

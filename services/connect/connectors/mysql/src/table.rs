@@ -1,7 +1,5 @@
 //! One version of a captured table: which columns its keys and values have, and how its rows become records.
 
-use std::collections::BTreeMap;
-
 use highwater_connect_api::model::{Field, SchemaBuilder, Value};
 use highwater_connect_api::{Data, Error, Record, Result};
 use highwater_connect_capture::{Collection, Common};
@@ -99,14 +97,10 @@ impl Table {
 
     fn check_field_names(&self, common: &Common) -> Result<()> {
         for indexes in [&self.key_columns, &self.value_columns] {
-            let mut fields = BTreeMap::new();
-            for column in indexes.iter().map(|index| &self.definition.columns[*index].name) {
-                if let Some(other) = fields.insert(common.field_name(column), column) {
-                    let cause = format!("the columns {other} and {column} of {} get the same field name", self.name);
-                    return Err(
-                        Error::config(cause).with_remedy("Exclude one, or set field.name.adjustment.mode=none.")
-                    );
-                }
+            let names = indexes.iter().map(|index| self.definition.columns[*index].name.as_str());
+            if let Some([one, other]) = common.colliding_columns(names) {
+                let cause = format!("the columns {one} and {other} of {} get the same field name", self.name);
+                return Err(Error::config(cause).with_remedy("Exclude one, or set field.name.adjustment.mode=none."));
             }
         }
         Ok(())

@@ -67,6 +67,8 @@ impl Survey {
             problems.entry(table.to_string()).or_insert(problem);
         }
 
+        let names = published.iter().map(|table| (table.schema.as_str(), table.name.as_str()));
+        settings.common.report_shared_topics(names, &context.warnings);
         exclusions::report(connection, settings, &published, &context.warnings).await?;
         problems.extend(catalog::missing(settings, &[wanted, published].concat())?);
         problems.extend(catalog::unlogged(connection, settings).await?);

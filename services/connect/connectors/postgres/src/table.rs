@@ -122,6 +122,11 @@ impl Table {
             }
         }
         self.key.sort_by_key(|column| key.iter().position(|index| *index == column.index));
+
+        let names = self.value.iter().map(|column| layout.relation.columns[column.index].name.as_str());
+        if let Some([one, other]) = common.colliding_columns(names) {
+            omitted.push(format!("{one} or {other} (field.name.adjustment.mode gives them one name)"));
+        }
         self.report_omitted(&omitted);
     }
 
