@@ -29,6 +29,18 @@ def the_snapshot_meets_the_stream_across_kills(it):
         it.expect_exact_history(table)
 
 
+def a_key_with_a_tinyint_is_compared_exactly(it):
+    it.sql("ALTER TABLE items ADD kind tinyint NOT NULL DEFAULT 1 INVISIBLE",
+           "ALTER TABLE items DROP PRIMARY KEY, ADD PRIMARY KEY (kind, id)")
+    it.fill("items", range(25_000))
+    with it.load({"items": range(25_000)}):
+        it.start({"snapshot.slice.ms": 0})
+        it.catch_up()
+    it.catch_up()
+    it.expect_exact_history()
+    assert "sent twice" not in it.status()
+
+
 def tables_of_one_row_have_debeziums_marks(it):
     tables = ["a", "b", "c"]
     for table in tables:
@@ -156,7 +168,7 @@ def chunks_follow_keys_of_any_type(it):
     it.expect_status("RUNNING", "no primary key")
 
 
-CHECKS = [tables_of_one_row_have_debeziums_marks,
+CHECKS = [tables_of_one_row_have_debeziums_marks, a_key_with_a_tinyint_is_compared_exactly,
           the_snapshot_meets_the_stream_across_kills, a_partly_read_table_may_be_migrated, a_trial_prints_rows,
           snapshot_modes_are_followed, an_incremental_snapshot_survives_writes_and_a_kill,
           chunks_follow_keys_of_any_type, a_stalled_snapshot_releases_its_locks,

@@ -188,6 +188,7 @@ pub async fn compare(table: &Table, row: &[Value], bound: &Bound, server: &mut C
 
 fn integer(column: &Column, value: &Value) -> Option<i128> {
     match *value {
+        Value::Int8(number) => Some(number.into()),
         Value::Int16(number) => Some(number.into()),
         Value::Int32(number) => Some(number.into()),
         Value::Int64(number) if column.ty.is_unsigned => Some(number.cast_unsigned().into()),
