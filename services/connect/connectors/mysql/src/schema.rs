@@ -15,7 +15,6 @@ pub mod tests;
 use std::collections::BTreeMap;
 
 use highwater_connect_api::{Error, Result};
-use serde::{Deserialize, Serialize};
 
 use self::alteration::Alteration;
 pub use self::definition::{Base, Column, ColumnType, Index, Literal, TableDefinition, TableName, is_same_name};
@@ -27,11 +26,10 @@ use crate::types::Charset;
 pub const DEFINITION_REMEDY: &str =
     "Exclude the table with table.exclude.list, or stop the connector and delete its offsets to take a new snapshot.";
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Catalog {
     /// The character set of each database.
     databases: BTreeMap<String, String>,
-    #[serde(with = "pairs")]
     tables: BTreeMap<TableName, TableDefinition>,
 }
 
@@ -259,20 +257,5 @@ impl Catalog {
             changes.push(Change::Renamed { from, to });
         }
         changes
-    }
-}
-
-/// Stores the tables as a list, since the keys of a JSON object must be strings.
-mod pairs {
-    use serde::{Deserialize, Deserializer, Serializer};
-
-    type Tables = std::collections::BTreeMap<super::TableName, super::TableDefinition>;
-
-    pub fn serialize<S: Serializer>(tables: &Tables, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(tables)
-    }
-
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Tables, D::Error> {
-        Ok(Vec::deserialize(deserializer)?.into_iter().collect())
     }
 }

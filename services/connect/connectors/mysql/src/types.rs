@@ -29,6 +29,7 @@ use self::mapping::Mapping;
 pub use self::mapping::Modes;
 use self::storage::Storage;
 use self::table_map::TableMap;
+use crate::connection::quote;
 use crate::schema::{Base, Column, DEFINITION_REMEDY, TableDefinition, TableName};
 
 /// Reads the rows of one definition of a table. A row has one value for each column; that of an unused column is null.
@@ -80,7 +81,7 @@ impl RowType {
     /// What a snapshot selects. Its session must have `utf8mb4`, UTC and an empty `sql_mode`.
     pub fn select_list(&self) -> String {
         let expression = |(column, mapping): (&Column, &Option<Mapping>)| {
-            let name = format!("`{}`", column.name.replace('`', "``"));
+            let name = quote(&column.name);
             if mapping.is_none() {
                 "NULL".to_owned()
             } else if matches!(column.ty.base, Base::Float | Base::Double) {

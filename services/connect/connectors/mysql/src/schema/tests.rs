@@ -39,7 +39,7 @@ fn check(session: &Session, script: &str, expected: &str) {
         format!("{} {}{key}{required} {:?} {details}", column.id, column.name, column.ty.base).trim_end().to_owned()
     };
     assert_eq!(table.columns.iter().enumerate().map(describe).collect::<Vec<_>>().join(", "), expected, "{script}");
-    assert_eq!(serde_json::from_value::<Catalog>(serde_json::json!(catalog)).unwrap(), catalog);
+    assert_eq!(serde_json::from_value::<TableDefinition>(serde_json::json!(table)).unwrap(), *table);
 }
 
 #[test]
