@@ -56,9 +56,18 @@ def shared_topics_and_kept_rows_raise_warnings(it):
     it.start()
     it.sql("CREATE TABLE `订单` LIKE items", "CREATE TABLE `用户` LIKE items", "TRUNCATE items")
     it.expect_status("share the topic", "items was truncated")
-    it.sql("DROP TABLE `订单`")
+    it.catch_up()
+    with it.stopped():
+        it.sql("DROP TABLE `订单`")
+    expect_gaps(it, "items")
     it.expect_status("订单 was dropped")
     it.wait("one table per topic", lambda: "share the topic" not in it.status())
+
+
+def a_label_that_the_server_cannot_describe_raises_a_warning(it):
+    it.sql("CREATE TABLE moods (id int PRIMARY KEY, mood enum('fine', '😀'))")
+    it.start()
+    it.expect_status("moods.mood has a label with ?")
 
 
 def an_excluded_column_stays_hidden_when_renamed(it):
@@ -110,7 +119,8 @@ def gtids_that_are_used_again_fail(it):
     it.expect("r1")
 
 
-CHECKS = [a_gap_stays_until_its_table_is_read, a_gap_restarts_a_running_snapshot,
+CHECKS = [a_label_that_the_server_cannot_describe_raises_a_warning,
+          a_gap_stays_until_its_table_is_read, a_gap_restarts_a_running_snapshot,
           a_table_that_is_granted_or_included_later_has_a_gap, shared_topics_and_kept_rows_raise_warnings,
           an_excluded_column_stays_hidden_when_renamed, columns_with_one_field_name_fail,
           a_request_without_a_stream_is_rejected, gtids_that_are_used_again_fail]

@@ -188,6 +188,9 @@ impl Stream {
                     );
                     shared.context.warnings.raise(WarningKind::LostInput, &xid, message);
                 }
+                if is_committed && tally.has_rows() {
+                    maybe_warn_of_early_commit(shared, offset);
+                }
             }
         }
         if tally.counts.total > 0 {
@@ -226,6 +229,16 @@ impl Emitter<'_> {
         error.remedy.get_or_insert_with(|| SKIP_REMEDY.to_owned());
         self.batch.bytes += error.cause.len();
         self.batch.reject(error.about(format_args!("{}:{}", self.at.file, self.at.stamp.pos)))
+    }
+}
+
+/// MariaDB logs `XA COMMIT` before the rows become visible, so a view at a later position may still lack them.
+fn maybe_warn_of_early_commit(shared: &Shared, offset: &Offset) {
+    let is_reading = offset.snapshot.is_some() || shared.incremental.watermark().is_some();
+    if shared.server.dialect.is_mariadb && is_reading {
+        let message = "An XA transaction has committed during a snapshot, which on MariaDB can miss its changes. Take \
+            an incremental snapshot of its tables while XA writers are paused.";
+        shared.context.warnings.raise(WarningKind::WeakDelivery, "XA", message);
     }
 }
 

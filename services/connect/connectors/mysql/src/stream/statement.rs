@@ -88,7 +88,7 @@ impl Emitter<'_> {
                     self.shared.ask_for_snapshot(to, &format!("was {from}, so its topic lacks the earlier rows"));
                 }
             }
-            Change::Dropped(name) if !is_migration_leftover(&name.table) => self.warn_of_kept_rows(name, "dropped"),
+            Change::Dropped(name) if !is_migration_leftover(&name.table) => self.warn_of_drop(name),
             Change::Dropped(_) | Change::Defined(_) | Change::Unknown(_) | Change::Database(_) => {}
         }
         Ok(())
@@ -96,7 +96,8 @@ impl Emitter<'_> {
 
     fn truncate(&mut self, name: &TableName) -> Result<()> {
         if self.shared.settings.common.skip_counted("t", &self.shared.context.warnings) {
-            self.warn_of_kept_rows(name, "truncated while skipped.operations has t");
+            let reason = "was truncated while skipped.operations has t, so its copies keep the old rows: empty them";
+            self.shared.ask_for_snapshot(name, reason);
             return Ok(());
         }
         let Some(definition) = self.shared.history.catalog().table(name) else {
@@ -108,9 +109,9 @@ impl Emitter<'_> {
         Ok(())
     }
 
-    fn warn_of_kept_rows(&self, name: &TableName, event: &str) {
+    fn warn_of_drop(&self, name: &TableName) {
         let message = format!(
-            "Table {name} was {event}. No record deletes the rows that it had. Empty its copies, and take a snapshot \
+            "Table {name} was dropped. No record deletes the rows that it had. Empty its copies, and take a snapshot \
              if it has new rows."
         );
         self.shared.context.warnings.raise(WarningKind::Other, &name.to_string(), message);
