@@ -78,6 +78,13 @@ def a_mistyped_key_is_a_warning_that_names_the_nearest(worker):
     assert "warnings" not in worker.put("typo", SOURCE | {"file": "absent.txt"})
 
 
+def an_absent_class_gets_advice(worker):
+    config = {"connector.class": "com.wepay.kafka.connect.bigquery.BigQuerySinkConnector", "topics": "words"}
+    for path in ("/connector-plugins/BigQuerySinkConnector/config/validate", "/connectors/absent/config"):
+        response = worker.request("PUT", path, config)
+        assert response.status_code == 400 and "S3SinkConnector" in response.text, (path, response.text)
+
+
 def only_files_in_the_workers_folder_can_be_named(worker):
     with tempfile.NamedTemporaryFile() as outside:
         (worker.dir / "link").symlink_to(outside.name)
@@ -88,4 +95,4 @@ def only_files_in_the_workers_folder_can_be_named(worker):
 
 
 CHECKS = [secrets_are_masked_and_survive_a_round_trip, a_mistyped_key_is_a_warning_that_names_the_nearest,
-          only_files_in_the_workers_folder_can_be_named]
+          an_absent_class_gets_advice, only_files_in_the_workers_folder_can_be_named]

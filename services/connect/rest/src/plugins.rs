@@ -9,7 +9,7 @@ use std::sync::Arc;
 use highwater_connect_api::{
     Description, Importance, Key, KeyType, Plugins, Presence, Problem, Properties, find_plugin,
 };
-use highwater_connect_worker::Outline;
+use highwater_connect_worker::{Outline, missing_connector};
 use serde_json::{Value, json};
 
 use crate::audit::Limit;
@@ -67,6 +67,9 @@ pub(crate) async fn validate(call: &Call<'_>) -> Outcome {
     let plugins = call.worker.plugins();
     let sent = parse::<Changes>(call.body)?.applied_to(Properties::new());
     let outline = Outline::of(plugins, &sent);
+    if let Some(class) = sent.get("connector.class").filter(|_| outline.connector.is_none()) {
+        return Err(Failure::bad_request(missing_connector(class)));
+    }
     let is_named = |own| plugins.connector(call.segment("plugin")).is_some_and(|named| Arc::ptr_eq(named, own));
     if !outline.connector.as_ref().is_some_and(is_named) {
         let message = "connector.class and the path must name the same connector of /connector-plugins";

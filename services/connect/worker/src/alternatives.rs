@@ -74,7 +74,7 @@ const PLUGINS: Alternatives = &[
 ];
 
 /// The message for a `connector.class` that is not installed.
-pub(crate) fn missing_connector(class: &str) -> String {
+pub fn missing_connector(class: &str) -> String {
     with_advice("no connector has this class; see /connector-plugins", CONNECTORS, class)
 }
 

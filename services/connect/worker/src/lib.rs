@@ -43,6 +43,7 @@ mod worker;
 
 pub use highwater_client_session::{Runtime, Transport};
 
+pub use self::alternatives::missing_connector;
 pub use self::host::{Bug, Host, Isolated, Level};
 pub use self::keys::{COMMON_KEYS, SINK_KEYS, SOURCE_KEYS, STEP_KEYS};
 pub use self::outline::{Outline, Section};
