@@ -109,6 +109,19 @@ def a_malformed_file_can_be_set_aside(broker: Broker, worker: Worker) -> None:
     assert sorted(payloads(broker, "aside")) == ['{"n":1}', '{"n":2}']
 
 
+def a_file_whose_record_fails_in_a_transform_is_kept(broker: Broker, worker: Worker) -> None:
+    keys = {"errors.tolerance": "all", "cleanup.policy": "DELETE", "file.minimum.age.ms": 0,
+            "schema.generation.enabled": True, "transforms": "cast", "transforms.cast.spec": "n:int32",
+            "transforms.cast.type": "org.apache.kafka.connect.transforms.Cast$Value"}
+    folder = start(worker, "cast", "Json", keys)
+    deliver(folder / "a.txt", '{"n": "one"}')
+    deliver(folder / "b.txt", '{"n": "2"}')
+
+    wait_until_empty(folder)
+    assert payloads(broker, "cast") == [{"n": 2}]
+    assert [path.name for path in (folder / "error").iterdir()] == ["a.txt"]
+
+
 def folders_must_be_allowed(broker: Broker, worker: Worker) -> None:
     for key in ("input.path", "finished.path", "error.path"):
         outside = config("outside", "LineDelimited") | {key: str(broker.dir / "outside")}
@@ -119,7 +132,8 @@ def folders_must_be_allowed(broker: Broker, worker: Worker) -> None:
 def main() -> None:
     with Broker() as broker, Worker(broker.bootstrap) as worker:
         for test in (a_slow_writer_loses_nothing, a_malformed_file_halts_until_it_is_corrected,
-                     a_malformed_file_can_be_set_aside, folders_must_be_allowed, rows_arrive_once_across_kills):
+                     a_malformed_file_can_be_set_aside, a_file_whose_record_fails_in_a_transform_is_kept,
+                     folders_must_be_allowed, rows_arrive_once_across_kills):
             test(broker, worker)
             print(f"ok {test.__name__}", flush=True)
 

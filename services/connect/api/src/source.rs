@@ -17,6 +17,11 @@ pub trait Source {
     /// returns an empty batch after about a second.
     fn poll(&mut self) -> Pending<'_, Result<SourceBatch>>;
 
+    /// Reports that `errors.tolerance` has skipped this many records of the last batch. Returns further offsets for it.
+    fn handle_skipped(&mut self, _count: u64) -> Vec<SourceOffset> {
+        Vec::new()
+    }
+
     /// Returns records that say where the batches since the last commit were written. They are committed with those
     /// batches, and pass neither transforms nor converters. It is also called after an interrupted poll.
     fn annotate(&mut self, _written: &Committed) -> Vec<OutgoingRecord> {

@@ -26,7 +26,7 @@ use std::time::{Duration, SystemTime};
 
 use highwater_connect_api::{
     Access, Committed, Config, Connector, Context, Delivery, Description, Direction, Error, OffsetChange, Pending,
-    Problem, Result, Source, SourceBatch, SourceOffsets, Task,
+    Problem, Result, Source, SourceBatch, SourceOffset, SourceOffsets, Task,
 };
 
 use self::progress::Progress;
@@ -118,6 +118,10 @@ impl Source for SpoolSource {
             self.is_idle = !batch.has_more;
             Ok(batch)
         })
+    }
+
+    fn handle_skipped(&mut self, count: u64) -> Vec<SourceOffset> {
+        self.spooler.as_mut().expect("the poll has returned").handle_skipped(count)
     }
 
     fn confirm<'a>(&'a mut self, _committed: &'a Committed) -> Pending<'a, Result<()>> {

@@ -84,6 +84,8 @@ struct Transaction {
     ends: BTreeMap<TopicPartition, i64>,
     /// Whether the last batch has ended inside a transaction of the source's own system.
     is_partial: bool,
+    /// The records of the last batch that have failed and were skipped.
+    skipped: u64,
 }
 
 pub(super) async fn run(run: &Run) -> Result<()> {
@@ -161,6 +163,7 @@ impl Writer<'_> {
             let has_more = batch.has_more;
             self.skip_unreadable(source, &batch.unreadable).await?;
             self.write(batch).await?;
+            self.maybe_report_skipped(source);
             if !self.is_commit_due(has_more) {
                 continue;
             }
@@ -188,6 +191,14 @@ impl Writer<'_> {
             self.run.tolerate(&Fault::unreadable(&self.run.recipe, error.clone()), "a record of the input").await?;
         }
         Ok(())
+    }
+
+    fn maybe_report_skipped(&mut self, source: &mut dyn Source) {
+        let count = std::mem::take(&mut self.open.skipped);
+        if count > 0 {
+            let positions = source.handle_skipped(count);
+            self.open.offsets.extend(positions.into_iter().map(|position| (position.partition, position.offset)));
+        }
     }
 
     fn is_at_boundary(&self) -> bool {
@@ -222,6 +233,7 @@ impl Writer<'_> {
 
             let size = size_of_record(&record);
             if size >= CHECKED_BYTES_MIN && self.maybe_skip_oversized(&record.topic, size).await? {
+                self.open.skipped += 1;
                 continue;
             }
             bytes += size;
@@ -254,6 +266,7 @@ impl Writer<'_> {
             }
             Err(fault) => fault,
         };
+        self.open.skipped += 1;
         self.run.tolerate(&fault, format_args!("a record for topic {topic}")).await.map(|()| None)
     }
 

@@ -31,6 +31,8 @@ pub(super) struct Spooler {
     changes: Vec<SourceOffset>,
     queue: VecDeque<Candidate>,
     current: Option<Input>,
+    /// The name of the file that the last batch came from, unless that is removed already.
+    last_read: Option<String>,
     /// The files that are cleaned up after the next commit.
     finished: Vec<Input>,
     /// Removed files, each with the time at which it is closed.
@@ -64,6 +66,7 @@ impl Spooler {
             changes: Vec::new(),
             queue: VecDeque::new(),
             current: None,
+            last_read: None,
             finished: Vec::new(),
             watched: VecDeque::new(),
             halt: None,
@@ -91,6 +94,19 @@ impl Spooler {
         batch.offsets = mem::take(&mut self.changes);
         self.awaits_commit |= !batch.offsets.is_empty() || !batch.records.is_empty();
         Ok(batch)
+    }
+
+    /// Notes that the worker has skipped records of the last batch, so that their file goes to `error.path`.
+    pub fn handle_skipped(&mut self, count: u64) -> Vec<SourceOffset> {
+        let Some(name) = self.last_read.take() else { return Vec::new() };
+        let mut progress = self.offsets[&name];
+        progress.skipped += count;
+
+        for input in self.current.iter_mut().chain(&mut self.finished).filter(|input| input.name == name) {
+            input.progress = progress;
+        }
+        self.store(&name, Some(progress));
+        mem::take(&mut self.changes)
     }
 
     /// Cleans up, now that all batches are committed.
@@ -169,9 +185,15 @@ impl Spooler {
     }
 
     fn read(&mut self, mut input: Input, now: SystemTime) -> Result<SourceBatch> {
+        let has_skipped = input.progress.skipped > 0;
         let batch = input.read(&self.settings).map_err(|error| error.about(input.path.display()))?;
-        if batch.is_some() && !input.is_removed {
+        self.last_read = (batch.is_some() && !input.is_removed).then(|| input.name.clone());
+        if self.last_read.is_some() {
             self.store(&input.name, Some(input.progress));
+        } else if let Some(skipped) = batch.as_ref().and_then(|batch| batch.unreadable.first())
+            && !has_skipped
+        {
+            self.handle_late_failure(&input, skipped);
         }
         self.check_columns(&input);
 

@@ -205,6 +205,17 @@ fn a_deleted_file_with_a_malformed_late_write_is_restored() {
 }
 
 #[test]
+fn a_deleted_file_with_a_skipped_late_write_is_restored() {
+    let mut spool = Spool::new(Format::Csv, &[("cleanup.policy", "DELETE"), ("errors.tolerance", "all")]);
+    let mut file = spool.deliver("a", "n\n1\n");
+    spool.drain().unwrap();
+
+    file.write_all(b"2,x\n3\n").unwrap();
+    assert_eq!(spool.drain().unwrap(), "{n:1} {n:3}");
+    assert_eq!(spool.count("error"), 1);
+}
+
+#[test]
 fn an_unusable_name_raises_a_warning_and_blocks_no_other_file() {
     let mut spool = Spool::new(Format::Lines, &[]);
     spool.deliver(&"a".repeat(252), "1\n");
