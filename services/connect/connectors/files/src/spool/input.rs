@@ -9,6 +9,7 @@ use highwater_connect_api::model::{Kind, Schema, Value};
 use highwater_connect_api::{Data, Error, Header, Record, Result, SourceBatch};
 
 use super::folder::Candidate;
+use super::json::truncated_line;
 use super::layout::{Layout, string};
 use super::mapping::Entry;
 use super::progress::{Progress, Version};
@@ -160,7 +161,7 @@ impl Input {
         let count_max = settings.batch_size.min(BATCH_RECORDS_MAX);
         while !rest.is_empty() && batch.records.len() + batch.unreadable.len() < count_max {
             let terminated = layout.record_end(rest);
-            let end = terminated.unwrap_or(End { content: rest.len(), next: rest.len() });
+            let mut end = terminated.unwrap_or(End { content: rest.len(), next: rest.len() });
             if end.content > settings.line_bytes_max {
                 return Err(too_long(settings));
             }
@@ -174,6 +175,9 @@ impl Input {
                     Err(error) if settings.skips_bad_records => {
                         batch.unreadable.push(self.locate(error));
                         self.progress.skipped += 1;
+                        if layout.is_json() {
+                            end.next = truncated_line(&rest[..end.content], layout.charset).unwrap_or(end.next);
+                        }
                     }
                     Err(error) => return Err(error),
                 }

@@ -96,6 +96,14 @@ pub(super) fn value_end(bytes: &[u8], charset: Charset, is_in_array: bool) -> Op
     Some(End { content: length, next: length })
 }
 
+/// The length of the first line of a malformed value, if the only other one is a whole object.
+pub(super) fn truncated_line(bytes: &[u8], charset: Charset) -> Option<usize> {
+    let first = charset.line_end(bytes)?;
+    let second = charset.decode(&bytes[first.next..]).ok()?;
+    let is_record = second.starts_with('{') && second.trim_end().lines().count() == 1 && Json::parse(&second).is_ok();
+    is_record.then_some(first.next)
+}
+
 /// The length, in code units, of a value that does not start with white space.
 fn value_length(units: impl Iterator<Item = u8>) -> Option<usize> {
     let mut depth = 0_usize;

@@ -247,6 +247,12 @@ fn a_file_with_skipped_records_is_kept_in_the_error_folder() {
 }
 
 #[test]
+fn a_truncated_line_is_skipped_without_the_next() {
+    let lines = "{\"a\":\n{\"a\":6}\n{\"a\":[1,\r\n{\"a\":7}\n";
+    assert_eq!(read(Format::Json, &[("errors.tolerance", "all")], lines).unwrap(), "{a:6} {a:7}");
+}
+
+#[test]
 fn the_error_for_a_truncated_value_counts_the_lines_that_it_takes() {
     let error = read(Format::Json, &[], "{\"a\":\n{\"a\":6}\n{\"a\":7}\n").unwrap_err();
     assert!(error.cause.contains("spans 2 lines"), "{error}");
