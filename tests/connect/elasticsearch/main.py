@@ -98,6 +98,24 @@ def a_schema_becomes_the_mapping_unless_a_template_has_one(it):
     assert mappings["own"]["mappings"] == own
 
 
+def the_mapping_follows_the_schema_and_a_deleted_index_is_reported(it):
+    def write(**types):
+        row = {"type": "struct", "field": "row", "fields": [{"field": name, "type": types[name]} for name in types]}
+        value = {"schema": {"type": "struct", "fields": [row]}, "payload": {"row": dict.fromkeys(types, 1)}}
+        it.write("evolving", [("k", value)])
+
+    write(price="float")
+    write(price="double", added="int16")
+    it.start("evolving", {"value.converter.schemas.enable": True})
+    it.wait_for_commit("evolving", 2)
+    it.wait_for_status("evolving", "row.price of the index evolving has become a double")
+    fields = it.search.call("GET", "/evolving/_mapping")["evolving"]["mappings"]["properties"]["row"]["properties"]
+    assert fields == {"price": {"type": "float"}, "added": {"type": "short", "coerce": False}}, fields
+
+    it.search.call("DELETE", "/evolving")
+    wait_for("a warning", lambda: write(price="float") or "was deleted" in str(it.worker.status("evolving")))
+
+
 def a_replay_never_writes_an_older_value(it):
     odd = 'a"}}\n{"b/\\ \N{SNOWMAN}\N{ROCKET}'
     it.create_topic("replay")
@@ -264,6 +282,7 @@ def the_index_equals_the_topic_despite_overload_a_crash_and_late_requests(it):
 
 TESTS = [
     a_schema_becomes_the_mapping_unless_a_template_has_one,
+    the_mapping_follows_the_schema_and_a_deleted_index_is_reported,
     a_replay_never_writes_an_older_value,
     a_topic_that_is_created_again_loses_no_record,
     a_second_topic_with_lower_offsets_changes_the_same_documents,

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use highwater_connect_api::{Error, Object, Record, Result};
+use highwater_connect_api::model::Schema;
+use highwater_connect_api::{Error, Record, Result, WarningKind, Warnings};
 use highwater_connect_net::http::{Method, StatusCode};
 use highwater_http::percent::encode;
 use serde::Deserialize;
@@ -16,18 +18,31 @@ use crate::settings::{DataStream, Settings};
 
 /// The most topics whose targets are remembered. A transform can make any number of topics.
 const TOPICS_MAX: usize = 4096;
+/// The most schemas of a topic that a task adds to the mapping. The server infers the fields of further ones.
+const SCHEMAS_MAX: usize = 64;
+/// How often an index that gets records is checked for having been deleted.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The targets that are known to exist, by topic.
-#[derive(Default)]
-pub(crate) struct Indices(BTreeMap<Arc<str>, Target>);
+pub(crate) struct Indices {
+    targets: BTreeMap<Arc<str>, Target>,
+    warnings: Warnings,
+}
 
 struct Target {
     name: Rc<str>,
-    /// Whether it was prepared for a record with a schema.
-    is_mapped: bool,
+    /// The schemas that it was prepared for.
+    schemas: Vec<Arc<Schema>>,
+    /// `None` for an alias or a data stream, whose indices come and go.
+    uuid: Option<String>,
+    checked_at: Instant,
 }
 
 impl Indices {
+    pub(crate) fn new(warnings: Warnings) -> Self {
+        Self { targets: BTreeMap::new(), warnings }
+    }
+
     /// Returns the name of the record's target, once that is ready for the record.
     pub(crate) async fn prepare(
         &mut self,
@@ -35,21 +50,54 @@ impl Indices {
         settings: &Settings,
         record: &Record,
     ) -> Result<Rc<str>> {
+        self.maybe_forget_deleted(cluster, &record.topic).await?;
         let schema = record.value.schema.as_ref().filter(|_| !settings.ignored_schemas.contains(&record.topic));
-        if let Some(target) = self.0.get(&record.topic).filter(|target| target.is_mapped || schema.is_none()) {
+        if let Some(target) = self.targets.get(&record.topic)
+            && schema.is_none_or(|schema| target.is_prepared_for(schema))
+        {
             return Ok(Rc::clone(&target.name));
         }
 
         let name: Rc<str> = settings.target_of(&record.topic)?.into();
         let mapping = schema.and_then(|schema| mapping::of(schema, settings.has_compact_maps));
-        let prepared = ensure_target(cluster, settings, &name, mapping).await;
+        let prepared = ensure_target(cluster, settings, &name, mapping, &self.warnings).await;
         prepared.map_err(|error| error.about(format_args!("the index {name}")))?;
 
-        if self.0.len() == TOPICS_MAX {
-            self.0.clear();
+        if self.targets.len() == TOPICS_MAX {
+            self.targets.clear();
         }
-        self.0.insert(Arc::clone(&record.topic), Target { name: Rc::clone(&name), is_mapped: schema.is_some() });
+        let uuid = uuid_of(cluster, &name).await?;
+        let new = Target { name: Rc::clone(&name), schemas: Vec::new(), uuid, checked_at: Instant::now() };
+        self.targets.entry(Arc::clone(&record.topic)).or_insert(new).schemas.extend(schema.cloned());
         Ok(name)
+    }
+
+    /// A write creates a missing index, so only its UUID shows that it was deleted.
+    async fn maybe_forget_deleted(&mut self, cluster: &mut Cluster, topic: &str) -> Result<()> {
+        let Some(target) = self.targets.get_mut(topic) else { return Ok(()) };
+        if target.uuid.is_none() || target.checked_at.elapsed() < CHECK_INTERVAL {
+            return Ok(());
+        }
+
+        target.checked_at = Instant::now();
+        if uuid_of(cluster, &target.name).await? != target.uuid {
+            let message = format!(
+                "The index {} was deleted or replaced, and gets only later records. To rebuild it, stop the connector, \
+                 delete the index, reset the offsets and resume.",
+                target.name
+            );
+            self.warnings.raise(WarningKind::SnapshotNeeded, &target.name, message);
+            self.targets.remove(topic);
+        }
+        Ok(())
+    }
+}
+
+impl Target {
+    fn is_prepared_for(&self, schema: &Arc<Schema>) -> bool {
+        self.schemas.len() >= SCHEMAS_MAX
+            || self.schemas.iter().any(|known| Arc::ptr_eq(known, schema))
+            || self.schemas.contains(schema)
     }
 }
 
@@ -65,7 +113,13 @@ pub(crate) async fn ensure_positions_index(cluster: &mut Cluster, name: &str) ->
     check_created(&cluster.call(Method::PUT, &encode(name), Some(&definition)).await?)
 }
 
-async fn ensure_target(cluster: &mut Cluster, settings: &Settings, name: &str, mapping: Option<Json>) -> Result<()> {
+async fn ensure_target(
+    cluster: &mut Cluster,
+    settings: &Settings,
+    name: &str,
+    mapping: Option<Json>,
+    warnings: &Warnings,
+) -> Result<()> {
     if !exists(cluster, name).await? {
         if settings.has_external_targets {
             return Err(Error::config("it does not exist").with_remedy("Create it, or unset external.resource.usage."));
@@ -78,25 +132,42 @@ async fn ensure_target(cluster: &mut Cluster, settings: &Settings, name: &str, m
     }
 
     match mapping {
-        Some(mapping) if settings.data_stream.is_none() => ensure_mapping(cluster, name, &mapping).await,
+        Some(mapping) if settings.data_stream.is_none() => ensure_mapping(cluster, name, mapping, warnings).await,
         _ => Ok(()),
     }
 }
 
-async fn ensure_mapping(cluster: &mut Cluster, name: &str, mapping: &Json) -> Result<()> {
+async fn ensure_mapping(cluster: &mut Cluster, name: &str, mut mapping: Json, warnings: &Warnings) -> Result<()> {
     #[derive(Deserialize)]
     struct Index {
-        mappings: Object,
+        mappings: Json,
     }
 
     let path = format!("{}/_mapping", encode(name));
     let indices: BTreeMap<String, Index> = cluster.call(Method::GET, &path, None).await?.parse()?;
-    if indices.values().any(|index| !index.mappings.is_empty()) {
+    let existing: Vec<_> = indices.values().map(|index| &index.mappings).filter(|own| **own != json!({})).collect();
+    if !existing.iter().all(|own| mapping::is_generated(own)) {
+        return Ok(());
+    }
+
+    if !existing.is_empty() {
+        mapping = json!({"properties": mapping["properties"].take()});
+        for field in existing.iter().flat_map(|own| mapping::remove_mapped(&mut mapping, own)) {
+            let message = format!(
+                "The field {field} of the index {name} has become a double, but keeps its mapping, so searches and \
+                 sums lose digits. Reindex it with the type double."
+            );
+            warnings.raise(WarningKind::Other, &format!("{name}.{field}"), message);
+        }
+        // If the server rejects a new field, it also rejects the documents with it, to which errors.* applies.
+        if mapping["properties"] != json!({}) {
+            cluster.call(Method::PUT, &path, Some(&mapping)).await?;
+        }
         return Ok(());
     }
 
     let remedy = "Create the mapping yourself, change the fields with a transform, or set schema.ignore=true.";
-    let reply = cluster.call(Method::PUT, &path, Some(mapping)).await?;
+    let reply = cluster.call(Method::PUT, &path, Some(&mapping)).await?;
     reply.check().map_err(|error| error.about("the schema's mapping").with_remedy(remedy))
 }
 
@@ -140,6 +211,13 @@ async fn exists(cluster: &mut Cluster, name: &str) -> Result<bool> {
         return Ok(false);
     }
     reply.check().map(|()| true)
+}
+
+/// `None` unless an index has this name.
+async fn uuid_of(cluster: &mut Cluster, name: &str) -> Result<Option<String>> {
+    let reply = cluster.call(Method::GET, &format!("{}/_settings/index.uuid", encode(name)), None).await?;
+    let indices: Json = reply.parse().unwrap_or_default();
+    Ok(indices[name]["settings"]["index"]["uuid"].as_str().map(str::to_owned))
 }
 
 /// Another task may have created the same.

@@ -12,6 +12,7 @@ const TYPES_MAX: usize = 10_000;
 const KEYWORD_CHARS_MAX: usize = 256;
 /// The server's default has the opposite order, and so reads a number of four digits as a year.
 const MILLISECONDS_FIRST: &str = "epoch_millis||strict_date_optional_time";
+const GENERATOR: &str = "highwater-connect";
 
 struct Mapper<'a> {
     schema: &'a Schema,
@@ -26,10 +27,32 @@ pub(crate) fn of(schema: &Schema, has_compact_maps: bool) -> Option<Json> {
     let mut mapper = Mapper { schema, has_compact_maps, enclosing: Vec::new(), visited: 0 };
     let mut mapping = mapper.mapping(schema.root(), 0).filter(|mapping| mapping.get("properties").is_some())?;
 
-    // For a field that is added later, the server would infer `float`, which keeps only seven digits.
+    // For a field that the mapping lacks, the server would infer `float`, which keeps only seven digits.
     let doubles = json!({"match_mapping_type": "double", "mapping": {"type": "double"}});
     mapping["dynamic_templates"] = json!([{"doubles": doubles}]);
+    mapping["_meta"] = json!({"generated_by": GENERATOR});
     Some(mapping)
+}
+
+/// Whether a mapping comes from [`of`], and so may be extended.
+pub(crate) fn is_generated(mapping: &Json) -> bool {
+    mapping["_meta"]["generated_by"] == GENERATOR
+}
+
+/// Removes the fields that `existing` has, whose types cannot change. Returns the paths of those that lose digits there.
+pub(crate) fn remove_mapped(wanted: &mut Json, existing: &Json) -> Vec<String> {
+    let mut narrowed = Vec::new();
+    let Some(Json::Object(fields)) = wanted.get_mut("properties") else { return narrowed };
+    fields.retain(|name, field| {
+        let Some(mapped) = existing["properties"].get(name) else { return true };
+        if field["type"] == "double" && mapped["type"] == "float" {
+            narrowed.push(name.clone());
+        }
+
+        narrowed.extend(remove_mapped(field, mapped).into_iter().map(|path| format!("{name}.{path}")));
+        field["properties"].as_object().is_some_and(|added| !added.is_empty())
+    });
+    narrowed
 }
 
 impl Mapper<'_> {

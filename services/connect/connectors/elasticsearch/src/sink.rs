@@ -48,7 +48,7 @@ impl SearchSink {
             settings,
             cluster,
             positions,
-            indices: Indices::default(),
+            indices: Indices::new(context.warnings.clone()),
             warnings: context.warnings,
             held: SinkBatch::default(),
             held_since: None,
