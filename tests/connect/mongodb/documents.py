@@ -136,5 +136,14 @@ def envelopes_are_applied(it):
     it.check_dead_letters("changes", ["key has changed", "neither a key", "operation 't'", "no field op"])
 
 
-CHECKS = [extended_json_and_bson_keep_their_types, schemas_give_decimals_and_dates, each_topic_has_its_own_strategies,
+def a_key_with_other_fields_raises_a_warning(it):
+    for name, strategy in (("renamed", "ReplaceOneDefault"), ("partial", "ReplaceOneBusinessKey")):
+        it.sink(name, [({"a": 1, "b": b}, {"a": 1, "b": b}) for b in (1, 2)], ids("FullKey") | writes(strategy))
+        assert "identify" not in str(it.worker.status(name))
+        it.produce(name, [({"a": 1}, {"a": 1})])
+        it.wait_for_status(name, "identify their documents both by")
+
+
+CHECKS = [a_key_with_other_fields_raises_a_warning,
+          extended_json_and_bson_keep_their_types, schemas_give_decimals_and_dates, each_topic_has_its_own_strategies,
           tombstones_delete_only_their_document, processors_run_after_the_namespace_is_chosen, envelopes_are_applied]

@@ -9,6 +9,7 @@ mod convert;
 mod envelope;
 mod extended_json;
 mod id;
+mod identities;
 mod keys;
 mod model;
 mod namespace;

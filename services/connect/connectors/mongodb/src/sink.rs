@@ -14,6 +14,7 @@ use highwater_connect_api::{
 use highwater_connect_net::warn_while_stalled;
 
 use crate::id::origin;
+use crate::identities::Identities;
 use crate::namespace::Namespace;
 use crate::primary::Primary;
 use crate::response::Stop;
@@ -27,6 +28,7 @@ const STALLED: &str = "MongoDB has not confirmed a write. Check that a majority 
 pub(crate) struct MongoSink {
     settings: Settings,
     writer: Writer,
+    identities: Identities,
     /// An error that is held back until the offsets before it are reported.
     failure: Option<Error>,
 }
@@ -53,7 +55,7 @@ struct Run<'a> {
 impl MongoSink {
     pub(crate) fn new(context: Context, settings: Settings, primary: Primary) -> Self {
         let writer = Writer { context, primary, done: SinkOffsets::new(), commands: BTreeMap::new() };
-        Self { settings, writer, failure: None }
+        Self { settings, writer, identities: Identities::default(), failure: None }
     }
 
     async fn write_batch(&mut self, batch: SinkBatch, rejections: &mut dyn Rejections) -> Result<()> {
@@ -63,6 +65,7 @@ impl MongoSink {
             match settings.translate(record) {
                 Ok(None) => {}
                 Ok(Some((namespace, statement))) => {
+                    self.identities.check(&record.topic, &statement, &self.writer.context.warnings);
                     let complete = run.take_if(|run| !run.accepts(settings, &namespace, &statement));
                     self.writer.maybe_write(complete, rejections).await?;
                     run.get_or_insert_with(|| Run::new(settings, namespace)).push(origin(record), statement);

@@ -5,7 +5,7 @@
 //! * A filter is never empty, and a statement changes at most one document.
 
 use highwater_connect_api::{Error, Result};
-use mongodb::bson::{Bson, Document, RawDocumentBuf, doc};
+use mongodb::bson::{Bson, Document, RawDocument, RawDocumentBuf, doc};
 
 use crate::envelope::Placeholder;
 use crate::id::ID;
@@ -76,6 +76,11 @@ impl Statement {
 
     pub(crate) fn delete(filter: Filter) -> Result<Self> {
         Self::encode(Command::Delete, &doc! { "q": filter.0, "limit": 1 })
+    }
+
+    /// `None` for an insert.
+    pub(crate) fn filter(&self) -> Option<&RawDocument> {
+        if self.command == Command::Insert { None } else { self.body.get_document("q").ok() }
     }
 
     pub(crate) fn size_bytes(&self) -> usize {
