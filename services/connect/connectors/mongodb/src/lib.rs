@@ -18,6 +18,7 @@ mod processor;
 mod projection;
 mod rename;
 mod response;
+mod seed_list;
 mod settings;
 mod sink;
 mod statement;
@@ -58,13 +59,13 @@ impl Connector for MongoConnector {
     }
 
     fn check(&self, config: &Config, access: &Access) -> Vec<Problem> {
-        [Deployment::new(config, access).err(), Settings::new(config).err()].into_iter().flatten().collect()
+        [Deployment::unresolved(config, access).err(), Settings::new(config).err()].into_iter().flatten().collect()
     }
 
     fn start(&self, context: Context, _offsets: SourceOffsets) -> Pending<'_, Result<Task>> {
         Box::pin(async move {
             let settings = Settings::new(&context.config)?;
-            let deployment = Deployment::new(&context.config, &context.access)?;
+            let deployment = Deployment::resolve(&context.config, &context.access).await?;
             let primary = Primary::find(&deployment, &context).await?;
             Ok(Task::Sink(Box::new(MongoSink::new(context, settings, primary))))
         })

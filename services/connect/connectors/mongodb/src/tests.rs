@@ -73,7 +73,7 @@ fn a_column_named_like_the_id_is_rejected_outside_the_key() {
 fn a_rejected_uri_is_explained_without_its_password() {
     assert_eq!(problems("connection.uri", "mongodb://u:hunter2@localhost/db?retryWrites=true&authSource=admin"), "");
     for (uri, expected) in [
-        ("mongodb+srv://u:hunter2@localhost", "dig SRV"),
+        ("mongodb+srv://u:hunter2@db.shop.test", "db.shop.test"),
         ("mongodb://u:1?hunter2=@localhost", "percent-encode"),
         ("mongodb://u:hunter2/@localhost", "percent-encode"),
         ("mongodb://u:hunter2", "percent-encode"),

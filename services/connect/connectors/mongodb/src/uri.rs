@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use highwater_connect_api::{Access, Config, Problem, Properties};
+use highwater_connect_api::{Access, Config, Error, Problem, Properties};
 use highwater_connect_net::Tls;
 use mongodb::bson::{Bson, Document, doc};
 use mongodb::options::{
@@ -14,6 +14,7 @@ use mongodb::options::{
 use percent_encoding::percent_decode_str;
 
 use crate::keys::{Checked, given};
+use crate::seed_list::{SeedList, name_servers};
 use crate::tunnel::Member;
 
 const URI: &str = "connection.uri";
@@ -62,8 +63,21 @@ pub(crate) struct Deployment {
 struct Options(Properties);
 
 impl Deployment {
-    pub(crate) fn new(config: &Config, access: &Access) -> Checked<Self> {
+    /// Looks up the servers of a `mongodb+srv` URI, if its name is allowed.
+    pub(crate) async fn resolve(config: &Config, access: &Access) -> Result<Self, Error> {
+        let unresolved = Self::unresolved(config, access)?;
+        let Some(seeds) = SeedList::parse(config.string(URI).trim()) else { return Ok(unresolved) };
+        Ok(Self::parse(&seeds.resolve(&name_servers()).await?, config, access)?)
+    }
+
+    /// Takes the name of a `mongodb+srv` URI for a server.
+    pub(crate) fn unresolved(config: &Config, access: &Access) -> Checked<Self> {
         let uri = config.string(URI).trim();
+        let plain = SeedList::parse(uri).map(|seeds| seeds.unresolved());
+        Self::parse(plain.as_deref().unwrap_or(uri), config, access)
+    }
+
+    fn parse(uri: &str, config: &Config, access: &Access) -> Checked<Self> {
         let (base, query) = uri.split_once('?').unwrap_or((uri, ""));
         let mut options = Options::parse(query)?;
 
@@ -131,13 +145,6 @@ impl Options {
 }
 
 fn seeds(base: &str, access: &Access) -> Checked<Vec<Member>> {
-    if base.starts_with("mongodb+srv:") {
-        return Err(Problem::new(
-            URI,
-            "mongodb+srv is not supported. Write mongodb://HOST1,HOST2/?tls=true with the hosts from \
-             `dig SRV _mongodb._tcp.NAME`, and add the options from `dig TXT NAME`",
-        ));
-    }
     let parsed = ConnectionString::parse(base).map_err(|_| malformed())?;
     let HostInfo::HostIdentifiers(addresses) = parsed.host_info else { return Err(malformed()) };
 
@@ -224,7 +231,8 @@ fn server_api(config: &Config) -> Option<ServerApi> {
 fn malformed() -> Problem {
     Problem::new(
         URI,
-        "must start with mongodb:// and continue with [USER:PASSWORD@]HOST[:PORT][,...][/DATABASE][?OPTIONS]; \
+        "must start with mongodb:// or mongodb+srv://, and continue with \
+         [USER:PASSWORD@]HOST[:PORT][,...][/DATABASE][?OPTIONS]; \
          percent-encode the characters :/?#[]@% in the user, the password and the options",
     )
 }
