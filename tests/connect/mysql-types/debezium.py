@@ -2,6 +2,8 @@
 
 import re
 
+from envelopes import differences
+
 # Each of these must occur.
 KNOWN = [
     r"edges_later .*\[flag\].type: int8, not boolean",
@@ -62,14 +64,3 @@ def without_clock(record):
             payload["source"]["ts_us"] //= 1000
             payload["source"]["ts_ns"] //= 1_000_000
     return record
-
-
-def differences(ours, javas, path):
-    if isinstance(ours, dict) and isinstance(javas, dict):
-        for name in dict.fromkeys([*ours, *javas]):
-            yield from differences(ours.get(name, "absent"), javas.get(name, "absent"), f"{path}.{name}")
-    elif isinstance(ours, list) and isinstance(javas, list) and len(ours) == len(javas):
-        for one, other in zip(ours, javas, strict=True):
-            yield from differences(one, other, f"{path}[{one.get('field', '') if isinstance(one, dict) else ''}]")
-    elif ours != javas:
-        yield f"{path}: {str(ours)[:200]}, not {str(javas)[:200]}"

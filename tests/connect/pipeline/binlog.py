@@ -7,11 +7,9 @@ import os
 import random
 import subprocess
 import sys
-import threading
 import time
 from collections import Counter
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 
 import pymysql
 from databases import BinlogMariaDb, MongoDb, MySql, OpenSearch
@@ -49,23 +47,12 @@ class Pipeline(Deployment):
                 cursor.execute(f"CREATE TABLE {table} (id int PRIMARY KEY, balance bigint NOT NULL, filler text)")
                 cursor.executemany(f"INSERT INTO {table} VALUES (%s, %s, %s)", rows)
 
-    @contextmanager
-    def load(self):
-        def run():
-            draws = random.Random(self.seed)
-            while not is_done.wait(0.1):
-                with suppress(pymysql.OperationalError, pymysql.InterfaceError), self.source.connect() as connection:
-                    while not is_done.wait(0.1):
-                        transact(connection, draws)
-
-        is_done = threading.Event()
-        with ThreadPoolExecutor() as pool:
-            running = pool.submit(run)
-            try:
-                yield
-            finally:
-                is_done.set()
-            running.result()
+    def write_until(self, is_done):
+        draws = random.Random(self.seed)
+        while not is_done.wait(0.1):
+            with suppress(pymysql.OperationalError, pymysql.InterfaceError), self.source.connect() as connection:
+                while not is_done.wait(0.1):
+                    transact(connection, draws)
 
     def start_sinks(self):
         self.start_sql_sink("postgres", self.postgres, "postgres", SINKS)

@@ -3,8 +3,10 @@
 import argparse
 import os
 import random
+import threading
 import time
-from contextlib import ExitStack
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
 
 import confluent_kafka
 import psycopg
@@ -32,6 +34,18 @@ class Deployment:
         stack.push(self.print_statuses)
         self.snapshot_kills = []
         self.kills = [self.kill_capturing_worker, self.kill_other_worker, self.kill_broker, self.kill_source]
+
+    @contextmanager
+    def load(self):
+        """Runs the subclass's `write_until` meanwhile."""
+        is_done = threading.Event()
+        with ThreadPoolExecutor() as pool:
+            running = pool.submit(self.write_until, is_done)
+            try:
+                yield
+            finally:
+                is_done.set()
+            running.result()
 
     def start_capture(self, keys=None):
         self.workers[0].put("capture", self.source.capture("bank") | (keys or {}) | {

@@ -5,11 +5,8 @@ The seed fixes the load and the order of the kills, but not their timing."""
 import json
 import subprocess
 import tempfile
-import threading
 import time
 from collections import Counter
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from pathlib import Path
 
 import duckdb
@@ -35,24 +32,13 @@ class Pipeline(Deployment):
         self.source.sql("ALTER TABLE pgbench_history ADD hid bigserial PRIMARY KEY;"
                         "CREATE SEQUENCE new_keys START 1000000; CREATE TABLE the_end (id int PRIMARY KEY)")
 
-    @contextmanager
-    def load(self):
+    def write_until(self, is_done):
         """pgbench ends when its server is killed, so it is run again and again."""
-        def run():
-            seed = self.seed
-            while not is_done.wait(0.1):
-                seed += 1000
-                subprocess.run(self.pgbench("-n", "-c2", "-T2", "-R200", f"--random-seed={seed}", "-btpcb-like@9",
-                                            "-fchurn.sql@1"), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-
-        is_done = threading.Event()
-        with ThreadPoolExecutor() as pool:
-            running = pool.submit(run)
-            try:
-                yield
-            finally:
-                is_done.set()
-            running.result()
+        seed = self.seed
+        while not is_done.wait(0.1):
+            seed += 1000
+            subprocess.run(self.pgbench("-n", "-c2", "-T2", "-R200", f"--random-seed={seed}", "-btpcb-like@9",
+                                        "-fchurn.sql@1"), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
     def start_sinks(self):
         topics = {"topics": ",".join(TOPICS.values()), "tasks.max": 2}

@@ -7,6 +7,7 @@ from collections import Counter
 from pathlib import Path
 
 from capture import WORKER
+from envelopes import differences
 from servers import JavaWorker, Worker, consume, wait_for, wait_for_messages
 
 JSON = "org.apache.kafka.connect.json.JsonConverter"
@@ -23,7 +24,7 @@ TOPICS = ["public.every", "public.required", "public.Wide_Key", "public.with_bef
           "transaction"]
 TIMES_AND_POSITIONS = {"ts_ms", "ts_us", "ts_ns", "lsn", "sequence"}
 # The differences that the manual lists. Each must occur.
-KNOWN = ["fields[a_mood].items.optional: True", "after.time: 0, but Debezium has 86400000", "data_collection: message,"]
+KNOWN = ["fields[a_mood].items.optional: True", "after.time: 0, not 86400000", "data_collection: message,"]
 
 
 def normalized(message, prefix):
@@ -45,17 +46,6 @@ def normalized(message, prefix):
         payload["data_collections"].sort(key=str)
     headers = {name: parse(data) for name, data in message.headers() or [] if not name.startswith("__highwater.")}
     return {"key": key, "value": value, "headers": headers}
-
-
-def differences(ours, javas, path=""):
-    if isinstance(ours, dict) and isinstance(javas, dict):
-        for name in dict.fromkeys([*ours, *javas]):
-            yield from differences(ours.get(name, "absent"), javas.get(name, "absent"), f"{path}.{name}")
-    elif isinstance(ours, list) and isinstance(javas, list) and len(ours) == len(javas):
-        for one, other in zip(ours, javas, strict=True):
-            yield from differences(one, other, f"{path}[{one.get('field', '') if isinstance(one, dict) else ''}]")
-    elif ours != javas:
-        yield f"{path}: {str(ours)[:300]}, but Debezium has {str(javas)[:300]}"
 
 
 def envelopes_equal_debeziums(it):
