@@ -174,17 +174,20 @@ class Bench:
         return subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout
 
 
-def compare(bench: Bench, settings: dict[str, str], rows: int, rounds: int, is_tuned: bool) -> None:
+def compare(bench: Bench, settings: dict[str, str], options: argparse.Namespace) -> None:
+    rows = options.rows
+    workloads = ["One transaction"] if options.transaction else ["Snapshot", "Streaming"]
+    rows_per_transaction = rows if options.transaction else ROWS_PER_TRANSACTION
     bench.create_table("orders", rows)
     bootstrap = bench.broker.bootstrap
     with servers.Worker(bootstrap, settings, "ours") as ours, servers.JavaWorker(bootstrap, settings, "java") as java:
-        workers: list[tuple[Any, dict[str, Any]]] = [(ours, {}), (java, TUNING if is_tuned else {})]
+        workers: list[tuple[Any, dict[str, Any]]] = [(ours, {}), (java, TUNING if options.tuned else {})]
         print("| Workload | Highwater | Java with Debezium | Ratio |\n|---|---|---|---|")
-        for workload in ("Snapshot", "Streaming"):
+        for workload in workloads:
             # The first round warms the JVM up, and is not counted.
             results = [[bench.snapshot(worker, keys, "orders", rows) if workload == "Snapshot"
-                        else bench.stream(worker, keys, rows, ROWS_PER_TRANSACTION) for worker, keys in workers]
-                       for _ in range(1 + rounds)][1:]
+                        else bench.stream(worker, keys, rows, rows_per_transaction) for worker, keys in workers]
+                       for _ in range(1 + options.rounds)][1:]
             footprint.print_comparison(workload, "row", [it[0] for it in results], [it[1] for it in results])
 
 
@@ -204,6 +207,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3, help="the runs of each worker that count")
     parser.add_argument("--schemas", action="store_true", help="put the schema in each record, as by default")
     parser.add_argument("--tuned", action="store_true", help="give Java larger batches")
+    parser.add_argument("--transaction", action="store_true", help="stream all rows as one transaction")
     parser.add_argument("--large", action="store_true", help="measure only Highwater, with 20 times the rows")
     parser.add_argument("--mysql", action="store_true", help="capture from MySQL")
     options = parser.parse_args()
@@ -214,7 +218,7 @@ def main() -> None:
         if options.large:
             measure_large(bench, settings, 20 * options.rows)
         else:
-            compare(bench, settings, options.rows, options.rounds, options.tuned)
+            compare(bench, settings, options)
 
 
 if __name__ == "__main__":
