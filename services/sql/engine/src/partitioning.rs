@@ -89,9 +89,12 @@ impl PlacementChecks {
             let origins = match &step.operation {
                 Operation::Join(join) if join.is_foreign => [step.inputs[1].origins(), step.origins()].concat(),
                 Operation::Join(_) | Operation::Aggregate(_) => step.origins(),
-                // A repartition makes one row of a key that is in several partitions.
+                // A repartition makes one row of a key that is in several partitions. It merges them by event time,
+                // so with a `TIMESTAMP` column that row can be an old one.
                 Operation::Repartition => {
-                    if let Operation::Scan(source, _) = &step.inputs[0].operation {
+                    if let Operation::Scan(source, _) = &step.inputs[0].operation
+                        && (source.kind == SourceKind::Stream || source.timestamp.is_none())
+                    {
                         checks.remove(&source.topic);
                     }
                     continue;

@@ -120,3 +120,17 @@ fn a_timestamp_column_does_not_decide_between_the_partitions_of_a_key() {
     assert_eq!(fixture.rows("SELECT * FROM t;"), ["moved|5"]);
     assert_eq!(fixture.rows("SELECT * FROM copy;"), ["moved|5"]);
 }
+
+#[test]
+fn a_joined_table_with_a_timestamp_column_reports_a_second_partitioner() {
+    let mut fixture = with_sources(Venue::Interactive);
+    fixture.run(
+        "CREATE TABLE u (id STRING PRIMARY KEY, n BIGINT) WITH (VALUE_FORMAT='JSON', PARTITIONS=4, TIMESTAMP='n');
+         CREATE TABLE j AS SELECT u.id, u.n FROM u JOIN t ON u.id = t.id;",
+    );
+
+    for (partitioner, is_reported) in [(LIBRDKAFKA, false), (JAVA, true)] {
+        fill(&fixture, "U", partitioner);
+        assert_eq!(fixture.status_of("J").counts.errors() > 0, is_reported);
+    }
+}
