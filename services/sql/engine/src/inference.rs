@@ -130,7 +130,10 @@ fn add_columns(source: &mut Source, part: Part, (format, fields): (Format, Colum
 /// By the newest schema in the sample, since that can read the records of older ones.
 fn of_registered(registry: &dyn Registry, subject: &str, values: &[&[u8]]) -> Option<(Format, Columns)> {
     let last = SchemaRef::split(values.last()?).ok()?;
-    let newest = values.iter().filter_map(|bytes| SchemaRef::split(bytes).ok()).max_by_key(|(schema, _)| *schema)?;
+    // A version that another subject had first has a lower id than the versions before it.
+    let latest = registry.latest(subject).ok().flatten().map(SchemaRef::Id);
+    let framed = values.iter().filter_map(|bytes| SchemaRef::split(bytes).ok());
+    let newest = framed.max_by_key(|(schema, _)| (Some(*schema) == latest, *schema))?;
 
     // A damaged record may seem to name a newer one.
     [newest, last].into_iter().find_map(|(schema, payload)| {

@@ -29,6 +29,18 @@ fn an_undeclared_topic_has_the_fields_of_the_message_that_its_records_use() {
 }
 
 #[test]
+fn an_undeclared_topic_prefers_its_latest_version_to_a_greater_id() {
+    let mut fixture = Fixture::default();
+    let schema = |field| format!(r#"syntax = "proto3"; message R {{ int32 {field}; }}"#);
+    let latest = framed(&fixture, SchemaType::Protobuf, &schema("a = 1"), &[0, 8, 7]);
+    let other = ParsedSchema::parse(SchemaType::Protobuf, &schema("b = 2"), &[]).unwrap();
+    let greater_id = fixture.sandbox.services().registry.register("other-value", &other).unwrap();
+
+    fixture.produce_values("t", [[&[0], &greater_id.to_be_bytes()[..], &[0]].concat(), latest]);
+    assert_eq!(fixture.rows("SELECT a FROM t;"), ["null", "7"]);
+}
+
+#[test]
 fn the_envelope_of_connect_is_read_with_its_logical_types() {
     let decimal = json!({"type": "bytes", "name": highwater_sql_expr::logical::DECIMAL, "parameters": {"scale": "1"}});
     let fields = json!([
