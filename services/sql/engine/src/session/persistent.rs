@@ -56,7 +56,10 @@ impl<'a> Execution<'a> {
         plan.sink = Some(sink.clone());
         let query = self.persistent(id, &plan, true)?;
         warnings.extend(match &new_topic {
-            Some(topic) => warnings::of_retention(self.platform, &plan, &sink.source, topic),
+            Some(_) if self.session.property("auto.offset.reset").is_some_and(|reset| reset == "latest") => None,
+            Some(topic) => {
+                warnings::of_retention(self.platform, &plan, topic, self.platform.services().environment.now_ms())
+            }
             None => self.reuse_warning(&sink.source, &plan, old_plan.as_ref())?,
         });
 

@@ -19,11 +19,16 @@ const DEFAULT_RETENTION_MS: i64 = 7 * 86_400_000;
 /// What would make the rows of a table of Debezium's events differ from those of the database.
 pub(super) fn of_change_events(platform: &dyn Platform, table: &Source) -> Result<Vec<String>> {
     let sample = topics::sample(platform, &table.topic, table.partitions, Edge::Newest)?;
-    let reader = Reader::new(table, &[], false, &platform.services().registry)?;
+    let columns: Vec<_> = (0..table.columns.len()).collect();
+    let reader = Reader::new(table, &columns, false, &platform.services().registry)?;
     let mut warnings = Vec::new();
 
     let mut record_keys = BTreeMap::new();
-    let loses_rows = sample.iter().any(|(_, record)| {
+    let loses_rows = sample.iter().any(|(partition, record)| {
+        // The event of a TRUNCATE has neither a key nor a row.
+        if record.key.is_none() {
+            return reader.read(*partition, record).is_ok_and(|event| event.row.is_some());
+        }
         let Ok(key) = reader.key(record.key.as_deref()) else { return true };
         key.iter().all(is_null)
             || record_keys.insert(Row(key).to_bytes(), &record.key).is_some_and(|other| *other != record.key)
@@ -36,10 +41,11 @@ pub(super) fn of_change_events(platform: &dyn Platform, table: &Source) -> Resul
         ));
     }
 
-    let mut values = sample.iter().filter_map(|(_, record)| record.value.as_deref());
-    if values.any(|value| String::from_utf8_lossy(value).contains(PLACEHOLDER)) {
+    let last_events: BTreeMap<_, _> = sample.iter().map(|event| (&event.1.key, event)).collect();
+    let mut rows = last_events.values().filter_map(|(partition, record)| reader.read(*partition, record).ok()?.row);
+    if rows.any(|row| String::from_utf8_lossy(&Row(row).to_bytes()).contains(PLACEHOLDER)) {
         warnings.push(format!(
-            "Some events have {PLACEHOLDER} in the place of a large value that an update has not changed. Give the \
+            "Some rows have {PLACEHOLDER} in the place of a large value that an update has not changed. Give the \
              table REPLICA IDENTITY FULL in PostgreSQL, and take a new snapshot"
         ));
     }
@@ -47,15 +53,22 @@ pub(super) fn of_change_events(platform: &dyn Platform, table: &Source) -> Resul
 }
 
 /// A result has the timestamp of its input, so the results of an old backlog may expire as soon as they are written.
-pub(super) fn of_retention(platform: &dyn Platform, plan: &Plan, sink: &Source, topic: &NewTopic) -> Option<String> {
+pub(super) fn of_retention(platform: &dyn Platform, plan: &Plan, topic: &NewTopic, now_ms: i64) -> Option<String> {
+    let sink = &plan.sink.as_ref()?.source;
+    let retention_ms = match topic.configs.iter().find(|(key, _)| *key == "retention.ms") {
+        Some((_, configured)) => configured.parse().ok()?,
+        None => DEFAULT_RETENTION_MS,
+    };
     let is_compacted = sink.kind == SourceKind::Table && sink.window.is_none();
-    let cutoff_ms = platform.services().environment.now_ms() - DEFAULT_RETENTION_MS;
-    if is_compacted || cutoff_ms < 0 || topic.configs.iter().any(|(key, _)| *key == "retention.ms") {
+    if is_compacted || !(0..now_ms).contains(&retention_ms) {
         return None;
     }
 
+    let cutoff_ms = now_ms - retention_ms;
     let is_old = |source: &&Source| {
-        let reader = Reader::new(source, &[], true, &platform.services().registry);
+        // The sink's `TIMESTAMP` column is taken to be the source's column of that name.
+        let timestamp = sink.timestamp.clone().or_else(|| source.timestamp.clone());
+        let reader = Reader::new(&Source { timestamp, ..(*source).clone() }, &[], true, &platform.services().registry);
         let sample = topics::sample(platform, &source.topic, source.partitions, Edge::Oldest);
         let (Ok(reader), Ok(sample)) = (reader, sample) else { return false };
         sample
@@ -64,7 +77,7 @@ pub(super) fn of_retention(platform: &dyn Platform, plan: &Plan, sink: &Source, 
     };
     let source = plan.root.sources().into_iter().filter(|source| source.kind == SourceKind::Stream).find(is_old)?;
     Some(format!(
-        "{} has rows that are older than 7 days, and the new topic {} has the brokers' default retention, so their \
+        "{} has rows that are older than the retention of the new topic {}, by default 7 days, so their \
          results may expire at once. To keep them, create it WITH (RETENTION_MS = -1)",
         source.name, topic.name
     ))
@@ -72,7 +85,7 @@ pub(super) fn of_retention(platform: &dyn Platform, plan: &Plan, sink: &Source, 
 
 #[cfg(test)]
 mod tests {
-    use super::PLACEHOLDER;
+    use super::*;
     use crate::fixture::Fixture;
 
     #[test]
@@ -90,10 +103,29 @@ mod tests {
             for record_key in [r#"{"a":1,"b":1}"#, r#"{"a":1,"b":2}"#, r#"{"a":1,"b":2}"#] {
                 fixture.produce("T", 0, Some(record_key), Some(event.as_bytes()));
             }
+            fixture.produce("T", 0, None, Some(br#"{"op":"t"}"#));
 
             let created =
                 fixture.run(&format!("CREATE TABLE t ({key}, v STRING) WITH (VALUE_FORMAT='DEBEZIUM_JSON');"));
             assert!(created["warnings"].to_string().contains(expected), "{key}: {created}");
+        }
+    }
+
+    #[test]
+    fn a_sink_gets_a_warning_if_a_backlog_is_beyond_its_retention() {
+        let now_ms = 2 * DEFAULT_RETENTION_MS;
+        for (column, retention, is_expected) in
+            [("recent", None, false), ("old", None, true), ("recent", Some("1"), true), ("old", Some("-1"), false)]
+        {
+            let mut fixture = Fixture::default();
+            fixture.produce_values("S", [format!(r#"{{"old":1,"recent":{}}}"#, now_ms - 1000)]);
+            fixture.run("CREATE STREAM s (old BIGINT, recent BIGINT) WITH (VALUE_FORMAT='JSON', TIMESTAMP='recent');");
+            fixture.run(&format!("CREATE STREAM copy WITH (TIMESTAMP='{column}') AS SELECT * FROM s;"));
+
+            let configs = Vec::from_iter(retention.map(|ms| ("retention.ms", ms.to_owned())));
+            let topic = NewTopic { name: "COPY".to_owned(), partitions: 1, replicas: None, configs };
+            let warning = of_retention(&fixture.sandbox, &fixture.query_of("COPY").plan().unwrap(), &topic, now_ms);
+            assert_eq!(warning.is_some(), is_expected, "{column}, {retention:?}");
         }
     }
 }
