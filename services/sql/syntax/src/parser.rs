@@ -19,6 +19,16 @@ const RESERVED: &[&str] = &[
     "LEFT", "LIMIT", "ON", "OR", "ORDER", "RIGHT", "SELECT", "THEN", "UNION", "WHEN", "WHERE", "WINDOW", "WITH",
     "WITHIN",
 ];
+/// Syntax of other dialects, and what to use in its place.
+const ALTERNATIVES: &[(&str, &str)] = &[
+    ("FILTER ( WHERE", "put CASE WHEN into the aggregate's argument"),
+    ("FOR SYSTEM_TIME", "join the stream with the table directly"),
+    ("QUALIFY ROW_NUMBER", "select ROW_NUMBER() in a subquery, and limit it in the outer WHERE"),
+    ("TABLE ( TUMBLE", "use WINDOW TUMBLING (SIZE ...) before GROUP BY"),
+    ("TABLE ( HOP", "use WINDOW HOPPING (SIZE ..., ADVANCE BY ...) before GROUP BY"),
+    ("TABLE ( SESSION", "use WINDOW SESSION (...) before GROUP BY"),
+    ("OVER", "write the window in parentheses after OVER"),
+];
 
 struct Parser<'a> {
     text: &'a str,
@@ -112,7 +122,15 @@ impl<'a> Parser<'a> {
                 (&self.text[start..end], String::new())
             }
         };
+        let hint = self.alternative().map_or(hint, |advice| format!("; {advice}"));
         Error::new(format_args!("expected {what}, and found {found:.40}{hint}")).at(self.span())
+    }
+
+    /// The advice for one of [`ALTERNATIVES`], whose first word has just been taken as a name.
+    fn alternative(&self) -> Option<&'static str> {
+        let tokens = &self.tokens[self.position.checked_sub(1)?..];
+        let is_here = |words: &str| words.split(' ').zip(tokens).all(|(word, (token, _))| token.is(word));
+        ALTERNATIVES.iter().find(|(words, _)| is_here(words)).map(|(_, advice)| *advice)
     }
 
     fn nested<T>(&mut self, parse: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {

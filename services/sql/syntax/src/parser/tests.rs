@@ -17,6 +17,19 @@ fn an_error_marks_its_place_and_names_the_nearest_keyword() {
 }
 
 #[test]
+fn the_syntax_of_other_dialects_gets_advice() {
+    for (query, advice) in [
+        ("SELECT COUNT(*) FILTER (WHERE a > 5) FROM s", "CASE WHEN"),
+        ("SELECT SUM(a) OVER w FROM s", "in parentheses"),
+        ("SELECT a FROM TABLE(TUMBLE(TABLE s))", "WINDOW TUMBLING"),
+        ("SELECT a FROM s JOIN t FOR SYSTEM_TIME AS OF b ON a = k", "directly"),
+        ("SELECT a FROM s QUALIFY ROW_NUMBER() OVER (ORDER BY a) = 1", "subquery"),
+    ] {
+        assert!(error(query).contains(advice), "{}", error(query));
+    }
+}
+
+#[test]
 fn nesting_of_every_kind_is_bounded() {
     for (head, open, middle, close) in [
         ("SELECT ", "(", "1", ")"),
