@@ -3,8 +3,10 @@
 import json
 import random
 from collections import Counter
+from contextlib import closing
 
 import psycopg
+from confluent_kafka import Consumer, TopicPartition
 from servers import wait_for
 
 # Two thirds of the numbers below this have a row at first, which is more than one chunk.
@@ -63,13 +65,22 @@ def position(it):
     return progress and (progress["slices"][-1]["end"] if progress["slices"] else progress["passed"])
 
 
+def wait_for_a_quarter(it, table):
+    """Enough rows must be behind the position for each kind of change to meet one."""
+    partition = TopicPartition(f"db.public.{table}", 0)
+    with closing(Consumer({"bootstrap.servers": it.bootstrap, "group.id": "unused"})) as consumer:
+        wait_for(f"a quarter of {table}", lambda: consumer.get_watermark_offsets(partition)[1] > NUMBERS // 6)
+
+
 def the_snapshot_resumes_and_meets_the_stream(it):
     create_tables(it)
     with it.load(*map(writer, range(3))):
-        it.start({"snapshot.slice.ms": 0})
+        # With the default boundary, a fast worker passes a whole table between two looks at its offset.
+        it.start({"snapshot.slice.ms": 0, "transaction.boundary": "interval", "transaction.boundary.interval.ms": 1})
         for table in TABLES:
             [(oid,)] = it.sql(f"SELECT '{table}'::regclass::oid")
             wait_for(f"rows of {table}", lambda oid=oid: (at := position(it)) and at["table"] % 2**32 == oid, 120)
+            wait_for_a_quarter(it, table)
             it.worker.kill()
             it.worker.start()
         wait_for("end of the snapshot", lambda: not position(it), 120)
