@@ -43,7 +43,9 @@ class BinlogRun(Run):
             self.query(statement)
 
     def disconnect(self) -> None:
-        for (session,) in self.query(f"SELECT id FROM information_schema.processlist WHERE user = '{self.name}'"):
+        # MySQL cannot read information_schema.processlist while a session's statement has an emoji.
+        sessions = [session for session, user, *_ in self.query("SHOW PROCESSLIST") if user == self.name]
+        for session in sessions:
             # The session may have ended meanwhile.
             with suppress(pymysql.OperationalError):
                 self.query(f"KILL {session}")
