@@ -3,6 +3,7 @@
 import signal
 
 from capture import WORKER
+from confluent_kafka.admin import AdminClient, NewTopic
 from databases import MySql
 from servers import JavaWorker, Worker
 from snapshot import request_snapshot
@@ -28,6 +29,19 @@ def wrong_settings_and_privileges_name_their_remedy(it):
     it.fill("items", [1])
     it.sql(f"GRANT RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {user}")
     it.start({"database.user": "reader", "database.ssl.mode": "disabled"})
+    it.expect("r1")
+
+
+def a_topic_that_cannot_be_created_raises_a_warning(it):
+    colliding = f"{it.name}_{it.name}_items"
+    admin = AdminClient({"bootstrap.servers": it.bootstrap})
+    admin.create_topics([NewTopic(colliding, 1)])[colliding].result()
+    it.fill("items", [1])
+    it.put()
+    it.expect_status(f"wait for the topic {it.name}.{it.name}.items")
+
+    admin.delete_topics([colliding])[colliding].result()
+    it.wait("end of the warning", lambda: "wait for the topic" not in it.status())
     it.expect("r1")
 
 
@@ -138,5 +152,6 @@ def a_killed_debezium_is_continued(it):
 
 
 CHECKS = [wrong_settings_and_privileges_name_their_remedy, a_frozen_and_then_killed_server_is_resumed,
+          a_topic_that_cannot_be_created_raises_a_warning,
           a_purged_binlog_fails_until_a_snapshot_is_allowed, a_replica_takes_over_by_gtid,
           positions_suffice_without_gtids, a_killed_debezium_is_continued]

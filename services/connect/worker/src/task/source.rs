@@ -14,7 +14,7 @@ use highwater_base::time::Instant;
 use highwater_client_machine::{OutgoingRecord, TopicPartition, TransactionStep};
 use highwater_connect_api::{
     AclOperation, Committed, Error, Need, Object, Pending, Record, Result, Source, SourceBatch, SourceOffset,
-    SourcePartition, Task, restore,
+    SourcePartition, Task, WarningKind, restore,
 };
 use tokio::sync::oneshot;
 
@@ -43,6 +43,8 @@ const RECORD_OVERHEAD_BYTES: usize = 64;
 /// A smaller record is not compared with its topic's limit.
 const CHECKED_BYTES_MIN: usize = 1024;
 const AUTO_CREATE_KEY: &str = "allow.auto.create.topics";
+/// The subject of the warning about a topic that does not get created.
+const MISSING_TOPIC: &str = "missing topic";
 
 struct Writer<'a> {
     run: &'a Run,
@@ -376,14 +378,25 @@ impl Writer<'_> {
 
     /// Waits for the result of records, whose topic may have been deleted since it was prepared.
     async fn acknowledgement<T>(&self, mut produced: Pending<'static, Result<T>>) -> Result<T> {
+        let warnings = &self.run.recipe.context.warnings;
         loop {
             if let Some(outcome) = timeout(&*self.run.host, CREATION_INTERVAL, &mut produced).await {
+                if outcome.is_ok() {
+                    warnings.clear(WarningKind::StalledInput, MISSING_TOPIC);
+                }
                 return outcome;
             }
 
             // The producer keeps using the old topic's partitions, which the new one may lack.
             if let Some(topic) = self.open.topics.iter().find(|topic| self.is_recreated(topic)) {
                 return Err(Error::unavailable(format_args!("topic {topic} has been deleted and created again")));
+            }
+            if let Some(topic) = self.open.topics.iter().find(|topic| self.is_unknown(topic)) {
+                let message = format_args!(
+                    "All records wait for the topic {topic}, which the brokers have not created. Run `highwater topic \
+                     create {topic}`, which names any obstacle, such as a topic that differs only in '.' and '_'."
+                );
+                warnings.raise(WarningKind::StalledInput, MISSING_TOPIC, message);
             }
             if self.may_auto_create() {
                 for topic in &self.open.topics {
@@ -392,6 +405,10 @@ impl Writer<'_> {
                 self.producer.request_creation(&self.open.topics);
             }
         }
+    }
+
+    fn is_unknown(&self, topic: &str) -> bool {
+        self.producer.topic_id(topic).is_none() && self.producer.leader_epoch(topic).is_none()
     }
 
     fn is_recreated(&self, topic: &str) -> bool {
