@@ -1,5 +1,6 @@
 """Wrong settings, outages, failover, and the takeover from Debezium."""
 
+import shutil
 import signal
 
 from capture import WORKER
@@ -30,6 +31,26 @@ def wrong_settings_and_privileges_name_their_remedy(it):
     it.sql(f"GRANT RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {user}")
     it.start({"database.user": "reader", "database.ssl.mode": "disabled"})
     it.expect("r1")
+
+
+def a_ca_is_verified_and_a_name_only_on_request(it):
+    """Only MySQL generates certificates. They name no host."""
+    if it.is_mariadb:
+        return
+    for name in ("ca", "client-cert", "client-key"):
+        shutil.copy(it.server.dir / f"data/{name}.pem", it.worker.dir)
+    user = "certified@'127.0.0.1'"
+    it.sql(f"CREATE USER {user} IDENTIFIED BY 'secret' REQUIRE X509", f"GRANT ALL ON *.* TO {user}")
+    keys = {"database.user": "certified", "database.ssl.ca": "ca.pem", "database.ssl.cert": "client-cert.pem",
+            "database.ssl.key": "client-key.pem"}
+
+    it.put(keys | {"database.ssl.ca": "client-cert.pem"})
+    it.expect_status("UnknownIssuer")
+    it.put(keys | {"database.ssl.mode": "verify_identity"})
+    it.expect_status("not valid for name")
+    it.start(keys | {"database.ssl.mode": "verify_ca"})
+    it.fill("items", [1])
+    it.expect("c1")
 
 
 def a_topic_that_cannot_be_created_raises_a_warning(it):
@@ -152,6 +173,6 @@ def a_killed_debezium_is_continued(it):
 
 
 CHECKS = [wrong_settings_and_privileges_name_their_remedy, a_frozen_and_then_killed_server_is_resumed,
-          a_topic_that_cannot_be_created_raises_a_warning,
+          a_ca_is_verified_and_a_name_only_on_request, a_topic_that_cannot_be_created_raises_a_warning,
           a_purged_binlog_fails_until_a_snapshot_is_allowed, a_replica_takes_over_by_gtid,
           positions_suffice_without_gtids, a_killed_debezium_is_continued]

@@ -144,11 +144,13 @@ fn explain_login(error: mysql_async::Error) -> Error {
     match error {
         mysql_async::Error::Driver(DriverError::NoClientSslFlagFromServer) => {
             Error::config("the server does not offer TLS")
-                .with_remedy("Enable TLS on the server, or set database.ssl.mode=preferred.")
+                .with_remedy("Enable TLS on the server, or set database.ssl.mode=preferred without a CA.")
         }
         mysql_async::Error::Io(IoError::Io(error)) if error.kind() == std::io::ErrorKind::InvalidData => {
-            Error::unavailable(error)
-                .with_remedy("Check the port, and that the CA in database.ssl.ca has signed the server's certificate.")
+            Error::unavailable(error).with_remedy(
+                "Check the port, and that the CA in database.ssl.ca has signed the server's certificate. For \
+                 verify_identity it must also name database.hostname.",
+            )
         }
         mysql_async::Error::Server(error) if error.state == "28000" => {
             Error::config(error.message).with_remedy("Check database.user and database.password.")

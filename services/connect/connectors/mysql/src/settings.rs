@@ -219,12 +219,14 @@ fn tls(config: &Config, access: &Access) -> Result<Tls, Problem> {
         return Err(Problem::new("database.ssl.key", "must be set together with database.ssl.cert"));
     }
 
+    let ca = file("database.ssl.ca")?;
     let mode = match config.string("database.ssl.mode") {
         "disabled" | "disable" => "disable",
+        "preferred" | "required" | "trust" if ca.is_some() => "verify-ca",
         "preferred" => "prefer",
         "required" | "trust" => "require",
         "verify_ca" | "verify-ca" => "verify-ca",
         _ => "verify-full",
     };
-    Ok(Tls { mode, ca: file("database.ssl.ca")?, certificate, key, key_password: None })
+    Ok(Tls { mode, ca, certificate, key, key_password: None })
 }

@@ -8,11 +8,14 @@ use std::time::Duration;
 
 use highwater_connect_api::{Access, Result};
 use highwater_connect_net::{allowed_path, resolve};
-use mysql_async::{ClientIdentity, Conn, DriverError, OptsBuilder, SslOpts};
+use mysql_async::{ClientIdentity, Conn, DriverError, Opts, OptsBuilder, SslOpts};
 
 pub use crate::url::Tls;
 
 const KEEPALIVE: Duration = Duration::from_secs(20);
+/// `mysql_async` 0.37 ignores a wrong name only if the error's text has this word, which rustls no longer uses. The text
+/// does have the expected name. A first attempt has the real one, since a proxy may route by it.
+const UNCHECKED_NAME: &str = "NotValidForName.invalid";
 
 /// A server, and how to log in to it.
 pub struct Login<'a> {
@@ -52,6 +55,10 @@ pub async fn connect(options: OptsBuilder, ssl_mode: &str) -> mysql_async::Resul
             if ["allow", "prefer"].contains(&ssl_mode) =>
         {
             Conn::new(options.ssl_opts(None)).await
+        }
+        Err(error) if ssl_mode == "verify-ca" && error.to_string().contains("not valid for name") => {
+            let ssl = Opts::from(options.clone()).ssl_opts().cloned().unwrap_or_default();
+            Conn::new(options.ssl_opts(ssl.with_danger_tls_hostname_override(Some(UNCHECKED_NAME)))).await
         }
         other => other,
     }
