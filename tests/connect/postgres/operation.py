@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+import time
 
 import psycopg
 from servers import consume, wait_for, wait_for_messages
@@ -132,7 +133,18 @@ def a_large_transaction_resumes_where_it_was_killed(it):
     assert [event["after"]["id"] for event in it.events("items")] == list(range(1, count + 1))
 
 
+def restarts_back_off_at_a_row_that_always_fails(it):
+    def is_backing_off():
+        tasks = it.worker.status("db").get("tasks", [])
+        return any((task["restart_at_ms"] or 0) > time.time() * 1000 + 1000 for task in tasks)
+
+    it.sql(ITEMS)
+    it.start({"transforms": "absent", "transforms.absent.field": "absent",
+              "transforms.absent.type": "org.apache.kafka.connect.transforms.ExtractField$Value"})
+    wait_for("restart after more than a second", is_backing_off)
+
+
 CHECKS = [bad_input_names_its_cause_and_remedy, a_server_that_goes_away_loses_nothing,
           the_slot_advances_while_the_tables_are_idle, a_lost_slot_fails_loudly,
           no_publication_breaks_the_applications_updates, names_stay_names,
-          a_large_transaction_resumes_where_it_was_killed]
+          a_large_transaction_resumes_where_it_was_killed, restarts_back_off_at_a_row_that_always_fails]

@@ -16,7 +16,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_connect_api::{Error, Result, Warnings};
+use highwater_connect_api::{Error, ErrorKind, Result, Warnings};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
@@ -168,11 +168,11 @@ impl Supervisor {
                 }
                 Directive::Run(..) => {
                     let order = self.order();
-                    let progress = self.last_progress();
+                    let progress = self.progress();
                     let outcome = self.attempt(directive, order.clone()).await;
 
                     // The backoff grows only while attempts fail without any progress.
-                    if outcome.is_ok() || self.last_progress() != progress {
+                    if outcome.as_ref().err().is_none_or(|error| self.has_progressed(&progress, error)) {
                         backoff = RESTART_BACKOFF;
                     }
                     if let Err(error) = outcome {
@@ -313,8 +313,15 @@ impl Supervisor {
         Order { warnings: shared.owned[&self.job].warnings.clone(), ..order }
     }
 
-    fn last_progress(&self) -> Option<i64> {
-        self.node.read().owned[&self.job].report.borrow().progress.last_progress_ms
+    fn progress(&self) -> Progress {
+        self.node.read().owned[&self.job].report.borrow().progress
+    }
+
+    /// A source may commit an offset at each start, and then fail at the same record.
+    fn has_progressed(&self, before: &Progress, error: &Error) -> bool {
+        let after = self.progress();
+        let will_recur = matches!(error.kind, ErrorKind::Data | ErrorKind::Config) && after.records == before.records;
+        after.last_progress_ms != before.last_progress_ms && !will_recur
     }
 
     fn stored<'a>(&self, shared: &'a Shared) -> Option<&'a Stored> {
