@@ -143,6 +143,10 @@ def a_key_with_other_fields_raises_a_warning(it):
         it.produce(name, [({"a": 1}, {"a": 1})])
         it.wait_for_status(name, "identify their documents both by")
 
+    it.shop.earlier.insert_many([{"_id": {"new": 1}}, {"_id": {"old": 1}}])
+    it.sink("earlier", [({"new": 1}, {"n": 1})], ids("FullKey"))
+    it.wait_for_status("earlier", "identify their documents both by")
+
 
 CHECKS = [a_key_with_other_fields_raises_a_warning,
           extended_json_and_bson_keep_their_types, schemas_give_decimals_and_dates, each_topic_has_its_own_strategies,

@@ -12,6 +12,7 @@ use mongodb::bson::raw::cstr;
 use mongodb::bson::{Bson, Document, RawArrayBuf, RawDocumentBuf, rawdoc};
 use mongodb::options::{ClientOptions, ServerAddress};
 
+use crate::id::ID;
 use crate::namespace::Namespace;
 use crate::response::{self, Stop};
 use crate::statement::{Command, Statement};
@@ -20,6 +21,7 @@ use crate::uri::Deployment;
 
 /// The most servers that one search tries. A replica set has at most 50 members.
 const CANDIDATES_MAX: usize = 100;
+const FIND_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A connection to a standalone server, the primary of a replica set, or a `mongos`.
 pub(crate) struct Primary {
@@ -80,6 +82,26 @@ impl Primary {
 
         let response = self.server.run(&namespace.database, command, self.timeout).await?;
         response::read(&response, statements.len())
+    }
+
+    /// The least and the greatest `_id` that is a document. There are none for a user who may only write.
+    pub(crate) async fn outermost_compound_ids(&self, namespace: &Namespace) -> Result<Vec<Document>> {
+        let mut ids = Vec::new();
+        for direction in [1, -1] {
+            let command = rawdoc! {
+                "find": namespace.collection.as_str(),
+                "filter": { "_id": { "$type": "object" } },
+                "sort": { "_id": direction },
+                "projection": { "_id": 1 },
+                "limit": 1,
+            };
+            match self.server.run(&namespace.database, command, self.timeout.min(FIND_TIMEOUT)).await {
+                Ok(response) => ids.extend(first_id(&response).cloned()),
+                Err(error) if error.kind == ErrorKind::Unavailable => return Err(error),
+                Err(_) => break,
+            }
+        }
+        Ok(ids)
     }
 }
 
@@ -152,4 +174,9 @@ fn maybe_warn_of_rollback(hello: &Document, deployment: &Deployment, context: &C
         let message = "w is not majority, so a failover may lose written records. Remove w from connection.uri.";
         context.warnings.raise(WarningKind::WeakDelivery, "connection.uri", message);
     }
+}
+
+fn first_id(response: &Document) -> Option<&Document> {
+    let found = response.get_document("cursor").ok()?.get_array("firstBatch").ok()?;
+    found.first()?.as_document()?.get_document(ID).ok()
 }

@@ -65,7 +65,9 @@ impl MongoSink {
             match settings.translate(record) {
                 Ok(None) => {}
                 Ok(Some((namespace, statement))) => {
-                    self.identities.check(&record.topic, &statement, &self.writer.context.warnings);
+                    let Writer { primary, context, .. } = &self.writer;
+                    self.identities.check(&record.topic, &namespace, &statement, primary, &context.warnings).await?;
+
                     let complete = run.take_if(|run| !run.accepts(settings, &namespace, &statement));
                     self.writer.maybe_write(complete, rejections).await?;
                     run.get_or_insert_with(|| Run::new(settings, namespace)).push(origin(record), statement);
