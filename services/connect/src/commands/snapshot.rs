@@ -54,7 +54,9 @@ pub(super) fn run(options: &Options, args: &Args) -> Result<(), Failure> {
 
     let Some(outcome) = wait_for_outcome(options, connector, id)? else {
         return Err(Failure::failed(format_args!(
-            "the task has not taken the request yet; it stays in the configuration as {key}, and runs once the task does"
+            "the task has not taken the request yet; it stays in the configuration as {key}, and runs once the task \
+             does. `highwater connect status {}` shows whether it has failed",
+            connector.name
         )));
     };
     set(Value::Null)?;
