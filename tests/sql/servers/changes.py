@@ -37,6 +37,24 @@ def push_queries_follow_new_partitions(broker: Broker, admin: AdminClient, serve
         assert json.loads(printed.content.splitlines()[1])[1:3] == [2, 0], printed.text
 
 
+def a_pause_right_after_the_start_at_the_end_loses_nothing(broker: Broker, server: SqlServer) -> None:
+    def has_tasks(count: int) -> bool:
+        return f'highwater_sql_query_tasks{{query="{query}"}} {count}' in server.get("/metrics").text
+
+    server.run(declare("recent", "n INT", 1))
+    write(broker, "recent", 0, [{"n": 1}])
+    created = server.run("SET 'auto.offset.reset'='latest'; CREATE STREAM news AS SELECT * FROM recent;")
+    query = re.findall(r"CSAS_NEWS_\d+", str(created))[0]
+    wait_for("its task", lambda: has_tasks(1))
+    server.run(f"PAUSE {query};")
+    wait_for("the pause", lambda: has_tasks(0))
+
+    write(broker, "recent", 0, [{"n": 2}])
+    server.run(f"RESUME {query};")
+    server.wait_for_rows("SELECT n FROM news;", [[2]])
+    server.run("DROP STREAM news DELETE TOPIC;")
+
+
 def dropped_records_are_reported(broker: Broker, server: SqlServer) -> None:
     server.run(declare("clicks", "g INT, t BIGINT", more=", TIMESTAMP='t'") +
                "CREATE TABLE seconds AS SELECT g, COUNT(*) n FROM clicks "
@@ -134,6 +152,7 @@ def main() -> None:
     with Broker() as broker, SqlServer(broker) as server:
         admin = AdminClient({"bootstrap.servers": broker.bootstrap})
         push_queries_follow_new_partitions(broker, admin, server)
+        a_pause_right_after_the_start_at_the_end_loses_nothing(broker, server)
         dropped_records_are_reported(broker, server)
         the_advice_for_a_deleted_topic_works(broker, admin, server)
         the_advice_for_a_trimmed_input_keeps_the_results(broker, server)

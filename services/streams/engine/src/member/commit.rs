@@ -310,6 +310,11 @@ impl Member {
             if is_dirty(&replica.role) || self.writer.sealed().iter().any(|sealed| sealed.task == *id) {
                 continue;
             }
+            // The next run would start at a later end, and skip the records in between.
+            if self.ending.is_some() && self.settings.starts_at_end && replica.lacks_committed_start(&self.topology.0) {
+                replica.commit_known_positions();
+                continue;
+            }
             let is_standby = self.group.assignment.standbys.contains(id) && self.ending.is_none();
             replica.take_role(if is_standby { Role::Standby } else { Role::Dormant }, now.mono, &mut self.requests);
         }

@@ -157,6 +157,19 @@ impl Replica {
         Committed { positions: positions.collect(), checkpoint: Some(checkpoint) }
     }
 
+    /// Whether its task runs, and has never committed an offset for one of its streams.
+    pub fn lacks_committed_start(&self, graph: &Graph) -> bool {
+        let mut inputs = self.task().into_iter().flat_map(|task| &task.inputs);
+        inputs.any(|input| input.is_stream(graph) && !self.committed.positions.contains_key(&input.topic))
+    }
+
+    /// Adds its task to the next commit, if the positions of all inputs are known.
+    pub fn commit_known_positions(&mut self) {
+        if let Role::Running(task) = &mut self.role {
+            task.is_dirty |= task.inputs.iter().all(|input| input.position.is_some());
+        }
+    }
+
     /// Applies a commit that has succeeded.
     pub fn commit(&mut self, committed: Committed, graph: &Graph) {
         self.state.commit();

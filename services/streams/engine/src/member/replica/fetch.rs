@@ -108,8 +108,9 @@ impl Replica {
 
     fn handle_end(&mut self, partition: &TopicPartition, end: i64) {
         if let Role::Running(task) = &mut self.role {
-            let has_moved = find_input(&mut task.inputs, partition).reach_end(end);
-            task.is_dirty |= has_moved && task.inputs.iter().all(|input| input.position.is_some());
+            if find_input(&mut task.inputs, partition).reach_end(end) {
+                self.commit_known_positions();
+            }
             return;
         }
 
