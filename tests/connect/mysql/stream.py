@@ -1,5 +1,6 @@
 """What the binlog can contain."""
 
+from capture import SMALL_COMMITS
 from servers import consume
 
 
@@ -75,8 +76,8 @@ def compressed_events_are_read(it):
 
 
 def a_large_transaction_resumes_in_its_middle(it):
-    count = 40_000
-    it.start({"provide.transaction.metadata": True})
+    count = 100_000
+    it.start(SMALL_COMMITS | {"provide.transaction.metadata": True})
     it.fill("items", range(count))
     it.wait("offset inside the transaction", lambda: "sent" in it.offset())
     it.crash()
