@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use highwater_sql_expr::value::is_null;
 use highwater_sql_syntax::Result;
 use highwater_sql_syntax::ast::SourceKind;
+use highwater_streams_engine::RawRecord;
 
 use crate::records::Reader;
 use crate::topics::{self, Edge};
@@ -23,17 +24,7 @@ pub(super) fn of_change_events(platform: &dyn Platform, table: &Source) -> Resul
     let reader = Reader::new(table, &columns, false, &platform.services().registry)?;
     let mut warnings = Vec::new();
 
-    let mut record_keys = BTreeMap::new();
-    let loses_rows = sample.iter().any(|(partition, record)| {
-        // The event of a TRUNCATE has neither a key nor a row.
-        if record.key.is_none() {
-            return reader.read(*partition, record).is_ok_and(|event| event.row.is_some());
-        }
-        let Ok(key) = reader.key(record.key.as_deref()) else { return true };
-        key.iter().all(is_null)
-            || record_keys.insert(Row(key).to_bytes(), &record.key).is_some_and(|other| *other != record.key)
-    });
-    if loses_rows {
+    if !tells_keys_apart(&reader, &sample) {
         warnings.push(format!(
             "The PRIMARY KEY does not tell all keys of {} apart, so rows may be missing. Declare each field of the \
              records' keys as PRIMARY KEY, with its name and type",
@@ -41,15 +32,38 @@ pub(super) fn of_change_events(platform: &dyn Platform, table: &Source) -> Resul
         ));
     }
 
-    let last_events: BTreeMap<_, _> = sample.iter().map(|event| (&event.1.key, event)).collect();
-    let mut rows = last_events.values().filter_map(|(partition, record)| reader.read(*partition, record).ok()?.row);
-    if rows.any(|row| String::from_utf8_lossy(&Row(row).to_bytes()).contains(PLACEHOLDER)) {
+    if has_placeholder(&reader, &sample) {
         warnings.push(format!(
             "Some rows have {PLACEHOLDER} in the place of a large value that an update has not changed. Give the \
              table REPLICA IDENTITY FULL in PostgreSQL, and take a new snapshot"
         ));
     }
     Ok(warnings)
+}
+
+fn tells_keys_apart(reader: &Reader, sample: &[(i32, RawRecord)]) -> bool {
+    let mut record_keys = BTreeMap::new();
+    for (partition, record) in sample {
+        // The event of a TRUNCATE has neither a key nor a row.
+        if record.key.is_none() && !reader.read(*partition, record).is_ok_and(|event| event.row.is_some()) {
+            continue;
+        }
+
+        let key = reader.key(record.key.as_deref()).ok();
+        let Some(key) = key.filter(|parts| !parts.iter().all(is_null)) else { return false };
+        let earlier = record_keys.insert(Row(key).to_bytes(), &record.key);
+        if earlier.is_some_and(|earlier| *earlier != record.key) {
+            return false;
+        }
+    }
+    true
+}
+
+/// Only a key's last event counts, since a later one can repair the row.
+fn has_placeholder(reader: &Reader, sample: &[(i32, RawRecord)]) -> bool {
+    let last_events: BTreeMap<_, _> = sample.iter().map(|event| (&event.1.key, event)).collect();
+    let mut rows = last_events.values().filter_map(|(partition, record)| reader.read(*partition, record).ok()?.row);
+    rows.any(|row| String::from_utf8_lossy(&Row(row).to_bytes()).contains(PLACEHOLDER))
 }
 
 /// A result has the timestamp of its input, so the results of an old backlog may expire as soon as they are written.

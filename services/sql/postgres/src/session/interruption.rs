@@ -28,7 +28,10 @@ impl Session {
         let outcome = contain(|| plan(self));
 
         // The catalog takes a failed sample for a topic without columns, so a success does not count either.
-        let interruption = check_planning().inspect_err(|_| self.is_cancelled.store(false, Ordering::Relaxed));
+        let interruption = check_planning();
+        if interruption.is_err() {
+            self.is_cancelled.store(false, Ordering::Relaxed);
+        }
         PLANNING.set(None);
         interruption.and(outcome)
     }
