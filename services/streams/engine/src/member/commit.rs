@@ -312,7 +312,7 @@ impl Member {
             }
             // The next run would start at a later end, and skip the records in between.
             if self.ending.is_some() && self.settings.starts_at_end && replica.lacks_committed_start(&self.topology.0) {
-                replica.commit_known_positions();
+                replica.maybe_mark_dirty();
                 continue;
             }
             let is_standby = self.group.assignment.standbys.contains(id) && self.ending.is_none();

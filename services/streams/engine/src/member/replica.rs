@@ -164,7 +164,7 @@ impl Replica {
     }
 
     /// Adds its task to the next commit, if the positions of all inputs are known.
-    pub fn commit_known_positions(&mut self) {
+    pub fn maybe_mark_dirty(&mut self) {
         if let Role::Running(task) = &mut self.role {
             task.is_dirty |= task.inputs.iter().all(|input| input.position.is_some());
         }

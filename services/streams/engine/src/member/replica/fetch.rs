@@ -109,7 +109,7 @@ impl Replica {
     fn handle_end(&mut self, partition: &TopicPartition, end: i64) {
         if let Role::Running(task) = &mut self.role {
             if find_input(&mut task.inputs, partition).reach_end(end) {
-                self.commit_known_positions();
+                self.maybe_mark_dirty();
             }
             return;
         }
