@@ -12,7 +12,7 @@ use std::fmt::Display;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use highwater_connect_api::{Direction, Error, ErrorKind, Result, Task, WarningKind};
+use highwater_connect_api::{Direction, Error, ErrorKind, Result, Task, WarningKind, tolerates_errors};
 use tokio::sync::{mpsc, oneshot, watch};
 
 pub(crate) use self::topics::TopicRules;
@@ -107,7 +107,7 @@ impl Run {
     }
 
     fn tolerates(&self, error: &Error) -> bool {
-        error.kind == ErrorKind::Data && self.recipe.common.string("errors.tolerance") == "all"
+        error.kind == ErrorKind::Data && tolerates_errors(&self.recipe.common)
     }
 
     /// Fails unless `errors.tolerance` lets the task skip the record at `place`.

@@ -14,7 +14,7 @@ use highwater_base::time::Instant;
 use highwater_client_machine::{OutgoingRecord, TopicPartition, TransactionStep};
 use highwater_connect_api::{
     AclOperation, Committed, Error, Need, Object, Pending, Record, Result, Source, SourceBatch, SourceOffset,
-    SourcePartition, Task, WarningKind, restore,
+    SourcePartition, Task, WarningKind, restore, tolerates_errors,
 };
 use tokio::sync::oneshot;
 
@@ -317,7 +317,7 @@ impl Writer<'_> {
     async fn maybe_skip_oversized(&mut self, topic: &Arc<str>, size: usize) -> Result<bool> {
         let run = self.run;
         let fits = self.size_limits.get(topic).is_some_and(|limit| size <= *limit);
-        if fits || run.recipe.common.string("errors.tolerance") != "all" {
+        if fits || !tolerates_errors(&run.recipe.common) {
             return Ok(false);
         }
 
