@@ -13,8 +13,6 @@ from servers import consume, wait_for
 WORKER = {"key.converter.schemas.enable": "false", "value.converter.schemas.enable": "false",
           "offset.storage.partitions": 1, "status.storage.partitions": 1, "session.timeout.ms": 6000,
           "heartbeat.interval.ms": 1000}
-# With the default boundary, a fast worker passes a whole table or transaction between two looks at its offset.
-SMALL_COMMITS = {"transaction.boundary": "interval", "transaction.boundary.interval.ms": 1}
 ITEMS = "CREATE TABLE items (id int PRIMARY KEY, n int)"
 
 

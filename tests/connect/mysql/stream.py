@@ -1,7 +1,6 @@
 """What the binlog can contain."""
 
-from capture import SMALL_COMMITS
-from servers import consume
+from servers import SMALL_COMMITS, consume
 
 
 def changes_arrive_with_the_older_keys(it):

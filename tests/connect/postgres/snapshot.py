@@ -7,7 +7,7 @@ from contextlib import closing
 
 import psycopg
 from confluent_kafka import Consumer, TopicPartition
-from servers import wait_for
+from servers import SMALL_COMMITS, wait_for
 
 # Two thirds of the numbers below this have a row at first, which is more than one chunk.
 NUMBERS = 90_000
@@ -75,8 +75,7 @@ def wait_for_a_quarter(it, table):
 def the_snapshot_resumes_and_meets_the_stream(it):
     create_tables(it)
     with it.load(*map(writer, range(3))):
-        # With the default boundary, a fast worker passes a whole table between two looks at its offset.
-        it.start({"snapshot.slice.ms": 0, "transaction.boundary": "interval", "transaction.boundary.interval.ms": 1})
+        it.start(SMALL_COMMITS | {"snapshot.slice.ms": 0})
         for table in TABLES:
             [(oid,)] = it.sql(f"SELECT '{table}'::regclass::oid")
             wait_for(f"rows of {table}", lambda oid=oid: (at := position(it)) and at["table"] % 2**32 == oid, 120)

@@ -21,6 +21,8 @@ import requests
 from ports import free_ports
 
 SUPPORT = Path(__file__).resolve().parent.parent
+# With the default boundary, a fast worker passes a whole table or transaction between two looks at its offset.
+SMALL_COMMITS = {"transaction.boundary": "interval", "transaction.boundary.interval.ms": 1}
 
 
 def wait_for(what, condition, seconds=60):
