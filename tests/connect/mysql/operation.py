@@ -36,7 +36,11 @@ def wrong_settings_and_privileges_name_their_remedy(it):
 def a_ca_is_verified_and_a_name_only_on_request(it):
     """Only MySQL generates certificates. They name no host."""
     if it.is_mariadb:
+        (it.worker.dir / "unused.pem").touch()
+        it.put({"database.ssl.ca": "unused.pem"})
+        it.expect_status("does not offer TLS")
         return
+
     for name in ("ca", "client-cert", "client-key"):
         shutil.copy(it.server.dir / f"data/{name}.pem", it.worker.dir)
     user = "certified@'127.0.0.1'"
