@@ -6,6 +6,7 @@
 
 use std::cell::RefCell;
 use std::io;
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,7 +63,7 @@ impl Backlog {
         slice: &FileSlice,
         is_for_replica: bool,
     ) -> io::Result<Option<impl Future<Output = io::Result<()>> + use<>>> {
-        let plan = self.lane(is_for_replica).read_ahead.borrow_mut().advance(slice)?;
+        let plan = self.lane(is_for_replica).read_ahead.borrow_mut().advance(Instant::now(), slice)?;
         let Some(Plan { loads, awaited }) = plan else { return Ok(None) };
         for load in loads {
             tokio::task::spawn_local(Rc::clone(self).load(load, is_for_replica));
@@ -87,7 +88,7 @@ impl Backlog {
         let _permit = lane.loads.acquire().await.expect("the semaphore is never closed");
         let id = load.id;
         let loaded = self.in_turn(off_thread(move || load.run()), is_for_replica).await;
-        lane.read_ahead.borrow_mut().handle_loaded(id, loaded);
+        lane.read_ahead.borrow_mut().handle_loaded(Instant::now(), id, loaded);
     }
 
     fn lane(&self, is_for_replica: bool) -> &Lane {
@@ -104,9 +105,15 @@ impl Backlog {
         }
         let began = Instant::now();
         let outcome = read.await;
-        let pause = (began.elapsed() * (100 - self.percent) / self.percent).min(PAUSE_MAX);
-        *resumes_at = Instant::now() + pause - (began - *resumes_at).min(CREDIT_MAX);
+        *resumes_at = self.end_of_pause(*resumes_at, began..Instant::now());
         outcome
+    }
+
+    /// When the next read may begin, after one that was allowed to begin at `due`.
+    fn end_of_pause(&self, due: Instant, read: Range<Instant>) -> Instant {
+        let pause = (read.end - read.start) * (100 - self.percent) / self.percent;
+        let credit = read.start - due;
+        read.end + pause.min(PAUSE_MAX) - credit.min(CREDIT_MAX)
     }
 }
 
@@ -124,29 +131,60 @@ pub(super) async fn off_thread<T: Send + 'static>(read: impl FnOnce() -> T + Sen
 
 #[cfg(test)]
 mod tests {
+    use std::future::{pending, ready};
+    use std::pin::{Pin, pin};
+    use std::task::{Context, Waker};
+
     use super::*;
     use crate::disk::Thread;
 
-    /// Milliseconds until two reads of 10 ms each, begun together, are over, while such a thread waits for the disk.
-    async fn two_reads(waiting: Thread, percent: u32, is_for_replica: bool) -> u128 {
+    fn is_ready(future: Pin<&mut impl Future>) -> bool {
+        future.poll(&mut Context::from_waker(Waker::noop())).is_ready()
+    }
+
+    /// Whether a read waits for another one in progress, while such a thread waits for the disk.
+    fn waits_for_its_turn(waiting: Thread, percent: u32, is_for_replica: bool) -> bool {
         let waits = Arc::new(DiskWaits::default());
         let _waits = waits.waiter(waiting).wait();
-        let (backlog, began) = (Backlog::new(waits, percent), Instant::now());
-        let read = || backlog.in_turn(async { tokio::time::sleep(Duration::from_millis(10)).await }, is_for_replica);
-        tokio::join!(read(), read());
-        began.elapsed().as_millis()
+        let backlog = Backlog::new(waits, percent);
+
+        let mut in_progress = pin!(backlog.in_turn(pending::<()>(), false));
+        assert!(!is_ready(in_progress.as_mut()));
+        !is_ready(pin!(backlog.in_turn(ready(()), is_for_replica)))
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn consumers_together_keep_to_their_share_while_a_sync_waits() {
-        assert_eq!(two_reads(Thread::Sync, 25, false).await, 10 + 30 + 10);
-        assert_eq!(two_reads(Thread::Sync, 1, false).await, 10 + PAUSE_MAX.as_millis() + 10);
+    #[test]
+    fn only_consumers_take_turns_and_only_while_a_sync_waits() {
+        assert!(waits_for_its_turn(Thread::Sync, 25, false));
+        assert!(!waits_for_its_turn(Thread::Sync, 25, true), "a follower");
+        assert!(!waits_for_its_turn(Thread::Sync, 100, false), "turned off");
+        assert!(!waits_for_its_turn(Thread::Wal, 25, false), "WAL writes leave the disk nearly idle");
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn nobody_else_is_held_back() {
-        assert_eq!(two_reads(Thread::Sync, 25, true).await, 10, "a follower");
-        assert_eq!(two_reads(Thread::Sync, 100, false).await, 10, "turned off");
-        assert_eq!(two_reads(Thread::Wal, 25, false).await, 10, "rounds leave the disk nearly idle");
+    #[test]
+    fn a_pause_keeps_consumers_to_their_share() {
+        let pause_after_10_ms = |percent, late_ms| {
+            let due = Instant::now();
+            let began = due + Duration::from_millis(late_ms);
+            let ended = began + Duration::from_millis(10);
+            Backlog::new(Arc::default(), percent).end_of_pause(due, began..ended) - ended
+        };
+        assert_eq!(pause_after_10_ms(25, 0), Duration::from_millis(30));
+        assert_eq!(pause_after_10_ms(25, 4), Duration::from_millis(26));
+        assert_eq!(pause_after_10_ms(25, 1000), Duration::from_millis(30) - CREDIT_MAX);
+        assert_eq!(pause_after_10_ms(1, 0), PAUSE_MAX);
+    }
+
+    #[tokio::test]
+    async fn a_consumer_waits_for_the_pause_after_the_last_read() {
+        let waits = Arc::new(DiskWaits::default());
+        let _waits = waits.waiter(Thread::Sync).wait();
+        let backlog = Backlog::new(waits, 25);
+        let before = *backlog.resumes_at.lock().await;
+        backlog.in_turn(tokio::task::yield_now(), false).await;
+        assert!(*backlog.resumes_at.lock().await > before, "a read sets the pause");
+
+        *backlog.resumes_at.lock().await += Duration::from_secs(3600);
+        assert!(!is_ready(pin!(backlog.in_turn(ready(()), false))));
     }
 }

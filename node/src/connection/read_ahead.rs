@@ -73,7 +73,7 @@ impl ReadAhead {
     ///
     /// # Errors
     /// The file cannot be read.
-    pub fn advance(&mut self, slice: &FileSlice) -> io::Result<Option<Plan>> {
+    pub fn advance(&mut self, now: Instant, slice: &FileSlice) -> io::Result<Option<Plan>> {
         let next_fetch = read_ahead_range(slice);
         let first = ChunkId::at(&slice.bytes, slice.pos);
         let last = ChunkId::at(&slice.bytes, next_fetch.pos + next_fetch.len);
@@ -86,7 +86,7 @@ impl ReadAhead {
         }
 
         let depth = if is_sequential { DEPTH_CHUNKS } else { 0 };
-        let loads = self.request(&slice.bytes, first, last.advanced(depth));
+        let loads = self.request(now, &slice.bytes, first, last.advanced(depth));
         let awaited = self.ahead.range(first..=last).filter_map(|(_, state)| match state {
             State::Loading(loaded) => Some(loaded.subscribe()),
             State::Loaded { .. } => None,
@@ -95,8 +95,8 @@ impl ReadAhead {
     }
 
     /// Takes the result of [`Load::run`].
-    pub fn handle_loaded(&mut self, id: ChunkId, evictable: Option<LoadedChunk>) {
-        let before = self.ahead.insert(id, State::Loaded { at: Instant::now(), evictable });
+    pub fn handle_loaded(&mut self, now: Instant, id: ChunkId, evictable: Option<LoadedChunk>) {
+        let before = self.ahead.insert(id, State::Loaded { at: now, evictable });
         assert!(matches!(before, Some(State::Loading(_))), "a chunk keeps its place while it is read");
     }
 
@@ -110,8 +110,7 @@ impl ReadAhead {
     }
 
     /// Requests the missing chunks from `first` to `last`, as far as the limit allows and they are on the disk.
-    fn request(&mut self, file: &Pin, first: ChunkId, last: ChunkId) -> Vec<Load> {
-        let now = Instant::now();
+    fn request(&mut self, now: Instant, file: &Pin, first: ChunkId, last: ChunkId) -> Vec<Load> {
         self.ahead.retain(|_, state| !matches!(state, State::Loaded { at, .. } if now - *at >= ABANDONED_AFTER));
 
         let mut loads = Vec::new();
@@ -151,7 +150,7 @@ mod tests {
     use crate::disk::{CHUNK_BYTES, DirectoryDisk, FileIds};
 
     /// A sparse file, with the read of its first chunk in flight.
-    fn after_first_miss() -> (tempfile::TempDir, Pin, ReadAhead, Load) {
+    fn after_first_miss(now: Instant) -> (tempfile::TempDir, Pin, ReadAhead, Load) {
         let root = tempfile::tempdir().unwrap();
         std::fs::File::create(root.path().join("log")).unwrap().set_len(1 << 30).unwrap();
         let mut disk = DirectoryDisk::new(root.path().to_owned(), FileIds::default());
@@ -160,25 +159,26 @@ mod tests {
 
         let mut read_ahead = ReadAhead::default();
         let first = ChunkId::at(&file, 0).unwrap();
-        let load = read_ahead.request(&file, first, first).remove(0);
+        let load = read_ahead.request(now, &file, first, first).remove(0);
         (root, file, read_ahead, load)
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn a_sequential_reader_waits_only_at_first_and_each_chunk_is_read_once() {
-        let (_root, file, mut read_ahead, first) = after_first_miss();
+    #[test]
+    fn a_sequential_reader_waits_only_at_first_and_each_chunk_is_read_once() {
+        let now = Instant::now();
+        let (_root, file, mut read_ahead, first) = after_first_miss(now);
         let mut loads = vec![first];
         let mut requested = 0;
         for fetch in 0..50 {
             let slice = FileSlice::new(file.clone(), fetch * CHUNK_BYTES / 2, CHUNK_BYTES / 2);
-            let mut plan = read_ahead.advance(&slice).unwrap().unwrap();
+            let mut plan = read_ahead.advance(now, &slice).unwrap().unwrap();
             assert_eq!(plan.awaited.len(), if fetch == 0 { 2 } else { 0 });
 
             loads.append(&mut plan.loads);
             for load in loads.drain(..) {
                 assert_eq!(Some(load.id), ChunkId::at(&file, requested * CHUNK_BYTES));
                 requested += 1;
-                read_ahead.handle_loaded(load.id, load.run());
+                read_ahead.handle_loaded(now, load.id, load.run());
             }
             assert!(plan.awaited.iter().all(|loaded| loaded.has_changed().is_err()), "the reader is woken");
             assert_eq!(read_ahead.ahead.len() as u64, 2 + DEPTH_CHUNKS);
@@ -186,16 +186,17 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn abandoned_chunks_give_up_their_places() {
-        let (_root, file, mut read_ahead, first) = after_first_miss();
-        let loads = read_ahead.request(&file, first.id, first.id.advanced(100));
+    #[test]
+    fn abandoned_chunks_give_up_their_places() {
+        let now = Instant::now();
+        let (_root, file, mut read_ahead, first) = after_first_miss(now);
+        let loads = read_ahead.request(now, &file, first.id, first.id.advanced(100));
         assert_eq!(loads.len(), AHEAD_CHUNKS_MAX - 1);
-        read_ahead.handle_loaded(first.id, None);
+        read_ahead.handle_loaded(now, first.id, None);
 
         let elsewhere = first.id.advanced(200);
-        assert_eq!(read_ahead.request(&file, elsewhere, elsewhere.advanced(5)).len(), 0);
-        tokio::time::advance(ABANDONED_AFTER).await;
-        assert_eq!(read_ahead.request(&file, elsewhere, elsewhere.advanced(5)).len(), 1, "the others are being read");
+        assert_eq!(read_ahead.request(now, &file, elsewhere, elsewhere.advanced(5)).len(), 0);
+        let later = read_ahead.request(now + ABANDONED_AFTER, &file, elsewhere, elsewhere.advanced(5));
+        assert_eq!(later.len(), 1, "the others are being read");
     }
 }

@@ -36,8 +36,12 @@ impl SocketTimes {
     }
 
     /// Records a response whose last byte was just written to the socket, and logs it if it was slow.
-    pub(super) fn note_sent(&self, Answered { api, at, slow_after }: Answered) {
-        let took = self.now() - at;
+    pub(super) fn note_sent(&self, answered: Answered) {
+        self.note_sent_at(self.now(), answered);
+    }
+
+    fn note_sent_at(&self, now: Instant, Answered { api, at, slow_after }: Answered) {
+        let took = now - at;
         self.sends.borrow_mut().entry(api).or_default().note(took);
         if slow_after.is_some_and(|limit| took > limit)
             && let Some(left_out) = self.repeats.count(tokio::time::Instant::now(), api.name().to_owned())
@@ -66,15 +70,15 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn a_slow_send_is_reported_once_unless_it_is_of_no_interest() {
+    #[test]
+    fn a_slow_send_is_reported_once_unless_it_is_of_no_interest() {
         let (sender, lines) = mpsc::channel();
         let times = SocketTimes::new(Clock::start(), Logger::root(slog::Fuse(Lines(sender)), slog::o!()));
         let at = times.now();
-        tokio::time::advance(Duration::from_secs(2)).await;
+        let now = at + Duration::from_secs(2);
         let asked = [(ApiKey::Fetch, None), (ApiKey::Produce, Some(3)), (ApiKey::Metadata, Some(1))];
         for (api, limit_s) in asked.repeat(2) {
-            times.note_sent(Answered { api, at, slow_after: limit_s.map(Duration::from_secs) });
+            times.note_sent_at(now, Answered { api, at, slow_after: limit_s.map(Duration::from_secs) });
         }
         assert_eq!(lines.try_iter().collect::<Vec<_>>(), ["the response to a Metadata request took 2.0s to send"]);
     }
