@@ -277,6 +277,14 @@ impl Decoder<'_> {
         }
         Ok(())
     }
+
+    /// Skips the tagged fields at the end of a struct that knows none.
+    ///
+    /// # Errors
+    /// A field does not fit its length.
+    pub fn skip_tagged_fields(&mut self) -> Result<(), DecodeError> {
+        self.tagged_fields(|_, _| Ok(false))
+    }
 }
 
 impl DecodeError {

@@ -59,7 +59,7 @@ impl RequestHeader {
         // The client id is never compact: brokers read it before they know the version.
         let client_id = input.field("RequestHeader.client_id")?;
         input.begin(0, version >= api.flexible_from());
-        input.tagged_fields(|_, _| Ok(false)).map_err(|error| error.in_field("RequestHeader"))?;
+        input.skip_tagged_fields().map_err(|error| error.in_field("RequestHeader"))?;
         Ok(Self { api, version, correlation_id, client_id })
     }
 
@@ -202,7 +202,7 @@ fn decode_response_header(input: &mut Decoder<'_>, api: ApiKey, version: i16) ->
     input.begin(0, has_flexible_response_header(api, version));
     input.lift_element_limit();
     let correlation_id = input.field("ResponseHeader.correlation_id")?;
-    input.tagged_fields(|_, _| Ok(false)).map_err(|error| error.in_field("ResponseHeader"))?;
+    input.skip_tagged_fields().map_err(|error| error.in_field("ResponseHeader"))?;
     Ok(correlation_id)
 }
 

@@ -76,8 +76,10 @@ pub fn part(part: &Part) -> TokenStream {
             }
         }
 
+        // Inline, so that they are compiled only for the few structs that can be null.
         #[automatically_derived]
         impl ::highwater_wire::field::Nullable for #name {
+            #[inline]
             fn encode_nullable(
                 value: ::std::option::Option<&Self>,
                 out: &mut ::highwater_wire::Encoder,
@@ -85,12 +87,14 @@ pub fn part(part: &Part) -> TokenStream {
                 ::highwater_wire::field::encode_nullable_struct(value, out)
             }
 
+            #[inline]
             fn decode_nullable(
                 input: &mut ::highwater_wire::Decoder<'_>,
             ) -> ::std::result::Result<::std::option::Option<Self>, ::highwater_wire::DecodeError> {
                 ::highwater_wire::field::decode_nullable_struct(input)
             }
 
+            #[inline]
             fn encode_tagged(
                 value: ::std::option::Option<&Self>,
                 out: &mut ::highwater_wire::Encoder,
@@ -98,6 +102,7 @@ pub fn part(part: &Part) -> TokenStream {
                 ::highwater_wire::field::encode_tagged_struct(value, out)
             }
 
+            #[inline]
             fn decode_tagged(
                 input: &mut ::highwater_wire::Decoder<'_>,
             ) -> ::std::result::Result<::std::option::Option<Self>, ::highwater_wire::DecodeError> {
@@ -179,7 +184,7 @@ fn decode(part: &Part) -> TokenStream {
         quote! { #tag if #exists => #name = input.#read(#label)?, }
     });
     let tagged_fields = if tagged.is_empty() {
-        quote! { input.tagged_fields(|_, _| ::std::result::Result::Ok(false))?; }
+        quote! { input.skip_tagged_fields()?; }
     } else {
         quote! {
             input.tagged_fields(|tag, input| {
