@@ -3,6 +3,7 @@
 //! A crate is identified by its directory. Dev-dependencies are no part of the graph, since tests may use any layer.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 
@@ -50,6 +51,34 @@ fn every_crate_is_a_member_of_the_workspace() {
             is_workspace_root || graph.crates.contains_key(&directory),
             "add {directory} to the workspace's members"
         );
+    }
+}
+
+/// The quick profile turns the flag off for all crates that `Cargo.toml` does not list.
+#[test]
+fn crates_with_unsafe_code_or_debug_checks_have_debug_assertions() {
+    let graph = Graph::of_workspace();
+    let manifest = fs::read_to_string(root().join("Cargo.toml")).unwrap();
+    for file in files_ending_with(".rs") {
+        let path = relative(&file);
+        let Some((directory, _)) = path.split_once("/src/") else { continue };
+        let text = fs::read_to_string(&file).unwrap();
+        if !text.contains("debug_assert") && !text.contains("unsafe {") {
+            continue;
+        }
+
+        let name = &graph.crates[directory].name;
+        let setting = manifest.lines().rfind(|line| line.starts_with(&format!("{name} = {{")));
+        let is_on = setting.is_some_and(|line| line.contains("debug-assertions = true"));
+        assert!(is_on, "{path} needs debug-assertions for {name} in [profile.dev.package]");
+    }
+}
+
+#[test]
+fn no_crate_brings_the_pinned_features_to_its_users() {
+    let graph = Graph::of_workspace();
+    for (directory, member) in &graph.crates {
+        assert!(!member.uses.contains("lib/features"), "make lib/features a dev-dependency of {directory}");
     }
 }
 
