@@ -35,6 +35,10 @@ use crate::services;
 use crate::tls::Tls;
 use crate::tls::cluster::{self, Files, Token};
 
+/// What a broker of cargo's `dev` profile logs at its start, so that nobody deploys or measures it by mistake.
+const QUICK_BUILD_NOTE: &str =
+    "this is a quick build, which is only partly optimised; for production and benchmarks, use `cargo build --release`";
+
 /// Runs a broker until it receives a shutdown signal or halts.
 pub fn run(args: &ServeArgs) -> Exit {
     let loaded = match Loaded::from_sources(args, std::env::vars_os()) {
@@ -174,6 +178,10 @@ fn open_tls(
 
 fn start(setup: Setup) -> Exit {
     let (config, clock, shards, log) = (Arc::clone(&setup.config), setup.clock, setup.data_shards, setup.log.clone());
+    if cfg!(debug_assertions) {
+        info!(log, "{}", QUICK_BUILD_NOTE);
+    }
+
     let controller_config = Arc::clone(&config);
     let open_controller =
         move |disk| ControllerShard::open(controller_config, Box::new(disk), seed()?, boot_id(), clock.now(), shards);

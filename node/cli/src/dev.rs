@@ -15,7 +15,7 @@ use highwater_program::signals::Signals;
 
 use self::platform::Platform;
 use self::program::Program;
-pub use self::program::find as find_program;
+pub use self::program::{build_command, find as find_program};
 use crate::cluster::free_port;
 use crate::error::CliError;
 
@@ -87,7 +87,7 @@ async fn serve(args: &Args, programs: &mut Vec<Program>) -> Result<(), CliError>
     let ports = Ports::choose(args.any_ports)?;
     let installed = Installed { connect: program::find("highwater-connect"), sql: program::find("highwater-sql") };
     if args.demo && !installed.is_complete() {
-        return Err(CliError::Failed(format!("the demo needs all three programs; {}", program::ADVICE)));
+        return Err(CliError::Failed(format!("the demo needs all three programs; {}", program::advice())));
     }
 
     let dir = std::path::absolute(&args.dir).map_err(failed("find the directory"))?;

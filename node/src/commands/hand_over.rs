@@ -25,8 +25,8 @@ pub fn run(program: &str) -> Result<(), CliError> {
         return Err(CliError::Failed(format!("cannot run {program}: {error}")));
     }
     let missing = format!(
-        "this subcommand needs the program {program}, which is neither beside highwater nor on PATH; build it with \
-         `cargo build --release --bin {program}`"
+        "this subcommand needs the program {program}, which is neither beside highwater nor on PATH; build it with `{}`",
+        highwater_cli::build_command(&[program])
     );
     if arguments == ["--help"] { Ok(print_line(&missing)?) } else { Err(CliError::Failed(missing)) }
 }

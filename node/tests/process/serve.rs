@@ -183,3 +183,13 @@ fn the_lock_ends_with_its_process_however_that_ends() {
     assert!(Path::exists(&root.path().join(".lock")));
     Broker::start(root.path()).terminate();
 }
+
+#[cfg(debug_assertions)]
+#[test]
+fn a_quick_build_says_at_its_start_how_to_get_a_release_build() {
+    let root = tempfile::tempdir().unwrap();
+    let broker = Broker::launch(broker::serve(root.path(), &[]));
+    let note = broker.wait_for_log("this is a quick build");
+    assert!(note["msg"].as_str().unwrap().contains("`cargo build --release`"), "{note}");
+    broker.wait_for_log("serving on");
+}

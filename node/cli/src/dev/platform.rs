@@ -165,7 +165,7 @@ impl Platform {
             print_line(&format!("{label:<25}{password}"))?;
         }
         if !installed.is_complete() {
-            print_line(&format!("\nTo get what is not installed, {}.", program::ADVICE))?;
+            print_line(&format!("\nTo get what is not installed, {}.", program::advice()))?;
         }
         Ok(print_line(&format!("\nReady after {:.1} s. Ctrl-C stops everything.", took.as_secs_f64()))?)
     }

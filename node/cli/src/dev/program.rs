@@ -18,9 +18,6 @@ use super::failed;
 use crate::cluster::last_line;
 use crate::error::CliError;
 
-/// How to get Connect and SQL.
-pub(super) const ADVICE: &str = "run `cargo build --release --bin highwater-connect --bin highwater-sql`";
-
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 const PROBE_INTERVAL: Duration = Duration::from_millis(10);
@@ -108,6 +105,17 @@ pub fn find(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH");
     let on_path = path.iter().flat_map(std::env::split_paths).map(|directory| directory.join(name));
     beside.into_iter().chain(on_path).find(|path| path.is_file()).and_then(|path| std::path::absolute(path).ok())
+}
+
+/// The command that builds programs in the profile of this one, so that [`find`] finds them beside it.
+pub fn build_command(names: &[&str]) -> String {
+    let profile = if cfg!(debug_assertions) { "" } else { " --release" };
+    format!("cargo build{profile} --bin {}", names.join(" --bin "))
+}
+
+/// How to get Connect and SQL.
+pub(super) fn advice() -> String {
+    format!("run `{}`", build_command(&["highwater-connect", "highwater-sql"]))
 }
 
 /// Writes a file. A new one is readable only by its owner.
