@@ -167,7 +167,7 @@ def format_of(data: Path) -> str:
 def check_format_with_recycling(node: Node, backup: Path) -> None:
     with node:
         if "direct I/O is unavailable" in node.log.read_text():
-            print("skipped: the format number, since this file system has no direct I/O")
+            print("SKIPPED the format number, since this file system has no direct I/O")
             return
         node.cli("topic create bulk -c retention.bytes=2097152")
         assert format_of(node.data) == "format=3"

@@ -1,8 +1,8 @@
 use std::collections::BTreeSet;
-use std::fs;
-use std::io::Read as _;
+use std::io::{self, Read as _, Write as _};
 use std::os::unix::net::UnixStream;
 use std::sync::mpsc;
+use std::{env, fs, thread};
 
 use highwater_core::Disk as _;
 use highwater_core::disk::{FileSlice, LogPath, OpenMode, Pin};
@@ -21,8 +21,7 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Option<Self> {
-        let root = tempfile::tempdir().unwrap();
-        probe(root.path()).inspect_err(|reason| eprintln!("direct I/O is not tested: {reason}")).ok()?;
+        let root = directory_with_direct_io()?;
         let disk = DirectoryDisk::new(root.path().to_owned(), FileIds::default());
         let mut disk = disk.with_direct_io(Some(SlabPool::new(0, 1)));
         let file = disk.open(&LogPath::root().join("file"), OpenMode::New).unwrap();
@@ -44,6 +43,20 @@ impl Fixture {
     fn stored(&self) -> Vec<u8> {
         fs::read(self.root.path().join("file")).unwrap()
     }
+}
+
+/// The temporary directory is often a tmpfs, which has no direct I/O. The test's own executable is usually on a disk.
+fn directory_with_direct_io() -> Option<TempDir> {
+    let parents = [env::temp_dir(), env::current_exe().unwrap().parent().unwrap().to_owned()];
+    let mut directories = parents.iter().filter_map(|parent| tempfile::tempdir_in(parent).ok());
+    let found = directories.find(|directory| probe(directory.path()).is_ok());
+    if found.is_none() {
+        // Not `eprintln!`, whose output is hidden for a test that passes.
+        let test = thread::current().name().unwrap_or_default().to_owned();
+        writeln!(io::stderr(), "SKIPPED {test}: none of {parents:?} has direct I/O; set TMPDIR to ext4 or XFS")
+            .unwrap();
+    }
+    found
 }
 
 #[test]
