@@ -4,6 +4,7 @@
 //! machine decides most of them. Only the quorum's leader can handle voter changes and report replication progress.
 
 use bytes::Bytes;
+use highwater_base::planted::{self, Bug};
 use highwater_metadata::is_internal;
 use highwater_storage::disk::space::Purpose;
 use highwater_wire::api::Asker;
@@ -127,6 +128,7 @@ impl ControllerResponse {
     /// Whether this is a heartbeat response that promises nothing, and so need not wait for a commit. A broker acts on
     /// `should_shut_down`, so the decisions behind that flag must be committed first.
     pub fn is_plain_heartbeat(&self) -> bool {
-        matches!(self, Self::BrokerHeartbeat(response) if !response.should_shut_down)
+        let Self::BrokerHeartbeat(response) = self else { return false };
+        !response.should_shut_down || planted::is(Bug::ShutdownBeforeCommit)
     }
 }

@@ -302,7 +302,8 @@ impl QuorumHost {
         let others = self.quorum.progress().filter(|(id, _)| *id != own && self.quorum.members().is_voter(*id));
         let has_space =
             |id| self.quorum.members().member(id).is_some_and(|member| !self.view.is_disk_full(member.broker()));
-        let best = others.max_by_key(|(id, matched)| (self.is_reachable(*id, now), has_space(*id), *matched));
+        let is_reachable = |id| self.is_reachable(id, now) || planted::is(Bug::TransferToStalledVoter);
+        let best = others.max_by_key(|(id, matched)| (is_reachable(*id), has_space(*id), *matched));
         let Some((to, _)) = best else { return Ok(()) };
         let asked = self.quorum.transfer(disk, now, to);
         self.after(disk, now, asked)
@@ -594,7 +595,7 @@ impl QuorumHost {
     fn io(&self, action: &'static str, error: io::Error) -> Halt {
         let dir = self.quorum.dir();
         // A truncation reads older entries, and so may find corruption.
-        if is_corruption(&error) {
+        if is_corruption(&error) && !planted::is(Bug::CorruptionWithoutRemedy) {
             return OpenQuorumError::Damaged { dir: dir.clone(), file: dir.clone(), reason: error.to_string() }.into();
         }
         Halt::Io { action, path: dir.to_string(), error }

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_base::ids::PartitionId;
+use highwater_base::planted::{self, Bug};
 use highwater_base::time::Instant;
 use highwater_metadata::remote::{LogId, ObjectId};
 use highwater_storage::encryption::PartitionKeys;
@@ -124,6 +125,9 @@ impl Cache {
     /// # Errors
     /// It is not in memory.
     pub fn page(&mut self, now: Instant, log: LogId, object: ObjectId) -> Result<Arc<Manifest>, Miss> {
+        if planted::is(Bug::TierPagesEvictRoots) {
+            return self.manifest(now, log, object);
+        }
         let key = (object, 0);
         let reservation = self.pages.reserve(now, key, 0, Need::Read);
         self.maybe_load(now, reservation, Need::Read, Location { log, key }, Part::Page);

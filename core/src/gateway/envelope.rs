@@ -10,6 +10,7 @@ use highwater_wire::{AnyRequest, AnyResponse, Decoder, EnvelopeRequest, Envelope
 use super::call::{Context, Outcome};
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::ids::Offset;
+use crate::planted::{self, Bug};
 
 /// A request in an envelope that the controller decides.
 pub(super) struct EnvelopeCall {
@@ -27,7 +28,7 @@ impl EnvelopeCall {
     /// The response, if the envelope holds no request that the controller handles.
     pub(super) fn begin(context: &mut Context<'_>, envelope: &EnvelopeRequest) -> Result<Self, Outcome> {
         let (header, request) = open(envelope).ok_or_else(|| Outcome::from(refused(ErrorCode::InvalidRequest)))?;
-        if context.image.offset() < Offset(0) {
+        if context.image.offset() < Offset(0) && !planted::is(Bug::EnvelopeBeforeMetadata) {
             // This broker has just started and cannot name the image yet. Nothing was decided, so the sender forwards
             // the request again.
             return Err(refused(ErrorCode::NotController).into());
@@ -38,7 +39,8 @@ impl EnvelopeCall {
 
     /// Takes the controller's response.
     pub(super) fn handle_controller(&mut self, response: ControllerResponse, unadopted: Option<Offset>) {
-        (self.answer, self.unadopted) = (Some(Ok(response.into())), unadopted);
+        self.answer = Some(Ok(response.into()));
+        self.unadopted = unadopted.filter(|_| !planted::is(Bug::EnvelopeNamesStaleImage));
     }
 
     /// This broker is not the active controller.

@@ -72,7 +72,7 @@ impl Follower {
         } else if !is_start_safe || counted < end && leader()?.knowledge < CapabilityLevel::FetchAhead {
             return None;
         }
-        if !log.is_truncation_synced() {
+        if !log.is_truncation_synced() && !planted::is(Bug::AppendBeforeTruncationSync) {
             return None;
         }
         let last = end.0.checked_sub(1).and_then(|last| log.epoch_at(Offset(last)));
@@ -174,7 +174,7 @@ impl Follower {
     pub(super) fn admit(&self, target: &FetchTarget) -> Result<(), ErrorCode> {
         let may_be_tiered = self.replica.state.tier.is_some() && target.offset < self.replica.log.start_offset();
         // Such a replica would report uploaded offsets as out of range, or serve records that the bucket has replaced.
-        let is_behind_bucket = self.replica.required_restart().is_some();
+        let is_behind_bucket = self.replica.required_restart().is_some() && !planted::is(Bug::TierReadBehindBucket);
         if target.leader_only || target.replica.is_some() || may_be_tiered || is_behind_bucket {
             return Err(ErrorCode::NotLeaderOrFollower);
         }

@@ -376,6 +376,7 @@ impl Leader {
     /// (`elr` and the ISR) never do, because the high watermark has waited for them.
     pub(super) fn must_start_over(&self, target: &FetchTarget, elr: &[BrokerId]) -> bool {
         let Some(reader) = &target.replica else { return false };
+        let elr = if elr.contains(&reader.broker) && planted::is(Bug::EligibleStartsOver) { &[] } else { elr };
         let mut candidates = self.state().isr.iter().chain(elr);
         let counts = candidates.any(|&candidate| candidate == reader.broker) || self.pending.contains(reader.broker);
         !counts
@@ -388,7 +389,9 @@ impl Leader {
     /// Records that a follower was told to discard its log. An eviction can cause that while its fetch is parked, and
     /// the position of that fetch must then not bring it into the ISR.
     pub(super) fn note_sent_to_tail(&mut self, follower: BrokerId) {
-        self.followers.forget_position(follower);
+        if !planted::is(Bug::TierTailPositionKept) {
+            self.followers.forget_position(follower);
+        }
     }
 
     /// Whether a follower would copy uploaded records into an empty log, or has records that this log cannot verify.
@@ -414,6 +417,7 @@ impl Leader {
         let kept = target.last_fetched_epoch.filter(|last| log.starts_after(*last));
         let kept = kept.and_then(|last| log.end_offset_for_epoch(last));
         kept.is_some_and(|(_, end)| reader.high_watermark < end.min(target.offset))
+            && !planted::is(Bug::DivergentProducersKept)
     }
 
     /// Updates from the metadata which incarnations of the followers count.

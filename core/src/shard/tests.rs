@@ -77,6 +77,8 @@ struct World {
     lacks_controller: bool,
     /// Whether the last request to the controller claimed to be forwarded by another broker.
     was_forwarded: Option<bool>,
+    /// The sender of the last request to the controller.
+    last_asker: Option<Asker>,
 }
 
 impl World {
@@ -115,6 +117,7 @@ impl World {
             held_jobs: None,
             lacks_controller: false,
             was_forwarded: None,
+            last_asker: None,
         }
     }
 
@@ -199,6 +202,7 @@ impl World {
             assert_eq!(to, ShardId::CONTROLLER, "there is one data shard");
             let ShardMessage::ControllerRequest { asker, request, is_forwarded } = message else { continue };
             self.was_forwarded = Some(is_forwarded);
+            self.last_asker = Some(asker);
             if !self.lacks_controller {
                 self.answer_as_controller(asker, *request);
             }

@@ -418,6 +418,62 @@ bugs! {
     CompactionUnsealed = "compaction-unsealed",
     /// Retired keys count as erased once the snapshot has none, while the log's files still have them.
     ErasedWithSnapshot = "erased-with-snapshot",
+    /// Recovery keeps a deleted segment that a power loss has restored, and so misses its deleted successor.
+    RestoredSegmentKept = "restored-segment-kept",
+    /// A killed process's truncation at the recovery point is never synced.
+    InheritedTruncationUnsynced = "inherited-truncation-unsynced",
+    /// A new log start offset counts as durable without a sync.
+    MovedStartUnsynced = "moved-start-unsynced",
+    /// With flush=page-cache, a new log's records count before its start offset is synced.
+    InitialStartUnsynced = "initial-start-unsynced",
+    /// A checkpoint relies on a truncated segment's new index before the old one is durably removed.
+    StaleIndexRestored = "stale-index-restored",
+    /// Recovery reads stale batches at the end of a recycled segment whose trim was lost.
+    LostTrimIgnored = "lost-trim-ignored",
+    /// Recovery truncates batches whose leader epoch is older than that of deleted records.
+    OlderEpochTruncated = "older-epoch-truncated",
+    /// A follower appends before its truncation is durable.
+    AppendBeforeTruncationSync = "append-before-truncation-sync",
+    /// A follower that diverges below the leader's log start offset keeps the producer state of those batches.
+    DivergentProducersKept = "divergent-producers-kept",
+    /// A member of the ELR is told to discard its log.
+    EligibleStartsOver = "eligible-starts-over",
+    /// `DeleteRecords` does not wait for an eligible replica that is offline.
+    DeletionSkipsEligible = "deletion-skips-eligible",
+    /// An ISR proposal is sent again while it is in flight.
+    ProposalSentTwice = "proposal-sent-twice",
+    /// A broker that receives its own fetch counts its clock as another broker's.
+    OwnClockCountedTwice = "own-clock-counted-twice",
+    /// A second reassignment drops the only complete replica while that is in the ELR.
+    ReassignmentDropsEligible = "reassignment-drops-eligible",
+    /// A reassignment to fewer replicas completes with fewer in sync than the old minimum.
+    ReassignmentLowersMinimum = "reassignment-lowers-minimum",
+    /// Key erasure deletes metadata entries whose snapshot a killed process left in the page cache.
+    ErasedBeforeFirstSync = "erased-before-first-sync",
+    /// A broker without metadata accepts forwarded requests, and names no image in its responses.
+    EnvelopeBeforeMetadata = "envelope-before-metadata",
+    /// A controller whose own broker is unregistered names an outdated image in its responses.
+    EnvelopeNamesStaleImage = "envelope-names-stale-image",
+    /// A replica whose log does not reach the end of the bucket serves consumers.
+    TierReadBehindBucket = "tier-read-behind-bucket",
+    /// A new leader sets its high watermark to a log start offset inside a batch.
+    TierWatermarkInsideBatch = "tier-watermark-inside-batch",
+    /// A leader that starts again at the end of the bucket has no producer state.
+    TierProducersForgotten = "tier-producers-forgotten",
+    /// A follower that was told to discard its log joins the ISR by its earlier fetch.
+    TierTailPositionKept = "tier-tail-position-kept",
+    /// A new leader discards its log if it does not know the leader epoch at the end of the bucket.
+    TierUnknownEpochDiverges = "tier-unknown-epoch-diverges",
+    /// A manifest's pages share their cache with the roots.
+    TierPagesEvictRoots = "tier-pages-evict-roots",
+    /// Evictions that free little use up the disk reserve.
+    TierEvictionsUseReserve = "tier-evictions-use-reserve",
+    /// A broker is told to shut down before the decisions behind that are committed.
+    ShutdownBeforeCommit = "shutdown-before-commit",
+    /// A Raft leader keeps transferring its leadership to a voter that does not respond.
+    TransferToStalledVoter = "transfer-to-stalled-voter",
+    /// Corruption that a truncation of the metadata log finds is reported as a failed write.
+    CorruptionWithoutRemedy = "corruption-without-remedy",
     /// Harness: the core iterates over a `HashMap`.
     HashMapIterated = "hash-map-iterated",
     /// Harness: the core reads a real clock.

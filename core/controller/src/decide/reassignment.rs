@@ -132,7 +132,8 @@ fn check_remaining(partition: &Partition, replicas: &[BrokerId]) -> Result<(), A
         staying >= partition.isr_min.min(members.len())
     };
     let whole = [&partition.isr[..], &partition.elr].concat();
-    let is_enough = keeps_enough(&partition.isr) && keeps_enough(&whole);
+    let is_enough =
+        keeps_enough(&partition.isr) && (keeps_enough(&whole) || planted::is(Bug::ReassignmentDropsEligible));
     if !refuses("Reassignment leaving too small an ISR", !is_enough) {
         return Ok(());
     }

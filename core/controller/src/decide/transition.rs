@@ -207,8 +207,9 @@ impl<'a> Transition<'a> {
         let after = Partition { replicas: target, adding: Vec::new(), removing: Vec::new(), ..self.after.clone() };
         let are_added = self.after.adding.iter().all(|replica| staying.contains(replica))
             || planted::is(Bug::ReassignmentCompletedEarly);
-        let needed = [&self.after, &after].map(|state| minimum(self.image, self.topic, state));
-        if are_added && needed.iter().all(|needed| staying.len() >= *needed) {
+        let meets_minimum = |state: &Partition| staying.len() >= minimum(self.image, self.topic, state);
+        let meets_old_minimum = meets_minimum(&self.after) || planted::is(Bug::ReassignmentLowersMinimum);
+        if are_added && meets_old_minimum && meets_minimum(&after) {
             self.after = Partition { isr: staying, ..after };
         }
     }

@@ -33,7 +33,7 @@ impl Quorum {
         if let Some((_, change)) = self.erasure.clean.filter(|(clean, _)| *clean == index) {
             return Ok(self.journal.is_change_synced(change));
         }
-        if !self.journal.has_synced() {
+        if !self.journal.has_synced() && !planted::is(Bug::ErasedBeforeFirstSync) {
             return Ok(false);
         }
         let last_to_go = match self.journal.close_segments_before(disk, index) {

@@ -16,6 +16,7 @@ use crate::partition::Partitions;
 use crate::partition::damage::WHOLE_LOG;
 use crate::partition::leader::repair::RepairStep;
 use crate::partition::requests::{self, Batch, Caller, ProduceId, TxnBatch, TxnWrite, Watch, respond};
+use crate::planted::{self, Bug};
 use crate::time::{Instant, Now};
 
 type Marker = (PartitionId, Option<LeaderEpoch>, TransactionEnd);
@@ -212,7 +213,7 @@ impl Partitions {
         let id = target.partition;
         // A broker that has taken over a leader's address gets its own fetches. Its clock must not count twice.
         if let Some(FetchingReplica { broker, wall: Some(wall), .. }) = target.replica
-            && broker != self.config.broker
+            && (broker != self.config.broker || planted::is(Bug::OwnClockCountedTwice))
         {
             self.cleaning.clocks_mut().record(now.mono, broker, wall);
         }

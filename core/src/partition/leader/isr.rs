@@ -13,6 +13,7 @@ use highwater_wire::ErrorCode;
 
 use crate::ids::{BrokerId, PartitionEpoch};
 use crate::limits::ALTER_PARTITION_RETRY;
+use crate::planted::{self, Bug};
 use crate::time::Instant;
 
 /// An ISR that the controller may have adopted.
@@ -81,7 +82,7 @@ impl Pending {
 
     /// The proposal, if it is to be sent now.
     pub(super) fn take_attempt(&mut self) -> Option<&Proposal> {
-        self.proposal.as_ref().filter(|_| std::mem::take(&mut self.is_due))
+        self.proposal.as_ref().filter(|_| std::mem::take(&mut self.is_due) || planted::is(Bug::ProposalSentTwice))
     }
 
     /// Drops a proposal with a member that has restarted since. The controller would reject every attempt of it.

@@ -213,7 +213,9 @@ impl Followers {
 
     /// The lowest log start offset of the followers that are online or electable. `None` if one has not reported it.
     pub(super) fn lowest_log_start(&self, image: &Image, electable: &[BrokerId]) -> Option<Offset> {
-        let counts = |replica: BrokerId| image.is_unfenced(replica) || electable.contains(&replica);
+        let counts = |replica: BrokerId| {
+            image.is_unfenced(replica) || electable.contains(&replica) && !planted::is(Bug::DeletionSkipsEligible)
+        };
         let counted = self.by_id.iter().filter(|(replica, _)| counts(**replica));
         let mut starts = counted.map(|(_, progress)| progress.position.map(|position| position.log_start));
         starts.try_fold(Offset(i64::MAX), |lowest, start| Some(lowest.min(start?)))

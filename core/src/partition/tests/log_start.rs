@@ -1,6 +1,20 @@
 //! Scenarios in which the log start offset moves.
 
 use super::*;
+use crate::message::{FetchingReplica, PartitionRequest};
+
+/// A follower that knows of no committed record.
+fn follower(broker: i32) -> FetchingReplica {
+    FetchingReplica {
+        broker: BrokerId(broker),
+        broker_epoch: 0,
+        log_start_offset: Offset(0),
+        high_watermark: Offset(0),
+        synced_offset: None,
+        damaged_in: None,
+        wall: None,
+    }
+}
 
 #[test]
 pub(super) fn records_are_deleted_when_every_broker_that_runs_has_deleted_them() {
@@ -271,4 +285,51 @@ fn a_follower_that_diverges_below_its_own_start_replicates_the_whole_log() {
     cluster.start(1);
     cluster.pass(Duration::from_secs(2));
     assert_eq!([cluster.log(1), cluster.log(2)], [["a"]; 2]);
+}
+
+/// Regression: a member of the ELR, whose last epoch the leader had deleted, was told to start over. It was killed
+/// without a log, and was still eligible for leadership.
+#[test]
+fn an_eligible_replica_is_not_told_to_start_over() {
+    let mut cluster = Cluster::new(2, 1);
+    cluster.produce("a");
+    cluster.settle();
+    cluster.elect(1);
+    cluster.settle();
+    cluster.kill(2, false);
+    cluster.fence(2);
+    cluster.produce("b");
+    cluster.settle();
+    let now = cluster.now;
+    cluster.node(1).delete_records(now, 1);
+    cluster.settle();
+
+    // Its fetch ends in the deleted epoch, and it does not know that its record is committed.
+    let target =
+        FetchTarget { replica: Some(follower(2)), last_fetched_epoch: Some(LeaderEpoch(0)), ..scenarios::consumer(1) };
+    let leader = &cluster.node(1).partitions_mut().replicas.leaders[&PARTITION];
+    assert!(leader.must_start_over(&target, &[]));
+    assert!(!leader.must_start_over(&target, &[BrokerId(2)]));
+}
+
+/// Regression: a broker took over a leader's address and received its own fetches. Its clock, which was ahead, then
+/// outvoted the only other one, and retention deleted records early.
+#[test]
+fn a_broker_that_receives_its_own_fetch_counts_its_clock_once() {
+    let mut cluster = Cluster::new(2, 1);
+    let correct = cluster.now;
+    let ahead = Now { wall: WallMs(correct.wall.0 + 3_600_000), ..correct };
+    cluster.kill(1, false);
+    cluster.now = ahead;
+    cluster.partitioned = vec![2];
+    cluster.start(1);
+    cluster.settle();
+
+    for (broker, wall) in [(2, correct.wall), (1, ahead.wall)] {
+        let replica = FetchingReplica { wall: Some(wall), ..follower(broker) };
+        let targets = vec![FetchTarget { replica: Some(replica), ..scenarios::consumer(0) }];
+        let probe = PartitionRequest::Probe { targets, watch: false, budget: None };
+        cluster.node(1).partitions_mut().handle_request(ahead, ShardId(1), Ticket(0), probe, &mut Outbox::default());
+    }
+    assert_eq!(cluster.node(1).partitions_mut().cleaning.clocks_mut().agreed(ahead).wall, correct.wall);
 }

@@ -59,7 +59,8 @@ fn apply(host: &mut Host<'_>, id: PartitionId, plan: &Plan) -> io::Result<()> {
     let (replica, disk) = host.replicas.on_disk(id).expect("it has a plan");
     let end = replica.log.end_offset();
     let gain = replica.log.bytes_between(replica.log.start_offset(), if plan.rolls { end } else { plan.start });
-    let purpose = if gain >= RESERVE_GAIN_BYTES_MIN { Purpose::Cleanup } else { Purpose::Coordination };
+    let may_use_reserve = gain >= RESERVE_GAIN_BYTES_MIN || planted::is(Bug::TierEvictionsUseReserve);
+    let purpose = if may_use_reserve { Purpose::Cleanup } else { Purpose::Coordination };
 
     disk.for_purpose(purpose, |disk| {
         match replica.log.delete_records_before(disk, plan.start) {

@@ -9,6 +9,7 @@ use crate::ids::{LeaderEpoch, Offset};
 use crate::log::{TimestampAnswer, TimestampSearch};
 use crate::metadata::remote::RemoteLog;
 use crate::partition::replica::Replica;
+use crate::planted::{self, Bug};
 use crate::remote::cache::{Cache, Miss, Source};
 use crate::time::Instant;
 
@@ -90,6 +91,7 @@ impl Replica {
         // DeleteRecords can end inside a batch. If that is unreadable, its next reader reports the error.
         if pointer.start > pointer.manifest.total.end
             && let Ok(Some(batch)) = self.log.batch_around(disk, end)
+            && !planted::is(Bug::TierWatermarkInsideBatch)
         {
             end = batch.end;
         }
@@ -108,7 +110,8 @@ impl Replica {
         let overlaps = pointer.has_records() && self.log.start_offset() <= last;
         // A crash can undo an eviction, but keep the checkpoint that has dropped the epochs of those records.
         let epochs = self.log.epoch_at(last).zip(pointer.epoch_at(last));
-        let diverges = overlaps && epochs.is_some_and(|(local, uploaded)| local != uploaded);
+        let differs = |(local, uploaded)| local != uploaded;
+        let diverges = overlaps && epochs.map_or_else(|| planted::is(Bug::TierUnknownEpochDiverges), differs);
         (diverges || self.log.end_offset() < pointer.end()).then_some(pointer)
     }
 }

@@ -10,6 +10,7 @@ use crate::ids::{BrokerId, PartitionId};
 use crate::log::LogStart;
 use crate::metadata::remote::RemoteLog;
 use crate::partition::replicas::Replicas;
+use crate::planted::{self, Bug};
 use crate::remote::cache::Cache;
 use crate::time::Instant;
 
@@ -27,6 +28,9 @@ impl Restarts {
     pub fn start(&mut self, now: Instant, pointer: &RemoteLog, cache: &mut Cache) -> Option<LogStart> {
         let mut start = LogStart::from(pointer.end());
         let Some(root) = pointer.manifest.root.filter(|_| pointer.has_records()) else { return Some(start) };
+        if planted::is(Bug::TierProducersForgotten) {
+            return Some(start);
+        }
         let deadline = *self.deadlines.entry(pointer.id.partition()).or_insert(now + WAIT_MAX);
         match cache.manifest(now, pointer.id, root) {
             Ok(root) => start.producers = root.producers.clone(),

@@ -1,13 +1,15 @@
 //! Input on the inter-node listener is validated as strictly as a client's.
 
+use highwater_wire::{EnvelopeRequest, EnvelopeResponse};
+
 use super::*;
 
 const PEER: ConnectionId = ConnectionId(2);
+const LISTENERS: &str = "PLAINTEXT://127.0.0.1:9092,INTERNAL://127.0.0.1:9093";
 
 /// A broker with a listener for clients and one for other brokers, and a connection on each.
 fn world() -> World {
-    let listeners = "PLAINTEXT://127.0.0.1:9092,INTERNAL://127.0.0.1:9093";
-    let mut world = World::with(MemoryDisk::new(), &[("listeners", listeners)]);
+    let mut world = World::with(MemoryDisk::new(), &[("listeners", LISTENERS)]);
     world.controller_decides(Request::Bootstrap { cluster_id: "test".to_owned(), founder: None });
     world.start();
     let peer = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -77,4 +79,44 @@ fn a_request_for_producer_ids_on_behalf_of_a_client_is_sent_to_the_active_contro
     world.connect(1, None);
     world.send(highwater_wire::InitProducerIdRequest { transactional_id: None, ..Default::default() }, 4);
     assert_eq!(world.was_forwarded, Some(false));
+}
+
+/// Sends another broker's envelope with a request that creates a topic.
+fn send_envelope(world: &mut World) {
+    let topic = CreatableTopic { name: "t".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
+    let request = AnyRequest::from(CreateTopicsRequest { topics: vec![topic], ..Default::default() });
+    let request_data = request.encode_frame(7, 1, None).unwrap().bytes.slice(4..);
+    world.connect(1, None);
+    world.send(EnvelopeRequest { request_data, ..Default::default() }, 0);
+}
+
+fn envelope_response(world: &mut World) -> EnvelopeResponse {
+    let Some(AnyResponse::Envelope(response)) = world.answers.pop() else { panic!("the envelope has no response") };
+    response
+}
+
+/// Regression: a broker became the controller before its shards had metadata. Its response named no image, so the
+/// forwarding broker acknowledged a deletion that one of its own shards had not applied.
+#[test]
+fn a_shard_without_metadata_rejects_an_envelope() {
+    let mut world = World::with(MemoryDisk::new(), &[("listeners", LISTENERS)]);
+    world.lacks_controller = true;
+    send_envelope(&mut world);
+    assert_eq!(world.was_forwarded, None);
+    assert_eq!(envelope_response(&mut world).error_code, ErrorCode::NotController.code());
+}
+
+/// Regression: the active controller's own broker was unregistered, so its shards kept their last image. Responses
+/// named that one, and the forwarding broker acknowledged a change before it had applied it.
+#[test]
+fn an_envelope_names_the_committed_image_if_the_shards_cannot_adopt_it() {
+    let mut world = world();
+    world.lacks_controller = true;
+    send_envelope(&mut world);
+
+    let asker = world.last_asker.expect("the controller is asked");
+    let response = Box::new(ControllerResponse::CreateTopics(Default::default()));
+    let message = ShardMessage::ControllerResponse { asker, response, unadopted: Some(Offset(1000)) };
+    world.handle(Input::Shard(ShardId::CONTROLLER, message));
+    assert_eq!(envelope_response(&mut world).image_offset, 1000);
 }

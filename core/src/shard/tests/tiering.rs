@@ -60,7 +60,12 @@ impl Tiered {
     }
 
     fn restart(self) -> Self {
-        let fresh = World::with(self.world.shard.partitions.memory_disk().clone(), BROKER);
+        let disk = self.world.shard.partitions.memory_disk().clone();
+        self.restart_on(disk)
+    }
+
+    fn restart_on(self, disk: MemoryDisk) -> Self {
+        let fresh = World::with(disk, BROKER);
         let mut world = World { controller: self.world.controller, next_offset: self.world.next_offset, ..fresh };
         world.start();
         Self { world, ..self }
@@ -295,4 +300,40 @@ fn the_prefix_of_another_cluster_is_left_alone() {
     tiered.wait_s(5);
     assert!(tiered.problems().contains("another cluster has claimed it"));
     assert_eq!((tiered.offset_at(EARLIEST_LOCAL), tiered.objects), (0, foreign));
+}
+
+/// A batch of one record from an idempotent producer.
+fn idempotent_batch() -> Bytes {
+    let mut builder = BatchBuilder::new(Compression::None).producer(5, 0, 0);
+    builder.push(&Record { timestamp: FIRST_MS, ..Record::default() });
+    builder.build()
+}
+
+/// Regression: an uncleanly elected leader started again at the bucket's end without the producers' state, and appended
+/// a retried batch a second time.
+#[test]
+fn a_leader_behind_the_bucket_recognises_a_retry_of_an_uploaded_batch() {
+    let mut tiered = Tiered::with_objects(BTreeMap::new());
+    ask!(tiered.world, Produce, produce(-1, "t", 0, idempotent_batch()), 12);
+    tiered.wait_s(5);
+    assert_eq!(tiered.offset_at(LATEST_TIERED), 0);
+
+    let mut tiered = tiered.restart_on(MemoryDisk::new());
+    tiered.wait_s(1);
+    let response = ask!(tiered.world, Produce, produce(-1, "t", 0, idempotent_batch()), 12);
+    let retry = &response.responses[0].partition_responses[0];
+    assert_eq!((retry.error_code, retry.base_offset), (0, 0));
+}
+
+/// Regression: a new leader that waited for the bucket's root served consumers from its short log. It reported uploaded
+/// offsets as out of range, which resets a consumer.
+#[test]
+fn a_leader_behind_the_bucket_serves_no_consumer_until_it_has_started_again() {
+    let mut tiered = Tiered::new().restart_on(MemoryDisk::new());
+    tiered.is_down = true;
+    assert_eq!(tiered.consume(10), Err(ErrorCode::NotLeaderOrFollower.code()));
+
+    tiered.is_down = false;
+    tiered.wait_s(10);
+    assert_eq!(tiered.consume(10), Ok((10..20).collect()));
 }

@@ -85,6 +85,9 @@ pub(super) struct DirectAppends {
 impl DirectAppends {
     /// For a new log, whose records a kill would lose until this change is synced.
     pub fn after(deferred_change: u64) -> Self {
+        if deferred_change > 0 && planted::is(Bug::InitialStartUnsynced) {
+            return Self::default();
+        }
         Self { deferred_change, ..Self::default() }
     }
 

@@ -143,7 +143,9 @@ impl Durability {
     /// An earlier process may have left unsynced changes in a file. They need no sync of their own, but the next one
     /// must cover them.
     pub fn touch_inherited(&mut self, file: FileId) {
-        self.inherited.insert(file);
+        if !planted::is(Bug::InheritedTruncationUnsynced) {
+            self.inherited.insert(file);
+        }
     }
 
     /// Names or small files changed. Returns the change's number.

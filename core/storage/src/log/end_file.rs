@@ -119,7 +119,7 @@ impl VerifiedEnd {
     ///
     /// A sync also trims the segment before its first one. If that was lost, no digest covers what follows there.
     pub fn ceiling(self, base: Offset) -> Offset {
-        if base < self.first_segment { self.first_segment } else { self.offset }
+        if base < self.first_segment && !planted::is(Bug::LostTrimIgnored) { self.first_segment } else { self.offset }
     }
 }
 

@@ -359,6 +359,9 @@ impl Opening {
         let start = self.start.unwrap_or(oldest);
         let is_there = |mark: &SegmentMark| self.unread.contains(&(mark.base, mark.generation));
         let gone = segments.iter().rposition(|mark| mark.next <= start && !is_there(mark)).map_or(0, |at| at + 1);
+        #[cfg(planted)]
+        let gone =
+            if segments[..gone].iter().any(is_there) && planted::is(Bug::RestoredSegmentKept) { 0 } else { gone };
         for mark in segments.drain(..gone) {
             leftovers.extend(self.unread.extract_if(.., |file| *file == (mark.base, mark.generation)));
         }
@@ -597,7 +600,8 @@ impl Opening {
         // An older epoch's batch after a newer one is left over from before a truncation. But a log whose records
         // are all deleted has no epoch, and may continue with those of an uncleanly elected leader.
         let epoch = header.partition_leader_epoch;
-        let follows_records = self.start.is_none_or(|start| start < segment.next);
+        let follows_records =
+            self.start.is_none_or(|start| start < segment.next) || planted::is(Bug::OlderEpochTruncated);
         if follows_records && self.epochs.epoch_at(Offset(base)).is_some_and(|latest| epoch < latest.0) {
             return Some(format!("the batch at offset {base} has the stale leader epoch {epoch}"));
         }

@@ -167,7 +167,9 @@ impl Log {
             disk.replace(&self.dir.join(names::START), &start_to_bytes(start))?;
         }
         (self.start, self.start_batch) = (start, start_batch);
-        self.start_change = self.durability.touch_directory();
+        if !planted::is(Bug::MovedStartUnsynced) {
+            self.start_change = self.durability.touch_directory();
+        }
         self.epochs.truncate_start(start, start_batch);
         Ok(self.start_change)
     }

@@ -122,10 +122,12 @@ impl Log {
         }
         self.durability.touch(file);
         // A checkpoint counts entries of the new index: the old one must not come back in its place.
-        self.rolled_at = self.durability.touch_directory();
-        self.truncation_change = self.rolled_at;
+        self.truncation_change = self.durability.touch_directory();
+        if !planted::is(Bug::StaleIndexRestored) {
+            self.rolled_at = self.truncation_change;
+        }
         if !is_inline {
-            self.direct.deferred_change = self.rolled_at;
+            self.direct.deferred_change = self.truncation_change;
         }
         Ok(())
     }

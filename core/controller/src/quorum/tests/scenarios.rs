@@ -345,6 +345,29 @@ pub fn what_a_snapshot_covers_stays_until_the_snapshot_is_durable() {
     }
 }
 
+/// Regression: a killed process left a snapshot in the page cache. The next one erased the entries before it, and a
+/// power loss took the snapshot.
+#[test]
+fn nothing_is_erased_for_a_snapshot_that_a_killed_process_has_not_synced() {
+    let mut disk = MemoryDisk::new();
+    let mut quorum = bootstrap(&mut disk);
+    let index = quorum.propose(&mut disk, Now::default(), b"first".as_slice().into()).unwrap();
+    sync(&mut quorum, &mut disk);
+    assert!(!quorum.erase_before(&mut disk, Now::default(), index).unwrap(), "it only closes the segment");
+    sync(&mut quorum, &mut disk);
+    quorum.save_snapshot(&mut disk, Now::default(), b"state".as_slice().into()).unwrap();
+    let recovery_point = quorum.recovery_point().0;
+
+    let mut restarted = open(&mut disk, recovery_point).unwrap();
+    assert!(!restarted.erase_before(&mut disk, Now::default(), index).unwrap());
+    for seed in 0..64 {
+        let mut draws = ChaCha8Rng::seed_from_u64(seed);
+        let mut left = disk.lose_power(|| draws.next_u64().is_multiple_of(2));
+        let quorum = open(&mut left, recovery_point).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+        assert!(quorum.last_index() >= index, "what was synced is there");
+    }
+}
+
 #[test]
 fn a_full_disk_refuses_a_proposal_and_changes_nothing() {
     let mut disk = MemoryDisk::new();

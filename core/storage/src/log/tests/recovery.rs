@@ -572,3 +572,71 @@ fn a_failed_recovery_closes_its_files() {
     assert!(matches!(opened, Err(OpenLogError::Io { .. })));
     assert_eq!(disk.open_files(), 0);
 }
+
+/// Regression: recovery truncated a torn tail at the recovery point, and the process was killed before its first sync.
+/// The next one found the segment whole and never synced it, so a power loss restored the tail before a newer segment.
+#[test]
+fn a_truncation_by_a_killed_process_is_in_the_first_sync() {
+    let mut disk = MemoryDisk::new();
+    let mut log = Log::create(&mut disk, dir(), LogConfig::default()).unwrap();
+    append(&mut log, &mut disk, &batch(2, 1000));
+    log.roll(&mut disk).unwrap();
+    let whole = disk.bytes(&segment(0)).unwrap().to_vec();
+    disk.bytes_mut(&segment(0)).unwrap().extend_from_slice(&[2; 61]);
+    let torn = disk.open(&segment(0), crate::disk::OpenMode::Existing).unwrap();
+    let point = disk.begin_sync(&[disk.pin(torn)], &[dir(), LogPath::root()]);
+    disk.end_sync(point);
+
+    let (killed, recovery) = open(&mut disk, Offset(2)).unwrap();
+    assert_eq!(recovery.bytes_truncated, 61);
+    killed.close(&mut disk);
+
+    let (mut log, _) = open(&mut disk, Offset(2)).unwrap();
+    append(&mut log, &mut disk, &batch(1, 1000));
+    let dirty = log.dirty(&disk).unwrap();
+    let point = disk.begin_sync(&dirty.files, &dirty.directories);
+    disk.end_sync(point);
+    assert_eq!(disk.lose_power(|| false).bytes(&segment(0)), Some(&whole[..]));
+}
+
+/// A checkpoint counts the entries of the rebuilt index, and a power loss could restore the old one in its place.
+#[test]
+fn a_checkpoint_waits_until_a_stale_index_is_durably_removed() {
+    let config = LogConfig { index_interval_bytes: 1, ..LogConfig::default() };
+    let mut disk = MemoryDisk::new();
+    let mut log = Log::create(&mut disk, dir(), config.clone()).unwrap();
+    for _ in 0..6 {
+        append(&mut log, &mut disk, &batch(1, 1000));
+    }
+    sync(&mut log, &disk);
+    log.checkpoint(&mut disk, now(2000)).unwrap();
+    append(&mut log, &mut disk, &batch(1, 1000));
+    disk.bytes_mut(&names::index(&dir(), Offset(0), Generation::ORIGINAL)).unwrap()[0] ^= 1;
+
+    let (mut log, recovery) = reopen(&mut disk, config, Offset(7));
+    assert_eq!(recovery.files_rebuilt, 1);
+    log.checkpoint(&mut disk, now(3000)).unwrap();
+    assert_eq!(log.checkpointed(), Offset(6));
+
+    sync(&mut log, &disk);
+    log.checkpoint(&mut disk, now(3000)).unwrap();
+    assert_eq!(log.checkpointed(), Offset(7));
+}
+
+/// Regression: a log whose records were all deleted continued with the older epoch of an uncleanly elected leader. Its
+/// checkpoint still had the newer epoch, so recovery took the new batches for stale ones and truncated them.
+#[test]
+fn batches_of_an_older_epoch_are_recovered_after_deleted_records() {
+    let mut disk = MemoryDisk::new();
+    let mut log = Log::create(&mut disk, dir(), small()).unwrap();
+    log.append_as_leader(&mut disk, &mut Codecs::default(), LeaderEpoch(5), &batch(2, 1000), now(2000)).unwrap();
+    sync(&mut log, &disk);
+    log.checkpoint(&mut disk, now(2000)).unwrap();
+    log.delete_records_before(&mut disk, Offset(2)).unwrap();
+    log.end_epoch();
+    log.append_as_leader(&mut disk, &mut Codecs::default(), LeaderEpoch(3), &batch(1, 1000), now(2000)).unwrap();
+    sync(&mut log, &disk);
+
+    let (log, _) = reopen(&mut disk, small(), Offset(2));
+    assert_eq!((log.end_offset(), log.latest_epoch()), (Offset(3), Some(LeaderEpoch(3))));
+}

@@ -267,3 +267,48 @@ fn the_end_file_outlasts_the_sync_that_removes_the_stale_bytes() {
     prepare_sync(&mut log, &mut disk, true);
     assert!(disk.bytes(&end_file).is_none());
 }
+
+/// Regression: a deletion moved the log start offset and then met a full disk, so no sync was requested for it. A later
+/// deletion was acknowledged at once, and a power loss restored the records.
+#[test]
+fn a_start_that_moves_on_a_nearly_full_disk_waits_for_a_sync() {
+    let mut has_moved = Vec::new();
+    for free_bytes in 0..100 {
+        let (mut log, mut disk) = five(LogConfig::default());
+        disk.set_capacity(disk.used() + free_bytes);
+        let _ = log.delete_records_before(&mut disk, Offset(25));
+
+        let is_moved = log.start_offset() == Offset(25);
+        assert_eq!(log.is_start_synced(), !is_moved, "with {free_bytes} free bytes");
+        has_moved.push(is_moved);
+    }
+    has_moved.dedup();
+    assert_eq!(has_moved, [false, true], "both outcomes are reached");
+}
+
+/// Regression: a follower with `flush=page-cache` started over and reported its records. A kill then lost its log start
+/// offset, which only a sync puts in place, and recovery dropped all segments.
+#[test]
+fn a_log_that_starts_later_depends_on_its_first_sync() {
+    let mut disk = MemoryDisk::new();
+    let mut log = Log::create_at(&mut disk, dir(), LogConfig::default(), Offset(7)).unwrap();
+    append(&mut log, &mut disk, &batch(1, 1000));
+    assert!(log.depends_on_sync());
+
+    sync(&mut log, &disk);
+    assert!(!log.depends_on_sync());
+}
+
+/// Regression: a power loss restored a deleted segment but not its deleted successor, and recovery reported the
+/// successor and all later records as missing.
+#[test]
+fn a_deleted_segment_that_a_power_loss_restores_leaves_no_gap() {
+    let (mut log, mut disk) = five(LogConfig::default());
+    log.checkpoint(&mut disk, now(6000)).unwrap();
+    log.delete_records_before(&mut disk, Offset(20)).unwrap();
+    let expected = read_all(&log, &disk);
+    disk.remove(&names::log(&dir(), Offset(10), names::Generation::ORIGINAL)).unwrap();
+
+    let (log, _) = reopen(&mut disk, log.config().clone(), Offset(50));
+    assert_eq!(read_all(&log, &disk), expected);
+}

@@ -260,3 +260,20 @@ fn a_corrupt_batch_does_not_move_the_point_of_truncation() {
     disk.bytes_mut(&file).unwrap()[25] ^= 1;
     assert_eq!(log.prepare_truncation(&mut disk, Offset(8)).unwrap_err().kind(), io::ErrorKind::InvalidData);
 }
+
+/// Regression: a checkpoint counted the entries of the new index, and a power loss restored the old one in its place.
+#[test]
+fn a_checkpoint_waits_until_the_index_of_a_truncated_segment_is_durably_removed() {
+    let (mut log, mut disk) = followed();
+    sync(&mut log, &disk);
+    log.prepare_truncation(&mut disk, Offset(10)).unwrap();
+    sync(&mut log, &disk);
+    log.truncate_to(&mut disk, Offset(10)).unwrap();
+
+    log.checkpoint(&mut disk, now(2000)).unwrap();
+    assert_eq!(log.checkpointed(), Offset(0));
+
+    sync(&mut log, &disk);
+    log.checkpoint(&mut disk, now(2000)).unwrap();
+    assert_eq!(log.checkpointed(), Offset(10));
+}
