@@ -264,20 +264,21 @@ impl Resumption<'_> {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
+    use std::time::Duration;
 
     use super::*;
     use crate::layout::Layout;
     use crate::state::Clock;
-    use crate::{Builder, Settings, Stream};
+    use crate::{Builder, Settings, Stream, Windows};
 
     const TASK: TaskId = TaskId { part: 0, partition: 0 };
     const INPUT: TopicId = 0;
     const TIME: Option<i64> = Some(5000);
 
-    type Application = fn(Stream<String, String>);
-    const COUNT: Application = |input| _ = input.group_by_key().count("counts");
-    const REGROUP: Application = |input| _ = input.group_by(|_, value| value.clone()).count("counts");
-    const SHUFFLE: Application = |input| input.repartition("shuffle", None).to("out");
+    type Application = fn(&Builder, Stream<String, String>);
+    const COUNT: Application = |_, input| _ = input.group_by_key().count("counts");
+    const REGROUP: Application = |_, input| _ = input.group_by(|_, value| value.clone()).count("counts");
+    const SHUFFLE: Application = |_, input| input.repartition("shuffle", None).to("out");
 
     enum Offset {
         Intact,
@@ -293,7 +294,7 @@ mod tests {
         offset: Offset,
     ) -> Result<(Option<i64>, Option<i64>), Fault> {
         let builder = Builder::new();
-        application(builder.stream("input"));
+        application(&builder, builder.stream("input"));
         let graph = &*builder.build().unwrap().0;
         let settings = &Settings::parse(&[("application.id".into(), "app".into())].into()).unwrap();
         let mut layout = Layout::plan(graph, Layout::names(graph, "app"), &vec![Some(1); graph.topics.len()]).unwrap();
@@ -352,5 +353,28 @@ mod tests {
         assert_eq!(resume(COUNT, &["changelog"], Offset::SetTo(100)), Err(Fault::ChangelogLost));
         assert_eq!(resume(REGROUP, &["changelog"], Offset::Deleted), Err(Fault::OffsetsLost));
         assert_eq!(resume(REGROUP, &["changelog", "repartition"], Offset::Intact), Err(Fault::RepartitionLost));
+    }
+
+    /// Regression: no sink writes that topic, so only its reader recorded its id. It was replaced before the reader's
+    /// first commit, and the reports in it were lost without an error.
+    #[test]
+    fn any_task_notices_the_loss_of_the_topic_for_dropped_records() {
+        let reporting: Application = |builder, input| {
+            input.to("out");
+            builder.dropped().to("dropped");
+        };
+        assert_eq!(resume(reporting, &[], Offset::Intact), Ok((Some(100), TIME)));
+        assert_eq!(resume(reporting, &["dropped-repartition"], Offset::Intact), Err(Fault::RepartitionLost));
+    }
+
+    /// Regression: the reader went on without the lost reports, and would have processed records out of time order.
+    #[test]
+    fn a_writer_notices_the_loss_of_its_progress_topic() {
+        let windowed: Application = |_, input| {
+            let windows = Windows::tumbling(Duration::from_secs(1));
+            input.repartition("shuffle", None).group_by_key().windowed_by(windows).count("counts");
+        };
+        assert_eq!(resume(windowed, &[], Offset::Intact), Ok((Some(100), TIME)));
+        assert_eq!(resume(windowed, &["repartition-progress"], Offset::Intact), Err(Fault::RepartitionLost));
     }
 }
