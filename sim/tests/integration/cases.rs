@@ -1,29 +1,70 @@
 //! Cases, and the regression cases in `cases/`: failures that `sim shrink` has reduced.
+//!
+//! Each regression case plants a bug, and names the property that the bug violates. So a case that no longer reaches
+//! its bug fails in a build with planted bugs, instead of passing for ever.
 
 use std::path::{Path, PathBuf};
 
-use highwater_sim::case::{Case, FaultClass};
+use highwater_sim::case::{Case, FaultClass, load};
 use highwater_sim::options::Variation;
 use highwater_sim::report::command;
 use highwater_sim::runner::run_seed;
 use highwater_sim::shrink::shrink;
 
-#[test]
-fn every_case_that_is_kept_does_what_it_says() {
+fn regression_cases() -> Vec<(PathBuf, Case)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("cases");
     let entries = std::fs::read_dir(folder).expect("the cases have a folder");
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.expect("it can be read").path()).collect();
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "case"));
     paths.sort();
     assert!(!paths.is_empty(), "the cases are found");
-    for path in paths {
-        let text = std::fs::read_to_string(&path).expect("a case is text");
-        let case = Case::parse(&text).unwrap_or_else(|broken| panic!("{}, {broken}", path.display()));
-        let violation = case.run(None).violation;
-        let replay = command("replay", path.display());
-        let found = violation.as_ref().map(|violation| violation.property);
-        assert_eq!(found, case.expected(), "{}: {violation:?}\nreplay it with: {replay}", path.display());
+
+    let read = |path: PathBuf| {
+        let case = load(&path, Case::parse).unwrap_or_else(|error| panic!("{error}"));
+        (path, case)
+    };
+    paths.into_iter().map(read).collect()
+}
+
+#[test]
+fn every_regression_case_plants_a_bug_and_names_its_property() {
+    for (path, case) in regression_cases() {
+        assert!(
+            case.variation.plant.is_some() && case.shows.is_some(),
+            "{} needs `--plant NAME` in its options and a `shows` line: see docs/contributing/regressions.md",
+            path.display()
+        );
     }
+}
+
+#[test]
+fn every_regression_case_passes_without_its_bug() {
+    for (path, mut case) in regression_cases() {
+        case.variation.plant = None;
+        let violation = case.run(None).violation;
+        assert!(
+            violation.is_none(),
+            "{violation:?}\nreplay it in an ordinary build with: {}",
+            command("replay", path.display())
+        );
+    }
+}
+
+#[cfg(planted)]
+#[test]
+fn every_regression_case_fails_with_its_bug() {
+    let mut outdated = Vec::new();
+    for (path, case) in regression_cases() {
+        let found = case.run(None).violation.map(|violation| violation.property);
+        if found != case.expected() {
+            outdated.push(format!("{} violates {found:?} instead of {:?}", path.display(), case.expected()));
+        }
+    }
+    assert!(
+        outdated.is_empty(),
+        "{}\nsee \"Repairing a case\" in docs/contributing/regressions.md",
+        outdated.join("\n")
+    );
 }
 
 #[test]

@@ -9,7 +9,7 @@ fn sim(arguments: &[&str]) -> (Option<i32>, String) {
     (output.status.code(), String::from_utf8(output.stdout).unwrap())
 }
 
-const CASE: &str = "cases/last-leader-wiped.case";
+const CASE: &str = "tests/integration/last-leader-wiped.case";
 
 #[test]
 fn a_replay_prints_the_faults_the_end_of_the_run_and_the_verdict() {

@@ -26,7 +26,7 @@ pub fn run(hunt: &Hunt) -> io::Result<ExitCode> {
     let until = hunt.minutes.map(|minutes| Instant::now() + Duration::from_secs_f64(minutes * 60.0));
     let mut table = Table::read()?;
     let is_wanted = |plant: &Bug| match hunt.only.is_empty() {
-        true => !table.has_directed_test(*plant),
+        true => !table.is_left_to_tests(*plant),
         false => hunt.only.contains(plant),
     };
     let mut wanted: Vec<Bug> = Bug::ALL.iter().copied().filter(is_wanted).collect();

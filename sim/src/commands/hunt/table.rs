@@ -90,9 +90,10 @@ impl Table {
         self.rows.iter().find(|row| row.plant == plant)
     }
 
-    /// Whether the page lists a test for a bug, because random seeds expose it too rarely.
-    pub fn has_directed_test(&self, plant: Bug) -> bool {
-        self.after.contains(&format!("\n| `{plant}` |"))
+    /// Whether the page lists a test or a case for a bug that random seeds are not known to find.
+    pub fn is_left_to_tests(&self, plant: Bug) -> bool {
+        let is_found = self.row(plant).is_some_and(|row| row.median.parse::<u64>().is_ok());
+        !is_found && self.after.contains(&format!("\n| `{plant}` |"))
     }
 
     /// The names that no row has in a column.
