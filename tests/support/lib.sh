@@ -3,6 +3,7 @@
 #   build BINARY...            builds them into $BIN with the cargo profile $PROFILE (default dev). If $HIGHWATER is set,
 #                              nothing is built, and $BIN is the directory of that binary
 #   need PROGRAM PACKAGE       installs a Debian package if the program is missing
+#   online COMMAND...          runs a command that downloads packages, also from a suite's network namespace
 #   conda_tool NAME VERSION    puts that version of a program from conda-forge on PATH
 #   python_env                 a virtual environment with the clients of requirements.txt; sets PYTHON
 #   free_port                  prints a TCP port that nobody listens on
@@ -27,12 +28,32 @@ cargo_profile() { (cd "$ROOT" && "${CARGO:-cargo}" "$1" --profile "$PROFILE" "${
 
 build() { [ -n "$PREBUILT" ] || cargo_profile build "${@/#/--bin=}" >&2; }
 
-need() {
-  command -v "$1" > /dev/null && return
+# A suite that .ci/run has given a network namespace has only loopback. $HOST_NETWORK then names the machine's own.
+online() { ${HOST_NETWORK:+nsenter "--net=$HOST_NETWORK"} "$@"; }
+
+# locked NAME COMMAND...: suites run side by side, and may need the same thing at the same time.
+locked() (
+  mkdir -p "$CACHE"
+  exec 9> "$CACHE/$1.lock"
+  flock 9
+  # A server that the command starts must not inherit the lock.
+  "${@:2}" 9>&-
+)
+
+# install_once HOME COMMAND...: runs the command unless it has filled HOME before. `set -e` does not apply to the command.
+install_once() { locked "${1##*/}" install_unless_complete "$@"; }
+install_unless_complete() { [ -e "$1/.complete" ] || { rm -rf "$1" && "${@:2}" >&2 && touch "$1/.complete"; }; }
+
+need() { command -v "$1" > /dev/null || locked apt install_debian "$@"; }
+
+install_debian() {
   local sudo=; [ "$(id -u)" = 0 ] || sudo=sudo
   echo "installing $2 for $1" >&2
-  { $sudo apt-get update -qq && DEBIAN_FRONTEND=noninteractive $sudo apt-get install -y -qq "$2"; } > /dev/null
+  { online $sudo apt-get update -qq && online $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "$2"; } > /dev/null
 }
+
+# conda_install HOME PACKAGE
+conda_install() { install_once "$1" online micromamba create -q -y -p "$1" -c conda-forge "$2"; }
 
 conda_tool() {
   local home=$CACHE/$1-$2
@@ -40,9 +61,7 @@ conda_tool() {
     # The right version from any other source will do.
     [[ $("$1" --version 2> /dev/null) != *"$2"* ]] || return 0
     command -v micromamba > /dev/null || { echo "install $1 $2, or micromamba to fetch it" >&2; return 1; }
-    rm -rf "$home"
-    micromamba create -q -y -p "$home" -c conda-forge "$1==$2" >&2 || return
-    touch "$home/.complete"
+    conda_install "$home" "$1==$2" || return
   fi
   PATH=$home/bin:$PATH
 }
@@ -53,35 +72,35 @@ cached() { echo "$CACHE/$1-$(sha256sum "$2" | head -c 16)"; }
 # maven_classpath NAME POM: fetches the dependencies of the POM once, and prints their class path.
 maven_classpath() {
   local home; home=$(cached "$1" "$2")
-  if [ ! -e "$home/.complete" ]; then
-    need mvn maven
-    mvn -q -B -f "$2" dependency:copy-dependencies -DoutputDirectory="$home" >&2 || return
-    touch "$home/.complete"
-  fi
-  echo "$home/*"
+  install_once "$home" maven -f "$2" dependency:copy-dependencies -DoutputDirectory="$home" && echo "$home/*"
 }
+
+# Maven's local repository is not safe for two processes.
+maven() { need mvn maven && locked maven online mvn -q -B "$@"; }
 
 # node_modules NAME PACKAGE_JSON: installs the dependencies once, and prints their directory.
 node_modules() {
   local home; home=$(cached "$1" "$2")
-  if [ ! -e "$home/.complete" ]; then
-    need npm npm
-    mkdir -p "$home"
-    cp "$2" "$home"
-    npm install --prefix "$home" --no-package-lock --no-audit --no-fund --silent >&2 || return
-    touch "$home/.complete"
-  fi
-  echo "$home/node_modules"
+  install_once "$home" install_npm "$home" "$2" && echo "$home/node_modules"
+}
+
+install_npm() {
+  need npm npm && install -D -m 644 "$2" "$1/package.json" &&
+    online npm install --prefix "$1" --no-package-lock --no-audit --no-fund --silent
+}
+
+# virtual_env HOME PIP_ARGUMENT...: creates a virtual environment once.
+virtual_env() { install_once "$1" install_pip "$@"; }
+
+install_pip() {
+  { python3 -c 'import venv, ensurepip' 2> /dev/null || need python3-venv python3-venv; } && python3 -m venv "$1" &&
+    online "$1/bin/python" -m pip install -q --disable-pip-version-check "${@:2}"
 }
 
 python_env() {
   local home; home=$(cached python "$SUPPORT/requirements.txt")
   PYTHON=$home/bin/python
-  [ -e "$home/.complete" ] && return
-  python3 -c 'import venv, ensurepip' 2> /dev/null || need python3-venv python3-venv
-  python3 -m venv --clear "$home"
-  "$PYTHON" -m pip install -q -r "$SUPPORT/requirements.txt" >&2
-  touch "$home/.complete"
+  virtual_env "$home" -r "$SUPPORT/requirements.txt"
 }
 
 free_port() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'; }

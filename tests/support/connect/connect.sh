@@ -21,27 +21,24 @@ servers_python() {
   home=$(cached connect-python "$requirements")
   export HIGHWATER PYTHON=$home/bin/python PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=$SUPPORT:$SUPPORT/connect
   export AWS_EC2_METADATA_DISABLED=true
-  [ ! -e "$home/.complete" ] || return 0
-  python3 -c 'import venv, ensurepip' 2> /dev/null || need python3-venv python3-venv
-  python3 -m venv --clear "$home"
-  "$PYTHON" -m pip install -q --disable-pip-version-check -r "$requirements" >&2
-  touch "$home/.complete"
+  virtual_env "$home" -r "$requirements"
 }
 
 need_java_connect() {
   local home
   home=$(cached "connect-java-$DEBEZIUM_VERSION" <(cat "$SUPPORT"/connect/*pom.xml))
   export CONNECT_CLASSPATH="$home/libs/*" DEBEZIUM=$home/plugins/debezium-connector-postgres
-  [ ! -e "$home/.complete" ] || return 0
-  need mvn maven
-  mkdir -p "$home/plugins"
-  mvn -q -B -f "$SUPPORT/connect/pom.xml" dependency:copy-dependencies -DoutputDirectory="$home/libs" >&2
-  mvn -q -B -f "$SUPPORT/connect/pom.xml" dependency:copy -DoutputDirectory="$home" \
-    -Dartifact="io.debezium:debezium-connector-postgres:$DEBEZIUM_VERSION:tar.gz:plugin" >&2
-  tar -xzf "$home"/debezium-*.tar.gz -C "$home/plugins"
-  mvn -q -B -f "$SUPPORT/connect/binlog-pom.xml" dependency:copy-dependencies -Ddebezium.version="$DEBEZIUM_VERSION" \
-    -DoutputDirectory="$home/plugins/debezium-connector-binlog" >&2
-  touch "$home/.complete"
+  install_once "$home" install_java_connect "$home"
+}
+
+install_java_connect() {
+  mkdir -p "$1/plugins" &&
+    maven -f "$SUPPORT/connect/pom.xml" dependency:copy-dependencies -DoutputDirectory="$1/libs" &&
+    maven -f "$SUPPORT/connect/pom.xml" dependency:copy -DoutputDirectory="$1" \
+      -Dartifact="io.debezium:debezium-connector-postgres:$DEBEZIUM_VERSION:tar.gz:plugin" &&
+    tar -xzf "$1"/debezium-*.tar.gz -C "$1/plugins" &&
+    maven -f "$SUPPORT/connect/binlog-pom.xml" dependency:copy-dependencies -Ddebezium.version="$DEBEZIUM_VERSION" \
+      -DoutputDirectory="$1/plugins/debezium-connector-binlog"
 }
 
 need_postgres() {
@@ -63,10 +60,11 @@ need_mariadb() {
 
 # need_from_conda VARIABLE PROGRAM PACKAGE: sets the variable to the program, unless it names one already.
 need_from_conda() {
-  export "$1=${!1:-$CACHE/$3/bin/$2}"
-  [ ! -x "${!1}" ] || return 0
-  command -v micromamba > /dev/null || { echo "install micromamba, or set $1 to the program $2" >&2; return 1; }
-  micromamba create -q -y -p "$CACHE/$3" -c conda-forge "$3" >&2
+  [ ! -x "${!1:-}" ] || { export "${1?}"; return; }
+  export "$1=$CACHE/$3/bin/$2"
+  [ -e "$CACHE/$3/.complete" ] || command -v micromamba > /dev/null ||
+    { echo "install micromamba, or set $1 to the program $2" >&2; return 1; }
+  conda_install "$CACHE/$3" "$3"
 }
 
 need_minio() {

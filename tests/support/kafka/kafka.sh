@@ -16,7 +16,7 @@ kafka_jars() {
   KAFKA_CLASSPATH="$libs/*"
   cmp -s "$KAFKA_HOME/pom.xml" "$libs/.complete" && return
   mkdir -p "$libs"
-  mvn -q -B -f "$KAFKA_HOME/pom.xml" -Dkafka.version="$KAFKA_VERSION" dependency:copy-dependencies -DoutputDirectory="$libs" >&2
+  maven -f "$KAFKA_HOME/pom.xml" -Dkafka.version="$KAFKA_VERSION" dependency:copy-dependencies -DoutputDirectory="$libs" >&2
   cp "$KAFKA_HOME/pom.xml" "$libs/.complete"
 }
 
