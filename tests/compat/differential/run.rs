@@ -75,7 +75,8 @@ impl<B: Brokers, W: io::Write> Run<'_, B, W> {
         let mut steps = Vec::new();
         while let Some(step) = next(&model, u32::try_from(steps.len()).expect("sequences are short")) {
             let in_step = |error: io::Error| io::Error::new(error.kind(), format!("{error}, {how}, at {step:?}"));
-            let outcome = self.brokers.play(&step).map_err(in_step)?;
+            let mut outcome = self.brokers.play(&step).map_err(in_step)?;
+            model.transactional.mark_after_resent_batch(&step.request, &mut outcome.differences);
             steps.push(step.clone());
             self.findings.requests += 1;
             self.findings.coverage.add(step.api(), step.version, &outcome.kafka);
@@ -124,7 +125,8 @@ impl<B: Brokers, W: io::Write> Run<'_, B, W> {
     }
 }
 
-fn learn(model: &mut Model, step: &Step, outcome: &Outcome, ids: &Ids) {
+/// Updates the model with what a step has done.
+pub fn learn(model: &mut Model, step: &Step, outcome: &Outcome, ids: &Ids) {
     model.learn_ends(&outcome.ends);
     if let Answer::Response(response) = &outcome.kafka {
         model.learn(step, response, ids);

@@ -1,6 +1,8 @@
 //! Sequences of transactions: a few producers of both protocols, whose requests come in any order and now and then with another epoch.
 
-use std::collections::BTreeMap;
+pub mod resent_batch;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use highwater_wire::add_partitions_to_txn::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
@@ -15,6 +17,7 @@ use highwater_wire::txn_offset_commit::{TxnOffsetCommitRequestPartition, TxnOffs
 use highwater_wire::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
 use highwater_wire::*;
 
+use crate::compare::Difference;
 use crate::dice::Dice;
 use crate::ids::{Ids, Who};
 use crate::model::Model;
@@ -28,6 +31,9 @@ const GROUP: &str = "copiers";
 /// The length of the longest id. With the number of its sequence it is as long as a string may be.
 const LONG_ID_BYTES: usize = i16::MAX as usize - 6;
 
+/// Where a path begins that is about the batch that follows a resent one. See [`resent_batch`].
+const AFTER_A_RESENT_BATCH: &str = "(after a resent batch)";
+
 /// What Kafka has told the producers, by their transactional ids.
 #[derive(Debug, Default)]
 pub struct Producers(BTreeMap<String, Producer>);
@@ -38,6 +44,8 @@ struct Producer {
     epoch: i16,
     /// The next sequence of each partition.
     sequences: BTreeMap<i32, i32>,
+    /// The partitions for which Kafka has rejected a batch below the next sequence, since it last accepted one.
+    resent: BTreeSet<i32>,
 }
 
 /// One request in the making.
@@ -74,7 +82,7 @@ impl Producers {
             1..5 => draw.add_partitions(),
             5..11 => draw.produce(),
             11 => draw.add_offsets(),
-            12..14 => draw.commit_offsets(model, number),
+            12..14 => draw.commit_offsets(model),
             14..18 => draw.end(),
             18 if is_known && draw.dice.once_in(3) => draw.abort_by_hand(&self.0[&draw.id]),
             18..22 => draw.read(),
@@ -99,20 +107,65 @@ impl Producers {
             _ => return,
         };
         if let Some(&name) = ids.producers.name(Who::Kafka, &producer_id) {
-            self.0.insert(id.clone(), Producer { id: name, epoch, sequences: BTreeMap::new() });
+            self.0.insert(id.clone(), Producer { id: name, epoch, ..Producer::default() });
         }
     }
 
     fn learn_sequence(&mut self, request: &ProduceRequest, response: &ProduceResponse) {
-        if let Some(producer) = request.transactional_id.as_ref().and_then(|id| self.0.get_mut(id))
-            && response.responses[0].partition_responses[0].error_code == 0
-            && let PartitionProduceData { index, records: Records::Inline(batch) } =
-                &request.topic_data[0].partition_data[0]
-            && let Ok(header) = BatchHeader::parse(batch)
-        {
-            producer.sequences.insert(*index, header.last_sequence() + 1);
+        let Some((id, index, header)) = transactional_batch(request) else { return };
+        let Some(producer) = self.0.get_mut(id) else { return };
+        if response.responses[0].partition_responses[0].error_code == 0 {
+            producer.sequences.insert(index, header.last_sequence() + 1);
+            producer.resent.remove(&index);
+        } else if header.base_sequence < producer.next_sequence(index) {
+            producer.resent.insert(index);
         }
     }
+
+    /// Marks the differences of a batch that has the right sequence and follows a resent one, so that a line of
+    /// `differences.txt` can explain them and no other.
+    pub fn mark_after_resent_batch(&self, request: &AnyRequest, differences: &mut [Difference]) {
+        let AnyRequest::Produce(request) = request else { return };
+        let Some((id, index, header)) = transactional_batch(request) else { return };
+        let Some(producer) = self.0.get(id) else { return };
+        if !producer.resent.contains(&index) || header.base_sequence != producer.next_sequence(index) {
+            return;
+        }
+
+        for difference in differences.iter_mut().filter(|it| it.kafka == "OUT_OF_ORDER_SEQUENCE_NUMBER") {
+            difference.path = format!("{AFTER_A_RESENT_BATCH}.{}", difference.path);
+        }
+    }
+}
+
+impl Producer {
+    fn next_sequence(&self, index: i32) -> i32 {
+        self.sequences.get(&index).copied().unwrap_or(0)
+    }
+
+    /// Writes one record to a partition.
+    fn produce(&self, transactional_id: &str, index: i32, sequence: i32) -> AnyRequest {
+        let mut batch = BatchBuilder::new(Compression::None).producer(self.id, self.epoch, sequence).transactional();
+        batch.push(&Record { timestamp: 1_600_000_000_000, value: Some("entry".into()), ..Record::default() });
+        let partition_data = vec![PartitionProduceData { index, records: batch.build().into() }];
+        let topic_data = vec![TopicProduceData { name: TOPIC.to_owned(), partition_data, ..Default::default() }];
+        let request = ProduceRequest {
+            transactional_id: Some(transactional_id.to_owned()),
+            acks: -1,
+            timeout_ms: 5_000,
+            topic_data,
+            ..Default::default()
+        };
+        request.into()
+    }
+}
+
+/// The transactional id of a request, and the partition and header of its first batch.
+fn transactional_batch(request: &ProduceRequest) -> Option<(&String, i32, BatchHeader)> {
+    let id = request.transactional_id.as_ref()?;
+    let data = request.topic_data.first()?.partition_data.first()?;
+    let Records::Inline(batch) = &data.records else { return None };
+    Some((id, data.index, BatchHeader::parse(batch).ok()?))
 }
 
 impl Draw<'_> {
@@ -158,21 +211,8 @@ impl Draw<'_> {
     fn produce(&mut self) -> (AnyRequest, i16) {
         let index = self.partition();
         let slip = if self.dice.once_in(8) { self.dice.pick(&[-1, 1]) } else { 0 };
-        let sequence = (self.producer.sequences.get(&index).unwrap_or(&0) + slip).max(0);
-        let mut batch = BatchBuilder::new(Compression::None)
-            .producer(self.producer.id, self.producer.epoch, sequence)
-            .transactional();
-        batch.push(&Record { timestamp: 1_600_000_000_000, value: Some("entry".into()), ..Record::default() });
-        let partition_data = vec![PartitionProduceData { index, records: batch.build().into() }];
-        let topic_data = vec![TopicProduceData { name: TOPIC.to_owned(), partition_data, ..Default::default() }];
-        let request = ProduceRequest {
-            transactional_id: Some(self.id.clone()),
-            acks: -1,
-            timeout_ms: 5_000,
-            topic_data,
-            ..Default::default()
-        };
-        (request.into(), if self.bumps { 12 } else { self.version(8, 11) })
+        let sequence = (self.producer.next_sequence(index) + slip).max(0);
+        (self.producer.produce(&self.id, index, sequence), if self.bumps { 12 } else { self.version(8, 11) })
     }
 
     fn add_offsets(&mut self) -> (AnyRequest, i16) {
@@ -183,10 +223,10 @@ impl Draw<'_> {
         )
     }
 
-    fn commit_offsets(&mut self, model: &Model, number: u32) -> (AnyRequest, i16) {
+    fn commit_offsets(&mut self, model: &Model) -> (AnyRequest, i16) {
         let (transactional_id, producer_id, producer_epoch) = self.who();
-        let version = if self.bumps { 5 + (number % 2) as i16 } else { self.version(0, 4) };
-        let topic_id = match number % 15 {
+        let version = if self.bumps { self.version(5, 6) } else { self.version(0, 4) };
+        let topic_id = match self.dice.below(15) {
             0 => Uuid::ZERO,
             1 => Uuid(0xdead_beef),
             _ => model.topics.get(TOPIC).and_then(|topic| topic.id).unwrap_or_default(),
