@@ -7,9 +7,11 @@ SET lasts until its end. A line may end with one of these comments:
     -- error                    both must have an error, with any SQLSTATE
     -- digits                   numbers must agree in 12 digits, and not in their text
     -- types                    as `digits`, and the types of the columns may differ
-    -- differs: REASON          a difference that the manual lists; we must have another result
+    -- differs: REASON => a|b   a difference that the manual lists; we must have these rows, and PostgreSQL must not
     -- rows: a|b;c|d            PostgreSQL cannot run it, and we must have these rows
     -- parameters: ["1", null]  it is prepared, and the inferred types are compared too
+
+In stated rows, `...` stands for any text.
 """
 
 import json
@@ -98,6 +100,13 @@ def has_close_rows(found: Table, expected: Table) -> bool:
     return all(all(map(is_close, ours, theirs)) for ours, theirs in zip(found.rows, expected.rows, strict=True))
 
 
+def has_rows(result: Table | Failure, stated: str) -> bool:
+    if isinstance(result, Failure):
+        return False
+    text = ";".join("|".join(value or "" for value in row) for row in result.rows)
+    return bool(re.fullmatch(".*".join(map(re.escape, stated.split("..."))), text, re.DOTALL))
+
+
 def is_accepted(found: Table | Failure, expected: Table | Failure, mark: str | None, detail: str) -> bool:
     match mark, found, expected:
         case ("refused", Failure(), Table()) | ("error", Failure(), Failure()):
@@ -107,9 +116,10 @@ def is_accepted(found: Table | Failure, expected: Table | Failure, mark: str | N
         case "types", Table(), Table():
             return has_close_rows(found, expected)
         case "differs", Table(), _:
-            return found != expected
+            _reason, has_answer, answer = detail.partition(" =>")
+            return bool(has_answer) and has_rows(found, answer.strip()) and not has_rows(expected, answer.strip())
         case "rows", Table(), _:
-            return ";".join("|".join(value or "" for value in row) for row in found.rows) == detail
+            return has_rows(found, detail)
         case None | "parameters", _, _:
             return found == expected
     return False

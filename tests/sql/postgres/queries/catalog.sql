@@ -40,7 +40,7 @@ SELECT enumlabel::text FROM pg_enum UNION SELECT name FROM buyers
 WITH pg_enum AS (SELECT 1 AS n) SELECT n FROM pg_enum WHERE n = 1
 SELECT enumlabel FROM pg_enum WHERE enumtypid = $1 AND enumsortorder > $2::int -- parameters: ["1", "2"]
 SELECT missing FROM pg_enum
-SELECT 1 FROM pg_enum WHERE missing -- differs: conditions on an empty system table are not checked
+SELECT 1 FROM pg_enum WHERE missing -- differs: conditions on an empty system table are not checked =>
 SELECT CASE WHEN t.typtype = 'd' THEN (SELECT max(id) FROM sales) WHEN t.typtype = 'b' THEN (SELECT min(id) FROM sales) END AS n FROM pg_type t WHERE t.oid = 23
 
 -- Names of objects.

@@ -23,7 +23,7 @@ select 0.1 + 0.2, 0.1::float + 0.2, 10 / 3.0, 20 / 3.0, -20 / 3.0
 select amount / 7, 1 / amount, amount / 3 * 100, (amount / 3) * (amount / 7), amount / 3 / 7 from sales -- digits
 select big * 1.5, big / 2.0, big::numeric * 10 from events -- digits
 select 1 / 3000000000000.0 -- digits
-select 1e-10 / 3 -- differs: a quotient has 16 places
+select 1e-10 / 3 -- differs: a quotient has 16 places => 0.0000000000333333
 select round(100.0 * qty / 7, 2), round(amount / 3, 4), round(qty::numeric / 7 * 100, 1) from sales
 select 99999999999999999999999999999999999999 + 1 -- refused
 select 1e100 -- refused
@@ -34,7 +34,7 @@ select 1.5::real + 1::real, 1.5::real * 2, 0.1::real = 0.1, 0.1::real::float8, '
 select -score * 0 = 0, round(-score / 10) < 0, round(-score / 10) in (0, 7, 8, 9) from sales
 select count(*) from sales group by round((score - 1) / 10)
 select score % 2 from sales
-select coalesce(amount, 0) from sales -- differs: one scale for all rows
+select coalesce(amount, 0) from sales -- differs: one scale for all rows => -3.60;0.00;10.75;5.50;99.99
 -- Casts
 select 2.5::int, -2.5::int, 2.5::float::int, 3.5::float::int, 0.49::int2, ' 12 '::int
 select amount::int, score::int, score::bigint, amount::float, amount::real, amount::numeric(5, 1), qty::numeric(4, 2), amount::numeric from sales

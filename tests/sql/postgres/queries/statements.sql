@@ -49,8 +49,8 @@ select try_cast('a' as int) -- error
 select lag(id) ignore nulls over () from sales -- error
 select abs(distinct id) from sales
 select abs(id) over () from sales
-explain select count(*) from sales -- differs: the plan is DataFusion's
-explain analyze select count(*) from sales -- differs: the plan is DataFusion's
+explain select count(*) from sales -- differs: the plan is DataFusion's => ...AggregateExec...
+explain analyze select count(*) from sales -- differs: the plan is DataFusion's => ...AggregateExec...output_rows=1...
 explain (format json) select 1 -- refused
 -- Order and limits
 select -id as id from sales order by id

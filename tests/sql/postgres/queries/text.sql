@@ -72,7 +72,7 @@ select regexp_replace('abc', 'b*', 'X', 'g'), regexp_replace(note, '', '-', 'g')
 select regexp_replace('Mrs X', 'Mr|Mrs', ''), regexp_replace('<a><b>', '<.*?>', '')
 select substring('1.5' from '\d+|\d+\.\d+') -- refused
 select substring('ab12c' from '.*?(\d+)') -- refused
-select substring('abc' from 'a?(?:abc)?') -- differs: the first match is not the longest
+select substring('abc' from 'a?(?:abc)?') -- differs: the first match is not the longest => a
 select regexp_replace('a b', 'a b', '', 'x') -- refused
 select regexp_match(mail, '(\w+)@(z)?'), regexp_match(mail, 'ORG', 'i'), (regexp_match(mail, '@(.*)'))[1] from buyers
 select regexp_match('a', 'a', 'g')
@@ -85,7 +85,7 @@ select name like 'a\' from buyers
 select E'a\nb' like 'a%b', note ilike 'GRÖ_E%', note like null, note like '%', note not like '%', note ilike '' from events
 select t, t like '%\\', t like '\\%', t like '%\\%%', t like 'a\%%', t like '%\%', t ilike '%\\%' from unnest(array['a\', '\a', 'a%b', 'a%', '\%']) t
 select mail like any(array['a%', 'b%']), mail ~ any(array['^c']) from buyers
-select name ~ '^' || 'a' from buyers -- differs: || takes precedence over ~
+select name ~ '^' || 'a' from buyers -- differs: || takes precedence over ~ => f;f;t
 select name || 'x' like '%x', -buyer || 'a', 'a' || buyer + 1 from buyers
 select t, p, regexp_match(t, p), regexp_replace(t, p, '<\&>', 'g') from unnest(array['https://www.a.org/x/y?q=1&r=2', 'a1 b22  c', '', 'Ab_ä-9.5']) t, unnest(array['^https?://(?:www\.)?([^/]+)/.*$', '[?&]q=([^&#]*)', '(\w+)\s*(\d*)', '[^[:alnum:] ]', '(^|\s)(.)', '\m.', '(\d+(\.\d+)?)', '(a|b)+', '[\d.]{2,}', '.{0}', '$', '(.*)(\d+)', '\W', '[a\-z]', '(|a)', '[[:punct:]]', ' #']) p
 
