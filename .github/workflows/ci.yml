@@ -20,10 +20,13 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # The gate, which has no argument, for each change; the long tier and the advisories once a week.
-        argument: ${{ fromJSON(github.event_name == 'schedule' && '["--long", "advisories"]' || '[""]') }}
+        # The gate, which has no argument, for each change; the shards of the long tier and the advisories once a week.
+        argument: >-
+          ${{ fromJSON(github.event_name == 'schedule'
+            && '["--long --shard 1/3", "--long --shard 2/3", "--long --shard 3/3", "advisories"]'
+            || '[""]') }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
+    timeout-minutes: 240
     steps:
       - uses: actions/checkout@v4
         with:
