@@ -6,8 +6,8 @@ import tempfile
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+from harness import wait_for
 from script import SINK, SOURCE, VALIDATE
-from servers import wait_for
 
 HTTP_CLASS = "io.aiven.kafka.connect.http.HttpSinkConnector"
 SECRET = "Bearer correct-horse"

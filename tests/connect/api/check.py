@@ -5,8 +5,9 @@ from concurrent.futures import ThreadPoolExecutor
 import additions
 import clients
 import compare
+from harness import Broker
 from script import Script
-from servers import Broker, JavaWorker, Worker
+from servers import JavaWorker, Worker
 
 SETTINGS = {"offset.flush.interval.ms": 200}
 SHORT_LIVED_JVM = ("-Xmx512M", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")

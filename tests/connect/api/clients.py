@@ -5,10 +5,10 @@ import subprocess
 import sys
 from pathlib import Path
 
+from harness import wait_for
 from kafka_connect import KafkaConnect
 from kafka_connect_api.kafka_connect_api import Api, Cluster, Connector
 from script import SOURCE, SOURCE_CLASS
-from servers import wait_for
 
 
 def kafka_connect_py_manages_a_connector(worker):

@@ -3,7 +3,8 @@
 import time
 
 import confluent_kafka
-from servers import Broker, JavaWorker, Worker, consume, wait_for
+from harness import Broker, wait_for
+from servers import JavaWorker, Worker, consume
 
 CONNECT = "org.apache.kafka.connect."
 START_MS = int(time.time() * 1000) - 60_000

@@ -16,8 +16,8 @@ from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSe
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory, text_format
-from ports import free_ports
-from servers import Broker, Worker, consume, produce, wait_for, wait_for_messages
+from harness import Broker, free_ports, wait_for
+from servers import Worker, consume, produce, wait_for_messages
 
 CLASSES = {"avro": "io.confluent.connect.avro.AvroConverter", "json": "io.confluent.connect.json.JsonSchemaConverter",
            "protobuf": "io.confluent.connect.protobuf.ProtobufConverter"}

@@ -6,7 +6,8 @@ import re
 
 import fastavro
 import requests
-from servers import Broker, Worker, consume, wait_for_messages
+from harness import Broker
+from servers import Worker, consume, wait_for_messages
 
 DATAGEN = {"connector.class": "io.confluent.kafka.connect.datagen.DatagenConnector", "max.interval": 0,
            "random.seed": 7, "key.converter": "org.apache.kafka.connect.storage.StringConverter"}

@@ -10,8 +10,9 @@ import requests
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 from databases import OpenSearch
+from harness import Broker, wait_for
 from proxy import BODY_BYTES_MAX, Proxy
-from servers import Broker, Worker, produce, wait_for, wait_for_messages
+from servers import Worker, produce, wait_for_messages
 
 AIVEN = {"connector.class": "io.aiven.kafka.connect.opensearch.OpensearchSinkConnector"}
 WORKER = {"session.timeout.ms": 6000, "heartbeat.interval.ms": 1000}

@@ -6,7 +6,8 @@ import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import NamedTuple
 
-from servers import Broker, Worker, produce, wait_for, wait_for_messages
+from harness import Broker, wait_for
+from servers import Worker, produce, wait_for_messages
 
 SCHEMA = {"type": "struct", "fields": [{"field": "n", "type": "int32"}]}
 

@@ -14,9 +14,10 @@ from operator import methodcaller
 from binlog_run import BinlogRun
 from confluent_kafka.admin import AdminClient, NewTopic
 from databases import BinlogMariaDb, MySql
+from harness import Broker
 from postgres_run import PostgresRun
 from replication import Run
-from servers import Broker, PgBouncer, Postgres, Worker
+from servers import PgBouncer, Postgres, Worker
 from values import DEFINITIONS
 
 GROUP_SIZE = 10

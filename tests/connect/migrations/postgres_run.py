@@ -1,9 +1,10 @@
 """A run whose source is PostgreSQL. The application connects through the pooler."""
 
 import psycopg
+from harness import wait_for
 from replication import Run, first_difference
 from scenario import PARTITIONS_MAX, Scenario
-from servers import PgBouncer, Postgres, Worker, wait_for
+from servers import PgBouncer, Postgres, Worker
 from values import DEFINITIONS, comparable
 
 RELATIONS = ["t", "p", *(f"p{index}" for index in range(PARTITIONS_MAX))]

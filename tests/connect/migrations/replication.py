@@ -6,8 +6,9 @@ from random import Random
 
 import psycopg
 import pymysql
+from harness import wait_for
 from scenario import STEPS, Column
-from servers import PgBouncer, Worker, wait_for
+from servers import PgBouncer, Worker
 
 
 class Run:

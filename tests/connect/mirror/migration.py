@@ -3,7 +3,6 @@
 import json
 import os
 import re
-import signal
 import subprocess
 import textwrap
 import threading
@@ -13,7 +12,8 @@ from pathlib import Path
 
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions, NewTopic
-from servers import Broker, Worker, consume, produce, wait_for, wait_for_messages
+from harness import Broker, wait_for
+from servers import Worker, consume, produce, wait_for_messages
 
 KAFKA = os.environ["KAFKA"]
 PAGE = Path(__file__).resolve().parents[3] / "docs/connect/migrating.md"
@@ -154,11 +154,11 @@ def kill_during_a_transaction(worker, broker):
         return ends(keys | {"isolation.level": "read_uncommitted"}) - ends(keys)
 
     def is_caught():
-        worker.process.send_signal(signal.SIGSTOP)
+        worker.pause()
         # A commit that was sent already would end the transaction after all.
         if uncommitted() > 0 and (time.sleep(1) or (count := uncommitted()) > 0):
             return count
-        worker.process.send_signal(signal.SIGCONT)
+        worker.resume()
         return 0
 
     count = wait_for("open transaction", is_caught, 120)

@@ -9,8 +9,8 @@ import struct
 
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from ports import free_ports
-from servers import Server, Worker, produce, wait_for, wait_for_messages
+from harness import Cluster, free_ports, wait_for
+from servers import Worker, produce, wait_for_messages
 
 KAFKA, STORES = os.environ["KAFKA"], os.environ["STORES"]
 PACKAGE = "org.apache.kafka.connect"
@@ -20,28 +20,6 @@ def stores(folder):
     return {"ssl.truststore.location": f"{folder}/truststore.jks", "ssl.truststore.password": "trustsecret",
             "ssl.keystore.location": f"{folder}/keystore.jks", "ssl.keystore.password": "storesecret",
             "ssl.key.password": "keysecret"}
-
-
-class Node(Server):
-    """A broker of a cluster, with a second listener for mutual TLS."""
-
-    def __init__(self, number, internal_ports):
-        super().__init__()
-        self.bootstrap, self.secure = f"127.0.0.1:{self.port}", f"127.0.0.1:{free_ports(1)[0]}"
-        voters = ",".join(f"{voter}@127.0.0.1:{port}" for voter, port in enumerate(internal_ports, 1))
-        internal = f"127.0.0.1:{internal_ports[number - 1]}"
-        self.settings = [f"node.id={number}", f"controller.quorum.voters={voters}", "ssl.client.auth=required",
-                         f"listeners=PLAINTEXT://{self.bootstrap},SSL://{self.secure},INTERNAL://{internal}",
-                         "http.listeners=", "metrics.listener=",
-                         *(f"{key}={value}" for key, value in stores(STORES).items())]
-
-    def command(self):
-        flags = [flag for setting in self.settings for flag in ("--set", setting)]
-        return [os.environ["HIGHWATER"], "serve", "--data", "data", *flags]
-
-    def is_ready(self):
-        """No node serves before all have started."""
-        return True
 
 
 def connectors(worker, target):
@@ -104,22 +82,17 @@ def a_source_that_goes_away_is_named_in_the_status(worker):
 
 
 def main():
-    ports = free_ports(3)
-    with Node(1, ports) as node, Node(2, ports), Node(3, ports):
-        wait_for("three brokers", lambda: broker_count(node) == 3)
-        with Worker(node.bootstrap) as worker:
-            for store in ("keystore.jks", "truststore.jks"):
-                shutil.copy(f"{STORES}/{store}", worker.dir)
-            source, checkpoint = connectors(worker, node.secure)
-            records_and_checkpoints_arrive(node, worker, source, checkpoint)
-            mistakes_are_named_in_the_status(worker, source)
-            a_source_that_goes_away_is_named_in_the_status(worker)
+    tls = [f"{key}={value}" for key, value in stores(STORES).items()]
+    cluster = Cluster(*tls, "ssl.client.auth=required", "http.listeners=", "metrics.listener=")
+    secure_addresses = [broker.add_listener("SSL") for broker in cluster]
+    with cluster, Worker(cluster[1].bootstrap) as worker:
+        for store in ("keystore.jks", "truststore.jks"):
+            shutil.copy(f"{STORES}/{store}", worker.dir)
+        source, checkpoint = connectors(worker, secure_addresses[0])
+        records_and_checkpoints_arrive(cluster[1], worker, source, checkpoint)
+        mistakes_are_named_in_the_status(worker, source)
+        a_source_that_goes_away_is_named_in_the_status(worker)
     print("mirror: the pasted configurations run with TLS and JKS stores")
-
-
-def broker_count(node):
-    admin = AdminClient({"bootstrap.servers": node.bootstrap, "log_level": 0})
-    return len(admin.list_topics(timeout=60).brokers)
 
 
 if __name__ == "__main__":

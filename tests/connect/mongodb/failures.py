@@ -2,7 +2,7 @@
 
 import confluent_kafka
 from databases import MongoDb
-from servers import wait_for
+from harness import wait_for
 from setting import ids, tolerant
 
 

@@ -6,7 +6,8 @@ import traceback
 import documents
 import failures
 from databases import MongoDb
-from servers import Broker, Worker
+from harness import Broker
+from servers import Worker
 from setting import Setting, create_certificates
 
 

@@ -4,7 +4,8 @@ import json
 import subprocess
 from urllib.parse import quote
 
-from servers import consume, produce, wait_for
+from harness import wait_for
+from servers import consume, produce
 
 PASSWORD = "p@ss/hunter2"
 PACKAGE = "com.mongodb.kafka.connect.sink"

@@ -4,8 +4,9 @@ import charsets
 import debezium
 import statements
 from databases import BinlogMariaDb, MySql
+from harness import Broker
 from recording import record
-from servers import Broker, JavaWorker, Worker
+from servers import JavaWorker, Worker
 
 FLAGS = ["--sql-mode=", "--default-time-zone=+00:00"]
 JAVA_FLAGS = ["-Xmx1G", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]

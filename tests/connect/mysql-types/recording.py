@@ -3,7 +3,8 @@
 import json
 from contextlib import contextmanager
 
-from servers import consume, wait_for
+from harness import wait_for
+from servers import consume
 from tables import create, insert, tables
 
 JSON = "org.apache.kafka.connect.json.JsonConverter"

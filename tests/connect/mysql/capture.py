@@ -8,7 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 from databases import BinlogMariaDb
-from servers import consume, wait_for
+from harness import wait_for
+from servers import consume
 
 WORKER = {"key.converter.schemas.enable": "false", "value.converter.schemas.enable": "false",
           "offset.storage.partitions": 1, "status.storage.partitions": 1, "session.timeout.ms": 6000,

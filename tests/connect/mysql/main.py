@@ -11,7 +11,8 @@ import snapshot
 import stream
 from capture import WORKER, Capture
 from databases import BinlogMariaDb, MySql
-from servers import Broker, Worker
+from harness import Broker
+from servers import Worker
 
 CHECKS = [*stream.CHECKS, *snapshot.CHECKS, *operation.CHECKS, *divergence.CHECKS]
 

@@ -1,7 +1,6 @@
 """Wrong settings, outages, failover, and the takeover from Debezium."""
 
 import shutil
-import signal
 
 from capture import WORKER
 from confluent_kafka.admin import AdminClient, NewTopic
@@ -74,7 +73,7 @@ def a_frozen_and_then_killed_server_is_resumed(it):
     it.start({"connect.keep.alive.interval.ms": 2000})
     it.fill("items", [1])
     it.expect("c1")
-    it.server.process.send_signal(signal.SIGSTOP)
+    it.server.pause()
     try:
         it.wait("timeout", lambda: "no heartbeat" in it.status())
     finally:

@@ -2,7 +2,6 @@
 
 import json
 import os
-import signal
 import subprocess
 
 
@@ -70,12 +69,12 @@ def a_partly_read_table_may_be_migrated(it):
 def a_stalled_snapshot_releases_its_locks(it):
     it.fill("items", range(30_000))
     it.start()
-    it.worker.process.send_signal(signal.SIGSTOP)
+    it.worker.pause()
     try:
         assert it.sql("SELECT 1 FROM information_schema.innodb_trx"), "the slice has ended too early"
         it.sql("SET lock_wait_timeout = 90", "ALTER TABLE items ADD extra int")
     finally:
-        it.worker.process.send_signal(signal.SIGCONT)
+        it.worker.resume()
     it.catch_up()
     it.expect_exact_history()
 

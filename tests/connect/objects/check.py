@@ -21,7 +21,8 @@ import duckdb
 import fastavro
 import pyarrow.parquet
 from confluent_kafka.admin import AdminClient, NewTopic
-from servers import Broker, Minio, Worker, produce, wait_for, wait_for_messages
+from harness import Broker, wait_for
+from servers import Minio, Worker, produce, wait_for_messages
 from stores import LEDGER, Bucket, Folder, json_lines
 
 FORMATS = {"json": "io.confluent.connect.s3.format.json.JsonFormat",

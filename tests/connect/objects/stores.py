@@ -2,7 +2,7 @@
 
 import json
 
-from servers import wait_for
+from harness import wait_for
 
 LEDGER = "_highwater+commits"
 

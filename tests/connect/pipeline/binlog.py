@@ -14,7 +14,8 @@ from contextlib import suppress
 import pymysql
 from databases import BinlogMariaDb, MongoDb, MySql, OpenSearch
 from deployment import PATIENCE, SNAPSHOT_BYTES_PER_SECOND, Deployment, kill, main
-from servers import consume, wait_for
+from harness import wait_for
+from servers import consume
 
 TOPICS = {table: f"bank.shop.{table}" for table in ("accounts", "archive")}
 ROWS = 10_000

@@ -1,7 +1,6 @@
 """A source database, three brokers, two workers and a PostgreSQL as a target, and the kills among them."""
 
 import argparse
-import os
 import random
 import threading
 import time
@@ -11,9 +10,8 @@ from contextlib import ExitStack, contextmanager
 import confluent_kafka
 import psycopg
 import pymysql
-from local_cluster import LocalCluster
-from servers import Postgres, Worker, wait_for
-from throttle import Throttle
+from harness import Bandwidth, Cluster, Proxy, Route, wait_for
+from servers import Postgres, Worker
 
 # At this rate a snapshot takes about a minute.
 SNAPSHOT_BYTES_PER_SECOND = 200_000
@@ -27,10 +25,12 @@ class Deployment:
         self.random = random.Random(seed)
         self.source = stack.enter_context(source)
         self.postgres = stack.enter_context(Postgres())
-        self.cluster = stack.enter_context(LocalCluster(os.environ["HIGHWATER"]))
+        self.cluster = stack.enter_context(Cluster())
         self.bootstrap = self.cluster.bootstrap
         self.workers = [stack.enter_context(Worker(self.bootstrap, WORKER)) for _ in range(2)]
-        self.throttle = stack.enter_context(Throttle(self.source.port, SNAPSHOT_BYTES_PER_SECOND))
+        # It makes a snapshot last, however fast the machine is.
+        self.throttle = Bandwidth(SNAPSHOT_BYTES_PER_SECOND)
+        self.proxy = stack.enter_context(Proxy(self.source.port, Route(to_client=self.throttle)))
         stack.push(self.print_statuses)
         self.snapshot_kills = []
         self.kills = [self.kill_capturing_worker, self.kill_other_worker, self.kill_broker, self.kill_source]
@@ -49,7 +49,7 @@ class Deployment:
 
     def start_capture(self, keys=None):
         self.workers[0].put("capture", self.source.capture("bank") | (keys or {}) | {
-            "database.port": self.throttle.port, "topic.creation.default.partitions": 2,
+            "database.port": self.proxy.port, "topic.creation.default.partitions": 2,
             "topic.creation.default.replication.factor": 3})
 
     def start_sql_sink(self, name, database, user, keys):
@@ -79,7 +79,7 @@ class Deployment:
     def kill_broker(self):
         broker = self.random.randint(1, 3)
         self.cluster.kill(broker)
-        return lambda: self.cluster.start_only(broker)
+        return lambda: self.cluster.start(broker)
 
     def kill_during_snapshot(self, topic):
         """One kill of each kind, after the snapshot has made progress and before it has ended."""

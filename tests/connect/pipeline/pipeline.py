@@ -11,7 +11,8 @@ from pathlib import Path
 
 import duckdb
 from deployment import PATIENCE, Deployment, main
-from servers import MariaDb, Minio, Postgres, consume, wait_for
+from harness import wait_for
+from servers import MariaDb, Minio, Postgres, consume
 
 TABLES = {"pgbench_accounts": "aid, bid, abalance", "pgbench_tellers": "tid, bid, tbalance",
           "pgbench_branches": "bid, bbalance", "pgbench_history": "hid, tid, bid, aid, delta, mtime", "the_end": "id"}

@@ -6,7 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import psycopg
-from servers import Broker, Postgres, Worker, consume, wait_for
+from harness import Broker, wait_for
+from servers import Postgres, Worker, consume
 
 SCHEMALESS = {"key.converter.schemas.enable": "false", "value.converter.schemas.enable": "false"}
 WORKER = SCHEMALESS | {"session.timeout.ms": 6000}

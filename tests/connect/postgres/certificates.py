@@ -4,7 +4,8 @@ import subprocess
 
 import psycopg
 from capture import WORKER, Capture
-from servers import Worker, wait_for
+from harness import wait_for
+from servers import Worker
 
 # Each certificate's common name, issuer and extension. Without an extension, OpenSSL 3.0 creates version 1.
 CERTIFICATES = {

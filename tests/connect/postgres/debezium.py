@@ -8,7 +8,8 @@ from pathlib import Path
 
 from capture import WORKER
 from envelopes import differences
-from servers import JavaWorker, Worker, consume, wait_for, wait_for_messages
+from harness import wait_for
+from servers import JavaWorker, Worker, consume, wait_for_messages
 
 JSON = "org.apache.kafka.connect.json.JsonConverter"
 COMMON = {"plugin.name": "pgoutput", "skipped.operations": "none", "key.converter": JSON, "value.converter": JSON,

@@ -9,7 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 import psycopg
-from servers import produce, wait_for
+from harness import wait_for
+from servers import produce
 
 SIGNALS = "CREATE TABLE signals (id text, type text, data text)"
 KEYS = {"snapshot.mode": "no_data", "signal.data.collection": "public.signals", "table.exclude.list": "public.signals",

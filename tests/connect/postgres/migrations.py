@@ -3,7 +3,8 @@
 import json
 
 from capture import Capture
-from servers import consume, wait_for, wait_for_messages
+from harness import wait_for
+from servers import consume, wait_for_messages
 
 QUICK = {"status.update.interval.ms": 500, "skipped.operations": "none"}
 COLUMNS = "(id int PRIMARY KEY, n int NOT NULL, note text)"

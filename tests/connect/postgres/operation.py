@@ -5,7 +5,8 @@ import subprocess
 import time
 
 import psycopg
-from servers import consume, wait_for, wait_for_messages
+from harness import wait_for
+from servers import consume, wait_for_messages
 
 ITEMS = "CREATE TABLE items (id int PRIMARY KEY); INSERT INTO items VALUES (1);"
 

@@ -7,7 +7,8 @@ from contextlib import closing
 
 import psycopg
 from confluent_kafka import Consumer, TopicPartition
-from servers import SMALL_COMMITS, wait_for
+from harness import wait_for
+from servers import SMALL_COMMITS
 
 # Two thirds of the numbers below this have a row at first, which is more than one chunk.
 NUMBERS = 90_000

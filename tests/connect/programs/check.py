@@ -9,7 +9,8 @@ import threading
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
-from servers import Broker, Worker, consume, produce, wait_for, wait_for_messages
+from harness import Broker, wait_for
+from servers import Worker, consume, produce, wait_for_messages
 
 TABLES = ["orders", "refunds"]
 TOKEN = "s3cret-token"

@@ -11,7 +11,8 @@ from typing import Any
 
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from servers import Broker, Worker, consume, produce, wait_for
+from harness import Broker, wait_for
+from servers import Worker, consume, produce
 
 EXAMPLES = Path(__file__).resolve().parents[3] / "examples" / "connect"
 Json = dict[str, Any]

@@ -4,7 +4,8 @@ import json
 import time
 from pathlib import Path
 
-from servers import Broker, Worker, consume, wait_for, wait_for_messages
+from harness import Broker, wait_for
+from servers import Worker, consume, wait_for_messages
 
 TIMESTAMP = {"type": "INT64", "name": "org.apache.kafka.connect.data.Timestamp", "version": 1}
 

@@ -5,7 +5,7 @@ import json
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from servers import wait_for
+from harness import wait_for
 from setting import SCHEMALESS
 
 

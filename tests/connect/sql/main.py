@@ -12,7 +12,8 @@ import round_trip
 import sink
 import source
 import surroundings
-from servers import Broker, MariaDb, Postgres, Worker
+from harness import Broker
+from servers import MariaDb, Postgres, Worker
 from setting import Setting
 
 # A worker that was killed leaves its groups after these times.

@@ -1,6 +1,7 @@
 """Copies of captured tables converge, and keep their definitions."""
 
-from servers import Postgres, wait_for
+from harness import wait_for
+from servers import Postgres
 from setting import SCHEMALESS, Setting
 from sink import UPSERT
 from surroundings import warnings

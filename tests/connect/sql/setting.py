@@ -4,7 +4,8 @@ import json
 
 import psycopg
 import pymysql
-from servers import Postgres, consume, produce, wait_for
+from harness import wait_for
+from servers import Postgres, consume, produce
 
 SOURCE = "io.confluent.connect.jdbc.JdbcSourceConnector"
 SINK = "io.confluent.connect.jdbc.JdbcSinkConnector"

@@ -4,7 +4,8 @@ import json
 from datetime import datetime
 from decimal import Decimal
 
-from servers import wait_for, wait_for_messages
+from harness import wait_for
+from servers import wait_for_messages
 from setting import SCHEMALESS, struct
 
 UPSERT = {"insert.mode": "upsert", "pk.mode": "record_key", "delete.enabled": True, "auto.create": True,

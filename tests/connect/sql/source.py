@@ -2,7 +2,8 @@
 
 import json
 
-from servers import wait_for, wait_for_messages
+from harness import wait_for
+from servers import wait_for_messages
 from setting import SOURCE
 
 MODES = {"counter": "incrementing", "time": "timestamp", "both": "timestamp+incrementing"}

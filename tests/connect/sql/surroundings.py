@@ -3,7 +3,8 @@
 from decimal import Decimal
 
 from confluent_kafka.admin import AdminClient
-from servers import PgBouncer, Postgres, Standby, wait_for
+from harness import wait_for
+from servers import PgBouncer, Postgres, Standby
 from setting import SCHEMALESS, Setting
 from sink import UPSERT
 

@@ -4,7 +4,7 @@ values for its parameters and a body."""
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from servers import wait_for
+from harness import wait_for
 
 Login = tuple[str, str]
 SINK = {"connector.class": "FileStreamSink", "file": "ledger.txt", "topics": "ledger"}

@@ -5,7 +5,8 @@ import time
 from collections import Counter
 from contextlib import ExitStack
 
-from servers import Broker, Worker, wait_for, wait_for_messages
+from harness import Broker, wait_for
+from servers import Worker, wait_for_messages
 
 NAMES = [f"source-{number}" for number in range(6)]
 FAILOVER_SECONDS_MAX = 15
@@ -32,24 +33,27 @@ def starts(workers):
     return counts
 
 
-class Cluster(Broker):
-    def __init__(self):
-        super().__init__()
+class Input:
+    """The file that all sources read."""
+
+    def __init__(self, broker):
+        self.broker = broker
+        self.path = broker.dir / "input.txt"
         self.lines = []
 
     def copy_more_lines(self):
         """Extends the input, and checks that every topic then has each line once."""
         self.lines += [f"line {len(self.lines) + number}" for number in range(100)]
-        with open(self.dir / "input.txt", "a") as file:
+        with open(self.path, "a") as file:
             file.writelines(f"{line}\n" for line in self.lines[-100:])
         for name in NAMES:
-            messages = wait_for_messages(self.bootstrap, name, len(self.lines))
+            messages = wait_for_messages(self.broker.bootstrap, name, len(self.lines))
             assert [json.loads(message.value())["payload"] for message in messages] == self.lines, name
 
 
-def check_moves(broker, before, workers, live, expected):
+def check_moves(source, before, workers, live, expected):
     """Only `expected` tasks have a new owner, and only they were restarted. Returns the new owners and starts."""
-    broker.copy_more_lines()
+    source.copy_more_lines()
     after = wait_for_owners(live), starts(workers)
     moved, restarted = ({name for name in NAMES if before[part][name] != after[part][name]} for part in (0, 1))
     assert len(moved) == expected and restarted == moved, (before, after)
@@ -57,27 +61,29 @@ def check_moves(broker, before, workers, live, expected):
 
 
 def main():
-    with Cluster() as broker, ExitStack() as stack:
+    with Broker() as broker, ExitStack() as stack:
+        source = Input(broker)
+
         def start():
             return stack.enter_context(Worker(broker.bootstrap, {"connect.allowed.paths": broker.dir}))
         workers = [start(), start()]
         for index, name in enumerate(NAMES):
             workers[index % 2].put(name, {"connector.class": "FileStreamSource", "topic": name,
-                                          "file": str(broker.dir / "input.txt")})
+                                          "file": str(source.path)})
         wait_for_owners(workers)
-        broker.copy_more_lines()
+        source.copy_more_lines()
         state = wait_for_owners(workers), starts(workers)
 
         workers.append(start())
         wait_for_owners(workers)
-        state = check_moves(broker, state, workers, workers, 2)
+        state = check_moves(source, state, workers, workers, 2)
         print("a third worker took 2 of 6 tasks; the other 4 were not restarted")
 
         killed_at = time.monotonic()
         workers[0].kill()
         wait_for_owners(workers[1:])
         seconds = time.monotonic() - killed_at
-        check_moves(broker, state, workers, workers[1:], 2)
+        check_moves(source, state, workers, workers[1:], 2)
         print(f"the 2 tasks of a killed worker ran elsewhere after {seconds:.1f} s; the other 4 were not restarted")
         assert seconds <= FAILOVER_SECONDS_MAX
 

@@ -1,13 +1,13 @@
 """A worker reports the records that it skips or misses, and damage to its own topics."""
 
 import os
-import signal
 import subprocess
 
 import requests
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions
-from servers import Broker, Worker, consume, produce, wait_for, wait_for_messages
+from harness import Broker, wait_for
+from servers import Worker, consume, produce, wait_for_messages
 
 STRINGS = {"value.converter": "StringConverter"}
 
@@ -95,10 +95,10 @@ def a_running_sink_reads_all_of_a_recreated_topic(broker: Broker, admin: AdminCl
     wait_for_file(worker, "orders", "a b")
 
     # The worker must not see that the topic is missing for a moment.
-    worker.process.send_signal(signal.SIGSTOP)
+    worker.pause()
     admin.delete_topics(["orders"])["orders"].result()
     write(broker, "orders", "c d e")
-    worker.process.send_signal(signal.SIGCONT)
+    worker.resume()
     wait_for_file(worker, "orders", "a b c d e")
     wait_for_warning(worker, "orders", "lost_input", "created again")
 

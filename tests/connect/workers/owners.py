@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import revocations
 from denied import requests_of
-from servers import wait_for
+from harness import wait_for
 from teams import CONVERTERS, TASKS_MAX, VARIABLES, SharedWorker, shared_worker, sink, source
 
 EXPORT = sink("shop-orders", "owners/alice/export.txt")
@@ -15,7 +15,7 @@ TOKEN = "Bearer token-of-alice"
 
 
 def the_creator_owns_a_connector_across_edits_and_restarts(worker: SharedWorker) -> None:
-    worker.broker.run("produce shop-orders", "first\n")
+    worker.broker.cli("produce shop-orders", "first\n")
     forged = EXPORT | {"owner": "User:root", "ownership": "User:root"}
     assert worker.create("alice", "shop-export", forged)["owner"] == "User:alice"
     worker.wait_for_lines(EXPORT["file"], ["first"])
@@ -26,7 +26,7 @@ def the_creator_owns_a_connector_across_edits_and_restarts(worker: SharedWorker)
     assert worker.call("GET", "/connectors/shop-export/config") == EXPORT | {"name": "shop-export"}
     assert worker.wait_for_tasks("shop-export")["owner"] == "User:alice"
     for command in ("list", "status shop-export"):
-        assert "User:alice" in worker.broker.run(f"connect {command} --url {worker.url}")
+        assert "User:alice" in worker.broker.cli(f"connect {command} --url {worker.url}")
     worker.wait_for_audit("User:alice", "CreateConnector", "shop-export", "succeeded")
 
 
@@ -117,7 +117,7 @@ def an_editor_gets_nothing_of_the_owners(worker: SharedWorker) -> None:
         "http.authorization.type": "static",
         "http.headers.authorization": TOKEN,
     }
-    worker.broker.run("topic create shop-silent of-alice of-carol")
+    worker.broker.cli("topic create shop-silent of-alice of-carol")
     for user in ("alice", "carol"):
         worker.broker.grant(user, f"read --topic of-{user}")
     worker.create("alice", "shop-hook", hook)
@@ -144,7 +144,7 @@ def an_editor_gets_nothing_of_the_owners(worker: SharedWorker) -> None:
 
     worker.wait_for_tasks("shop-hook")
     for command in ("list", "status shop-hook"):
-        assert "User:carol" in worker.broker.run(f"connect {command} --url {worker.url}")
+        assert "User:carol" in worker.broker.cli(f"connect {command} --url {worker.url}")
 
     worker.broker.grant("carol", "read --topic shop-silent --deny")
     worker.wait_for_pause("shop-hook", "User:carol lacks")
@@ -164,15 +164,15 @@ def only_administrators_transfer_and_manage_what_has_no_owner(worker: SharedWork
         worker.expect(400, "root", route, body)
 
     transfer = f"connect transfer shop-export --url {worker.url}"
-    worker.broker.run(f"{transfer} --to carol --set file=owners/carol/export.txt")
+    worker.broker.cli(f"{transfer} --to carol --set file=owners/carol/export.txt")
     assert worker.status("shop-export")["owner"] == "User:carol"
     worker.wait_for_audit("SetOwner", "User:carol", "succeeded")
 
     # The first administrator has no ACLs, so this passes only if the owner is stored as such.
-    worker.broker.run(f"{transfer} --to admin --set file=of-admin.txt")
+    worker.broker.cli(f"{transfer} --to admin --set file=of-admin.txt")
     wait_for("the new file", (worker.dir / "of-admin.txt").exists)
 
-    worker.broker.run(f"{transfer} --no-owner")
+    worker.broker.cli(f"{transfer} --no-owner")
     assert "owner" not in worker.put("shop-export", EXPORT)
     for request in requests_of(worker, "shop-export"):
         if "{connector}" in request.route and request.method != "GET":

@@ -1,8 +1,7 @@
 """A running connector stays within its owner's permissions. `owners.py` runs these cases."""
 
-import signal
 
-from servers import Broker, wait_for
+from harness import Broker, wait_for
 from teams import SharedWorker, sink, source, transform
 
 # What the manual promises.
@@ -14,7 +13,7 @@ OWN_CONVERTER = {"value.converter": "io.confluent.connect.avro.AvroConverter"}
 
 def a_revocation_pauses_and_a_grant_resumes_without_loss(worker: SharedWorker) -> None:
     broker = worker.broker
-    broker.run("topic create lent")
+    broker.cli("topic create lent")
     for operation in ("read", "write"):
         broker.grant("alice", f"{operation} --topic lent")
     worker.append("owners/alice/in.txt", "1\n")
@@ -54,7 +53,7 @@ def a_routed_topic_is_checked_before_its_schema_and_its_creation(worker: SharedW
     broker.grant("bob", "write --topic elsewhere")
     worker.wait_for_pause("bank-routed", "Create on the topic elsewhere")
     assert "elsewhere" not in broker.topics()
-    broker.run("topic create elsewhere")
+    broker.cli("topic create elsewhere")
 
     broker.grant("bob", "read --topic elsewhere")
     worker.create("bob", "bank-decoded", sink("elsewhere", "owners/bob/decoded.txt") | WORKERS_CONVERTER)
@@ -65,7 +64,7 @@ def the_workers_registry_credentials_reach_only_the_owners_subjects(worker: Shar
     broker = worker.broker
     schema_id = broker.call_registry("POST", "/subjects/shop-prices-value/versions", {"schema": '"long"'})["id"]
     broker.call_registry("PUT", "/config/bank-alias-value", {"alias": "shop-new-value"})
-    broker.run("produce bank-framed", f"\0\0\0\0{chr(schema_id)}\2\n")
+    broker.cli("produce bank-framed", f"\0\0\0\0{chr(schema_id)}\2\n")
     worker.append("owners/bob/aliased.txt", "line\n")
 
     worker.create("bob", "bank-alias", source("owners/bob/aliased.txt", "bank-alias") | WORKERS_CONVERTER)
@@ -79,7 +78,7 @@ def the_workers_registry_credentials_reach_only_the_owners_subjects(worker: Shar
 
     # The manual's way to go on without a grant.
     schema_id = broker.call_registry("POST", "/subjects/shop-counts-value/versions", {"schema": '"int"'})["id"]
-    broker.run("produce bank-framed", f"\0\0\0\0{chr(schema_id)}\4\n")
+    broker.cli("produce bank-framed", f"\0\0\0\0{chr(schema_id)}\4\n")
     worker.wait_for_pause("bank-framed", f"Describe on the topic of the schema {schema_id}")
     broker.call_registry("POST", "/subjects/bank-foreign-value/versions", {"schema": '"int"'})
     worker.expect(202, "bob", "POST /connectors/bank-framed/restart?includeTasks=true")
@@ -89,12 +88,12 @@ def the_workers_registry_credentials_reach_only_the_owners_subjects(worker: Shar
 def a_pattern_selects_only_what_the_owner_may_read(worker: SharedWorker) -> None:
     broker = worker.broker
     for team in ("shop", "bank"):
-        broker.run(f"produce {team}-log", f"{team}\n")
+        broker.cli(f"produce {team}-log", f"{team}\n")
     worker.create("bob", "bank-logs", sink("", "owners/bob/logs.txt") | {"topics.regex": ".*-log"})
     worker.wait_for_lines("owners/bob/logs.txt", ["bank"])
 
     for team in ("shop", "bank"):
-        broker.run(f"produce {team}-new-log", f"new {team}\n")
+        broker.cli(f"produce {team}-new-log", f"new {team}\n")
     worker.wait_for_lines("owners/bob/logs.txt", ["bank", "new bank"])
     assert "left out" in worker.status("bank-logs")["tasks"][0]["warnings"][0]["message"]
 
@@ -106,8 +105,8 @@ def a_mirror_changes_only_the_owners_topics_and_groups(worker: SharedWorker) -> 
     broker = worker.broker
     with Broker("metrics.listener=", "num.shards=1", "offsets.topic.num.partitions=1") as other:
         on_other = f"-b {other.bootstrap} --config /dev/null"
-        broker.run(f"produce events {on_other}", "copied\n")
-        broker.run(f"group reset-offsets shop-readers --topic events --to latest {on_other}")
+        broker.cli(f"produce events {on_other}", "copied\n")
+        broker.cli(f"group reset-offsets shop-readers --topic events --to latest {on_other}")
         broker.grant("bob", "all --prefix --topic mm2-")
 
         def mirror(kind: str, alias: str) -> dict[str, str]:
@@ -122,14 +121,14 @@ def a_mirror_changes_only_the_owners_topics_and_groups(worker: SharedWorker) -> 
 
         worker.create("bob", "bank-groups", mirror("Checkpoint", "bank") | {"sync.group.offsets.enabled": "true"})
         worker.wait_for_pause("bank-groups", "on the group shop-readers")
-        assert "shop-readers" not in broker.run("group list")
+        assert "shop-readers" not in broker.cli("group list")
         broker.grant("bob", "read --group shop-readers")
-        wait_for("the group", lambda: "shop-readers" in broker.run("group list"))
+        wait_for("the group", lambda: "shop-readers" in broker.cli("group list"))
 
 
 def without_verdicts_only_connectors_without_an_owner_run(worker: SharedWorker) -> None:
     broker = worker.broker
-    broker.run("produce shop-kept", "kept\n")
+    broker.cli("produce shop-kept", "kept\n")
     worker.create("alice", "shop-kept", sink("shop-kept", "owners/alice/kept.txt"))
     worker.wait_for_tasks("shop-kept")
 
@@ -150,11 +149,10 @@ def verdicts_expire_when_the_brokers_do_not_respond(worker: SharedWorker) -> Non
     worker.create("alice", "shop-silent", sink("shop-kept", "owners/alice/silent.txt"))
     worker.wait_for_tasks("shop-silent")
 
-    assert worker.broker.process
-    worker.broker.process.send_signal(signal.SIGSTOP)
+    worker.broker.pause()
     wait_for("the pause", lambda: "connector shop-silent is paused" in worker.log(), PAUSE_SECONDS)
-    worker.broker.process.send_signal(signal.SIGCONT)
-    worker.broker.run("produce shop-kept", "later\n")
+    worker.broker.resume()
+    worker.broker.cli("produce shop-kept", "later\n")
     wait_for("the next record", lambda: "later" in worker.lines("owners/alice/silent.txt"))
 
 

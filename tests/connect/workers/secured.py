@@ -7,7 +7,8 @@ from pathlib import Path
 
 import requests
 from denied import denied_requests_change_nothing
-from servers import Worker, wait_for
+from harness import wait_for
+from servers import Worker
 
 BOOTSTRAP, FOLDER = sys.argv[1], Path(sys.argv[2])
 HIGHWATER, CA = os.environ["HIGHWATER"], os.environ["CLIENT_CA"]

@@ -5,23 +5,15 @@ import os
 import shutil
 import subprocess
 import sys
-import time
 from pathlib import Path
 
-from ports import free_ports
+from harness import Server, free_ports, wait_for
 
 HIGHWATER = os.environ["HIGHWATER"]
 URL = f"http://127.0.0.1:{free_ports(1)[0]}"
 JSON = "org.apache.kafka.connect.json.JsonConverter"
 FILES = ["connect-standalone.properties", "connect-file-source.properties", "connect-file-sink.properties"]
 OK, FAILED, USAGE, NOT_FOUND = 0, 1, 2, 4
-
-
-def wait_for(what, condition):
-    deadline = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < deadline, f"no {what} within 60 s"
-        time.sleep(0.1)
 
 
 def highwater(*arguments, code=OK, program=HIGHWATER, **environment):
@@ -60,10 +52,12 @@ def wait_for_state(name, connector, tasks):
     wait_for(f"{connector} {name}", lambda: [(connector, tasks)] == [*map(states, rows("status", name, code=None))])
 
 
-class Worker:
+class Worker(Server):
     """Kafka's quickstart, with files as three editors save them."""
 
     def __init__(self, bootstrap):
+        super().__init__(Path.cwd())
+        self.environment = {"PRIVATE": "value"}
         Path("plugins").mkdir()
         save(FILES[0], {"bootstrap.servers": bootstrap, "key.converter": JSON, "value.converter": JSON,
                         "key.converter.schemas.enable": "true", "value.converter.schemas.enable": "true",
@@ -73,17 +67,14 @@ class Worker:
                         "file": "test.txt", "topic": "connect-test"}, "utf-16", "\r\n")
         save(FILES[2], {"name": "local-file-sink", "connector.class": "FileStreamSink", "tasks.max": 1,
                         "file": "test.sink.txt", "topics": "connect-test"})
-        self.start()
 
-    def start(self):
+    def command(self):
         keys = [f"listeners={URL}", "config.providers=file,env", "connect.allowed.hosts=localhost"]
-        with open("../worker.log", "ab") as log:
-            self.process = subprocess.Popen([HIGHWATER, "connect", "run", *FILES, *(f"--set={key}" for key in keys)],
-                                            stdout=log, stderr=log, env=os.environ | {"PRIVATE": "value"})
+        return [HIGHWATER, "connect", "run", *FILES, *(f"--set={key}" for key in keys)]
 
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
+    def is_ready(self):
+        """The checks wait for the worker's results, so that a kill can come at any time."""
+        return True
 
 
 def the_quickstart_survives_kills(worker, bootstrap):
@@ -185,22 +176,15 @@ def the_hand_over_finds_the_program_or_says_how_to_get_it():
 def main(bootstrap, folder):
     Path(folder, "worker").mkdir()
     os.chdir(Path(folder, "worker"))
-    worker = Worker(bootstrap)
-    try:
+    with Worker(bootstrap) as worker:
         the_quickstart_survives_kills(worker, bootstrap)
         try_writes_nothing(bootstrap)
         commands_manage_a_connector()
         the_status_names_a_failure()
         the_rest_api_names_only_what_is_allowed()
         the_hand_over_finds_the_program_or_says_how_to_get_it()
-        worker.process.terminate()
-        assert worker.process.wait(60) == OK
+        assert worker.stop() == OK
         assert "is a worker running there?" in connect("list", code=FAILED)
-    except BaseException:
-        sys.stderr.write(Path("../worker.log").read_text()[-3000:])
-        raise
-    finally:
-        worker.kill()
 
 
 if __name__ == "__main__":

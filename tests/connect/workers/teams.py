@@ -2,15 +2,14 @@
 connectors whose names start with its team's."""
 
 import json
-import os
-import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
 import requests
-from servers import Broker, Worker, wait_for
+from harness import SaslBroker, wait_for
+from servers import Worker
 
 Config = dict[str, Any]
 TEXT = "org.apache.kafka.connect.storage.StringConverter"
@@ -20,43 +19,23 @@ TASKS_MAX = 12
 VARIABLES = {"OWNER_alice__PIN": "pin-of-alice", "OWNER_bob__PIN": "pin-of-bob", "SHARED_PIN": "pin-of-nobody"}
 
 
-class SecuredBroker(Broker):
+class TeamsBroker(SaslBroker):
     def __init__(self) -> None:
-        authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
-        super().__init__(authorizer, "metrics.listener=", "num.shards=1", "offsets.topic.num.partitions=1")
-        self.admin_file = self.dir / "data" / "admin.properties"
+        super().__init__("metrics.listener=", "num.shards=1", "offsets.topic.num.partitions=1")
         self.passwords: dict[str, str] = {}
 
-    def command(self) -> list[str]:
-        return [f"SASL_PLAINTEXT://{word}" if word == self.bootstrap else word for word in super().command()]
-
-    def is_ready(self) -> bool:
-        return "serving on" in self.log()
-
-    def run(self, line: str, stdin: str = "") -> str:
-        """Runs a command as the first administrator."""
-        environment = {"HIGHWATER_BOOTSTRAP": self.bootstrap, "HIGHWATER_CLIENT_CONFIG": str(self.admin_file)}
-        command = [os.environ["HIGHWATER"], *line.split()]
-        return subprocess.check_output(command, input=stdin, text=True, env=environment).strip()
-
     def add_user(self, name: str, *acls: str) -> None:
-        self.passwords[name] = self.run(f"user create {name}")
+        self.passwords[name] = self.cli(f"user create {name}").strip()
         for acl in acls:
             self.grant(name, acl)
 
-    def grant(self, user: str, acl: str) -> None:
-        self.run(f"acl create --principal {user} --operation {acl}")
-
-    def revoke(self, user: str, acl: str) -> None:
-        self.run(f"acl delete --principal {user} --operation {acl}")
-
     def topics(self) -> list[str]:
-        return [line.split()[0] for line in self.run("topic list").splitlines()]
+        return [line.split()[0] for line in self.cli("topic list").splitlines()]
 
     def values(self, topic: str) -> list[str]:
         if topic not in self.topics():
             return []
-        return self.run(f"consume {topic} --from earliest --exit-at-end --read-committed").splitlines()
+        return self.cli(f"consume {topic} --from earliest --exit-at-end --read-committed").splitlines()
 
     def call_registry(self, method: str, path: str, body: object = None) -> Any:
         login = ("root", self.passwords["root"])
@@ -66,7 +45,7 @@ class SecuredBroker(Broker):
 
 
 class SharedWorker(Worker):
-    def __init__(self, broker: SecuredBroker, keys: Config | None = None, group: str = "connect") -> None:
+    def __init__(self, broker: TeamsBroker, keys: Config | None = None, group: str = "connect") -> None:
         self.broker = broker
         settings = {
             "security.protocol": "SASL_PLAINTEXT",
@@ -144,7 +123,7 @@ def transform(kind: str, **keys: str) -> Config:
 
 @contextmanager
 def shared_worker() -> Iterator[SharedWorker]:
-    with SecuredBroker() as broker:
+    with TeamsBroker() as broker:
         everything = "all --topic * --group * --transactional-id *"
         broker.add_user("root", f"{everything} --cluster")
         broker.add_user("worker", everything, "describe --cluster")

@@ -8,7 +8,8 @@ from contextlib import closing
 from typing import Any
 
 from confluent_kafka import Consumer, Producer, TopicPartition
-from servers import consume, wait_for
+from harness import wait_for
+from servers import consume
 
 ACCOUNTS = 7
 PARTITIONS = 3

@@ -12,7 +12,8 @@ from pathlib import Path
 import requests
 from bank import PARTITIONS, TIMEOUT, Bank
 from confluent_kafka import Producer
-from servers import Broker, Postgres, Worker, consume, wait_for, wait_for_messages
+from harness import Broker, wait_for
+from servers import Postgres, Worker, consume, wait_for_messages
 from sql_server import SqlServer, declare
 from tiered_cluster import INTERVAL_SECONDS, TieredCluster
 
@@ -27,9 +28,7 @@ SINK = {"topics": "transfers", "value.converter": "org.apache.kafka.connect.json
 class Scene:
     def __init__(self, stack: ExitStack) -> None:
         self.work = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="highwater-restore-")))
-        self.cluster = TieredCluster(self.work)
-        for node in self.cluster.nodes:
-            stack.enter_context(node)
+        self.cluster = stack.enter_context(TieredCluster(self.work))
         self.create_topics_and_user()
         self.bank = Bank(self.cluster.bootstrap)
 
@@ -49,7 +48,7 @@ class Scene:
 
     def create_topics_and_user(self) -> None:
         cli = self.cluster.cli
-        self.cluster.await_brokers()
+        self.cluster.await_health()
         for topic in ("transfers", "receipts"):
             cli(f"topic create {topic} --partitions {PARTITIONS} --replication-factor 3 {TIERED}")
         cli("topic create scratch")
@@ -107,7 +106,7 @@ class Scene:
         return lost
 
     def write_as_alice(self, topic: str) -> str | None:
-        producer = Producer({"bootstrap.servers": self.cluster.nodes[0].sasl, "security.protocol": "SASL_PLAINTEXT",
+        producer = Producer({"bootstrap.servers": self.cluster.sasl_addresses[0], "security.protocol": "SASL_PLAINTEXT",
                              "sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "alice", "sasl.password": PASSWORD,
                              "log_level": 0})
         errors = []
@@ -122,7 +121,7 @@ class Scene:
 
     def await_eviction(self) -> None:
         """Waits until no broker has any of the segments of `transfers` that it has now."""
-        segments = [path for node in self.cluster.nodes for path in node.dir.glob("data/**/transfers-*/*.log")]
+        segments = [path for node in self.cluster for path in node.dir.glob("data/**/transfers-*/*.log")]
         assert segments
         self.bank.transfer(100)
         wait_for("eviction", lambda: not any(path.exists() for path in segments))

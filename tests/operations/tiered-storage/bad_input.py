@@ -8,7 +8,7 @@ import ssl
 import subprocess
 import threading
 
-from servers import wait_for
+from harness import wait_for
 from tiered import (
     BUCKET,
     EVICTED,

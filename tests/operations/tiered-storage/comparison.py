@@ -9,7 +9,7 @@ from pathlib import Path
 
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
-from servers import wait_for
+from harness import wait_for
 from tiered import EVICTED, FIRST_TIMESTAMP, JAVA, Node, client_config, report, write
 
 ON = "remote.storage.enable=true"

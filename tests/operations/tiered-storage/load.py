@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
-from servers import wait_for
+from harness import wait_for
 from tiered import JAVA, TIERED, Store, await_in_sync, client_config, report, three_nodes
 
 DISK_BYTES = 10**9
@@ -157,13 +157,14 @@ def check(megabytes, seed):
     report(f"tests/run tiered-storage load --megabytes {megabytes} --seed {seed}")
     # With a short delay, garbage is collected during the kills.
     settings = {"remote.storage.delete.delay.ms": 20_000}
-    with Store() as store, three_nodes(store.settings() | settings, DISK_BYTES) as nodes:
-        bootstrap = ",".join(node.bootstrap for node in nodes)
+    with Store() as store, three_nodes(store.settings() | settings, DISK_BYTES) as cluster:
+        nodes = list(cluster)
+        bootstrap = cluster.bootstrap
         # At the full size this retention exceeds the disks, so only the lack of space evicts segments.
         nodes[0].create("events", *TIERED, f"local.retention.bytes={megabytes * 50_000}", partitions=PARTITIONS)
         writers = [Writer(bootstrap, f"writer{number}", seed) for number in range(WRITERS)]
         committed_mb = write_under_kills(store, nodes, writers, megabytes, seed)
-        await_in_sync(nodes)
+        await_in_sync(cluster)
         wait_for("eviction on every replica", lambda: all(
             node.first_local_offset("events", partition) for node in nodes for partition in range(PARTITIONS)))
 

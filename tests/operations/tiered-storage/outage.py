@@ -1,9 +1,8 @@
 """The store hangs, and is then down until the disks are full. No broker is restarted."""
 
-import signal
 
 from confluent_kafka import KafkaError, Producer
-from servers import wait_for
+from harness import wait_for
 from tiered import (
     TIERED,
     Reader,
@@ -40,7 +39,8 @@ def rejection(node):
 
 def check():
     settings = {"remote.storage.request.timeout.ms": 3000}
-    with Store() as store, three_nodes(store.settings() | settings, DISK_BYTES) as nodes:
+    with Store() as store, three_nodes(store.settings() | settings, DISK_BYTES) as cluster:
+        nodes = list(cluster)
         node = nodes[0]
         errors = []
         producer = Producer(client_config(node.bootstrap) | {"enable.idempotence": True, "message.timeout.ms": 0})
@@ -58,7 +58,7 @@ def check():
             each.await_evicted("events", RECORDS_BEFORE)
         stored = store.sizes()
 
-        store.process.send_signal(signal.SIGSTOP)
+        store.pause()
         with Reader(node.bootstrap, "events", large_value) as reader:
             send(RECORDS_BEFORE, RECORDS_BEFORE + RECORDS_DURING_HANG)
             assert producer.flush(60) == 0
@@ -68,7 +68,7 @@ def check():
 
             store.kill()
             send(RECORDS_BEFORE + RECORDS_DURING_HANG, RECORDS_IN_ALL)
-            wait_for("full disks", lambda: sum(each.metric("highwater_disk_full ") for each in nodes) >= 2, 120)
+            wait_for("full disks", lambda: sum(each.metric("highwater_disk_full") for each in nodes) >= 2, 120)
             rejections = (KafkaError.KAFKA_STORAGE_ERROR, KafkaError.NOT_ENOUGH_REPLICAS)
             wait_for("rejected write", lambda: rejection(node) in rejections)
             node.await_problem(f"cannot connect to 127.0.0.1:{store.port}")
@@ -81,7 +81,7 @@ def check():
             assert producer.flush(180) == 0 and not any(errors), (len(errors), set(errors), node.health())
             reader.read_to(RECORDS_IN_ALL)
 
-        await_in_sync(nodes)
+        await_in_sync(cluster)
         assert_local_traffic(node)
         assert store.sizes().keys() >= stored.keys()
         report("with the store back, the waiting producer and consumer finish")

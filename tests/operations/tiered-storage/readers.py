@@ -5,7 +5,7 @@ import base64
 import requests
 from confluent_kafka import ShareConsumer, TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
-from servers import wait_for
+from harness import wait_for
 from share_groups import configure_group
 from tiered import (
     EVICTED,
@@ -56,7 +56,7 @@ def share_group(node, topic):
 
 
 def command_line(node, topic):
-    printed = node.run("consume", topic, "--exit-at-end", "--from", f"@{FIRST_TIMESTAMP + 1000 * MIDDLE}")
+    printed = node.run("consume", topic, "--exit-at-end", "--from", f"@{FIRST_TIMESTAMP + 1000 * MIDDLE}").stdout
     assert printed.encode().splitlines() == [value(number) for number in range(MIDDLE, COUNT)]
 
 

@@ -9,13 +9,10 @@ import tempfile
 import time
 from pathlib import Path
 
-import requests
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient
-from ports import free_ports
-from servers import Minio, Server, wait_for
+from confluent_kafka import Consumer, Producer, TopicPartition
+from harness import Broker, Cluster, wait_for
+from servers import Minio
 
-HIGHWATER = os.environ["HIGHWATER"]
 JAVA = ["java", "-cp", os.environ["KAFKA_CLASSPATH"],
         f"-Dlog4j2.configurationFile={os.environ['KAFKA_HOME']}/log4j2.yaml"]
 BUCKET = "lake"
@@ -60,56 +57,31 @@ class Store(Minio):
         self.client.put_object(Bucket=BUCKET, Key=name, Body=body)
 
 
-class Node(Server):
-    """A broker."""
+class Node(Broker):
+    """A broker, with what the suite asks about its tiered storage."""
 
-    def __init__(self, settings):
-        super().__init__()
-        self.bootstrap = f"127.0.0.1:{self.port}"
-        self.metrics, self.http, self.internal = (f"127.0.0.1:{port}" for port in free_ports(3))
-        self.settings = {"log.dirs": self.dir / "data", "listeners": f"PLAINTEXT://{self.bootstrap}",
-                         "metrics.listener": self.metrics, "http.listeners": f"http://{self.http}", **settings}
-
-    def flags(self):
-        return [f"--set={key}={value}" for key, value in self.settings.items()]
-
-    def command(self):
-        return [HIGHWATER, "serve", *self.flags()]
-
-    def crash(self):
-        assert self.process.poll() is None, "the broker has ended by itself"
-        self.kill()
+    def __init__(self, settings=(), binary=None):
+        super().__init__(binary=binary)
+        self.settings.update(settings)
 
     def restart(self):
         """It also empties the cache."""
         self.crash()
         self.start()
 
-    def run(self, *words, check=True):
-        """The output of a subcommand."""
-        command = [HIGHWATER, *map(str, words), "--bootstrap", self.bootstrap]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
-        assert done.returncode == 0 or not check, (words, done.stderr)
-        return done.stdout
-
     def create(self, topic, *keys, partitions=1):
         self.run("topic", "create", topic, "--partitions", partitions, *(f"-c{key}" for key in keys))
 
     def health(self):
-        return json.loads(self.run("cluster", "health", "--json", check=False) or "{}")
+        return json.loads(self.run("cluster", "health", "--json", check=False).stdout or "{}")
 
     def await_problem(self, *words):
         """Waits until `cluster health` has all the words."""
         wait_for(lambda: f"{words} in {self.health()}", lambda: all(word in str(self.health()) for word in words), 120)
 
-    def metric(self, prefix):
-        """The sum of the samples that begin so."""
-        lines = requests.get(f"http://{self.metrics}/metrics", timeout=30).text.splitlines()
-        return sum(float(line.split()[-1]) for line in lines if line.startswith(prefix))
-
     def first_local_offset(self, topic, partition=0):
         """From the names of the segment files."""
-        segments = self.settings["log.dirs"].glob(f"partitions/{topic}-{partition}.*/*.log")
+        segments = self.data.glob(f"partitions/{topic}-{partition}.*/*.log")
         return min((int(path.name[:20]) for path in segments), default=0)
 
     def await_evicted(self, topic, end):
@@ -117,8 +89,7 @@ class Node(Server):
 
     def verify_bucket(self):
         """The exit code of `bucket verify`, its problems and its summary."""
-        command = [HIGHWATER, "bucket", "verify", "--json", *self.flags()]
-        done = subprocess.run(command, capture_output=True, check=False)
+        done = self.run("bucket", "verify", "--json", *self.configuration(), check=False)
         assert done.stdout, done.stderr
         *problems, summary = map(json.loads, done.stdout.splitlines())
         return done.returncode, problems, summary
@@ -138,32 +109,16 @@ def small_disk(size):
 
 @contextlib.contextmanager
 def three_nodes(settings, disk_bytes):
-    nodes = [Node(settings) for _ in range(3)]
+    cluster = Cluster("default.replication.factor=3", "min.insync.replicas=2", broker_type=Node)
     with contextlib.ExitStack() as stack:
-        for number, node in enumerate(nodes, 1):
-            node.settings |= {
-                "node.id": number,
-                "log.dirs": stack.enter_context(small_disk(disk_bytes)) / "data",
-                "listeners": f"PLAINTEXT://{node.bootstrap},INTERNAL://{node.internal}",
-                "controller.quorum.voters": ",".join(f"{at}@{voter.internal}" for at, voter in enumerate(nodes, 1)),
-                "unsafe.allow.unauthenticated.nodes": "true",
-                "default.replication.factor": 3,
-                "min.insync.replicas": 2,
-            }
-            stack.enter_context(node)
-        wait_for("three voters", lambda: len((nodes[0].health().get("quorum") or {}).get("voters", [])) == 3)
-        yield nodes
+        for node in cluster:
+            node.settings |= settings
+            node.data = stack.enter_context(small_disk(disk_bytes)) / "data"
+        yield stack.enter_context(cluster)
 
 
-def await_in_sync(nodes):
-    admin = AdminClient(client_config(",".join(node.bootstrap for node in nodes)))
-
-    def is_in_sync():
-        with contextlib.suppress(KafkaException):
-            topics = admin.list_topics(timeout=10).topics.values()
-            return all(len(each.isrs) == len(nodes) for topic in topics for each in topic.partitions.values())
-
-    wait_for("full ISRs", is_in_sync, 180)
+def await_in_sync(cluster):
+    cluster.wait_until_in_sync(180, replicas_min=3)
 
 
 def client_config(bootstrap):

@@ -3,8 +3,8 @@
 import contextlib
 
 from attempts import attempts, lists
+from harness import wait_for
 from pools import POOLS
-from servers import wait_for
 from setting import Platform, Team
 
 # More than any pool has.

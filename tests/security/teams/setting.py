@@ -11,8 +11,7 @@ import subprocess
 from collections import namedtuple
 
 import psycopg
-from ports import free_ports
-from servers import Server, wait_for
+from harness import Server, TlsBroker, free_ports, wait_for
 
 HIGHWATER = os.environ["HIGHWATER"]
 V2 = "application/vnd.kafka.v2+json"
@@ -25,6 +24,7 @@ class Program(Server):
 
     def __init__(self, arguments):
         super().__init__()
+        self.http = f"127.0.0.1:{self.port}"
         self.arguments = shlex.split(arguments.replace("PORT", str(self.port)))
 
     def command(self):
@@ -35,15 +35,14 @@ class Platform(contextlib.ExitStack):
     """A broker with its registry, REST proxy and console, and a worker and a SQL server that have joined it."""
 
     def start(self):
-        kafka, nodes, self.postgres_port = free_ports(3)
-        self.bootstrap = f"127.0.0.1:{kafka}"
-        self.broker = self.enter_context(Program(
-            f"serve --secure --data data --set listeners=SASL_SSL://{self.bootstrap},NODES://127.0.0.1:{nodes}"
-            " --set listener.security.protocol.map=SASL_SSL:SASL_SSL,NODES:SSL --set inter.broker.listener.name=NODES"
-            " --set http.listeners=127.0.0.1:PORT --set metrics.listener=127.0.0.1:0"))
-        self.admin_file = self.broker.dir / "data/admin.properties"
-        wait_for("administrator", self.admin_file.exists)
-        self.ca = self.broker.dir / "data/tls/ca.pem"
+        (self.postgres_port,) = free_ports(1)
+        self.broker = TlsBroker("listener.security.protocol.map=SASL_SSL:SASL_SSL,NODES:SSL",
+                                "inter.broker.listener.name=NODES")
+        self.broker.configure(f"listeners=SASL_SSL://{self.broker.bootstrap},NODES://{self.broker.internal}")
+        self.enter_context(self.broker)
+        self.bootstrap = self.broker.bootstrap
+        self.admin_file = self.broker.admin_file
+        self.ca = self.broker.ca_file
         self.tls = ssl.create_default_context(cafile=self.ca)
 
         self.connect = self.join("connect", "run --set config.providers=file"
@@ -70,7 +69,7 @@ class Platform(contextlib.ExitStack):
         return [json.loads(line) for line in self.administer("audit --json").splitlines()]
 
     def connection(self, server):
-        return http.client.HTTPSConnection("127.0.0.1", server.port, context=self.tls, timeout=60)
+        return http.client.HTTPSConnection(server.http, context=self.tls, timeout=60)
 
     def probe(self, server):
         """The status of a request that needs no credentials."""

@@ -3,7 +3,7 @@
 import os
 import subprocess
 
-from servers import Broker
+from harness import Broker
 from sql_server import SqlServer, declare
 
 

@@ -8,8 +8,8 @@ from pathlib import Path
 import duckdb
 import sources
 import tables
+from harness import Broker, wait_for
 from queries import Query, generate
-from servers import Broker, wait_for
 from sql_server import SqlServer
 
 AT_A_TIME = 50

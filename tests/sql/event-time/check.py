@@ -2,7 +2,6 @@
 
 import argparse
 import itertools
-import signal
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -10,9 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 import duckdb
 import footprint
 from cases import CASES
+from harness import Broker
 from inputs import STEP_MS, Input
 from results import Expectation, Results
-from servers import Broker
 from sql_server import SqlServer
 from writer import Writer
 
@@ -94,9 +93,9 @@ class Run:
                 time.sleep(self.options.stop_seconds)
                 server.start()
             elif self.mode == "frozen":
-                server.process.send_signal(signal.SIGSTOP)
+                server.pause()
                 time.sleep(self.options.stop_seconds)
-                server.process.send_signal(signal.SIGCONT)
+                server.resume()
             feeding.result()
         return peak_mib
 

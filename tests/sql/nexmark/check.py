@@ -9,9 +9,9 @@ from decimal import Decimal
 
 import auctions
 import duckdb
+from harness import Broker
 from queries import QUERIES
 from results import QUIET_SECONDS
-from servers import Broker
 from sql_server import SqlServer
 from writer import Writer
 

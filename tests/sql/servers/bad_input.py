@@ -5,7 +5,8 @@ import socket
 import struct
 
 from footprint import peak_mib
-from servers import Broker, produce, wait_for
+from harness import Broker, wait_for
+from servers import produce
 from sql_server import SqlServer, declare
 
 STATEMENTS = {

@@ -7,7 +7,7 @@ import subprocess
 
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions
-from servers import Broker, wait_for
+from harness import Broker, wait_for
 from sql_server import SqlServer, declare, shell
 
 

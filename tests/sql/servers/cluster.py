@@ -7,7 +7,8 @@ import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from servers import Broker, consume, produce, wait_for
+from harness import Broker, wait_for
+from servers import consume, produce
 from sql_server import SqlServer, declare
 
 KEYS, BATCHES, BATCH = 30, 60, 500

@@ -3,7 +3,7 @@
 import os
 import subprocess
 
-from servers import Broker, wait_for
+from harness import Broker, wait_for
 from sql_server import SqlServer, declare
 
 TOPIC = "_highwater-sql-default_command_topic"

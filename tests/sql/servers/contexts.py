@@ -3,7 +3,8 @@
 import json
 
 import requests
-from servers import Broker, consume, produce
+from harness import Broker
+from servers import consume, produce
 from sql_server import SqlServer
 
 # Schema 1, and the numbers 3 and 4 in Avro.

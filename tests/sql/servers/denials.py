@@ -6,7 +6,7 @@ import subprocess
 from types import SimpleNamespace
 
 import requests
-from servers import Server
+from harness import Server
 from sql_server import SqlServer
 
 COPY = "CREATE STREAM fresh AS SELECT * FROM visits;"

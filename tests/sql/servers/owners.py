@@ -5,9 +5,9 @@ import socket
 from contextlib import ExitStack
 
 import psycopg
-from servers import wait_for
+from harness import wait_for
 from sql_server import SqlServer, declare
-from teams import PASSWORD, SecuredBroker, User, wait_for_audit
+from teams import PASSWORD, TeamsBroker, User, wait_for_audit
 
 STATEMENTS_MAX = 6
 QUERY = "CSAS_SHOP_OUT_2"
@@ -34,7 +34,7 @@ ATTEMPTS = {
 }
 
 
-def audited_operations(broker: SecuredBroker, resource: str) -> list[str]:
+def audited_operations(broker: TeamsBroker, resource: str) -> list[str]:
     lines = broker.cli(f"audit --json --interface sql --resource {resource}").splitlines()
     return [json.loads(line)["operation"] for line in lines]
 
@@ -59,7 +59,7 @@ def attempts_are_denied_and_recorded(server: SqlServer, alice: User, bob: User) 
     wait_for_audit(server, "User:alice", "CreateQuery", QUERY, "succeeded")
 
 
-def a_denied_query_is_recorded_under_its_source(broker: SecuredBroker, alice: User, bob: User) -> None:
+def a_denied_query_is_recorded_under_its_source(broker: TeamsBroker, alice: User, bob: User) -> None:
     statements = {
         "SHOP_PLAIN": "SELECT * FROM shop_plain",
         "SHOP_JOINED": "SELECT * FROM bank_in b JOIN shop_joined s ON b.n = s.n",
@@ -74,7 +74,7 @@ def a_denied_query_is_recorded_under_its_source(broker: SecuredBroker, alice: Us
         wait_for(f"record of {name}", lambda name=name: "ReadSource" in audited_operations(broker, name))
 
 
-def each_change_of_a_query_is_recorded_under_its_id(broker: SecuredBroker, server: SqlServer, alice: User) -> None:
+def each_change_of_a_query_is_recorded_under_its_id(broker: TeamsBroker, server: SqlServer, alice: User) -> None:
     alice.run("CREATE STREAM shop_copy AS SELECT * FROM shop_in; RESUME ALL")
     query = alice.queries()["SHOP_COPY"]["id"]
     alice.run("CREATE OR REPLACE STREAM shop_copy AS SELECT * FROM shop_in WHERE margin > 0")
@@ -158,7 +158,7 @@ def a_quiet_push_query_ends_with_its_client(bob: User) -> None:
     wait_for("return of the share", lambda: bob.send("SHOW QUERIES").ok)
 
 
-def a_user_takes_only_its_share_of_memory(broker: SecuredBroker, alice: User, bob: User) -> None:
+def a_user_takes_only_its_share_of_memory(broker: TeamsBroker, alice: User, bob: User) -> None:
     broker.cli("produce COMMON", "".join(json.dumps({"s": f"{n:01000}"}) + "\n" for n in range(100)))
     sort = "SELECT s FROM shared ORDER BY s"
     bob.run(sort)
@@ -170,7 +170,7 @@ def a_user_takes_only_its_share_of_memory(broker: SecuredBroker, alice: User, bo
         alice.run(sort)
 
 
-def permissions_on_the_sink_reach_no_further(broker: SecuredBroker, bob: User) -> None:
+def permissions_on_the_sink_reach_no_further(broker: TeamsBroker, bob: User) -> None:
     broker.grant("bob", "Read --topic SHOP_OUT")
     assert "margin" not in bob.run("DESCRIBE shop_out").lower()
 
@@ -193,7 +193,7 @@ def managers_need_no_topics_to_stop_work(server: SqlServer, bob: User) -> None:
 
 def main() -> None:
     limits = {"highwater.statements.max": STATEMENTS_MAX, "highwater.user.memory.bytes": 4 << 20}
-    with SecuredBroker() as broker, broker.sql_server(limits) as server:
+    with TeamsBroker() as broker, broker.sql_server(limits) as server:
         alice = User(server, "alice")
         alice.run(declare("SHOP_IN", "margin INT") + "CREATE STREAM shop_out AS SELECT 1 / margin AS n FROM shop_in")
         alice.run("CREATE STREAM shared (s STRING) WITH (KAFKA_TOPIC='COMMON', VALUE_FORMAT='JSON')")

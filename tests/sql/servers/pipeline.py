@@ -2,7 +2,8 @@
 
 import time
 
-from servers import Broker, Postgres, Worker, wait_for, wait_for_messages
+from harness import Broker, wait_for
+from servers import Postgres, Worker, wait_for_messages
 from sql_server import SqlServer
 
 # A join takes the table as it is at an order's time, so the orders are placed after the customers are captured.

@@ -3,10 +3,10 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import psycopg
+from harness import wait_for
 from postgres_sessions import ENDLESS, SILENT, connect, state_of
-from servers import wait_for
 from sql_server import SqlServer, declare
-from teams import PASSWORD, SecuredBroker, User, wait_for_audit
+from teams import PASSWORD, TeamsBroker, User, wait_for_audit
 
 LOOKUP = "SELECT total FROM shop_totals WHERE item = 'tea'"
 READS = [
@@ -32,7 +32,7 @@ def the_catalog_hides_other_teams(bob: psycopg.Connection) -> None:
         assert "bank_" in names and "shop_" not in names, (query, names)
 
 
-def reads_are_denied_and_audited(broker: SecuredBroker, server: SqlServer, bob: psycopg.Connection) -> None:
+def reads_are_denied_and_audited(broker: TeamsBroker, server: SqlServer, bob: psycopg.Connection) -> None:
     assert state_of(bob, LOOKUP) == "42501"
     wait_for_audit(server, "User:bob", "shop_totals", "denied")
 
@@ -50,7 +50,7 @@ def reads_are_denied_and_audited(broker: SecuredBroker, server: SqlServer, bob: 
     assert response.json()["sqlState"] == "42501", response.text
 
 
-def a_revocation_reaches_prepared_statements(broker: SecuredBroker, bob: psycopg.Connection) -> None:
+def a_revocation_reaches_prepared_statements(broker: TeamsBroker, bob: psycopg.Connection) -> None:
     broker.grant("bob", "Read --topic SHOP --prefix")
     for query in READS:
         assert bob.execute(query, prepare=True).fetchall(), query
@@ -60,7 +60,7 @@ def a_revocation_reaches_prepared_statements(broker: SecuredBroker, bob: psycopg
     wait_for("denied lookup", lambda: state_of(bob, LOOKUP, prepare=True) == "42501", 30)
 
 
-def a_deleted_user_loses_its_queries(broker: SecuredBroker, server: SqlServer, bob: psycopg.Connection) -> None:
+def a_deleted_user_loses_its_queries(broker: TeamsBroker, server: SqlServer, bob: psycopg.Connection) -> None:
     bob.execute(f"DECLARE c CURSOR WITH HOLD FOR {ENDLESS}; FETCH c")
     other = connect(server, user="bob", password=PASSWORD, options="-c statement_timeout=1min")
     with other, ThreadPoolExecutor() as pool:
@@ -71,7 +71,7 @@ def a_deleted_user_loses_its_queries(broker: SecuredBroker, server: SqlServer, b
 
 
 def main() -> None:
-    with SecuredBroker() as broker, broker.sql_server() as server:
+    with TeamsBroker() as broker, broker.sql_server() as server:
         User(server, "bob").run(declare("BANK_LOANS", "bank_rate INT"))
         User(server, "alice").run(declare("SHOP_SALES", "item STRING KEY, shop_price INT") + """
             INSERT INTO shop_sales VALUES ('tea', 2);

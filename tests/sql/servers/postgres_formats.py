@@ -5,8 +5,9 @@ import random
 import struct
 
 import psycopg
+from harness import Broker
 from postgres_wire import SYNC, Wire, bind, describe, execute, message, parse, query
-from servers import Broker, Postgres
+from servers import Postgres
 from sql_server import SqlServer
 
 SEED = 1

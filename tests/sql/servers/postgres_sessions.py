@@ -2,15 +2,14 @@
 
 import json
 import os
-import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from decimal import Decimal
 
 import psycopg
+from harness import Broker, wait_for
 from postgres_wire import SYNC, Wire, bind, execute, parse
-from servers import Broker, wait_for
 from sql_server import SqlServer, declare, shell
 
 ENDLESS = "SELECT n FROM generate_series(1, 1000000000000) AS numbers(n)"
@@ -91,7 +90,7 @@ def statements_can_be_ended(server: SqlServer) -> None:
 
 def planning_can_be_ended_while_the_broker_hangs(broker: Broker, server: SqlServer) -> None:
     with connect(server, options="-c statement_timeout=200") as limited, connect(server) as connection:
-        broker.process.send_signal(signal.SIGSTOP)
+        broker.pause()
         try:
             assert state_of(limited, "SELECT * FROM sales") == "57014"
             with ThreadPoolExecutor() as pool:
@@ -99,7 +98,7 @@ def planning_can_be_ended_while_the_broker_hangs(broker: Broker, server: SqlServ
                 wait_for("cancellation", lambda: connection.cancel() or running.done(), 20)
             assert running.result() == "57014"
         finally:
-            broker.process.send_signal(signal.SIGCONT)
+            broker.resume()
         assert state_of(connection, "SELECT * FROM sales") is None
 
 

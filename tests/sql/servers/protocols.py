@@ -11,7 +11,8 @@ from decimal import Decimal
 import ksql
 import ksqldb
 import psycopg
-from servers import Broker, produce, wait_for
+from harness import Broker, wait_for
+from servers import produce
 from sql_server import SqlServer, declare
 
 EARLIEST = {"auto.offset.reset": "earliest"}

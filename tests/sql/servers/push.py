@@ -5,7 +5,7 @@ import time
 from collections.abc import Iterable
 
 from confluent_kafka import Producer
-from servers import Broker
+from harness import Broker
 from sql_server import SqlServer, declare
 
 WINDOWS = 30

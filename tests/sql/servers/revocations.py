@@ -1,14 +1,13 @@
 """On two servers, a query runs only while its owner has its permissions, and loses nothing in between."""
 
 import json
-import signal
 import socket
 from contextlib import ExitStack, suppress
 
 import requests
-from servers import wait_for
+from harness import wait_for
 from sql_server import SqlServer, declare
-from teams import PASSWORD, SecuredBroker, User, wait_for_audit
+from teams import PASSWORD, TeamsBroker, User, wait_for_audit
 
 READ = "Read --topic WAGES"
 QUERY = "CTAS_SHOP_TOTALS_2"
@@ -29,7 +28,7 @@ def wait_for_suspension(servers: list[SqlServer]) -> None:
     wait_for("suspension", lambda: all(map(is_suspended, servers)), PROMISED_SECONDS)
 
 
-def a_revocation_suspends_until_the_permission_returns(broker: SecuredBroker, servers: list[SqlServer]) -> None:
+def a_revocation_suspends_until_the_permission_returns(broker: TeamsBroker, servers: list[SqlServer]) -> None:
     server, other = servers
     alice = User(server, "alice")
     # This one has processed no record when it is suspended.
@@ -59,17 +58,17 @@ def a_revocation_suspends_until_the_permission_returns(broker: SecuredBroker, se
     assert alice.queries()["SHOP_TOTALS"]["owner"] == "User:alice"
 
 
-def verdicts_expire_while_the_brokers_are_silent(broker: SecuredBroker, server: SqlServer) -> None:
+def verdicts_expire_while_the_brokers_are_silent(broker: TeamsBroker, server: SqlServer) -> None:
     known = len(server.log())
-    broker.process.send_signal(signal.SIGSTOP)
+    broker.pause()
     wait_for("suspension", lambda: "suspended: the brokers have not" in server.log()[known:], PROMISED_SECONDS)
-    broker.process.send_signal(signal.SIGCONT)
+    broker.resume()
 
     server.run(INSERT)
     server.wait_for_rows(LOOKUP, [[3]] * 4)
 
 
-def one_silent_broker_suspends_nothing(broker: SecuredBroker) -> None:
+def one_silent_broker_suspends_nothing(broker: TeamsBroker) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         settings = {"bootstrap.servers": f"127.0.0.1:{silent.getsockname()[1]},{broker.bootstrap}",
                     "rest.authentication.bootstrap.servers": broker.bootstrap}
@@ -79,7 +78,7 @@ def one_silent_broker_suspends_nothing(broker: SecuredBroker) -> None:
             server.stop()
 
 
-def a_record_cannot_name_a_schema_that_the_owner_may_not_read(broker: SecuredBroker, server: SqlServer) -> None:
+def a_record_cannot_name_a_schema_that_the_owner_may_not_read(broker: TeamsBroker, server: SqlServer) -> None:
     field = {"name": "S", "type": {"type": "enum", "name": "Plan", "symbols": ["TAKEOVER"]}}
     body = {"schema": json.dumps({"type": "record", "name": "R", "fields": [field]})}
     url = broker.registry + "/subjects/SHOP_PLANS-value/versions"
@@ -104,7 +103,7 @@ def a_record_cannot_name_a_schema_that_the_owner_may_not_read(broker: SecuredBro
     server.wait_for_rows("SELECT * FROM bank_out;", [["TAKEOVER"]])
 
 
-def an_alias_does_not_lend_the_servers_permissions(broker: SecuredBroker, server: SqlServer) -> None:
+def an_alias_does_not_lend_the_servers_permissions(broker: TeamsBroker, server: SqlServer) -> None:
     bob = User(server, "bob")
     bob.run("PAUSE ALL")
     url = broker.registry + "/config/BANK_OUT-value"
@@ -116,7 +115,7 @@ def an_alias_does_not_lend_the_servers_permissions(broker: SecuredBroker, server
     bob.run("TERMINATE ALL")
 
 
-def an_administrator_hands_over_the_query_of_a_user_who_leaves(broker: SecuredBroker, server: SqlServer) -> None:
+def an_administrator_hands_over_the_query_of_a_user_who_leaves(broker: TeamsBroker, server: SqlServer) -> None:
     alice = User(server, "alice")
     alice.run(LOOKUP[:-1])
     broker.revoke("alice", "All --topic SHOP --prefix")
@@ -133,7 +132,7 @@ def an_administrator_hands_over_the_query_of_a_user_who_leaves(broker: SecuredBr
     wait_for("the end of Alice's lookups", lambda: not alice.send(LOOKUP[:-1]).ok, PROMISED_SECONDS)
 
 
-def a_server_that_may_not_ask_warns_and_keeps_running(broker: SecuredBroker, server: SqlServer) -> None:
+def a_server_that_may_not_ask_warns_and_keeps_running(broker: TeamsBroker, server: SqlServer) -> None:
     broker.revoke("sql", "Describe --cluster")
     wait_for("warning", lambda: "acl create --principal sql --operation Describe --cluster" in server.log())
     assert "highwater_sql_owners_unchecked 1" in server.get("/metrics").text
@@ -148,7 +147,7 @@ def a_server_that_may_not_ask_warns_and_keeps_running(broker: SecuredBroker, ser
     wait_for_suspension([server])
 
 
-def the_push_queries_of_a_deleted_user_end(broker: SecuredBroker, server: SqlServer) -> None:
+def the_push_queries_of_a_deleted_user_end(broker: TeamsBroker, server: SqlServer) -> None:
     pushed = [User(server, "bob").send(f"SELECT * FROM {source} EMIT CHANGES", stream=True)
               for source in ("bank_in", "ksql_processing_log")]
     broker.cli("user delete bob")
@@ -158,7 +157,7 @@ def the_push_queries_of_a_deleted_user_end(broker: SecuredBroker, server: SqlSer
             assert "error_code" in response.text
 
 
-def a_shutdown_logs_no_panic_and_ends_no_suspension(broker: SecuredBroker) -> None:
+def a_shutdown_logs_no_panic_and_ends_no_suspension(broker: TeamsBroker) -> None:
     with broker.sql_server({"ksql.service.id": "stopped"}) as server, ExitStack() as held:
         bob = User(server, "bob")
         bob.run(declare("COMMON", "n INT") + "CREATE STREAM bank_common AS SELECT * FROM common")
@@ -172,7 +171,7 @@ def a_shutdown_logs_no_panic_and_ends_no_suspension(broker: SecuredBroker) -> No
 
 
 def main() -> None:
-    with SecuredBroker() as broker, broker.sql_server() as server:
+    with TeamsBroker() as broker, broker.sql_server() as server:
         broker.grant("alice", READ)
         server.run(declare("WAGES", "id STRING KEY, n INT", 4) + INSERT)
         User(server, "alice").run(TOTALS)

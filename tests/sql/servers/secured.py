@@ -7,7 +7,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import psycopg
-from servers import wait_for
+from harness import wait_for
 from sql_server import SqlServer, declare, shell
 
 BOOTSTRAP, FOLDER = sys.argv[1], Path(sys.argv[2])

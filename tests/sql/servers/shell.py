@@ -12,7 +12,8 @@ import signal
 import struct
 import termios
 
-from servers import Broker, produce, wait_for
+from harness import Broker, wait_for
+from servers import produce
 from sql_server import SqlServer, declare, shell
 
 ORDERS = [{"item": "tea", "amount": 3}, {"item": "=1+1", "amount": -5}, {"item": "a\x1b[2J", "amount": 4},

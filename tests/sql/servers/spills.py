@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 import psycopg
-from servers import Broker, wait_for
+from harness import Broker, wait_for
 from sql_server import SqlServer, declare
 
 MEMORY_BYTES = 32 << 20

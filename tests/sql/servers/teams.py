@@ -5,11 +5,9 @@ any topic, `deputy` manages the names that start with SHOP, and `viewer` sees th
 """
 
 import json
-import os
-import subprocess
 
 import requests
-from servers import Broker, wait_for
+from harness import SaslBroker, wait_for
 from sql_server import SqlServer
 
 PASSWORD = "a-password-of-the-teams"
@@ -25,34 +23,19 @@ ACLS = {
 }
 
 
-class SecuredBroker(Broker):
-    def command(self) -> list[str]:
-        settings = [*self.settings, f"listeners=SASL_PLAINTEXT://{self.bootstrap}", "super.users=User:root",
-                    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"]
-        return [os.environ["HIGHWATER"], "serve", "--data", "data", *(f"--set={setting}" for setting in settings)]
+class TeamsBroker(SaslBroker):
+    command_seconds = 60
+
+    def __init__(self) -> None:
+        super().__init__("super.users=User:root")
 
     def start(self) -> None:
         super().start()
-        wait_for("administrator", (self.dir / "data/admin.properties").exists)
-
-        (self.dir / "password").write_text(PASSWORD)
         for name, acls in ACLS.items():
-            self.cli(f"user create {name} --password-file password")
+            self.cli(f"user create {name} --password-file -", stdin=PASSWORD)
             for acl in acls:
                 self.grant(name, acl)
         self.cli("topic create COMMON --partitions 1")
-
-    def cli(self, line: str, text: str = "") -> str:
-        command = [os.environ["HIGHWATER"], *line.split(), "-b", self.bootstrap, "--config", "data/admin.properties"]
-        done = subprocess.run(command, cwd=self.dir, input=text, text=True, capture_output=True, timeout=60)
-        assert done.returncode == 0, done
-        return done.stdout
-
-    def grant(self, name: str, acl: str) -> None:
-        self.cli(f"acl create --principal {name} --operation {acl}")
-
-    def revoke(self, name: str, acl: str) -> None:
-        self.cli(f"acl delete --principal {name} --operation {acl}")
 
     def sql_server(self, settings: dict | None = None) -> SqlServer:
         credentials = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "SCRAM-SHA-512", "sasl.username": "sql",

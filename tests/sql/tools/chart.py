@@ -7,7 +7,7 @@ import subprocess
 
 import requests
 import shop
-from servers import Broker, Server
+from harness import Broker, Server
 from sql_server import SqlServer
 
 PASSWORD = secrets.token_hex(16)

@@ -14,11 +14,11 @@ import asyncpg
 import pandas as pd
 import shop
 import sqlalchemy as sa
+from harness import Broker
 from pgcli.completion_refresher import CompletionRefresher
 from pgcli.pgcompleter import PGCompleter
 from pgcli.pgexecute import PGExecute
 from prompt_toolkit.document import Document
-from servers import Broker
 from sql_server import SqlServer
 
 FIRST_ORDER = (1, "tea", Decimal("3.50"), datetime.fromisoformat("2024-02-29T01:02:03"), ["hot"], {"zip": 10})

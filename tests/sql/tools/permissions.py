@@ -2,10 +2,10 @@
 
 import psycopg
 from confluent_kafka.admin import AdminClient, NewTopic
-from servers import Broker
+from harness import Broker
 from shop import DATABASE
 from sql_server import SqlServer, declare
-from teams import PASSWORD, SecuredBroker, User
+from teams import PASSWORD, TeamsBroker, User
 
 SAMPLES_MAX = 1000
 LISTINGS = [
@@ -22,7 +22,7 @@ def values(server: SqlServer, user: str, query: str) -> list:
         return sorted(row[0] for row in connection.execute(query))
 
 
-def each_user_sees_its_own_relations(broker: SecuredBroker, server: SqlServer) -> None:
+def each_user_sees_its_own_relations(broker: TeamsBroker, server: SqlServer) -> None:
     User(server, "alice").run(declare("SHOP_IN", "margin INT") + declare("SHOP_RAW", "cost INT") +
                               "INSERT INTO shop_raw VALUES (1); DROP STREAM shop_raw")
     broker.grant("bob", "Describe --topic SHOP_RAW")
@@ -45,7 +45,7 @@ def each_user_sees_its_own_relations(broker: SecuredBroker, server: SqlServer) -
         assert found == [of_alice, of_bob], f"{query}: {found}"
 
 
-def a_deleted_user_gets_an_error_of_authorization(broker: SecuredBroker, server: SqlServer) -> None:
+def a_deleted_user_gets_an_error_of_authorization(broker: TeamsBroker, server: SqlServer) -> None:
     with server.connect(user="alice", password=PASSWORD, dbname=DATABASE, autocommit=True) as connection:
         broker.cli("user delete alice")
         try:
@@ -73,7 +73,7 @@ def only_the_topics_in_question_are_sampled(broker: Broker, server: SqlServer) -
 
 
 def main() -> None:
-    with SecuredBroker() as broker, broker.sql_server() as server:
+    with TeamsBroker() as broker, broker.sql_server() as server:
         each_user_sees_its_own_relations(broker, server)
         a_deleted_user_gets_an_error_of_authorization(broker, server)
     with Broker() as broker, SqlServer(broker) as server:

@@ -12,7 +12,7 @@ import duckdb
 import psycopg
 from exports import export
 from footprint import peak_mib
-from servers import Broker
+from harness import Broker
 from sql_server import SqlServer
 
 TPCHGEN = Path(os.environ["TPCHGEN"])

@@ -6,8 +6,8 @@ from collections import Counter
 from contextlib import ExitStack
 
 import scenario
+from harness import Broker, wait_for
 from instances import Instance, highwater
-from servers import Broker, wait_for
 
 EXAMPLES = {"old": f"{sys.argv[1]}/examples", "new": os.environ["EXAMPLES"]}
 

@@ -6,8 +6,8 @@ import sys
 
 import confluent_kafka
 import scenario
+from harness import Broker, wait_for
 from instances import highwater
-from servers import Broker, wait_for
 
 
 def block_repartitions(broker: Broker, topics: list[str]) -> confluent_kafka.Producer:

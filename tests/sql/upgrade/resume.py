@@ -3,7 +3,7 @@
 import tarfile
 
 import scenario
-from servers import Broker
+from harness import Broker
 
 
 def check(has_local_state: bool) -> None:

@@ -8,8 +8,9 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import confluent_kafka
+from harness import Broker, wait_for
 from instances import Instance
-from servers import Broker, consume, wait_for
+from servers import consume
 from sql_server import SqlServer, declare
 
 FIXTURE = Path(__file__).with_name("fixture.tar.xz")

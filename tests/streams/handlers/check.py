@@ -1,8 +1,6 @@
 """Slow operators and rejected records: check.py BOOTSTRAP FOLDER [CASE...]. A record's key is its offset."""
 
-import os
 import re
-import subprocess
 import sys
 import time
 import urllib.error
@@ -11,7 +9,8 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from instances import Instance, highwater, wait_for
+from harness import wait_for
+from instances import PATIENCE_S, Instance, highwater
 
 BOOTSTRAP = sys.argv[1]
 FOLDER = Path(sys.argv[2])
@@ -22,6 +21,8 @@ SHORT_TIMEOUTS = {"session.timeout.ms": "6000", "transaction.timeout.ms": "3000"
 class Scripted(Instance):
     """An instance of scripted.rs that writes dead letters to NAME-letters."""
 
+    program = "streams-scripted"
+
     def __init__(self, name: str, mode: str = "script", keys: dict[str, str] | None = None, number: int = 0) -> None:
         usual = {
             "bootstrap.servers": BOOTSTRAP,
@@ -31,14 +32,8 @@ class Scripted(Instance):
         }
         super().__init__(FOLDER / f"{name}-{number}", [mode], usual | (keys or {}))
 
-    def start(self) -> None:
-        keys = [f"{key}={value}" for key, value in self.keys.items()]
-        with open(self.dir / "log", "ab") as log:
-            command = [f"{os.environ['EXAMPLES']}/streams-scripted", *self.arguments, *keys]
-            self.process = subprocess.Popen(command, stdout=log, stderr=log)
-
     def finish(self) -> None:
-        wait_for("end of the input", lambda: self.process.poll() is not None or self.metric("idle"))
+        wait_for("end of the input", lambda: self.process.poll() is not None or self.metric("idle"), PATIENCE_S)
         assert self.process.poll() is None
 
     def seconds_stalled(self) -> int:
@@ -89,7 +84,7 @@ def long_call(name: str) -> None:
     gate = FOLDER / f"{name}-gate"
     prepare(name, ["ok"] * 2500 + [f"await {gate}", "sleep 7000", "ok"])
     with Scripted(name, keys=SHORT_TIMEOUTS) as instance:
-        wait_for("stall", lambda: instance.seconds_stalled() >= 15)
+        wait_for("stall", lambda: instance.seconds_stalled() >= 15, PATIENCE_S)
         assert instance.metric("stalled_tasks") == 1
         assert "blocks the thread" in instance.log()
 
@@ -104,9 +99,9 @@ def long_call(name: str) -> None:
 def endless_call(name: str) -> None:
     prepare(name, [f"await {FOLDER}/never"])
     with Scripted(name, keys=SHORT_TIMEOUTS | {"max.poll.interval.ms": "3000"}) as first:
-        wait_for("stall", first.seconds_stalled)
+        wait_for("stall", first.seconds_stalled, PATIENCE_S)
         with Scripted(name, keys=SHORT_TIMEOUTS, number=1) as second:
-            wait_for("new owner", lambda: "tasks [0_0]" in second.log())
+            wait_for("new owner", lambda: "tasks [0_0]" in second.log(), PATIENCE_S)
             assert "beyond max.poll.interval.ms" in first.log()
 
 
@@ -115,7 +110,8 @@ def lookups(name: str) -> None:
     prepare(name, [str(offset * 7 % 40) for offset in range(2000)])
     with Scripted(name, "lookup", SHORT_TIMEOUTS) as instance:
         for end in [instance.kill, instance.stop]:
-            wait_for("commits", lambda: instance.metric("commits_total") >= 3 or instance.metric("idle"))
+            wait_for("commits", lambda: instance.metric("commits_total") >= 3 or instance.metric("idle"), PATIENCE_S,
+                     interval=0.05)
             end()
             instance.start()
         instance.finish()

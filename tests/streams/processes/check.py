@@ -12,7 +12,8 @@ from collections import Counter
 from contextlib import ExitStack
 from pathlib import Path
 
-from instances import Instance, highwater, wait_for, workload
+from harness import wait_for
+from instances import PATIENCE_S, Instance, highwater, workload
 
 BOOTSTRAP, FOLDER = sys.argv[1], Path(sys.argv[2])
 EXAMPLES = {
@@ -51,7 +52,7 @@ class Words:
     def expect_exact_counts(self):
         """Each word must have been counted from 1 up to its count, without a gap or a repetition."""
         wait_for(lambda: f"{self.expected.total()} counts, but {len(self.read())}",
-                 lambda: len(self.read()) >= self.expected.total())
+                 lambda: len(self.read()) >= self.expected.total(), PATIENCE_S)
         found = Counter()
         for word, count in map(str.split, self.read()):
             found[word] += 1
@@ -82,10 +83,10 @@ def kills(stack):
     (writer := threading.Thread(target=write)).start()
     try:
         for instance in instances:
-            wait_for("commits", lambda it=instance: it.metric("commits_total") > 5)
+            wait_for("commits", lambda it=instance: it.metric("commits_total") > 5, PATIENCE_S, interval=0.05)
             instance.kill()
             instance.start()
-        wait_for("commits", lambda: instances[-1].metric("commits_total") > 5)
+        wait_for("commits", lambda: instances[-1].metric("commits_total") > 5, PATIENCE_S, interval=0.05)
     finally:
         is_done.set()
         writer.join()
@@ -113,7 +114,7 @@ def poison(stack):
                             "processing.exception.handler": "dead-letter",
                             "errors.dead.letter.queue.topic.name": "poison-letters"})
     words.expect_exact_counts()
-    wait_for("dead letters", lambda: instance.metric("idle") and words.read("letters"))
+    wait_for("dead letters", lambda: instance.metric("idle") and words.read("letters"), PATIENCE_S)
 
 
 def future_record(stack):
@@ -188,7 +189,7 @@ def deleted_topics(stack):
     instance.expect_failure("deleted-counts-changelog was deleted with the state of store counts")
     words = Words(stack, "gone")
     instance = words.start()
-    wait_for("readiness", lambda: instance.metric("ready"))
+    wait_for("readiness", lambda: instance.metric("ready"), PATIENCE_S)
     highwater(BOOTSTRAP, "topic", "delete", "gone-in")
     instance.expect_failure("topic gone-in was deleted")
 
@@ -200,14 +201,14 @@ def new_partitions(stack):
     words = Words(stack, "copy")
     instance = stack.enter_context(Instance(FOLDER / "copy", ["run", "copy"], words.keys))
     words.write()
-    wait_for("copies", lambda: len(words.read()) == 300)
+    wait_for("copies", lambda: len(words.read()) == 300, PATIENCE_S)
     grow("copy")
     words.write()
-    wait_for("copies", lambda: instance.metric("running_tasks") == 5 and len(words.read()) == 600)
+    wait_for("copies", lambda: instance.metric("running_tasks") == 5 and len(words.read()) == 600, PATIENCE_S)
     words = Words(stack, "fixed")
     keys = words.keys | {"deserialization.exception.handler": "skip"}
     instance = stack.enter_context(Instance(FOLDER / "fixed", ["run", "table"], keys))
-    wait_for("readiness", lambda: instance.metric("ready"))
+    wait_for("readiness", lambda: instance.metric("ready"), PATIENCE_S)
     grow("fixed")
     instance.expect_failure("fixed-last-changelog has 3 partitions and needs 5")
 

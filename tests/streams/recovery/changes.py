@@ -11,7 +11,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
-from instances import Instance, highwater, wait_for
+from harness import wait_for
+from instances import PATIENCE_S, Instance, highwater
 
 BOOTSTRAP, FOLDER = sys.argv[1], Path(sys.argv[2])
 
@@ -46,14 +47,15 @@ class Application:
         return cli("consume", f"{self.name}-{topic}", "--exit-at-end", "--read-committed", "--format", "%k:%v ").split()
 
     def expect(self, output: str) -> None:
-        wait_for(lambda: f"{output} from {self.name}, but {self.read()}", lambda: self.read() == output.split())
+        wait_for(lambda: f"{output} from {self.name}, but {self.read()}", lambda: self.read() == output.split(),
+                 PATIENCE_S)
 
     def run(self, topology: str, records: str, output: str) -> None:
         """Adds records, and runs an instance until `output` is all that the application has ever written."""
         self.write(records)
         instance = self.start(topology)
         self.expect(output)
-        wait_for("idleness", lambda: instance.metric("idle"))
+        wait_for("idleness", lambda: instance.metric("idle"), PATIENCE_S)
         instance.stop()
         self.expect(output)
 
@@ -190,7 +192,7 @@ def removed_buffer(app: Application) -> None:
     app.keys["partition.idle.ms"] = "3600000"
     app.write("a:1", "in", "--partition", 0)
     instance = app.start("minutes")
-    wait_for("a held record", lambda: instance.metric("held_records"))
+    wait_for("a held record", lambda: instance.metric("held_records"), PATIENCE_S)
     instance.stop()
     cli("topic", "delete", f"{app.name}-counts-changelog")
     follow_advice(app.start("copy"), "buffer-changelog has records that were not processed")
@@ -204,7 +206,7 @@ def changed_stores(app: Application) -> None:
     app.write("a:x")
     instance = app.start("count-and-last")
     app.expect("a:1 a:2")
-    wait_for("idleness", lambda: instance.metric("idle"))
+    wait_for("idleness", lambda: instance.metric("idle"), PATIENCE_S)
     assert instance.metric("restored_records_total") == 0
 
 
@@ -219,7 +221,7 @@ def missed_tombstone(app: Application) -> None:
     app.write("a:Ana", "users")
     app.run("global", "a:x", "a:Ana")
     app.write("a:", "users")
-    wait_for("compaction", is_compacted)
+    wait_for("compaction", is_compacted, PATIENCE_S)
     app.run("global", "a:x", "a:Ana a:unknown")
 
 

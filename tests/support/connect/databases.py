@@ -10,8 +10,8 @@ from pathlib import Path
 import pymongo
 import pymysql
 import requests
-from ports import free_ports
-from servers import MariaDb, Server
+from harness import Server, free_ports
+from servers import MariaDb
 
 
 class Binlog:

@@ -1,15 +1,10 @@
-"""The servers of Connect's suites. Each listens on loopback, keeps its files in a temporary folder, and is a context
-manager that ends its process however the test ends. connect.sh installs them."""
+"""The servers of Connect's suites: workers, databases and an object store. connect.sh installs them."""
 
 import getpass
 import os
 import shutil
 import signal
-import socket
 import subprocess
-import sys
-import tempfile
-import time
 import uuid
 from pathlib import Path
 from urllib.parse import quote
@@ -18,95 +13,10 @@ import confluent_kafka
 import psycopg
 import pymysql
 import requests
-from ports import free_ports
+from harness import Server, wait_for
 
-SUPPORT = Path(__file__).resolve().parent.parent
 # With the default boundary, a fast worker passes a whole table or transaction between two looks at its offset.
 SMALL_COMMITS = {"transaction.boundary": "interval", "transaction.boundary.interval.ms": 1}
-
-
-def wait_for(what, condition, seconds=60):
-    """Returns the first true result of `condition`."""
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"no {what() if callable(what) else what} within {seconds} s")
-        time.sleep(0.1)
-    return result
-
-
-class Server:
-    """A process with a folder, a log and a port. A subclass gives `command`."""
-
-    user = None
-
-    def __init__(self):
-        self.dir = Path(tempfile.mkdtemp(prefix=f"highwater-{type(self).__name__.lower()}-"))
-        (self.port,) = free_ports(1)
-        self.process = None
-        self.environment = {}
-
-    def __enter__(self):
-        try:
-            self.start()
-        except BaseException:
-            self.__exit__(True)
-            raise
-        return self
-
-    def __exit__(self, failure, *_):
-        self.kill()
-        if failure:
-            sys.stderr.write(f"--- {type(self).__name__} on {self.port}:\n{self.log()[-3000:]}\n")
-        shutil.rmtree(self.dir)
-
-    def start(self):
-        """Starts it, also after `kill` or `stop`, and returns when it serves."""
-        with open(self.dir / "log", "ab") as log:
-            self.process = subprocess.Popen(
-                self.command(), cwd=self.dir, env=os.environ | self.environment, user=self.user,
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, process_group=0)
-        wait_for(type(self).__name__, lambda: self.process.poll() is not None or self.is_ready(), 120)
-        assert self.process.poll() is None, f"it ended with {self.process.returncode}:\n{self.log()[-3000:]}"
-
-    def is_ready(self):
-        with socket.socket() as probe:
-            return probe.connect_ex(("127.0.0.1", self.port)) == 0
-
-    def kill(self):
-        """SIGKILL for the process and its children."""
-        if self.process and self.process.poll() is None:
-            self.process.send_signal(signal.SIGSTOP)
-            for pid in [*self.children(), self.process.pid]:
-                os.kill(pid, signal.SIGKILL)
-            self.process.wait()
-
-    def children(self):
-        threads = Path(f"/proc/{self.process.pid}/task").glob("*/children")
-        return [int(pid) for thread in threads for pid in thread.read_text().split()]
-
-    def stop(self):
-        """SIGTERM; returns the exit code."""
-        self.process.terminate()
-        return self.process.wait(60)
-
-    def log(self):
-        path = self.dir / "log"
-        return path.read_text(errors="replace") if path.exists() else ""
-
-
-class Broker(Server):
-    """One Highwater broker, with its schema registry at `registry`."""
-
-    def __init__(self, *settings):
-        super().__init__()
-        self.bootstrap = f"127.0.0.1:{self.port}"
-        self.registry = f"http://127.0.0.1:{free_ports(1)[0]}"
-        self.settings = [f"http.listeners={self.registry}", *settings]
-
-    def command(self):
-        flags = [flag for setting in self.settings for flag in ("--set", setting)]
-        return [os.environ["HIGHWATER"], "serve", "--data", "data", "--listen", self.bootstrap, *flags]
 
 
 class Worker(Server):
@@ -199,12 +109,12 @@ class Postgres(Server):
         except psycopg.OperationalError:
             return False
 
-    def __exit__(self, failure, *rest):
+    def close(self):
         # An immediate shutdown, unlike SIGKILL, frees the shared memory.
-        if self.process and self.process.poll() is None:
+        if self.is_running():
             self.process.send_signal(signal.SIGQUIT)
             self.process.wait()
-        super().__exit__(failure, *rest)
+        super().close()
 
     def sql(self, statement, parameters=None):
         with psycopg.connect(self.uri, autocommit=True) as connection:

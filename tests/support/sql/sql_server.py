@@ -6,8 +6,7 @@ import subprocess
 
 import psycopg
 import requests
-from ports import free_ports
-from servers import Server, wait_for
+from harness import Server, free_ports, wait_for
 
 
 class SqlServer(Server):

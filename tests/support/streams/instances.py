@@ -3,24 +3,20 @@
 import os
 import re
 import subprocess
-import time
 import urllib.request
 from pathlib import Path
 
-from ports import free_ports
+from harness import Server
+
+PATIENCE_S = 90
 
 
-def wait_for(what, condition, seconds=90):
-    """Returns the first true result of `condition`."""
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"no {what() if callable(what) else what} within {seconds} s"
-        time.sleep(0.05)
-    return result
+def example(name):
+    return os.path.abspath(f"{os.environ['EXAMPLES']}/{name}")
 
 
 def workload(*arguments):
-    return [f"{os.environ['EXAMPLES']}/streams-workload", *map(str, arguments)]
+    return [example("streams-workload"), *map(str, arguments)]
 
 
 def highwater(bootstrap, *arguments, text=None):
@@ -28,12 +24,15 @@ def highwater(bootstrap, *arguments, text=None):
     return subprocess.run(command, input=text, stdout=subprocess.PIPE, check=True).stdout.decode(errors="replace")
 
 
-class Instance:
-    """A process with a state folder and a log, which it keeps when it is started again. It ends with its `with`."""
+class Instance(Server):
+    """It starts when it is created, and keeps its state folder and its log when it is started again."""
+
+    program = "streams-workload"
 
     def __init__(self, folder, arguments, keys):
-        self.dir, self.address = Path(folder), f"127.0.0.1:{free_ports(1)[0]}"
-        self.dir.mkdir(exist_ok=True)
+        super().__init__(Path(folder))
+        self.name = self.dir.name
+        self.address = f"127.0.0.1:{self.port}"
         self.arguments = arguments
         self.keys = {"state.dir": self.dir / "state", "application.server": self.address} | keys
         self.start()
@@ -41,26 +40,15 @@ class Instance:
     def __enter__(self):
         return self
 
-    def __exit__(self, failure, *_):
-        self.kill()
-        if failure:
-            print(f"--- {self.dir.name}:\n{self.log()[-3000:]}")
+    def command(self):
+        return [example(self.program), *self.arguments, *(f"{key}={value}" for key, value in self.keys.items())]
 
     def start(self):
-        with open(self.dir / "log", "ab") as log:
-            command = workload(*self.arguments, *(f"{key}={value}" for key, value in self.keys.items()))
-            self.process = subprocess.Popen(command, stdout=log, stderr=log)
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
+        """Does not wait, because some instances are expected to fail."""
+        self.launch()
 
     def stop(self):
-        self.process.terminate()
-        assert self.process.wait(60) == 0
-
-    def log(self):
-        return (self.dir / "log").read_text()
+        assert super().stop() == 0
 
     def metric(self, name):
         """The sum over its labels; 0 while it does not serve."""
@@ -72,5 +60,5 @@ class Instance:
         return sum(map(int, re.findall(rf"^highwater_streams_{name}{{.*}} (\d+)$", text, re.MULTILINE)))
 
     def expect_failure(self, *phrases):
-        assert self.process.wait(90) == 1
+        assert self.process.wait(PATIENCE_S) == 1
         assert all(phrase in self.log().splitlines()[-1] for phrase in phrases), phrases
