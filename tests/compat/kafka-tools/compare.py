@@ -30,8 +30,8 @@ from contextlib import ExitStack
 from pathlib import Path
 from string import Template
 
-from harness import HIGHWATER, TIME_LIMIT, Broker, directory, spawn, wait_until
-from local_cluster import LocalCluster
+from harness import Cluster, wait_for
+from setting import HIGHWATER, TIME_LIMIT, ToolsBroker, directory, spawn
 
 CASES = Path(__file__).parent / "cases"
 KAFKA_HOME = os.environ["KAFKA_HOME"]
@@ -99,11 +99,11 @@ class Table:
         self.dir = directory(stack)
         if name == "cluster":
             settings = ["group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=3"]
-            self.cluster = stack.enter_context(LocalCluster(HIGHWATER, settings=settings))
+            self.cluster = stack.enter_context(Cluster(*settings))
             self.sides = [{"B": self.cluster.bootstrap}]
         else:
-            brokers = [Broker(stack).start() for _ in range(2)]
-            self.sides = [{"B": broker.address, "S": broker.sasl_address} for broker in brokers]
+            brokers = [stack.enter_context(ToolsBroker()) for _ in range(2)]
+            self.sides = [{"B": broker.bootstrap, "S": broker.sasl_address} for broker in brokers]
 
     def expand(self, words, side):
         flags = {name: f"--bootstrap-server={address}" for name, address in side.items()}
@@ -119,7 +119,7 @@ class Table:
                 command = [*JAVA, CLASSES["console-consumer"], *arguments]
                 spawn(self.stack, command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
             case ["until", pattern, *command]:
-                wait_until(lambda: re.search(pattern, self.kafka.run(command, b"")[0], re.S), pattern)
+                wait_for(pattern, lambda: re.search(pattern, self.kafka.run(command, b"")[0], re.S), TIME_LIMIT)
             case ["kill", broker]:
                 self.cluster.kill(int(broker))
             case _:

@@ -13,7 +13,8 @@ import unittest
 from contextlib import ExitStack
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
-from harness import HIGHWATER, TIME_LIMIT, Broker, directory, spawn
+from harness import Broker, TlsBroker
+from setting import HIGHWATER, SETTINGS, TIME_LIMIT, ToolsBroker, directory, lists_topics, spawn
 
 PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
 
@@ -55,15 +56,18 @@ class JsonService(BaseHTTPRequestHandler):
 class Tools(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.broker = Broker(cls.enterClassContext(ExitStack())).start()
+        cls.broker = cls.enterClassContext(ToolsBroker())
 
     def setUp(self):
         self.stack = self.enterContext(ExitStack())
         self.dir = directory(self.stack)
 
+    def stopped_broker(self):
+        return self.stack.push(Broker(*SETTINGS))
+
     def start(self, line, **environment):
         """Starts a tool through a link. $B is the flag for the broker."""
-        name, *words = shlex.split(line.replace("$B", f"--bootstrap-server {self.broker.address}"))
+        name, *words = shlex.split(line.replace("$B", f"--bootstrap-server {self.broker.bootstrap}"))
         link = self.dir / name
         if not link.exists():
             link.symlink_to(HIGHWATER)
@@ -98,7 +102,7 @@ class Tools(unittest.TestCase):
     def test_old_and_short_spellings_work_and_the_environment_is_not_read(self):
         variables = {"KAFKA_SECURITY_PROTOCOL": "SSL", "HIGHWATER_KAFKA_ENV": "x", "HIGHWATER_CLIENT_CONFIG": "none"}
         self.assertEqual(self.output("kafka-topics.sh $B -cre --topic=old", **variables), "Created topic old.\n")
-        self.output(f"kafka-console-producer --broker-list {self.broker.address} --topic old", "tea\n", **variables)
+        self.output(f"kafka-console-producer --broker-list {self.broker.bootstrap} --topic old", "tea\n", **variables)
         line = "kafka-console-consumer.sh $B --whitelist ol. --from-beg --max-m 1 --property print.key=true"
         self.assertEqual(self.output(line, **variables), "null\ttea\n")
 
@@ -106,7 +110,7 @@ class Tools(unittest.TestCase):
         self.assertEqual(self.output(f"kafka-topics $B --describe --topic-id {described.split()[3]}"), described)
 
     def test_every_tool_waits_for_a_late_broker(self):
-        self.broker = Broker(self.stack)
+        self.broker = self.stopped_broker()
         expected = {
             "kafka-topics $B --create --topic late": "Created topic late.",
             "kafka-console-producer $B --topic lines": "",
@@ -116,16 +120,16 @@ class Tools(unittest.TestCase):
             "kafka-broker-api-versions $B": "Produce(0): ",
             "kafka-cluster cluster-id $B": "Cluster ID: ",
             "kafka-metadata-quorum $B describe --status": "LeaderId:               1",
-            f"cub kafka-ready -b {self.broker.address} 1 60": "",
+            f"cub kafka-ready -b {self.broker.bootstrap} 1 60": "",
         }
         processes = {self.start(line): text for line, text in expected.items()}
         for process in processes:
             print("tea", file=process.stdin, flush=True)
             self.assertIn("waiting for the cluster", process.stderr.readline())
         for check in ("sr-ready", "kr-ready"):
-            processes[self.start(f"cub {check} 127.0.0.1 {self.broker.http_port} 60")] = ""
+            processes[self.start(f"cub {check} {self.broker.http.replace(':', ' ')} 60")] = ""
 
-        self.broker.serve("--listen", self.broker.address)
+        self.broker.launch()
         for process, text in processes.items():
             self.assertIn(text, self.finish(process)[0])
 
@@ -135,7 +139,7 @@ class Tools(unittest.TestCase):
         subprocess.run(["mount", "--bind", hosts, "/etc/hosts"], check=True)
         self.stack.callback(subprocess.run, ["umount", "/etc/hosts"], check=True)
 
-        process = self.start(f"kafka-cluster cluster-id -b {self.broker.address.replace('127.0.0.1', 'late.test')}")
+        process = self.start(f"kafka-cluster cluster-id -b {self.broker.bootstrap.replace('127.0.0.1', 'late.test')}")
         self.assertIn("waiting for the cluster", process.stderr.readline())
         hosts.write_text("127.0.0.1 localhost late.test\n")
         self.assertIn("Cluster ID", self.finish(process)[0])
@@ -149,9 +153,9 @@ class Tools(unittest.TestCase):
         self.assertIn("waiting for the cluster", process.stderr.readline())
 
     def test_waiting_ends(self):
-        self.assertIn("Timed out", self.failure(f"cub kafka-ready -b {self.broker.address} 2 1"))
+        self.assertIn("Timed out", self.failure(f"cub kafka-ready -b {self.broker.bootstrap} 2 1"))
 
-        self.broker = Broker(self.stack)
+        self.broker = self.stopped_broker()
         (self.dir / "client").write_text("\ufeffdefault.api.timeout.ms=300\r\n")
         for line in (
             "kafka-topics $B --list --command-config client",
@@ -209,15 +213,10 @@ class Tools(unittest.TestCase):
         self.assertEqual(printed, "tea\nmilk\n")
 
     def test_a_client_file_enables_tls_and_sasl(self):
-        self.broker = Broker(self.stack)
-        self.broker.serve(
-            "--secure",
-            f"--set=listeners=SASL_SSL://{self.broker.address},CONTROLLER://{self.broker.sasl_address}",
-            "--set=controller.listener.names=CONTROLLER",
-            "--set=http.listeners=",
-        )
-        file = self.broker.dir / "data/admin.properties"
-        self.broker.wait("--config", file)
+        self.broker = TlsBroker(*SETTINGS, "controller.listener.names=CONTROLLER", "http.listeners=")
+        self.broker.configure(f"listeners=SASL_SSL://{self.broker.bootstrap},CONTROLLER://{self.broker.internal}")
+        self.broker.start_seconds = TIME_LIMIT
+        file = self.stack.enter_context(self.broker).admin_file
 
         self.output(f"cub kafka-ready 1 60 -c {file}")
         self.output(f"kafka-console-producer $B --topic t --producer.config {file}", "tea\n")
@@ -243,15 +242,16 @@ class Tools(unittest.TestCase):
             f"sasl.oauthbearer.token.endpoint.url=http://127.0.0.1:{port}/token\n"
             "sasl.oauthbearer.client.id=a\nsasl.oauthbearer.client.secret=b\n"
         )
-        self.broker = Broker(self.stack)
-        self.broker.serve(
-            f"--listen=SASL_PLAINTEXT://{self.broker.address}",
-            "--set=sasl.enabled.mechanisms=OAUTHBEARER",
-            f"--set=sasl.oauthbearer.jwks.endpoint.url=file:{self.dir}/keys.json",
-            "--set=sasl.oauthbearer.expected.issuer=issuer",
-            "--set=sasl.oauthbearer.expected.audience=brokers",
+        self.broker = self.stopped_broker()
+        self.broker.configure(
+            f"listeners=SASL_PLAINTEXT://{self.broker.bootstrap}",
+            "sasl.enabled.mechanisms=OAUTHBEARER",
+            f"sasl.oauthbearer.jwks.endpoint.url=file:{self.dir}/keys.json",
+            "sasl.oauthbearer.expected.issuer=issuer",
+            "sasl.oauthbearer.expected.audience=brokers",
         )
-        self.broker.wait("--config", self.dir / "client")
+        self.broker.launch()
+        self.broker.wait_for("a login", lambda: lists_topics(self.broker, "--config", self.dir / "client"), TIME_LIMIT)
 
         self.output("kafka-console-producer $B --topic t --command-config client", "tea\n")
         line = "kafka-console-consumer $B --topic t --from-beginning --max-messages 1 --command-config client"
@@ -259,7 +259,7 @@ class Tools(unittest.TestCase):
 
     def test_what_is_not_supported_is_refused_with_a_reason(self):
         for line, reason in {
-            f"kafka-topics --zookeeper {self.broker.address} --list": "use --bootstrap-server",
+            f"kafka-topics --zookeeper {self.broker.bootstrap} --list": "use --bootstrap-server",
             "kafka-topics $B --de --topic t": "may mean --describe or --delete",
             "kafka-topics $B --list --password=hunter2": "--password is not a flag",
             "kafka-console-consumer $B --topic t --value-deserializer com.example.Avro": "highwater consume",
@@ -268,7 +268,7 @@ class Tools(unittest.TestCase):
             "kafka-configs $B --alter --broker '' --add-config log.retention.ms=1": "name is empty",
             "kafka-configs $B --alter --user a --add-config SCRAM-SHA-256=[pasword=hunter2]": "a credential is",
             "kafka-cluster list-endpoints $B": "only supported subcommand",
-            f"cub zk-ready {self.broker.address} 1": "no ZooKeeper",
+            f"cub zk-ready {self.broker.bootstrap} 1": "no ZooKeeper",
         }.items():
             errors = self.failure(line)
             self.assertIn(reason, errors)

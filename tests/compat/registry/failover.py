@@ -13,30 +13,35 @@ from concurrent.futures import ThreadPoolExecutor
 
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 from confluent_kafka.schema_registry.error import SchemaRegistryError
-from local_cluster import LocalCluster
+from harness import Cluster, wait_for
 
 BROKERS = [1, 2, 3]
 WRITES_PER_PHASE = 10
 DEADLINE_S = 90
+POLL_S = 0.05
 
 
 def connect(cluster):
-    """A client with an empty cache for each broker. A restarted broker has another port if its old one was taken."""
+    """A client with an empty cache for each broker."""
     config = {"max.retries": 0, "timeout": 30}
-    return {row["broker"]: SchemaRegistryClient(config | {"url": f"http://{row['http']}"}) for row in cluster.status()}
+    return {broker: SchemaRegistryClient(config | {"url": cluster[broker].registry}) for broker in BROKERS}
 
 
-def until_available(call, *arguments):
+def when_available(call, *arguments):
     """Repeats a call while the broker is down or answers 5xx. Any other error is a failure."""
-    deadline = time.monotonic() + DEADLINE_S
-    while True:
+    results = []
+    errors = []
+
+    def has_succeeded():
         try:
-            return call(*arguments)
+            results.append(call(*arguments))
         except Exception as error:
-            is_final = isinstance(error, SchemaRegistryError) and error.http_status_code < 500
-            if is_final or time.monotonic() > deadline:
+            if isinstance(error, SchemaRegistryError) and error.http_status_code < 500:
                 raise
-        time.sleep(0.05)
+            errors.append(error)
+        return results
+
+    return wait_for(lambda: f"a response other than {errors[-1]!r}", has_succeeded, DEADLINE_S, POLL_S)[0]
 
 
 def write(broker, clients, acknowledged, stop):
@@ -47,7 +52,7 @@ def write(broker, clients, acknowledged, stop):
         subject = f"shared-{number // 10}-value"
         record = {"type": "record", "name": "R", "doc": f"{broker}/{number}", "fields": []}
         schema = Schema(json.dumps(record), "AVRO")
-        schema_id = until_available(lambda *request: clients[broker].register_schema(*request), subject, schema)
+        schema_id = when_available(lambda *request: clients[broker].register_schema(*request), subject, schema)
         acknowledged.append((schema_id, subject, record))
         try:
             assert clients[broker % len(BROKERS) + 1].lookup_schema(subject, schema).schema_id == schema_id
@@ -62,22 +67,25 @@ def write(broker, clients, acknowledged, stop):
 
 def await_writes(writers, acknowledged, brokers):
     wanted = {broker: len(acknowledged[broker]) + WRITES_PER_PHASE for broker in brokers}
-    while any(len(acknowledged[broker]) < count for broker, count in wanted.items()):
+
+    def has_enough():
         for writer in writers:
             assert not writer.done(), writer.result()
-        time.sleep(0.05)
+        return all(len(acknowledged[broker]) >= count for broker, count in wanted.items())
+
+    wait_for(f"writes on the brokers {brokers}", has_enough, WRITES_PER_PHASE * DEADLINE_S, POLL_S)
 
 
 def verify(client, acknowledged):
     for schema_id, subject, record in acknowledged:
-        assert json.loads(until_available(client.get_schema, schema_id).schema_str) == record, schema_id
-        assert [version.subject for version in until_available(client.get_schema_versions, schema_id)] == [subject]
+        assert json.loads(when_available(client.get_schema, schema_id).schema_str) == record, schema_id
+        assert [version.subject for version in when_available(client.get_schema_versions, schema_id)] == [subject]
     versions = sum(len(client.get_versions(subject)) for subject in client.get_subjects())
     assert versions == len(acknowledged), f"{versions} versions for {len(acknowledged)} registrations"
 
 
 def main(binary, kills):
-    with LocalCluster(binary) as cluster, ThreadPoolExecutor(len(BROKERS)) as pool:
+    with Cluster(binary=binary) as cluster, ThreadPoolExecutor(len(BROKERS)) as pool:
         clients = connect(cluster)
         acknowledged, stop = {broker: [] for broker in BROKERS}, threading.Event()
         writers = [pool.submit(write, broker, clients, acknowledged[broker], stop) for broker in BROKERS]
@@ -87,7 +95,7 @@ def main(binary, kills):
                 await_writes(writers, acknowledged, BROKERS)
                 cluster.kill(victim)
                 await_writes(writers, acknowledged, set(BROKERS) - {victim})
-                cluster.start_only(victim)
+                cluster.start(victim)
                 clients.update(connect(cluster))
             await_writes(writers, acknowledged, BROKERS)
         finally:

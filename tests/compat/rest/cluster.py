@@ -4,18 +4,18 @@ Every request goes to broker 1, and the topics have a partition on each broker, 
 """
 
 import json
-import subprocess
 import sys
 import time
 import urllib.error
 import urllib.request
 
 from confluent_kafka import KafkaError, Producer
-from local_cluster import LocalCluster
+from harness import AUTHORIZER, Cluster, wait_for
 
-AUTHORIZER = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 JSON_RECORDS = "application/vnd.kafka.json.v2+json"
 PARTITIONS = range(3)
+# Other brokers learn of a change a moment after the one that has acknowledged it.
+PROPAGATION_S = 30
 
 
 def call(url, body=None, media_type="application/json"):
@@ -34,37 +34,31 @@ def is_written(url, topic, partition, value=1):
     return status == 200 and body["offsets"][0]["error_code"] is None
 
 
-def eventually(condition):
-    """Other brokers learn of a change a moment after the one that has acknowledged it."""
-    deadline = time.monotonic() + 30
-    while not condition():
-        assert time.monotonic() < deadline, "timed out"
-
-
-def acls_follow_the_caller(url, highwater):
-    highwater("topic", "create", "guarded", "--partitions", "3")
+def acls_follow_the_caller(url, cluster):
+    cluster.run("topic", "create", "guarded", "--partitions", "3")
     assert all(is_written(url, "guarded", partition) for partition in PARTITIONS)
-    highwater("acl", "create", "--principal", "ANONYMOUS", "--operation", "Read", "--topic", "guarded")
-    eventually(lambda: not any(is_written(url, "guarded", partition) for partition in PARTITIONS))
+    cluster.run("acl", "create", "--principal", "ANONYMOUS", "--operation", "Read", "--topic", "guarded")
+    wait_for("the ACL", lambda: not any(is_written(url, "guarded", partition) for partition in PARTITIONS),
+             PROPAGATION_S)
     for partition in PARTITIONS:
         status, records = call(f"{url}/topics/guarded/partitions/{partition}/records?count=1")
         assert (status, records[0]["value"]) == (200, 1), records
 
 
-def quotas_follow_the_caller(url, highwater):
+def quotas_follow_the_caller(url, cluster):
     """A quota lets a client use a second of it at once, and delays the request after one that has used more."""
-    highwater("topic", "create", "limited", "--partitions", "3")
-    highwater("quota", "set", "--user", "ANONYMOUS", "producer_byte_rate=100000")
+    cluster.run("topic", "create", "limited", "--partitions", "3")
+    cluster.run("quota", "set", "--user", "ANONYMOUS", "producer_byte_rate=100000")
     for partition in PARTITIONS:
         began = time.monotonic()
         assert all(is_written(url, "limited", partition, "x" * 100_000) for _ in range(5))
         assert time.monotonic() - began > 1.5, f"the leader of partition {partition} applies no quota"
-    highwater("quota", "delete", "--user", "ANONYMOUS")
+    cluster.run("quota", "delete", "--user", "ANONYMOUS")
 
 
-def a_new_schema_is_valid_everywhere_at_once(url, highwater, bootstrap):
-    highwater("topic", "create", "typed", "--partitions", "3", "--config", "confluent.value.schema.validation=true")
-    producer = Producer({"bootstrap.servers": bootstrap, "retries": 0, "linger.ms": 0})
+def a_new_schema_is_valid_everywhere_at_once(url, cluster):
+    cluster.run("topic", "create", "typed", "--partitions", "3", "--config", "confluent.value.schema.validation=true")
+    producer = Producer({"bootstrap.servers": cluster.bootstrap, "retries": 0, "linger.ms": 0})
 
     def errors(schema_id):
         found = []
@@ -74,7 +68,7 @@ def a_new_schema_is_valid_everywhere_at_once(url, highwater, bootstrap):
         assert producer.flush(60) == 0
         return {error and error.code() for error in found}
 
-    eventually(lambda: errors(1) == {KafkaError.INVALID_RECORD})
+    wait_for("the validation", lambda: errors(1) == {KafkaError.INVALID_RECORD}, PROPAGATION_S)
     for number in range(30):
         schema = json.dumps({"type": "record", "name": "R", "doc": str(number), "fields": []})
         status, body = call(f"{url}/subjects/typed-value/versions", {"schema": schema})
@@ -84,17 +78,11 @@ def a_new_schema_is_valid_everywhere_at_once(url, highwater, bootstrap):
 
 
 def main(binary):
-    settings = [f"authorizer.class.name={AUTHORIZER}", "allow.everyone.if.no.acl.found=true"]
-    with LocalCluster(binary, settings=settings) as cluster:
-
-        def highwater(*arguments):
-            command = [binary, *arguments, "--bootstrap", cluster.bootstrap]
-            subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
-
-        url = f"http://{cluster.status()[0]['http']}"
-        acls_follow_the_caller(url, highwater)
-        quotas_follow_the_caller(url, highwater)
-        a_new_schema_is_valid_everywhere_at_once(url, highwater, cluster.bootstrap)
+    with Cluster(AUTHORIZER, "allow.everyone.if.no.acl.found=true", binary=binary) as cluster:
+        url = cluster[1].registry
+        acls_follow_the_caller(url, cluster)
+        quotas_follow_the_caller(url, cluster)
+        a_new_schema_is_valid_everywhere_at_once(url, cluster)
 
 
 main(sys.argv[1])

@@ -10,7 +10,6 @@ import json
 import random
 import resource
 import socket
-import subprocess
 import sys
 import time
 from collections import Counter
@@ -21,7 +20,7 @@ from typing import Any
 
 from confluent_kafka import Producer
 from footprint import peak_mib
-from local_cluster import LocalCluster
+from harness import Cluster
 
 CAP_MIB = 1024
 CONSUMERS = 512
@@ -34,9 +33,9 @@ REASONS = {422: "too large", 429: "in progress already", 503: "Try again later"}
 
 
 class Testbed:
-    def __init__(self, cluster: LocalCluster) -> None:
+    def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
-        self.address = cluster.status()[0]["http"]
+        self.address = cluster[1].http
 
     def call(self, method: str, path: str, body: object = None, media_type: str = JSON) -> tuple[int, Any]:
         """The status and the body of a result or a clear error."""
@@ -59,8 +58,7 @@ class Testbed:
 
     def create_topic(self, topic: str, values: Sequence[bytes]) -> None:
         """Each partition gets all values."""
-        command = [self.cluster.binary, "topic", "create", topic, "--partitions", str(len(PARTITIONS))]
-        subprocess.run([*command, "--bootstrap", self.cluster.bootstrap], check=True, stdout=subprocess.DEVNULL)
+        self.cluster.run("topic", "create", topic, "--partitions", len(PARTITIONS))
         settings = {"compression.type": "zstd", "message.max.bytes": 300 * MIB, "enable.idempotence": True}
         producer = Producer({"bootstrap.servers": self.cluster.bootstrap, **settings})
         errors = []
@@ -197,13 +195,13 @@ def main(binary: str, names: Sequence[str]) -> None:
 
     cases = {case.__name__: case for case in (backlog, largest, stalled, producers)}
     for name in names or cases:
-        with LocalCluster(binary, nodes=len(PARTITIONS)) as cluster:
+        with Cluster(size=len(PARTITIONS), binary=binary) as cluster:
             testbed = Testbed(cluster)
             statuses = cases[name](testbed)
 
             testbed.create_topic("afterwards", [b"1"])
             assert testbed.ok("GET", "/topics/afterwards/partitions/0/records")[0]["value"] == 1
-            peak = peak_mib(cluster.pid(1))
+            peak = peak_mib(cluster[1].process.pid)
             print(f"{name}: statuses {dict(statuses)}; at most {peak:.0f} MiB", flush=True)
             assert peak <= CAP_MIB, "the broker has exceeded its cap"
 

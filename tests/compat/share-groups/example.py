@@ -7,8 +7,9 @@ import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 from dead_letters import SCRIPTS, check_copy, create_letter_topic, create_source, read_letters
+from harness import wait_for
 from live import FINISH_S
-from queues import HERE, Queue, check_same, wait_until
+from queues import HERE, Queue, check_same
 
 WORKER = HERE.parents[2] / "examples/queues/worker.py"
 STATUSES = {"a": 204, "r": 503, "x": 400}
@@ -33,7 +34,7 @@ def example_worker(queue: Queue) -> None:
         url = f"http://127.0.0.1:{server.server_port}"
         worker = subprocess.Popen([sys.executable, WORKER, queue.cluster.bootstrap, queue.name, queue.name, url])
         try:
-            wait_until("the queue is empty", lambda: len(set(bodies)) == len(records) and queue.lag() == 0)
+            wait_for("the queue is empty", lambda: len(set(bodies)) == len(records) and queue.lag() == 0, FINISH_S)
             worker.send_signal(signal.SIGINT)
             assert worker.wait(FINISH_S) == 0, "the worker did not close cleanly"
         finally:

@@ -16,7 +16,7 @@ import dead_letters
 import example
 import tools
 import topics
-from local_cluster import LocalCluster
+from harness import AUTHORIZER, Cluster
 from queues import Queue
 
 Scenarios = dict[str, Callable[[Queue], None]]
@@ -33,10 +33,6 @@ SETTINGS = [
     "log.cleaner.backoff.ms=500",
     "offsets.topic.num.partitions=3",
     "transaction.state.log.num.partitions=3",
-]
-AUTHORIZER = [
-    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-    "allow.everyone.if.no.acl.found=true",
 ]
 
 
@@ -63,12 +59,12 @@ def clusters() -> list[tuple[list[str], Scenarios]]:
     return [
         ([], ordinary),
         (["errors.deadletterqueue.auto.create.topics.enable=true"], named(dead_letters.letters_create_their_topic)),
-        (AUTHORIZER, named(topics.acls)),
+        ([AUTHORIZER, "allow.everyone.if.no.acl.found=true"], named(topics.acls)),
         *(([], named(topics.killed_leader, prefix=f"{name}-", client=name)) for name in ("python", "java", "franz")),
     ]
 
 
-def run_scenario(cluster: LocalCluster, name: str, scenario: Callable[[Queue], None]) -> bool:
+def run_scenario(cluster: Cluster, name: str, scenario: Callable[[Queue], None]) -> bool:
     begin = time.monotonic()
     try:
         scenario(Queue(cluster, name))
@@ -82,10 +78,10 @@ def run_scenario(cluster: LocalCluster, name: str, scenario: Callable[[Queue], N
 def run_cluster(binary: str, settings: list[str], scenarios: Scenarios) -> None:
     # This order alternates the clients. JVMs that all start at once would use up their scenarios' time.
     names = sorted(scenarios, key=lambda name: name.rpartition("-")[2])
-    with LocalCluster(binary, settings=SETTINGS + settings) as cluster, ThreadPoolExecutor(CONCURRENCY) as pool:
+    with Cluster(*SETTINGS, *settings, binary=binary) as cluster, ThreadPoolExecutor(CONCURRENCY) as pool:
         runs = {name: pool.submit(run_scenario, cluster, name, scenarios[name]) for name in names}
         failed = [name for name, run in runs.items() if not run.result()]
-        assert all(map(cluster.is_running, (1, 2, 3))), "a broker has exited"
+        assert cluster.running() == [1, 2, 3], "a broker has exited"
         assert not failed, f"failed: {' '.join(failed)}"
 
 

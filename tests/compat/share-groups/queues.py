@@ -5,16 +5,15 @@ import os
 import subprocess
 import sys
 import threading
-import time
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import NamedTuple, Self
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
+from harness import Cluster, wait_for
 from live import FINISH_S, READY_S
-from local_cluster import LocalCluster
 from share_groups import configure_group, total_lag
 
 HERE = Path(__file__).resolve().parent
@@ -59,7 +58,7 @@ class Delivery(NamedTuple):
 class Queue:
     """A topic and a share group of one name."""
 
-    def __init__(self, cluster: LocalCluster, name: str) -> None:
+    def __init__(self, cluster: Cluster, name: str) -> None:
         self.cluster = cluster
         self.name = name
         self.client_config = {"bootstrap.servers": cluster.bootstrap, "log_level": 0}
@@ -74,7 +73,7 @@ class Queue:
         self.partitions = partitions
 
     def create_topic(self, name: str, partitions: int, config: Config) -> None:
-        topic = NewTopic(name, partitions, self.cluster.nodes, config=dict(config))
+        topic = NewTopic(name, partitions, len(self.cluster.brokers), config=dict(config))
         self.admin.create_topics([topic])[name].result()
 
     def producer(self, config: Config | None = None) -> Producer:
@@ -121,10 +120,6 @@ class Queue:
     def lag(self) -> int | None:
         return total_lag(self.cluster.bootstrap, self.name)
 
-    def highwater(self, *arguments: str) -> None:
-        command = [self.cluster.binary, *arguments, "--bootstrap", self.cluster.bootstrap]
-        subprocess.run(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, check=True)
-
 
 class Members:
     """A process with members of a queue's group: see members.py. An error fails the scenario, unless it has faults."""
@@ -168,11 +163,12 @@ class Members:
     def wait_for(self, records: list[Record]) -> None:
         """Waits until each of the records has been delivered at least once."""
         values = {record.value for record in records}
-        wait_until(f"{len(values)} records are delivered", lambda: values <= {each.value for each in self.deliveries})
+        wait_for(f"{len(values)} records are delivered", lambda: values <= {each.value for each in self.deliveries},
+                 FINISH_S)
 
     def finish(self, records: list[Record], lag: int = 0) -> None:
         self.wait_for(records)
-        wait_until(f"the lag is {lag}", lambda: self.queue.lag() == lag)
+        wait_for(f"the lag is {lag}", lambda: self.queue.lag() == lag, FINISH_S)
 
 
 def members_program(client: str) -> list[str]:
@@ -196,13 +192,6 @@ def to_record(message: Message) -> Record:
 
 def numbered_keys(count: int) -> list[str]:
     return [f"key-{number}" for number in range(count)]
-
-
-def wait_until(what: str, condition: Callable[[], object]) -> None:
-    end = time.monotonic() + FINISH_S
-    while not condition():
-        assert time.monotonic() < end, f"timed out waiting until {what}"
-        time.sleep(0.2)
 
 
 def drain(

@@ -2,8 +2,9 @@
 
 import subprocess
 
+from harness import wait_for
 from live import FINISH_S
-from queues import PARTITIONS, Members, Queue, Record, check_deliveries, check_same, drain, java, wait_until
+from queues import PARTITIONS, Members, Queue, Record, check_deliveries, check_same, drain, java
 
 PACKAGE = "org.apache.kafka.tools"
 SHARE_GROUPS = "consumer.group.ShareGroupCommand"
@@ -112,7 +113,7 @@ def delete(tools: Tools, records: list[Record]) -> None:
 
 
 def wait_until_empty(tools: Tools) -> None:
-    wait_until("the group is empty", lambda: tools.rows(tools.run(SHARE_GROUPS, "--list", "--state", "Empty")))
+    wait_for("the group is empty", lambda: tools.rows(tools.run(SHARE_GROUPS, "--list", "--state", "Empty")), FINISH_S)
 
 
 def console_consumer(queue: Queue) -> None:
@@ -129,4 +130,4 @@ def console_consumer(queue: Queue) -> None:
         done.stdout.splitlines(),
         (f"Partition:{each.partition}\tOffset:{each.offset}\tDelivery:1\tkey\t{each.value}" for each in records),
     )
-    wait_until("the lag is 0", lambda: queue.lag() == 0)
+    wait_for("the lag is 0", lambda: queue.lag() == 0, FINISH_S)

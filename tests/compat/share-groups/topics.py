@@ -3,7 +3,8 @@
 import time
 
 from confluent_kafka import TopicPartition
-from live import READY_S
+from harness import wait_for
+from live import FINISH_S, READY_S
 from queues import (
     PARTITIONS,
     Config,
@@ -17,7 +18,6 @@ from queues import (
     numbered_keys,
     successive,
     to_record,
-    wait_until,
 )
 
 BY_KEY = {"share.ordering": "key"}
@@ -78,7 +78,7 @@ def compacted(queue: Queue, group: Config) -> None:
     for keys in "abcdefg", "adg", "hij", "h", "adgh":
         records += queue.produce(["ra"] * len(keys), keys)
     newest = sorted({(record.partition, record.key): record for record in records}.values())
-    wait_until("the log is compacted", lambda: sorted(map(to_record, queue.read(queue.name))) == newest)
+    wait_for("the log is compacted", lambda: sorted(map(to_record, queue.read(queue.name))) == newest, FINISH_S)
     drain(queue, newest)
 
 
@@ -131,7 +131,7 @@ def deleted_topic(queue: Queue) -> None:
     with Members(queue, faults=True) as members:
         members.finish(old, lag=5 * PARTITIONS)
         queue.admin.delete_topics([queue.name])[queue.name].result()
-        wait_until("the group has no offsets", lambda: queue.lag() is None)
+        wait_for("the group has no offsets", lambda: queue.lag() is None, FINISH_S)
 
         queue.create()
         new = queue.produce(["a"] * 20)
@@ -142,7 +142,7 @@ def deleted_topic(queue: Queue) -> None:
 
 def fetch_quota(queue: Queue) -> None:
     """The records are worth 20 s of the quota, of which a first burst may cover 11 s."""
-    queue.highwater("quota", "set", "--client-id", queue.name, "consumer_byte_rate=100000")
+    queue.cluster.run("quota", "set", "--client-id", queue.name, "consumer_byte_rate=100000")
     queue.create({"share.partition.max.record.locks": 100}, partitions=1)
     records = queue.produce(["a"] * 2000, padding=1000, producer=queue.producer({"batch.num.messages": 20}))
     deliveries = drain(queue, records)
@@ -157,15 +157,15 @@ def acls(queue: Queue) -> None:
         acl = ["--principal", "ANONYMOUS", f"--{kind}", queue.name, "--operation"]
         records = queue.produce(["a", "ra"] * 5)
         # A resource is open to everybody until it has an ACL.
-        queue.highwater("acl", "create", *acl, "Describe")
+        queue.cluster.run("acl", "create", *acl, "Describe")
         time.sleep(QUIET_S)
         with Members(queue, faults=True) as members:
-            wait_until(f"the {kind} is denied", lambda: members.errors)
+            wait_for(f"the {kind} is denied", lambda: members.errors, FINISH_S)
             time.sleep(QUIET_S)
         assert f"{kind} authorization failed" in members.errors[0].lower().replace("_", " "), members.errors[0]
         check_deliveries(members.deliveries, [])
 
-        queue.highwater("acl", "create", *acl, "Read")
+        queue.cluster.run("acl", "create", *acl, "Read")
         time.sleep(QUIET_S)
         drain(queue, records)
 
@@ -185,8 +185,8 @@ def killed_leader(queue: Queue, client: str) -> None:
             assert len({each.value for each in members.deliveries[before:]}) < len(records), "the kill came too late"
             members.finish(records)
 
-            queue.cluster.start_only(broker)
-            queue.highwater("cluster", "health", "--wait", str(READY_S))
+            queue.cluster.start(broker)
+            queue.cluster.run("cluster", "health", "--wait", str(READY_S))
             deliveries = members.deliveries[before:]
             accepted = [each for each in deliveries if each.value.startswith("a") or each.delivery_count > 1]
             check_same(set(map(identity, deliveries)), map(identity, records))

@@ -12,6 +12,8 @@ import time
 from pathlib import Path
 from unittest.mock import patch
 
+from harness import wait_for
+
 PATIENCE_S = 60
 
 
@@ -24,20 +26,14 @@ def start(command="highwater dev"):
     return process, [int(pid) for pid in children]
 
 
-def until(what, test):
-    deadline = time.monotonic() + PATIENCE_S
-    while not test():
-        assert time.monotonic() < deadline, what()
-        time.sleep(0.2)
-
-
 def shell(script):
     return subprocess.run(["bash", "-ec", script], capture_output=True, text=True, check=False)
 
 
 def run_block(script, expected):
     if expected:
-        until(lambda: f"{script} gives {shell(script)}", lambda: shell(script).stdout.split() == expected.split())
+        wait_for(lambda: f"{expected}, but {script} gives {shell(script)}",
+                 lambda: shell(script).stdout.split() == expected.split(), PATIENCE_S, interval=0.2)
     else:
         result = shell(script)
         assert result.returncode == 0, f"{script}\n{result.stderr}"
@@ -115,7 +111,7 @@ def main():
         process, children = start()
     finally:
         process.kill()
-    until(lambda: "the programs outlive a killed highwater dev", lambda: are_gone(children))
+    wait_for("the end of the programs of a killed highwater dev", lambda: are_gone(children), PATIENCE_S)
     run_beside_secured_demo(blocks[1:])
     print(f"tutorial: {len(blocks)} blocks of commands have run")
     if sys.argv[2:] == ["measure"]:

@@ -5,20 +5,18 @@ import errno
 import multiprocessing
 import os
 import random
-import socket
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import volatile_disk
 from confluent_kafka import KafkaError, Message, Producer
-from live import FINISH_S, Broker, read_topic
-from ports import free_ports
+from harness import Broker
+from harness.ports import connect
+from live import FINISH_S, READY_S, read_topic
 
-HIGHWATER = os.environ["HIGHWATER"]
 MIB = 1 << 20
 TOPIC = "records"
 # Large enough for direct I/O.
@@ -28,19 +26,19 @@ BULK_BYTES = 66_000
 class Node(Broker):
     """A broker with one topic, and the records that it has acknowledged."""
 
-    def __init__(self, disk: Path, *settings: str, wrapper: Sequence[str] = ()) -> None:
-        port, self.http_port = free_ports(2)
-        address = f"127.0.0.1:{port}"
+    start_seconds = READY_S
+    stop_seconds = READY_S
+    poll_seconds = 0.01
+
+    def __init__(self, disk: Path, *settings: str, prefix: Sequence[str] = ()) -> None:
+        super().__init__("num.shards=2", *settings, prefix=prefix)
         self.data = disk / "data"
         self.partitions = 0
         self.acknowledged: dict[tuple[int, int], bytes] = {}
-        flags = [f"--set={each}" for each in ("num.shards=2", f"http.listeners=127.0.0.1:{self.http_port}", *settings)]
-        super().__init__(address, [*wrapper, HIGHWATER, "serve", f"--data={self.data}", f"--listen={address}", *flags])
 
     def create_topic(self, partitions: int, *configs: str) -> None:
         self.partitions = partitions
-        flags = [f"--config={config}" for config in configs]
-        run(HIGHWATER, "topic", "create", TOPIC, f"--partitions={partitions}", "-b", self.bootstrap, *flags)
+        self.run("topic", "create", TOPIC, f"--partitions={partitions}", *(f"--config={config}" for config in configs))
 
     def produce(self, rounds: int, record_bytes: int = BULK_BYTES, records: int = 1) -> None:
         """Sends records to every partition in each round. There are no retries, and all must be acknowledged."""
@@ -57,14 +55,13 @@ class Node(Broker):
         for _ in range(rounds):
             for partition in list(range(self.partitions)) * records:
                 producer.produce(TOPIC, random.randbytes(record_bytes), partition=partition, on_delivery=on_delivery)
-            if producer.flush(FINISH_S) or errors:
-                self.fail(f"records are not acknowledged: {errors[:1]}")
+            assert producer.flush(FINISH_S) == 0 and not errors, f"records are not acknowledged: {errors[:1]}"
 
     def check_records(self) -> None:
         assert read_topic(self.bootstrap, TOPIC, self.partitions) == self.acknowledged, "other records are read back"
 
     def logged(self, text: str) -> int:
-        return os.pread(self.log.fileno(), 64 * MIB, 0).decode().count(text)
+        return self.log().count(text)
 
     def has_thread(self, name: str) -> bool:
         for thread in Path(f"/proc/{self.process.pid}/task").iterdir():
@@ -80,13 +77,6 @@ class Node(Broker):
         """The space of the segments beyond their records, their batch headers and a few blocks of rounding."""
         allocated = sum(segment.stat().st_blocks * 512 - 8192 for segment in self.segments())
         return allocated - sum(len(value) + 100 for value in self.acknowledged.values())
-
-    def wait_until(self, what: str, holds: Callable[[], object]) -> None:
-        deadline = time.monotonic() + FINISH_S
-        while not holds():
-            if time.monotonic() > deadline or self.process.poll() is not None:
-                self.fail(f"expected that {what}")
-            time.sleep(0.05)
 
 
 def run(*command: str | Path) -> None:
@@ -117,7 +107,7 @@ def free_bytes(disk: Path) -> int:
 
 
 def injecting(call: str, fault: str) -> list[str]:
-    """A wrapper that injects a fault into a system call. The broker keeps the process id."""
+    """A prefix that injects a fault into a system call. The broker keeps the process id."""
     return ["strace", "-Df", "--seccomp-bpf", "-o/dev/null", f"--trace={call}", f"--inject={call}:{fault}"]
 
 
@@ -139,11 +129,11 @@ def preallocation_follows_the_free_space(work: Path) -> None:
             node.create_topic(200)
             budget = free_bytes(disk) // 32
             node.produce(1)
-            node.wait_until("space is preallocated", lambda: node.unused_bytes() > 2 * MIB)
+            node.wait_for("space is preallocated", lambda: node.unused_bytes() > 2 * MIB, FINISH_S)
             assert node.unused_bytes() <= budget, f"{kind}: {node.unused_bytes()} unused bytes"
 
             run("fallocate", f"--length={free_bytes(disk) - 16 * MIB}", disk / "other")
-            node.wait_until("the space is released", lambda: node.unused_bytes() <= free_bytes(disk) // 16)
+            node.wait_for("the space is released", lambda: node.unused_bytes() <= free_bytes(disk) // 16, FINISH_S)
             node.check_records()
 
 
@@ -159,11 +149,11 @@ def appends_do_not_wait_for_fallocate(work: Path) -> None:
 
 def direct_writes_survive_a_failing_io_uring(work: Path) -> None:
     for call, fault in [("io_uring_setup", "error=EPERM"), ("io_uring_enter", "error=EBUSY:when=3+")]:
-        with mounted(work, make_image(work)) as disk, Node(disk, wrapper=injecting(call, fault)) as node:
+        with mounted(work, make_image(work)) as disk, Node(disk, prefix=injecting(call, fault)) as node:
             node.create_topic(8)
             node.produce(40)
             assert node.has_thread("direct-writer"), f"{call}: nothing is written by threads"
-            node.kill()
+            node.crash()
             node.start()
             node.check_records()
 
@@ -171,7 +161,7 @@ def direct_writes_survive_a_failing_io_uring(work: Path) -> None:
 def a_start_on_a_full_disk_keeps_direct_io(work: Path) -> None:
     with mounted(work, make_image(work)) as disk, Node(disk) as node:
         node.create_topic(1)
-        node.stop()
+        assert node.stop() == 0
         with (disk / "other").open("wb") as other:
             try:
                 while True:
@@ -180,7 +170,7 @@ def a_start_on_a_full_disk_keeps_direct_io(work: Path) -> None:
                 assert error.errno == errno.ENOSPC
 
         node.start()
-        node.wait_until("the broker serves", lambda: node.logged("serving on") == 2)
+        node.wait_for("the broker serves", lambda: node.logged("serving on") == 2, FINISH_S)
         assert not node.logged("direct I/O is unavailable")
 
 
@@ -202,26 +192,25 @@ def linked_and_open_segments_keep_their_records(work: Path) -> None:
 
 def few_descriptors_reject_and_damage_nothing(work: Path) -> None:
     scrub = ["log.scrub.interval.ms=1000", "log.scrub.bytes.per.second=100000000"]
-    with Node(work, *scrub, wrapper=["prlimit", "--nofile=128"]) as node:
+    with Node(work, *scrub, prefix=["prlimit", "--nofile=128"]) as node:
         node.create_topic(300)
         node.produce(3, 100)
         node.produce(2)
-        node.kill()
+        node.crash()
         node.start()
         node.check_records()
 
         # Idle connections take every descriptor that they are allowed.
         with contextlib.ExitStack() as connections:
             for _ in range(128):
-                connections.enter_context(socket.create_connection(("127.0.0.1", node.http_port)))
+                connections.enter_context(connect(node.http, FINISH_S))
             rounds = node.logged("scrub finished")
-            node.wait_until("the logs are scrubbed", lambda: node.logged("scrub finished") >= rounds + 4)
+            node.wait_for("the logs are scrubbed", lambda: node.logged("scrub finished") >= rounds + 4, FINISH_S)
 
-        run(HIGHWATER, "topic", "delete", TOPIC, "-b", node.bootstrap)
-        node.wait_until("the topic is deleted", lambda: not list(node.data.glob(f"partitions/{TOPIC}-*")))
-        node.stop()
-        if node.logged("ERRO"):
-            node.fail("the broker has logged an error")
+        node.run("topic", "delete", TOPIC)
+        node.wait_for("the topic is deleted", lambda: not list(node.data.glob(f"partitions/{TOPIC}-*")), FINISH_S)
+        assert node.stop() == 0
+        assert not node.logged("ERRO"), "the broker has logged an error"
 
 
 def a_busy_disk_is_not_hung(work: Path) -> None:
@@ -232,14 +221,13 @@ def a_busy_disk_is_not_hung(work: Path) -> None:
         # The device completes ten requests a second, of 1 MiB at most.
         with delayed(device_server.pid, "write", "100ms"):
             node.produce(1, 500_000, records=30)
-        if node.logged("does not answer"):
-            node.fail("the disk is taken for hung")
+        assert not node.logged("does not answer"), "the disk is taken for hung"
 
 
 def fast_commit_is_reported(work: Path) -> None:
     for feature, warnings in [("fast_commit", 1), ("^fast_commit", 0)]:
         with mounted(work, make_image(work, "ext4", "-O", feature)) as disk, Node(disk) as node:
-            node.wait_until("the broker serves", lambda: node.logged("serving on"))
+            node.wait_for("the broker serves", lambda: node.logged("serving on"), FINISH_S)
             assert node.logged("ext4 with fast_commit") == warnings, feature
 
 

@@ -11,13 +11,12 @@ import subprocess
 import sys
 import threading
 import time
-import urllib.request
 from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from live import FINISH_S, Broker, read_topic
-from ports import free_ports
+from harness import Cluster, wait_for
+from live import FINISH_S, read_topic
 
 HIGHWATER = sys.argv[1]
 WORK = Path(sys.argv[2])
@@ -29,11 +28,10 @@ PARTITIONS = 6
 RELEASE_S = 2
 
 
-def wait_for(what, condition):
+def expect(what, condition):
+    """Waits for a step, and reports how long it took."""
     began = time.monotonic()
-    while not condition():
-        assert time.monotonic() < began + FINISH_S, f"timed out: {what}"
-        time.sleep(0.1)
+    wait_for(what, condition, FINISH_S)
     print(f"full-cluster, {FILE_SYSTEM}: {what} ({time.monotonic() - began:.1f} s)", flush=True)
 
 
@@ -70,47 +68,31 @@ def take_all_space(path):
                 assert error.errno == errno.ENOSPC, error
 
 
-class Cluster:
-    def __init__(self, stack):
+class SmallDisks(Cluster):
+    def __init__(self):
+        super().__init__("http.listeners=", binary=HIGHWATER)
         self.disks = {node: mount_disk(node) for node in NODES}
-        addresses = (f"127.0.0.1:{port}" for port in free_ports(3 * len(NODES)))
-        self.metrics = {node: next(addresses) for node in NODES}
-        internal = {node: next(addresses) for node in NODES}
-        self.brokers = {node: stack.enter_context(self.broker(node, next(addresses), internal)) for node in NODES}
-        self.bootstrap = ",".join(broker.bootstrap for broker in self.brokers.values())
+        for node, disk in self.disks.items():
+            self[node].data = disk / "data"
         self.client = {"bootstrap.servers": self.bootstrap, "log_level": 2}
-        self.admin = AdminClient(self.client)
 
-    def broker(self, node, address, internal):
-        settings = {
-            "node.id": node,
-            "listeners": f"PLAINTEXT://{address},INTERNAL://{internal[node]}",
-            "controller.quorum.voters": ",".join(f"{voter}@{at}" for voter, at in internal.items()),
-            "unsafe.allow.unauthenticated.nodes": "true",
-            "metrics.listener": self.metrics[node],
-            "http.listeners": "",
-        }
-        flags = [f"--set={key}={value}" for key, value in settings.items()]
-        return Broker(address, [HIGHWATER, "serve", "--data", self.disks[node] / "data", *flags])
+    def __enter__(self):
+        super().__enter__()
+        self.admin = AdminClient(self.client)
+        return self
 
     def health(self):
-        command = [HIGHWATER, "cluster", "health", "--json", "--bootstrap", self.bootstrap]
-        return json.loads(subprocess.run(command, capture_output=True, check=False).stdout or "{}")
+        return json.loads(self.run("cluster", "health", "--json", check=False).stdout or "{}")
 
     def is_healthy(self):
         health = self.health()
         return health.get("status") == "healthy" and set(health["quorum"]["voters"]) == NODES
 
-    def controller(self):
+    def reported_controller(self):
         return (self.health().get("quorum") or {}).get("leader")
 
-    def metric(self, node, name):
-        with urllib.request.urlopen(f"http://{self.metrics[node]}/metrics") as response:
-            lines = response.read().decode().splitlines()
-        return next(int(line.split()[1]) for line in lines if line.startswith(f"{name} "))
-
     def full_nodes(self):
-        return {node for node in NODES if self.metric(node, "highwater_disk_full")}
+        return {node for node in NODES if self[node].metric("highwater_disk_full")}
 
     def is_isr(self, nodes):
         with tolerating_redirects():
@@ -125,7 +107,7 @@ class Cluster:
                 return True
             return False
 
-        wait_for(f"the topic {topic.topic} is created", is_created)
+        expect(f"the topic {topic.topic} is created", is_created)
 
     def fill(self, topic, partition, is_done):
         errors = set()
@@ -142,13 +124,7 @@ class Cluster:
                 full_since = time.monotonic()
             return time.monotonic() >= full_since + RELEASE_S and KafkaError.KAFKA_STORAGE_ERROR in errors
 
-        wait_for(f"{topic}-{partition} rejects records", write)
-
-    def print_warnings(self):
-        for node, broker in self.brokers.items():
-            broker.log.seek(0)
-            lines = [line for line in broker.log.read().decode().splitlines() if "INFO" not in line]
-            print(f"--- broker {node}", *lines[-20:], sep="\n", file=sys.stderr)
+        expect(f"{topic}-{partition} rejects records", write)
 
 
 class Load(threading.Thread):
@@ -182,43 +158,43 @@ class Load(threading.Thread):
 
     def expect_progress(self):
         sent = self.sent
-        wait_for("all partitions take new records", lambda: self.progress() > sent + 1)
+        expect("all partitions take new records", lambda: self.progress() > sent + 1)
 
     def finish(self):
         self.stopping.set()
         self.join()
-        wait_for(f"all {self.sent * PARTITIONS} records are read", lambda: self.poll() >= self.sent)
+        expect(f"all {self.sent * PARTITIONS} records are read", lambda: self.poll() >= self.sent)
         assert self.read == [list(range(self.sent))] * PARTITIONS, "records are lost, repeated or reordered"
         self.consumer.close()
 
 
 def another_process_fills_the_controller(cluster, load, copy_mode):
-    node = cluster.controller()
+    node = cluster.reported_controller()
     disk = cluster.disks[node]
     # Links keep the blocks of the reserve. After a reflink copy on XFS, overwriting needs space too.
     subprocess.run(["cp", "-a", copy_mode, disk / "data", disk / "copy"], check=False)
     subprocess.run(["sync", "-f", disk], check=True)
     take_all_space(disk / "other")
-    wait_for("the broker has released its WAL", lambda: not any((disk / "data/write-ahead").glob("*")))
+    expect("the broker has released its WAL", lambda: not any((disk / "data/write-ahead").glob("*")))
     take_all_space(disk / "other")
 
-    wait_for("the full broker has left the ISRs", lambda: cluster.is_isr(NODES - {node}))
+    expect("the full broker has left the ISRs", lambda: cluster.is_isr(NODES - {node}))
     load.expect_progress()
-    wait_for("another node is the controller", lambda: cluster.controller() in NODES - {node})
+    expect("another node is the controller", lambda: cluster.reported_controller() in NODES - {node})
     cluster.create(NewTopic(f"new-{load.sent}", 1, 3))
     assert cluster.health()["status"] == "degraded"
 
     subprocess.run(["rm", "-r", disk / "other", disk / "copy"], check=True)
-    wait_for("the broker has returned", cluster.is_healthy)
+    expect("the broker has returned", cluster.is_healthy)
 
 
 def producers_fill_one_and_then_all(cluster, load):
     cluster.create(NewTopic("bulk", 3, replica_assignment=[[node] for node in sorted(NODES)]))
     cluster.fill("bulk", 0, lambda: cluster.full_nodes() == {1})
-    wait_for("the full broker has left the ISRs", lambda: cluster.is_isr({2, 3}))
+    expect("the full broker has left the ISRs", lambda: cluster.is_isr({2, 3}))
     load.expect_progress()
 
-    wait_for("a node with space is the controller", lambda: cluster.controller() in {2, 3})
+    expect("a node with space is the controller", lambda: cluster.reported_controller() in {2, 3})
     cluster.create(NewTopic("payments", 1, 3))
     transactional = Producer({**cluster.client, "transactional.id": "open"})
     transactional.init_transactions(FINISH_S)
@@ -232,15 +208,15 @@ def producers_fill_one_and_then_all(cluster, load):
         cluster.fill("bulk", node - 1, lambda node=node: node in cluster.full_nodes())
     assert cluster.health()["status"] == "unavailable"
     for node in NODES:
-        assert cluster.metric(node, "highwater_disk_free_bytes") > 1 << 20, "it stops before the file system does"
-    wait_for("the used space is reported", lambda: cluster.metric(1, "highwater_disk_used_bytes") > DISK_BYTES / 2)
+        assert cluster[node].metric("highwater_disk_free_bytes") > 1 << 20, "it stops before the file system does"
+    expect("the used space is reported", lambda: cluster[1].metric("highwater_disk_used_bytes") > DISK_BYTES / 2)
 
     transactional.commit_transaction(FINISH_S)
     expect_reads_and_commits(cluster, load)
 
     for deleted in cluster.admin.delete_topics(["bulk", "replicated"]).values():
         deleted.result()
-    wait_for("the cluster is healthy after the deletion", cluster.is_healthy)
+    expect("the cluster is healthy after the deletion", cluster.is_healthy)
     load.expect_progress()
 
 
@@ -257,24 +233,18 @@ def expect_reads_and_commits(cluster, load):
 
 def main():
     subprocess.run(["mount", "-t", "tmpfs", "images", WORK], check=True)
-    with contextlib.ExitStack() as stack:
-        cluster = Cluster(stack)
-        try:
-            wait_for("the cluster has formed", cluster.is_healthy)
-            cluster.create(NewTopic("orders", PARTITIONS, 3))
-            load = Load(cluster.client)
-            load.start()
-            load.expect_progress()
+    with SmallDisks() as cluster:
+        expect("the cluster has formed", cluster.is_healthy)
+        cluster.create(NewTopic("orders", PARTITIONS, 3))
+        load = Load(cluster.client)
+        load.start()
+        load.expect_progress()
 
-            for copy_mode in ("--reflink=auto", "--link"):
-                another_process_fills_the_controller(cluster, load, copy_mode)
-            producers_fill_one_and_then_all(cluster, load)
-            load.finish()
-        except Exception:
-            cluster.print_warnings()
-            raise
-        for broker in cluster.brokers.values():
-            broker.kill()
+        for copy_mode in ("--reflink=auto", "--link"):
+            another_process_fills_the_controller(cluster, load, copy_mode)
+        producers_fill_one_and_then_all(cluster, load)
+        load.finish()
+        assert set(cluster.running()) == NODES, "a broker has exited"
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ from functools import partial
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient
+from harness import wait_for
 
 TOPIC = "beside"
 MEMBERS = 2
@@ -30,10 +31,7 @@ class Bystanders:
         self.tasks.append(threads.submit(self.describe))
 
     def wait_until_stable(self) -> None:
-        deadline = time.monotonic() + WAIT_S
-        while self.assigned != [1] * MEMBERS:
-            assert time.monotonic() < deadline, "the group has not formed"
-            time.sleep(PAUSE_S)
+        wait_for("a partition for each member", lambda: self.assigned == [1] * MEMBERS, WAIT_S)
         self.rebalances = 0
         self.is_stable = True
 

@@ -49,7 +49,7 @@ def run(testbed: Testbed, connections: int) -> None:
 
     with ThreadPoolExecutor(connections) as threads:
         responses = sorted(threads.map(produce, range(connections)))
-    memory = peak_mib(testbed.cluster.pid(leader.id))
+    memory = peak_mib(testbed.cluster[leader.id].process.pid)
     queued = testbed.queued_requests() - queued_before
     print(f"{connections} connections: {queued} requests queued; at most {memory:.0f} MiB", flush=True)
 

@@ -11,7 +11,6 @@ import select
 import subprocess
 import sys
 import time
-import urllib.request
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
@@ -21,7 +20,7 @@ import bystanders
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from footprint import peak_mib
-from local_cluster import LocalCluster
+from harness import Cluster, wait_for
 from producers import RECORD_BYTES, value_of
 
 HERE = Path(__file__).parent
@@ -96,12 +95,12 @@ class Testbed:
     @classmethod
     @contextmanager
     def start(cls) -> Iterator["Testbed"]:
-        with LocalCluster(os.environ["HIGHWATER"]) as cluster, ExitStack() as cleanup:
+        with Cluster() as cluster, ExitStack() as cleanup:
             testbed = cls(cluster, cleanup)
             testbed.saturate(Workload("java", 1, True), WARM_UP_MEGABYTES)
             yield testbed
 
-    def __init__(self, cluster: LocalCluster, cleanup: ExitStack) -> None:
+    def __init__(self, cluster: Cluster, cleanup: ExitStack) -> None:
         self.cluster = cluster
         self.admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 2})
         self.bursts = 0
@@ -156,7 +155,7 @@ class Testbed:
         generator.expect(str(records), self.check)
         rate = records * RECORD_BYTES / 1e6 / (time.monotonic() - began)
 
-        memory = [peak_mib(self.cluster.pid(broker)) for broker in BROKERS]
+        memory = [peak_mib(broker.process.pid) for broker in self.cluster]
         return Result(rate, self.queued_requests() - queued_before, self.bystanders.take_slowest(), memory)
 
     def check(self) -> None:
@@ -165,28 +164,17 @@ class Testbed:
         self.bystanders.check()
 
     def disruptions(self) -> set[str]:
-        logs = (Path(self.cluster.dir, str(broker), "broker.log").read_text(errors="replace") for broker in BROKERS)
-        return {line for log in logs for line in log.splitlines() if DISRUPTION.search(line)}
+        return {line for broker in self.cluster for line in broker.log().splitlines() if DISRUPTION.search(line)}
 
     def queued_requests(self) -> int:
         series = 'highwater_backpressure_seconds_count{cause="admission"}'
-        total = 0
-        for broker in BROKERS:
-            address = Path(self.cluster.dir, str(broker), "metrics").read_text().strip()
-            with urllib.request.urlopen(f"http://{address}/metrics", timeout=WAIT_S) as response:
-                lines = response.read().decode().splitlines()
-            total += sum(int(line.split()[1]) for line in lines if line.startswith(series))
-        return total
+        return int(sum(sum(broker.samples(series)) for broker in self.cluster))
 
     def create_topic(self, topic: str, partitions: int) -> None:
         """Returns once every broker knows it, so that no client is told otherwise."""
         self.admin.create_topics([NewTopic(topic, partitions, len(BROKERS))])[topic].result()
-        deadline = time.monotonic() + WAIT_S
-        for address in self.cluster.bootstrap.split(","):
-            describe = [self.cluster.binary, "topic", "describe", topic, "--bootstrap", address]
-            while subprocess.run(describe, capture_output=True).returncode != 0:
-                assert time.monotonic() < deadline, f"{address} does not know {topic}"
-                time.sleep(0.1)
+        wait_for(f"{topic} on every broker",
+                 lambda: all(topic in self.cluster.metadata(broker).topics for broker in BROKERS), WAIT_S)
 
     def leaders(self, topic: str) -> dict[int, int]:
         partitions = self.admin.list_topics(topic, WAIT_S).topics[topic].partitions

@@ -1,4 +1,4 @@
-"""`power_cut.py HIGHWATER DIR ADDRESS CUTS SEED`. See `run`.
+"""`power_cut.py HIGHWATER DIR CUTS SEED`. See `run`.
 
 A cut interrupts a flush of the device. That loses the page cache and the running journal transaction, and loses or
 tears the writes in the device's cache.
@@ -16,13 +16,15 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Message, Producer, TopicPartition
+from harness import Broker, wait_for
 from volatile_disk import Damage, PowerCut, VolatileDisk, attach
 
-BINARY, WORK, ADDRESS = sys.argv[1], Path(sys.argv[2]), sys.argv[3]
-IMAGE, MOUNT, LOG = WORK / "image", WORK / "mount", WORK / "log"
+BINARY, WORK = sys.argv[1], Path(sys.argv[2])
+IMAGE, MOUNT = WORK / "image", WORK / "mount"
+BROKER = Broker(binary=BINARY, folder=WORK)
 # One partition has only large records, one only small ones, and one changes between them.
 SIZES = [[30_000], [200], [30_000] * 20 + [200] * 40]
-CLIENT = {"bootstrap.servers": ADDRESS, "log_level": 0}
+CLIENT = {"bootstrap.servers": BROKER.bootstrap, "log_level": 0}
 IN_FLIGHT_MAX = 4 * len(SIZES)
 SLOW_FLUSH_S = 0.003
 
@@ -88,34 +90,41 @@ def value(partition: int, offset: int) -> bytes:
 
 
 def unmount() -> None:
+    errors = []
+
+    def is_unmounted() -> bool:
+        result = subprocess.run(["umount", MOUNT], capture_output=True, text=True)
+        errors.append(result.stderr)
+        return result.returncode == 0
+
     # The kernel releases the files of a killed process's io_uring asynchronously.
-    deadline = time.monotonic() + 60
-    while (result := subprocess.run(["umount", MOUNT], capture_output=True, text=True)).returncode:
-        assert time.monotonic() < deadline, result.stderr
-        time.sleep(0.01)
+    wait_for(lambda: f"the unmount: {errors[-1]}", is_unmounted, interval=0.01)
 
 
 @contextlib.contextmanager
 def broker(setup: Setup) -> Iterator[VolatileDisk]:
     """Powers the device on, mounts it and starts a broker."""
-    settings = [f"log.direct.io.enable={str(setup.is_direct).lower()}", "log.retention.check.interval.ms=20"]
-    settings += ["log.direct.io.cache.bytes=0", "metrics.listener=", "http.listeners="]
+    BROKER.data = MOUNT / "data"
+    BROKER.settings = {
+        "listeners": f"PLAINTEXT://{BROKER.bootstrap}",
+        "metrics.listener": "",
+        "http.listeners": "",
+        "log.direct.io.enable": str(setup.is_direct).lower(),
+        "log.direct.io.cache.bytes": 0,
+        "log.retention.check.interval.ms": 20,
+    }
     if setup.is_slow:
-        settings += ["log.write.ahead.bytes=4194304"]
+        BROKER.configure("log.write.ahead.bytes=4194304")
     else:
-        settings += ["log.write.ahead.bytes=1048576", "log.write.ahead.bulk.bytes.per.second=0"]
+        BROKER.configure("log.write.ahead.bytes=1048576", "log.write.ahead.bulk.bytes.per.second=0")
+
     flush_s = SLOW_FLUSH_S if setup.is_slow else 0
-    command = [BINARY, "serve", "--data", MOUNT / "data", "--listen", ADDRESS, *(f"--set={it}" for it in settings)]
-    with attach(IMAGE, setup.sector_bytes, flush_s) as disk, LOG.open("w") as log, contextlib.ExitStack() as cleanup:
+    with attach(IMAGE, setup.sector_bytes, flush_s) as disk, contextlib.ExitStack() as cleanup:
         run("mount", disk.path, MOUNT)
         cleanup.callback(unmount)
-        process = cleanup.enter_context(subprocess.Popen(command, stdout=log, stderr=log))
-        cleanup.callback(process.kill)
-
-        deadline = time.monotonic() + 60
-        while "serving on" not in LOG.read_text():
-            assert process.poll() is None and time.monotonic() < deadline, LOG.read_text()
-            time.sleep(0.01)
+        cleanup.callback(BROKER.close)
+        BROKER.launch()
+        BROKER.wait_for("the start of the broker", BROKER.is_serving, interval=0.01)
         yield disk
 
 
@@ -131,7 +140,7 @@ def verify(acknowledged: list[int]) -> list[int]:
         consumer.assign(partitions)
         while reached != ends:
             record = consumer.poll(30)
-            assert record and not record.error(), f"cannot read on from {reached}: {LOG.read_text()}"
+            assert record and not record.error(), f"cannot read on from {reached}: {BROKER.log_since_start()}"
             index, offset = record.partition(), record.offset()
             is_next = offset == reached[index] or offset <= consumer.get_watermark_offsets(partitions[index], 30)[0]
             assert is_next and record.value() == value(index, offset), f"offset {offset} of partition {index} is wrong"
@@ -148,7 +157,7 @@ def prepare(setup: Setup) -> None:
     with broker(setup):
         configs = ["--config=segment.bytes=1048576", "--config=retention.bytes=4194304"]
         configs += [f"--config=flush={setup.flush}"]
-        run(BINARY, "topic", "create", "t", f"--partitions={len(SIZES)}", *configs, "--bootstrap", ADDRESS)
+        BROKER.run("topic", "create", "t", f"--partitions={len(SIZES)}", *configs)
 
 
 def random_cut() -> PowerCut:
@@ -185,10 +194,10 @@ def test(setup: Setup, cuts: int) -> None:
         verify(acknowledged)
 
     if setup.is_slow:
-        assert overlapping, LOG.read_text()
+        assert overlapping, BROKER.log_since_start()
         path = f"slow flushes, {overlapping} of them with large batches in overlapping WAL writes"
     else:
-        assert bool(recycling) == setup.is_direct, LOG.read_text()
+        assert bool(recycling) == setup.is_direct, BROKER.log_since_start()
         path = f"direct I/O, {recycling} of them while recycling" if setup.is_direct else "the page cache"
     lost = sum(damage.lost for damage in damages)
     torn = sum(damage.torn for damage in damages)
@@ -208,12 +217,12 @@ def control() -> None:
 
 def main() -> None:
     MOUNT.mkdir()
-    random.seed(sys.argv[5])
+    random.seed(sys.argv[4])
     control()
     for file_system in ("ext4", "xfs"):
         for is_direct, sector_bytes in [(True, 512), (True, 4096), (False, 512)]:
-            test(Setup(file_system, sector_bytes, is_direct), int(sys.argv[4]))
-        test(Setup(file_system, 512, is_direct=True, is_slow=True), int(sys.argv[4]))
+            test(Setup(file_system, sector_bytes, is_direct), int(sys.argv[3]))
+        test(Setup(file_system, 512, is_direct=True, is_slow=True), int(sys.argv[3]))
 
 
 if __name__ == "__main__":

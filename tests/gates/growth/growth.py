@@ -1,18 +1,19 @@
-"""Counts the instructions of small changes under Callgrind: `growth.py HIGHWATER DIR PORT`. See `run`."""
+"""Counts the instructions of small changes under Callgrind: `growth.py HIGHWATER DIR`. See `run`."""
 
 import re
 import socket
 import struct
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
+
+from harness import AUTHORIZER, Broker
 
 SMALL, LARGE, RATIO_MAX = 100, 1000, 1.5
 # The cheapest round counts, because periodic work may fall into the others.
 ROUNDS, CHANGES = 3, 5
-ACLS_PER_TOPIC, GROUP_PARTITIONS, READY_S = 10, 50, 120
+ACLS_PER_TOPIC, GROUP_PARTITIONS, RESPONSE_S = 10, 50, 120
 SETTINGS = [
     "num.shards=1",
     "log.write.ahead.bytes=0",
@@ -21,7 +22,7 @@ SETTINGS = [
     "offsets.topic.num.partitions=1",
     "group.consumer.max.session.timeout.ms=3600000",
     "group.consumer.session.timeout.ms=3600000",
-    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    AUTHORIZER,
     "super.users=User:ANONYMOUS",
 ]
 FIND_COORDINATOR, CREATE_TOPICS, DELETE_TOPICS, CREATE_ACLS, DELETE_ACLS = 10, 19, 20, 30, 31
@@ -51,7 +52,7 @@ class Client:
     """Sends one request at a time, and checks the first error code of each response."""
 
     def __init__(self, port: int) -> None:
-        self.link = socket.create_connection(("127.0.0.1", port), READY_S).makefile("rwb")
+        self.link = socket.create_connection(("127.0.0.1", port), RESPONSE_S).makefile("rwb")
 
     def call(self, key: int, version: int, body: bytes) -> bytes:
         frame = struct.pack(">hhi", key, version, 1) + text("growth") + body
@@ -98,28 +99,21 @@ class Client:
         self.join(member)
 
 
-class Broker:
+class Profiled(Broker):
     """A broker under Callgrind."""
 
-    def __init__(self, binary: str, directory: Path, port: int) -> None:
-        self.directory, self.port = directory, port
-        tool = ["valgrind", "-q", "--tool=callgrind", "--instr-atstart=no", f"--callgrind-out-file={directory}/count"]
-        serve = [binary, "serve", "--data", str(directory / "data"), "--listen", f"127.0.0.1:{port}"]
-        self.process = subprocess.Popen([*tool, *serve, *(f"--set={setting}" for setting in SETTINGS)])
+    def __init__(self, binary: str, folder: Path) -> None:
+        callgrind = ["valgrind", "-q", "--tool=callgrind", "--instr-atstart=no", f"--callgrind-out-file={folder}/count"]
+        super().__init__(*SETTINGS, binary=binary, prefix=callgrind, folder=folder)
 
-    def connect(self) -> Client:
-        """Waits until the group has a coordinator."""
-        end = time.monotonic() + READY_S
-        while time.monotonic() < end and self.process.poll() is None:
-            try:
-                client = Client(self.port)
-                client.call(FIND_COORDINATOR, 0, text("group"))
-                if client.heartbeat("first", 0):
-                    return client
-            except OSError:
-                pass
-            time.sleep(0.2)
-        sys.exit("the broker did not start")
+    def is_ready(self) -> bool:
+        """Whether the group has a coordinator."""
+        try:
+            client = Client(self.port)
+            client.call(FIND_COORDINATOR, 0, text("group"))
+            return client.heartbeat("first", 0)
+        except OSError:
+            return False
 
     def control(self, flag: str) -> None:
         subprocess.run(["callgrind_control", flag, str(self.process.pid)], check=True, capture_output=True)
@@ -132,13 +126,13 @@ class Broker:
             for each in range(CHANGES):
                 change(f"{prefix}{number * CHANGES + each}")
             self.control("--dump")
-            (dump,) = self.directory.glob("count.*")
+            (dump,) = self.dir.glob("count.*")
             counts += re.findall(rb"^totals: (\d+)", dump.read_bytes(), re.MULTILINE)
             dump.unlink()
         return min(map(int, counts)) // CHANGES
 
 
-def measure(broker: Broker, client: Client, before: int, size: int) -> dict[str, int]:
+def measure(broker: Profiled, client: Client, before: int, size: int) -> dict[str, int]:
     """Grows the cluster to `size` topics and members, and counts each kind of change."""
     client.create_topics([f"topic{number}" for number in range(before, size)])
     client.create_acls([f"acl{size}-{number}" for number in range((size - before) * ACLS_PER_TOPIC)])
@@ -157,16 +151,12 @@ def measure(broker: Broker, client: Client, before: int, size: int) -> dict[str,
     return counts
 
 
-def main(binary: str, directory: str, port: str) -> None:
-    broker = Broker(binary, Path(directory), int(port))
-    try:
-        client = broker.connect()
+def main(binary: str, folder: str) -> None:
+    with Profiled(binary, Path(folder)) as broker:
+        client = Client(broker.port)
         client.create_topics(["read"], GROUP_PARTITIONS)
         small = measure(broker, client, 0, SMALL)
         large = measure(broker, client, SMALL, LARGE)
-    finally:
-        broker.process.kill()
-        broker.process.wait()
     for name, count in small.items():
         print(f"{name}: {count:,} instructions, and {large[name] / count:.2f} times that at ten times the size")
     sys.exit(any(large[name] > RATIO_MAX * count for name, count in small.items()))

@@ -4,15 +4,15 @@ import hashlib
 import os
 import shutil
 import signal
-import subprocess
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 from confluent_kafka import KafkaException
+from harness import wait_for
 from load import send, write_numbered
-from secure_node import HIGHWATER, TIMEOUT, Node, highwater, wait_until
+from secure_node import POLL_S, TIMEOUT, Node, highwater
 
 ORDERS = [f"order {number}" for number in range(100)]
 FEW_DESCRIPTORS = ["prlimit", "--nofile=16"]
@@ -75,7 +75,7 @@ def check_crashed_source(node: Node, backup: Path) -> None:
     assert all(path.stat().st_mode & 0o077 == 0 for path in [backup, *backup.rglob("*")])
     assert not any(b"order 7" in contents or b"survivor" in contents for contents in files_of(backup).values())
 
-    secured = [node.data, node.login, node.data / "protections", node.data / "tls", *node.data.glob("tls/*")]
+    secured = [node.data, node.admin_file, node.data / "protections", node.data / "tls", *node.data.glob("tls/*")]
     modes = [path.stat().st_mode for path in secured]
     shutil.rmtree(node.data)
     highwater("restore", backup, "--data", node.data, under=FEW_DESCRIPTORS)
@@ -88,12 +88,12 @@ def check_crashed_source(node: Node, backup: Path) -> None:
         except KafkaException as failure:
             assert failure.args[0].fatal(), failure
         await_orders(node)
-        node.stop()
+        assert node.stop() == 0
 
 
 def await_orders(node: Node) -> None:
     consume = "consume orders --from earliest --exit-at-end --read-committed"
-    wait_until("exactly the orders are visible", lambda: node.cli(consume).splitlines() == ORDERS)
+    wait_for("exactly the orders are visible", lambda: node.cli(consume).splitlines() == ORDERS, TIMEOUT, POLL_S)
 
 
 def check_stopped_source(node: Node, work: Path) -> None:
@@ -117,7 +117,7 @@ def check_targets(node: Node, backup: Path, work: Path) -> None:
     assert "is not empty" in back_up(node, backup, code=1)
     assert "is not empty" in highwater("restore", backup, "--data", node.data, code=1)
     assert "lies inside" in back_up(node, node.data / "backup", code=2)
-    assert "is a backup" in highwater(*Node(backup).serve, code=1)
+    assert "is a backup" in highwater(*Node(backup).arguments(), code=1)
     assert "cannot write" in back_up(node, work / "full", code=1, under=WRITES_FAIL)
     assert "cannot write" in highwater("restore", backup, "--data", work / "full", code=1, under=WRITES_FAIL)
     assert files_of(work) == before
@@ -125,7 +125,7 @@ def check_targets(node: Node, backup: Path, work: Path) -> None:
     back_up(node, work / "half-backup", code=-signal.SIGXFSZ, under=KILLED_MIDWAY)
     assert "interrupted" in highwater("restore", work / "half-backup", "--check", code=4)
     highwater("restore", backup, "--data", work / "half-restore", code=-signal.SIGXFSZ, under=KILLED_MIDWAY)
-    assert "has not finished" in highwater(*Node(work / "half-restore").serve, code=1)
+    assert "has not finished" in highwater(*Node(work / "half-restore").arguments(), code=1)
 
 
 def check_damaged_backups(backup: Path, data: Path) -> None:
@@ -151,13 +151,11 @@ def check_damaged_backups(backup: Path, data: Path) -> None:
 def check_cluster_is_refused(node: Node, work: Path) -> None:
     with node:
         second = Node(work / "second")
-        token = node.cli("cluster invite").split()[-1]
-        with subprocess.Popen([HIGHWATER, *second.serve, "--join", token], stderr=subprocess.DEVNULL) as process:
-            try:
-                wait_until("the second node has joined", lambda: second.bootstrap in node.cli("cluster describe"))
-                assert "cluster of several nodes" in back_up(node, work / "of-cluster", code=1)
-            finally:
-                process.kill()
+        second.flags += ["--join", node.cli("cluster invite").split()[-1]]
+        with closing(second):
+            second.launch()
+            wait_for("the second node has joined", lambda: second.bootstrap in node.cli("cluster describe"), TIMEOUT)
+            assert "cluster of several nodes" in back_up(node, work / "of-cluster", code=1)
 
 
 def format_of(data: Path) -> str:
@@ -166,7 +164,7 @@ def format_of(data: Path) -> str:
 
 def check_format_with_recycling(node: Node, backup: Path) -> None:
     with node:
-        if "direct I/O is unavailable" in node.log.read_text():
+        if "direct I/O is unavailable" in node.log_since_start():
             print("SKIPPED the format number, since this file system has no direct I/O")
             return
         node.cli("topic create bulk -c retention.bytes=2097152")
@@ -188,8 +186,8 @@ def check_format_with_recycling(node: Node, backup: Path) -> None:
     assert format_of(backup) == "format=3"
 
     with node:
-        node.stop()
-    assert "torn tail" not in node.log.read_text()
+        assert node.stop() == 0
+    assert "torn tail" not in node.log_since_start()
     assert format_of(node.data) == "format=3"
 
 

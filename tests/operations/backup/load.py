@@ -11,7 +11,8 @@ from typing import Self
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
-from secure_node import TIMEOUT, Node, wait_until
+from harness import wait_for
+from secure_node import POLL_S, TIMEOUT, Node
 
 # The topics whose values repeat their offsets, with the number of repetitions.
 NUMBERED = {"plain": 1, "secret": 1, "table": 400, "bulk": 4000}
@@ -69,7 +70,7 @@ def transfer(node: Node, teller: str) -> Iterator[int]:
 
 
 def transfer_with(node: Node, program: list[str]) -> Iterator[int]:
-    with subprocess.Popen([*program, node.bootstrap, node.login], stdout=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen([*program, node.bootstrap, node.admin_file], stdout=subprocess.PIPE, text=True) as process:
         yield from (int(line) for line in process.stdout if line.strip().isdigit())
     raise AssertionError(f"{program} has exited")
 
@@ -103,7 +104,7 @@ def use_new_schemas(node: Node) -> Iterator[int]:
     producer = node.producer()
     for number in itertools.count(1):
         schema = json.dumps({"type": "fixed", "name": "Value", "size": number})
-        registered = node.registry(f"/subjects/subject-{number}/versions", {"schema": schema})
+        registered = node.call_registry(f"/subjects/subject-{number}/versions", {"schema": schema})
         send(producer, "typed", value=str(registered["id"]))
         yield number
 
@@ -149,5 +150,6 @@ class Load:
     def await_progress(self) -> dict[str, int]:
         """Returns what is acknowledged once every client has advanced."""
         before = dict(self.acknowledged)
-        wait_until("all clients advance", lambda: all(self.acknowledged[name] > before[name] for name in before))
+        wait_for("all clients advance", lambda: all(self.acknowledged[name] > before[name] for name in before), TIMEOUT,
+                 POLL_S)
         return dict(self.acknowledged)

@@ -6,18 +6,17 @@ import os
 import re
 import ssl
 import subprocess
-import sys
-import time
 import urllib.request
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, Self
+from typing import Any
 
 from confluent_kafka import Consumer, Producer
-from ports import free_ports
+from harness import TlsBroker
 
 HIGHWATER = os.environ["HIGHWATER"]
 TIMEOUT = 60
+POLL_S = 0.02
 
 # Retention and compaction run all the time, also in the coordinators' topics.
 SETTINGS = [
@@ -41,68 +40,32 @@ def highwater(*args: object, code: int = 0, under: Sequence[str] = (), stdin: st
     return done.stderr if code else done.stdout
 
 
-def wait_until(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + TIMEOUT
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.02)
+class Node(TlsBroker):
+    """It can be entered again. Nodes whose data is in the same folder share their master key."""
 
-
-class Node:
-    """Runs inside a `with` block, and is killed at its end. Nodes in the same folder share their master key."""
+    start_seconds = TIMEOUT
+    poll_seconds = POLL_S
 
     def __init__(self, data: Path, *settings: str) -> None:
-        self.data = data
-        self.log = data.with_suffix(".log")
-        self.login = data / "admin.properties"
         self.key = data.parent / "master.key"
         if not self.key.exists():
             self.key.touch(0o600)
             self.key.write_text(os.urandom(32).hex())
 
-        self.bootstrap, internal, self.http = (f"127.0.0.1:{port}" for port in free_ports(3))
-        own = [
-            f"listeners=SASL_SSL://{self.bootstrap},INTERNAL://{internal}",
-            f"http.listeners=https://{self.http}",
-            f"encryption.master.keys.file={self.key}",
-        ]
-        self.serve = ["serve", "--secure", f"--data={data}", *(f"--set={it}" for it in [*SETTINGS, *own, *settings])]
+        super().__init__(*SETTINGS, f"encryption.master.keys.file={self.key}", *settings,
+                         folder=data.with_suffix(".node"))
+        self.data = data
 
-    def __enter__(self) -> Self:
-        with self.log.open("w") as log:
-            self.process = subprocess.Popen([HIGHWATER, *self.serve], stdout=log, stderr=log)
-        try:
-            wait_until("the node serves", self.is_serving)
-        except BaseException as failure:
-            self.__exit__(failure)
-            raise
-        self.password = re.findall(r'password="(.*)"', self.login.read_text())[0]
-        return self
-
-    def __exit__(self, failure: object, *_: object) -> None:
-        self.process.kill()
-        self.process.wait()
-        if failure:
-            print(self.log.read_text()[-3000:], file=sys.stderr)
-
-    def is_serving(self) -> bool:
-        assert self.process.poll() is None, "the node has exited"
-        status = [HIGHWATER, "status", "-b", self.bootstrap, "--config", self.login]
-        return self.login.exists() and subprocess.run(status, capture_output=True).returncode == 0
-
-    def stop(self) -> None:
-        self.process.terminate()
-        assert self.process.wait(TIMEOUT) == 0
-
-    def cli(self, command: str, stdin: str = "") -> str:
-        return highwater(*command.split(), "-b", self.bootstrap, "--config", self.login, stdin=stdin)
+    def start(self) -> None:
+        super().start()
+        self.password = re.findall(r'password="(.*)"', self.admin_file.read_text())[0]
 
     def config(self, **keys: object) -> dict[str, object]:
         """The administrator's client configuration. An underscore in a key stands for a dot."""
         return {
             "bootstrap.servers": self.bootstrap,
             "security.protocol": "SASL_SSL",
-            "ssl.ca.location": str(self.data / "tls/ca.pem"),
+            "ssl.ca.location": str(self.ca_file),
             "sasl.mechanism": "SCRAM-SHA-512",
             "sasl.username": "admin",
             "sasl.password": self.password,
@@ -123,11 +86,11 @@ class Node:
         keys = {"enable_auto_commit": False, "auto_offset_reset": "earliest", "check_crcs": True} | keys
         return Consumer(self.config(group_id=group, fetch_wait_max_ms=20, **keys))
 
-    def registry(self, path: str, body: object = None) -> Any:
+    def call_registry(self, path: str, body: object = None) -> Any:
         credentials = base64.b64encode(f"admin:{self.password}".encode()).decode()
         headers = {"Authorization": f"Basic {credentials}", "Content-Type": "application/json"}
         data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(f"https://{self.http}{path}", data, headers)
-        trust = ssl.create_default_context(cafile=self.data / "tls/ca.pem")
+        request = urllib.request.Request(self.registry + path, data, headers)
+        trust = ssl.create_default_context(cafile=self.ca_file)
         with urllib.request.urlopen(request, context=trust, timeout=TIMEOUT) as response:
             return json.load(response)

@@ -7,8 +7,9 @@ from contextlib import closing
 from pathlib import Path
 
 from confluent_kafka import OFFSET_BEGINNING, KafkaError, Message, TopicPartition
+from harness import wait_for
 from load import KEYS, LEDGER, NUMBERED, TELLERS, Load, copy_ledger, send, value_at
-from secure_node import TIMEOUT, Node, highwater, wait_until
+from secure_node import POLL_S, TIMEOUT, Node, highwater
 
 TOPICS = {
     "plain": "",
@@ -39,7 +40,7 @@ def read_committed(node: Node, partitions: list[TopicPartition]) -> Records:
         def is_stable(partition: TopicPartition) -> bool:
             return consumer.get_watermark_offsets(partition) == uncommitted.get_watermark_offsets(partition)
 
-        wait_until("no transaction is open", lambda: all(map(is_stable, partitions)))
+        wait_for("no transaction is open", lambda: all(map(is_stable, partitions)), TIMEOUT, POLL_S)
 
         consumer.assign([TopicPartition(it.topic, it.partition, OFFSET_BEGINNING) for it in partitions])
         records: Records = {(it.topic, it.partition): [] for it in partitions}
@@ -95,7 +96,7 @@ def check_copier_continues(node: Node, records: Records, acknowledged: int) -> N
 
     total = sum(len(records["ledger", index]) for index in range(3))
     with closing(copy_ledger(node)) as copier:
-        wait_until("the copier has caught up", lambda: copied + next(copier) >= total)
+        wait_for("the copier has caught up", lambda: copied + next(copier) >= total, TIMEOUT, POLL_S)
     assert check_copies(node, records | read_committed(node, COPIES)) == total
 
 
@@ -110,13 +111,13 @@ def check_restored(node: Node, acknowledged: dict[str, int], password: str) -> N
 
     typed = records["typed", 0]
     assert len(typed) >= acknowledged["typed"]
-    newest = node.registry(f"/schemas/ids/{int(typed[-1].value())}")
+    newest = node.call_registry(f"/schemas/ids/{int(typed[-1].value())}")
     assert json.loads(newest["schema"])["size"] == len(typed)
 
     alice = node.producer(sasl_username="alice", sasl_password=password)
     send(alice, "plain", value="after the restore")
     assert list(alice.list_topics(timeout=TIMEOUT).topics) == ["plain"]
-    assert "torn tail" not in node.log.read_text()
+    assert "torn tail" not in node.log_since_start()
 
 
 def main(work: Path, count: int, java_teller: list[str]) -> None:
@@ -132,7 +133,7 @@ def main(work: Path, count: int, java_teller: list[str]) -> None:
         send(unfinished, "unfinished", value="never committed")
 
         with Load(node, java_teller) as load:
-            wait_until("retention has begun", lambda: load.acknowledged["bulk"] > 300)
+            wait_for("retention has begun", lambda: load.acknowledged["bulk"] > 300, TIMEOUT, POLL_S)
             for backup in (work / f"backup-{number}" for number in range(count)):
                 backups[backup] = load.await_progress()
                 print(highwater("backup", backup, "--data", node.data, under=SLOWLY), end="", flush=True)

@@ -1,17 +1,16 @@
 """The life of a cluster whose nodes share one configuration file: `lifecycle.py HIGHWATER`. See `run`."""
 
-import http.client
-import os
 import signal
-import subprocess
 import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Iterable
+from contextlib import ExitStack
 from pathlib import Path
 
 from confluent_kafka import KafkaError, Message, Producer
+from harness import Broker, wait_for
 from live import read_topic
 from net_cluster import READY_S, Network
 
@@ -25,21 +24,39 @@ STALL_MAX_S = 1.0
 # With the throttle, a node that was down for this long needs seconds to catch up, as it would with a real backlog.
 DOWN_S = 4
 THROTTLE_BYTES_PER_S = 2 * RECORD_BYTES * RECORDS_PER_S
+POLL_S = 0.02
 
 
-def wait_for(what: str, holds: Callable[[], bool]) -> None:
-    end = time.monotonic() + READY_S
-    while not holds():
-        assert time.monotonic() < end, f"after {READY_S} s there is no sign of {what}"
-        time.sleep(0.02)
+class Node(Broker):
+    """A broker in a namespace. Its settings are in the file beside its working directory."""
+
+    stop_seconds = READY_S
+    command_seconds = 5 * READY_S
+
+    def arguments(self) -> list[str]:
+        return ["serve", "--config", "../server.properties", *self.flags]
+
+    def topic_bytes(self) -> int:
+        sizes = 0
+        for segment in self.dir.glob(f"highwater-data/partitions/{TOPIC}-*/*.log"):
+            try:
+                sizes += segment.stat().st_size
+            except FileNotFoundError:
+                continue  # The replica has moved away since.
+        return sizes
 
 
-class Cluster:
+class Site:
     """Nodes in namespaces. Only the working directory tells them apart, and the fourth's node.id."""
 
     def __init__(self, binary: str, directory: Path, network: Network) -> None:
-        self.binary, self.directory, self.network = binary, directory, network
-        self.processes: dict[int, subprocess.Popen[bytes]] = {}
+        self.directory = directory
+        self.network = network
+        self.nodes: dict[int, Node] = {}
+        for number in network.nodes:
+            namespace = ["ip", "netns", "exec", network.namespace(number)]
+            self.nodes[number] = Node(binary=binary, prefix=namespace, folder=directory / str(number))
+            self.nodes[number].name = f"node {number}"
         self.address_offset = 0
         self.configure()
 
@@ -50,6 +67,10 @@ class Cluster:
         return ",".join(f"{self.host(node)}:9092" for node in FIRST)
 
     def configure(self) -> None:
+        for number, node in self.nodes.items():
+            node.bootstrap = f"{self.host(number)}:9092"
+            node.metrics = f"{self.host(number)}:9404"
+
         voters = ",".join(f"{node}@{self.host(node)}:9093" for node in FIRST)
         (self.directory / "server.properties").write_text(
             f"controller.quorum.voters={voters}\n"
@@ -60,28 +81,6 @@ class Cluster:
             f"follower.replication.throttled.rate={THROTTLE_BYTES_PER_S}\n"
         )
 
-    def start(self, node: int, *flags: str) -> None:
-        home = self.directory / str(node)
-        home.mkdir(exist_ok=True)
-        serve = [self.binary, "serve", "--config", "../server.properties", *flags]
-        with (home / "log").open("ab") as log:
-            self.processes[node] = subprocess.Popen(
-                ["ip", "netns", "exec", self.network.namespace(node), *serve],
-                cwd=home,
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-            )
-
-    def stop(self, node: int) -> None:
-        self.processes[node].terminate()
-        assert self.processes[node].wait(READY_S) == 0, f"node {node} did not stop cleanly"
-
-    def kill_all(self) -> None:
-        for process in self.processes.values():
-            process.kill()
-            process.wait()
-
     def move_all(self) -> None:
         old = {node: self.host(node) for node in self.network.nodes}
         self.address_offset += 10
@@ -90,35 +89,18 @@ class Cluster:
             self.network.inside(node, "address", "add", f"{self.host(node)}/24", "dev", "etho")
         self.configure()
 
-    def is_ready(self, node: int) -> bool:
-        assert self.processes[node].poll() is None, f"node {node} has ended"
-        connection = http.client.HTTPConnection(self.host(node), 9404, timeout=READY_S)
-        try:
-            connection.request("GET", "/ready")
-            return connection.getresponse().status == http.client.OK
-        except OSError:
-            return False
-        finally:
-            connection.close()
+    def await_ready(self, *numbers: int) -> None:
+        def is_ready(node: Node) -> bool:
+            node.assert_running()
+            return node.reports_ready()
 
-    def await_ready(self, *nodes: int) -> None:
-        wait_for(f"/ready on {nodes}", lambda: all(self.is_ready(node) for node in nodes))
+        wait_for(f"/ready on {numbers}", lambda: all(is_ready(self.nodes[it]) for it in numbers), READY_S, POLL_S)
 
-    def run(self, *command: str) -> None:
-        subprocess.run([self.binary, *command, "--bootstrap", self.bootstrap()], check=True, timeout=5 * READY_S)
+    def run(self, *words: str) -> None:
+        print(self.nodes[FIRST[0]].run(*words, "--bootstrap", self.bootstrap()).stdout, end="", flush=True)
 
-    def log(self, node: int) -> str:
-        return (self.directory / str(node) / "log").read_text(errors="replace")
-
-    def topic_bytes(self, node: int) -> int:
-        partitions = self.directory / str(node) / "highwater-data" / "partitions"
-        sizes = 0
-        for segment in partitions.glob(f"{TOPIC}-*/*.log"):
-            try:
-                sizes += segment.stat().st_size
-            except FileNotFoundError:
-                continue  # The replica has moved away since.
-        return sizes
+    def topic_bytes(self, numbers: Iterable[int]) -> int:
+        return sum(self.nodes[number].topic_bytes() for number in numbers)
 
 
 class Load(threading.Thread):
@@ -158,61 +140,62 @@ class Load(threading.Thread):
         assert not self.errors, self.errors[:5]
 
 
-def form(cluster: Cluster) -> None:
+def form(site: Site) -> None:
     for node in reversed(FIRST):
-        cluster.start(node)
-    cluster.await_ready(*FIRST)
+        site.nodes[node].launch()
+    site.await_ready(*FIRST)
     throttled = "follower.replication.throttled.replicas=*"
-    cluster.run("topic", "create", TOPIC, f"--partitions={PARTITIONS}", "--replication-factor=3", "--config", throttled)
+    site.run("topic", "create", TOPIC, f"--partitions={PARTITIONS}", "--replication-factor=3", "--config", throttled)
 
 
-def restart_under_load(cluster: Cluster) -> dict[tuple[int, int], bytes]:
-    load = Load(cluster.bootstrap())
+def restart_under_load(site: Site) -> dict[tuple[int, int], bytes]:
+    load = Load(site.bootstrap())
     load.start()
-    wait_for("writes to every partition", lambda: len(load.acknowledged) > 2 * RECORDS_PER_S)
+    wait_for("writes to every partition", lambda: len(load.acknowledged) > 2 * RECORDS_PER_S, READY_S)
     # The producer's own start is no stall of the cluster.
     load.wait_max_s = 0.0
     for node in FIRST:
-        cluster.stop(node)
+        assert site.nodes[node].stop() == 0, f"node {node} did not stop cleanly"
         time.sleep(DOWN_S)
-        cluster.start(node)
-        cluster.await_ready(node)
+        site.nodes[node].launch()
+        site.await_ready(node)
         print(f"Node {node} is restarted; the longest wait of a write is {load.wait_max_s:.2f} s.", flush=True)
     load.finish()
     assert load.wait_max_s <= STALL_MAX_S, f"a write waited {load.wait_max_s:.2f} s"
     return load.acknowledged
 
 
-def move(cluster: Cluster) -> None:
-    cluster.kill_all()
-    cluster.move_all()
+def move(site: Site) -> None:
+    for node in FIRST:
+        site.nodes[node].kill()
+    site.move_all()
     begin = time.monotonic()
     for node in FIRST:
-        cluster.start(node)
-    cluster.await_ready(*FIRST)
+        site.nodes[node].launch()
+    site.await_ready(*FIRST)
     print(f"All nodes are ready on new addresses after {time.monotonic() - begin:.1f} s.", flush=True)
 
 
-def grow(cluster: Cluster) -> None:
-    cluster.start(FOURTH, f"--set=node.id={FOURTH}")
-    cluster.await_ready(FOURTH)
-    replicated = sum(cluster.topic_bytes(node) for node in FIRST)
-    cluster.run("cluster", "rebalance")
-    nodes = cluster.network.nodes
-    wait_for("the removal of moved replicas", lambda: sum(map(cluster.topic_bytes, nodes)) <= replicated)
-    share = cluster.topic_bytes(FOURTH) / replicated
+def grow(site: Site) -> None:
+    site.nodes[FOURTH].flags = [f"--set=node.id={FOURTH}"]
+    site.nodes[FOURTH].launch()
+    site.await_ready(FOURTH)
+    replicated = site.topic_bytes(FIRST)
+    site.run("cluster", "rebalance")
+    wait_for("the removal of moved replicas", lambda: site.topic_bytes(site.nodes) <= replicated, READY_S)
+    share = site.nodes[FOURTH].topic_bytes() / replicated
     print(f"The fourth node has {share:.1%} of the bytes.", flush=True)
     assert 0.25 * 0.9 <= share <= 0.25 * 1.1
 
 
-def check(cluster: Cluster) -> None:
-    form(cluster)
-    acknowledged = restart_under_load(cluster)
-    move(cluster)
-    assert read_topic(cluster.bootstrap(), TOPIC, PARTITIONS) == acknowledged, "records differ after the move"
-    grow(cluster)
-    assert read_topic(cluster.bootstrap(), TOPIC, PARTITIONS) == acknowledged, "records differ after the rebalance"
-    bootstraps = sum(cluster.log(node).count("bootstrapped a new cluster") for node in cluster.processes)
+def check(site: Site) -> None:
+    form(site)
+    acknowledged = restart_under_load(site)
+    move(site)
+    assert read_topic(site.bootstrap(), TOPIC, PARTITIONS) == acknowledged, "records differ after the move"
+    grow(site)
+    assert read_topic(site.bootstrap(), TOPIC, PARTITIONS) == acknowledged, "records differ after the rebalance"
+    bootstraps = sum(node.log().count("bootstrapped a new cluster") for node in site.nodes.values())
     assert bootstraps == 1, f"{bootstraps} clusters were bootstrapped"
     print(f"One cluster has kept all {len(acknowledged)} records.", flush=True)
 
@@ -220,18 +203,13 @@ def check(cluster: Cluster) -> None:
 def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))
     network = Network((*FIRST, FOURTH))
-    with tempfile.TemporaryDirectory(prefix="highwater-lifecycle-") as directory:
-        cluster = Cluster(os.path.abspath(sys.argv[1]), Path(directory), network)
-        try:
-            network.up()
-            check(cluster)
-        except BaseException:
-            for node in cluster.processes:
-                sys.stderr.write(f"--- node {node}:\n{cluster.log(node)[-3000:]}")
-            raise
-        finally:
-            cluster.kill_all()
-            network.down()
+    with tempfile.TemporaryDirectory(prefix="highwater-lifecycle-") as directory, ExitStack() as cleanup:
+        site = Site(sys.argv[1], Path(directory), network)
+        cleanup.callback(network.down)
+        network.up()
+        for node in site.nodes.values():
+            cleanup.push(node)
+        check(site)
 
 
 main()

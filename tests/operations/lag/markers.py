@@ -1,17 +1,15 @@
 """Trailing transaction markers and aborted records are no lag: markers.py HIGHWATER."""
 
 import json
-import subprocess
 import sys
-import time
 from urllib.request import urlopen
 
 from confluent_kafka import Consumer, Producer, TopicPartition
-from local_cluster import LocalCluster
+from harness import Cluster, wait_for
 
 # One on each broker, so that the group's coordinator leads one and has to ask for the others.
 PARTITIONS = range(3)
-ATTEMPTS_MAX = 100
+WAIT_S = 20
 
 
 def get(address: str, path: str) -> str:
@@ -19,17 +17,12 @@ def get(address: str, path: str) -> str:
         return response.read().decode()
 
 
-def highwater(cluster: LocalCluster, *arguments: str) -> str:
-    return subprocess.check_output([cluster.binary, *arguments, "--bootstrap", cluster.bootstrap], text=True)
-
-
-def observe(cluster: LocalCluster) -> dict[str, object]:
-    brokers = cluster.status()
-    lines = [line for broker in brokers for line in get(broker["metrics"], "/metrics").splitlines()]
+def observe(cluster: Cluster) -> dict[str, object]:
+    lines = [line for broker in cluster for line in get(broker.metrics, "/metrics").splitlines()]
     gauges = {line.split("{")[0]: float(line.split()[-1]) for line in lines if line.startswith("highwater_group_lag")}
-    described = json.loads(highwater(cluster, "group", "describe", "readers", "--json"))["partitions"]
+    described = json.loads(cluster.cli("group describe readers --json"))["partitions"]
 
-    http = brokers[0]["http"]
+    http = cluster[1].http
     cluster_id = json.loads(get(http, "/v1/metadata/id"))["id"]
     summary = json.loads(get(http, f"/v3/clusters/{cluster_id}/consumer-groups/readers/lag-summary"))
     page = json.loads(get(http, "/console/api/group?name=readers"))
@@ -45,13 +38,10 @@ def observe(cluster: LocalCluster) -> dict[str, object]:
     }
 
 
-def expect(cluster: LocalCluster, end: int, lag: int) -> None:
+def expect(cluster: Cluster, end: int, lag: int) -> None:
     """Markers are written after a transaction's end is acknowledged, so this waits for the end offset."""
     expected = {"ends": {end}, "is_behind": lag > 0, "lags": [lag * len(PARTITIONS)] * 4}
-    for _ in range(ATTEMPTS_MAX):
-        if observe(cluster) == expected:
-            break
-        time.sleep(0.2)
+    wait_for(lambda: f"{expected}, but {observe(cluster)}", lambda: observe(cluster) == expected, WAIT_S, interval=0.2)
     observed = observe(cluster)
     assert observed == expected, (observed, expected)
 
@@ -65,8 +55,8 @@ def begin(producer: Producer, count: int) -> None:
 
 def main() -> None:
     settings = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"]
-    with LocalCluster(sys.argv[1], settings=settings) as cluster:
-        highwater(cluster, "topic", "create", "payments", "--partitions", str(len(PARTITIONS)))
+    with Cluster(*settings, binary=sys.argv[1]) as cluster:
+        cluster.cli(f"topic create payments --partitions {len(PARTITIONS)}")
         producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "writer", "log_level": 0})
         producer.init_transactions()
         begin(producer, 2)

@@ -4,8 +4,6 @@ import base64
 import itertools
 import json
 import os
-import signal
-import subprocess
 import sys
 import threading
 import time
@@ -14,8 +12,8 @@ from concurrent.futures import ThreadPoolExecutor, wait
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, ShareConsumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
+from harness import Cluster, wait_for
 from live import FINISH_S, READY_S
-from local_cluster import LocalCluster, has_ended
 from share_groups import configure_group, total_lag
 
 BROKERS = 1, 2, 3
@@ -24,13 +22,7 @@ TOPICS = {"plain": {}, "encrypted": {"encryption": "on"}, "transactional": {"enc
 # Each stage lasts until every client has handled this many more records.
 STAGE_RECORDS = 100
 SHARE_GROUP = "queue"
-
-
-def wait_until(what, condition, seconds=FINISH_S):
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, f"timed out waiting until {what}"
-        time.sleep(0.1)
+CLUSTER_ID = "highwaterUpgradeSuitew"
 
 
 class Load:
@@ -105,15 +97,16 @@ class Load:
 
     def wait_for_progress(self):
         before = self.counts()
-        wait_until("every client makes progress",
-                   lambda: all(now >= then + STAGE_RECORDS for now, then in zip(self.counts(), before, strict=True)))
+        wait_for("every client makes progress",
+                 lambda: all(now >= then + STAGE_RECORDS for now, then in zip(self.counts(), before, strict=True)),
+                 FINISH_S)
 
     def finish(self):
         self.stop_writing.set()
         for writer in self.writers:
             writer.result()
         expected = {(topic, value) for topic, values in self.acknowledged.items() for value in values}
-        wait_until("the group has read every record", lambda: self.consumed >= expected)
+        wait_for("the group has read every record", lambda: self.consumed >= expected, FINISH_S)
         assert self.consumed == expected, f"the group read aborted records: {sorted(self.consumed - expected)[:5]}"
 
 
@@ -139,29 +132,23 @@ def create_topic(admin, name, config):
     admin.create_topics([NewTopic(name, PARTITIONS, len(BROKERS), config=config)])[name].result()
 
 
-def all_in_sync(admin):
-    partitions = [each for topic in admin.list_topics(timeout=READY_S).topics.values()
-                  for each in topic.partitions.values()]
-    return all(len(each.isrs) == len(each.replicas) for each in partitions)
-
-
 def check_records(cluster, load):
     for topic, acknowledged in load.acknowledged.items():
         found, expected = Counter(read_committed(cluster.bootstrap, topic)), Counter(acknowledged)
         assert found == expected, f"{topic}: lost {expected - found}, unexpected {found - expected}"
 
 
-def share_versions(cluster: LocalCluster) -> list[int]:
+def share_versions(cluster: Cluster) -> list[int]:
     """The level of share.version with each broker as the bootstrap server, or 0 where it is absent."""
     levels = []
-    for address in cluster.bootstrap.split(","):
-        output = subprocess.check_output([cluster.binary, "feature", "list", "--json", "--bootstrap", address])
+    for broker in cluster:
+        output = cluster.cli(f"feature list --json --bootstrap {broker.bootstrap}")
         features = {row["feature"]: row["level"] for row in map(json.loads, output.splitlines())}
         levels.append(features.get("share.version") or 0)
     return levels
 
 
-def check_share_group(cluster: LocalCluster, admin: AdminClient, load: Load) -> None:
+def check_share_group(cluster: Cluster, admin: AdminClient, load: Load) -> None:
     config = {"share.auto.offset.reset": "earliest", "share.isolation.level": "read_committed"}
     configure_group(admin, SHARE_GROUP, config)
     delivered = set()
@@ -172,44 +159,53 @@ def check_share_group(cluster: LocalCluster, admin: AdminClient, load: Load) -> 
             delivered.update((record.topic(), record.value()) for record in consumer.poll(0.2))
             return delivered >= load.consumed and total_lag(cluster.bootstrap, SHARE_GROUP) == 0
 
-        wait_until("the share group has accepted every record", is_drained)
+        wait_for("the share group has accepted every record", is_drained, FINISH_S)
     assert delivered == load.consumed, f"the share group read aborted records: {sorted(delivered - load.consumed)[:5]}"
+
+
+def old_cluster(old: str, new: str) -> Cluster:
+    """Its command line is the new one. The oldest release has no list of voters and no HTTP listener."""
+    cluster = Cluster(f"cluster.id={CLUSTER_ID}", lists_voters=False, binary=new)
+    for broker in cluster:
+        broker.binary = os.path.abspath(old)
+        del broker.settings["http.listeners"]
+    return cluster
 
 
 def main(old, new):
     os.environ["HIGHWATER_ENCRYPTION_MASTER_KEYS"] = base64.b64encode(os.urandom(32)).decode()
-    with LocalCluster(old) as cluster:
+    with old_cluster(old, new) as cluster:
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0})
         for topic, config in TOPICS.items():
             create_topic(admin, topic, config)
-        cluster.binary = new
         with Load(cluster.bootstrap) as load:
             load.wait_for_progress()
             # The controller goes second, so that both versions are active controller of a mixed cluster if possible.
             controller = cluster.controller()
             first, last = (broker for broker in BROKERS if broker != controller)
             # SIGKILL leaves a WAL of the old version for the new one to replay.
-            for broker, stop in (first, signal.SIGKILL), (controller, signal.SIGTERM), (last, signal.SIGTERM):
+            for broker, end in (first, cluster.kill), (controller, cluster.stop), (last, cluster.stop):
                 assert not any(share_versions(cluster)), f"share.version is set before broker {broker} is upgraded"
-                pid = cluster.pid(broker)
-                cluster.signal(broker, stop)
-                wait_until(f"broker {broker} has stopped", lambda pid=pid: has_ended(pid))
-                cluster.start_only(broker)
-                assert os.path.samefile(f"/proc/{cluster.pid(broker)}/exe", new)
-                wait_until("all replicas are in sync", lambda: all_in_sync(admin))
+                end(broker)
+                cluster[broker].binary = cluster.binary
+                cluster[broker].configure(f"http.listeners={cluster[broker].registry}")
+                cluster.start(broker)
+                assert os.path.samefile(f"/proc/{cluster[broker].process.pid}/exe", new)
+                cluster.wait_until_in_sync(FINISH_S)
                 create_topic(admin, f"after-{broker}", {"encryption": "on"})
                 load.wait_for_progress()
-                assert all(map(cluster.is_running, BROKERS)), "a broker has exited"
-                print(f"broker {broker} upgraded after {stop.name}; controller {cluster.controller()}", flush=True)
-            wait_until("share.version is set", lambda: all(share_versions(cluster)))
+                assert cluster.running() == list(BROKERS), "a broker has exited"
+                print(f"broker {broker} upgraded after a {end.__name__}; controller {cluster.controller()}", flush=True)
+            wait_for("share.version is set", lambda: all(share_versions(cluster)), FINISH_S)
             load.finish()
         check_records(cluster, load)
         check_share_group(cluster, admin, load)
         cluster.kill(*BROKERS)
         cluster.start()
-        wait_until("all replicas are in sync", lambda: all_in_sync(admin))
+        cluster.wait_until_in_sync(FINISH_S)
         check_records(cluster, load)
-        wait_until("the share group has its state again", lambda: total_lag(cluster.bootstrap, SHARE_GROUP) == 0)
+        wait_for("the share group has its state again", lambda: total_lag(cluster.bootstrap, SHARE_GROUP) == 0,
+                 FINISH_S)
         print(f"upgrade: {len(load.consumed)} acknowledged records, none lost, duplicated or aborted")
 
 

@@ -9,17 +9,15 @@ import re
 import signal
 import subprocess
 import sys
-import time
 from contextlib import contextmanager
 from pathlib import Path
 
-from ports import free_ports
+from harness import Server, TlsBroker
 
 NATIVE, ARM64, WORK = map(Path, sys.argv[1:4])
 PAGE_SIZES = (4 << 10, 16 << 10, 64 << 10)
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 PATIENCE_S = 180
-KAFKA_PORT, NODES_PORT, METRICS_PORT = free_ports(3)
 ADMIN = ["--config", WORK / "data/admin.properties"]
 # The processor of Graviton 2.
 QEMU = ["qemu-aarch64", "-cpu", "neoverse-n1", "-L", "/usr/aarch64-linux-gnu"]
@@ -47,37 +45,46 @@ def check_binary(program):
         assert re.search(rf"AT_PAGESZ:\s+{page_bytes}\n", shown), "this QEMU does not pretend the page size"
 
 
-@contextmanager
-def running(name, command, ending):
-    file = WORK / f"{name}.log"
-    with file.open("w") as log, subprocess.Popen(command, stdout=log, stderr=log, cwd=WORK) as process:
-        try:
-            yield process
-            process.send_signal(ending)
-            assert process.wait(PATIENCE_S) == (0 if ending == signal.SIGTERM else -ending)
-        except BaseException:
-            process.kill()
-            print(file.read_text()[-3000:], file=sys.stderr)
-            raise
+class EitherBroker(TlsBroker):
+    """With TLS, SCRAM and a key for encryption at rest. It runs natively or emulated; its commands are native."""
+
+    start_seconds = PATIENCE_S
+    poll_seconds = 0.5
+
+    def __init__(self):
+        super().__init__("http.listeners=", f"encryption.master.keys={bytes(range(32)).hex()}",
+                         f"log.segment.bytes={2 << 20}", binary=NATIVE, folder=WORK)
+        self.program = [NATIVE]
+
+    def command(self):
+        return [*self.program, *self.arguments()]
+
+    @contextmanager
+    def running(self, program, ending):
+        self.program = program
+        with self:
+            yield
+            self.process.send_signal(ending)
+            assert self.process.wait(PATIENCE_S) == (0 if ending == signal.SIGTERM else -ending)
 
 
-@contextmanager
-def broker(program, ending):
-    """With TLS, SCRAM and a key for encryption at rest."""
-    keys = {
-        "listeners": f"SASL_SSL://127.0.0.1:{KAFKA_PORT},INTERNAL://127.0.0.1:{NODES_PORT}",
-        "metrics.listener": f"127.0.0.1:{METRICS_PORT}",
-        "http.listeners": "",
-        "encryption.master.keys": bytes(range(32)).hex(),
-        "log.segment.bytes": 2 << 20,
-    }
-    flags = [f"--set={key}={value}" for key, value in keys.items()]
-    with running("broker", [*program, "serve", "--secure", "--data", WORK / "data", *flags], ending) as process:
-        deadline = time.monotonic() + PATIENCE_S
-        while subprocess.run([NATIVE, "status", *ADMIN], capture_output=True, check=False).returncode:
-            assert process.poll() is None and time.monotonic() < deadline, "the broker is not ready"
-            time.sleep(0.5)
-        yield
+class Worker(Server):
+    """An emulated standalone worker without a REST API, which copies `lines.txt` to a topic."""
+
+    stop_seconds = PATIENCE_S
+
+    def __init__(self, page_bytes, topic):
+        super().__init__()
+        self.page_bytes = page_bytes
+        self.file = self.dir / f"{topic}.properties"
+        self.file.write_text(f"connector.class=FileStreamSource\nfile=lines.txt\ntopic={topic}\n")
+
+    def command(self):
+        keys = ["--set=listeners=", "--set=value.converter=StringConverter"]
+        return [*emulated("highwater-connect", self.page_bytes), "run", self.file.name, *keys, *ADMIN]
+
+    def is_ready(self):
+        return True
 
 
 class Topics:
@@ -119,14 +126,13 @@ def check_sql(page_bytes, topics):
 def check_connect(page_bytes):
     topic = f"lines-{page_bytes}"
     lines = "eins\nzwölf\n"
-    (WORK / "lines.txt").write_text(lines)
-    (WORK / f"{topic}.properties").write_text(f"connector.class=FileStreamSource\nfile=lines.txt\ntopic={topic}\n")
     output(NATIVE, "topic", "create", topic, *ADMIN)
 
-    keys = ["--set=listeners=", "--set=value.converter=StringConverter"]
-    worker = [*emulated("highwater-connect", page_bytes), "run", f"{topic}.properties", *keys, *ADMIN]
-    with running("worker", worker, signal.SIGTERM):
+    worker = Worker(page_bytes, topic)
+    (worker.dir / "lines.txt").write_text(lines)
+    with worker:
         assert output(NATIVE, "consume", topic, "--from=earliest", "--count=2", "--read-committed", *ADMIN) == lines
+        assert worker.stop() == 0
 
 
 def main():
@@ -135,20 +141,21 @@ def main():
     for program in programs:
         check_binary(program)
 
-    with broker(emulated("highwater", max(PAGE_SIZES)), signal.SIGTERM):
+    broker = EitherBroker()
+    with broker.running(emulated("highwater", max(PAGE_SIZES)), signal.SIGTERM):
         topics = Topics()
 
     for page_bytes in PAGE_SIZES:
         arm64 = emulated("highwater", page_bytes)
-        with broker([NATIVE], signal.SIGKILL):
+        with broker.running([NATIVE], signal.SIGKILL):
             topics.produce(arm64)
-        with broker(arm64, signal.SIGTERM):
+        with broker.running(arm64, signal.SIGTERM):
             topics.verify([NATIVE])
-        with broker(WITHOUT_STATX + arm64, signal.SIGKILL):
-            assert "direct I/O is unavailable" not in (WORK / "broker.log").read_text(), "TMPDIR must be ext4 or XFS"
+        with broker.running(WITHOUT_STATX + arm64, signal.SIGKILL):
+            assert "direct I/O is unavailable" not in broker.log_since_start(), "TMPDIR must be ext4 or XFS"
             topics.produce([NATIVE])
             topics.verify([NATIVE])
-        with broker([NATIVE], signal.SIGTERM):
+        with broker.running([NATIVE], signal.SIGTERM):
             topics.verify(arm64)
             if "highwater-sql" in programs:
                 check_sql(page_bytes, topics)

@@ -5,7 +5,8 @@ import json
 import subprocess
 from pathlib import Path
 
-from control_plane import wait_for
+from control_plane import PATIENCE_S, POLL_S
+from harness import wait_for
 
 CHART = Path(__file__).resolve().parents[3] / "packaging/helm"
 NAMESPACE = "shop"
@@ -29,7 +30,7 @@ class Cluster:
             self.kubelet.check()
             return condition()
 
-        return wait_for(what, checked)
+        return wait_for(what, checked, PATIENCE_S, POLL_S)
 
     def add_client(self, namespace):
         self.api.create("/api/v1/namespaces", namespace, {"pod-security.kubernetes.io/enforce": "restricted"})

@@ -7,9 +7,10 @@ import json
 import secrets
 import ssl
 import subprocess
-import time
 import urllib.request
 from contextlib import suppress
+
+from harness import wait_for
 
 SERVER = "https://127.0.0.1:6443"
 CONTROLLERS = ("statefulset,deployment,replicaset,job,endpointslice,garbagecollector,serviceaccount,"
@@ -18,14 +19,7 @@ CONTROLLERS = ("statefulset,deployment,replicaset,job,endpointslice,garbagecolle
 ZONES = {"node-1": "a", "node-2": "a", "node-3": "a", "node-4": "b", "node-5": "c"}
 VOLUMES = 20
 PATIENCE_S = 300
-
-
-def wait_for(what, condition):
-    deadline = time.monotonic() + PATIENCE_S
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.5)
-    return result
+POLL_S = 0.5
 
 
 def self_signed(folder, name, *alternative_names):
@@ -95,7 +89,7 @@ class ControlPlane:
                    f"--tls-cert-file={self.certificate}", f"--tls-private-key-file={self.key}",
                    f"--service-account-key-file={self.certificate}", f"--service-account-signing-key-file={self.key}",
                    f"--service-account-issuer={SERVER}", "--disable-admission-plugins=TaintNodesByCondition")
-        wait_for("the API server", self.is_ready)
+        wait_for("the API server", self.is_ready, PATIENCE_S, POLL_S)
 
         flags = [f"--kubeconfig={self.kubeconfig}", "--leader-elect=false", "--secure-port=0"]
         self.spawn("scheduler", "kube-scheduler", *flags)

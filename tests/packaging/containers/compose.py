@@ -11,7 +11,8 @@ import shutil
 from graphlib import TopologicalSorter
 
 import yaml
-from engine import Spec, wait_for
+from engine import PATIENCE_S, Spec
+from harness import wait_for
 
 REPLACED = re.compile(
     r"(.*/)?(highwater|(cp-|cp-enterprise-)?(kafka|zookeeper|schema-registry|ksql(db)?-(server|cli))|kafka-native"
@@ -50,7 +51,7 @@ class Project:
             self.containers[name].start()
 
         for name, container in self.containers.items():
-            wait_for(lambda container=container: has_settled(container), name, interval_s=0.3)
+            wait_for(name, lambda container=container: has_settled(container), PATIENCE_S, interval=0.3)
         for name, container in self.containers.items():
             assert container.is_running() or container.wait() == 0, f"{name} has failed"
         return self.containers

@@ -9,7 +9,8 @@ from functools import partial
 from pathlib import Path
 
 from compose import Project
-from engine import Engine, Spec, built_image, wait_for
+from engine import PATIENCE_S, Engine, Spec, built_image
+from harness import wait_for
 from image import ROOT
 from modules import KRAFT, MODULES, PUBLISHED
 from use import broker_count, call, idle_client, kcat, round_trip, status, use_registry, use_stack
@@ -138,7 +139,7 @@ def zookeeper_stack(engine):
     stack = Project(engine, STACKS / "zookeeper.yaml").up()
     assert use_stack(engine, stack)[0] == "3 brokers at one:9092"
     assert stack["init"].wait() == 0 and "Created topic old" in stack["init"].log()
-    wait_for(lambda: "visits" in stack["one"].output("highwater", "topic", "list"), "the listed topics")
+    wait_for("the listed topics", lambda: "visits" in stack["one"].output("highwater", "topic", "list"), PATIENCE_S)
     assert "compact" in stack["one"].output("highwater", "topic", "describe", "prices")
 
     assert stack["capture"].stop() == stack["keeper-1"].stop() == 0
@@ -397,8 +398,8 @@ def a_zookeeper_block_starts_no_broker(engine):
 @case
 def an_impossible_topic_holds_up_no_other(engine):
     broker = serving(engine, "kafka", {"KAFKA_CREATE_TOPICS": "wide:1:3,narrow:1:1"})
-    wait_for(lambda: "narrow" in broker.output("highwater", "topic", "list"), "the second topic")
-    wait_for(lambda: "still trying to create wide" in broker.log(), "the warning")
+    wait_for("the second topic", lambda: "narrow" in broker.output("highwater", "topic", "list"), PATIENCE_S)
+    wait_for("the warning", lambda: "still trying to create wide" in broker.log(), PATIENCE_S)
 
     again = broker.run("kafka-topics", "--bootstrap-server", "kafka:9092", "--create", "--topic", "narrow")
     assert "Topic 'narrow' already exists." in again.stdout
@@ -437,7 +438,7 @@ def health_follows_the_role(engine):
     waiting = [KRAFT | lonely, *({f"{name}_BOOTSTRAP_SERVERS": "missing:9092"} for name in ("CONNECT", "KSQL"))]
     for env in waiting:
         container = engine.create(Spec(["waiting"], env)).start()
-        wait_for(container.log, "a line in the log")
+        wait_for("a line in the log", container.log, PATIENCE_S)
         assert not container.is_healthy(), env
 
 

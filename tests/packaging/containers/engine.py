@@ -11,11 +11,11 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from harness import wait_for
 from image import Image
 from net_cluster import ip
 
@@ -51,14 +51,6 @@ def built_image(binaries):
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))
     with tempfile.TemporaryDirectory(prefix="highwater-image-") as folder:
         yield Image(binaries, Path(folder))
-
-
-def wait_for(condition, what, interval_s=0.1):
-    deadline = time.monotonic() + PATIENCE_S
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(interval_s)
-    return result
 
 
 class Engine:
@@ -166,7 +158,8 @@ class Container:
         # Standard input stays open, as with `tty: true`.
         with (self.folder / "log").open("a") as log:
             self.process = subprocess.Popen(command, cwd=self.folder, stdin=subprocess.PIPE, stdout=log, stderr=log)
-        wait_for(lambda: marker.exists() or not self.is_running(), f"the start of {self.name}", interval_s=0.002)
+        wait_for(f"the start of {self.name}", lambda: marker.exists() or not self.is_running(), PATIENCE_S,
+                 interval=0.002)
         return self
 
     def setup_script(self):
@@ -246,5 +239,5 @@ class Container:
         return self.run(*(self.spec.healthcheck or self.image.healthcheck)).returncode == 0
 
     def wait_until_healthy(self):
-        wait_for(self.is_healthy, f"the health check of {self.name}", interval_s=0.3)
+        wait_for(f"the health check of {self.name}", self.is_healthy, PATIENCE_S, interval=0.3)
         return self

@@ -7,7 +7,8 @@ in the log.
 import re
 from dataclasses import dataclass
 
-from engine import Spec, wait_for
+from engine import PATIENCE_S, Spec
+from harness import wait_for
 
 PUBLISHED = 32768
 CONFLUENT = "/etc/confluent/docker"
@@ -56,7 +57,7 @@ class Module:
             assert container.is_running(), "the container has stopped"
             return re.search(self.awaited, container.log())
 
-        wait_for(has_started, self.awaited, interval_s=0.002)
+        wait_for(self.awaited, has_started, PATIENCE_S, interval=0.002)
 
 
 def zookeeper_steps(file):

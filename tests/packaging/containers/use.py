@@ -5,7 +5,8 @@ import re
 import secrets
 import subprocess
 
-from engine import Spec, wait_for
+from engine import PATIENCE_S, Spec
+from harness import wait_for
 
 
 def kcat(engine, bootstrap, *words, text=""):
@@ -59,7 +60,8 @@ def use_brokers(engine, client, brokers):
             continue
 
         bootstrap = f"{host or brokers[0].address}:{port}"
-        wait_for(lambda at=bootstrap: broker_count(engine, at) == len(brokers), f"all brokers at {bootstrap}", 0.5)
+        wait_for(f"all brokers at {bootstrap}", lambda at=bootstrap: broker_count(engine, at) == len(brokers),
+                 PATIENCE_S, interval=0.5)
         if env.get("KAFKA_AUTO_CREATE_TOPICS_ENABLE") == "false":
             client.run("highwater", "topic", "create", "trial", "--bootstrap", bootstrap)
         round_trip(engine, bootstrap)
@@ -89,8 +91,9 @@ def use_connect(client, url):
     name = f"trial-{secrets.token_hex(2)}"
     config = {"connector.class": "FileStreamSink", "topics": "trial", "file": f"{name}.txt", **converters}
     call(client, f"{url}/connectors", {"name": name, "config": config})
-    wait_for(lambda: "trial" in client.run("curl", "-s", f"{url}/connectors/{name}/topics").stdout.replace(name, ""),
-             "the connector's first record", 0.5)
+    wait_for("the connector's first record",
+             lambda: "trial" in client.run("curl", "-s", f"{url}/connectors/{name}/topics").stdout.replace(name, ""),
+             PATIENCE_S, interval=0.5)
 
 
 def use_sql(client, url):

@@ -3,47 +3,33 @@
 import base64
 import http.client
 import json
-import os
 import shlex
 import socket
 import struct
-import subprocess
-import time
-from pathlib import Path
 
-from ports import free_ports
+from harness import SaslBroker, wait_for
 
-HIGHWATER = os.environ["HIGHWATER"]
 TOPIC = "__highwater_audit"
 # The address from which HTTP and raw clients connect. It differs from the brokers' own.
 CALLER = "127.0.0.7"
 PASSWORD = "secret-of-everybody"
 
 
-def until(what, condition):
-    deadline = time.monotonic() + 60
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.1)
-    return result
+class AuditedBroker(SaslBroker):
+    """The first node of a cluster, or one that joins `first`. The users' files are in the first node's folder."""
 
+    start_seconds = 60
+    command_seconds = 90
 
-class Broker:
-    def __init__(self, folder, node=1, first=None):
-        self.folder = Path(folder)
-        self.log = self.folder / f"{node}.log"
-        self.port, self.internal_port, self.http_port, self.metrics_port = free_ports(4)
-        self.process = None
-        self.keys = {
+    def __init__(self, node=1, first=None):
+        super().__init__()
+        self.first = first or self
+        self.settings |= {
             "node.id": node,
-            "log.dirs": self.folder / str(node),
-            "listeners": f"CLIENT://127.0.0.1:{self.port},INTERNAL://127.0.0.1:{self.internal_port}",
+            "listeners": f"CLIENT://{self.bootstrap},INTERNAL://{self.internal}",
             "listener.security.protocol.map": "CLIENT:SASL_PLAINTEXT,INTERNAL:PLAINTEXT",
             "unsafe.allow.unauthenticated.nodes": "true",
-            "http.listeners": f"127.0.0.1:{self.http_port}",
-            "metrics.listener": f"127.0.0.1:{self.metrics_port}",
             "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
-            "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
             "super.users": "User:root",
             "delegation.token.secret.key": PASSWORD * 2,
             "num.shards": 1,
@@ -51,51 +37,37 @@ class Broker:
             "transaction.state.log.num.partitions": 1,
         }
         if first:
-            self.keys["controller.quorum.bootstrap.servers"] = f"127.0.0.1:{first.internal_port}"
+            self.settings["controller.quorum.bootstrap.servers"] = first.internal
 
-    def start(self):
-        flags = [f"--set={key}={value}" for key, value in self.keys.items()]
-        with self.log.open("w") as log:
-            self.process = subprocess.Popen([HIGHWATER, "serve", *flags], stderr=log)
+    @property
+    def admin_file(self):
+        return self.first.data / "admin.properties"
 
-        until("the broker", lambda: "serving on" in self.log.read_text() or self.process.poll() is not None)
-        assert self.process.poll() is None, self.log.read_text()
-        until("the administrator", (self.folder / "1/admin.properties").exists)
+    def words(self, line, user):
+        """The arguments that run a command as a user."""
+        config = self.admin_file if user == "admin" else self.first.dir / f"{user}.properties"
+        return [*shlex.split(line), "--bootstrap", self.bootstrap, "--command-config", config]
 
-    def stop(self):
-        self.process.terminate()
-        assert self.process.wait() == 0
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
-
-    def command(self, line, user):
-        config = self.folder / ("1/admin.properties" if user == "admin" else f"{user}.properties")
-        return [HIGHWATER, *shlex.split(line), "--bootstrap", f"127.0.0.1:{self.port}", "--command-config", config]
-
-    def cli(self, line, user="root", fails=False):
+    def ask(self, line, user="root", fails=False):
         """The output of a command, or its error if it must fail."""
-        done = subprocess.run(
-            self.command(line, user), input="a\n", capture_output=True, text=True, timeout=90, check=False
-        )
+        done = self.run(*self.words(line, user), stdin="a\n", check=False)
         assert (done.returncode != 0) == fails, f"{line}: {done.stdout}{done.stderr}"
         return done.stderr if fails else done.stdout
 
     def add_user(self, name, *acls):
-        (self.folder / "password").write_text(PASSWORD)
-        (self.folder / f"{name}.properties").write_text(
+        (self.first.dir / "password").write_text(PASSWORD)
+        (self.first.dir / f"{name}.properties").write_text(
             f"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username={name}\nsasl.password={PASSWORD}\n"
         )
-        self.cli(f"user create {name} --password-file {self.folder}/password", "admin")
+        self.ask(f"user create {name} --password-file {self.first.dir}/password", "admin")
         for acl in acls:
-            self.cli(f"acl create --principal {name} --operation {acl}", "admin")
+            self.grant(name, acl)
 
-    def http(self, method, path, body=None, user="root", password=PASSWORD):
+    def request(self, method, path, body=None, user="root", password=PASSWORD):
         """The status and the JSON of a response."""
         credentials = base64.b64encode(f"{user}:{password}".encode()).decode()
         headers = {"Authorization": f"Basic {credentials}", "Content-Type": "application/json"}
-        connection = http.client.HTTPConnection("127.0.0.1", self.http_port, timeout=60, source_address=(CALLER, 0))
+        connection = http.client.HTTPConnection(self.http, timeout=60, source_address=(CALLER, 0))
         try:
             connection.request(method, path, None if body is None else json.dumps(body), headers)
             response = connection.getresponse()
@@ -103,17 +75,10 @@ class Broker:
         finally:
             connection.close()
 
-    def metric(self, name):
-        connection = http.client.HTTPConnection("127.0.0.1", self.metrics_port, timeout=60)
-        connection.request("GET", "/metrics")
-        lines = connection.getresponse().read().decode().splitlines()
-        connection.close()
-        return next(float(line.split()[1]) for line in lines if line.startswith(name))
-
     def records(self, flags=""):
         """The audit log, once this broker has written what it has."""
-        until("the audit topic", lambda: self.metric("highwater_audit_records_pending") == 0)
-        return [json.loads(line) for line in self.cli(f"audit --json {flags}").split("\n")[:-1]]
+        wait_for("the audit topic", lambda: self.metric("highwater_audit_records_pending") == 0)
+        return [json.loads(line) for line in self.ask(f"audit --json {flags}").split("\n")[:-1]]
 
 
 def string(text):

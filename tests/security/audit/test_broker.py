@@ -4,10 +4,10 @@ import json
 import re
 import struct
 import subprocess
-import tempfile
 import unittest
 
-from brokers import CALLER, PASSWORD, TOPIC, Broker, Connection, array, string, until
+from brokers import CALLER, PASSWORD, TOPIC, AuditedBroker, Connection, array, string
+from harness import wait_for
 
 
 def fields(records, *names):
@@ -18,16 +18,14 @@ class OneBroker(unittest.TestCase):
     maxDiff = None
 
     def setUp(self):
-        self.broker = Broker(self.enterContext(tempfile.TemporaryDirectory()))
-        self.addCleanup(self.broker.kill)
-        self.broker.start()
+        self.broker = self.enterContext(AuditedBroker())
         self.broker.add_user("root")
         self.broker.add_user("eve")
-        self.broker.cli("topic create orders --partitions 1", "admin")
+        self.broker.ask("topic create orders --partitions 1", "admin")
 
     def restart(self, keys=()):
-        self.broker.stop()
-        self.broker.keys.update(keys)
+        self.assertEqual(self.broker.stop(), 0)
+        self.broker.settings.update(keys)
         self.broker.start()
 
     def test_each_change_is_recorded_once(self):
@@ -50,22 +48,22 @@ class OneBroker(unittest.TestCase):
             ("broker drain 1 --undo", "DrainBroker", "1", "drained=false"),
         ]
         for line, *_ in cases:
-            self.broker.cli(line)
+            self.broker.ask(line)
 
         records = self.broker.records("--principal root")
         self.assertEqual(fields(records, "operation", "resource", "detail"), [case[1:] for case in cases if case[1:]])
         self.assertEqual(set(fields(records, "outcome", "interface", "node")), {("succeeded", "kafka", 1)})
-        self.assertEqual(len(re.findall("INFO change, .*User:root", self.broker.log.read_text())), len(records))
+        self.assertEqual(len(re.findall("INFO change, .*User:root", self.broker.log())), len(records))
 
     def test_changes_that_look_like_ordinary_traffic(self):
-        self.broker.cli("group reset-offsets other --topic orders --to earliest", "admin")
+        self.broker.ask("group reset-offsets other --topic orders --to earliest", "admin")
         with Connection(self.broker, "root") as client:
             client.describe("made", create=True)
             for offset in (5, 6, 6, 7, 2, 3):
                 self.assertTrue(client.commit("g", "orders", offset))
             client.call(47, 0, string("g") + array([string("orders") + array([bytes(4)])]))
-            until("a transaction", lambda: client.begin_transaction("pay", "orders"))
-        self.broker.cli("transaction abort pay")
+            wait_for("a transaction", lambda: client.begin_transaction("pay", "orders"))
+        self.broker.ask("transaction abort pay")
 
         records = self.broker.records("--principal root --interface kafka")
         self.assertEqual(
@@ -80,7 +78,7 @@ class OneBroker(unittest.TestCase):
         )
 
     def test_only_the_first_purge_of_a_repartition_topic_is_recorded(self):
-        self.broker.cli("topic create app-repartition", "admin")
+        self.broker.ask("topic create app-repartition", "admin")
         with Connection(self.broker, "root") as client:
             for topic in ("app-repartition", "orders") * 2:
                 client.call(21, 0, array([string(topic) + array([bytes(12)])]) + struct.pack(">i", 9000))
@@ -93,12 +91,12 @@ class OneBroker(unittest.TestCase):
         with Connection(self.broker, "bob") as client:
             client.send(20, 1, array([string("orders"), string("other"), string("pay")]) + struct.pack(">i", 9000))
 
-        until("the deletion", lambda: self.broker.records("--principal bob --resource orders"))
+        wait_for("the deletion", lambda: self.broker.records("--principal bob --resource orders"))
         outcomes = fields(self.broker.records("--principal bob"), "resource", "outcome")
         self.assertCountEqual(outcomes, [("orders", "succeeded"), ("other", "failed"), ("pay", "denied")])
 
     def test_http_requests_have_their_interface_and_their_callers_address(self):
-        topics = "/v3/clusters/" + self.broker.http("GET", "/v3/clusters")[1]["data"][0]["cluster_id"] + "/topics"
+        topics = "/v3/clusters/" + self.broker.request("GET", "/v3/clusters")[1]["data"][0]["cluster_id"] + "/topics"
         deletion = {"method": "DELETE", "target": topics + "/t"}
         schema = {"schema": '"int"'}
         cases = [
@@ -117,7 +115,7 @@ class OneBroker(unittest.TestCase):
             ("nobody", "GET", "/subjects", None, "http", "", "unauthenticated"),
         ]
         for user, method, path, body, *_ in cases:
-            self.broker.http(method, path, body, user)
+            self.broker.request(method, path, body, user)
 
         records = self.broker.records("--interface rest,console,registry,http")
         expected = [(f"User:{case[0]}", CALLER, *case[4:]) for case in cases if case[4:]]
@@ -125,19 +123,19 @@ class OneBroker(unittest.TestCase):
 
     def test_a_read_only_console_and_a_quota(self):
         self.restart({"http.console.read.only": "true"})
-        self.assertEqual(self.broker.http("DELETE", "/console/api/user?name=root", user="eve")[0], 403)
-        self.broker.cli("quota set --user eve request_percentage=0.0001")
-        until("a 429", lambda: self.broker.http("GET", "/subjects", user="eve")[0] == 429)
+        self.assertEqual(self.broker.request("DELETE", "/console/api/user?name=root", user="eve")[0], 403)
+        self.broker.ask("quota set --user eve request_percentage=0.0001")
+        wait_for("a 429", lambda: self.broker.request("GET", "/subjects", user="eve")[0] == 429)
 
         records = fields(self.broker.records("--principal eve"), "interface", "resource", "outcome")
         self.assertEqual(records, [("console", "/console/api/user", "denied"), ("registry", "/subjects", "throttled")])
 
     def test_no_secret_is_recorded_and_no_line_is_forged(self):
-        token = json.loads(self.broker.cli("token create --json"))
-        self.broker.cli(f"token expire {token['id']}")
+        token = json.loads(self.broker.ask("token create --json"))
+        self.broker.ask(f"token expire {token['id']}")
         for setting in (f"ssl.key.password={PASSWORD}", f"retention.ms={PASSWORD}", f"{PASSWORD}=1"):
-            self.broker.cli(f"topic alter orders -c {setting}", fails=True)
-        self.broker.http("PUT", "/config", {"defaultMetadata": {"properties": {"key": PASSWORD}}})
+            self.broker.ask(f"topic alter orders -c {setting}", fails=True)
+        self.broker.request("PUT", "/config", {"defaultMetadata": {"properties": {"key": PASSWORD}}})
         with Connection(self.broker, "root") as client:
             setting = string("ssl.key.password") + string(PASSWORD)
             client.call(33, 0, array([b"\4" + string("1") + array([setting])]) + b"\0")
@@ -149,7 +147,7 @@ class OneBroker(unittest.TestCase):
         records = self.broker.records()
         self.assertIn(("ExpireDelegationToken", token["id"]), fields(records, "operation", "resource"))
         self.assertIn((f"User:{forgery}", "unauthenticated"), fields(records, "principal", "outcome"))
-        for text in (self.broker.log.read_text(), self.broker.cli("audit")):
+        for text in (self.broker.log(), self.broker.ask("audit")):
             self.assertIn("ssl.key.password=[hidden]", text)
             for forbidden in (PASSWORD, token["password"], "\nFORGED", "\x1b"):
                 self.assertNotIn(forbidden, text)
@@ -184,26 +182,26 @@ class OneBroker(unittest.TestCase):
             "topic alter {} -c min.insync.replicas=3",
         ]
         for attempt in attempts:
-            self.broker.cli(attempt.format(TOPIC), fails=True)
+            self.broker.ask(attempt.format(TOPIC), fails=True)
         self.restart({"audit.topic.retention.ms": 123456789})
 
         self.assertEqual(self.broker.records("--outcome succeeded"), before)
         self.assertEqual(len(self.broker.records(f"--outcome denied --resource {TOPIC}")), len(attempts))
-        self.assertIn("123456789", self.broker.cli(f"topic describe {TOPIC}"))
+        self.assertIn("123456789", self.broker.ask(f"topic describe {TOPIC}"))
 
     def test_only_an_acl_with_its_name_opens_the_topic(self):
         self.broker.add_user("bob", "All --topic *", "All --topic __ --prefix", "All --cluster")
-        self.assertIn("by an ACL that names it", self.broker.cli("audit", "bob", fails=True))
-        self.assertEqual(self.broker.http("POST", "/console/api/audit", {}, "bob")[0], 403)
-        self.assertNotIn(TOPIC, self.broker.cli("topic list --internal", "bob") + self.broker.cli("topic list"))
+        self.assertIn("by an ACL that names it", self.broker.ask("audit", "bob", fails=True))
+        self.assertEqual(self.broker.request("POST", "/console/api/audit", {}, "bob")[0], 403)
+        self.assertNotIn(TOPIC, self.broker.ask("topic list --internal", "bob") + self.broker.ask("topic list"))
 
         self.broker.add_user("auditor", f"Read --topic {TOPIC}")
-        self.assertIn("CreateTopics", self.broker.cli("audit", "auditor"))
-        self.assertEqual(self.broker.http("POST", "/console/api/audit", {}, "auditor")[0], 200)
+        self.assertIn("CreateTopics", self.broker.ask("audit", "auditor"))
+        self.assertEqual(self.broker.request("POST", "/console/api/audit", {}, "auditor")[0], 200)
 
     def test_an_operator_with_wildcards_finds_the_same_health_as_a_super_user(self):
         def problems(user):
-            done = subprocess.run(self.broker.command("cluster health --json", user), capture_output=True, check=False)
+            done = self.broker.run(*self.broker.words("cluster health --json", user), check=False)
             return len(json.loads(done.stdout)["problems"])
 
         self.broker.add_user("bob", "All --topic *", "All --cluster")
@@ -219,7 +217,7 @@ class OneBroker(unittest.TestCase):
             self.assertEqual(bob.report({**record, "interface": "connect"}), 29)
             self.assertEqual(worker.report({**record, "interface": "connect"}), 0)
             worker.report({**record, "interface": "kafka"})
-        self.broker.cli("audit", "worker", fails=True)
+        self.broker.ask("audit", "worker", fails=True)
 
         reported = fields(self.broker.records("--resource export"), "interface", "node", "reported_by")
         self.assertEqual(reported, [("connect", 1, f"User:worker at {CALLER}")])
@@ -227,7 +225,7 @@ class OneBroker(unittest.TestCase):
     def test_the_consoles_pages_add_up_to_the_log(self):
         for round_number in range(3):
             names = [f"t{round_number}-{number}" for number in range(250)]
-            self.broker.cli("acl create --principal bob --operation Read --topic " + " --topic ".join(names))
+            self.broker.ask("acl create --principal bob --operation Read --topic " + " --topic ".join(names))
             with Connection(self.broker, "eve") as eve:
                 for name in names[:70]:
                     eve.describe(name)
@@ -237,7 +235,7 @@ class OneBroker(unittest.TestCase):
             shown = []
             query = {"resource": prefix}
             while query.get("cursor", True):
-                _, page = self.broker.http("POST", "/console/api/audit", query)
+                _, page = self.broker.request("POST", "/console/api/audit", query)
                 shown += page["records"]
                 query["cursor"] = page["cursor"]
             self.assertGreater(len(shown), 10)
@@ -252,9 +250,9 @@ class OneBroker(unittest.TestCase):
         self.assertEqual(self.broker.records("--since 1h"), records)
         self.assertEqual(self.broker.records("--until 1h") + self.broker.records("--since 2999-01-01T00:00:00Z"), [])
 
-        command = ["timeout", "60", *self.broker.command("audit --follow --resource orders", "root")]
+        command = ["timeout", "60", self.broker.binary, *self.broker.words("audit --follow --resource orders", "root")]
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as follower:
             self.assertIn("CreateTopics", follower.stdout.readline())
-            self.broker.cli("topic delete orders", "eve", fails=True)
+            self.broker.ask("topic delete orders", "eve", fails=True)
             self.assertIn("denied", follower.stdout.readline())
             follower.terminate()

@@ -1,43 +1,36 @@
 """The audit topic while its cluster grows, fails and shrinks."""
 
 import json
-import tempfile
 import unittest
 
-from brokers import TOPIC, Broker, until
+from brokers import TOPIC, AuditedBroker
+from harness import wait_for
 
 
 def replicas(broker):
     """The replicas of the topic's partitions, if all are the same and in sync."""
-    partitions = json.loads(broker.cli(f"topic describe {TOPIC} --json"))["partitions"]
+    partitions = json.loads(broker.ask(f"topic describe {TOPIC} --json"))["partitions"]
     sets = {tuple(sorted(partition[key])) for partition in partitions for key in ("replicas", "isr")}
     return sets.pop() if len(sets) == 1 else None
 
 
-class Cluster(unittest.TestCase):
-    def start(self, *arguments):
-        broker = Broker(*arguments)
-        self.addCleanup(broker.kill)
-        broker.start()
-        return broker
-
+class ChangingCluster(unittest.TestCase):
     def test_the_log_outlives_the_first_node_and_blocks_no_drain(self):
-        folder = self.enterContext(tempfile.TemporaryDirectory())
-        first = self.start(folder)
+        first = self.enterContext(AuditedBroker())
         first.add_user("root")
-        first.cli("topic create t1")
-        first.cli("topic delete t1")
+        first.ask("topic create t1")
+        first.ask("topic delete t1")
         first.records()
 
-        second = self.start(folder, 2, first)
-        third = self.start(folder, 3, first)
-        until("three replicas", lambda: replicas(first) == (1, 2, 3))
-        first.cli("cluster health --can-stop 1 --wait 60")
-        second.cli("topic create t2 --replication-factor 2")
+        second = self.enterContext(AuditedBroker(2, first))
+        third = self.enterContext(AuditedBroker(3, first))
+        wait_for("three replicas", lambda: replicas(first) == (1, 2, 3))
+        first.ask("cluster health --can-stop 1 --wait 60")
+        second.ask("topic create t2 --replication-factor 2")
         second.records()
 
         first.kill()
-        third.cli("topic create t3 --replication-factor 2")
+        third.ask("topic create t3 --replication-factor 2")
         records = third.records("--resource t* --outcome succeeded")
         self.assertEqual(
             [(record["resource"], record["node"]) for record in records], [("t1", 1), ("t1", 1), ("t2", 2), ("t3", 3)]
@@ -45,12 +38,12 @@ class Cluster(unittest.TestCase):
 
         # With one replica left, the topic takes no records.
         second.kill()
-        self.assertEqual(third.http("GET", "/subjects", user="nobody")[0], 401)
+        self.assertEqual(third.request("GET", "/subjects", user="nobody")[0], 401)
         self.assertGreater(third.metric("highwater_audit_records_pending"), 0)
         second.start()
         first.start()
         self.assertEqual(len(third.records("--principal nobody")), 1)
 
-        until("three replicas", lambda: replicas(second) == (1, 2, 3))
-        self.assertIn("no replicas left", second.cli("broker drain 3"))
+        wait_for("three replicas", lambda: replicas(second) == (1, 2, 3))
+        self.assertIn("no replicas left", second.ask("broker drain 3"))
         self.assertEqual(replicas(second), (1, 2))

@@ -2,45 +2,37 @@
 
 import os
 import subprocess
-import sys
-import tempfile
-import time
 from contextlib import ExitStack, contextmanager
-from pathlib import Path
 
+from harness import Server
 from net_cluster import Network
 
 PATIENCE_S = 90
+POLL_S = 0.2
 
 
-def until(what, test):
-    deadline = time.monotonic() + PATIENCE_S
-    while not (found := test()):
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.2)
-    return found
+class Machine(Server):
+    inherited_environment = {}
+    start_seconds = PATIENCE_S
+    poll_seconds = POLL_S
 
-
-class Machine:
-    def __init__(self, network, number, home, programs):
+    def __init__(self, network, number, programs):
+        super().__init__()
+        self.name = f"machine {number}"
         self.namespace = network.namespace(number)
         self.address = network.address("i", number)
-        self.home = home
         self.environment = {"PATH": f"{programs}:{os.environ['PATH']}"}
-        self.server = None
         self.server_command = None
 
-        home.mkdir()
-        (home / "log").touch()
         # A broker advertises the address of its default route, which leads no further than the bridge.
         network.inside(number, "route", "add", "default", "dev", "ethi")
 
     def shell(self, script):
-        command = ["ip", "netns", "exec", self.namespace, "bash", "-ec", script]
-        return {"args": command, "cwd": self.home, "env": self.environment, "stdin": subprocess.DEVNULL}
+        return ["ip", "netns", "exec", self.namespace, "bash", "-ec", script]
 
     def run(self, script):
-        return subprocess.run(**self.shell(script), capture_output=True, text=True, timeout=2 * PATIENCE_S)
+        return subprocess.run(self.shell(script), cwd=self.dir, env=self.environment, stdin=subprocess.DEVNULL,
+                              capture_output=True, text=True, timeout=2 * PATIENCE_S)
 
     def output(self, script):
         done = self.run(script)
@@ -55,39 +47,20 @@ class Machine:
         """Starts a server, by default with the last command, and waits until it listens."""
         self.kill()
         self.server_command = command or self.server_command
-        known = len(self.log())
-        with open(self.home / "log", "ab") as log:
-            self.server = subprocess.Popen(**self.shell(f"exec {self.server_command}"), stdout=log, stderr=log)
+        super().start()
 
-        def is_listening():
-            assert self.server.poll() is None, "the server has ended"
-            return any(line in self.log()[known:] for line in ("serving on", "REST API on"))
+    def command(self):
+        return self.shell(f"exec {self.server_command}")
 
-        until("a server to listen", is_listening)
-
-    def kill(self):
-        if self.server:
-            self.server.kill()
-            self.server.wait()
-
-    def log(self):
-        return (self.home / "log").read_text(errors="replace")
+    def is_ready(self):
+        return any(line in self.log_since_start() for line in ("serving on", "REST API on"))
 
 
 @contextmanager
 def machines(count, programs):
     """The machines by their numbers. Their logs are printed after a failure."""
     network = Network(range(1, count + 1))
-    with tempfile.TemporaryDirectory(prefix="highwater-platform-") as scratch, ExitStack() as cleanup:
+    with ExitStack() as cleanup:
         cleanup.callback(network.down)
         network.up()
-        numbered = {number: Machine(network, number, Path(scratch, str(number)), programs) for number in network.nodes}
-        for machine in numbered.values():
-            cleanup.callback(machine.kill)
-
-        try:
-            yield numbered
-        except BaseException:
-            for number, machine in numbered.items():
-                print(f"--- machine {number}:\n{machine.log()[-2500:]}", file=sys.stderr)
-            raise
+        yield {number: cleanup.push(Machine(network, number, programs)) for number in network.nodes}

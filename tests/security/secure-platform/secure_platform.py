@@ -10,7 +10,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from machines import machines, until
+from harness import wait_for
+from machines import PATIENCE_S, POLL_S, machines
 
 AVRO = "io.confluent.connect.avro.AvroConverter"
 REJECTED = "is used, expired or unknown"
@@ -20,7 +21,7 @@ class Platform:
     def __init__(self, numbered, page):
         self.machines = numbered
         self.first, self.second, self.third, self.worker, self.server, self.spare = numbered.values()
-        self.authority = self.first.home / "highwater-data/tls/ca.pem"
+        self.authority = self.first.dir / "highwater-data/tls/ca.pem"
         self.secrets = []
         self.expiring = None
 
@@ -52,7 +53,7 @@ class Platform:
         return [json.loads(line)["url"] for line in self.admin("cluster services --json").splitlines()]
 
     def login(self, file="highwater-data/admin.properties"):
-        return ":".join(re.search(r'username="(.*)" password="(.*)"', (self.first.home / file).read_text()).groups())
+        return ":".join(re.search(r'username="(.*)" password="(.*)"', (self.first.dir / file).read_text()).groups())
 
     def curl(self, url, body=None, login=None):
         """The status and the body of a request from the spare machine."""
@@ -73,17 +74,19 @@ class Platform:
 
     def await_ready(self, machine, port):
         url = f"https://{machine.address}:{port}"
-        until(f"{url} to be ready", lambda: self.curl(f"{url}/ready")[0] == 200 and url in self.urls())
+        wait_for(f"{url} to be ready", lambda: self.curl(f"{url}/ready")[0] == 200 and url in self.urls(), PATIENCE_S,
+                 POLL_S)
 
     def await_item(self, item):
         select = "highwater sql --config alice.properties -e 'SELECT * FROM large'"
-        until(f"{item} to pass the connector and the query", lambda: item in self.first.run(select).stdout)
+        wait_for(f"{item} to pass the connector and the query", lambda: item in self.first.run(select).stdout,
+                 PATIENCE_S, POLL_S)
         assert "tea" not in self.first.output(select)
 
     def create_sink(self, name, converter_keys):
         config = {"connector.class": "FileStreamSink", "topics": "large", "file": name, "value.converter": AVRO}
         config |= {f"value.converter.{key}": value for key, value in converter_keys.items()}
-        (self.first.home / "sink.json").write_text(json.dumps({"name": name, "config": config}))
+        (self.first.dir / "sink.json").write_text(json.dumps({"name": name, "config": config}))
         self.admin("connect create sink.json")
 
 
@@ -92,7 +95,7 @@ def invitation_of(token):
 
 
 def identity(machine, kind):
-    stored = json.loads((machine.home / f"{kind}-identity/member.json").read_text())
+    stored = json.loads((machine.dir / f"{kind}-identity/member.json").read_text())
     return stored["member"]["user"], stored["password"]
 
 
@@ -116,9 +119,10 @@ def records_pass_an_avro_connector_and_a_query(platform):
     assert "large-value" in subjects and "orders-value" not in subjects, subjects
 
     platform.create_sink("copy", {"schema.registry.url": f"https://{platform.third.address}:8081/"})
-    until("the sink", lambda: "cocoa" in platform.worker.run("cat copy").stdout)
+    wait_for("the sink", lambda: "cocoa" in platform.worker.run("cat copy").stdout, PATIENCE_S, POLL_S)
     for words in ("stop copy", "offsets copy --reset", "delete copy"):
-        until(words, lambda words=words: platform.first.run(f"highwater connect {words}").returncode == 0)
+        wait_for(words, lambda words=words: platform.first.run(f"highwater connect {words}").returncode == 0,
+                 PATIENCE_S, POLL_S)
 
     for broker in (platform.first, platform.second, platform.third):
         denials = re.findall(r".*denied.*User:(?:connect|sql)-.*|.*User:(?:connect|sql)-.*denied.*", broker.log())
@@ -137,10 +141,10 @@ def every_console_reaches_both_services_and_nothing_is_open(platform):
 
 
 def a_client_file_holds_any_password_and_replaces_no_file(platform):
-    (platform.first.home / "password").write_text('a "b" \\ü;=#\n', encoding="utf-8")
+    (platform.first.dir / "password").write_text('a "b" \\ü;=#\n', encoding="utf-8")
     platform.admin("user create bob --password-file password --client-file bob.properties")
     platform.admin("topic list --config bob.properties")
-    assert (platform.first.home / "bob.properties").stat().st_mode & 0o077 == 0
+    assert (platform.first.dir / "bob.properties").stat().st_mode & 0o077 == 0
 
     platform.first.fails("highwater user create carol --client-file bob.properties", "File exists")
     assert "carol" not in platform.admin("user list")
@@ -159,7 +163,8 @@ def the_shell_of_a_deleted_user_fails_with_the_reason(platform):
     platform.admin("user create dave --client-file dave.properties")
     platform.admin("acl create --principal dave --operation Read --topic large")
     shell = "highwater sql --config dave.properties -e"
-    until("the ACL", lambda: "Owner: User:admin" in platform.first.run(f"{shell} 'DESCRIBE large'").stdout)
+    wait_for("the ACL", lambda: "Owner: User:admin" in platform.first.run(f"{shell} 'DESCRIBE large'").stdout,
+             PATIENCE_S, POLL_S)
 
     push = f"timeout 60 {shell} 'SELECT item FROM large EMIT CHANGES'"
     ended = platform.first.run(f"{push} | (read -r head; highwater user delete dave; cat)")
@@ -169,7 +174,7 @@ def the_shell_of_a_deleted_user_fails_with_the_reason(platform):
 
 
 def a_service_has_no_more_than_it_needs(platform):
-    folder = platform.worker.home / "connect-identity"
+    folder = platform.worker.dir / "connect-identity"
     assert sorted(path.name for path in folder.iterdir()) == ["ca.pem", "listener.pem", "member.json"]
     assert all(path.stat().st_mode & 0o077 == 0 for path in [folder, *folder.iterdir()])
 
@@ -179,9 +184,9 @@ def a_service_has_no_more_than_it_needs(platform):
         platform.worker.fails(verify.format(misuse), "verification failed")
 
     user, password = identity(platform.worker, "connect")
-    text = (platform.first.home / "alice.properties").read_text()
+    text = (platform.first.dir / "alice.properties").read_text()
     text = re.sub(r'username=".*"', f'username="{user}" password="{password}"', text)
-    (platform.first.home / "worker.properties").write_text(text)
+    (platform.first.dir / "worker.properties").write_text(text)
     topics = platform.admin("topic list --config worker.properties")
     assert "orders" in topics and "command_topic" not in topics, topics
 
@@ -203,7 +208,8 @@ def no_connector_gets_the_workers_password(platform):
     own = f"https://{platform.first.address}:8081"
     trust = {"schema.registry.ssl.truststore.certificates": platform.authority.read_text()}
     platform.create_sink("other", {"schema.registry.url": f"{own}/contexts/.,{own}"} | trust)
-    until("a request without credentials", lambda: "401" in platform.first.run("highwater connect status other").stderr)
+    wait_for("a request without credentials",
+             lambda: "401" in platform.first.run("highwater connect status other").stderr, PATIENCE_S, POLL_S)
     platform.admin("connect delete other")
 
 
@@ -242,7 +248,7 @@ def a_token_admits_one_service_as_invited(platform):
 def a_second_server_survives_a_crash_while_joining_and_shares_the_work(platform):
     token = platform.invite("--sql")
     command = f"highwater sql serve --join {token}"
-    obstacle = platform.spare.home / "sql-identity/listener.pem"
+    obstacle = platform.spare.dir / "sql-identity/listener.pem"
     obstacle.mkdir(parents=True)
     platform.spare.fails(command, "cannot write")
     assert platform.join(platform.first, invitation_of(token))[0] == 403, "the token is used by now"
@@ -255,7 +261,8 @@ def a_second_server_survives_a_crash_while_joining_and_shares_the_work(platform)
     for machine in (platform.server, platform.spare):
         select = "SELECT item FROM counts WHERE item = 'cocoa'"
         lookup = f'highwater sql --server https://{machine.address}:8088 -e "{select}"'
-        until("a lookup on each server", lambda lookup=lookup: "cocoa" in platform.first.run(lookup).stdout)
+        wait_for("a lookup on each server", lambda lookup=lookup: "cocoa" in platform.first.run(lookup).stdout,
+                 PATIENCE_S, POLL_S)
 
     for machine in (platform.server, platform.spare):
         machine.kill()
@@ -283,14 +290,15 @@ def a_second_worker_joins_and_may_change_its_port(platform):
 
     platform.spare.start("highwater connect run --identity connect-identity --set listeners=https://:8084")
     platform.await_ready(platform.spare, 8084)
-    until("the old port to go", lambda: f"https://{platform.spare.address}:8083" not in platform.urls())
+    wait_for("the old port to go", lambda: f"https://{platform.spare.address}:8083" not in platform.urls(), PATIENCE_S,
+             POLL_S)
     assert "orders" in platform.admin(f"connect list --url https://{platform.spare.address}:8084").lower()
     platform.spare.kill()
 
 
 def an_expired_token_is_rejected_and_removed(platform):
     invitation = invitation_of(platform.expiring)
-    until("the expiry", lambda: time.time() * 1000 > invitation["end_ms"])
+    wait_for("the expiry", lambda: time.time() * 1000 > invitation["end_ms"], PATIENCE_S, POLL_S)
     platform.spare.fails(f"highwater sql serve --join {platform.expiring}", REJECTED)
 
     platform.invite("--sql")
@@ -306,7 +314,7 @@ def the_audit_log_has_the_joins_and_the_services_records(platform):
 
 
 def a_user_finds_the_services_while_a_broker_hangs(platform):
-    platform.first.server.send_signal(signal.SIGSTOP)
+    platform.first.pause()
     assert platform.server.address in platform.admin("cluster services --config alice.properties")
 
 
@@ -336,11 +344,11 @@ def a_running_service_renews_its_certificate(platform):
         keys.add(platform.spare.output(show))
         return len(keys) == 3
 
-    until("two renewals", has_shown_three_keys)
+    wait_for("two renewals", has_shown_three_keys, PATIENCE_S, POLL_S)
 
 
 def a_service_follows_a_rotation_of_the_ca(platform):
-    home = platform.spare.home
+    home = platform.spare.dir
     platform.spare.output(
         "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=brokers"
         " -addext keyUsage=keyCertSign -keyout ca.key -out ca.pem"
@@ -354,7 +362,8 @@ def a_service_follows_a_rotation_of_the_ca(platform):
     platform.worker.start()
 
     listing = {"method": "GET", "target": "/connectors"}
-    until("the console", lambda: "orders" in platform.console(platform.second, "connect", listing).lower())
+    wait_for("the console", lambda: "orders" in platform.console(platform.second, "connect", listing).lower(),
+             PATIENCE_S, POLL_S)
 
 
 def no_log_has_a_secret(platform):
