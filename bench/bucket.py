@@ -13,11 +13,9 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
-from typing import Self
 from xml.etree import ElementTree
 
-from ports import free_ports  # type: ignore[import-not-found]
-from servers import TIMEOUT_S, Server
+from servers import TIMEOUT_S, Measured
 
 BUCKET = "lake"
 USER = "testkey"
@@ -29,30 +27,25 @@ PIPE_BYTES = 1 << 20
 Block = tuple[str, range]
 
 
-class Minio(Server):
+class Minio(Measured):
     """It has one bucket, whose objects can be read without a signature."""
 
-    POLL_S = 0.1
-
     def __init__(self, directory: Path) -> None:
-        [port] = free_ports(1)
-        command = ["env", "MINIO_UPDATE=off", "MINIO_BROWSER=off", f"MINIO_ROOT_USER={USER}",
-                   f"MINIO_ROOT_PASSWORD={PASSWORD}", os.environ["MINIO"], "server", str(directory / "minio"),
-                   "--address", f"127.0.0.1:{port}", "--certs-dir", str(directory / "certs")]
-        super().__init__("MinIO", command, directory / "minio.log", port)
+        super().__init__(directory / "minio")
+        self.http_port = self.port
+        self.environment = {"MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_ROOT_USER": USER,
+                            "MINIO_ROOT_PASSWORD": PASSWORD}
 
-    def __enter__(self) -> Self:
-        super().__enter__()
+    def command(self) -> list[str]:
+        return [os.environ["MINIO"], "server", "data", "--address", f"127.0.0.1:{self.port}", "--certs-dir", "certs"]
+
+    def start(self) -> None:
+        super().start()
         statement = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject",
                      "Resource": f"arn:aws:s3:::{BUCKET}/*"}
         policy = json.dumps({"Version": "2012-10-17", "Statement": [statement]})
-        try:
-            self.ms_until(lambda: self.signed("", "--request", "PUT").returncode == 0)
-            self.signed("?policy=", "--request", "PUT", "--data", policy).check_returncode()
-        except BaseException:
-            self.process.kill()
-            raise
-        return self
+        self.ms_until(lambda: self.signed("", "--request", "PUT").returncode == 0)
+        self.signed("?policy=", "--request", "PUT", "--data", policy).check_returncode()
 
     def signed(self, query: str, *flags: str) -> subprocess.CompletedProcess[bytes]:
         command = ["curl", "--fail", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3",

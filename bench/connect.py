@@ -8,6 +8,8 @@ import subprocess
 import time
 from typing import Any
 
+from harness import Broker, wait_for
+
 # They have no types.
 databases: Any = importlib.import_module("databases")
 servers: Any = importlib.import_module("servers")
@@ -48,7 +50,7 @@ class Postgres:
         return bool(self.server.sql("SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'"))
 
     def disconnect(self) -> None:
-        servers.wait_for("idle slots", lambda: not self.server.sql("SELECT 1 FROM pg_replication_slots WHERE active"))
+        wait_for("idle slots", lambda: not self.server.sql("SELECT 1 FROM pg_replication_slots WHERE active"))
 
     def discard_changes(self) -> None:
         self.server.sql("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots")
@@ -80,7 +82,7 @@ class MySql:
 
     def disconnect(self) -> None:
         """The server notices that a reader has left only when it has an event to send."""
-        servers.wait_for("end of the readers", lambda: self.server.sql("FLUSH BINARY LOGS") or not self.is_streaming())
+        wait_for("end of the readers", lambda: self.server.sql("FLUSH BINARY LOGS") or not self.is_streaming())
 
     def discard_changes(self) -> None:
         self.server.sql("PURGE BINARY LOGS BEFORE now()")
@@ -111,7 +113,7 @@ class Bench:
         self.create_table(name, 0)
         topic = self.create_topic(name, name)
         worker.put(name, self.config(name, name) | keys | {"snapshot.mode": "no_data"})
-        servers.wait_for("stream", self.database.is_streaming)
+        wait_for("stream", self.database.is_streaming)
         # A worker has time to store where it has begun.
         time.sleep(QUIET_SECONDS)
         worker.call("PUT", f"/connectors/{name}/stop")
@@ -153,9 +155,7 @@ class Bench:
             return int(consumer.get_watermark_offsets(kafka.TopicPartition(topic, 0), timeout=30)[1])
 
         deadline = time.monotonic() + 900
-        while (first := end(consumers[0])) == 0:
-            assert time.monotonic() < deadline, f"nothing arrives in {topic}"
-            time.sleep(0.01)
+        first = wait_for(f"a record in {topic}", lambda: end(consumers[0]), 900, interval=0.01)
         began, cpu_before = time.monotonic(), footprint.cpu_seconds(pid)
         last, ended, cpu_after = 0, began, cpu_before
         while last < rows or time.monotonic() < ended + QUIET_SECONDS:
@@ -213,7 +213,7 @@ def main() -> None:
     options = parser.parse_args()
     settings = {f"{side}.converter.schemas.enable": str(options.schemas).lower() for side in ("key", "value")}
     database = MySql() if options.mysql else Postgres()
-    with servers.Broker() as broker, database.server:
+    with Broker() as broker, database.server:
         bench = Bench(broker, database)
         if options.large:
             measure_large(bench, settings, 20 * options.rows)

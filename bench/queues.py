@@ -29,7 +29,9 @@ BY_KEY = "share.ordering=key"
 
 
 @dataclass(frozen=True)
-class Broker:
+class Target:
+    """Where a running broker of either side is."""
+
     name: str
     address: str
     pid: int
@@ -54,12 +56,12 @@ class Backlog:
     partitions: int = 1
     keys: int = 0
 
-    def command(self, action: str, broker: Broker) -> list[str]:
+    def command(self, action: str, broker: Target) -> list[str]:
         return [os.environ["BACKLOG"], action, f"-bootstrap={broker.address}", f"-records={self.records}",
                 f"-record-bytes={self.record_bytes}", f"-partitions={self.partitions}", f"-keys={self.keys}",
                 f"-topic=backlog-{self.records}-{self.record_bytes}-{self.keys}"]
 
-    def write(self, broker: Broker) -> None:
+    def write(self, broker: Target) -> None:
         subprocess.run(self.command("write", broker), check=True, timeout=TIMEOUT_S)
 
 
@@ -87,7 +89,7 @@ class ClientError(Exception):
 class Group:
     """A process with the consumers of a new group. They join at once, but fetch only in `drain`."""
 
-    def __init__(self, broker: Broker, case: Case) -> None:
+    def __init__(self, broker: Target, case: Case) -> None:
         self.broker = broker
         self.case = case
         self.name = f"{broker.name}, {case.backlog.record_bytes} B, {case.fetch_mib} MiB, group of {case.consumers}"
@@ -136,7 +138,7 @@ class Group:
             raise ClientError(f"{self.name}: the client failed while it left the group")
 
 
-def throughput(server: Highwater, kafka: Broker, scale: float, pairs: int, warm_up_s: float) -> None:
+def throughput(server: Highwater, kafka: Target, scale: float, pairs: int, warm_up_s: float) -> None:
     backlogs = [Backlog(round(scale * records), size, partitions=6) for size, records in RECORDS_BY_SIZE.items()]
     cases = []
     for consumers in CONSUMERS:
@@ -166,7 +168,7 @@ def throughput(server: Highwater, kafka: Broker, scale: float, pairs: int, warm_
         print_row(f"{case.backlog.record_bytes:,} B", f"{case.fetch_mib} MiB", str(case.consumers), *rates, *costs)
 
 
-def warm_up(broker: Broker, cases: Sequence[Case], seconds: float) -> None:
+def warm_up(broker: Target, cases: Sequence[Case], seconds: float) -> None:
     """Repeats the cases, so that a JVM compiles what they use. The next groups join while one drains."""
     with ExitStack() as stack:
         groups = (stack.enter_context(Group(broker, case)) for case in cycle(reversed(cases)))
@@ -180,7 +182,7 @@ def warm_up(broker: Broker, cases: Sequence[Case], seconds: float) -> None:
                 waiting.append(next(groups))
 
 
-def drain_in_turn(rounds: Sequence[tuple[Broker, Case]]) -> dict[tuple[Broker, Case], Result]:
+def drain_in_turn(rounds: Sequence[tuple[Target, Case]]) -> dict[tuple[Target, Case], Result]:
     """All groups join together, which takes up to two heartbeat intervals, and then drain one at a time."""
     results = {}
     with ExitStack() as stack:
@@ -267,10 +269,10 @@ def highwater(data: Path) -> Highwater:
 
 
 @contextmanager
-def running(server: Highwater) -> Iterator[Broker]:
+def running(server: Highwater) -> Iterator[Target]:
     with server:
         server.ms_until(server.serves_metadata)
-        yield Broker(server.name, server.address, server.process.pid)
+        yield Target(server.name, server.bootstrap, server.process.pid)
 
 
 def main() -> None:
@@ -293,7 +295,7 @@ def main() -> None:
         print(*dict.fromkeys(options.parts or PARTS))
     elif options.measure == "throughput":
         address, pid = options.kafka
-        kafka = Broker("Kafka", address, int(pid))
+        kafka = Target("Kafka", address, int(pid))
         throughput(highwater(options.dir / "throughput"), kafka, options.scale, options.pairs, options.warm_up)
     elif options.measure == "ordered":
         ordered(highwater(options.dir / "ordered"), options.scale)

@@ -4,7 +4,6 @@ import argparse
 import json
 import os
 import resource
-import shutil
 import signal
 import struct
 import subprocess
@@ -18,14 +17,14 @@ from typing import TypeVar
 
 import report
 from cases import FLOOD
-from servers import TIMEOUT_S, Apicurio, Highwater, Server
+from servers import TIMEOUT_S, Apicurio, Highwater, Measured
 
 # The figures of one measurement, and those of every side in each round.
 Figures = dict[str, float]
 Rounds = list[list[Figures]]
 Side = TypeVar("Side")
 # Runs wrk with so many connections for so many seconds.
-Load = Callable[[int, int, Server], Figures]
+Load = Callable[[int, int, Measured], Figures]
 
 CONNECTIONS = (16, 1)
 VALUE_BYTES, PARTITIONS = (100, 1024), 6
@@ -93,7 +92,7 @@ def show(title: str, note: str, names: Iterable[str], workloads: dict[str, Round
     print(f"## {title}\n\n{note}\n", *(f"| {' | '.join(line)} |" for line in lines), "", sep="\n", flush=True)
 
 
-def wrk(server: Server, connections: int, seconds: int, *arguments: object) -> Figures:
+def wrk(server: Measured, connections: int, seconds: int, *arguments: object) -> Figures:
     """One run of `registry.lua`."""
     script = Path(__file__).with_suffix(".lua")
     flags = ["-t1", f"-c{connections}", f"-d{seconds}s", f"--timeout={TIMEOUT_S}s", f"--script={script}"]
@@ -112,11 +111,11 @@ def wrk(server: Server, connections: int, seconds: int, *arguments: object) -> F
     }
 
 
-def look_up(count: int, connections: int, seconds: int, server: Server) -> Figures:
+def look_up(count: int, connections: int, seconds: int, server: Measured) -> Figures:
     return wrk(server, connections, seconds, "lookup", count)
 
 
-def register(count: int, connections: int, seconds: int, server: Server) -> Figures:
+def register(count: int, connections: int, seconds: int, server: Measured) -> Figures:
     """Ends after `count` registrations or after `seconds`, whichever comes first."""
     first = server.serials_used + 1
     # wrk builds one request that it does not send, and each connection may have one more in flight at the end.
@@ -124,7 +123,7 @@ def register(count: int, connections: int, seconds: int, server: Server) -> Figu
     return wrk(server, connections, seconds, "register", count, first, json.dumps({"schema": SCHEMA}))
 
 
-def compare_requests(title: str, note: str, servers: list[Server], load: Load, options: argparse.Namespace) -> None:
+def compare_requests(title: str, note: str, servers: list[Measured], load: Load, options: argparse.Namespace) -> None:
     workloads = {}
     for connections in CONNECTIONS:
         workload = f"{connections} connection{'s' * (connections > 1)}"
@@ -183,7 +182,7 @@ def import_schemas(broker: Highwater, count: int) -> None:
     with broker:
         broker.ms_until(broker.serves_metadata)
         broker.ask("topic", "create", "_schemas", "--partitions", 1, "--config", "cleanup.policy=compact")
-        broker.ask("produce", "_schemas", "--key-separator", "|", stdin="".join(lines).encode())
+        broker.ask("produce", "_schemas", "--key-separator", "|", stdin="".join(lines))
 
 
 def serve_last(side: tuple[Highwater, int]) -> Figures:
@@ -234,7 +233,7 @@ def check_enforcement(broker: Highwater, topic: str, config: list[str], value: b
     unknown_id, truncated = value[:1] + b"\x7f" + value[2:], value[:-1]
     for bad, is_rejected in ((unknown_id, len(config) >= 1), (truncated, len(config) == 2)):
         assert b"\n" not in bad, "`produce` would split the value"
-        done = broker.run("produce", topic, stdin=bad)
+        done = broker.run("produce", topic, stdin=bad.decode(errors="surrogateescape"), check=False)
         assert (done.returncode != 0) == is_rejected, f"a bad value for a topic with {config}: {done}"
 
 
@@ -273,7 +272,7 @@ def validation(options: argparse.Namespace) -> None:
 
 def start_idle(is_first: bool, broker: Highwater) -> Figures:
     if is_first and broker.data.exists():
-        shutil.rmtree(broker.data)
+        broker.wipe()
     os.sync()
     with broker:
         ms = broker.ms_until(broker.serves_metadata)

@@ -6,14 +6,13 @@ import os
 import re
 import socket
 import struct
-import subprocess
-import sys
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from pathlib import Path
-from typing import Any, Self
+from typing import Any
 
-from ports import free_ports  # type: ignore[import-not-found]
+from harness import Broker, Server
 
 TIMEOUT_S = 120
 # Metadata v1 with the correlation id 0, no client id and no topics.
@@ -25,43 +24,41 @@ def cpu_s(pid: int) -> float:
     return time.clock_gettime(~pid << 3 | 2)
 
 
-class Server:
-    """A process that serves Confluent's API on loopback. It runs within a `with` block, and may be entered again."""
+class Measured(Server):
+    """A server with an HTTP API, whose start a benchmark can time. It can be entered again."""
 
-    # How often a starting process is asked whether it is ready.
-    POLL_S = 0.0005
+    stop_seconds = TIMEOUT_S
+    http_port: int
+    base_path = ""
+    # The schemas and subjects of a benchmark are numbered, so that each registration is a new one.
+    serials_used = 0
+    # The registrations that it has acknowledged.
+    schema_count = 0
 
-    def __init__(self, name: str, command: list[str], log: Path, http_port: int, base_path: str = "") -> None:
-        self.name, self.command, self.log, self.http_port, self.base_path = name, command, log, http_port, base_path
-        self.url = f"http://127.0.0.1:{http_port}{base_path}"
-        # The schemas and subjects of a benchmark are numbered, so that each registration is a new one.
-        self.serials_used = 0
-        # The registrations that it has acknowledged.
-        self.schema_count = 0
-
-    def __enter__(self) -> Self:
-        with self.log.open("w") as log:
-            self.started = time.monotonic()
-            self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.process.terminate()
+    def __exit__(self, failure: object, *_: object) -> None:
         try:
-            self.process.wait(TIMEOUT_S)
+            if self.is_running():
+                self.stop()
         finally:
-            self.process.kill()
+            super().__exit__(failure)
 
-    def ms_until(self, is_ready: Callable[[], bool]) -> float:
+    @property
+    def url(self) -> str:
+        return f"http://127.0.0.1:{self.http_port}{self.base_path}"
+
+    def start(self) -> None:
+        """Does not wait, because each benchmark has its own condition for `ms_until`."""
+        self.launch()
+
+    def ms_until(self, is_reached: Callable[[], bool]) -> float:
         """Waits for a condition, and returns the time since the start of the process."""
-        while self.process.poll() is None and time.monotonic() < self.started + TIMEOUT_S:
-            try:
-                if is_ready():
-                    return 1000 * (time.monotonic() - self.started)
-            except ConnectionError:
-                pass
-            time.sleep(self.POLL_S)
-        sys.exit(f"{self.log.read_text()[-2000:]}\n{self.name} did not become ready")
+        def responds() -> bool:
+            with suppress(ConnectionError):
+                return is_reached()
+            return False
+
+        self.wait_for(f"the start of {self.name}", responds, TIMEOUT_S, self.poll_seconds)
+        return 1000 * (time.monotonic() - self.launched_at)
 
     def call(self, method: str, path: str, body: str | None = None) -> tuple[int, Any]:
         """The status and JSON body of one request."""
@@ -93,10 +90,10 @@ class Server:
         os.sync()
 
 
-class Apicurio(Server):
+class Apicurio(Measured):
     """Apicurio Registry with in-memory storage, and the defaults of the JVM."""
 
-    POLL_S = 0.1
+    base_path = "/apis/ccompat/v6"
     # With its default pool, concurrent registrations deadlock on the id sequence and fail with H2's lock timeout.
     ONE_DATABASE_CONNECTION = [
         f"-Dquarkus.datasource.jdbc.{setting}"
@@ -104,22 +101,31 @@ class Apicurio(Server):
     ]
 
     def __init__(self, jar: Path, directory: Path, flags: Sequence[str] = ()) -> None:
-        [port] = free_ports(1)
-        command = ["java", "-Dquarkus.http.host=127.0.0.1", f"-Dquarkus.http.port={port}", *flags, "-jar", str(jar)]
-        super().__init__("Apicurio", command, directory / "apicurio.log", port, "/apis/ccompat/v6")
+        super().__init__(directory / "apicurio")
+        self.http_port = self.port
+        self.jar = jar.resolve()
+        self.flags = flags
+
+    def command(self) -> list[str]:
+        listener = ["-Dquarkus.http.host=127.0.0.1", f"-Dquarkus.http.port={self.port}"]
+        return ["java", *listener, *self.flags, "-jar", str(self.jar)]
 
 
-class Highwater(Server):
+class Highwater(Measured, Broker):
     """A single broker. `http` turns its HTTP listener on or off; `None` is for a build that does not know the key."""
 
-    def __init__(self, name: str, program: str, data: Path, http: bool | None = True) -> None:
-        self.port, http_port = free_ports(2)
-        self.program, self.data, self.address = program, data, f"127.0.0.1:{self.port}"
+    poll_seconds = 0.0005
+    command_seconds = TIMEOUT_S
+
+    def __init__(self, name: str, program: str, folder: Path, http: bool | None = True) -> None:
+        super().__init__("metrics.listener=", binary=program, folder=folder)
+        self.name = name
+        self.http_port = int(self.http.rpartition(":")[2])
         self.has_http = bool(http)
-        command = [program, "serve", "--data", str(data), "--listen", self.address, "--set", "metrics.listener="]
-        if http is not None:
-            command += ["--set", f"http.listeners=http://127.0.0.1:{http_port}" if http else "http.listeners="]
-        super().__init__(name, command, data.with_suffix(".log"), http_port)
+        if http is None:
+            del self.settings["http.listeners"]
+        elif not http:
+            self.configure("http.listeners=")
 
     def serves_metadata(self) -> bool:
         """Whether a Metadata response lists a broker."""
@@ -129,14 +135,6 @@ class Highwater(Server):
                 head = response.read(12)
         return len(head) == 12 and int.from_bytes(head[8:], signed=True) > 0
 
-    def run(self, *words: object, stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:
-        """Runs a subcommand against this broker."""
-        command = [self.program, *map(str, words), "--bootstrap", self.address, "--json"]
-        return subprocess.run(command, input=stdin, capture_output=True, timeout=TIMEOUT_S)
-
-    def ask(self, *words: object, stdin: bytes = b"") -> bytes:
-        """The output of a subcommand that must succeed."""
-        done = self.run(*words, stdin=stdin)
-        if done.returncode != 0:
-            sys.exit(f"{' '.join(done.args)}: {done.stderr.decode()}")
-        return done.stdout
+    def ask(self, *words: object, stdin: str = "") -> str:
+        """The JSON output of a subcommand that must succeed."""
+        return self.run(*words, "--json", stdin=stdin).stdout

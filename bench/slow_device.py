@@ -4,8 +4,6 @@ import argparse
 import contextlib
 import importlib
 import json
-import os
-import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
@@ -14,8 +12,9 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
-# The modules of tests/support, which the type checker does not see.
-local_cluster: Any = importlib.import_module("local_cluster")
+from harness import Cluster
+
+# It has no types.
 slow_disk: Any = importlib.import_module("slow_disk")
 
 # So many that none has a request in flight when its next record is due: each record is a batch, and waits only for
@@ -39,20 +38,21 @@ COMPARISONS = {
 }
 
 
-def ask(cluster: Any, *words: object) -> Any:
-    command = [cluster.binary, *map(str, words), "--bootstrap", cluster.bootstrap, "--json"]
-    return json.loads(subprocess.check_output(command))
+def ask(cluster: Cluster, *words: object) -> Any:
+    return json.loads(cluster.run(*words, "--json").stdout)
 
 
 @contextlib.contextmanager
-def slow_cluster(brokers: int, options: argparse.Namespace) -> Iterator[Any]:
+def slow_cluster(brokers: int, options: argparse.Namespace) -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory() as mounts, contextlib.ExitStack() as cleanup:
-        cluster = local_cluster.LocalCluster(os.environ["HIGHWATER"], brokers, options.set)
+        cluster = Cluster(*options.set, size=brokers)
+        # A round lasts as long as --seconds says.
+        cluster.command_seconds = None
         disks = []
         for broker in range(1, brokers + 1):
             folder = Path(mounts, str(broker))
             disks.append(cleanup.enter_context(slow_disk.mount(folder, options.file_system, options.write_cache)))
-            Path(cluster.dir, str(broker)).symlink_to(folder)
+            cluster[broker].data = folder / "data"
 
         cleanup.enter_context(cluster)
         for disk in disks:
@@ -63,9 +63,10 @@ def slow_cluster(brokers: int, options: argparse.Namespace) -> Iterator[Any]:
         yield cluster
 
 
-def measure(cluster: Any, topic: str, load: Load, options: argparse.Namespace) -> Any:
+def measure(cluster: Cluster, topic: str, load: Load, options: argparse.Namespace) -> Any:
     """One round on a new topic, which must have all records afterwards."""
-    ask(cluster, "topic", "create", topic, "--partitions", options.partitions, "--replication-factor", cluster.nodes)
+    replicas = len(cluster.brokers)
+    ask(cluster, "topic", "create", topic, "--partitions", options.partitions, "--replication-factor", replicas)
     written = ask(cluster, "bench", "write", topic, "--producers", PRODUCERS, "--rate", options.rate,
                   "--record-bytes", load.batch_bytes, "--acks", load.acks, "--seconds", options.seconds)
 
@@ -76,7 +77,7 @@ def measure(cluster: Any, topic: str, load: Load, options: argparse.Namespace) -
     return written
 
 
-def compare(cluster: Any, loads: list[Load], options: argparse.Namespace) -> None:
+def compare(cluster: Cluster, loads: list[Load], options: argparse.Namespace) -> None:
     results: dict[Load, list[Any]] = {load: [] for load in loads}
     for number in range(options.rounds):
         for load in loads:
@@ -86,7 +87,7 @@ def compare(cluster: Any, loads: list[Load], options: argparse.Namespace) -> Non
         p50 = median(result["p50_ms"] for result in rounds)
         p99 = median(result["p99_ms"] for result in rounds)
         ratio = median(own["p50_ms"] / first["p50_ms"] for own, first in zip(rounds, results[loads[0]], strict=True))
-        print(f"| {cluster.nodes} | {load.label}, `acks={load.acks}` | {p50:.0f} | {p99:.0f} | {ratio:.2f} |",
+        print(f"| {len(cluster.brokers)} | {load.label}, `acks={load.acks}` | {p50:.0f} | {p99:.0f} | {ratio:.2f} |",
               flush=True)
 
 

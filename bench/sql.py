@@ -14,12 +14,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from harness import Broker
+
 # They have no types.
 duckdb: Any = importlib.import_module("duckdb")
 footprint: Any = importlib.import_module("footprint")
 kafka: Any = importlib.import_module("confluent_kafka")
 results: Any = importlib.import_module("results")
-servers: Any = importlib.import_module("servers")
 sql_server: Any = importlib.import_module("sql_server")
 
 COLUMNS = {
@@ -295,7 +296,7 @@ def main() -> None:
     parser.add_argument("--alone", action="store_true", help="measure lookups and idle queries instead")
     parser.add_argument("--against", type=Path, metavar="FOLDER", help="another build's programs, instead of Flink")
     options = parser.parse_args()
-    with servers.Broker(f"num.partitions={PARTITIONS}") as broker:
+    with Broker(f"num.partitions={PARTITIONS}") as broker:
         if options.alone:
             alone(broker)
         else:

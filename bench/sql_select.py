@@ -6,11 +6,12 @@ import os
 from statistics import median
 from typing import Any
 
+from harness import Broker
+
 # They have no types.
 duckdb: Any = importlib.import_module("duckdb")
 exports: Any = importlib.import_module("exports")
 footprint: Any = importlib.import_module("footprint")
-servers: Any = importlib.import_module("servers")
 sql_server: Any = importlib.import_module("sql_server")
 
 ROWS = ("SELECT n AS id, (hash(n) % 100000)::BIGINT AS customer, 'region-' || hash(n + 1) % 50 AS region, "
@@ -35,7 +36,7 @@ def main() -> None:
 
     judge = duckdb.connect()
     judge.execute("SET enable_progress_bar = false")
-    with servers.Broker() as broker, sql_server.SqlServer(broker) as server:
+    with Broker() as broker, sql_server.SqlServer(broker) as server:
         path = exports.export(judge, ROWS.format(options.records), broker, server, "sales")
         judge.execute(f"CREATE VIEW sales AS FROM '{path}'")
         pids = [server.process.pid, broker.process.pid]

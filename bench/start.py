@@ -10,6 +10,8 @@ import sys
 import time
 from typing import Any
 
+from harness import wait_for
+
 # The modules of tests/packaging/containers, which the type checker does not see.
 engines: Any = importlib.import_module("engine")
 modules: Any = importlib.import_module("modules")
@@ -29,7 +31,7 @@ def measure(image: Any, module: Any) -> float:
             module.start(container)
         else:
             container.start()
-            engines.wait_for(lambda: modules.RUNNING in container.log(), "the broker", interval_s=0.002)
+            wait_for("the broker", lambda: modules.RUNNING in container.log(), engines.PATIENCE_S, interval=0.002)
         metadata = json.loads(subprocess.run(client, stdout=subprocess.PIPE, check=True).stdout)
         seconds = time.monotonic() - begin
 

@@ -13,12 +13,15 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
+from harness import wait_for
+
 # They have no types.
 instances: Any = importlib.import_module("instances")
 kafka: Any = importlib.import_module("confluent_kafka")
 footprint: Any = importlib.import_module("footprint")
 
 PARTITIONS = 4
+POLL_S = 0.05
 USERS = 10_000
 LARGE_KEYS = 1_000_000
 
@@ -95,7 +98,7 @@ class Bench:
             def committed() -> int:
                 count = sum(max(it.offset, 0) for it in consumer.committed(partitions, timeout=30))
                 return count if count >= wanted else 0
-            return instances.wait_for("commit", committed, 900), time.monotonic(), footprint.cpu_seconds(pid)
+            return wait_for("commit", committed, 900, POLL_S), time.monotonic(), footprint.cpu_seconds(pid)
 
         (first, began, cpu_before), (last, ended, cpu_after) = reach(records // 2), reach(records)
         consumer.close()
@@ -177,15 +180,16 @@ class Bench:
                   f"{result.peak_mib:.0f} MiB", flush=True)
             before = instance.metric("processed_records_total")
             with self.load("large-in", "kilobyte", 2 * LARGE_KEYS, LARGE_KEYS // 4, LARGE_KEYS):
-                instances.wait_for("records", lambda: instance.metric("processed_records_total") > before + 50_000)
+                wait_for("records", lambda: instance.metric("processed_records_total") > before + 50_000,
+                         instances.PATIENCE_S, POLL_S)
                 instance.kill()
             instance.start()
-            instances.wait_for("commit", lambda: instance.metric("commits_total"))
+            wait_for("commit", lambda: instance.metric("commits_total"), instances.PATIENCE_S, POLL_S)
             assigned = float(re.findall(r"^([\d.]+) .*generation", instance.log(), re.MULTILINE)[-1])
             print(f"After kill -9: the first commit {time.time() - assigned:.2f} s after the assignment, with "
                   f"{instance.metric('restored_records_total'):,} changelog records restored")
 
-            instances.wait_for("end of the input", lambda: instance.metric("lag_records") == 0, 900)
+            wait_for("end of the input", lambda: instance.metric("lag_records") == 0, 900, POLL_S)
             self.verify("table", "large", 2 * LARGE_KEYS + LARGE_KEYS // 4, is_fatal=True)
 
 

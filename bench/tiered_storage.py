@@ -4,20 +4,18 @@ import argparse
 import json
 import math
 import os
-import sys
 import tempfile
 import time
-import urllib.request
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from itertools import product
 from pathlib import Path
 from statistics import median
-from typing import Any, Self
+from typing import Any
 
 from bucket import Minio, bucket_settings, delaying_proxy, parallel_mb_per_s
-from ports import free_ports  # type: ignore[import-not-found]
+from harness import wait_for
 from servers import Highwater
 from tables import comparison, note, print_head, print_row
 
@@ -43,21 +41,16 @@ EXTENT_PARTITIONS = 100
 IDLE_S = 10
 
 
-class Broker(Highwater):
+class TopicBroker(Highwater):
     """A broker with one topic."""
 
-    def __init__(self, data: Path, *settings: str) -> None:
-        super().__init__("Highwater", os.environ["HIGHWATER"], data, http=False)
-        self.metrics = f"127.0.0.1:{free_ports(1)[0]}"
+    def __init__(self, folder: Path, *settings: str) -> None:
+        super().__init__("Highwater", os.environ["HIGHWATER"], folder, http=False)
         self.configure(f"metrics.listener={self.metrics}", *settings)
 
-    def __enter__(self) -> Self:
-        super().__enter__()
+    def start(self) -> None:
+        super().start()
         self.startup_ms = self.ms_until(self.serves_metadata)
-        return self
-
-    def configure(self, *settings: str) -> None:
-        self.command += [f"--set={setting}" for setting in settings]
 
     def create(self, partitions: int, *keys: str) -> None:
         self.ask("topic", "create", TOPIC, "--partitions", partitions, "-r1", *(f"-c{key}" for key in keys))
@@ -78,25 +71,18 @@ class Broker(Highwater):
         assert result["records_in_all"] == records, f"read {result['records_in_all']} of {records} records"
         return float(result["mb_per_s"])
 
-    def metric(self, prefix: str) -> float:
-        with urllib.request.urlopen(f"http://{self.metrics}/metrics") as response:
-            lines = response.read().decode().splitlines()
-        samples = [float(line.split()[-1]) for line in lines if line.startswith(prefix)]
-        assert samples, f"there is no metric {prefix}"
-        return sum(samples)
-
     def requests(self) -> int:
         return int(self.metric("highwater_store_requests_total"))
 
     def await_uploads(self, lag_bytes_max: int) -> None:
-        wait_for("the uploads", lambda: self.metric("highwater_tiered_upload_lag_bytes") <= lag_bytes_max)
+        wait_for("the uploads", lambda: self.metric("highwater_tiered_upload_lag_bytes") <= lag_bytes_max, WAIT_S)
 
     def await_eviction(self, records: int) -> None:
         def is_evicted() -> bool:
             logs = self.data.glob(f"partitions/{TOPIC}-*")
             return sum(min(int(path.name[:20]) for path in log.glob("*.log")) for log in logs) == records
 
-        wait_for("the eviction", is_evicted)
+        wait_for("the eviction", is_evicted, WAIT_S)
 
     def await_no_requests(self) -> None:
         def is_quiet() -> bool:
@@ -104,7 +90,7 @@ class Broker(Highwater):
             time.sleep(2)
             return self.requests() == before
 
-        wait_for("the requests", is_quiet)
+        wait_for("the end of the requests", is_quiet, WAIT_S)
 
 
 @dataclass(frozen=True)
@@ -136,7 +122,7 @@ def produce(scale: float, pairs: int) -> None:
 
 def produce_round(store: str | None, store_parent: str | None, seconds: int) -> Produced:
     with scratch() as broker_directory, scratch(store_parent) as directory, ExitStack() as stack:
-        broker = Broker(broker_directory / "broker")
+        broker = TopicBroker(broker_directory / "broker")
         minio = stack.enter_context(Minio(directory)) if store == "MinIO" else None
         if store:
             broker.configure(*bucket_settings(minio.http_port) if minio else [folder_setting(directory)])
@@ -167,7 +153,7 @@ def read(scale: float, pairs: int) -> None:
     consumer_rates = []
     plain_rates: dict[int, list[float]] = {connections: [] for connections in CONNECTIONS}
     with scratch() as directory, Minio(directory) as minio, delaying_proxy(minio.http_port, READ_DELAY_S) as port:
-        with Broker(directory / "broker", *bucket_settings(minio.http_port)) as broker:
+        with TopicBroker(directory / "broker", *bucket_settings(minio.http_port)) as broker:
             broker.create(1, *EVICTED)
             records = broker.fill(scale * READ_BYTES / RECORD_BYTES)
             broker.await_eviction(records)
@@ -199,13 +185,11 @@ def move(scale: float, _pairs: int) -> None:
 
 def move_s(size: float, is_tiered: bool) -> float:
     """The duration of `broker drain`, without a throttle. The old broker has all records on its disk."""
-    internal = [f"127.0.0.1:{port}" for port in free_ports(2)]
     with scratch() as directory:
-        shared = (folder_setting(directory), f"controller.quorum.voters=1@{internal[0]}",
-                  "unsafe.allow.unauthenticated.nodes=true")
-        old, new = (Broker(directory / f"broker-{node}", f"node.id={node}", *shared) for node in (1, 2))
-        for broker, address in zip((old, new), internal, strict=True):
-            broker.command += ["--listen", f"INTERNAL://{address}"]
+        old, new = (TopicBroker(directory / f"broker-{node}", f"node.id={node}") for node in (1, 2))
+        for broker in old, new:
+            broker.configure(folder_setting(directory), f"controller.quorum.voters=1@{old.internal}",
+                             f"listeners=PLAINTEXT://{broker.bootstrap},INTERNAL://{broker.internal}")
 
         with old:
             old.create(1, *[TIERED] if is_tiered else [])
@@ -234,15 +218,15 @@ def extents(scale: float, _pairs: int) -> None:
 def extents_row(wanted: float, extent_bytes: int) -> tuple[str, ...]:
     """Each record is a batch, and so an extent if those are tiny. A million fsyncs would take too long on a disk."""
     with scratch(MEMORY) as directory:
-        broker = Broker(directory / "broker", folder_setting(directory), f"remote.storage.extent.bytes={extent_bytes}",
-                        "remote.storage.delete.delay.ms=0", f"{POINT_INTERVAL}=0")
+        broker = TopicBroker(directory / "broker", folder_setting(directory), f"{POINT_INTERVAL}=0",
+                             f"remote.storage.extent.bytes={extent_bytes}", "remote.storage.delete.delay.ms=0")
         with broker:
             broker.create(EXTENT_PARTITIONS)
             records = broker.fill(wanted, "--record-bytes=1", "--batch-bytes=1")
             broker.ask("topic", "alter", TOPIC, *(f"-c{key}" for key in EVICTED))
             broker.await_eviction(records)
             broker.await_no_requests()
-            note(f"  {records:,} records in extents of {extent_bytes} B: {time.monotonic() - broker.started:.0f} s")
+            note(f"  {records:,} records in extents of {extent_bytes} B: {time.monotonic() - broker.launched_at:.0f} s")
 
         with broker:
             resident_mib = broker.memory_mib()
@@ -251,7 +235,7 @@ def extents_row(wanted: float, extent_bytes: int) -> tuple[str, ...]:
                 record = broker.ask("consume", TOPIC, "--partition", partition, "--from", middle, "--count=1")
                 assert json.loads(record)["offset"] == middle
             lists = 'highwater_store_requests_total{operation="list"}'
-            wait_for("the sweeps", lambda: broker.metric(lists) >= EXTENT_PARTITIONS)
+            wait_for("the sweeps", lambda: broker.metric(lists) >= EXTENT_PARTITIONS, WAIT_S)
             broker.await_no_requests()
             peak_mib = broker.memory_mib("VmHWM")
 
@@ -265,7 +249,7 @@ def idle(_scale: float, _pairs: int) -> None:
     with ExitStack() as stack:
         for interval_ms, partitions in product((0, 1000), (1, 100)):
             directory = stack.enter_context(scratch())
-            broker = Broker(directory / "broker", folder_setting(directory), f"{POINT_INTERVAL}={interval_ms}")
+            broker = TopicBroker(directory / "broker", folder_setting(directory), f"{POINT_INTERVAL}={interval_ms}")
             brokers[interval_ms, partitions] = stack.enter_context(broker)
             broker.create(partitions, *EVICTED)
             broker.await_eviction(broker.fill(1000))
@@ -288,14 +272,6 @@ def scratch(parent: str | None = None) -> Iterator[Path]:
 
 def folder_setting(directory: Path) -> str:
     return f"remote.storage.url=file://{directory}/bucket"
-
-
-def wait_for(what: str, has_ended: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + WAIT_S
-    while not has_ended():
-        if time.monotonic() > deadline:
-            sys.exit(f"{what} did not end within {WAIT_S} s")
-        time.sleep(0.1)
 
 
 def main() -> None:
