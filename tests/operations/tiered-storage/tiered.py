@@ -89,7 +89,8 @@ class Node(Broker):
 
     def verify_bucket(self):
         """The exit code of `bucket verify`, its problems and its summary."""
-        done = self.run("bucket", "verify", "--json", *self.configuration(), check=False)
+        flags = [f"--set={key}={value}" for key, value in ({"log.dirs": self.data} | self.settings).items()]
+        done = self.run("bucket", "verify", "--json", *flags, check=False)
         assert done.stdout, done.stderr
         *problems, summary = map(json.loads, done.stdout.splitlines())
         return done.returncode, problems, summary

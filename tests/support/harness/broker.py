@@ -54,7 +54,7 @@ class Broker(Server, CommandLine):
         return address
 
     def configuration(self) -> list[str]:
-        """The data directory and the settings, as the flags that `serve` and the offline commands share."""
+        """The data directory and the settings, as the flags that `serve` and `cluster restore` share."""
         return [f"--data={self.data}", *(f"--set={key}={value}" for key, value in self.settings.items())]
 
     def arguments(self) -> list[str]:
