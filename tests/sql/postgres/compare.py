@@ -24,8 +24,9 @@ from pathlib import Path
 
 import psycopg
 import tables
+from harness import Broker
 from psycopg.pq import DiagnosticField, ExecStatus
-from servers import Broker, Postgres
+from servers import Postgres
 from sql_server import SqlServer
 
 QUERIES = Path(__file__).parent / "queries"
