@@ -72,8 +72,7 @@ def argument_parser() -> argparse.ArgumentParser:
                         help="continue the last run of the same steps, with its seed and scale; skip what has passed")
     parser.add_argument("--seed", type=parse_positive, help="of random suites; by default a new one for the long tier")
     parser.add_argument("--scale", type=parse_positive, default=1, help="multiplies the counts of seeds and queries")
-    parser.add_argument("--jobs", type=parse_positive, default=len(os.sched_getaffinity(0)) + 1,
-                        help="how many suites that mostly wait run side by side; by default one more than the cores")
+    parser.add_argument("--jobs", type=parse_positive, help="how many suites that mostly wait run side by side")
     return parser
 
 
@@ -96,6 +95,13 @@ def open_progress(options: argparse.Namespace) -> Progress:
         progress.load()
     progress.save()
     return progress
+
+
+def lanes(options: argparse.Namespace) -> int:
+    """The binaries of the gate take more CPU time than those of a release, and Clippy uses what its suites leave."""
+    cores = len(os.sched_getaffinity(0))
+    default = cores + 1 if options.long else max(cores // 2, 1)
+    return int(options.jobs or default)
 
 
 def row(outcome: Outcome) -> str:
@@ -132,7 +138,7 @@ def run(steps: list[Step], options: argparse.Namespace) -> bool:
 
     # A build always runs, since the sources may have been repaired.
     pending = [step for step in steps if step.load is Load.BUILD or step.name not in progress.passed]
-    scheduler = Scheduler(["bash", ".ci/run", "--step"], options.state, options.jobs, can_isolate())
+    scheduler = Scheduler(["bash", ".ci/run", "--step"], options.state, lanes(options), can_isolate())
     began = time.monotonic()
     outcomes = []
     with contextlib.closing(scheduler.run(pending)) as ended:

@@ -62,7 +62,7 @@ def can_isolate() -> bool:
 
 
 class Scheduler:
-    """Runs `command` with each step's name and binaries. Without `is_isolated`, only a batch step runs beside another."""
+    """Runs `command` with each step's name and binaries. Without `is_isolated`, it has only one lane."""
 
     def __init__(self, command: list[str], logs: Path, lanes: int, is_isolated: bool) -> None:
         self.command = command

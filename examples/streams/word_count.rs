@@ -2,6 +2,8 @@
 
 mod demo;
 
+use std::time::Duration;
+
 use demo::{Demo, Result};
 use highwater_streams::Builder;
 
@@ -23,6 +25,12 @@ async fn main() -> Result {
     }
     let streams = demo.start(&builder.build()?).await?;
     demo.print(&counts, 4, |word, count| format!("{word}: {}", count.unwrap_or(0))).await?;
-    println!("the store has {:?}", streams.queries().range::<String, i64>("counts", None, None).await?);
+
+    // A consumer can see a commit a moment before the instance learns of it.
+    let queries = streams.queries();
+    while queries.get::<String, i64>("counts", &"water".to_owned()).await? != Some(2) {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    println!("the store has {:?}", queries.range::<String, i64>("counts", None, None).await?);
     Ok(streams.close()?)
 }

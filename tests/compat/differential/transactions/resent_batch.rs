@@ -38,7 +38,7 @@ pub fn play(brokers: &mut impl Brokers, known: &mut Known) -> Result<(), Failure
     case.add_partition(&producer)?;
     case.produce(&producer, 0, [ErrorCode::None; 2])?;
     case.commit(&producer)?;
-    case.produce(&producer, 0, [ErrorCode::InvalidTxnState; 2])?;
+    case.produce(&producer, 0, [ErrorCode::TransactionAbortable; 2])?;
     case.add_partition(&producer)?;
     case.produce(&producer, 1, [ErrorCode::OutOfOrderSequenceNumber, ErrorCode::None])?;
     case.commit(&producer)?;
