@@ -1,4 +1,4 @@
-# Apache Kafka from Maven Central, to be sourced: its class path, its tools, and one broker as it comes.
+# Apache Kafka from Maven Central, to be sourced after lib.sh: its class path, its tools, and one broker as it comes.
 #
 #   kafka_jars                 fetches the jars once and sets KAFKA_CLASSPATH; KAFKA_PEER is another version than the POM's
 #   kafka_java ARG...          java with that class path, e.g. kafka_java org.apache.kafka.tools.TopicCommand --list ...;
