@@ -56,5 +56,10 @@ impl Consumer<'_, '_> {
             return self.downgrade(true);
         }
         self.bump_epoch(&why);
+
+        // Targets are computed during a heartbeat, and an empty group gets none.
+        if self.group.member_count() == 0 {
+            self.record_target_epoch(self.group.epoch);
+        }
     }
 }

@@ -66,6 +66,8 @@ fn members_leave_and_their_partitions_go_to_the_rest() {
         a bye: epoch -1
         > list
         nobody list: g(consumer,Empty,consumer)
+        > describe-consumers
+        nobody describe: Empty epoch 3 assigned 3 by uniform
         > beat b topics=orders
         b beat: epoch 4 owns [orders-0 orders-1 orders-2 orders-3]
         > bye a
