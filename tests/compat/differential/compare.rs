@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_wire::records::{Batches, TimestampType, records, verify_crc};
 use highwater_wire::share_fetch::PartitionData;
 use highwater_wire::testing::Tree;
-use highwater_wire::{AnyResponse, ErrorCode, Records, Uuid};
+use highwater_wire::{AnyResponse, ErrorCode, FetchResponse, Records, ShareFetchResponse, Uuid};
 
 use crate::ids::{Ids, Who};
 use crate::side::Answer;
@@ -50,10 +50,29 @@ pub fn compare(
     comparison.found
 }
 
-/// A response as it is compared. Of a ShareFetch only the acquired records count, because a consumer skips the others.
+/// A response as it is compared: without what consumers ignore.
 fn tree_of(response: &AnyResponse) -> Tree {
-    let mut tree = response.to_tree();
-    let (AnyResponse::ShareFetch(fetch), Tree::Part(fields)) = (response, &mut tree) else { return tree };
+    match response {
+        AnyResponse::Fetch(fetch) => AnyResponse::Fetch(without_later_aborts(fetch.clone())).to_tree(),
+        AnyResponse::ShareFetch(fetch) => with_acquired_records_only(response.to_tree(), fetch),
+        _ => response.to_tree(),
+    }
+}
+
+/// Kafka may list aborted transactions that start after the returned records.
+fn without_later_aborts(mut fetch: FetchResponse) -> FetchResponse {
+    for partition in fetch.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
+        let Records::Inline(bytes) = &partition.records else { continue };
+        let last_offset = Batches(bytes.clone()).map_while(Result::ok).map(|(header, _)| header.last_offset()).last();
+        if let Some(aborted) = &mut partition.aborted_transactions {
+            aborted.retain(|transaction| last_offset.is_some_and(|last| transaction.first_offset <= last));
+        }
+    }
+    fetch
+}
+
+fn with_acquired_records_only(mut tree: Tree, fetch: &ShareFetchResponse) -> Tree {
+    let Tree::Part(fields) = &mut tree else { unreachable!("a response has fields") };
     let Some((_, Tree::List(topics))) = fields.iter_mut().find(|(name, _)| *name == "responses") else {
         unreachable!("a ShareFetch response has topics")
     };

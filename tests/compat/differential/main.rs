@@ -89,7 +89,7 @@ fn main() -> Result<ExitCode, Failure> {
     let mut run = Run { brokers: &mut world, known: &mut known, out: io::stdout(), shrink: options.shrink, findings };
     if options.conversation.is_none() && options.sequence.is_none() {
         run.brokers.rules = options.rules.then(rules::allow_all);
-        transactions::resent_batch::play(run.brokers, run.known)?;
+        transactions::cases::play(run.brokers, run.known)?;
     }
     if options.conversation.is_none() {
         play_sequences(&mut run, &options, &served)?;

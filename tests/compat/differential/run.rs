@@ -76,7 +76,7 @@ impl<B: Brokers, W: io::Write> Run<'_, B, W> {
         while let Some(step) = next(&model, u32::try_from(steps.len()).expect("sequences are short")) {
             let in_step = |error: io::Error| io::Error::new(error.kind(), format!("{error}, {how}, at {step:?}"));
             let mut outcome = self.brokers.play(&step).map_err(in_step)?;
-            model.transactional.mark_after_resent_batch(&step.request, &mut outcome.differences);
+            model.transactional.mark_known_cases(&step.request, &mut outcome.differences);
             steps.push(step.clone());
             self.findings.requests += 1;
             self.findings.coverage.add(step.api(), step.version, &outcome.kafka);

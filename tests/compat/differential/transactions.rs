@@ -1,6 +1,8 @@
 //! Sequences of transactions: a few producers of both protocols, whose requests come in any order and now and then with another epoch.
 
-pub mod resent_batch;
+pub mod cases;
+mod pending_commits;
+mod script;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -17,6 +19,7 @@ use highwater_wire::txn_offset_commit::{TxnOffsetCommitRequestPartition, TxnOffs
 use highwater_wire::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
 use highwater_wire::*;
 
+use self::pending_commits::PendingCommits;
 use crate::compare::Difference;
 use crate::dice::Dice;
 use crate::ids::{Ids, Who};
@@ -31,12 +34,18 @@ const GROUP: &str = "copiers";
 /// The length of the longest id. With the number of its sequence it is as long as a string may be.
 const LONG_ID_BYTES: usize = i16::MAX as usize - 6;
 
-/// Where a path begins that is about the batch that follows a resent one. See [`resent_batch`].
+/// Where a path begins that is about the batch that follows a resent one. See [`cases`].
 const AFTER_A_RESENT_BATCH: &str = "(after a resent batch)";
 
-/// What Kafka has told the producers, by their transactional ids.
+/// Where a path begins that is about a partition whose pending offset commits are all superseded.
+const AFTER_A_SUPERSEDED_COMMIT: &str = "(after a superseded commit)";
+
+/// What Kafka has told the producers.
 #[derive(Debug, Default)]
-pub struct Producers(BTreeMap<String, Producer>);
+pub struct Producers {
+    by_id: BTreeMap<String, Producer>,
+    pending_commits: PendingCommits,
+}
 
 #[derive(Clone, Debug, Default)]
 struct Producer {
@@ -65,8 +74,8 @@ impl Producers {
             1 => String::new(),
             drawn => ["keeps", "bumps"][drawn % 2].to_owned(),
         };
-        let is_known = self.0.contains_key(&id);
-        let mut producer = self.0.get(&id).cloned().unwrap_or(Producer { id: 1 << 50, ..Producer::default() });
+        let is_known = self.by_id.contains_key(&id);
+        let mut producer = self.by_id.get(&id).cloned().unwrap_or(Producer { id: 1 << 50, ..Producer::default() });
         match dice.below(40) {
             0..3 => producer.epoch = (producer.epoch - 1).max(0),
             3 => producer.epoch += 1,
@@ -84,7 +93,7 @@ impl Producers {
             11 => draw.add_offsets(),
             12..14 => draw.commit_offsets(model),
             14..18 => draw.end(),
-            18 if is_known && draw.dice.once_in(3) => draw.abort_by_hand(&self.0[&draw.id]),
+            18 if is_known && draw.dice.once_in(3) => draw.abort_by_hand(&self.by_id[&draw.id]),
             18..22 => draw.read(),
             _ => draw.describe(),
         };
@@ -93,6 +102,7 @@ impl Producers {
 
     /// Follows an answer of Kafka's.
     pub fn learn(&mut self, request: &AnyRequest, response: &AnyResponse, ids: &Ids) {
+        self.pending_commits.learn(request, response);
         let (id, producer_id, epoch) = match (request, response) {
             (
                 AnyRequest::InitProducerId(InitProducerIdRequest { transactional_id: Some(id), .. }),
@@ -107,13 +117,13 @@ impl Producers {
             _ => return,
         };
         if let Some(&name) = ids.producers.name(Who::Kafka, &producer_id) {
-            self.0.insert(id.clone(), Producer { id: name, epoch, ..Producer::default() });
+            self.by_id.insert(id.clone(), Producer { id: name, epoch, ..Producer::default() });
         }
     }
 
     fn learn_sequence(&mut self, request: &ProduceRequest, response: &ProduceResponse) {
         let Some((id, index, header)) = transactional_batch(request) else { return };
-        let Some(producer) = self.0.get_mut(id) else { return };
+        let Some(producer) = self.by_id.get_mut(id) else { return };
         if response.responses[0].partition_responses[0].error_code == 0 {
             producer.sequences.insert(index, header.last_sequence() + 1);
             producer.resent.remove(&index);
@@ -122,12 +132,29 @@ impl Producers {
         }
     }
 
-    /// Marks the differences of a batch that has the right sequence and follows a resent one, so that a line of
-    /// `differences.txt` can explain them and no other.
-    pub fn mark_after_resent_batch(&self, request: &AnyRequest, differences: &mut [Difference]) {
-        let AnyRequest::Produce(request) = request else { return };
+    /// Marks the differences that belong to one of the [`cases`], so that a line of `differences.txt` can explain them
+    /// and no other.
+    pub fn mark_known_cases(&self, request: &AnyRequest, differences: &mut [Difference]) {
+        match request {
+            AnyRequest::Produce(request) => self.mark_after_resent_batch(request, differences),
+            AnyRequest::OffsetFetch(_) => self.mark_after_superseded_commit(differences),
+            _ => {}
+        }
+    }
+
+    fn mark_after_superseded_commit(&self, differences: &mut [Difference]) {
+        for partition in self.pending_commits.superseded_partitions() {
+            let row = format!("topics[{TOPIC}].partitions[{partition}].");
+            for difference in differences.iter_mut().filter(|it| it.path.starts_with(&row)) {
+                difference.path = format!("{AFTER_A_SUPERSEDED_COMMIT}.{}", difference.path);
+            }
+        }
+    }
+
+    /// Only a batch with the right sequence is marked.
+    fn mark_after_resent_batch(&self, request: &ProduceRequest, differences: &mut [Difference]) {
         let Some((id, index, header)) = transactional_batch(request) else { return };
-        let Some(producer) = self.0.get(id) else { return };
+        let Some(producer) = self.by_id.get(id) else { return };
         if !producer.resent.contains(&index) || header.base_sequence != producer.next_sequence(index) {
             return;
         }

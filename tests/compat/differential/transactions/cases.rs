@@ -1,145 +1,151 @@
-//! A scripted case: a producer resends a committed batch between two transactions, and then sends its next one.
-//!
-//! Both brokers reject the resent batch. Kafka then rejects the next one too, because it still waits for the sequence
-//! that it failed to verify. Highwater accepts it, and its log has each record once.
+//! The three cases of docs/transactions.md in which the brokers respond differently. Random sequences rarely reach them.
 
-use highwater_wire::add_partitions_to_txn::AddPartitionsToTxnTopic;
-use highwater_wire::fetch::{FetchPartition, FetchTopic};
+use highwater_wire::offset_fetch::OffsetFetchRequestTopic;
 use highwater_wire::records::Batches;
+use highwater_wire::txn_offset_commit::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic};
 use highwater_wire::{
-    AddPartitionsToTxnRequest, AnyRequest, AnyResponse, EndTxnRequest, ErrorCode, FetchRequest, InitProducerIdRequest,
-    Records,
+    AddOffsetsToTxnRequest, AnyResponse, ErrorCode, OffsetFetchRequest, Records, TxnOffsetCommitRequest, fetch,
 };
 
-use super::{Producer, TOPIC, create_topic};
+use super::script::Script;
+use super::{GROUP, TOPIC};
 use crate::Failure;
 use crate::differences::Known;
-use crate::model::Model;
-use crate::run::{Brokers, Outcome, learn};
+use crate::run::Brokers;
 use crate::side::Answer;
-use crate::step::Step;
 
-const TRANSACTIONAL_ID: &str = "keeps";
+const FIRST: &str = "keeps";
+const SECOND: &str = "follows";
+const ACCEPTED: [ErrorCode; 2] = [ErrorCode::None; 2];
 
-/// The last version in which a producer adds partitions to its transaction itself.
-const PRODUCE_VERSION: i16 = 11;
-
-/// Plays the case on both brokers.
+/// Plays the cases on both brokers.
 ///
 /// # Errors
-/// A broker cannot be reached, or does not respond as the module describes.
+/// A broker cannot be reached, or does not respond as a case describes.
 pub fn play(brokers: &mut impl Brokers, known: &mut Known) -> Result<(), Failure> {
-    brokers.reset()?;
-    let mut case = Case { brokers, known, model: Model::default(), steps: 0 };
-    let (request, version) = create_topic();
-    case.ask(request, version)?;
-    let producer = case.init_producer()?;
+    resent_batch(Script::begin(brokers, known, &[FIRST])?)?;
+    superseded_commit(Script::begin(brokers, known, &[FIRST, SECOND])?)?;
+    abort_after_the_records(Script::begin(brokers, known, &[FIRST, SECOND])?)
+}
 
-    case.add_partition(&producer)?;
-    case.produce(&producer, 0, [ErrorCode::None; 2])?;
-    case.commit(&producer)?;
-    case.produce(&producer, 0, [ErrorCode::TransactionAbortable; 2])?;
-    case.add_partition(&producer)?;
-    case.produce(&producer, 1, [ErrorCode::OutOfOrderSequenceNumber, ErrorCode::None])?;
-    case.commit(&producer)?;
+/// A producer resends a committed batch between two transactions, and then sends its next one.
+///
+/// Both brokers reject the resent batch. Kafka then rejects the next one too, because it still waits for the sequence
+/// that it failed to verify. Highwater accepts it, and its log has each record once.
+fn resent_batch(mut script: Script<'_, impl Brokers>) -> Result<(), Failure> {
+    script.add_partition(FIRST)?;
+    script.produce(FIRST, 0, ACCEPTED)?;
+    script.commit(FIRST)?;
+    script.produce(FIRST, 0, [ErrorCode::TransactionAbortable; 2])?;
+    script.add_partition(FIRST)?;
+    script.produce(FIRST, 1, [ErrorCode::OutOfOrderSequenceNumber, ErrorCode::None])?;
+    script.commit(FIRST)?;
 
-    let sequences = case.sequences_in_highwater()?;
+    let sequences = first_sequences(fetched(&script.fetch_committed()?.highwater)?)?;
     if sequences != [0, 1] {
         return Err(format!("after a resent batch, Highwater's log has the sequences {sequences:?}").into());
     }
     Ok(())
 }
 
-struct Case<'a, B> {
-    brokers: &'a mut B,
-    known: &'a mut Known,
-    model: Model,
-    steps: u32,
+/// Two transactions commit an offset for one partition, and the later one ends first.
+///
+/// Only Kafka makes a reader wait for the earlier one. Highwater's response is final: both brokers still return the
+/// later offset after the earlier transaction has been committed.
+fn superseded_commit(mut script: Script<'_, impl Brokers>) -> Result<(), Failure> {
+    commit_offset(&mut script, FIRST, 10)?;
+    commit_offset(&mut script, SECOND, 20)?;
+    expect_stable_offsets(&mut script, [None, None])?;
+    script.commit(SECOND)?;
+    expect_stable_offsets(&mut script, [None, Some(20)])?;
+    script.commit(FIRST)?;
+    expect_stable_offsets(&mut script, [Some(20), Some(20)])
 }
 
-impl<B: Brokers> Case<'_, B> {
-    fn init_producer(&mut self) -> Result<Producer, Failure> {
-        let request = InitProducerIdRequest {
-            transactional_id: Some(TRANSACTIONAL_ID.to_owned()),
-            transaction_timeout_ms: 900_000,
-            ..Default::default()
-        };
-        self.ask(request.into(), 4)?;
-        Ok(self.model.transactional.0.get(TRANSACTIONAL_ID).ok_or("Kafka gave no producer id")?.clone())
-    }
+/// A transaction is aborted behind one that is still open, so a `read_committed` consumer gets none of its records.
+///
+/// Only Kafka lists it in the response, which the comparison ignores.
+fn abort_after_the_records(mut script: Script<'_, impl Brokers>) -> Result<(), Failure> {
+    script.add_partition(FIRST)?;
+    script.produce(FIRST, 0, ACCEPTED)?;
+    script.abort(FIRST)?;
+    script.add_partition(FIRST)?;
+    script.produce(FIRST, 1, ACCEPTED)?;
+    script.add_partition(SECOND)?;
+    script.produce(SECOND, 0, ACCEPTED)?;
+    script.abort(SECOND)?;
 
-    fn add_partition(&mut self, producer: &Producer) -> Result<Outcome, Failure> {
-        let request = AddPartitionsToTxnRequest {
-            v3_and_below_transactional_id: TRANSACTIONAL_ID.to_owned(),
-            v3_and_below_producer_id: producer.id,
-            v3_and_below_producer_epoch: producer.epoch,
-            v3_and_below_topics: vec![AddPartitionsToTxnTopic { name: TOPIC.to_owned(), partitions: vec![0] }],
-            ..Default::default()
-        };
-        self.ask(request.into(), 3)
+    let outcome = script.fetch_committed()?;
+    let listed = [aborted_offsets(fetched(&outcome.kafka)?), aborted_offsets(fetched(&outcome.highwater)?)];
+    if listed != [vec![0, 3], vec![0]] || !outcome.differences.is_empty() {
+        return Err(format!("with an abort after the returned records: {outcome:?}").into());
     }
+    Ok(())
+}
 
-    /// `expected` has Kafka's error code, and then Highwater's.
-    fn produce(&mut self, producer: &Producer, sequence: i32, expected: [ErrorCode; 2]) -> Result<(), Failure> {
-        let outcome = self.ask(producer.produce(TRANSACTIONAL_ID, 0, sequence), PRODUCE_VERSION)?;
-        for (answer, expected) in [outcome.kafka, outcome.highwater].iter().zip(expected) {
-            let is_expected = matches!(answer, Answer::Response(AnyResponse::Produce(response))
-                if response.responses[0].partition_responses[0].error_code == expected.code());
-            if !is_expected {
-                return Err(format!("sequence {sequence} around a resent batch: {answer:?}, not {expected:?}").into());
-            }
+fn commit_offset(script: &mut Script<'_, impl Brokers>, id: &str, committed_offset: i64) -> Result<(), Failure> {
+    let producer = script.producer(id)?;
+    let add = AddOffsetsToTxnRequest {
+        transactional_id: id.to_owned(),
+        producer_id: producer.id,
+        producer_epoch: producer.epoch,
+        group_id: GROUP.to_owned(),
+    };
+    let partitions = vec![TxnOffsetCommitRequestPartition { committed_offset, ..Default::default() }];
+    let commit = TxnOffsetCommitRequest {
+        transactional_id: id.to_owned(),
+        group_id: GROUP.to_owned(),
+        producer_id: producer.id,
+        producer_epoch: producer.epoch,
+        topics: vec![TxnOffsetCommitRequestTopic { name: TOPIC.to_owned(), partitions, ..Default::default() }],
+        ..Default::default()
+    };
+
+    script.ask(add.into(), 4)?;
+    script.ask(commit.into(), 4)?;
+    Ok(())
+}
+
+/// `expected` has Kafka's offset, and then Highwater's. `None` stands for `UNSTABLE_OFFSET_COMMIT`.
+fn expect_stable_offsets(script: &mut Script<'_, impl Brokers>, expected: [Option<i64>; 2]) -> Result<(), Failure> {
+    let topics = Some(vec![OffsetFetchRequestTopic { name: TOPIC.to_owned(), partition_indexes: vec![0] }]);
+    let request = OffsetFetchRequest { group_id: GROUP.to_owned(), topics, require_stable: true, ..Default::default() };
+    let outcome = script.ask(request.into(), 7)?;
+
+    for (answer, expected) in [outcome.kafka, outcome.highwater].iter().zip(expected) {
+        let Answer::Response(AnyResponse::OffsetFetch(response)) = answer else {
+            return Err(format!("{answer:?} is no response to OffsetFetch").into());
+        };
+        let row = &response.topics[0].partitions[0];
+        let offset = (row.error_code != ErrorCode::UnstableOffsetCommit.code()).then_some(row.committed_offset);
+        if offset != expected {
+            return Err(format!("around a superseded commit: {answer:?}, not {expected:?}").into());
         }
-        Ok(())
     }
+    Ok(())
+}
 
-    fn commit(&mut self, producer: &Producer) -> Result<Outcome, Failure> {
-        let request = EndTxnRequest {
-            transactional_id: TRANSACTIONAL_ID.to_owned(),
-            producer_id: producer.id,
-            producer_epoch: producer.epoch,
-            committed: true,
-        };
-        self.ask(request.into(), 4)
+fn fetched(answer: &Answer) -> Result<&fetch::PartitionData, Failure> {
+    match answer {
+        Answer::Response(AnyResponse::Fetch(response)) => Ok(&response.responses[0].partitions[0]),
+        _ => Err(format!("{answer:?} is no response to Fetch").into()),
     }
+}
 
-    /// The first sequence of each batch that a `read_committed` consumer gets. Kafka's log differs by now.
-    fn sequences_in_highwater(&mut self) -> Result<Vec<i32>, Failure> {
-        let partitions = vec![FetchPartition { partition_max_bytes: 1 << 20, ..Default::default() }];
-        let topics = vec![FetchTopic { topic: TOPIC.to_owned(), partitions, ..Default::default() }];
-        let request = FetchRequest { isolation_level: 1, topics, ..Default::default() };
-        let step = self.step(request.into(), 12);
-        let Answer::Response(AnyResponse::Fetch(response)) = self.brokers.play(&step)?.highwater else {
-            return Err("Highwater did not respond to a fetch".into());
-        };
-        let Records::Inline(bytes) = &response.responses[0].partitions[0].records else { return Ok(Vec::new()) };
+/// The first offset of each aborted transaction that a response lists.
+fn aborted_offsets(partition: &fetch::PartitionData) -> Vec<i64> {
+    partition.aborted_transactions.iter().flatten().map(|transaction| transaction.first_offset).collect()
+}
 
-        let mut sequences = Vec::new();
-        for batch in Batches(bytes.clone()) {
-            let (header, _) = batch?;
-            if !header.is_control() {
-                sequences.push(header.base_sequence);
-            }
+/// The first sequence of each batch that is not a marker.
+fn first_sequences(partition: &fetch::PartitionData) -> Result<Vec<i32>, Failure> {
+    let Records::Inline(bytes) = &partition.records else { return Ok(Vec::new()) };
+    let mut sequences = Vec::new();
+    for batch in Batches(bytes.clone()) {
+        let (header, _) = batch?;
+        if !header.is_control() {
+            sequences.push(header.base_sequence);
         }
-        Ok(sequences)
     }
-
-    /// Asks both brokers. Their responses may differ only as `differences.txt` says.
-    fn ask(&mut self, request: AnyRequest, version: i16) -> Result<Outcome, Failure> {
-        let step = self.step(request, version);
-        let mut outcome = self.brokers.play(&step)?;
-        self.model.transactional.mark_after_resent_batch(&step.request, &mut outcome.differences);
-        for difference in &outcome.differences {
-            if !self.known.explain(step.api(), version, difference) {
-                return Err(format!("around a resent batch: {difference:?} at {step:?}").into());
-            }
-        }
-
-        learn(&mut self.model, &step, &outcome, self.brokers.ids());
-        Ok(outcome)
-    }
-
-    fn step(&mut self, request: AnyRequest, version: i16) -> Step {
-        self.steps += 1;
-        Step { number: self.steps, version, request, damage: None }
-    }
+    Ok(sequences)
 }
