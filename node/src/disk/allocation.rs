@@ -90,6 +90,8 @@ struct State {
     syncing: u64,
     request: Option<Headroom>,
     denied_at: Option<Instant>,
+    /// Whether the budget has cut or denied the last request, which means that space is short.
+    is_rationed: bool,
     idle_sweeps: u32,
 }
 
@@ -103,7 +105,16 @@ impl Allocation {
     /// Appends through the page cache to a file of `len` bytes, and returns the new length.
     pub fn append(&self, len: u64, parts: &[&[u8]]) -> io::Result<u64> {
         let _appending = lock(&self.appending);
-        let end = write_all_at(&*self.descriptor.file_to_write()?, len, parts)?;
+        let file = self.descriptor.file_to_write()?;
+        let bytes = parts.iter().map(|part| part.len() as u64).sum();
+
+        // Beyond the allocated blocks, XFS reserves up to the file's length again, and keeps that for minutes. It would
+        // take the space that is left for offset commits and markers. A failure here shows again in the write.
+        if lock(&self.state).outgrows_ration(len + bytes) {
+            let _ = rustix::fs::fallocate(&*file, FallocateFlags::KEEP_SIZE, len, bytes);
+        }
+
+        let end = write_all_at(&file, len, parts)?;
         self.grow(&mut lock(&self.state), end);
         Ok(end)
     }
@@ -173,7 +184,8 @@ impl Allocation {
         let _resizing = lock(&self.resizing);
         let mut state = lock(&self.state);
         self.end_grant(&mut state);
-        *state = State { len, unsynced: state.unsynced, syncing: state.syncing, ..State::default() };
+        let State { unsynced, syncing, is_rationed, .. } = *state;
+        *state = State { len, unsynced, syncing, is_rationed, ..State::default() };
     }
 
     /// Empties a file whose `stored_len` bytes stay allocated.
@@ -219,9 +231,11 @@ impl Allocation {
     /// Returns false if the budget has too little left.
     fn allocate(self: &Arc<Self>, kind: Headroom, budget: u64) -> io::Result<bool> {
         let mut state = lock(&self.state);
-        let Some(granted) = self.preallocator.grant(self, state.unused(), state.wanted(kind), budget) else {
-            return Ok(false);
-        };
+        let wanted = state.wanted(kind);
+        let granted = self.preallocator.grant(self, state.unused(), wanted.clone(), budget);
+        state.is_rationed = granted.is_none_or(|granted| granted < *wanted.end());
+        let Some(granted) = granted else { return Ok(false) };
+
         let start = block_start(state.len).max(state.padded_end);
         state.granted = granted;
         state.granted_end = state.used_end() + granted;
@@ -291,6 +305,11 @@ impl State {
     /// The bytes that count against the budget.
     fn unused(&self) -> u64 {
         self.granted_end.saturating_sub(self.used_end())
+    }
+
+    /// Whether an append that ends at `end` needs more blocks than a short budget has granted.
+    fn outgrows_ration(&self, end: u64) -> bool {
+        self.is_rationed && end > self.granted_end.max(self.recycled_end)
     }
 
     fn demand(&self) -> u64 {

@@ -23,6 +23,8 @@ WORK = Path(sys.argv[2])
 FILE_SYSTEM = sys.argv[3]
 NODES = {1, 2, 3}
 DISK_BYTES = 300 << 20
+# A quarter of the threshold, which is 5 % of what the file system has left for data.
+COORDINATION_FLOOR_BYTES = 3 << 20
 PARTITIONS = 6
 # A broker that has just become full may get space back from its WAL and its preallocation within this time.
 RELEASE_S = 2
@@ -101,10 +103,16 @@ class SmallDisks(Cluster):
         return False
 
     def create(self, topic):
+        tolerated = set()
+
         def is_created():
             with tolerating_redirects():
-                self.admin.create_topics([topic])[topic.topic].result()
+                error = self.admin.create_topics([topic])[topic.topic].exception()
+                if error and error.args[0].code() not in tolerated:
+                    raise error
                 return True
+            # The request whose connection was closed may have taken effect.
+            tolerated.add(KafkaError.TOPIC_ALREADY_EXISTS)
             return False
 
         expect(f"the topic {topic.topic} is created", is_created)
@@ -208,7 +216,8 @@ def producers_fill_one_and_then_all(cluster, load):
         cluster.fill("bulk", node - 1, lambda node=node: node in cluster.full_nodes())
     assert cluster.health()["status"] == "unavailable"
     for node in NODES:
-        assert cluster[node].metric("highwater_disk_free_bytes") > 1 << 20, "it stops before the file system does"
+        free_bytes = cluster[node].metric("highwater_disk_free_bytes")
+        assert free_bytes > COORDINATION_FLOOR_BYTES, f"broker {node} has left only {free_bytes} bytes for commits"
     expect("the used space is reported", lambda: cluster[1].metric("highwater_disk_used_bytes") > DISK_BYTES / 2)
 
     transactional.commit_transaction(FINISH_S)
