@@ -49,11 +49,12 @@ class PostgresRun(Run):
 
     def difference(self) -> str | None:
         for name, table in self.scenario.copies().items():
-            columns = ", ".join(comparable(column.name, column.kind) for column in table.columns)
+            columns = ", ".join(comparable(column.name, column.kind, column.was_padded) for column in table.columns)
             expected = sorted(self.source.execute(f"SELECT {columns} FROM {name}"))
             try:
                 found = sorted(self.replica.execute(f"SELECT {columns} FROM {self.name}.{name}"))
-            except (psycopg.ProgrammingError, psycopg.DataError) as error:
+            except (psycopg.ProgrammingError, psycopg.DataError, psycopg.NotSupportedError) as error:
+                # A copy that lags has other columns and types. Casting its NaN to an integer is "not supported".
                 return f"{name}: {error.diag.message_primary}"
             if difference := first_difference(name, table.columns, expected, found):
                 return difference

@@ -15,6 +15,8 @@ NAMES = ["a", "b", "c", "d", "e", "f", "g", '"order"', '"größe"', '"x y"']
 class Column:
     name: str
     kind: str
+    was_padded: bool = False
+    """Whether a larger scale has appended zeros to its numbers, which PostgreSQL does not log."""
 
 
 @dataclass
@@ -148,6 +150,7 @@ class Scenario:
         if not candidates:
             return ""
         column = self.random.choice(candidates)
+        column.was_padded |= column.kind == "numeric(6,2)"
         column.kind = WIDER[column.kind]
         return f"ALTER TABLE {table.name} ALTER {column.name} TYPE {column.kind}"
 

@@ -91,12 +91,14 @@ def random_value(random: Random, kind: str) -> str:
     return f"{random.choice(shapes)}::{kind}"
 
 
-def comparable(column: str, kind: str) -> str:
+def comparable(column: str, kind: str, was_padded: bool) -> str:
     """The text of a column. In a table that the sink creates, `hstore` is `jsonb`, and `money` a number.
-    A copy's number can have more digits than its source."""
+    A copy's number can have more digits than its source, or lack zeros of a scale that no captured row had."""
     element = kind.removesuffix("[]")
     if element == "hstore":
         column = f"to_jsonb({column})"
     elif element in ("money", "smallint", "integer", "bigint", "price") or element.startswith("numeric("):
         column = f"{column}::{kind}"
+    elif kind == "numeric" and was_padded:
+        column = f"trim_scale({column}::numeric)"
     return f"format('%L', {column})"
