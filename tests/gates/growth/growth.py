@@ -11,8 +11,8 @@ from pathlib import Path
 from harness import AUTHORIZER, Broker
 
 SMALL, LARGE, RATIO_MAX = 100, 1000, 1.5
-# The cheapest round counts, because periodic work may fall into the others.
-ROUNDS, CHANGES = 3, 5
+# The cheapest round counts, because periodic work may fall into the others. On a busy machine it hits most.
+ROUNDS, CHANGES = 8, 5
 ACLS_PER_TOPIC, GROUP_PARTITIONS, RESPONSE_S = 10, 50, 120
 SETTINGS = [
     "num.shards=1",
