@@ -100,5 +100,8 @@ def comparable(column: str, kind: str, was_padded: bool) -> str:
     elif element in ("money", "smallint", "integer", "bigint", "price") or element.startswith("numeric("):
         column = f"{column}::{kind}"
     elif kind == "numeric" and was_padded:
-        column = f"trim_scale({column}::numeric)"
+        # Only the three zeros from `numeric(6,2)` to `numeric(12,5)` may be missing.
+        number = f"{column}::numeric"
+        unpadded = f"round({number}, 2)"
+        column = f"CASE WHEN scale({number}) = 5 AND {number} = {unpadded} THEN {unpadded} ELSE {number} END"
     return f"format('%L', {column})"
