@@ -15,7 +15,7 @@ pub(super) enum Purpose {
     Producer(Option<ProducerHandle>, ProducerPurpose),
     /// Find where to begin in these partitions, each with the number of its `Assign`.
     ListOffsets(Vec<(TopicPartition, u64)>),
-    /// Check a position after a restore.
+    /// Check a position in a new leader epoch.
     Validate(Validation),
     /// Read from this broker.
     Fetch(BrokerId),
@@ -33,6 +33,8 @@ pub(super) enum ProducerPurpose {
     InitProducerId,
     /// Write these batches.
     Produce(Vec<SentBatch>),
+    /// Learn that the broker has read these batches, which were sent with `acks=0`.
+    Receipt(Vec<SentBatch>),
     /// Take a step of a transaction.
     Transaction,
 }

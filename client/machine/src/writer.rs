@@ -128,6 +128,7 @@ impl Writer {
         match purpose {
             ProducerPurpose::InitProducerId => self.producer.on_identity(now, answer),
             ProducerPurpose::Produce(sent) => self.producer.on_answer(now, &sent, answer, metadata, out),
+            ProducerPurpose::Receipt(sent) => self.producer.complete_unanswered(&sent),
             ProducerPurpose::Transaction => {
                 self.transactions.iter_mut().for_each(|it| it.on_answer(now, answer, &mut self.producer));
             }
@@ -138,6 +139,11 @@ impl Writer {
         match purpose {
             ProducerPurpose::InitProducerId => self.producer.on_identity_lost(now),
             ProducerPurpose::Produce(sent) => self.producer.on_lost(now, &sent, reason, metadata),
+            // With `acks=0` nothing is retried. A broker closes the connection to say that it no longer leads.
+            ProducerPurpose::Receipt(sent) => {
+                metadata.refresh();
+                self.producer.complete_unanswered(&sent);
+            }
             ProducerPurpose::Transaction => self.transactions.iter_mut().for_each(|it| it.on_lost(now, reason)),
         }
     }

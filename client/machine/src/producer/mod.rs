@@ -462,9 +462,6 @@ impl Producer {
                     let version = if self.added.is_some() { version.min(UNADDING_VERSION) } else { version };
                     let batches = self.take_batches(broker, &partitions, metadata);
                     request::send(now, self.handle, version, &batches, &self.config, connection, out);
-                    if self.config.acks == Acks::None {
-                        self.complete_unanswered(&batches);
-                    }
                     sent = true;
                 }
                 Err(unsupported) => {
@@ -539,12 +536,10 @@ impl Producer {
         batches
     }
 
-    fn complete_unanswered(&mut self, batches: &[request::Outgoing]) {
-        for outgoing in batches {
-            let batch = outgoing.sent.batch;
-            self.with_partition(&outgoing.sent.partition, |queue, context, out| {
-                queue.complete_unanswered(batch, context, out)
-            });
+    /// Completes batches that were sent with `acks=0`.
+    pub fn complete_unanswered(&mut self, sent: &[SentBatch]) {
+        for SentBatch { partition, batch, .. } in sent {
+            self.with_partition(partition, |queue, context, out| queue.complete_unanswered(*batch, context, out));
         }
     }
 

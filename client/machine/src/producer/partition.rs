@@ -24,7 +24,7 @@ use super::records::{BatchRecords, Pending, PendingList};
 use super::request::PartitionResult;
 use super::{Identity, Settled};
 use crate::boundary::{ProduceError, ProduceErrorReason, Produced};
-use crate::config::ProducerConfig;
+use crate::config::{Acks, ProducerConfig};
 use crate::network::Backoff;
 use crate::wake::Wake;
 
@@ -409,7 +409,8 @@ impl PartitionQueue {
     /// sequence, so a second batch could overtake a rejected first one.
     fn in_flight_max(&self, config: &ProducerConfig) -> usize {
         let has_parts = self.batches.iter().take(PRODUCER_BATCHES_REMEMBERED).any(|batch| batch.is_part);
-        if config.idempotent && self.established && !has_parts { PRODUCER_BATCHES_REMEMBERED } else { 1 }
+        let keeps_order = config.acks == Acks::None || config.idempotent && self.established && !has_parts;
+        if keeps_order { PRODUCER_BATCHES_REMEMBERED } else { 1 }
     }
 
     fn has_sequences(&self) -> bool {

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use highwater_base::ids::Offset;
 use highwater_base::latency::Parts;
 use highwater_base::time::{Instant, WallMs};
+use highwater_wire::api_versions::ApiVersionsRequest;
 use highwater_wire::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceData,
 };
@@ -59,11 +60,17 @@ pub(super) fn send(
         wants_parts: config.wants_parts,
     }
     .into();
+
+    let batches = batches.iter().map(|batch| batch.sent.clone()).collect();
     let sent = if config.acks == Acks::None {
-        connection.send_unanswered(&request, version, out)
+        // A program that exits while the request is in a buffer would lose it. Brokers respond in order, so the response
+        // to another request shows that this one has arrived.
+        let purpose = Purpose::Producer(handle, ProducerPurpose::Receipt(batches));
+        connection
+            .send_unanswered(&request, version, out)
+            .and_then(|()| connection.send(now, &ApiVersionsRequest::default().into(), 0, purpose, out))
     } else {
-        let sent = batches.iter().map(|batch| batch.sent.clone()).collect();
-        connection.send(now, &request, version, Purpose::Producer(handle, ProducerPurpose::Produce(sent)), out)
+        connection.send(now, &request, version, Purpose::Producer(handle, ProducerPurpose::Produce(batches)), out)
     };
     sent.expect("every version can carry a plain produce request");
 }

@@ -255,12 +255,14 @@ fn without_retries_a_lost_connection_leaves_the_outcome_open() {
 }
 
 #[test]
-fn without_acks_a_record_is_done_when_it_is_sent() {
+fn without_acks_a_record_is_done_when_the_broker_has_read_it_and_is_never_retried() {
     let mut config = plain();
     config.producer.acks = Acks::None;
     let mut script = Script::with_topic(&config, 1);
-    assert_eq!(script.produce(1, Some(0), "a"), ["send 0 Produce v13 0:a", "ok 1 0@?"]);
-    assert_eq!(script.produce(2, Some(0), "b"), ["send 0 Produce v13 0:b", "ok 2 0@?"]);
+    assert_eq!(script.produce(1, Some(0), "a"), ["send 0 Produce v13 0:a", "send 0 ApiVersions v0"]);
+    assert_eq!(script.produce(2, Some(0), "b"), ["send 0 Produce v13 0:b", "send 0 ApiVersions v0"]);
+    assert_eq!(script.answer(0, api_versions()), ["ok 1 0@?"]);
+    assert_eq!(script.disconnected(0).last().unwrap(), "ok 2 0@?");
 }
 
 #[test]
