@@ -332,8 +332,8 @@ pub enum ConsumeError {
     /// The broker returned a non-retriable error.
     #[error("{0}")]
     Refused(ErrorCode),
-    /// The offset is out of range or belongs to a deleted topic of the same name, and the policy is
-    /// [`OutOfRange::Fail`](super::OutOfRange::Fail).
+    /// The offset is out of range, follows truncated records or belongs to a deleted topic of the same name, and the
+    /// policy is [`OutOfRange::Fail`](super::OutOfRange::Fail).
     #[error("offset {0} is out of range")]
     OutOfRange(Offset),
     /// The fetched records are corrupt, or a restore of the cluster has lost records before the position: see

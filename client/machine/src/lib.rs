@@ -294,8 +294,8 @@ impl Client {
         self.consumer.position_epoch(partition)
     }
 
-    /// After a [`Completion::ConsumeFailed`]: where a [`restore`] has ended the log, if the position was beyond that.
-    /// An `Assign` of a later offset fails again, unless an `Unassign` precedes it.
+    /// After a [`Completion::ConsumeFailed`]: where a [`restore`] or an unclean election has ended the log, if the
+    /// position was beyond that. After a restore, an `Assign` of a later offset fails again, unless an `Unassign` precedes it.
     pub fn restored_end(&self, partition: &TopicPartition) -> Option<Offset> {
         self.consumer.restored_end(partition)
     }

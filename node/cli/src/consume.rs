@@ -268,7 +268,8 @@ impl Consuming<'_> {
                 self.printer.out.flush()?;
                 if let Some(end) = self.session.restored_end(&partition) {
                     return Err(CliError::Failed(format!(
-                        "the cluster was restored, and {partition} has other records from offset {end} on; continue there"
+                        "the cluster was restored or had an unclean election, and {partition} has other records from \
+                         offset {end} on; continue there"
                     )));
                 }
                 return Err(CliError::consume(

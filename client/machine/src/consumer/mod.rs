@@ -5,10 +5,11 @@
 //! * A record is delivered only if it is at the partition's position, which then moves past it.
 //! * Responses for a replaced assignment are dropped, and so are those for a paused partition.
 //! * A position belongs to a topic id. In another topic of the same name it is out of range.
-//! * After a restore of the cluster, nothing is fetched from a position until the leader has confirmed it.
+//! * In a new leader epoch, nothing is fetched after records that were read until the leader has confirmed that it has
+//!   them. After a restore of the cluster, that holds for any position.
 //!
 //! Sources: KIP-227 (sessions), KIP-320 (leader epochs in fetches), KIP-98 (aborted transactions).
-//! Deliberately absent: reading from followers, looking for truncation after an unclean election.
+//! Deliberately absent: reading from followers.
 
 pub(crate) mod decode;
 mod lookup;
@@ -24,6 +25,7 @@ use highwater_wire::fetch::{FetchRequest, FetchResponse, PartitionData};
 use highwater_wire::{AnyRequest, ApiKey, ErrorCode, Isolation, Records};
 
 use self::session::{FetchSession, Want};
+use self::validation::LastRead;
 use super::answer::Answer;
 use super::boundary::{Completion, ConsumeError, Outbox, Position, TopicPartition};
 use super::config::{ClientConfig, ConsumerConfig, OutOfRange};
@@ -74,6 +76,8 @@ struct Assigned {
     /// A leader epoch in which `place` is valid.
     epoch: Option<LeaderEpoch>,
     is_validating: bool,
+    /// The last batch that was read, unless the position was moved beyond it.
+    last_read: Option<LastRead>,
     /// The retriable error of the last fetch.
     fetch_error: Option<ErrorCode>,
     /// The start, if it has a meaning in any topic, until a fetch succeeds: `topic_id` may be from outdated metadata.
@@ -91,7 +95,7 @@ struct Assigned {
 struct Interrupted {
     topic_id: Option<TopicId>,
     epoch: Option<LeaderEpoch>,
-    /// Where a restore has ended the log, if the position was beyond that.
+    /// Where a restore or an unclean election has ended the log, if the position was beyond that.
     restored_end: Option<Offset>,
 }
 
@@ -142,6 +146,7 @@ impl Consumer {
         let interrupted = self.interrupted.remove(&partition).unwrap_or_default();
         let topic_id = interrupted.topic_id.or_else(|| self.topic_id(&partition));
         let epoch = interrupted.epoch.or_else(|| self.position_epoch(&partition));
+        let last_read = self.partitions.get(&partition).and_then(|assigned| assigned.last_read);
         let is_portable = matches!(place, Place::Unknown(_) | Place::At(Offset(0)));
 
         let assignment = self.next_assignment;
@@ -152,6 +157,7 @@ impl Consumer {
             topic_id,
             epoch,
             is_validating: false,
+            last_read: last_read.filter(|read| matches!(place, Place::At(offset) if offset <= read.end)),
             fetch_error: None,
             portable_start: is_portable.then_some(place),
             failures: 0,
@@ -451,6 +457,7 @@ impl Assigned {
         *next_assignment += 1;
         self.high_watermark = None;
         self.epoch = None;
+        self.last_read = None;
         self.is_validating = false;
 
         match (self.portable_start, self.place) {
@@ -468,6 +475,7 @@ impl Assigned {
             OutOfRange::Latest => Position::Latest,
             OutOfRange::Fail => return Err(ConsumeError::OutOfRange(offset)),
         };
+        self.last_read = None;
         self.move_to(Place::Unknown(position));
         Ok(())
     }
@@ -498,6 +506,7 @@ impl Assigned {
             Records::Inline(bytes) => bytes,
             Records::Null | Records::Gap { .. } => bytes::Bytes::new(),
         };
+        self.last_read = LastRead::of(&bytes).or(self.last_read);
         let decoded = decode(bytes, from, isolation, row.aborted_transactions.as_deref().unwrap_or_default())?;
         self.move_to(Place::At(decoded.next_offset));
         if !decoded.records.is_empty() {

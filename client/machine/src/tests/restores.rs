@@ -11,6 +11,26 @@ const VALIDATION: &str = "send 0 OffsetForLeaderEpoch v4 0@32768 in 65536";
 fn fenced_by(epoch: i32) -> (Script, Vec<String>) {
     let mut script = Script::with_topic(&config(), 1);
     script.assign(0, Position::Offset(Offset(5)));
+    fence(script, epoch)
+}
+
+/// A reader that has read up to offset 5 in epoch 1, and asks the leader of epoch 2 where that epoch ends.
+fn validating(policy: OutOfRange) -> Script {
+    let mut config = config();
+    config.consumer.out_of_range = policy;
+    let mut script = Script::with_topic(&config, 1);
+    script.assign(0, Position::Offset(Offset(4)));
+
+    let records = batch(4, &["a"]);
+    let header = BatchHeader { partition_leader_epoch: 1, ..BatchHeader::parse(&records).unwrap() };
+    script.answer(0, fetched(0, 0, None, [&header.to_bytes()[..], &records[BatchHeader::LEN..]].concat().into(), 5));
+
+    let (script, lines) = fence(script, 2);
+    assert_eq!(lines, ["send 0 OffsetForLeaderEpoch v4 0@1 in 2"]);
+    script
+}
+
+fn fence(mut script: Script, epoch: i32) -> (Script, Vec<String>) {
     script.advance(200);
     script.answer(0, fetched(0, 0, Some(ErrorCode::FencedLeaderEpoch), Bytes::new(), -1));
     script.answer(0, in_epoch(epoch));
@@ -31,7 +51,7 @@ fn ends_at(end_offset: i64) -> OffsetForLeaderEpochResponse {
 }
 
 #[test]
-fn an_election_needs_no_validation() {
+fn an_election_needs_no_validation_if_nothing_was_read() {
     assert_eq!(fenced_by(2).1, ["send 0 Fetch v18 session 0/0 0@5"]);
 }
 
@@ -75,4 +95,17 @@ fn a_stored_epoch_is_validated_before_the_first_fetch() {
     let mut out = Output::default();
     script.client.operate(script.now, operations, &mut out);
     assert_eq!(script.lines(&out), [VALIDATION]);
+}
+
+#[test]
+fn a_reader_continues_where_an_unclean_election_has_truncated_the_log() {
+    assert_eq!(validating(OutOfRange::Latest).answer(0, ends_at(7)), ["send 0 Fetch v18 session 0/0 0@5"]);
+    assert_eq!(validating(OutOfRange::Latest).answer(0, ends_at(3)), ["send 0 Fetch v18 session 0/0 0@3"]);
+}
+
+#[test]
+fn without_a_reset_policy_a_truncation_is_an_error_with_its_offset() {
+    let mut script = validating(OutOfRange::Fail);
+    assert_eq!(script.answer(0, ends_at(3)), ["failed t-0 offset 5 is out of range"]);
+    assert_eq!(script.client.restored_end(&partition(0)), Some(Offset(3)));
 }

@@ -118,7 +118,9 @@ impl State {
         self.partition_mut(name).store(stored);
 
         if position < former {
-            let notice = format!("the cluster was restored, so {name} goes back from offset {former} to {end}");
+            let notice = format!(
+                "the cluster was restored or had an unclean election, so {name} goes back from offset {former} to {end}"
+            );
             log::warn!("{notice}");
             if self.settings.reset.is_none() {
                 self.notices.push_back(Err(Error::Unavailable(notice)));

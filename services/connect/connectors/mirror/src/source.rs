@@ -307,8 +307,8 @@ impl SourceTask {
         copied.open = None;
         copied.last_sync = None;
         let message = format!(
-            "the source was restored, so {partition} goes back to offset {end}. The copy keeps the later records that \
-             the source has lost."
+            "the source was restored or had an unclean election, so {partition} goes back to offset {end}. The copy \
+             keeps the later records that the source has lost."
         );
         self.warnings.raise(WarningKind::LostInput, &partition.to_string(), message);
         Some(Position::Offset(end))
