@@ -290,7 +290,10 @@ impl Replica {
                     Ok(end) => end,
                     Err(code) => return Ok(ReadOutcome::refused(code)),
                 };
-                let read = self.log.read(disk, from, end, target.bytes_max, target.at_least_one)?;
+                let read = match target.replica {
+                    Some(_) => self.log.read(disk, from, end, target.bytes_max, target.at_least_one)?,
+                    None => self.log.read_for_consumer(disk, from, end, target.bytes_max, target.at_least_one)?,
+                };
                 if target.isolation == Isolation::ReadCommitted && self.log.aborted_between(from, end).next().is_some()
                 {
                     outcome.aborted = self.log.aborted_between(from, self.log.end_of(disk, &read)?).collect();

@@ -29,6 +29,7 @@ pub mod copy;
 pub mod cut;
 mod direct;
 mod durability;
+mod empty_batches;
 mod encryption;
 mod end_file;
 mod export;

@@ -1,6 +1,7 @@
 //! Reading a log: locates batches without parsing their records.
 
 use std::io;
+use std::ops::Range;
 
 use highwater_base::ids::Offset;
 
@@ -50,12 +51,28 @@ impl Log {
         bytes_max: u64,
         at_least_one: bool,
     ) -> Result<LogRead, ReadError> {
+        self.check_range(from)?;
+        self.read_with(disk, from..end, bytes_max, at_least_one, |_, _, bytes| Ok(Some(bytes)))
+    }
+
+    pub(super) fn check_range(&self, from: Offset) -> Result<(), ReadError> {
         if from < self.start || from > self.end_offset() {
             return Err(ReadError::OutOfRange { start: self.start, end: self.end_offset() });
         }
+        Ok(())
+    }
+
+    /// Like [`Self::read`], with only those parts of each segment's bytes that `select` returns.
+    pub(super) fn read_with<Parts: IntoIterator<Item = Range<u64>>>(
+        &self,
+        disk: &dyn Disk,
+        Range { start: from, end }: Range<Offset>,
+        bytes_max: u64,
+        at_least_one: bool,
+        select: impl Fn(&dyn Disk, &Segment, Range<u64>) -> io::Result<Parts>,
+    ) -> Result<LogRead, ReadError> {
         let mut read = LogRead::default();
-        let first = self.segments.range(..=from).next_back().map_or(from, |(base, _)| *base);
-        for segment in self.segments.range(first..).map(|(_, segment)| segment) {
+        for segment in self.segments_from(from) {
             if segment.base >= end || from >= end {
                 break;
             }
@@ -64,10 +81,12 @@ impl Log {
             let taken =
                 take_from(disk, segment, begin, limit, bytes_max - read.bytes, at_least_one && read.bytes == 0)?;
             if taken > begin {
-                let slice = self.slice(disk, segment, begin, taken)?;
-                read.bytes = read.bytes.saturating_add(slice.len);
-                read.slices.push(slice);
-                read.reached = (segment.base, taken);
+                for part in select(disk, segment, begin..taken)? {
+                    let slice = self.slice(disk, segment, part.start, part.end)?;
+                    read.bytes = read.bytes.saturating_add(slice.len);
+                    read.slices.push(slice);
+                    read.reached = (segment.base, part.end);
+                }
             }
             if taken < limit || read.bytes >= bytes_max {
                 break;

@@ -504,3 +504,33 @@ proptest! {
         ops.iter().for_each(|op| world.apply(op));
     }
 }
+
+/// kafka-go panicked at two empty batches in a row, and every leader epoch leaves one.
+#[test]
+fn a_consumer_gets_an_empty_batch_only_if_no_record_follows() {
+    let mut disk = MemoryDisk::new();
+    let mut log = Log::create(&mut disk, dir(), compacted()).unwrap();
+    put(&mut log, &mut disk, &[("first", Some("1"))]);
+    for epoch in 1..30 {
+        let mut batch = BatchBuilder::new(Compression::None);
+        batch.push(&keyed(1000, "key", Some("1")));
+        let epoch = LeaderEpoch(EPOCH.0 + epoch);
+        log.append_as_leader(&mut disk, &mut Codecs::default(), epoch, &batch.build(), now(2000)).unwrap();
+    }
+    compact_all(&mut log, &mut disk, 2000);
+
+    let stored = headers(read_all(&log, &disk));
+    assert!(stored[1..20].iter().all(|batch| batch.record_count == 0));
+    let read = |from, end, bytes_max| {
+        headers(resolve(&log.read_for_consumer(&disk, Offset(from), Offset(end), bytes_max, true).unwrap()))
+    };
+
+    for from in 0..30 {
+        let mut expected = stored.clone();
+        expected.retain(|batch| batch.record_count > 0 && batch.base_offset >= from);
+        assert_eq!(read(from, 30, u64::MAX), expected, "from {from}");
+        assert_eq!(read(from, 30, 1), expected[..1], "one batch from {from}");
+    }
+    assert_eq!(read(1, 20, u64::MAX), stored[19..20]);
+    assert_eq!(read(30, 30, u64::MAX), []);
+}
