@@ -9,7 +9,7 @@ use std::io;
 
 use bytes::Bytes;
 use highwater_base::ids::{LeaderEpoch, Offset};
-use highwater_base::limits::{DECOMPRESSED_BATCH_BYTES_MAX, RECORD_ERRORS_MAX};
+use highwater_base::limits::{CLASSIC_GROUP_BYTES_MAX, DECOMPRESSED_BATCH_BYTES_MAX, RECORD_ERRORS_MAX};
 use highwater_base::time::Now;
 use highwater_wire::records::{
     BatchError, BatchHeader, Batches, Codecs, Compression, RecordSummary, TimestampType, crc32c, recompress,
@@ -102,6 +102,17 @@ pub(super) enum Origin {
     Internal,
 }
 
+impl Origin {
+    fn batch_bytes_max(self, config: &LogConfig) -> usize {
+        let configured = usize::try_from(config.max_message_bytes).unwrap_or(usize::MAX);
+        match self {
+            Self::Client => configured,
+            // A classic group is one record, with its members' subscriptions and assignments.
+            Self::Internal => configured.max(2 * CLASSIC_GROUP_BYTES_MAX),
+        }
+    }
+}
+
 /// A batch that may go into the log.
 #[derive(Debug)]
 pub(super) struct Accepted {
@@ -124,12 +135,12 @@ pub(super) fn validate(
     now: Now,
 ) -> Result<Accepted, AppendError> {
     let (header, batch) = only_batch(records)?;
-    check_size(config, batch.len())?;
+    check_size(config, origin, batch.len())?;
     verify_crc(&batch).map_err(|error| AppendError::CorruptMessage(error.to_string()))?;
     check_header(&header, origin)?;
     let codec = header.compression().map_err(|error| AppendError::UnsupportedCompressionType(error.to_string()))?;
     let max_timestamp = check_records(codecs, config, &header, &batch, now)?;
-    let batch = stored_as(codecs, config, codec, header.is_control(), batch)?;
+    let batch = stored_as(codecs, config, origin, codec, header.is_control(), batch)?;
     let mut header = BatchHeader::parse(&batch).expect("the batch was read before");
     let body = batch.slice(BatchHeader::LEN..);
     let before = header;
@@ -175,9 +186,9 @@ fn only_batch(records: &Bytes) -> Result<(BatchHeader, Bytes), AppendError> {
     }
 }
 
-fn check_size(config: &LogConfig, size: usize) -> Result<(), AppendError> {
-    if size as u64 > u64::from(config.max_message_bytes) {
-        let max = config.max_message_bytes;
+fn check_size(config: &LogConfig, origin: Origin, size: usize) -> Result<(), AppendError> {
+    let max = origin.batch_bytes_max(config);
+    if size > max {
         return Err(AppendError::MessageTooLarge(format!("the batch has {size} bytes, the topic accepts {max}")));
     }
     if size as u64 > u64::from(config.segment_bytes) {
@@ -290,6 +301,7 @@ impl Faults {
 fn stored_as(
     codecs: &mut Codecs,
     config: &LogConfig,
+    origin: Origin,
     codec: Compression,
     is_control: bool,
     batch: Bytes,
@@ -298,10 +310,10 @@ fn stored_as(
     if wanted == codec || is_control {
         return Ok(batch);
     }
-    let bytes_max = usize::try_from(config.max_message_bytes).unwrap_or(usize::MAX);
+    let bytes_max = origin.batch_bytes_max(config);
     match recompress(codecs, &batch, wanted, level, DECOMPRESSED_BATCH_BYTES_MAX, bytes_max) {
         Ok(batch) => {
-            check_size(config, batch.len())?;
+            check_size(config, origin, batch.len())?;
             Ok(batch.into())
         }
         Err(error @ BatchError::TooLarge(_)) => {

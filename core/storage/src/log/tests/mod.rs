@@ -152,3 +152,15 @@ fn a_reopened_log_is_the_same_and_reads_only_past_its_checkpoint() {
     assert!(append(&mut again, &mut disk, &produced(1, 0, 118, 2)).duplicate);
     assert!(!append(&mut again, &mut disk, &produced(1, 0, 120, 2)).duplicate);
 }
+
+/// A classic group is one record, and one of 300 members on 100 topics never formed.
+#[test]
+fn max_message_bytes_limits_clients_and_not_coordinators() {
+    let mut disk = MemoryDisk::new();
+    let mut log = Log::create(&mut disk, dir(), LogConfig { max_message_bytes: 100, ..LogConfig::default() }).unwrap();
+    let large = batch(50, 1000);
+
+    log.append_as_leader(&mut disk, &mut Codecs::default(), EPOCH, &large, now(2000)).unwrap_err();
+    log.append_internal(&mut disk, EPOCH, &large, now(2000)).unwrap();
+    assert_eq!(log.end_offset(), Offset(50));
+}
