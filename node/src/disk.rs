@@ -49,7 +49,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use highwater_core::Disk;
-use highwater_core::disk::{Block, DirEntry, LogPath, OpenMode, Pin, Space};
+use highwater_core::disk::{Block, DirEntry, Inodes, LogPath, OpenMode, Pin, Space};
 use highwater_core::ids::FileId;
 use rustix::io::Errno;
 
@@ -528,11 +528,12 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn space_of(directory: &Path) -> io::Result<Space> {
+pub(crate) fn space_of(directory: &Path) -> io::Result<Space> {
     let stat = rustix::fs::statvfs(directory)?;
     Ok(Space {
         total: stat.f_blocks.saturating_mul(stat.f_frsize),
         usable: stat.f_bavail.saturating_mul(stat.f_frsize),
+        inodes: (stat.f_files > 0).then_some(Inodes { total: stat.f_files, usable: stat.f_favail }),
     })
 }
 

@@ -127,6 +127,17 @@ pub struct Space {
     pub total: u64,
     /// What this process may still use.
     pub usable: u64,
+    /// `None` if the file system has no fixed number of them.
+    pub inodes: Option<Inodes>,
+}
+
+/// The file system's inodes. Each file and directory needs one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Inodes {
+    /// How many there are.
+    pub total: u64,
+    /// How many this process may still use.
+    pub usable: u64,
 }
 
 /// The bytes of one file. They never change while they are held, even if the file is removed or truncated.

@@ -353,6 +353,6 @@ impl Disk for MemoryDisk {
     }
 
     fn space(&self) -> io::Result<Space> {
-        Ok(Space { total: self.capacity, usable: self.capacity.saturating_sub(self.used()) })
+        Ok(Space { total: self.capacity, usable: self.capacity.saturating_sub(self.used()), inodes: None })
     }
 }

@@ -284,13 +284,20 @@ impl DiskWithReserve {
             || self.gauge.measure(self.disk.as_ref()).is_none_or(|space| space.usable >= needed - reserved);
         if fits && self.unsynced.postponed.is_empty() { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
     }
+
+    /// Like [`Self::write`], for a call that takes an inode.
+    fn create<T>(&mut self, bytes: usize, call: impl FnMut(&mut dyn Disk) -> io::Result<T>) -> io::Result<T> {
+        let created = self.write(bytes, call);
+        self.gauge.note_new_file();
+        created
+    }
 }
 
 impl Disk for DiskWithReserve {
     fn open(&mut self, path: &LogPath, mode: OpenMode) -> io::Result<FileId> {
         match mode {
             OpenMode::Existing => self.disk.open(path, mode),
-            OpenMode::New => self.write(0, |disk| disk.open(path, mode)),
+            OpenMode::New => self.create(0, |disk| disk.open(path, mode)),
         }
     }
 
@@ -335,7 +342,7 @@ impl Disk for DiskWithReserve {
     }
 
     fn create_dir(&mut self, path: &LogPath) -> io::Result<()> {
-        self.write(0, |disk| disk.create_dir(path))
+        self.create(0, |disk| disk.create_dir(path))
     }
 
     fn list(&self, dir: &LogPath) -> io::Result<Vec<DirEntry>> {
@@ -353,7 +360,7 @@ impl Disk for DiskWithReserve {
     }
 
     fn replace(&mut self, path: &LogPath, bytes: &[u8]) -> io::Result<()> {
-        self.write(bytes.len(), |disk| disk.replace(path, bytes))?;
+        self.create(bytes.len(), |disk| disk.replace(path, bytes))?;
         self.unsynced.replacements += 1;
         Ok(())
     }

@@ -3,6 +3,8 @@
 //! A broker stops taking records at a *threshold* of free space. The space below it goes to the writes that keep the
 //! cluster readable and that free space, in the order of [`Purpose`].
 //!
+//! Inodes have a threshold too. They are converted to bytes by the ratio of the two, and the scarcer resource counts.
+//!
 //! Invariant: no purpose can use up the space of a more urgent one.
 
 use std::io;
@@ -10,6 +12,9 @@ use std::io;
 use highwater_base::limits::{FREE_SPACE_BYTES_MAX, FREE_SPACE_PERCENT};
 
 use super::{Disk, Space};
+
+/// The most free inodes at which a broker stops taking records.
+const FREE_INODES_MAX: u64 = 2048;
 
 /// A broker's settings for disk space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,6 +87,27 @@ impl SpaceConfig {
     }
 }
 
+impl Space {
+    /// The bytes that one inode stands for; 0 if they do not count.
+    fn inode_bytes(self, threshold: u64) -> u64 {
+        let inode_threshold = |total: u64| (total / 100 * FREE_SPACE_PERCENT).clamp(1, FREE_INODES_MAX);
+        self.inodes.map_or(0, |inodes| threshold.div_ceil(inode_threshold(inodes.total)))
+    }
+
+    /// The usable bytes, or the equivalent of the usable inodes if that is less.
+    fn scarcer(self, threshold: u64) -> u64 {
+        let inodes = self.inodes.filter(|_| threshold > 0);
+        inodes.map_or(u64::MAX, |inodes| inodes.usable.saturating_mul(self.inode_bytes(threshold))).min(self.usable)
+    }
+}
+
+impl SpaceReport {
+    /// Whether inodes run out before bytes do.
+    pub fn is_bound_by_inodes(&self) -> bool {
+        self.space.scarcer(self.threshold) < self.space.usable
+    }
+}
+
 impl SpaceLevel {
     /// The free bytes below which a broker enters this level.
     fn entry(self, threshold: u64) -> u64 {
@@ -132,9 +158,16 @@ impl SpaceGauge {
 
     /// Asks the file system.
     pub fn measure(&mut self, disk: &dyn Disk) -> Option<Space> {
-        self.measured = disk.space().ok().filter(|space| space.total > 0);
+        let found = disk.space().ok().filter(|space| space.total > 0);
+        self.measured = found.map(|space| Space { usable: space.scarcer(self.config.threshold(space)), ..space });
         self.written_bytes = 0;
-        self.measured
+        found
+    }
+
+    /// Accounts for the inode of a new file or directory.
+    pub fn note_new_file(&mut self) {
+        let bytes = self.measured.map_or(0, |space| space.inode_bytes(self.config.threshold(space)));
+        self.written_bytes = self.written_bytes.saturating_add(bytes);
     }
 
     /// The level that follows from the last measurement.
@@ -173,7 +206,7 @@ impl SpaceGauge {
         let threshold = self.config.threshold(space);
         let next_level = if self.level == SpaceLevel::Ample { SpaceLevel::Low } else { SpaceLevel::Full };
         let bound = purpose.floor(threshold).max(next_level.entry(threshold));
-        space.usable.saturating_sub((self.written_bytes + bytes) * self.writers) < bound
+        space.usable.saturating_sub(self.written_bytes.saturating_add(bytes).saturating_mul(self.writers)) < bound
     }
 }
 
@@ -181,13 +214,23 @@ impl SpaceGauge {
 mod tests {
     use super::SpaceLevel::{Ample, Full, Low};
     use super::*;
+    use crate::disk::Inodes;
     use crate::disk::memory::MemoryDisk;
 
     #[test]
     fn the_threshold_scales_with_the_disk_up_to_a_cap() {
         let config = SpaceConfig { free_bytes_min: None, reserve_bytes: 0 };
-        let threshold = |total| config.threshold(Space { total, usable: 0 });
+        let threshold = |total| config.threshold(Space { total, usable: 0, inodes: None });
         assert_eq!([100 << 20, 1 << 40].map(threshold), [5 << 20, 1 << 30]);
+    }
+
+    #[test]
+    fn few_inodes_count_as_little_space() {
+        let level = |usable| {
+            let space = Space { total: 1 << 40, usable: 1 << 39, inodes: Some(Inodes { total: 1000, usable }) };
+            Ample.next(space.scarcer(1 << 30), 1 << 30)
+        };
+        assert_eq!([100, 99, 50, 49].map(level), [Ample, Low, Low, Full]);
     }
 
     #[test]

@@ -152,8 +152,7 @@ impl Disk for PlainDisk {
     }
 
     fn space(&self) -> io::Result<Space> {
-        let found = rustix::fs::statvfs(&self.root)?;
-        Ok(Space { total: found.f_blocks * found.f_frsize, usable: found.f_bavail * found.f_frsize })
+        crate::disk::space_of(&self.root)
     }
 }
 

@@ -408,7 +408,7 @@ impl FileSystem {
 
     pub(super) fn space(&mut self) -> io::Result<Space> {
         self.maybe_fail()?;
-        Ok(Space { total: self.capacity, usable: self.capacity.saturating_sub(self.used) })
+        Ok(Space { total: self.capacity, usable: self.capacity.saturating_sub(self.used), inodes: None })
     }
 
     pub(super) fn submit(&self, files: &[Pin], directories: &[LogPath]) -> SyncScope {
