@@ -5,6 +5,7 @@ import errno
 import multiprocessing
 import os
 import random
+import re
 import subprocess
 import sys
 import tempfile
@@ -21,6 +22,9 @@ MIB = 1 << 20
 TOPIC = "records"
 # Large enough for direct I/O.
 BULK_BYTES = 66_000
+BLOCK_BYTES = 4096
+# A batch of one such record ends with a block.
+ALIGNED_BYTES = 25 * BLOCK_BYTES - 72
 
 
 class Node(Broker):
@@ -92,9 +96,9 @@ def make_image(work: Path, kind: str = "ext4", *options: str) -> Path:
 
 
 @contextlib.contextmanager
-def mounted(work: Path, source: Path) -> Iterator[Path]:
+def mounted(work: Path, source: str | Path, *options: str) -> Iterator[Path]:
     disk = Path(tempfile.mkdtemp(dir=work))
-    run("mount", source, disk)
+    run("mount", *options, source, disk)
     try:
         yield disk
     finally:
@@ -224,6 +228,53 @@ def a_busy_disk_is_not_hung(work: Path) -> None:
         assert not node.logged("does not answer"), "the disk is taken for hung"
 
 
+def exhaust_pool(image: Path, segment: Path) -> Path:
+    """Leaves a thin volume no space for the next blocks of a segment. Returns the file that takes the space."""
+    extents = subprocess.check_output(["filefrag", "-v", f"-b{BLOCK_BYTES}", segment], text=True)
+    for first, count in re.findall(r"(\d+)\.\.\s*\d+:\s+(\d+):.*unwritten", extents):
+        run("fallocate", "-p", f"-o{int(first) * BLOCK_BYTES}", f"-l{int(count) * BLOCK_BYTES}", image)
+
+    filler = image.with_name("filler")
+    run("fallocate", f"-l{free_bytes(image.parent)}", filler)
+    return filler
+
+
+def write_through_a_full_pool(node: Node, image: Path, restarts: bool) -> None:
+    node.create_topic(1)
+    # A loop device may report a write as complete of which only the first block has found space.
+    node.produce(45, ALIGNED_BYTES)
+    filler = exhaust_pool(image, node.segments()[0])
+
+    errors: list[KafkaError | None] = []
+    value = random.randbytes(ALIGNED_BYTES)
+    producer = Producer({"bootstrap.servers": node.bootstrap, "enable.idempotence": True, "log_level": 0})
+    producer.produce(TOPIC, value, on_delivery=lambda error, _: errors.append(error))
+    assert producer.flush(5) == 1, "a record is acknowledged for which the volume has no space"
+
+    if restarts:
+        node.crash()
+    filler.unlink()
+    if restarts:
+        node.start()
+
+    assert producer.flush(FINISH_S) == 0 and errors == [None], errors
+    node.acknowledged[0, len(node.acknowledged)] = value
+    node.produce(20)
+
+
+def a_full_thin_volume_loses_no_record(work: Path) -> None:
+    for restarts in (False, True):
+        with mounted(work, "pool", "-ttmpfs", "-osize=330m") as pool:
+            image = make_image(pool, "ext4", "-Elazy_itable_init=0,lazy_journal_init=0")
+            run("fallocate", f"-l{image.stat().st_size}", image)
+            with mounted(work, image) as disk, Node(disk) as writer:
+                write_through_a_full_pool(writer, image, restarts)
+
+            # A new mount has nothing in the page cache.
+            with mounted(work, image) as disk, Node(disk) as reader:
+                assert read_topic(reader.bootstrap, TOPIC, 1) == writer.acknowledged, "other records are on the volume"
+
+
 def fast_commit_is_reported(work: Path) -> None:
     for feature, warnings in [("fast_commit", 1), ("^fast_commit", 0)]:
         with mounted(work, make_image(work, "ext4", "-O", feature)) as disk, Node(disk) as node:
@@ -239,6 +290,7 @@ CASES = [
     linked_and_open_segments_keep_their_records,
     few_descriptors_reject_and_damage_nothing,
     a_busy_disk_is_not_hung,
+    a_full_thin_volume_loses_no_record,
     fast_commit_is_reported,
 ]
 
