@@ -86,8 +86,9 @@ impl BrokerConfig {
         }
         (self.controller_quorum_nodes, self.controller_quorum_bootstrap_servers) = (nodes, servers);
 
-        // The delay lets the other voters reach a node that has lost its disk, and this list says that there are none.
-        if self.is_only_voter() && !self.settings.contains_key(FOUNDING_DELAY) {
+        // The delay lets other nodes reach one that has lost its disk. These settings say that there are none.
+        let is_alone = self.is_only_voter() && self.offsets_topic.replication_factor == 1;
+        if is_alone && !self.settings.contains_key(FOUNDING_DELAY) {
             self.controller_quorum_founding_delay = Duration::ZERO;
         }
     }
@@ -260,11 +261,13 @@ mod tests {
     }
 
     #[test]
-    fn only_a_node_that_is_its_own_only_voter_has_no_founding_delay() {
+    fn only_a_node_that_is_configured_to_be_alone_has_no_founding_delay() {
+        const UNREPLICATED: &str = "offsets.topic.replication.factor=1";
         for (settings, expected_ms) in [
-            (format!("{VOTERS}=1@a:9093"), 0),
-            (format!("{VOTERS}=1@a:9093 {FOUNDING_DELAY}=2000"), 2000),
-            (format!("{VOTERS}=1@a:9093 {SERVERS}=b:9093"), 2000),
+            (format!("{VOTERS}=1@a:9093 {UNREPLICATED}"), 0),
+            (format!("{VOTERS}=1@a:9093"), 2000),
+            (format!("{VOTERS}=1@a:9093 {UNREPLICATED} {FOUNDING_DELAY}=2000"), 2000),
+            (format!("{VOTERS}=1@a:9093 {UNREPLICATED} {SERVERS}=b:9093"), 2000),
             (format!("{VOTERS}=2@b:9093"), 2000),
             (format!("{SERVERS}=a:9093"), 2000),
             (THREE.to_owned(), 2000),

@@ -51,6 +51,8 @@ pub struct Discovery {
     is_searching: bool,
     /// Whether this node knows that its cluster has been bootstrapped.
     has_seen_cluster: bool,
+    /// The cluster of a node that has made contact, while this one has no cluster id.
+    contacted_by: Option<String>,
     /// The end of `controller.quorum.founding.delay.ms`, until it has passed.
     delay_until: Option<Instant>,
     /// Since when this node has been waiting, and when the next warning is due.
@@ -69,6 +71,7 @@ impl Discovery {
             election_timeout,
             is_searching: false,
             has_seen_cluster: false,
+            contacted_by: None,
             delay_until: Some(now + config.controller_quorum_founding_delay),
             waiting: None,
         }
@@ -113,8 +116,23 @@ impl Cluster {
 
     /// Takes over the cluster id of a member that has made contact, if there are no other nodes to ask for it.
     pub(super) fn maybe_adopt_from_contact(&mut self, cluster_id: &str) {
-        if self.cluster_id.is_empty() && self.discovery.servers.is_empty() {
+        if !self.cluster_id.is_empty() || cluster_id.is_empty() {
+            return;
+        }
+        if self.discovery.servers.is_empty() {
             self.set_cluster_id(cluster_id);
+        } else {
+            self.discovery.contacted_by = Some(cluster_id.to_owned());
+        }
+    }
+
+    /// Does the same once all listed nodes have turned out to be new: they have lost their disks, and others have not.
+    fn maybe_adopt_instead_of_bootstrap(&mut self, host: &QuorumHost) {
+        if let Some(cluster_id) = self.discovery.contacted_by.clone().filter(|_| self.cluster_id.is_empty())
+            && self.decide_bootstrap(host).is_ok_and(|configured| configured.is_empty())
+        {
+            self.set_cluster_id(&cluster_id);
+            self.discovery.has_seen_cluster = true;
         }
     }
 
@@ -156,6 +174,7 @@ impl Cluster {
         if let Some(sender) = sender {
             self.discovery.probes.maybe_send(now, &ProbeNodeRequest { sender }, out);
         }
+        self.maybe_adopt_instead_of_bootstrap(host);
         self.maybe_warn(now, host, out);
     }
 

@@ -59,7 +59,8 @@ pub(super) const KEYS: &[Key] = &[
         "The time in milliseconds that a node with an empty data directory waits before it bootstraps a new cluster, \
          if it has an inter-broker listener and either a cluster.id or a list of nodes. If the node has lost its disk \
          and the cluster still exists, the other nodes contact it during this time and it rejoins them instead. \
-         The default is 0 for a node that is the only entry of controller.quorum.voters. Highwater's own key.",
+         The default is 0 for a node that is the only entry of controller.quorum.voters and has \
+         offsets.topic.replication.factor=1. Highwater's own key.",
     )
     .read_only(),
     Key::new(
