@@ -259,6 +259,10 @@ fn log_controller(log: &Logger, event: &ControllerEvent) {
             warn!(log, "unclean election: acknowledged records may be lost"; "topic" => topic,
                 "partition" => partition.index.0, "leader" => leader.0, "leader_epoch" => leader_epoch.0);
         }
+        ControllerEvent::HandoverTimedOut { partition, topic } => {
+            warn!(log, "handover timed out: the last records that were written with acks=1 may be lost";
+                "topic" => topic, "partition" => partition.index.0);
+        }
         ControllerEvent::DataKeyAdded { topic, version } => {
             info!(log, "topic has a new data key"; "topic" => topic, "version" => version.0);
         }

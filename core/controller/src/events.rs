@@ -47,6 +47,13 @@ pub enum ControllerEvent {
         /// Its leader epoch.
         leader_epoch: LeaderEpoch,
     },
+    /// A leader was replaced without having confirmed its successor, which may lack records written with `acks=1`.
+    HandoverTimedOut {
+        /// The partition.
+        partition: PartitionId,
+        /// The topic's name.
+        topic: String,
+    },
     /// A topic's new records are encrypted with a new data key.
     DataKeyAdded {
         /// The topic's name.
@@ -180,6 +187,16 @@ fn unclean(image: &Image, record: &PartitionRecord) -> Option<ControllerEvent> {
         leader,
         leader_epoch: LeaderEpoch(record.leader_epoch),
     })
+}
+
+/// The event for a record of a timeout, if it replaces a leader that was handing over.
+pub(super) fn of_late_handover(image: &Image, record: &Record) -> Option<ControllerEvent> {
+    let Record::Partition(record) = record else { return None };
+    let partition = PartitionId { topic: record.topic_id.into(), index: PartitionIndex(record.index) };
+    let topic = image.topic_by_id(partition.topic)?;
+    let before = topic.partition(partition.index)?;
+    (before.successor.is_some() && before.leader != Some(BrokerId(record.leader)))
+        .then(|| ControllerEvent::HandoverTimedOut { partition, topic: topic.name.to_string() })
 }
 
 /// The event for a rejected registration or heartbeat.

@@ -10,6 +10,7 @@
 //! * A response waits until the log is committed up to its end at the time of the decision, in the same term.
 
 mod checked_image;
+mod elections;
 mod erasure;
 mod voters;
 
@@ -33,6 +34,7 @@ use highwater_storage::log::{Dirty, Recovery};
 use prost::Message as _;
 
 use self::checked_image::CheckedImage;
+use self::elections::PendingElections;
 pub use self::erasure::stored_data_keys;
 use self::voters::VoterChange;
 pub(super) use self::voters::{reject_add, reject_remove};
@@ -66,6 +68,7 @@ pub struct QuorumHost {
     last_leader: Option<BrokerId>,
     parked: VecDeque<Parked>,
     released: Vec<(Origin, ControllerResponse)>,
+    elections: PendingElections,
     followers: Followers,
     /// A voter change whose response is pending.
     voter_change: Option<VoterChange>,
@@ -128,6 +131,7 @@ impl QuorumHost {
             last_leader: None,
             parked: VecDeque::new(),
             released: Vec::new(),
+            elections: PendingElections::default(),
             followers: Followers::default(),
             voter_change: None,
             events: Vec::new(),
@@ -241,7 +245,7 @@ impl QuorumHost {
 
     /// The responses that are ready to send, in order.
     pub fn take_released(&mut self) -> Vec<(Origin, ControllerResponse)> {
-        std::mem::take(&mut self.released)
+        self.elections.release(std::mem::take(&mut self.released), &self.view, self.term.is_some())
     }
 
     /// The messages to send to other members. Any of them may be lost.
@@ -450,7 +454,10 @@ impl QuorumHost {
         // A decision may depend on its position: a broker's epoch is the index of its registration.
         self.machine.advance(offset(self.quorum.last_index()));
         let Decision { records, replies, soft } = self.machine.decide(now, request);
-        let events = events::of_records(self.machine.image(), &records);
+        let mut events = events::of_records(self.machine.image(), &records);
+        if matches!(request, Request::Timeout) {
+            events.extend(records.iter().filter_map(|record| events::of_late_handover(self.machine.image(), record)));
+        }
         if !records.is_empty() {
             match self.quorum.propose(disk, now, encode(&records)) {
                 Ok(index) => apply(&mut self.machine, index, &records),

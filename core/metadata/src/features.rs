@@ -41,11 +41,13 @@ pub enum CapabilityLevel {
     ShareGroups = 8,
     /// Tiered storage: an older broker stops when it reads its records.
     TieredStorage = 9,
+    /// Planned handovers: an older leader would not confirm one.
+    Handovers = 10,
 }
 
 impl CapabilityLevel {
     /// The level of this version.
-    pub const OWN: Self = Self::TieredStorage;
+    pub const OWN: Self = Self::Handovers;
 
     /// Its number on the wire and in the metadata.
     pub fn code(self) -> i8 {
@@ -64,7 +66,8 @@ impl CapabilityLevel {
             6 => Self::Audit,
             7 => Self::SyncReports,
             8 => Self::ShareGroups,
-            9.. => Self::OWN,
+            9 => Self::TieredStorage,
+            10.. => Self::OWN,
         }
     }
 }
@@ -97,6 +100,11 @@ pub fn protects_audit_topic(image: &Image) -> bool {
 /// Whether every broker supports [`CapabilityLevel::TieredStorage`].
 pub fn has_tiered_storage(image: &Image) -> bool {
     image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::TieredStorage)
+}
+
+/// Whether every broker supports [`CapabilityLevel::Handovers`].
+pub fn has_handovers(image: &Image) -> bool {
+    image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::Handovers)
 }
 
 /// Whether share groups are served.

@@ -256,6 +256,12 @@ pub struct PartitionRecord {
     /// The logs that replicas have reported since the partition lost its leader.
     #[prost(message, repeated, tag = "16")]
     pub reported_logs: Vec<ReportedLogRecord>,
+    /// The ISR member that the leader is to hand over to.
+    #[prost(int32, optional, tag = "17")]
+    pub successor: Option<i32>,
+    /// Whether an operator has chosen these replicas although the racks allow a more even spread.
+    #[prost(bool, tag = "18")]
+    pub ignores_racks: bool,
 }
 
 /// A replica's log, as reported for an election.

@@ -63,6 +63,8 @@ fn state(image: &Image, broker: BrokerId, topic: &Topic, id: PartitionId, partit
         isr_min: partition.isr_min,
         is_recovering: partition.is_recovering,
         is_cached: partition.is_cached,
+        elects_outside_isr: !partition.elr.is_empty() || topic.config.unclean_leader_election_enable,
+        has_successor: partition.successor.is_some(),
         counting: match topic.config.flush {
             Flush::Sync => Counting::Synced,
             Flush::PageCache => Counting::Written,

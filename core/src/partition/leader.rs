@@ -12,7 +12,7 @@
 //! Deliberately absent: truncation (a leader never truncates, see `follower`).
 
 mod commit_lag;
-pub(super) mod full_disk;
+pub(super) mod handover;
 mod isr;
 mod last_error;
 mod leadership_check;
@@ -177,9 +177,13 @@ impl Leader {
         let epoch = self.state().leader_epoch;
         let appended = self.replica.log.append_as_leader(disk, codecs, epoch, batch, now)?;
         self.replica.bytes_since_checkpoint += batch.len() as u64;
-        if acks != Acks::All && !appended.duplicate {
+
+        // A successor would never catch up if it also had to have what arrives with `acks=0` meanwhile.
+        if acks != Acks::All && !self.is_handing_over() {
             self.leader_acked_end = self.replica.log.end_offset();
-            self.commit_lag.note_append(now.mono, batch.len() as u64, self.leader_acked_end);
+        }
+        if acks != Acks::All && !appended.duplicate {
+            self.commit_lag.note_append(now.mono, batch.len() as u64, self.replica.log.end_offset());
         }
         Ok(self.accept(now.mono, appended, acks, caller))
     }

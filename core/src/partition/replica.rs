@@ -51,6 +51,10 @@ pub struct PartitionState {
     pub is_recovering: bool,
     /// Whether committed data may still be only in page caches, from before the topic switched to fsync.
     pub is_cached: bool,
+    /// Whether a replica outside the ISR may be elected: from the ELR, or uncleanly.
+    pub elects_outside_isr: bool,
+    /// Whether the controller waits for the leader to hand over.
+    pub has_successor: bool,
     /// When bytes count towards the high watermark.
     pub counting: Counting,
     /// The sides on which replication to out-of-sync replicas is throttled.

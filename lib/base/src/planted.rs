@@ -454,6 +454,16 @@ bugs! {
     EnvelopeBeforeMetadata = "envelope-before-metadata",
     /// A controller whose own broker is unregistered names an outdated image in its responses.
     EnvelopeNamesStaleImage = "envelope-names-stale-image",
+    /// An unknown producer's batch is appended although an earlier one was rejected.
+    FirstBatchOvertaken = "first-batch-overtaken",
+    /// Voters are chosen without regard to their racks.
+    VotersIgnoreRacks = "voters-ignore-racks",
+    /// A drain moves a replica into a rack that has one already.
+    DrainIgnoresRacks = "drain-ignores-racks",
+    /// A leader that reaches neither the controller nor its followers goes on acknowledging.
+    IsolatedLeaderServes = "isolated-leader-serves",
+    /// A planned change of leader does not wait until the successor has the acknowledged records.
+    HandoverSkipped = "handover-skipped",
     /// A replica whose log does not reach the end of the bucket serves consumers.
     TierReadBehindBucket = "tier-read-behind-bucket",
     /// A new leader sets its high watermark to a log start offset inside a batch.

@@ -7,7 +7,7 @@ use highwater_base::ids::BrokerId;
 use highwater_client::Session;
 use highwater_client_machine::{Target, admin};
 use highwater_terminal::table::print_line;
-use highwater_wire::{DrainBrokerRequest, RevokeNodeRequest, UnregisterBrokerRequest};
+use highwater_wire::{DrainBrokerRequest, ErrorCode, RevokeNodeRequest, UnregisterBrokerRequest};
 use serde::Serialize;
 
 use super::broker_config;
@@ -19,6 +19,11 @@ use super::quorum;
 /// Interval between two checks of a drain's progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
+const LIST_TIMEOUT_MS: i32 = 5000;
+
+/// An active controller that has stopped counts as running until its successor has fenced it.
+const FORGET_RETRIES_MAX: usize = 6;
+
 /// Configure, drain and unregister brokers.
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -27,7 +32,8 @@ pub enum Command {
     /// Reassign all partitions away from a broker: leadership at once, replicas a few at a time.
     ///
     /// Prints progress until no replica is left. Interrupting the command does not stop or undo the drain. A replica
-    /// for which no other broker is available stays until one is.
+    /// for which no other broker is available stays until one is. So does a replica whose rack has only brokers that are
+    /// down: start one of them, or drain those too.
     Drain {
         /// The broker's node.id.
         broker: i32,
@@ -83,8 +89,11 @@ async fn drain(options: &ClientOptions, broker: i32, undo: bool, no_wait: bool) 
         return Ok(());
     }
     let mut shown = None;
+    let mut idle_polls = 0;
     loop {
-        let remaining = count_remaining(&mut session, broker).await?;
+        // The controller starts every reassignment that it can. A broker's metadata may lag behind the end of the last.
+        idle_polls = if is_idle(&mut session).await { idle_polls + 1 } else { 0 };
+        let remaining = count_remaining(&mut session, broker, idle_polls > 1).await?;
         if shown != Some(remaining) {
             show(options, remaining)?;
             shown = Some(remaining);
@@ -96,7 +105,13 @@ async fn drain(options: &ClientOptions, broker: i32, undo: bool, no_wait: bool) 
     }
 }
 
-async fn count_remaining(session: &mut Session, broker: i32) -> Result<Remaining, CliError> {
+/// Whether no reassignment is in progress.
+async fn is_idle(session: &mut Session) -> bool {
+    let moving = session.call(Target::Any, admin::partitions::list_reassignments(None, LIST_TIMEOUT_MS)).await;
+    moving.is_ok_and(|moving| moving.error_code == 0 && moving.topics.is_empty())
+}
+
+async fn count_remaining(session: &mut Session, broker: i32, is_idle: bool) -> Result<Remaining, CliError> {
     let request = admin::topics::describe_all();
     let metadata = session.call(Target::Any, request).await?;
     let mut remaining = Remaining { broker, replicas: 0, leaders: 0, stuck: 0 };
@@ -105,7 +120,7 @@ async fn count_remaining(session: &mut Session, broker: i32) -> Result<Remaining
         let is_replica = partition.replica_nodes.contains(&broker);
         remaining.replicas += usize::from(is_replica);
         remaining.leaders += usize::from(partition.leader_id == broker);
-        remaining.stuck += usize::from(is_replica && partition.replica_nodes.len() > others);
+        remaining.stuck += usize::from(is_replica && (is_idle || partition.replica_nodes.len() > others));
     }
     Ok(remaining)
 }
@@ -121,7 +136,7 @@ fn show(options: &ClientOptions, remaining: Remaining) -> Result<(), CliError> {
         (_, 0) => format!("Broker {broker}: {replicas} replicas left, {leaders} of them leaders"),
         _ => format!(
             "Broker {broker}: {replicas} replicas left, {leaders} of them leaders; {stuck} cannot be reassigned \
-             until another broker is available"
+             until another broker is available that keeps their spread over the racks"
         ),
     };
     print_line(&text)?;
@@ -129,13 +144,19 @@ fn show(options: &ClientOptions, remaining: Remaining) -> Result<(), CliError> {
 }
 
 async fn forget(options: &ClientOptions, broker: i32) -> Result<(), CliError> {
-    let request = UnregisterBrokerRequest { broker_id: broker };
-    let response = options.session().call(Target::Any, request).await?;
-    match error_of(response.error_code) {
-        None => Ok(()),
-        Some(code) => {
-            Err(CliError::rejected(&format!("unregister broker {broker}"), code, response.error_message.as_deref()))
+    let mut session = options.session();
+    let mut retries = 0;
+    loop {
+        let response = session.call(Target::Any, UnregisterBrokerRequest { broker_id: broker }).await?;
+        match error_of(response.error_code) {
+            None => return Ok(()),
+            Some(ErrorCode::InvalidRequest | ErrorCode::NotController) if retries < FORGET_RETRIES_MAX => retries += 1,
+            Some(code) => {
+                let what = format!("unregister broker {broker}");
+                return Err(CliError::rejected(&what, code, response.error_message.as_deref()));
+            }
         }
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -131,6 +131,9 @@ fn of_controller(event: &ControllerEvent) -> String {
         ControllerEvent::UncleanLeaderElected { topic, partition: id, leader, .. } => {
             format!("elects broker {leader} for {} in an unclean election", partition(topic, id.index.0))
         }
+        ControllerEvent::HandoverTimedOut { topic, partition: id } => {
+            format!("stops waiting for the handover of {}", partition(topic, id.index.0))
+        }
         ControllerEvent::DataKeyAdded { topic, version } => format!("gives {topic} the data key {version}"),
         ControllerEvent::DataKeysRetired { topic, .. } => format!("retires the keys of {topic}"),
         ControllerEvent::MasterKeyChanged { .. } => "rewraps all data keys with a new master key".to_owned(),

@@ -13,10 +13,10 @@ use highwater_wire::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatRe
 use highwater_wire::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
 use super::draft::Draft;
-use super::features;
 use super::liveness::{Liveness, Soft, deadline, suspect_deadline};
 use super::roster;
 use super::transition::transition_all;
+use super::{features, handover};
 use crate::error::ApiError;
 
 /// Decides a heartbeat. A broker that has caught up with its registration is unfenced. A broker in controlled shutdown
@@ -38,12 +38,18 @@ pub(super) fn decide_heartbeat(
         apply_change(draft, BrokerChangeRecord { broker_id: id.0, is_disk_full, ..Default::default() });
     }
     change(draft, &before, is_caught_up, request);
+    if !request.offline_log_dirs.is_empty() {
+        handover::skip(draft, id);
+    }
     features::note_upgraded(draft, id, CapabilityLevel::from_code(request.knowledge.into()));
     let broker = draft.image().broker(id).expect("a heartbeat does not remove its broker");
     let contact =
         Soft::Heartbeat { broker: id, epoch: broker.epoch, deadline: deadline(draft.image(), now), metadata_offset };
-    let may_go = broker.stopping_since.is_none_or(|since| liveness.have_all_reached(draft.image(), since, id))
-        || planted::is(Bug::GoesBeforeOthersKnow);
+    let is_replaced = |since| {
+        liveness.have_all_reached(draft.image(), since, id)
+            && ![draft.before(), draft.image()].iter().any(|image| handover::is_pending(image, id))
+    };
+    let may_go = broker.stopping_since.is_none_or(is_replaced) || planted::is(Bug::GoesBeforeOthersKnow);
     let response = BrokerHeartbeatResponse {
         is_caught_up,
         is_fenced: broker.is_fenced,

@@ -33,6 +33,10 @@ impl Draft {
         self.before.offset().advanced(1)
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.records.is_empty()
+    }
+
     /// Adds a record to the decision.
     pub fn push(&mut self, record: Record) {
         let offset = self.offset();

@@ -1,10 +1,11 @@
 //! Draining brokers.
 //!
-//! Leadership moves immediately where another replica can lead. Replicas are reassigned a few at a time, to the brokers
-//! that hold the fewest. A replica stays until some other broker can take it.
+//! Leadership is handed over where another replica can lead. Replicas are reassigned a few at a time, to the brokers
+//! that hold the fewest. A replica stays until a broker can take it that keeps the spread over the racks even.
 
 use highwater_base::ids::BrokerId;
 use highwater_base::limits::MOVED_PARTITIONS_MAX;
+use highwater_base::planted::{self, Bug};
 use highwater_metadata::record::{BrokerChangeRecord, Record};
 use highwater_metadata::{Image, Partition};
 use highwater_wire::ErrorCode;
@@ -74,12 +75,12 @@ fn target(image: &Image, partition: &Partition, drained: &[BrokerId], load: &Loa
         return None;
     }
     let mut target = partition.replicas.clone();
-    for at in 0..target.len() {
-        if drained.contains(&target[at])
-            && let Some(replacement) = replacement(image, &target, load)
-        {
-            target[at] = replacement;
-        }
+    let stays = |replica: &BrokerId| !drained.contains(replica) || planted::is(Bug::DrainIgnoresRacks);
+    let mut staying: Vec<_> = target.iter().copied().filter(stays).collect();
+    for replica in target.iter_mut().filter(|replica| drained.contains(replica)) {
+        let Some(replacement) = replacement(image, &staying, load) else { break };
+        *replica = replacement;
+        staying.push(replacement);
     }
     (target != partition.replicas).then_some(target)
 }

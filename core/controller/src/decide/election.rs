@@ -87,7 +87,9 @@ fn elect(draft: &mut Draft, name: &str, index: i32, election: Election) -> Resul
     let after = Transition::new(image, topic, before).electing(election).finish();
     let after = after.unwrap_or_else(|| before.clone());
     let result = match election {
-        Election::Preferred if !has_preferred_leader(&after) => Err(ErrorCode::PreferredLeaderNotAvailable.into()),
+        Election::Preferred if after.successor.or(after.leader) != after.replicas.first().copied() => {
+            Err(ErrorCode::PreferredLeaderNotAvailable.into())
+        }
         Election::Unclean | Election::Keep | Election::Successor(_) if after.leader.is_none() => {
             Err(ErrorCode::EligibleLeadersNotAvailable.into())
         }

@@ -1,18 +1,19 @@
-//! Raises the replication factor of the coordinators' topics, `_schemas` and the audit topic as brokers join.
+//! Raises the replication factor of the coordinators' topics, `_schemas` and the audit topic as brokers join, and
+//! spreads them over the racks of those brokers.
 //!
 //! Each of these topics is created on first use, possibly long before the second broker starts.
 //! The topics of a restored cluster grow in the same way, back to the factors that they had.
 
-use highwater_base::ids::TopicId;
+use highwater_base::ids::{BrokerId, TopicId};
 use highwater_base::limits::MOVED_PARTITIONS_MAX;
 use highwater_metadata::config::SCHEMAS_TOPIC;
 use highwater_metadata::record::Record;
 use highwater_metadata::remote::ReplicationGoal;
-use highwater_metadata::{Image, coordinator_topics};
+use highwater_metadata::{Image, Partition, coordinator_topics};
 use highwater_security::acl::reserved::AUDIT_TOPIC;
 
 use super::draft::Draft;
-use super::placement::{Load, replacement};
+use super::placement::{Load, addition, is_uneven, more_even};
 use super::reassignment::towards;
 use super::transition::Transition;
 
@@ -66,10 +67,16 @@ fn grow(draft: &mut Draft, topic: &str, wanted: usize) {
     let image = draft.image();
     let Some(topic) = image.topic(topic) else { return };
     let usable = usable_brokers(image);
-    let is_short = |count: usize| count < wanted.min(usable);
-    if !topic.partitions().any(|(_, partition)| is_short(partition.replicas.len())) {
+    let is_short = |partition: &Partition| partition.replicas.len() < wanted.min(usable);
+    // Most decisions are heartbeats, which change nothing.
+    let may_spread = !draft.is_empty() && has_racks(image);
+    let is_due = |partition: &Partition| {
+        is_short(partition) || may_spread && !partition.ignores_racks && is_uneven(image, &partition.replicas)
+    };
+    if !topic.partitions().any(|(_, partition)| is_due(partition)) {
         return;
     }
+
     let reassigning = topic.partitions().filter(|(_, partition)| partition.is_reassigning()).count();
     let mut load = Load::of(image);
     let mut begun = Vec::new();
@@ -77,21 +84,35 @@ fn grow(draft: &mut Draft, topic: &str, wanted: usize) {
         if reassigning + begun.len() >= MOVED_PARTITIONS_MAX {
             break;
         }
-        let mut target = partition.replicas.clone();
-        if partition.is_reassigning() || partition.leader.is_none() || !is_short(target.len()) {
+        if partition.is_reassigning() || partition.leader.is_none() || !is_due(partition) {
             continue;
         }
-        while target.len() < wanted
-            && let Some(another) = replacement(image, &target, &load)
-        {
-            target.push(another);
-        }
-        load.prefer_idle(&mut target);
+
+        let target = match is_short(partition) {
+            true => Some(grown(image, partition, wanted, &load)),
+            false => more_even(image, &partition.replicas, &load),
+        };
+        let Some(target) = target else { continue };
         load.add(&target);
         let Ok(transition) = towards(Transition::new(image, topic, partition), target) else { continue };
         begun.extend(transition.finish().map(|after| Record::Partition(after.to_record(topic.id, index))));
     }
     begun.into_iter().for_each(|record| draft.push(record));
+}
+
+fn grown(image: &Image, partition: &Partition, wanted: usize, load: &Load) -> Vec<BrokerId> {
+    let mut target = partition.replicas.clone();
+    while target.len() < wanted
+        && let Some(another) = addition(image, &target, load)
+    {
+        target.push(another);
+    }
+    load.prefer_idle(&mut target);
+    target
+}
+
+fn has_racks(image: &Image) -> bool {
+    image.brokers().any(|broker| broker.rack.is_some())
 }
 
 fn usable_brokers(image: &Image) -> usize {

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_base::ids::{BrokerId, Offset};
+use highwater_base::ids::{BrokerId, Offset, PartitionId};
 use highwater_base::planted::{self, Bug};
 use highwater_base::time::{Instant, Reason};
 use highwater_metadata::Image;
+
+use super::handover::Handovers;
 
 /// The controller's soft state about brokers.
 #[derive(Clone, Debug, Default)]
@@ -14,6 +16,7 @@ pub(super) struct Liveness {
     last_contact: BTreeMap<BrokerId, LastContact>,
     /// When the next preferred leader election is due.
     balance_at: Option<Instant>,
+    pub handovers: Handovers,
 }
 
 /// The last heartbeat of a broker.
@@ -57,6 +60,8 @@ pub enum Soft {
         /// The latest time at which its session expires.
         deadline: Instant,
     },
+    /// Handovers have begun with these deadlines, or have ended.
+    Handovers(Vec<(PartitionId, Option<Instant>)>),
     /// A preferred leader election has run.
     Balanced {
         /// When the next one is due.
@@ -84,6 +89,7 @@ impl Liveness {
                     last_contact.deadline = last_contact.deadline.min(deadline);
                 }
             }
+            Soft::Handovers(changes) => self.handovers.absorb(changes),
             Soft::Balanced { next } => self.balance_at = next,
         }
     }
@@ -108,7 +114,11 @@ impl Liveness {
         let silence = self.watched(image).map(|(_, last_contact)| (last_contact.deadline, "a broker's session")).min();
         // A single broker already leads all that it can.
         let balance = self.balance_at.filter(|_| image.brokers().nth(1).is_some());
-        silence.into_iter().chain(balance.map(|at| (at, "balance of leaders"))).min()
+        silence
+            .into_iter()
+            .chain(balance.map(|at| (at, "balance of leaders")))
+            .chain(self.handovers.poll_timeout())
+            .min()
     }
 
     /// Whether all active brokers other than `except` have reached `offset`.

@@ -9,6 +9,7 @@ mod drain;
 mod election;
 mod features;
 mod growth;
+mod handover;
 mod isr;
 mod keys;
 mod liveness;
@@ -139,6 +140,7 @@ impl StateMachine for Controller {
             }
             Request::BeginTerm { last_active } => {
                 soft.push(liveness::begin_term(&self.image, now));
+                soft.push(handover::begin_term(&self.image, now));
                 soft.extend(last_active.map(|broker| brokers::suspect(&draft, now, broker)));
             }
             Request::ConnectionLost { broker, is_refused: false } => soft.push(brokers::suspect(&draft, now, *broker)),
@@ -158,6 +160,7 @@ impl StateMachine for Controller {
         audit_topic::advance(&mut draft);
         growth::advance(&mut draft);
         keys::advance(&mut draft);
+        soft.extend(handover::advance(&mut draft, now));
         Decision { records: draft.into_records(), replies, soft }
     }
 
@@ -192,6 +195,7 @@ impl StateMachine for Controller {
 impl Controller {
     fn decide_timeout(&self, draft: &mut Draft, now: Instant) -> Option<Soft> {
         brokers::decide_fencing(draft, &self.liveness.silent(&self.image, now));
+        self.liveness.handovers.decide_timeout(draft, now);
         if !self.liveness.is_balance_due(now) {
             return None;
         }

@@ -60,7 +60,7 @@ fn add_partitions(
         Some(assignments) => assign_manually(image, assignments, added, factor)?,
     };
     for (index, replicas) in assigned.into_iter().enumerate() {
-        push_partition(draft, id, count + index, replicas);
+        push_partition(draft, id, count + index, replicas, wanted.assignments.is_some());
     }
     Ok(())
 }

@@ -1,8 +1,8 @@
 //! Replica placement.
 //!
-//! As in Kafka, the following holds for brokers that are not fenced, shutting down or drained. Other brokers are used
-//! only if there are too few of those.
-//! * A partition's replicas are spread as evenly as possible over all racks. Brokers without a rack count as one rack.
+//! * A partition's replicas are spread as evenly as possible over the racks that have a broker which is not drained.
+//!   Brokers without a rack count as one rack. An outage does not change that, unless too few replicas would be running.
+//! * Within that spread, brokers that are fenced, shutting down, full or drained are used last.
 //! * A topic's leaders, and then its replicas, are spread evenly over the brokers. Any remainder is balanced across
 //!   topics.
 
@@ -109,14 +109,22 @@ pub(super) fn place(
 }
 
 fn place_one(image: &Image, brokers: &[&Broker], factor: usize, topic: &Load, everywhere: &Load) -> Vec<BrokerId> {
+    // As many as the default min.insync.replicas needs.
+    let running_min = factor.div_ceil(2);
     let mut replicas = Vec::new();
     while replicas.len() < factor {
         let is_leader = replicas.is_empty();
+        let is_needed_now = replicas.len() < running_min;
+        let fewest = fewest_in_rack(image, &replicas).unwrap_or(0);
         let best = brokers.iter().filter(|broker| !replicas.contains(&broker.id)).min_by_key(|broker| {
             let id = broker.id;
             let leaders = if is_leader { (topic.leaders(id), everywhere.leaders(id)) } else { (0, 0) };
+            let penalty = placement_penalty(image, broker);
             (
-                placement_penalty(image, broker),
+                if is_needed_now { penalty } else { 0 },
+                // A drained broker does not count as a better spread.
+                in_rack(image, broker, &replicas).max(fewest),
+                penalty,
                 in_rack(image, broker, &replicas),
                 leaders.0,
                 topic.replicas(id),
@@ -129,11 +137,43 @@ fn place_one(image: &Image, brokers: &[&Broker], factor: usize, topic: &Load, ev
     replicas
 }
 
-/// The broker to take over a replica; `None` if every candidate already has one.
-pub(super) fn replacement(image: &Image, staying: &[BrokerId], load: &Load) -> Option<BrokerId> {
+/// The best running broker for another replica; `None` if every candidate already has one.
+pub(super) fn addition(image: &Image, staying: &[BrokerId], load: &Load) -> Option<BrokerId> {
     let free = image.brokers().filter(|broker| placement_penalty(image, broker) == 0 && !staying.contains(&broker.id));
     let best = free.min_by_key(|broker| (in_rack(image, broker, staying), load.replicas(broker.id), broker.id));
     best.map(|broker| broker.id)
+}
+
+/// Like [`addition`], but `None` while a broker that is down or full would give a more even spread.
+pub(super) fn replacement(image: &Image, staying: &[BrokerId], load: &Load) -> Option<BrokerId> {
+    let best = image.broker(addition(image, staying, load)?)?;
+    (Some(in_rack(image, best, staying)) == fewest_in_rack(image, staying)).then_some(best.id)
+}
+
+/// Whether the racks allow a more even spread of these replicas.
+pub(super) fn is_uneven(image: &Image, replicas: &[BrokerId]) -> bool {
+    surplus(image, replicas).next().is_some()
+}
+
+/// The replicas with one of them moved to a rack that has fewer, if a running broker can take it.
+pub(super) fn more_even(image: &Image, replicas: &[BrokerId], load: &Load) -> Option<Vec<BrokerId>> {
+    let leaving = surplus(image, replicas).max_by_key(|broker| load.replicas(*broker))?;
+    let joining = replacement(image, replicas, load)?;
+    Some(replicas.iter().map(|replica| if *replica == leaving { joining } else { *replica }).collect())
+}
+
+/// The replicas whose racks have at least two more than a rack that could take one.
+fn surplus(image: &Image, replicas: &[BrokerId]) -> impl Iterator<Item = BrokerId> {
+    let fewest = fewest_in_rack(image, replicas);
+    let is_crowded =
+        move |broker: &&Broker| fewest.is_some_and(|fewest| in_rack(image, broker, replicas) >= fewest + 2);
+    replicas.iter().filter_map(|replica| image.broker(*replica)).filter(is_crowded).map(|broker| broker.id)
+}
+
+/// The lowest number of these replicas in a rack that could take another, now or after an outage.
+fn fewest_in_rack(image: &Image, replicas: &[BrokerId]) -> Option<usize> {
+    let free = image.brokers().filter(|broker| !broker.is_drained && !replicas.contains(&broker.id));
+    free.map(|broker| in_rack(image, broker, replicas)).min()
 }
 
 /// A broker's rank for new replicas. Lower is better.

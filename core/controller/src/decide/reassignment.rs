@@ -2,7 +2,7 @@
 //!
 //! During a reassignment a partition has both its new replicas, listed first, and its old ones. The old ones are
 //! removed when the new ones are in sync (see `transition`). A reassignment can be replaced or cancelled: replicas that
-//! only the earlier one was adding are then removed immediately.
+//! only the earlier one was adding are then removed immediately, a leader after its handover.
 //!
 //! Sources: KIP-455, KIP-860.
 
@@ -100,7 +100,7 @@ fn alter(draft: &mut Draft, name: &str, wanted: &ReassignablePartition, may_resi
         return Err(ApiError::new(ErrorCode::InvalidReplicationFactor, message));
     }
     let shrunk = (target.len() < partition.replicas_after().count()).then_some(topic.id);
-    let after = towards(Transition::new(image, topic, partition), target)?.finish();
+    let after = towards(Transition::new(image, topic, partition), target)?.assigned_manually().finish();
     if let Some(record) = after.map(|after| after.to_record(topic.id, index)) {
         draft.push(Record::Partition(record));
     }

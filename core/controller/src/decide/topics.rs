@@ -6,7 +6,7 @@ use highwater_base::ids::{BrokerId, PartitionIndex, TopicId};
 use highwater_base::limits::{CREATED_PARTITIONS_MAX, TOPIC_NAME_BYTES_MAX};
 use highwater_metadata::METADATA_TOPIC;
 use highwater_metadata::config::{Configs, ENCRYPTION, check_topic_configs, check_topic_value, describe};
-use highwater_metadata::record::{ConfigOwner, ConfigRecord, Record, RemoveTopicRecord, TopicRecord};
+use highwater_metadata::record::{ConfigOwner, ConfigRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
 use highwater_metadata::{Image, Topic};
 use highwater_security::encryption::Seed;
 use highwater_wire::create_topics::{
@@ -18,7 +18,7 @@ use highwater_wire::delete_topics::{
 use highwater_wire::{ErrorCode, Uuid};
 
 use super::draft::Draft;
-use super::placement::{check_new_assignment, default_replication_factor, place};
+use super::placement::{check_new_assignment, default_replication_factor, is_uneven, place};
 use super::transition::first_state;
 use super::{audit_topic, keys, schemas_topic};
 use crate::error::ApiError;
@@ -143,10 +143,11 @@ pub(super) fn named_twice<T: Ord + Copy>(values: impl Iterator<Item = T>) -> BTr
 }
 
 /// Adds a partition that did not exist before.
-pub(super) fn push_partition(draft: &mut Draft, id: TopicId, index: usize, replicas: Vec<BrokerId>) {
+pub(super) fn push_partition(draft: &mut Draft, id: TopicId, index: usize, replicas: Vec<BrokerId>, is_manual: bool) {
     let index = PartitionIndex(i32::try_from(index).expect("CREATED_PARTITIONS_MAX is far below 2^31"));
     let topic = draft.image().topic_by_id(id).expect("a topic comes before its partitions");
-    let record = first_state(draft.image(), topic, index, replicas);
+    let ignores_racks = is_manual && is_uneven(draft.image(), &replicas);
+    let record = PartitionRecord { ignores_racks, ..first_state(draft.image(), topic, index, replicas) };
     draft.push(Record::Partition(record));
 }
 
@@ -201,7 +202,7 @@ fn create_topic(
     }
     let replication_factor = assignments.first().map_or(0, Vec::len);
     for (index, replicas) in assignments.into_iter().enumerate() {
-        push_partition(draft, id, index, replicas);
+        push_partition(draft, id, index, replicas, !topic.assignments.is_empty());
     }
     let topic = draft.image().topic_by_id(id).expect("the topic was just created");
     Ok(created(draft.image(), topic, replication_factor))

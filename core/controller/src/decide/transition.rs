@@ -4,6 +4,7 @@
 //! Invariants of the state after every transition:
 //! * No fenced broker is in the ISR. A broker in controlled shutdown or with a full disk stays only if the ISR would
 //!   be below its minimum without such brokers. A full leader also stays until it names a successor.
+//! * A leader that is running stays until it confirms its successor or the time for that is up (`handover`).
 //! * A reassignment is complete once enough of its target replicas, including all added ones, are in sync.
 //! * A replica that leaves an ISR which is then below its minimum joins the ELR, unless it has lost data (KIP-966): the
 //!   high watermark cannot advance without it.
@@ -21,10 +22,10 @@ use std::cmp::Reverse;
 use highwater_base::ids::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionId, PartitionIndex, TopicId};
 use highwater_base::planted::{self, Bug};
 use highwater_metadata::record::{PartitionRecord, Record};
-use highwater_metadata::{Image, Partition, ReportedLog, Topic};
+use highwater_metadata::{Image, Partition, ReportedLog, Topic, features};
 
 use super::draft::Draft;
-use super::placement::SAFE_REPLICATION_FACTOR;
+use super::placement::{SAFE_REPLICATION_FACTOR, is_uneven};
 
 /// The election policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +41,7 @@ pub(super) enum Election {
 }
 
 /// A change of one partition, under construction.
+#[derive(Clone)]
 pub(super) struct Transition<'a> {
     image: &'a Image,
     topic: &'a Topic,
@@ -50,12 +52,14 @@ pub(super) struct Transition<'a> {
     is_new_term: bool,
     /// Whether the leader waits for a new partition epoch, even if the member that it proposes is left out.
     is_expansion: bool,
+    /// Whether a planned change of leader waits for the leader's confirmation.
+    may_wait: bool,
 }
 
 impl<'a> Transition<'a> {
     /// A transition without changes.
     pub fn new(image: &'a Image, topic: &'a Topic, before: &'a Partition) -> Self {
-        let after = before.clone();
+        let after = Partition { successor: None, ..before.clone() };
         Self {
             image,
             topic,
@@ -65,6 +69,7 @@ impl<'a> Transition<'a> {
             lost: None,
             is_new_term: false,
             is_expansion: false,
+            may_wait: true,
         }
     }
 
@@ -90,10 +95,23 @@ impl<'a> Transition<'a> {
 
     /// Sets the replicas, and which of them are being added and removed.
     pub fn with_replicas(mut self, replicas: Vec<BrokerId>, adding: Vec<BrokerId>, removing: Vec<BrokerId>) -> Self {
-        self.after.isr.retain(|member| replicas.contains(member));
         self.after.replicas = replicas;
         self.after.adding = adding;
         self.after.removing = removing;
+
+        // A leader that an earlier reassignment has added belongs to neither assignment, but must hand over first.
+        if let Some(leader) = self.before.leader.filter(|leader| !self.after.replicas.contains(leader)) {
+            for list in [&mut self.after.replicas, &mut self.after.adding, &mut self.after.removing] {
+                list.push(leader);
+            }
+        }
+        self.after.isr.retain(|member| self.after.replicas.contains(member));
+        self
+    }
+
+    /// Marks the target replicas as an operator's choice.
+    pub fn assigned_manually(mut self) -> Self {
+        self.after.ignores_racks = is_uneven(self.image, &self.after.replicas_after().collect::<Vec<_>>());
         self
     }
 
@@ -147,8 +165,15 @@ impl<'a> Transition<'a> {
         self
     }
 
+    /// Ends a handover without the leader's confirmation. A leader that must go is replaced, and any other stays.
+    pub fn without_handover(mut self) -> Self {
+        self.may_wait = false;
+        self
+    }
+
     /// The resulting state; `None` if nothing changes.
     pub fn finish(mut self) -> Option<Partition> {
+        self.after.successor = self.planned_successor();
         self.retire();
         self.maybe_complete();
         self.after.isr_min = minimum(self.image, self.topic, &self.after);
@@ -176,16 +201,51 @@ impl<'a> Transition<'a> {
         Some(self.after)
     }
 
+    /// The member that would replace a leader which is still able to hand over.
+    fn planned_successor(&self) -> Option<BrokerId> {
+        let leader = self.staying_leader()?;
+        if !self.may_wait || !self.after.isr.contains(&leader) || !self.image.is_unfenced(leader) {
+            return None;
+        }
+
+        let mut immediate = self.clone();
+        // A preferred election outlasts the changes of the ISR that happen meanwhile.
+        if self.before.successor == self.after.replicas.first().copied() {
+            immediate.election = Election::Preferred;
+        }
+        immediate.retire();
+        immediate.maybe_complete();
+
+        let successor = immediate.best(&immediate.after.isr).filter(|best| *best != leader)?;
+        (features::has_handovers(self.image) && !planted::is(Bug::HandoverSkipped)).then_some(successor)
+    }
+
+    /// The leader, while it hands over.
+    fn outgoing_leader(&self) -> Option<BrokerId> {
+        self.after.successor.and(self.before.leader)
+    }
+
     /// Removes fenced, stopping and full brokers from the ISR.
     fn retire(&mut self) {
         let image = self.image;
         self.after.isr.retain(|member| image.is_unfenced(*member));
+        self.maybe_drop_unassigned();
         let minimum = minimum(image, self.topic, &self.after);
-        retain_if_enough(&mut self.after.isr, minimum, |member| image.is_active(member));
+        let outgoing = self.outgoing_leader();
+        retain_if_enough(&mut self.after.isr, minimum, outgoing, |member| image.is_active(member));
 
         let leader = self.staying_leader();
-        if self.after.isr.iter().filter(|member| image.takes_records(**member)).count() >= minimum {
-            self.after.isr.retain(|member| image.takes_records(*member) || leader == Some(*member));
+        retain_if_enough(&mut self.after.isr, minimum, leader, |member| image.takes_records(member));
+    }
+
+    /// Drops the replica that is both added and removed, once it has handed over and enough others are in sync.
+    fn maybe_drop_unassigned(&mut self) {
+        let Partition { replicas, isr, adding, removing, successor, isr_min, .. } = &mut self.after;
+        let Some(unassigned) = adding.iter().copied().find(|replica| removing.contains(replica)) else { return };
+        if successor.is_none() && isr.iter().filter(|member| **member != unassigned).count() >= *isr_min {
+            for list in [replicas, isr, adding, removing] {
+                list.retain(|replica| *replica != unassigned);
+            }
         }
     }
 
@@ -199,7 +259,7 @@ impl<'a> Transition<'a> {
     /// minimum. Otherwise a partition that shrinks from three replicas to two could drop a complete replica and keep
     /// one that is about to be lost.
     fn maybe_complete(&mut self) {
-        if !self.after.is_reassigning() {
+        if !self.after.is_reassigning() || self.after.successor.is_some() {
             return;
         }
         let target: Vec<_> = self.after.replicas_after().collect();
@@ -216,7 +276,7 @@ impl<'a> Transition<'a> {
 
     /// Elects a leader if a new one is needed. Returns false if the election is unclean.
     fn elect(&mut self) -> bool {
-        self.after.leader = self.best(&self.after.isr);
+        self.after.leader = self.outgoing_leader().or_else(|| self.best(&self.after.isr));
         if self.after.leader.is_some() {
             return true;
         }
@@ -349,9 +409,11 @@ pub(super) fn first_state(
         is_cached: false,
         unverified: Vec::new(),
         reported_logs: Vec::new(),
+        successor: None,
+        ignores_racks: false,
     };
     partition.isr_min = minimum(image, topic, &partition);
-    retain_if_enough(&mut partition.isr, partition.isr_min, |member| image.takes_records(member));
+    retain_if_enough(&mut partition.isr, partition.isr_min, None, |member| image.takes_records(member));
     partition.leader = partition.isr.iter().copied().min_by_key(|member| image.is_disk_full(*member));
     if partition.isr.len() < partition.isr_min {
         let (replicas, isr) = (partition.replicas.iter(), &partition.isr);
@@ -373,10 +435,16 @@ fn minimum(image: &Image, topic: &Topic, partition: &Partition) -> usize {
     image.min_insync_replicas(topic).unwrap_or(default).min(factor).max(1)
 }
 
-/// Reduces an ISR to its usable members. That gains nothing if they are fewer than `minimum`, and then all stay.
-fn retain_if_enough(isr: &mut Vec<BrokerId>, minimum: usize, is_usable: impl Fn(BrokerId) -> bool) {
+/// Reduces an ISR to its usable members and `exempt`. That gains nothing if the usable ones are fewer than `minimum`,
+/// and then all stay.
+fn retain_if_enough(
+    isr: &mut Vec<BrokerId>,
+    minimum: usize,
+    exempt: Option<BrokerId>,
+    is_usable: impl Fn(BrokerId) -> bool,
+) {
     if isr.iter().filter(|member| is_usable(**member)).count() >= minimum {
-        isr.retain(|member| is_usable(*member));
+        isr.retain(|member| is_usable(*member) || exempt == Some(*member));
     }
 }
 

@@ -2,7 +2,9 @@
 
 mod comparisons;
 mod full_disks;
+mod handovers;
 mod placement;
+mod racks;
 mod repairs;
 mod upgrades;
 
@@ -130,7 +132,11 @@ impl Cluster {
 
     /// Registers a broker and lets it catch up.
     fn start(&mut self, broker: i32, start: Start) {
-        let (code, epoch) = self.register(broker, start, None);
+        self.start_in(broker, start, None);
+    }
+
+    fn start_in(&mut self, broker: i32, start: Start, rack: Option<&str>) {
+        let (code, epoch) = self.register(broker, start, rack);
         assert_eq!(code, ErrorCode::None);
         self.running.insert(broker, epoch);
         assert!(!self.beat(broker).is_fenced);
@@ -298,6 +304,7 @@ fn shown(partition: &Partition) -> String {
         list("isr", &partition.isr),
         list("elr", &partition.elr),
         format!(" led by {leader} in {}", partition.leader_epoch),
+        list("then", partition.successor.as_slice()),
         if partition.is_recovering { " recovering".into() } else { String::new() },
     ]
     .concat()

@@ -3,9 +3,11 @@
 //! Invariants, asserted by [`Partition::check`]:
 //! * There is a leader if and only if the ISR is not empty, and it is in the ISR.
 //! * The ISR, the ELR and the adding and removing replicas are subsets of the replicas, without duplicates.
-//! * No replica is in both the ISR and the ELR, or both added and removed.
+//! * No replica is in both the ISR and the ELR.
+//! * At most one is both added and removed: a leader whose addition was cancelled, until it has handed over.
 //! * The ELR is empty unless the ISR is below its minimum: otherwise the high watermark advances without the ELR.
 //! * No member of the ISR is unverified, and logs are reported only while there is no leader.
+//! * A successor is a follower in the ISR.
 
 use highwater_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionEpoch, PartitionIndex, TopicId};
 
@@ -46,6 +48,10 @@ pub struct Partition {
     pub unverified: Vec<BrokerId>,
     /// The logs that replicas have reported for that comparison.
     pub reported_logs: Vec<ReportedLog>,
+    /// The ISR member that leads next, once the leader has confirmed that it has every acknowledged record.
+    pub successor: Option<BrokerId>,
+    /// Whether an operator has chosen these replicas although the racks allow a more even spread.
+    pub ignores_racks: bool,
 }
 
 /// A replica's log, which does not change while the partition has no leader.
@@ -107,6 +113,8 @@ impl Partition {
             is_cached: self.is_cached,
             unverified: numbers(&self.unverified),
             reported_logs: self.reported_logs.iter().map(ReportedLogRecord::from).collect(),
+            successor: self.successor.map(|broker| broker.0),
+            ignores_racks: self.ignores_racks,
         }
     }
 
@@ -123,9 +131,12 @@ impl Partition {
         assert!(self.leader.is_none_or(|leader| self.isr.contains(&leader)), "the leader is in the ISR: {self:?}");
         assert_eq!(self.leader.is_none(), self.isr.is_empty(), "a non-empty ISR has a leader: {self:?}");
         assert!(are_disjoint(&self.isr, &self.elr), "the ELR is outside of the ISR: {self:?}");
-        assert!(are_disjoint(&self.adding, &self.removing), "what is added is not removed: {self:?}");
+        let unassigned = self.adding.iter().filter(|replica| self.removing.contains(replica));
+        assert!(unassigned.count() <= 1, "only a leader is both added and removed: {self:?}");
         assert!(are_disjoint(&self.isr, &self.unverified), "the ISR is verified: {self:?}");
         assert!(self.leader.is_none() || self.reported_logs.is_empty(), "logs change under a leader: {self:?}");
+        let is_follower = |broker| self.isr.contains(&broker) && self.leader != Some(broker);
+        assert!(self.successor.is_none_or(is_follower), "a successor is a follower in the ISR: {self:?}");
         assert!(self.isr_min >= 1, "the minimum ISR size is at least 1");
         assert!(self.elr.is_empty() || self.isr.len() < self.isr_min, "the ELR is empty at the minimum ISR: {self:?}");
     }
@@ -148,6 +159,8 @@ impl From<&PartitionRecord> for Partition {
             is_cached: record.is_cached,
             unverified: brokers(&record.unverified),
             reported_logs: record.reported_logs.iter().map(ReportedLog::from).collect(),
+            successor: record.successor.map(BrokerId),
+            ignores_racks: record.ignores_racks,
         }
     }
 }

@@ -25,14 +25,14 @@ pub(in super::super) struct Proposal {
     pub(in super::super) partition_epoch: PartitionEpoch,
     /// Whether the members have fsynced everything that was committed from the page cache.
     pub(in super::super) is_synced: bool,
-    /// What else is to change because a replica is damaged or full.
+    /// What else is to change.
     pub(in super::super) repair: Option<Repair>,
 }
 
-/// A change that the replacement of a damaged replica needs. Both begin a new leader epoch.
+/// A change that only the leader can tell to be safe. Both begin a new leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in super::super) enum Repair {
-    /// The leader is damaged or has a full disk, and this ISR member is to lead.
+    /// This ISR member is to lead: as planned, or because the leader is damaged or has a full disk.
     HandOver(BrokerId),
     /// This follower is damaged, and is to leave the ISR without joining the ELR.
     Evict(BrokerId),

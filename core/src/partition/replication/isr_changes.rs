@@ -23,7 +23,7 @@ use crate::limits::ALTER_PARTITION_RETRY;
 use crate::message::ShardMessage;
 use crate::metadata::Image;
 use crate::outbox::Outbox;
-use crate::partition::leader::{Leader, ProposalStatus, Repair, full_disk};
+use crate::partition::leader::{Leader, ProposalStatus, Repair, handover};
 use crate::partition::replicas::Replicas;
 use crate::replicated::Asker;
 use crate::time::{Instant, Reason};
@@ -112,7 +112,7 @@ impl IsrChanges {
             || leader.maybe_expand_isr(now, image)
             || leader.maybe_end_recovery(now, image)
             || leader.maybe_report_synced(now, image)
-            || leader.maybe_leave_full_disk(now, id, image);
+            || leader.maybe_propose_successor(now, id, image);
         if is_proposed {
             self.due.insert(id);
         }
@@ -134,7 +134,7 @@ impl IsrChanges {
     ) {
         let is_proposed = leader.maybe_expand_isr(now, image)
             || leader.maybe_report_synced(now, image)
-            || leader.maybe_leave_full_disk(now, id, image);
+            || leader.maybe_propose_successor(now, id, image);
         if is_proposed {
             self.due.insert(id);
         }
@@ -241,7 +241,7 @@ fn attempt(id: PartitionId, leader: &mut Leader) -> Option<(PartitionData, SentP
 
 /// Names a successor, if `broker` leads a partition for whose log it has no space.
 fn hand_over_unopened(broker: BrokerId, id: PartitionId, image: &Image) -> Option<PartitionData> {
-    let successor = full_disk::successors(image, id, broker).next()?;
+    let successor = handover::successors(image, id, broker).next()?;
     let partition = image.partition(id)?;
     let member = |id: &BrokerId| Some(BrokerState { broker_id: id.0, broker_epoch: image.broker(*id)?.epoch });
     Some(PartitionData {

@@ -1,4 +1,4 @@
-//! The changes that a leader requests with a proposal because a replica is damaged, or its own disk is full.
+//! The changes that a leader requests with a proposal because a replica is damaged, or it hands over.
 
 use highwater_base::ids::BrokerId;
 use highwater_wire::ErrorCode;
