@@ -8,6 +8,8 @@
 //! demoted as long as an odd number of at least three remains. Otherwise every lost voter would bring the quorum closer to losing its
 //! majority, however long ago the previous one was lost.
 //!
+//! Voters are spread as evenly over the racks as the ready learners allow, so a rack gets its voter back after an outage.
+//!
 //! A node that has lost its log is a new member, and replaces its old one. Its request must name the old member, which the leader
 //! has reported to it. A delayed request of an earlier incarnation therefore cannot remove its successor.
 
@@ -68,6 +70,7 @@ pub fn decide_join(
         port: u32::try_from(request.port).unwrap_or_default(),
         never_votes: !request.is_controller,
         is_dismissed: quorum.members().of_broker(broker).any(|earlier| earlier.is_dismissed),
+        is_appointed: false,
     };
     let earlier: Vec<&Member> = quorum.members().of_broker(broker).filter(|it| it.id() != member.id()).collect();
     let names_replaced =
@@ -96,9 +99,10 @@ pub fn decide_join(
     (JoinQuorumResponse::default(), changes)
 }
 
-/// The reachable learners to promote, given the wanted number of voters, and the silent voters to demote.
+/// The reachable learners to promote, given the wanted number of voters, and the voters to demote.
 pub fn decide_voters(
     quorum: &Quorum,
+    image: &Image,
     voters_wanted: usize,
     is_reachable: impl Fn(RaftId) -> bool,
     is_silent: impl Fn(RaftId) -> bool,
@@ -111,12 +115,43 @@ pub fn decide_voters(
         let may_vote = !member.never_votes && !member.is_dismissed;
         may_vote && is_reachable(member.id()) && quorum.is_caught_up(member.id())
     };
-    let ready: Vec<_> = members.learners().filter(is_ready).map(Member::id).collect();
-    let is_gone = |id: &RaftId| is_silent(*id) && !planted::is(Bug::SilentVoterKept);
-    let silent: Vec<_> = members.voters().map(Member::id).filter(is_gone).collect();
-    let (given, taken) = voter_changes(members.voters().count(), silent.len(), ready.len(), voters_wanted);
-    let given = ready.into_iter().take(given).map(MemberChange::Promote);
-    given.chain(silent.into_iter().take(taken).map(MemberChange::DemoteSilent)).collect()
+    let mut ready: Vec<_> = members.learners().filter(is_ready).collect();
+    let is_gone = |voter: &&Member| is_silent(voter.id()) && !planted::is(Bug::SilentVoterKept);
+    let (silent, mut staying): (Vec<_>, Vec<_>) = members.voters().partition(is_gone);
+    let (promoted, demoted) = voter_changes(members.voters().count(), silent.len(), ready.len(), voters_wanted);
+
+    let mut changes = Vec::new();
+    for _ in 0..promoted {
+        ready.sort_by_key(|learner| rack_mates(image, learner, &staying).count());
+        let learner = ready.remove(0);
+        changes.push(MemberChange::Promote(learner.id()));
+        staying.push(learner);
+    }
+    changes.extend(silent.iter().take(demoted).map(|voter| MemberChange::Replace(voter.id())));
+
+    // A joint configuration tolerates fewer failures, so a better spread waits until all voters respond.
+    if changes.is_empty() && members.voters().all(|voter| is_reachable(voter.id())) {
+        changes.extend(more_even(image, quorum.id(), &staying, &ready).into_iter().flatten());
+    }
+    changes
+}
+
+/// Replaces a voter with a learner whose rack has at least two fewer.
+fn more_even(image: &Image, leader: RaftId, voters: &[&Member], ready: &[&Member]) -> Option<[MemberChange; 2]> {
+    let in_rack = |member: &&&Member| rack_mates(image, member, voters).count();
+    let learner = ready.iter().filter(|learner| image.is_active(learner.broker())).min_by_key(in_rack)?;
+
+    let may_go = |voter: &&&Member| voter.id() != leader && !rack_mates(image, voter, voters).any(|it| it.is_appointed);
+    let voter = voters.iter().filter(may_go).max_by_key(in_rack)?;
+    (in_rack(&voter) >= in_rack(&learner) + 2)
+        .then(|| [MemberChange::Promote(learner.id()), MemberChange::Replace(voter.id())])
+}
+
+/// The voters in a member's rack. Brokers without a rack count as one rack.
+fn rack_mates<'a>(image: &'a Image, member: &'a Member, voters: &'a [&Member]) -> impl Iterator<Item = &'a Member> {
+    // The rack of a node that is only a controller is unknown, so it counts as a rack of its own.
+    let rack = |member: &Member| image.broker(member.broker()).map(|broker| &broker.rack).ok_or(member.id());
+    voters.iter().copied().filter(move |voter| rack(voter) == rack(member) || planted::is(Bug::VotersIgnoreRacks))
 }
 
 /// How many ready learners to promote, and how many silent voters to demote.

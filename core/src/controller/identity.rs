@@ -125,6 +125,7 @@ impl Identity {
             port: listener.map_or(0, |listener| listener.advertised_port.into()),
             never_votes: false,
             is_dismissed: false,
+            is_appointed: false,
         }
     }
 

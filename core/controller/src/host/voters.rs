@@ -221,7 +221,7 @@ impl QuorumHost {
 
     fn pursue_voter_change(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         let Some(change) = &self.voter_change else { return Ok(()) };
-        let change = if change.is_promotion { MemberChange::Promote } else { MemberChange::Demote }(change.member);
+        let change = if change.is_promotion { MemberChange::Appoint } else { MemberChange::Demote }(change.member);
         match self.propose_members(disk, now, &[change])? {
             Ok(()) | Err(MemberChangeError::Transferring) => {}
             Err(error) => {

@@ -277,7 +277,7 @@ impl Quorum {
             return Err(MemberChangeError::InProgress);
         }
         for change in changes {
-            let MemberChange::Promote(id) = change else { continue };
+            let (MemberChange::Promote(id) | MemberChange::Appoint(id)) = change else { continue };
             let has_nothing = self.progress().any(|(known, matched)| known == *id && matched == 0);
             if refuses("Promotion of a learner with an empty log", has_nothing) {
                 return Err(MemberChangeError::NotCaughtUp(*id));

@@ -35,6 +35,9 @@ pub struct Member {
     /// Whether an operator removed it from the voters. It is then promoted only on request.
     #[prost(bool, tag = "7")]
     pub is_dismissed: bool,
+    /// Whether an operator made it a voter. Its rack then keeps its voters until the next automatic promotion.
+    #[prost(bool, tag = "8")]
+    pub is_appointed: bool,
 }
 
 impl Member {
@@ -56,10 +59,12 @@ pub enum MemberChange {
     AddLearner(Member),
     /// Promotes a learner to voter.
     Promote(RaftId),
+    /// The same at an operator's request.
+    Appoint(RaftId),
     /// Demotes a voter to a dismissed learner, which is not promoted automatically.
     Demote(RaftId),
     /// Demotes a voter to a learner that may be promoted automatically.
-    DemoteSilent(RaftId),
+    Replace(RaftId),
     /// Removes a member.
     Remove(RaftId),
 }
@@ -177,15 +182,15 @@ impl Members {
                     members.push(member.clone());
                     ids.insert(id);
                 }
-                MemberChange::Promote(id) => {
+                MemberChange::Promote(id) | MemberChange::Appoint(id) => {
                     voters.insert(id.0);
-                    members.extend(self.dismissed(*id, false));
+                    members.extend(self.flagged(*id, request));
                 }
                 MemberChange::Demote(id) => {
                     voters.remove(&id.0);
-                    members.extend(self.dismissed(*id, true));
+                    members.extend(self.flagged(*id, request));
                 }
-                MemberChange::DemoteSilent(id) => {
+                MemberChange::Replace(id) => {
                     voters.remove(&id.0);
                 }
                 MemberChange::Remove(id) => {
@@ -203,24 +208,35 @@ impl Members {
         if self.is_voter(own) && !voters.contains(&own.0) {
             return Err(MemberChangeError::Transferring);
         }
+
+        // The voters are then no longer those that an operator has chosen.
+        if requested.iter().any(|request| matches!(request, MemberChange::Promote(_))) {
+            let appointed = self.voters().filter(|voter| voter.is_appointed);
+            members.extend(appointed.map(|voter| Member { is_appointed: false, ..voter.clone() }));
+        }
         let context = ChangeContext { members }.encode_to_vec().into();
         let transition = ConfChangeTransition::Auto as i32;
         Ok(Change { transition, changes, context }.encode_to_vec().into())
     }
 
-    /// The updated member, if its `is_dismissed` flag has to change.
-    fn dismissed(&self, id: RaftId, is_dismissed: bool) -> Option<Member> {
-        let member = self.member(id).filter(|member| member.is_dismissed != is_dismissed)?;
-        Some(Member { is_dismissed, ..member.clone() })
+    /// The updated member, if a change of its role changes its flags.
+    fn flagged(&self, id: RaftId, change: &MemberChange) -> Option<Member> {
+        let before = self.member(id)?;
+        let after = Member {
+            is_dismissed: matches!(change, MemberChange::Demote(_)),
+            is_appointed: matches!(change, MemberChange::Appoint(_)),
+            ..before.clone()
+        };
+        (after != *before).then_some(after)
     }
 
     fn check_change(&self, request: &MemberChange) -> Result<(ConfChangeType, RaftId), MemberChangeError> {
         let (kind, id, fits) = match request {
             MemberChange::AddLearner(member) => (ConfChangeType::AddLearnerNode, member.id(), member.raft_id != 0),
-            MemberChange::Promote(id) => {
+            MemberChange::Promote(id) | MemberChange::Appoint(id) => {
                 (ConfChangeType::AddNode, *id, self.known.contains_key(id) && !self.is_voter(*id))
             }
-            MemberChange::Demote(id) | MemberChange::DemoteSilent(id) => {
+            MemberChange::Demote(id) | MemberChange::Replace(id) => {
                 (ConfChangeType::AddLearnerNode, *id, self.is_voter(*id))
             }
             MemberChange::Remove(id) => (ConfChangeType::RemoveNode, *id, self.known.contains_key(id)),

@@ -1,7 +1,9 @@
 //! Manual and automatic voter changes.
 
 use highwater_base::ids::{BrokerId, Incarnation, RaftId, ShardId, Ticket};
+use highwater_metadata::Image;
 use highwater_metadata::config::BrokerConfig;
+use highwater_metadata::record::{BrokerRecord, Record};
 use highwater_metadata::replicated::Origin;
 use highwater_wire::add_raft_voter::Listener;
 use highwater_wire::unregister_broker::UnregisterBrokerRequest;
@@ -72,7 +74,7 @@ impl Hosts {
     }
 
     fn promotable(&self, at: usize) -> Vec<MemberChange> {
-        decide_voters(self.hosts[at].1.quorum(), 5, |_| true, |_| false)
+        decide_voters(self.hosts[at].1.quorum(), self.hosts[at].1.view(), 5, |_| true, |_| false)
     }
 }
 
@@ -103,7 +105,10 @@ fn who_joins_gets_a_vote_only_while_it_is_heard_of() {
     hosts.cut_off = vec![2];
     hosts.pass(1500);
     let host = &hosts.hosts[0].1;
-    assert_eq!(decide_voters(host.quorum(), 5, |member| host.is_reachable(member, hosts.now), |_| false), []);
+    assert_eq!(
+        decide_voters(host.quorum(), host.view(), 5, |member| host.is_reachable(member, hosts.now), |_| false),
+        []
+    );
 }
 
 /// Two of three voters fail months apart. Learners must replace them, or the metadata would become unavailable.
@@ -115,13 +120,13 @@ fn a_vote_goes_on_from_who_is_gone_to_who_follows() {
     hosts.cut_off = vec![1];
     let decide = |hosts: &Hosts| {
         let (host, now) = (&hosts.hosts[0].1, hosts.now);
-        decide_voters(host.quorum(), 3, |it| host.is_reachable(it, now), |it| host.is_silent(it, now))
+        decide_voters(host.quorum(), host.view(), 3, |it| host.is_reachable(it, now), |it| host.is_silent(it, now))
     };
     hosts.pass(9_000);
     assert_eq!(decide(&hosts), []);
     hosts.pass(2_000);
     let changes = decide(&hosts);
-    assert_eq!(changes, [MemberChange::Promote(hosts.member(0, 3).id()), MemberChange::DemoteSilent(gone)]);
+    assert_eq!(changes, [MemberChange::Promote(hosts.member(0, 3).id()), MemberChange::Replace(gone)]);
     let now = hosts.now;
     hosts.with(0, |disk, host| host.propose_members(disk, now, &changes).unwrap().unwrap());
     hosts.pass(500);
@@ -264,4 +269,31 @@ fn votes_change_one_after_the_other_and_in_time() {
     assert_eq!(hosts.asked_to_add(0, AddRaftVoterRequest { timeout_ms: 200, ..add(2) }), []);
     hosts.pass(200);
     assert_eq!(hosts.codes(0), [ErrorCode::RequestTimedOut]);
+}
+
+/// After a long outage of one rack, another had two of the three voters, and its loss stopped the cluster.
+#[test]
+fn a_rack_gets_its_voter_back_unless_an_operator_has_chosen_the_voters() {
+    let mut hosts = Hosts::new();
+    hosts.join();
+    let mut image = Image::clone(hosts.hosts[0].1.view());
+    for (broker_id, rack) in (0..).zip(["a", "b", "a", "c"]) {
+        let broker = BrokerRecord { broker_id, rack: Some(rack.into()), ..Default::default() };
+        image.apply(image.offset().advanced(1), &Record::Broker(broker));
+    }
+    let decide = |hosts: &Hosts| decide_voters(hosts.hosts[0].1.quorum(), &image, 3, |_| true, |_| false);
+    let [crowded, returned] = [2, 3].map(|node| hosts.member(0, node).id());
+    assert_eq!(decide(&hosts), [MemberChange::Promote(returned), MemberChange::Replace(crowded)]);
+
+    assert_eq!(hosts.asked_to_remove(0, remove(2)), [ErrorCode::None]);
+    assert_eq!(hosts.asked_to_add(0, add(2)), [ErrorCode::None]);
+    assert_eq!(decide(&hosts), []);
+
+    // The replacement of a silent voter ends the operator's choice.
+    let now = hosts.now;
+    let silent = hosts.member(0, 1).id();
+    let changes = [MemberChange::Promote(returned), MemberChange::Replace(silent)];
+    hosts.with(0, |disk, host| host.propose_members(disk, now, &changes).unwrap().unwrap());
+    hosts.pass(500);
+    assert_eq!(decide(&hosts), [MemberChange::Promote(silent), MemberChange::Replace(crowded)]);
 }

@@ -371,7 +371,7 @@ impl Cluster {
             let (is_reachable, is_silent) = (|it| host.is_reachable(it, now), |it| host.is_silent(it, now));
             let changes = match self.address_change(now, host) {
                 Some(change) => vec![change],
-                None => decide_voters(host.quorum(), self.voters_wanted, is_reachable, is_silent),
+                None => decide_voters(host.quorum(), host.view(), self.voters_wanted, is_reachable, is_silent),
             };
             if !changes.is_empty() {
                 let _ = local.host.propose_members(local.disk, now, &changes)?;
