@@ -17,6 +17,7 @@ mod keys;
 pub mod lag;
 mod memoized;
 pub mod quota;
+pub mod racks;
 pub mod record;
 pub mod remote;
 pub mod replicated;

@@ -1,16 +1,17 @@
 //! The caller's session, and the state of the cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_base::ids::BrokerId;
 use highwater_client_machine::admin::{cluster, partitions};
+use highwater_metadata::racks::RackRisks;
 use highwater_rest::Failure;
 use highwater_security::acl::ResourceType;
 use highwater_security::sasl::Mechanism;
 use highwater_wire::describe_activity::ActivitySample;
 use highwater_wire::describe_cluster::DescribeClusterResponse;
 use highwater_wire::describe_log_dirs::{DescribeLogDirsResult, RemoteStatus};
-use highwater_wire::describe_quorum::ReplicaState;
+use highwater_wire::describe_quorum::{PartitionData, ReplicaState};
 use highwater_wire::metadata::MetadataResponseTopic;
 use serde_json::{Value, json};
 
@@ -73,7 +74,9 @@ pub(crate) async fn overview(call: &Call) -> Outcome {
     body["tiered_storage"] = tiered_storage(log_dirs).into();
     body["silent"] = activity.silent.into();
     if may_describe {
-        body["quorum"] = or_error(quorum(call).await);
+        let quorum = describe_quorum(call).await;
+        body["warnings"] = rack_warnings(call, &topics, quorum.as_ref().ok());
+        body["quorum"] = or_error(quorum.map(|quorum| quorum_nodes(&quorum)));
         body["reassignments"] = or_error(reassignments(call).await);
     }
     ok(&body)
@@ -202,12 +205,25 @@ fn point(sample: &ActivitySample) -> Option<Value> {
     }))
 }
 
-async fn quorum(call: &Call) -> Result<Value, Failure> {
+/// What the loss of a rack would stop, among the topics that the caller may see.
+fn rack_warnings(call: &Call, topics: &[MetadataResponseTopic], quorum: Option<&PartitionData>) -> Value {
+    let visible: BTreeSet<_> = topics.iter().filter_map(|topic| topic.name.as_deref()).collect();
+    let voters: Vec<_> =
+        quorum.iter().flat_map(|quorum| &quorum.current_voters).map(|voter| voter.replica_id).collect();
+
+    let image = call.host().image();
+    let risks = RackRisks::of_image(&image, &voters, |topic| visible.contains(&*topic.name));
+    risks.iter().map(|risk| risk.to_string()).collect()
+}
+
+async fn describe_quorum(call: &Call) -> Result<PartitionData, Failure> {
     let response = call.send(cluster::describe_quorum()).await?;
     Failure::check(response.error_code, response.error_message.as_deref())?;
     let quorum = only(only(response.topics)?.partitions)?;
-    Failure::check(quorum.error_code, quorum.error_message.as_deref())?;
+    Failure::check(quorum.error_code, quorum.error_message.as_deref()).map(|()| quorum)
+}
 
+fn quorum_nodes(quorum: &PartitionData) -> Value {
     let node = |replica: &ReplicaState, role| {
         let behind = (replica.log_end_offset >= 0).then(|| (quorum.high_watermark - replica.log_end_offset).max(0));
         let role = if replica.replica_id == quorum.leader_id { "Leader" } else { role };
@@ -215,7 +231,7 @@ async fn quorum(call: &Call) -> Result<Value, Failure> {
     };
     let voters = quorum.current_voters.iter().map(|replica| node(replica, "Voter"));
     let nodes: Value = voters.chain(quorum.observers.iter().map(|replica| node(replica, "Observer"))).collect();
-    Ok(json!({"epoch": quorum.leader_epoch, "offset": quorum.high_watermark, "nodes": nodes}))
+    json!({"epoch": quorum.leader_epoch, "offset": quorum.high_watermark, "nodes": nodes})
 }
 
 async fn reassignments(call: &Call) -> Result<Value, Failure> {

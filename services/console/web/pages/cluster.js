@@ -22,6 +22,7 @@ import { watchFailures } from "./failures.js";
  * @property {number} under_replicated
  * @property {{topic: string, partition: number, leader: number, replicas: number[], isr: number[]}[]} unhealthy
  * @property {number[]} silent
+ * @property {string[]} [warnings]
  * @property {{remote_bytes: number, upload_lag_bytes: number, upload_lag_ms: number,
  *   restore_point_age_ms: number | null, problems: string[]} | null} tiered_storage
  * @property {{error?: string, epoch: number, nodes: {id: number, role: string, behind: number | null}[]}} [quorum]
@@ -51,6 +52,7 @@ export async function clusterPage(view) {
     return [
       heading("Cluster", { status, actions: about }),
       problems.length > 0 && banner(isDown ? "bad" : "warning", problems.join(" ")),
+      ...(cluster.data.warnings ?? []).map((warning) => banner("warning", `Warning: ${warning}.`)),
       silentBrokers(silent),
       stats([
         ["Brokers", count(brokers.filter((it) => !it.is_fenced).length), `of ${brokers.length} online`],

@@ -33,6 +33,9 @@ pub struct Args {
     /// single replica: no broker of theirs can ever be stopped without an outage.
     #[arg(long, requires = "can_stop")]
     ignore_unreplicated: bool,
+    /// Also fail on warnings, such as a rack whose loss would stop a partition.
+    #[arg(long, conflicts_with = "can_stop")]
+    strict: bool,
     /// Repeat the check for up to this long, until it passes.
     #[arg(long, value_name = "SECONDS", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=86_400))]
     wait: u64,
@@ -49,7 +52,7 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     let report = loop {
         let outcome = check(args).await;
         let is_final = match &outcome {
-            Ok(report) => passes(report),
+            Ok(report) => passes(report, args.strict),
             Err(error) => matches!(error, CliError::NotFound(_)),
         };
         if is_final || Instant::now() >= deadline {
@@ -59,7 +62,7 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     };
     let printed = if args.client.json { json::print(&report) } else { print(&report) };
     // The result takes precedence, because a closed pipe alone would count as success.
-    if passes(&report) { Ok(printed?) } else { Err(CliError::No) }
+    if passes(&report, args.strict) { Ok(printed?) } else { Err(CliError::No) }
 }
 
 async fn check(args: &Args) -> Result<Report, CliError> {
@@ -75,13 +78,15 @@ async fn check(args: &Args) -> Result<Report, CliError> {
     Ok(report)
 }
 
-fn passes(report: &Report) -> bool {
-    report.can_stop.as_ref().map_or(report.status == Status::Healthy, |stop| stop.safe)
+fn passes(report: &Report, is_strict: bool) -> bool {
+    let is_healthy = report.status == Status::Healthy && (!is_strict || report.warnings.is_empty());
+    report.can_stop.as_ref().map_or(is_healthy, |stop| stop.safe)
 }
 
 fn print(report: &Report) -> std::io::Result<()> {
     print_line(&format!("Cluster {} is {}", report.cluster_id, report.status.name()))?;
     report.problems.iter().try_for_each(|problem| print_line(&format!("  {problem}")))?;
+    report.warnings.iter().try_for_each(|warning| print_line(&format!("  warning: {warning}")))?;
     print_line("")?;
     print_brokers(report)?;
     print_line("")?;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use highwater_client_machine::TopicPartition;
 use highwater_metadata::config::SCHEMAS_TOPIC;
+use highwater_metadata::racks::RackRisks;
 use highwater_terminal::table::{counted, list};
 use serde::{Serialize, Serializer};
 
@@ -26,6 +27,8 @@ pub struct Report {
     pub cluster_id: String,
     pub status: Status,
     pub problems: Vec<String>,
+    /// What another failure would stop. They do not affect the status, on which upgrades wait.
+    pub warnings: Vec<String>,
     pub brokers: Vec<BrokerRow>,
     pub partitions: Partitions,
     pub quorum: Option<QuorumRow>,
@@ -130,6 +133,7 @@ impl Report {
             cluster_id,
             status,
             problems,
+            warnings: rack_warnings(cluster),
             brokers,
             partitions,
             quorum,
@@ -229,6 +233,23 @@ pub fn can_stop(cluster: &Observation, nodes: &[i32], ignores_unreplicated: bool
     }
     reasons.extend(hidden_topics(cluster));
     Stop { nodes: nodes.to_vec(), safe: reasons.is_empty(), reasons, partitions: [waiting, unreplicated].concat() }
+}
+
+fn rack_warnings(cluster: &Observation) -> Vec<String> {
+    let mut risks = RackRisks::default();
+    for broker in &cluster.brokers {
+        let is_drained = matches!(cluster.storage.get(&broker.id), Some(Ok(storage)) if storage.is_drained);
+        risks.add_broker(broker.id, broker.rack.as_deref(), is_drained);
+    }
+
+    if let Some(quorum) = &cluster.quorum {
+        risks.add_voters(&quorum.voters);
+    }
+    for (name, partition) in &cluster.partitions {
+        let replicas = cluster.reassignments.get(name).map_or(&partition.replicas, |reassignment| &reassignment.from);
+        risks.add_partition(&name.topic, name.index.0, replicas, Redundancy::of(cluster, name, partition).minimum);
+    }
+    risks.iter().map(|risk| risk.to_string()).collect()
 }
 
 fn broker_rows(cluster: &Observation) -> Vec<BrokerRow> {
