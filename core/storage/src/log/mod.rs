@@ -56,6 +56,7 @@ mod tiering;
 mod tombstones;
 mod transactions;
 mod truncation;
+mod unknown_producers;
 mod validate;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -92,6 +93,7 @@ pub use tail_sync::SyncNeed;
 pub use tiering::{AgeLimit, LogStart, uploaded_producers};
 use transactions::EndedTransactions;
 pub use transactions::{ProducerTxnStatus, TransactionEnd};
+use unknown_producers::UnknownProducers;
 pub use validate::{AppendError, RecordError, Rejection};
 
 use crate::disk::{Disk, LogPath, is_resource_exhausted};
@@ -115,6 +117,7 @@ pub struct Log {
     tombstones_from: Offset,
     epochs: LeaderEpochs,
     producers: Producers,
+    unknown_producers: UnknownProducers,
     ended: EndedTransactions,
     /// When the producers' idle times were last updated.
     silence_seen_at: Option<Instant>,
@@ -222,6 +225,7 @@ impl Log {
             is_uncleanable: false,
             replaced: Vec::new(),
             lowered: None,
+            unknown_producers: UnknownProducers::default(),
             rollback_point: None,
             truncation_change: 0,
             removing: VecDeque::new(),
@@ -385,7 +389,9 @@ impl Log {
     fn expire_producers(&mut self, now: Now) {
         let elapsed = now.mono - self.silence_seen_at.replace(now.mono).unwrap_or(now.mono);
         let elapsed_ms = i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX);
-        self.producers.expire(now.wall, elapsed_ms, self.config.producer_id_expiration_ms);
+        for (producer, sequence) in self.producers.expire(now.wall, elapsed_ms, self.config.producer_id_expiration_ms) {
+            self.unknown_producers.note_expired(producer, sequence);
+        }
         self.producers_from = self.producers.first_offset().unwrap_or(self.end_offset());
     }
 
@@ -443,6 +449,8 @@ impl Log {
             return Err(EpochAhead { dir: self.dir.clone(), latest, epoch });
         }
         self.epochs.assign(epoch, self.end_offset());
+        // Another broker may have rejected an earlier batch since.
+        self.unknown_producers = UnknownProducers::default();
         if planted::is(Bug::ProducersForgottenByLeader) {
             self.producers = Producers::default();
         }

@@ -10,14 +10,14 @@
 //! Invariants, asserted by [`Producers::check`]:
 //! * A producer's batches are of its newest epoch, at growing offsets, at most five.
 //!
-//! Sources: KIP-98, KIP-360 (an unknown producer may start anywhere; the state outlives its records).
+//! Sources: KIP-98, KIP-360 (the state outlives its records). `unknown_producers` decides where a producer may start.
 
 mod transactional;
 
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::BufMut;
-use highwater_base::ids::{Offset, ProducerEpoch, ProducerId};
+use highwater_base::ids::{Offset, Producer, ProducerEpoch, ProducerId};
 use highwater_base::limits::PRODUCER_BATCHES_REMEMBERED;
 use highwater_base::planted::{self, Bug, refuses};
 use highwater_base::time::WallMs;
@@ -85,12 +85,21 @@ impl ProducerState {
     fn new(epoch: ProducerEpoch) -> Self {
         Self { epoch, silent_ms: None, transaction_start: None, last_marker: None, batches: VecDeque::new() }
     }
+
+    /// It is 0 for a producer that is known in this epoch from a transaction's marker only.
+    fn next_sequence(&self) -> i32 {
+        self.batches.back().and_then(|last| last.last_sequence.checked_add(1)).unwrap_or(0)
+    }
 }
 
 impl Producers {
     /// Whether no producer is known.
     pub fn is_empty(&self) -> bool {
         self.states.is_empty()
+    }
+
+    pub fn contains(&self, id: ProducerId) -> bool {
+        self.states.contains_key(&id)
     }
 
     /// The batch of which this one is a repetition.
@@ -117,13 +126,7 @@ impl Producers {
                 state.epoch
             )));
         }
-        let expected = match state.batches.back() {
-            _ if epoch > state.epoch.0 => 0,
-            Some(last) if last.last_sequence == i32::MAX => 0,
-            Some(last) => last.last_sequence + 1,
-            // Known in this epoch from a transaction's marker only.
-            None => 0,
-        };
+        let expected = if epoch > state.epoch.0 { 0 } else { state.next_sequence() };
         if !refuses("Produce with an out-of-order sequence", header.base_sequence != expected)
             || header.base_sequence > expected && planted::is(Bug::SequenceGapAccepted)
         {
@@ -167,17 +170,18 @@ impl Producers {
     }
 
     /// Expires producers that have been idle for `after_ms`; `elapsed_ms` have passed since the last call. A producer
-    /// that wrote in between becomes idle now, so none expires early.
-    pub fn expire(&mut self, now: WallMs, elapsed_ms: i64, after_ms: i64) {
-        self.states.retain(|_, state| {
+    /// that wrote in between becomes idle now, so none expires early. Returns them with their next sequence numbers.
+    pub fn expire(&mut self, now: WallMs, elapsed_ms: i64, after_ms: i64) -> Vec<(Producer, i32)> {
+        let expired = self.states.extract_if(.., |_, state| {
             let silent_ms = state.silent_ms.map_or(0, |silent_ms| silent_ms.saturating_add(elapsed_ms));
             state.silent_ms = Some(silent_ms);
             let is_silent = match planted::is(Bug::ProducersExpireByTimestamp) {
                 true => state.batches.back().is_some_and(|last| now.0.saturating_sub(last.timestamp) >= after_ms),
                 false => silent_ms >= after_ms,
             };
-            state.transaction_start.is_some() || !is_silent
+            is_silent && state.transaction_start.is_none()
         });
+        expired.map(|(id, state)| (Producer { id, epoch: state.epoch }, state.next_sequence())).collect()
     }
 
     /// Keeps only the `count` producers with the newest batches, and treats their transactions as ended.

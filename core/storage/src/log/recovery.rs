@@ -317,6 +317,7 @@ impl Opening {
             is_uncleanable: false,
             replaced: Vec::new(),
             lowered: None,
+            unknown_producers: Default::default(),
             rollback_point: None,
             truncation_change: 0,
             removing,
