@@ -74,6 +74,10 @@ pub enum Event {
     },
     /// The disk responds again.
     DiskResponsive,
+    /// This broker reaches neither the controller nor all in-sync followers of a partition that it leads.
+    Isolated,
+    /// Every leader on this broker has evidence again that it leads.
+    IsolationEnded,
     /// Another broker is unreachable, or the connection to it was lost. This broker keeps retrying.
     PeerUnreachable {
         /// Its address.

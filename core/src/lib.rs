@@ -26,6 +26,7 @@ pub mod peer;
 pub mod restore;
 pub mod shard;
 mod timeouts;
+mod unconfirmed;
 
 pub use disk::Disk;
 pub use highwater_base::{ids, limits, planted, time};

@@ -47,6 +47,8 @@ pub struct Measures {
     pub restore_point_age: Option<Duration>,
     /// The newest metadata, once this start is registered in them.
     pub image: Option<Arc<Image>>,
+    /// The node ids of the voters of the metadata quorum.
+    pub voters: Vec<i32>,
 }
 
 /// A gauge: a current value.
@@ -68,6 +70,8 @@ pub enum Gauge {
     UnderReplicated,
     /// Those of them with too few replicas in sync for `acks=all`.
     UnderMinIsr,
+    /// Those of them that reject clients, because another broker may have taken over.
+    UnconfirmedLeaders,
     /// Replicas in which corruption was found.
     DamagedReplicas,
     /// Those of them that reject clients.
@@ -212,6 +216,7 @@ impl Measures {
         self.shares.append(&mut other.shares);
         self.groups.append(&mut other.groups);
         self.image = self.image.take().or(other.image);
+        self.voters.append(&mut other.voters);
     }
 }
 

@@ -5,6 +5,7 @@
 
 mod share;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -46,6 +47,12 @@ pub enum ShardMessage {
     Suspected(BrokerId),
     /// Whether other brokers have taken over from this one, while its hung disk keeps it from applying that change.
     ImageStale(bool),
+    /// Whether this broker has been without the controller for so long that others may have taken over.
+    LeaseExpired(bool),
+    /// The sender's partitions whose leader has no evidence that it still leads.
+    Unconfirmed(Arc<BTreeSet<PartitionId>>),
+    /// The same for the leaders on other brokers. `None` once this broker has a lease again.
+    UnconfirmedElsewhere(Option<Arc<BTreeSet<PartitionId>>>),
     /// The sender has measured less free disk space than the broker's level allows.
     SpaceDropped,
     /// The broker's new level of free disk space.

@@ -263,6 +263,9 @@ pub enum CloseReason {
     /// Other brokers have taken over, and this one cannot name them.
     #[error("the disk does not respond, and other brokers have taken over")]
     DiskHung,
+    /// Other brokers may have taken over, and the client should ask one of them.
+    #[error("this broker has no contact with the controller, and other brokers may have taken over")]
+    Isolated,
     /// The broker stops.
     #[error("the broker is shutting down")]
     Stopping,

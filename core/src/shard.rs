@@ -3,6 +3,7 @@
 //! The gateway and the partitions exchange the same messages whether they are in one shard or in two. A shard delivers
 //! its messages to itself without the driver.
 
+mod leader_survey;
 mod rpc_sender;
 
 use std::collections::BTreeMap;
@@ -11,6 +12,7 @@ use std::time::Duration;
 
 use highwater_wire::FetchRequest;
 
+use self::leader_survey::LeaderSurvey;
 use self::rpc_sender::RpcSender;
 use crate::client::Address;
 use crate::config::BrokerConfig;
@@ -20,11 +22,16 @@ use crate::ids::{BrokerId, ConnectionId, ShardId};
 use crate::message::ShardMessage;
 use crate::metadata::Image;
 use crate::outbox::{Halt, Input, JobOutput, Machine, Outbox};
-use crate::partition::{FetchNumber, Partitions, PartitionsConfig, RpcPurpose, Scope};
+use crate::partition::{FetchLane, FetchNumber, Partitions, PartitionsConfig, RpcPurpose, Scope};
 use crate::peer::{Peer, PeerEvent, Peers, PeersConfig};
 use crate::replicated::{Asker, Origin};
 use crate::time::{Instant, Now, Reason};
 use crate::timeouts::earliest;
+
+/// The first connection id of [`FetchLane::CatchUp`]. The live lane has lower ids, and `rpc_sender` higher ones.
+const FIRST_CATCH_UP_CONNECTION: ConnectionId = ConnectionId(1 << 31);
+
+type FetchId = (BrokerId, FetchNumber);
 
 /// One of a broker's data shards.
 pub struct Shard {
@@ -34,9 +41,10 @@ pub struct Shard {
     config: Arc<BrokerConfig>,
     gateway: Gateway,
     partitions: Partitions,
-    /// The connections to the leaders of what this shard follows.
-    leaders: Peers<(BrokerId, FetchNumber)>,
+    /// The connections to the leaders of what this shard follows, for each [`FetchLane`].
+    leaders: [Peers<FetchId>; 2],
     rpc_sender: RpcSender,
+    survey: Option<LeaderSurvey>,
     /// The addresses of the other brokers.
     addresses: BTreeMap<BrokerId, Address>,
 }
@@ -69,6 +77,7 @@ impl Shard {
             scrub: config.scrub(shards),
             fetcher: config.fetcher(),
             replica_lag_max: config.replica_lag_time_max,
+            session_timeout: config.broker_session_timeout,
             space: config.space,
             remote: config.remote(),
             write_ahead_bytes: config.log_write_ahead_bytes,
@@ -88,7 +97,9 @@ impl Shard {
             shards,
             partitions: Partitions::open(partitions, disk, seed, now)?,
             rpc_sender: RpcSender::new(config.node_id, &peers),
-            leaders: Peers::new(peers),
+            leaders: [peers.clone(), PeersConfig { first_connection: FIRST_CATCH_UP_CONNECTION, ..peers }]
+                .map(Peers::new),
+            survey: None,
             addresses: BTreeMap::new(),
             gateway: Gateway::new(id, shards, Arc::clone(&config), &seed),
             config,
@@ -150,6 +161,9 @@ impl Shard {
             ShardMessage::QuotaUsed(used) => self.gateway.handle_quota_use(now, used),
             ShardMessage::Suspected(broker) => self.gateway.handle_suspected_broker(now, broker),
             ShardMessage::ImageStale(is_stale) => self.gateway.handle_stale_image(now, is_stale, out),
+            ShardMessage::LeaseExpired(is_expired) => self.handle_lease(now, is_expired, out),
+            ShardMessage::UnconfirmedElsewhere(partitions) => self.gateway.handle_unconfirmed_elsewhere(partitions),
+            ShardMessage::Unconfirmed(partitions) => self.gateway.handle_unconfirmed(from, partitions),
             ShardMessage::SpaceLevel(level) => self.partitions.handle_space_level(now, level, out),
             ShardMessage::Image(image) => self.adopt(now, image, out),
             ShardMessage::NotController { ticket } => self.gateway.handle_not_controller(now, ticket, out),
@@ -177,6 +191,31 @@ impl Shard {
         out.shards.push((ShardId::CONTROLLER, ShardMessage::ImageAdopted { offset }));
     }
 
+    fn handle_lease(&mut self, now: Now, is_expired: bool, out: &mut Outbox) {
+        self.partitions.handle_lease(now, is_expired);
+        if is_expired && self.id == ShardId(1) {
+            self.survey = Some(LeaderSurvey::new(self.config.node_id, now.mono));
+        } else if self.survey.take().is_some() {
+            self.broadcast(|| ShardMessage::UnconfirmedElsewhere(None), out);
+        }
+    }
+
+    fn maybe_survey_leaders(&mut self, now: Now, out: &mut Outbox) {
+        let Some(survey) = self.survey.as_mut().filter(|survey| survey.due() <= now.mono) else { return };
+        let Some(image) = self.partitions.adopted() else { return };
+        for rpc in survey.next_requests(now.mono, image) {
+            self.rpc_sender.send(now, rpc, &mut self.gateway, out);
+        }
+
+        let unconfirmed = Arc::new(survey.unconfirmed(now.mono, image));
+        self.broadcast(|| ShardMessage::UnconfirmedElsewhere(Some(Arc::clone(&unconfirmed))), out);
+    }
+
+    /// Sends a message to every data shard.
+    fn broadcast(&self, message: impl Fn() -> ShardMessage, out: &mut Outbox) {
+        out.shards.extend((1..=self.shards).map(|shard| (ShardId(shard), message())));
+    }
+
     /// Updates the other brokers' addresses.
     fn update_addresses(&mut self, now: Now, image: &Image, out: &mut Outbox) {
         let name = &self.config.inter_broker_listener_name;
@@ -184,15 +223,23 @@ impl Shard {
         let addresses: BTreeMap<BrokerId, Address> =
             others.filter_map(|broker| Some((broker.id, broker.endpoint(name)?.address()?))).collect();
         if addresses != self.addresses {
-            let events = self.leaders.set_brokers(now.mono, &addresses, out);
+            for lane in FetchLane::ALL {
+                self.on_lane(now, lane, out, |peers, out| peers.set_brokers(now.mono, &addresses, out));
+            }
             self.rpc_sender.each(|lane| lane.set_brokers(now.mono, &addresses, out));
             self.addresses = addresses;
-            self.handle_leaders(now, events, out);
         }
     }
 
-    fn handle_leaders(&mut self, now: Now, events: Vec<PeerEvent<(BrokerId, FetchNumber)>>, out: &mut Outbox) {
-        for event in events {
+    /// Takes a step on the connections of a lane, and handles its events.
+    fn on_lane(
+        &mut self,
+        now: Now,
+        lane: FetchLane,
+        out: &mut Outbox,
+        step: impl FnOnce(&mut Peers<FetchId>, &mut Outbox) -> Vec<PeerEvent<FetchId>>,
+    ) {
+        for event in step(&mut self.leaders[lane as usize], out) {
             match event {
                 PeerEvent::Answered((leader, number), answer) => match answer.decode::<FetchRequest>() {
                     Ok(response) => self.partitions.handle_fetched(now, leader, number, response, out),
@@ -201,9 +248,9 @@ impl Shard {
                 PeerEvent::Lost { purpose: (leader, number), .. } => {
                     self.partitions.handle_fetch_failed(now, leader, number);
                 }
-                PeerEvent::Broken(leader) => {
-                    out.shards.extend((1..=self.shards).map(|shard| (ShardId(shard), ShardMessage::Suspected(leader))));
-                }
+                // The leader may close that connection because it is idle.
+                PeerEvent::Broken(_) if lane == FetchLane::CatchUp => {}
+                PeerEvent::Broken(leader) => self.broadcast(|| ShardMessage::Suspected(leader), out),
             }
         }
     }
@@ -213,8 +260,9 @@ impl Shard {
         for fetch in self.partitions.poll_fetches(now) {
             let purpose = (fetch.leader, fetch.number);
             let request = fetch.request.into();
-            let events = self.leaders.send(now.mono, Peer::Broker(fetch.leader), request, purpose, out);
-            self.handle_leaders(now, events, out);
+            self.on_lane(now, fetch.lane, out, |peers, out| {
+                peers.send(now.mono, Peer::Broker(fetch.leader), request, purpose, out)
+            });
         }
     }
 
@@ -231,6 +279,11 @@ impl Shard {
                 None => return,
                 Some((RpcPurpose::Backlog(ticket), response)) => {
                     self.gateway.handle_share(now, ticket, ShareInput::Broker(response.map(Box::new)), out);
+                }
+                Some((RpcPurpose::LeaderSurvey(broker), response)) => {
+                    if let Some(survey) = &mut self.survey {
+                        survey.handle_response(now.mono, broker, response);
+                    }
                 }
                 Some((purpose, response)) => self.partitions.handle_rpc_response(now, purpose, response, out),
             }
@@ -261,8 +314,8 @@ impl Machine for Shard {
             Input::Leave | Input::DiskWait(_) => unreachable!("only the controller's shard receives this input"),
             Input::Peer(id, input) if RpcSender::owns(id) => self.rpc_sender.handle(now.mono, id, input, out),
             Input::Peer(id, input) => {
-                let events = self.leaders.handle(now.mono, id, input, out);
-                self.handle_leaders(now, events, out);
+                let lane = if id < FIRST_CATCH_UP_CONNECTION { FetchLane::Live } else { FetchLane::CatchUp };
+                self.on_lane(now, lane, out, |peers, out| peers.handle(now.mono, id, input, out));
             }
             Input::Shard(from, message) => self.handle_message(now, from, message, out),
             Input::Synced { token, result } => self.partitions.handle_synced(now, token, result, out),
@@ -277,9 +330,11 @@ impl Machine for Shard {
             Input::Stored(id, result) => self.partitions.handle_stored(now, id, *result, out),
             Input::Timeout => {
                 self.gateway.handle_timeout(now, out);
-                let events = self.leaders.handle_timeout(now.mono, out);
-                self.handle_leaders(now, events, out);
+                for lane in FetchLane::ALL {
+                    self.on_lane(now, lane, out, |peers, out| peers.handle_timeout(now.mono, out));
+                }
                 self.rpc_sender.handle_timeout(now.mono, out);
+                self.maybe_survey_leaders(now, out);
                 self.partitions.handle_timeout(now, out);
             }
             Input::Activity(samples) => return self.gateway.set_activity(samples),
@@ -307,9 +362,12 @@ impl Machine for Shard {
     }
 
     fn poll_timeout(&self) -> Option<(Instant, Reason)> {
-        let leaders = self.leaders.poll_timeout().map(|at| (at, "connection to a leader"));
+        let leaders =
+            self.leaders.iter().filter_map(Peers::poll_timeout).min().map(|at| (at, "connection to a leader"));
         let rpcs = self.rpc_sender.poll_timeout().map(|at| (at, "connection for transactions"));
-        earliest(&[self.gateway.poll_timeout(), self.partitions.poll_timeout(), leaders, rpcs])
+        let survey = self.survey.as_ref().filter(|_| self.partitions.adopted().is_some());
+        let survey = survey.map(|survey| (survey.due(), "survey of the leaders"));
+        earliest(&[self.gateway.poll_timeout(), self.partitions.poll_timeout(), leaders, rpcs, survey])
     }
 }
 

@@ -41,6 +41,12 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
                  recovers"
             );
         }
+        Event::Isolated => error!(
+            log,
+            "this broker reaches neither the controller nor all in-sync followers, so other brokers may have taken over; \
+             it sends the clients of those partitions elsewhere. Check the connections between the nodes"
+        ),
+        Event::IsolationEnded => info!(log, "this broker is in contact with the controller or its followers again"),
         Event::DiskResponsive => info!(log, "the disk responds again"),
         Event::PeerUnreachable { address, reason } => {
             info!(log, "broker is unreachable"; "address" => address, "reason" => reason);

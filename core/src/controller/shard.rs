@@ -43,6 +43,7 @@ use crate::planted::{self, Bug};
 use crate::replicated::{Asker, Origin, Refusal};
 use crate::time::{Instant, Now, Reason};
 use crate::timeouts::earliest;
+use crate::unconfirmed::UnconfirmedLeaders;
 use crate::wal::Replay;
 
 /// Why a node that has been part of a cluster does not bootstrap a new one.
@@ -83,6 +84,9 @@ pub struct ControllerShard {
     roster_reported: i64,
     /// The value of the last [`ShardMessage::ImageStale`].
     is_image_stale: bool,
+    /// The value of the last [`ShardMessage::LeaseExpired`].
+    is_lease_expired: bool,
+    unconfirmed: UnconfirmedLeaders,
     /// The contents of the identity file.
     identity: Identity,
 }
@@ -227,6 +231,8 @@ impl ControllerShard {
             events,
             roster_reported: 0,
             is_image_stale: false,
+            is_lease_expired: false,
+            unconfirmed: UnconfirmedLeaders::default(),
             identity,
         };
         shard.bootstrap_or_check(now, found)?;
@@ -380,9 +386,19 @@ impl ControllerShard {
                 Ok(())
             }
             ShardMessage::SpaceDropped => self.check_space(now, out),
+            ShardMessage::Unconfirmed(partitions) => {
+                let was_empty = self.unconfirmed.is_empty();
+                self.unconfirmed.replace(from, partitions);
+                if was_empty != self.unconfirmed.is_empty() {
+                    out.events.push(if was_empty { Event::Isolated } else { Event::IsolationEnded });
+                }
+                Ok(())
+            }
             ShardMessage::Image(_)
             | ShardMessage::SpaceLevel(_)
             | ShardMessage::ImageStale(_)
+            | ShardMessage::LeaseExpired(_)
+            | ShardMessage::UnconfirmedElsewhere(_)
             | ShardMessage::QuotaUsed(_)
             | ShardMessage::Suspected(_)
             | ShardMessage::ControllerResponse { .. }
@@ -554,6 +570,19 @@ impl ControllerShard {
         }
     }
 
+    fn measures(&self) -> Measures {
+        let quorum = self.host.quorum();
+        let leads = quorum.leading_term().is_some();
+        Measures {
+            gauges: [(Gauge::ActiveController, leads.into()), (Gauge::UnconfirmedLeaders, self.unconfirmed.len())]
+                .into(),
+            space: self.disk.report(),
+            image: self.image().cloned(),
+            voters: quorum.members().voters().map(|voter| voter.node_id).collect(),
+            ..Measures::default()
+        }
+    }
+
     /// Publishes events, committed images and the responses that are ready.
     fn deliver(&mut self, now: Now, out: &mut Outbox) {
         out.events.append(&mut self.events);
@@ -571,6 +600,10 @@ impl ControllerShard {
         let is_stale = self.cluster.is_stale(self.host.view());
         if std::mem::replace(&mut self.is_image_stale, is_stale) != is_stale {
             out.shards.extend(self.adoption.shards().map(|shard| (shard, ShardMessage::ImageStale(is_stale))));
+        }
+        let is_expired = self.cluster.is_lease_expired();
+        if std::mem::replace(&mut self.is_lease_expired, is_expired) != is_expired {
+            out.shards.extend(self.adoption.shards().map(|shard| (shard, ShardMessage::LeaseExpired(is_expired))));
         }
         let unadopted = self.image().is_none().then(|| self.host.view().offset());
         let answer = |Origin { shard, asker }, response| {
@@ -621,17 +654,7 @@ impl Machine for ControllerShard {
                 let (cluster, mut local) = self.split();
                 cluster.note_disk_wait(now, &mut local, wait, out)
             }
-            Input::Measure => {
-                let leads = self.host.quorum().leading_term().is_some();
-                let gauges = [(Gauge::ActiveController, leads.into())].into();
-                let space = self.disk.report();
-                return out.measures.push(Measures {
-                    gauges,
-                    space,
-                    image: self.image().cloned(),
-                    ..Measures::default()
-                });
-            }
+            Input::Measure => return out.measures.push(self.measures()),
             Input::Leave => {
                 self.cluster.leave(now, &self.host);
                 Ok(())

@@ -1,7 +1,7 @@
 //! A request in progress, and the context in which its handler runs.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +33,7 @@ use crate::partition::{BrokerRpc, RpcPurpose};
 use crate::replicated::Asker;
 use crate::time::{Instant, Now};
 use crate::txn::TxnCall;
+use crate::unconfirmed::UnconfirmedLeaders;
 
 /// Names a request in progress within its gateway.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -241,6 +242,8 @@ pub(super) struct Context<'a> {
     pub(super) throttle: &'a mut Throttle,
     pub(super) validation: &'a mut Validation,
     pub(super) suspected: &'a SuspectedBrokers,
+    pub(super) unconfirmed: &'a UnconfirmedLeaders,
+    pub(super) unconfirmed_elsewhere: Option<&'a BTreeSet<PartitionId>>,
     pub(super) activity: &'a [Arc<ActivitySample>],
     pub(super) out: &'a mut Outbox,
 }

@@ -14,6 +14,7 @@ use super::audit::History;
 use crate::ids::ConnectionId;
 use crate::limits;
 use crate::outbox::{CloseReason, Flow, Outbox, Reply};
+use crate::time::Instant;
 
 /// A place in the order of a connection's responses.
 #[derive(Clone, Copy, Debug)]
@@ -32,6 +33,8 @@ pub(super) struct Connection {
     pub(super) listener: usize,
     /// Where the other end is.
     pub(super) peer: IpAddr,
+    /// `None` for a connection within the process.
+    pub(super) accepted_at: Option<Instant>,
     /// The client's identity; `None` if SASL determines it.
     pub(super) identity: Option<Identity>,
     /// Whether a node acts for that identity, after ActAs.
@@ -74,6 +77,7 @@ impl Connection {
             peer,
             identity: None,
             has_agent: false,
+            accepted_at: None,
             history: History::default(),
             first: 0,
             queue: VecDeque::new(),

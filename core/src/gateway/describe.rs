@@ -19,7 +19,7 @@ use highwater_wire::{ErrorCode, Uuid};
 
 use super::call::Context;
 use crate::controller::check_topic_name;
-use crate::ids::{BrokerId, PartitionIndex, TopicId};
+use crate::ids::{BrokerId, PartitionId, PartitionIndex, TopicId};
 use crate::limits;
 use crate::metadata::{Broker, Image, Partition, Topic};
 
@@ -40,7 +40,7 @@ pub(super) fn metadata(context: &Context<'_>, request: &MetadataRequest) -> Meta
         None => image
             .topics()
             .filter(|topic| may_see(context, &topic.name))
-            .map(|topic| metadata_topic(image, topic))
+            .map(|topic| metadata_topic(context, topic))
             .collect(),
         Some(named) => {
             let mut seen = BTreeSet::new();
@@ -90,24 +90,26 @@ fn named_topic(context: &Context<'_>, wanted: &MetadataRequestTopic) -> Metadata
     if wanted.topic_id != Uuid::ZERO {
         let topic = image.topic_by_id(TopicId(wanted.topic_id.0)).ok_or(ErrorCode::UnknownTopicId);
         let allowed = topic.and_then(|topic| require(&topic.name).map(|()| topic));
-        return allowed.map_or_else(|code| refuse(None, code), |topic| metadata_topic(image, topic));
+        return allowed.map_or_else(|code| refuse(None, code), |topic| metadata_topic(context, topic));
     }
     let Some(name) = &wanted.name else { return refuse(None, ErrorCode::InvalidTopicException) };
     if let Err(code) = require(name) {
         return refuse(Some(name), code);
     }
     match image.topic(name) {
-        Some(topic) => metadata_topic(image, topic),
+        Some(topic) => metadata_topic(context, topic),
         None if check_topic_name(name).is_err() => refuse(Some(name), ErrorCode::InvalidTopicException),
         None => refuse(Some(name), ErrorCode::UnknownTopicOrPartition),
     }
 }
 
-fn metadata_topic(image: &Image, topic: &Topic) -> MetadataResponseTopic {
+fn metadata_topic(context: &Context<'_>, topic: &Topic) -> MetadataResponseTopic {
+    let image = context.image;
+    let leader = |index, partition| context.leader_in(PartitionId { topic: topic.id, index }, partition);
     let partitions = topic.partitions().map(|(index, partition)| MetadataResponsePartition {
-        error_code: leader_code(partition).code(),
+        error_code: leader_code(leader(index, partition)).code(),
         partition_index: index.0,
-        leader_id: leader_id(partition),
+        leader_id: leader_id(leader(index, partition)),
         leader_epoch: partition.leader_epoch.0,
         replica_nodes: ids(&partition.replicas),
         isr_nodes: ids(&partition.isr),
@@ -215,11 +217,12 @@ fn described_topic(
             check_topic_name(name).map_or(ErrorCode::InvalidTopicException, |()| ErrorCode::UnknownTopicOrPartition);
         return (refuse(code, context.operations(resource)), None);
     };
+    let leader = |index, partition| context.leader_in(PartitionId { topic: topic.id, index }, partition);
     let mut rest = topic.partitions_from(begin);
     let partitions = rest.by_ref().take(room).map(|(index, partition)| DescribeTopicPartitionsResponsePartition {
-        error_code: leader_code(partition).code(),
+        error_code: leader_code(leader(index, partition)).code(),
         partition_index: index.0,
-        leader_id: leader_id(partition),
+        leader_id: leader_id(leader(index, partition)),
         leader_epoch: partition.leader_epoch.0,
         replica_nodes: ids(&partition.replicas),
         isr_nodes: ids(&partition.isr),
@@ -271,12 +274,12 @@ fn cluster_operations(context: &Context<'_>, is_asked: bool) -> i32 {
     }
 }
 
-fn leader_code(partition: &Partition) -> ErrorCode {
-    if partition.leader.is_some() { ErrorCode::None } else { ErrorCode::LeaderNotAvailable }
+fn leader_code(leader: Option<BrokerId>) -> ErrorCode {
+    if leader.is_some() { ErrorCode::None } else { ErrorCode::LeaderNotAvailable }
 }
 
-fn leader_id(partition: &Partition) -> i32 {
-    partition.leader.map_or(-1, |leader| leader.0)
+fn leader_id(leader: Option<BrokerId>) -> i32 {
+    leader.map_or(-1, |leader| leader.0)
 }
 
 fn ids(brokers: &[BrokerId]) -> Vec<i32> {

@@ -29,6 +29,7 @@ mod find_coordinator;
 mod forwarding;
 mod gather;
 mod groups;
+mod isolation;
 mod log_dirs;
 mod metadata;
 mod new_leaders;
@@ -76,7 +77,7 @@ use crate::config::BrokerConfig;
 use crate::controller::ControllerResponse;
 use crate::event::{AccessEvent, Event};
 use crate::group::GroupResponse;
-use crate::ids::{BrokerId, ConnectionId, Offset, ShardId, Ticket};
+use crate::ids::{BrokerId, ConnectionId, Offset, PartitionId, ShardId, Ticket};
 use crate::measure::{Gauge, RequestTimes};
 use crate::message::PartitionResponse;
 use crate::metadata::{Checked, Image, Memoized};
@@ -85,6 +86,7 @@ use crate::partition::BrokerRpc;
 use crate::time::{Instant, Now, Reason};
 use crate::timeouts::earliest;
 use crate::txn::TxnResponse;
+use crate::unconfirmed::UnconfirmedLeaders;
 
 /// The connections of one shard and the requests in progress on them.
 pub struct Gateway {
@@ -114,6 +116,9 @@ pub struct Gateway {
     deferred: Deferred,
     validation: Validation,
     suspected: SuspectedBrokers,
+    unconfirmed: UnconfirmedLeaders,
+    /// The unconfirmed leaders on other brokers; `None` while this broker has a lease.
+    unconfirmed_elsewhere: Option<Arc<BTreeSet<PartitionId>>>,
     requests: RequestTimes,
     activity: Vec<Arc<ActivitySample>>,
     /// Bytes of all unanswered requests.
@@ -172,6 +177,8 @@ impl Gateway {
             deferred: Deferred::default(),
             validation: Validation::default(),
             suspected: SuspectedBrokers::default(),
+            unconfirmed: UnconfirmedLeaders::default(),
+            unconfirmed_elsewhere: None,
             requests: RequestTimes::default(),
             activity: Vec::new(),
             bytes_in_progress: 0,
@@ -215,7 +222,9 @@ impl Gateway {
     pub fn handle_connection(&mut self, now: Now, id: ConnectionId, input: ConnectionInput, out: &mut Outbox) {
         match input {
             ConnectionInput::Opened { listener, peer, certificate } => {
-                self.handle_opened(now, Connection::new(id, listener, peer), certificate.as_deref(), out);
+                let mut connection = Connection::new(id, listener, peer);
+                connection.accepted_at = Some(now.mono);
+                self.handle_opened(now, connection, certificate.as_deref(), out);
             }
             ConnectionInput::OpenedInProcess => self.handle_opened_in_process(now, id, out),
             ConnectionInput::Frame(frame, since) => {
@@ -470,6 +479,7 @@ impl Gateway {
         if self.image.access().has_quotas() || !caller.pause.get().is_zero() {
             self.charge(now.mono, id, caller, &mut outcome, out);
         }
+        let redirect = self.should_ask_elsewhere(now.mono, id, &outcome).then_some(CloseReason::Isolated);
         let connection = self.connections.get_mut(&id).expect("calls end with their connection");
         if let Outcome::ActAs(identity, peer) = &outcome {
             (connection.identity, connection.peer) = (Some(identity.clone()), *peer);
@@ -479,7 +489,7 @@ impl Gateway {
         let (reply, closing) = outcome.into_reply(caller);
         connection.finish(slot, reply.map(|reply| Reply { answered, ..reply }), out);
         self.bytes_in_progress -= before - connection.bytes_in_progress();
-        if let Some(reason) = closing {
+        if let Some(reason) = closing.or(redirect) {
             self.close(id, reason, out);
         }
     }
@@ -502,6 +512,8 @@ impl Gateway {
             throttle: &mut self.throttle,
             validation: &mut self.validation,
             suspected: &self.suspected,
+            unconfirmed: &self.unconfirmed,
+            unconfirmed_elsewhere: self.unconfirmed_elsewhere.as_deref(),
             activity: &self.activity,
             out,
         }

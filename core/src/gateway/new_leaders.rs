@@ -14,10 +14,11 @@ pub(super) struct NewLeaders(BTreeSet<BrokerId>);
 
 impl NewLeaders {
     /// A partition's leader and its epoch; -1 for what is not known.
-    pub(super) fn name(&mut self, context: &Context<'_>, partition: PartitionId) -> (i32, i32) {
-        let Some(partition) = context.image.partition(partition) else { return (-1, -1) };
-        self.0.extend(partition.leader);
-        (partition.leader.map_or(-1, |leader| leader.0), partition.leader_epoch.0)
+    pub(super) fn name(&mut self, context: &Context<'_>, id: PartitionId) -> (i32, i32) {
+        let Some(partition) = context.image.partition(id) else { return (-1, -1) };
+        let leader = context.leader_in(id, partition);
+        self.0.extend(leader);
+        (leader.map_or(-1, |leader| leader.0), partition.leader_epoch.0)
     }
 
     /// Where the leaders are for this client: id, host, port, rack.

@@ -11,9 +11,9 @@ use bytes::Bytes;
 use highwater_wire::ErrorCode;
 
 use super::replica::{Counting, PartitionState, Replica};
-use super::replication::Position;
+use super::replication::{FetchLane, Position};
 use crate::disk::Disk;
-use crate::ids::{LeaderEpoch, Offset};
+use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::log::{AppendError, Appended, DeleteRecordsError, History};
 use crate::message::FetchTarget;
 use crate::metadata::Image;
@@ -25,8 +25,12 @@ pub(super) struct Follower {
     pub(super) replica: Replica,
     /// The leader epoch in which the log was scanned for a truncation that is not prepared yet.
     pub(super) scanned_in: Option<LeaderEpoch>,
+    /// Whether it rejects consumers, because it reaches neither the controller nor its leader.
+    pub(super) is_cut_off: bool,
     /// The offset below which the leader has dropped tombstones, as last reported.
     leaders_tombstones_from: Offset,
+    /// The lane of its fetches. `None` until the first response in a leader epoch, or after the ISR has shrunk.
+    lane: Option<FetchLane>,
     /// Whether the leader also led the previous epoch. Only a planted bug trusts it more for that.
     #[cfg(planted)]
     has_same_leader: bool,
@@ -38,7 +42,9 @@ impl Follower {
         Self {
             replica,
             scanned_in: None,
+            is_cut_off: false,
             leaders_tombstones_from: Offset(0),
+            lane: None,
             #[cfg(planted)]
             has_same_leader: false,
         }
@@ -55,13 +61,26 @@ impl Follower {
         if state.leader_epoch > self.replica.state.leader_epoch {
             self.has_same_leader = state.leader == self.replica.state.leader;
         }
+        if state.leader_epoch > self.replica.state.leader_epoch || !self.replica.state.isr.is_subset(&state.isr) {
+            self.lane = None;
+        }
         self.replica.state = state;
+    }
+
+    /// The lane for the next fetch of the broker `me`, after a response with this high watermark.
+    ///
+    /// A replica that has caught up stays in the live lane. Under load it falls behind during each change of lane, so it
+    /// would never join the ISR otherwise.
+    pub(super) fn choose_lane(&mut self, me: BrokerId, high_watermark: Offset) -> FetchLane {
+        let is_behind = self.replica.log.end_offset() < high_watermark && !self.replica.state.isr.contains(&me);
+        let lane = if is_behind && self.lane != Some(FetchLane::Live) { FetchLane::CatchUp } else { FetchLane::Live };
+        *self.lane.insert(lane)
     }
 
     /// The position to fetch from. `None` until the log's start and any truncation are durable enough to count: the
     /// leader treats everything below the log start as deleted. The same holds for the log's end, unless the leader
     /// knows of fetches ahead.
-    pub(super) fn position(&self, image: &Image) -> Option<Position> {
+    pub(super) fn position(&self, image: &Image, me: BrokerId) -> Option<Position> {
         let log = &self.replica.log;
         let end = log.end_offset();
         let is_start_safe = self.replica.state.counting == Counting::Written || log.is_start_synced();
@@ -86,6 +105,7 @@ impl Follower {
             log_start_offset: log.start_offset(),
             high_watermark: self.replica.high_watermark,
             damaged_in: self.replica.damage().map(|damage| damage.found_in),
+            is_lag_unknown: self.lane.is_none() && !self.replica.state.isr.contains(&me),
         })
     }
 
@@ -175,7 +195,7 @@ impl Follower {
         let may_be_tiered = self.replica.state.tier.is_some() && target.offset < self.replica.log.start_offset();
         // Such a replica would report uploaded offsets as out of range, or serve records that the bucket has replaced.
         let is_behind_bucket = self.replica.required_restart().is_some() && !planted::is(Bug::TierReadBehindBucket);
-        if target.leader_only || target.replica.is_some() || may_be_tiered || is_behind_bucket {
+        if target.leader_only || target.replica.is_some() || may_be_tiered || is_behind_bucket || self.is_cut_off {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let (high_watermark, end) = (self.replica.high_watermark, self.replica.log.end_offset());

@@ -51,6 +51,8 @@ pub(super) struct Leader {
     pub(super) leadership_checks: LeadershipChecks,
     pub(super) last_retriable_error: LastRetriableError,
     pub(super) repairs: Repairs,
+    /// Whether it rejects clients, because it has [no evidence](crate::unconfirmed) that it still leads.
+    pub(super) is_unconfirmed: bool,
     me: BrokerId,
     /// How long an ISR member may lag (`replica.lag.time.max.ms`).
     lag_max: Duration,
@@ -98,6 +100,7 @@ impl Leader {
             leadership_checks: LeadershipChecks::default(),
             last_retriable_error: LastRetriableError::default(),
             repairs: Repairs::default(),
+            is_unconfirmed: false,
             leader_acked_end: Offset(0),
             commit_lag: CommitLag::default(),
             followers: Followers::default(),
@@ -367,6 +370,16 @@ impl Leader {
         let mut members = self.state().isr.iter().chain(self.proposed());
         !self.is_under_minimum()
             && members.all(|&member| member == self.me || self.leadership_checks.has_confirmed(member, check))
+    }
+
+    /// Whether a follower that may be elected has not fetched for more than `silence_max`.
+    pub(super) fn misses_fetches(&self, now: Instant, silence_max: Duration) -> bool {
+        let state = self.state();
+        let electable = if state.elects_outside_isr { &state.replicas } else { &state.isr };
+        electable
+            .iter()
+            .chain(self.proposed())
+            .any(|member| self.followers.silence_of(*member, now) > Some(silence_max))
     }
 
     /// The offset up to which compaction may drop tombstones: every replica has them, or has been silent for too long.

@@ -62,7 +62,7 @@ use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 pub use replica::{Counting, PartitionState};
 use replicas::Replicas;
 use replication::Replication;
-pub use replication::{FetchNumber, ReplicaFetch, ThrottledSides};
+pub use replication::{FetchLane, FetchNumber, ReplicaFetch, ThrottledSides};
 use requests::Requests;
 use restore_points::RestorePoints;
 pub use restore_points::{PieceJob, PieceRead};
@@ -116,6 +116,8 @@ pub struct PartitionsConfig {
     pub fetcher: FetcherConfig,
     /// How long an ISR member may lag (`replica.lag.time.max.ms`).
     pub replica_lag_max: Duration,
+    /// `broker.session.timeout.ms`.
+    pub session_timeout: Duration,
     /// The size of the shard's WAL; 0 turns it off (`log.write.ahead.bytes`).
     pub write_ahead_bytes: u64,
     /// The broker's rate up to which large appends may use the WAL (`log.write.ahead.bulk.bytes.per.second`).
@@ -270,6 +272,7 @@ impl Partitions {
         }
         let image = self.image.as_deref();
         self.replication.handle_timeout(now.mono, image, &mut self.replicas, &mut self.requests.watches, out);
+        self.replication.maybe_check_isolation(now.mono, &mut self.replicas, &mut self.requests, out);
         self.respond_to_deletions(now, out);
         self.run_coordinators(now, out);
         if self.shares.poll_timeout().is_some_and(|(due, _)| due <= now.mono) {

@@ -107,9 +107,9 @@ impl Replicas {
     /// The leader of a partition.
     ///
     /// # Errors
-    /// The partition is not led here.
+    /// The partition is not led here, or its leader is [unconfirmed](crate::unconfirmed).
     pub(super) fn leader(&self, id: PartitionId) -> Result<&Leader, ErrorCode> {
-        self.leaders.get(&id).ok_or_else(|| self.absent(id))
+        self.leaders.get(&id).filter(|leader| !leader.is_unconfirmed).ok_or_else(|| self.absent(id))
     }
 
     /// The error for a request that needs a leader or replica which is not here.

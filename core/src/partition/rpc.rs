@@ -36,4 +36,6 @@ pub enum RpcPurpose {
     Backlog(Ticket),
     /// The coordinator of restore points asks a leader for a step.
     RestorePoint(StepId),
+    /// A broker without a lease asks this one what it leads.
+    LeaderSurvey(BrokerId),
 }

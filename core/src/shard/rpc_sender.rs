@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 
 use highwater_wire::{
-    AddPartitionsToTxnRequest, AnyResponse, DescribeBacklogRequest, ProduceRequest, TakeRestorePointRequest,
-    UpdateShareStateRequest, WriteTxnMarkersRequest,
+    AddPartitionsToTxnRequest, AnyResponse, DescribeBacklogRequest, MetadataRequest, ProduceRequest,
+    TakeRestorePointRequest, UpdateShareStateRequest, WriteTxnMarkersRequest,
 };
 
 use crate::gateway::Gateway;
@@ -67,7 +67,10 @@ impl RpcSender {
         let lane = match purpose {
             RpcPurpose::Verification(_) => 0,
             RpcPurpose::Markers(_) => 1,
-            RpcPurpose::ShareState(..) | RpcPurpose::Backlog(_) | RpcPurpose::RestorePoint(_) => 2,
+            RpcPurpose::ShareState(..)
+            | RpcPurpose::Backlog(_)
+            | RpcPurpose::RestorePoint(_)
+            | RpcPurpose::LeaderSurvey(_) => 2,
             RpcPurpose::DeadLetters(_) => 3,
         };
         self.events.extend(self.lanes[lane].send(now.mono, Peer::Broker(to), request, purpose, out));
@@ -121,6 +124,7 @@ impl RpcSender {
                     RpcPurpose::DeadLetters(_) => answer.decode::<ProduceRequest>().map(Into::into),
                     RpcPurpose::RestorePoint(_) => answer.decode::<TakeRestorePointRequest>().map(Into::into),
                     RpcPurpose::Backlog(_) => answer.decode::<DescribeBacklogRequest>().map(Into::into),
+                    RpcPurpose::LeaderSurvey(_) => answer.decode::<MetadataRequest>().map(Into::into),
                 };
                 Some((purpose, response.ok()))
             }

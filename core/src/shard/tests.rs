@@ -38,12 +38,14 @@ macro_rules! ask {
 mod authentication;
 mod authorization;
 mod backpressure;
+mod first_batch;
 mod followers;
 mod full_disk;
 mod groups;
 mod groups_bad_input;
 mod in_process;
 mod internal_listener;
+mod isolation;
 mod new_leaders;
 mod quotas;
 mod random_requests;
@@ -289,6 +291,12 @@ impl World {
             Some(AnyResponse::Fetch(response)) => response,
             other => panic!("not a fetch response: {other:?}"),
         }
+    }
+
+    /// Produces to the first partition of a topic, and syncs.
+    fn try_append(&mut self, acks: i16, topic: &str, batch: Bytes) -> ErrorCode {
+        let response = ask!(self, Produce, produce(acks, topic, 0, batch), 12);
+        ErrorCode::try_from(response.responses[0].partition_responses[0].error_code).unwrap()
     }
 
     /// Produces and syncs.

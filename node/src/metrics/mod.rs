@@ -23,7 +23,7 @@ use std::time::Duration;
 use highwater_audit_shared::SharedJournal;
 use highwater_client::Clock;
 use highwater_core::config::BrokerConfig;
-use highwater_core::measure::Measures;
+use highwater_core::measure::{Gauge, Measures};
 use highwater_http::Response;
 use highwater_rest::Rejections;
 use highwater_store::Store;
@@ -144,7 +144,7 @@ impl Observed {
         response.map_or_else(|reason| error(503, &reason), |body| text(200, body))
     }
 
-    /// Whether the broker accepts clients, is not fenced and has caught up.
+    /// Whether the broker accepts clients, is neither fenced nor isolated, and has caught up.
     async fn readiness(&self) -> Result<(), String> {
         if !self.is_serving.load(Ordering::Relaxed) {
             return Err("the broker is starting or stopping".to_owned());
@@ -152,7 +152,12 @@ impl Observed {
         if !self.issuers.have_keys() {
             return Err("no signing key has been read from sasl.oauthbearer.jwks.endpoint.url yet".to_owned());
         }
-        let image = measure(&self.shards[..1]).await?.image.ok_or("the broker is not registered")?;
+
+        let measures = measure(&self.shards[..1]).await?;
+        if let Some(count @ 1..) = measures.gauges.get(&Gauge::UnconfirmedLeaders) {
+            return Err(format!("partitions without contact to the controller and an in-sync follower: {count}"));
+        }
+        let image = measures.image.ok_or("the broker is not registered")?;
         let in_sync = self.in_sync.check(&image);
         self.maybe_warn(in_sync.as_ref().err());
         in_sync

@@ -2,7 +2,7 @@
 //!
 //! Names that begin with `kafka_` are those that dashboards for Kafka's JMX exporter use, and have the same meaning.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use highwater_audit_shared::SharedJournal;
@@ -11,6 +11,7 @@ use highwater_core::disk::space::{SpaceLevel, SpaceReport};
 use highwater_core::ids::{PartitionId, TopicId};
 use highwater_core::measure::{Gauge, LogMeasures, Measures, Parts, ShareCounters, ShareMeasures, Traffic};
 use highwater_core::metadata::Image;
+use highwater_core::metadata::racks::{RackRisks, Subject};
 use highwater_metrics::{Family, Kind};
 use highwater_rest::Rejections;
 use highwater_store::Store;
@@ -250,6 +251,20 @@ pub const METRICS: &[Metric] = &[
          are in sync. Restart the brokers that are down.",
     ),
     gauge(
+        "highwater_unconfirmed_leaders",
+        &[],
+        "Partitions that reject clients here, because this broker reaches neither the controller nor all their in-sync \
+         followers.",
+        |it, out| it.gauge(out, Gauge::UnconfirmedLeaders),
+    )
+    .alerts(
+        "BrokerIsolated",
+        "$ > 0",
+        "1m",
+        "{{ $labels.instance }} cannot tell whether it still leads {{ $value }} partitions. Check its connections to the \
+         other nodes, and that a majority of the voters is up.",
+    ),
+    gauge(
         "highwater_tiered_bytes",
         &[],
         "Size in the object store of the partitions that this broker leads.",
@@ -336,6 +351,32 @@ pub const METRICS: &[Metric] = &[
         "1m",
         "{{ $labels.job }} has {{ $value }} active controllers instead of one. Check that a majority of the voters is \
          up and connected.",
+    ),
+    gauge(
+        "highwater_rack_loss_stops_quorum",
+        &["rack"],
+        "1 if the metadata quorum would lose its majority with this rack. Reported by the active controller.",
+        |it, out| it.rack_risks(out, Subject::Quorum),
+    )
+    .alerts(
+        "QuorumDependsOnRack",
+        "$ > 0",
+        "30m",
+        "The loss of rack {{ $labels.rack }} would stop the metadata quorum. Voters need three racks; move one with \
+         highwater quorum add and highwater quorum remove.",
+    ),
+    gauge(
+        "highwater_rack_loss_stops_partitions",
+        &["rack"],
+        "Partitions that would fall below min.insync.replicas without this rack. Reported by the active controller.",
+        |it, out| it.rack_risks(out, Subject::Partitions),
+    )
+    .alerts(
+        "PartitionsDependOnRack",
+        "$ > 0",
+        "30m",
+        "The loss of rack {{ $labels.rack }} would stop {{ $value }} partitions. highwater cluster health names them, \
+         and highwater cluster rebalance spreads their replicas.",
     ),
     gauge(
         "kafka_controller_kafkacontroller_offlinepartitionscount",
@@ -683,9 +724,24 @@ impl Scrape<'_> {
     }
 
     /// Only the active controller reports cluster-wide values, so that a sum over all nodes is correct.
-    fn of_cluster(&self, out: &mut Series<'_>, count: fn(&Image) -> usize) {
+    fn cluster_image(&self) -> Option<&Image> {
         let is_active = self.measures.gauges.get(&Gauge::ActiveController) == Some(&1);
-        out.put(&[], self.measures.image.as_deref().filter(|_| is_active).map_or(0, count));
+        self.measures.image.as_deref().filter(|_| is_active)
+    }
+
+    fn of_cluster(&self, out: &mut Series<'_>, count: fn(&Image) -> usize) {
+        out.put(&[], self.cluster_image().map_or(0, count));
+    }
+
+    fn rack_risks(&self, out: &mut Series<'_>, subject: Subject) {
+        let Some(image) = self.cluster_image() else { return };
+        let risks = RackRisks::of_image(image, &self.measures.voters, |_| subject == Subject::Partitions);
+
+        let racks: BTreeSet<_> = image.brokers().map(|broker| broker.rack.as_deref().unwrap_or_default()).collect();
+        for rack in racks {
+            let own = risks.iter().filter(|risk| risk.rack == rack && risk.subject == subject);
+            out.put(&[rack], own.map(|risk| risk.count).sum::<usize>());
+        }
     }
 
     fn traffic(&self, out: &mut Series<'_>, count: fn(&Traffic) -> u64) {

@@ -378,6 +378,8 @@ impl Simulation {
             CoreEvent::KeysErased { offset } => self.judge_erasure(index, *offset),
             CoreEvent::Controller(_) | CoreEvent::Access(_) | CoreEvent::SlowRequest { .. } => {}
             CoreEvent::DiskHangs { .. } => self.outcome.branch("hung disk detected"),
+            CoreEvent::Isolated => self.outcome.branch("leader isolated"),
+            CoreEvent::IsolationEnded => self.outcome.branch("isolation ended"),
             CoreEvent::DiskResponsive => self.outcome.branch("disk responsive again"),
             CoreEvent::PeerUnreachable { .. } => self.outcome.branch("peer unreachable"),
             CoreEvent::ReplicaTruncated { .. } => self.outcome.branch("replica truncated"),

@@ -46,6 +46,8 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Description> {
         CoreEvent::KeysErased { offset } => note(format!("has erased the keys that were retired up to {offset}"), None),
         CoreEvent::ForeignNodeRejected { node, .. } => note(format!("rejects the unknown node {node}"), None),
         CoreEvent::DiskHangs { .. } => note("detects a hung disk".to_owned(), None),
+        CoreEvent::Isolated => note("has no evidence that it still leads".to_owned(), None),
+        CoreEvent::IsolationEnded => note("knows again what it leads".to_owned(), None),
         CoreEvent::DiskResponsive => note("detects that its disk responds again".to_owned(), None),
         CoreEvent::ReplicaLost { partition, .. } => note("detects that its log is lost".to_owned(), of(*partition)),
         CoreEvent::DirectoryUntrusted => note("distrusts its whole data directory".to_owned(), None),

@@ -17,6 +17,7 @@ mod coverage;
 mod dice;
 mod differences;
 mod findings;
+mod first_batches;
 mod generate;
 mod ids;
 mod model;

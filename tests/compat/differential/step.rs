@@ -103,7 +103,7 @@ fn put(frame: &mut [u8], at: usize, bytes: &[u8]) {
 }
 
 /// Puts a broker's ids where our names stand.
-fn translate(mut request: AnyRequest, who: Who, ids: &Ids) -> AnyRequest {
+pub fn translate(mut request: AnyRequest, who: Who, ids: &Ids) -> AnyRequest {
     let topic = |id: &mut Uuid| *id = ids.topics.id(who, id);
     crate::transactions::translate(&mut request, who, ids);
     crate::share::translate(&mut request, who, ids);

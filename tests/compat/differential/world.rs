@@ -26,7 +26,7 @@ use crate::ids::{CLUSTER, Ids, Who};
 use crate::run::{Brokers, Outcome};
 use crate::side::{Answer, Side};
 use crate::step::Step;
-use crate::{cleaning, rules, share, transactions};
+use crate::{cleaning, first_batches, rules, share, transactions};
 
 /// A topic that only the settling uses; it outlives the sequences.
 pub const BARRIER: &str = "barrier";
@@ -166,6 +166,7 @@ impl Brokers for World {
             }
             asks += 1;
         }
+        first_batches::retry(&mut self.highwater, step, &self.ids, &mut highwater)?;
         if asks > 0 || (changes_metadata(step) && (has_success(&kafka) || has_success(&highwater))) {
             self.settle()?;
         }

@@ -8,6 +8,7 @@ use highwater_wire::broker_heartbeat::BrokerHeartbeatRequest;
 use highwater_wire::broker_registration::BrokerRegistrationRequest;
 use highwater_wire::{ErrorCode, Uuid};
 
+use super::lease::Lease;
 use crate::config::BrokerConfig;
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::ids::{BrokerId, Incarnation};
@@ -43,8 +44,11 @@ pub struct Lifecycle {
     last_rejection: Option<ErrorCode>,
     /// Whether a request is in flight.
     is_waiting: bool,
+    /// When the last one was sent.
+    sent_at: Instant,
     next_at: Instant,
     leaving: Leaving,
+    pub lease: Lease,
 }
 
 /// The progress of a controlled shutdown.
@@ -76,8 +80,10 @@ impl Lifecycle {
             stale_epoch: None,
             last_rejection: None,
             is_waiting: false,
+            sent_at: now,
             next_at: now,
             leaving: Leaving::No,
+            lease: Lease::new(config, now),
         }
     }
 
@@ -100,10 +106,12 @@ impl Lifecycle {
     /// no heartbeats to stay alive, but must report its metadata offset while another broker's shutdown waits for it.
     pub fn next_request(&mut self, now: Instant, image: &Image, is_active: bool) -> Option<ControllerRequest> {
         self.learn(image);
+        self.review_lease(now, image, is_active);
         if self.is_waiting || self.next_at > now || !self.needs_request(image, is_active) {
             return None;
         }
         self.is_waiting = true;
+        self.sent_at = now;
         self.next_at = now + self.interval;
         Some(match self.epoch {
             None => ControllerRequest::BrokerRegistration(self.registration.clone()),
@@ -111,7 +119,10 @@ impl Lifecycle {
                 broker_id: self.registration.broker_id,
                 broker_epoch,
                 current_metadata_offset: image.offset().0,
+                want_fence: self.lease.is_one_way(),
                 want_shut_down: self.hands_over(image),
+                // The controller then waits for no confirmation of a successor.
+                offline_log_dirs: if self.is_stalled() { self.registration.log_dirs.clone() } else { Vec::new() },
                 is_disk_full: self.reports_full_disk(image),
                 knowledge: CapabilityLevel::OWN.code(),
                 ..Default::default()
@@ -126,12 +137,18 @@ impl Lifecycle {
             Leaving::Until(at) => Some(at),
             Leaving::No | Leaving::Gone | Leaving::Reported => None,
         };
-        sends.then_some(self.next_at).into_iter().chain(leaves).min()
+        sends.then_some(self.next_at).into_iter().chain(leaves).chain(self.lease.poll_timeout()).min()
     }
 
     /// Handles the controller's response. An error is the reason why this broker cannot be part of the cluster.
     pub fn handle_response(&mut self, now: Instant, response: &ControllerResponse) -> Result<(), String> {
         self.is_waiting = false;
+        if let ControllerResponse::BrokerHeartbeat(response) = response
+            && code_of(response.error_code) == ErrorCode::None
+        {
+            self.lease.handle_heartbeat(now, self.sent_at, response.is_fenced);
+        }
+
         match response {
             ControllerResponse::BrokerRegistration(response) => match code_of(response.error_code) {
                 ErrorCode::None => {
@@ -255,6 +272,15 @@ impl Lifecycle {
         if let Some(broker) = own {
             self.epoch = Some(broker.epoch);
         }
+    }
+
+    fn review_lease(&mut self, now: Instant, image: &Image, is_active: bool) {
+        // The active controller steps down by itself when it loses its majority.
+        if is_active {
+            self.lease.note_contact(now);
+        }
+        let may_lead = self.is_own(image) && image.is_unfenced(BrokerId(self.registration.broker_id));
+        self.lease.review(now, may_lead && !is_active);
     }
 
     fn needs_request(&self, image: &Image, is_active: bool) -> bool {

@@ -10,6 +10,7 @@ mod discovery;
 mod formation;
 mod forward;
 mod joining;
+mod lease;
 mod lifecycle;
 mod probes;
 mod raft_transport;
@@ -267,6 +268,7 @@ impl Cluster {
             self.moved.note(quorum.members(), sender.broker, Some(from), address);
         }
         (self.last_sender, self.contacted_at) = (Some(sender), now.mono);
+        self.lifecycle.lease.note_contact(now.mono);
         request.messages.into_iter().try_for_each(|message| local.host.step(local.disk, now, from, message))?;
         Ok(RaftMessagesResponse { messages: local.host.take_messages_for(from) })
     }
@@ -497,6 +499,11 @@ impl Cluster {
     /// Whether other brokers have taken over because of a hung disk, and `image` does not show it.
     pub fn is_stale(&self, image: &Image) -> bool {
         self.lifecycle.is_stale(image)
+    }
+
+    /// Whether this broker has had no contact with the controller for so long that others may have taken over.
+    pub fn is_lease_expired(&self) -> bool {
+        self.lifecycle.lease.is_expired()
     }
 
     /// The responses of a remote controller, for shards of this broker.

@@ -106,7 +106,7 @@ pub(super) fn coordinator_of(
 ) -> Result<PartitionId, ErrorCode> {
     context.require(operation, Resource::group(group))?;
     let partition = coordinator_partition(context.image, OFFSETS_TOPIC, group).ok_or(ErrorCode::NotCoordinator)?;
-    let leader = context.image.partition(partition).and_then(|state| state.leader);
+    let leader = context.leader_of(partition);
     let is_here = leader == Some(context.config.node_id) || planted::is(Bug::DeposedCoordinatorAnswers);
     if is_here { Ok(partition) } else { Err(ErrorCode::NotCoordinator) }
 }

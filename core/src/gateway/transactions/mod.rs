@@ -180,7 +180,8 @@ impl TransactionsCall {
 
 /// Asks the coordinator of a transactional id for the response at `index`.
 fn ask(answers: &mut Gather<TxnResponse>, index: usize, context: &mut Context<'_>, id: &str, call: TxnCall) {
-    match coordinator_partition(context.image, TRANSACTIONS_TOPIC, id) {
+    let partition = coordinator_partition(context.image, TRANSACTIONS_TOPIC, id);
+    match partition.filter(|partition| !context.unconfirmed.contains(*partition)) {
         _ if id.is_empty() => answers.set(index, Err(ErrorCode::InvalidRequest)),
         Some(partition) => answers.expect(context.ask_txn(partition, id, call), vec![index]),
         None => answers.set(index, Err(ErrorCode::NotCoordinator)),

@@ -54,6 +54,11 @@ impl Partitions {
         self.replication.fetchers_mut().handle_failure(now.mono, leader, number);
     }
 
+    /// Handles the expiry or the renewal of the broker's lease from the controller.
+    pub fn handle_lease(&mut self, now: Now, is_expired: bool) {
+        self.replication.isolation_mut().handle_lease(now.mono, is_expired);
+    }
+
     /// Handles the controller's response to AlterPartition or AlterRemoteStorage.
     pub fn handle_controller(&mut self, now: Now, ticket: Ticket, response: ControllerResponse, out: &mut Outbox) {
         if let ControllerResponse::AlterRemoteStorage(_) = response {

@@ -7,7 +7,7 @@ use highwater_wire::{AddPartitionsToTxnResponse, ErrorCode};
 
 use crate::group::GroupClientRequest;
 use crate::ids::PartitionId;
-use crate::message::InTransaction;
+use crate::message::{InTransaction, ProduceRejection};
 use crate::outbox::Outbox;
 use crate::partition::coordinators::EarlyCall;
 use crate::partition::requests::{self, Batch, TxnBatch, TxnWrite, Verification, Verifications, WriterKey};
@@ -172,7 +172,12 @@ impl Partitions {
             Ok(()) => self.append(now, Batch { partition: key.0, bytes: &bytes, acks, waiter }, out),
             Err(rejection) => Some(Err(rejection)),
         };
-        self.requests.verifications.record_outcome(key, sequence, is_unknown && matches!(outcome, Some(Err(_))));
+
+        // The log itself holds back what follows a batch that it has deferred, with an error that librdkafka retries.
+        let is_deferred =
+            |rejection: &ProduceRejection| verdict.is_ok() && rejection.code == ErrorCode::NotEnoughReplicas;
+        let is_rejected = matches!(&outcome, Some(Err(rejection)) if !is_deferred(rejection));
+        self.requests.verifications.record_outcome(key, sequence, is_unknown && is_rejected);
         if let Some(outcome) = outcome {
             self.requests.produces.complete(waiter.0, waiter.1, outcome, out);
         }

@@ -162,8 +162,7 @@ impl Followers {
     pub(super) fn lowest_end(&mut self, now: Instant, timeout: Duration) -> Offset {
         let mut lowest = Offset(i64::MAX);
         for progress in self.by_id.values_mut() {
-            let fetched_at = progress.position.map_or(progress.since, |position| position.fetched_at);
-            if now.since(fetched_at) <= timeout {
+            if progress.silence(now) <= timeout {
                 lowest = lowest.min(progress.position.map_or(Offset(0), |position| position.end));
             } else if let Some(position) = &mut progress.position {
                 position.started_empty = false;
@@ -183,6 +182,11 @@ impl Followers {
     /// The offset up to which a replica is known to have the log.
     pub(super) fn end_of(&self, replica: BrokerId) -> Option<Offset> {
         self.by_id.get(&replica)?.position.map(|position| position.end)
+    }
+
+    /// The time since a follower's last fetch.
+    pub(super) fn silence_of(&self, replica: BrokerId, now: Instant) -> Option<Duration> {
+        self.by_id.get(&replica).map(|progress| progress.silence(now))
     }
 
     /// A replica's log start offset, if it has reported one.
@@ -223,6 +227,10 @@ impl Followers {
 }
 
 impl Progress {
+    fn silence(&self, now: Instant) -> Duration {
+        now.since(self.position.map_or(self.since, |position| position.fetched_at))
+    }
+
     fn has_all(&self, leader_end: Offset) -> bool {
         self.position.is_some_and(|position| position.end >= leader_end)
     }

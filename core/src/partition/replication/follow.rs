@@ -152,6 +152,10 @@ impl FetchApplier<'_> {
                 return None;
             }
         }
+
+        // The throttle comes after this, since a change of lane ends a pause.
+        let follower = self.replicas.followers.get_mut(&id).expect("checked by the caller");
+        self.fetchers.set_lane(id, follower.choose_lane(self.broker, Offset(data.high_watermark)), sent.leader_epoch);
         let received = (records.len() as u64, Offset(data.high_watermark));
         self.throttles.record_received(now.mono, id, received, self.replicas, self.fetchers);
         let follower = self.replicas.followers.get_mut(&id).expect("checked by the caller");

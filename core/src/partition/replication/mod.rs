@@ -2,6 +2,7 @@
 
 mod fetchers;
 mod follow;
+mod isolation;
 mod isr_changes;
 mod log_report;
 mod throttle;
@@ -9,16 +10,17 @@ mod throttle;
 use std::collections::BTreeSet;
 
 pub(super) use fetchers::Position;
-pub use fetchers::{FetchNumber, ReplicaFetch};
+pub use fetchers::{FetchLane, FetchNumber, ReplicaFetch};
 use fetchers::{Identity, ReplicaFetchers};
 pub(super) use follow::{FetchApplier, FollowUp};
+use isolation::IsolationCheck;
 use isr_changes::IsrChanges;
 pub use throttle::ThrottledSides;
 pub(super) use throttle::Throttles;
 
 use super::durability::Wal;
 use super::replicas::Replicas;
-use super::requests::Watches;
+use super::requests::{Requests, Watches};
 use super::{PartitionsConfig, earliest};
 use crate::ids::{BrokerId, PartitionId};
 use crate::metadata::Image;
@@ -31,6 +33,7 @@ pub(super) struct Replication {
     broker: BrokerId,
     fetchers: ReplicaFetchers,
     isr_changes: IsrChanges,
+    isolation: IsolationCheck,
     throttles: Throttles,
 }
 
@@ -40,6 +43,7 @@ impl Replication {
             broker: config.broker,
             fetchers: ReplicaFetchers::new(config.fetcher),
             isr_changes: IsrChanges::new(config.broker, config.replica_lag_max),
+            isolation: IsolationCheck::new(config),
             throttles: Throttles::new(config.broker, config.shards),
         }
     }
@@ -50,6 +54,20 @@ impl Replication {
 
     pub(super) fn isr_changes_mut(&mut self) -> &mut IsrChanges {
         &mut self.isr_changes
+    }
+
+    pub(super) fn isolation_mut(&mut self) -> &mut IsolationCheck {
+        &mut self.isolation
+    }
+
+    pub(super) fn maybe_check_isolation(
+        &mut self,
+        now: Instant,
+        replicas: &mut Replicas,
+        requests: &mut Requests,
+        out: &mut Outbox,
+    ) {
+        self.isolation.maybe_check(now, &self.fetchers, replicas, requests, out);
     }
 
     pub(super) fn throttles_mut(&mut self) -> &mut Throttles {
@@ -72,7 +90,8 @@ impl Replication {
         let fetch = self.fetchers.poll_timeout().filter(|_| is_ready);
         let throttle = self.throttles.poll_timeout().map(|due| (due, "replication throttle"));
         let lag_check = self.isr_changes.lag_check_due().map(|due| (due, "ISR check"));
-        earliest(&[fetch, throttle, lag_check, self.isr_changes.poll_timeout()])
+        let isolation = self.isolation.poll_timeout().map(|due| (due, "fetches without a lease"));
+        earliest(&[fetch, throttle, lag_check, isolation, self.isr_changes.poll_timeout()])
     }
 
     /// Checks for lagging followers, reopens the leader throttle and sends ISR changes, as far as each is due.
@@ -97,7 +116,7 @@ impl Replication {
         let me = Identity { wall: super::planted::maybe_real(me.wall), ..me };
         let takes_reports =
             |leader| image.broker(leader).is_some_and(|leader| leader.knowledge >= CapabilityLevel::SyncReports);
-        let position = |id| replicas.followers.get(&id).and_then(|follower| follower.position(image));
+        let position = |id| replicas.followers.get(&id).and_then(|follower| follower.position(image, self.broker));
         self.fetchers.poll(now.mono, me, takes_reports, position)
     }
 

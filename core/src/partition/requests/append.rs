@@ -5,18 +5,18 @@ use std::io;
 
 use bytes::Bytes;
 use highwater_wire::ErrorCode;
-use highwater_wire::records::Codecs;
+use highwater_wire::records::{BatchHeader, Codecs};
 
 use super::ProduceId;
 use crate::disk::space::Purpose;
 use crate::event::Event;
-use crate::ids::{LeaderEpoch, Offset, PartitionId, TopicId};
+use crate::ids::{LeaderEpoch, Offset, PartitionId, ProducerId, TopicId};
 use crate::log::{AppendError, TransactionEnd};
 use crate::measure::Traffic;
 use crate::message::{Acks, ProduceRejection, Produced};
 use crate::outbox::Outbox;
 use crate::partition::durability::Wal;
-use crate::partition::leader::{Acceptance, AppendRejection};
+use crate::partition::leader::{Acceptance, AppendRejection, Leader};
 use crate::partition::replicas::Replicas;
 use crate::planted::{self, Bug};
 use crate::time::Now;
@@ -57,10 +57,10 @@ impl Appender {
             // After a failed write the log's tail is unknown, so nothing may be appended to it.
             return Err(ErrorCode::KafkaStorageError.into());
         }
-        if leader.replica.is_offline() {
-            let message = Some("the partition is offline because its log is damaged".to_owned());
-            return Err(ProduceRejection { message, ..ErrorCode::KafkaStorageError.into() });
-        }
+        let header = BatchHeader::parse(bytes).ok();
+        // Without a response there is no retry to wait for.
+        admit(now, leader, header.as_ref().filter(|_| acks != Acks::None))?;
+
         let (codecs, end) = (&mut self.codecs, leader.replica.log.end_offset());
         let accepted = match replicas.full_peers.iter().find(|peer| leader.state().isr.contains(peer)) {
             Some(peer) => Err(AppendRejection::ReplicaFull(*peer)),
@@ -77,13 +77,35 @@ impl Appender {
             }
         }
         let mut result = finish_append(id, accepted, replicas, wal, out);
-        if let Err(rejection) = &mut result
-            && let Some(leader) = replicas.leaders.get_mut(&id)
-        {
+
+        let Some(leader) = replicas.leaders.get_mut(&id) else { return result };
+        if let Err(rejection) = &mut result {
             leader.last_retriable_error.review(now.mono, rejection);
+        }
+        // The header of a corrupt batch says nothing about its producer.
+        let is_retried =
+            |rejection: &ProduceRejection| rejection.code.retriable() && rejection.code != ErrorCode::CorruptMessage;
+        if let Some(header) = header.filter(|_| !result.as_ref().is_err_and(is_retried)) {
+            leader.replica.log.settle_first_batch(ProducerId(header.producer_id));
         }
         result
     }
+}
+
+/// Checks that a leader takes a client's batch now.
+fn admit(now: Now, leader: &mut Leader, header: Option<&BatchHeader>) -> Result<(), ProduceRejection> {
+    let is_deferred = header.is_some_and(|header| leader.replica.log.defers_batch(now.mono, header));
+    let (code, message) = if leader.is_unconfirmed {
+        (ErrorCode::NotLeaderOrFollower, "the broker reaches neither the controller nor its in-sync followers")
+    } else if leader.replica.is_offline() {
+        (ErrorCode::KafkaStorageError, "the partition is offline because its log is damaged")
+    } else if is_deferred {
+        // Every client retries this error in order. To librdkafka, OUT_OF_ORDER_SEQUENCE_NUMBER can be fatal.
+        (ErrorCode::NotEnoughReplicas, "the partition has no state of this producer; retry from the oldest batch")
+    } else {
+        return Ok(());
+    };
+    Err(ProduceRejection { message: Some(message.to_owned()), ..code.into() })
 }
 
 /// The result of [`append_marker`].

@@ -88,7 +88,9 @@ pub(in crate::partition) fn delete_records(
     watches: &mut Watches,
     out: &mut Outbox,
 ) -> Result<Offset, ErrorCode> {
-    let Some(leader) = replicas.leaders.get_mut(&id) else { return Err(replicas.absent(id)) };
+    let Some(leader) = replicas.leaders.get_mut(&id).filter(|leader| !leader.is_unconfirmed) else {
+        return Err(replicas.absent(id));
+    };
     match replicas.disk.for_purpose(Purpose::Cleanup, |disk| leader.delete_records_before(disk, offset)) {
         Ok(start) => {
             replicas.lane.mark_dirty(id);

@@ -86,6 +86,9 @@ impl<'a> Reader<'a> {
     fn readable(&self, now: Now, target: &FetchTarget) -> Result<(&Replica, Offset), ErrorCode> {
         let id = target.partition;
         let replica = match (self.replicas.leaders.get(&id), self.replicas.followers.get(&id)) {
+            (Some(leader), _) if leader.is_unconfirmed && target.replica.is_none() => {
+                return Err(ErrorCode::NotLeaderOrFollower);
+            }
             (Some(leader), _) => &leader.replica,
             (None, Some(follower)) => {
                 follower.replica.check_epoch(target.current_leader_epoch)?;

@@ -286,10 +286,10 @@ impl Shares {
 
     /// Finds a queue, or begins to load it.
     fn open(&mut self, host: &Host<'_>, group: &GroupId, partition: PartitionId) -> Result<QueueId, ErrorCode> {
+        host.replicas.leader(partition)?;
         if let Some(id) = self.find(group, partition) {
             return Ok(id);
         }
-        host.replicas.leader(partition)?;
         if self.queues.len() >= QUEUES_MAX {
             return Err(ErrorCode::ShareSessionLimitReached);
         }

@@ -116,6 +116,7 @@ pub(super) fn a_follower_that_had_everything_in_an_earlier_epoch_does_not_count_
     cluster.elect(1);
     cluster.settle();
     let fetch = ReplicaFetch {
+        lane: FetchLane::Live,
         leader: BrokerId(1),
         number: FetchNumber(77),
         request: cluster.node(2).fetch_request(0, 1, Some(0)),

@@ -5,7 +5,7 @@ use highwater_wire::create_topics::CreatableReplicaAssignment;
 use super::*;
 
 /// A broker that leads `t` alone, and `shared` with an in-sync follower.
-fn world() -> World {
+pub(super) fn world() -> World {
     let mut world = new_leaders::world();
     let topic = CreatableTopic {
         name: "shared".to_owned(),

@@ -1,5 +1,6 @@
 //! Transactions from a client's requests to the markers.
 
+use highwater_wire::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
 use highwater_wire::txn_offset_commit::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic};
 use highwater_wire::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
 use highwater_wire::{
@@ -140,6 +141,25 @@ fn a_batch_for_a_partition_that_was_not_added_is_not_written() {
         );
     }
     assert_eq!(read_committed(&mut world), (0, 0, 0));
+}
+
+/// The second batch got OUT_OF_ORDER_SEQUENCE_NUMBER, for which librdkafka aborts the transaction.
+#[test]
+fn a_transaction_goes_on_in_a_partition_that_has_lost_its_producer_state() {
+    let mut world = world();
+    let request = AddPartitionsToTxnRequest {
+        v3_and_below_transactional_id: "x".to_owned(),
+        v3_and_below_topics: vec![AddPartitionsToTxnTopic { name: "t".to_owned(), partitions: vec![0] }],
+        ..Default::default()
+    };
+    ask!(world, AddPartitionsToTxn, request, 3);
+
+    for expected in [ErrorCode::NotEnoughReplicas, ErrorCode::None] {
+        for sequence in [40, 41] {
+            let response = ask!(world, Produce, write(0, sequence), 11);
+            assert_eq!(response.responses[0].partition_responses[0].error_code, expected.code());
+        }
+    }
 }
 
 #[test]

@@ -22,6 +22,9 @@ use crate::time::Instant;
 /// `replica.fetch.response.max.bytes`. That is enough to fill the next sync while others are in flight.
 const FETCH_AHEAD_RESPONSES_MAX: usize = 4;
 
+/// The most bytes that a replica asks for while it may be far behind, since that fetch is in the live lane.
+const UNKNOWN_LAG_BYTES_MAX: i32 = 16 * 1024;
+
 /// A fetch loop.
 #[derive(Debug, Default)]
 pub(super) struct Fetcher {
@@ -37,6 +40,8 @@ pub(super) struct Fetcher {
     backoff_until: Instant,
     /// The most bytes of one partition in the last response.
     received_bytes_max: usize,
+    /// When that response arrived.
+    pub(super) responded_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -259,19 +264,19 @@ impl Fetcher {
         entry.sent.replace(position) != Some(position)
     }
 
-    /// Handles a response. Only that to the fetch in flight has partitions to return.
+    /// Ends a sync report with this number. Returns whether it is that of the fetch in flight instead.
+    pub(super) fn end_request(&mut self, number: FetchNumber) -> bool {
+        self.reports.handle_end(number);
+        self.in_flight.as_ref().is_some_and(|fetch| fetch.number == number)
+    }
+
+    /// Handles the response to the fetch in flight.
     pub(super) fn handle_response(
         &mut self,
         now: Instant,
-        number: FetchNumber,
         response: FetchResponse,
         backoff: Duration,
     ) -> Vec<FetchedRow> {
-        self.reports.handle_end(number);
-        let is_late = self.in_flight.as_ref().is_none_or(|fetch| fetch.number != number);
-        if is_late {
-            return Vec::new();
-        }
         let is_full = self.in_flight.take().is_some_and(|fetch| fetch.is_full);
         match ErrorCode::try_from(response.error_code).unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None => {}
@@ -290,6 +295,7 @@ impl Fetcher {
                 return Vec::new();
             }
         }
+        self.responded_at = Some(now);
         self.continue_session(is_full, response.session_id);
         let mut rows = Vec::new();
         for topic in response.responses {
@@ -311,13 +317,11 @@ impl Fetcher {
         rows
     }
 
-    /// Handles a request that will get no response. The session's state on the leader is then unknown.
-    pub(super) fn handle_failure(&mut self, now: Instant, number: FetchNumber, backoff: Duration) {
-        self.reports.handle_end(number);
-        if self.in_flight.take_if(|fetch| fetch.number == number).is_some() {
-            self.reset_session();
-            self.backoff_until = now + backoff;
-        }
+    /// Handles the loss of the fetch in flight. The session's state on the leader is then unknown.
+    pub(super) fn handle_failure(&mut self, now: Instant, backoff: Duration) {
+        self.in_flight = None;
+        self.reset_session();
+        self.backoff_until = now + backoff;
     }
 
     fn continue_session(&mut self, is_full: bool, id: i32) {
@@ -371,7 +375,7 @@ fn topics(named: Vec<(PartitionId, Position)>, bytes_max: i32) -> Vec<FetchTopic
             fetch_offset: position.offset.0,
             last_fetched_epoch: position.last_fetched_epoch.map_or(-1, |epoch| epoch.0),
             log_start_offset: position.log_start_offset.0,
-            partition_max_bytes: bytes_max,
+            partition_max_bytes: if position.is_lag_unknown { bytes_max.min(UNKNOWN_LAG_BYTES_MAX) } else { bytes_max },
             high_watermark: position.high_watermark.0,
             damaged_in_epoch: position.damaged_in.map_or(-1, |epoch| epoch.0),
             synced_offset: if position.is_ahead() { position.counted.0 } else { -1 },

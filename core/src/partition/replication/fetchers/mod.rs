@@ -1,4 +1,4 @@
-//! The fetch loops of a shard's followers: one for each broker that leads a partition which this shard follows.
+//! The fetch loops of a shard's followers: one for each [lane](FetchLane) to each broker that it follows.
 //!
 //! A loop has its own incremental fetch session and at most one fetch in flight. Requests and responses are plain
 //! values; the shard owns the connections.
@@ -10,7 +10,7 @@
 //! behind, and without waiting for records, because only the next fetch can report the end of the sync.
 //!
 //! Invariants, asserted by [`ReplicaFetchers::check`]:
-//! * A partition is fetched from at most one broker.
+//! * A partition is fetched by at most one loop.
 //! * A response is used only for the request in flight, and only for partitions that are still in the leader epoch of
 //!   that request.
 //! * The first fetch of a partition in a leader epoch, or after a pause, is not ahead. So a log is durable before it is
@@ -37,11 +37,27 @@ use crate::time::{Instant, Reason, WallMs};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FetchNumber(pub u64);
 
+/// Which of two connections to a leader a fetch uses, so that no write waits for a response full of old records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FetchLane {
+    /// For the replicas that the high watermark may wait for.
+    Live,
+    /// For replicas outside the ISR that are behind the high watermark.
+    CatchUp,
+}
+
+impl FetchLane {
+    /// Both lanes.
+    pub const ALL: [Self; 2] = [Self::Live, Self::CatchUp];
+}
+
 /// A request for a leader: a fetch, or a [sync report](crate::message::is_sync_report).
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReplicaFetch {
     /// The leader of the partitions in it.
     pub leader: BrokerId,
+    /// The connection to use.
+    pub lane: FetchLane,
     /// Returned together with the response.
     pub number: FetchNumber,
     /// What to send.
@@ -61,6 +77,8 @@ pub(in crate::partition) struct Position {
     pub(in crate::partition) high_watermark: Offset,
     /// The leader epoch in which the log was found to be damaged, if it is.
     pub(in crate::partition) damaged_in: Option<LeaderEpoch>,
+    /// Whether the replica is outside the ISR, and has yet to learn how far behind it is.
+    pub(in crate::partition) is_lag_unknown: bool,
 }
 
 impl Position {
@@ -91,8 +109,9 @@ pub(in crate::partition) struct FetchedRow {
 /// The fetch loops of one shard.
 pub(in crate::partition) struct ReplicaFetchers {
     config: FetcherConfig,
-    by_leader: BTreeMap<BrokerId, Fetcher>,
-    leaders: BTreeMap<PartitionId, BrokerId>,
+    by_leader: BTreeMap<(BrokerId, FetchLane), Fetcher>,
+    /// The key of each partition's loop.
+    leaders: BTreeMap<PartitionId, (BrokerId, FetchLane)>,
     next: FetchNumber,
 }
 
@@ -103,6 +122,17 @@ impl ReplicaFetchers {
 
     /// Starts to fetch a partition from this leader in this epoch, ending any pause.
     pub(in crate::partition) fn assign(&mut self, partition: PartitionId, leader: BrokerId, leader_epoch: LeaderEpoch) {
+        self.assign_to(partition, (leader, FetchLane::Live), leader_epoch);
+    }
+
+    /// Moves a partition whose response has just arrived to a lane.
+    pub(super) fn set_lane(&mut self, partition: PartitionId, lane: FetchLane, leader_epoch: LeaderEpoch) {
+        if let Some(&(leader, _)) = self.leaders.get(&partition).filter(|(_, current)| *current != lane) {
+            self.assign_to(partition, (leader, lane), leader_epoch);
+        }
+    }
+
+    fn assign_to(&mut self, partition: PartitionId, leader: (BrokerId, FetchLane), leader_epoch: LeaderEpoch) {
         if self.leaders.get(&partition).is_some_and(|&known| known != leader) {
             self.remove(partition);
         }
@@ -173,13 +203,13 @@ impl ReplicaFetchers {
         position: impl Fn(PartitionId) -> Option<Position>,
     ) -> Vec<ReplicaFetch> {
         let mut fetches = Vec::new();
-        for (&leader, fetcher) in &mut self.by_leader {
+        for (&(leader, lane), fetcher) in &mut self.by_leader {
             let request = match fetcher.is_fetching() {
                 true => fetcher.next_report(self.next, me, &position),
                 false => fetcher.next_fetch(now, self.next, &self.config, me, takes_reports(leader), &position),
             };
             let Some(request) = request else { continue };
-            fetches.push(ReplicaFetch { leader, number: self.next, request });
+            fetches.push(ReplicaFetch { leader, lane, number: self.next, request });
             self.next = FetchNumber(self.next.0 + 1);
         }
         fetches
@@ -193,15 +223,28 @@ impl ReplicaFetchers {
         number: FetchNumber,
         response: FetchResponse,
     ) -> Vec<FetchedRow> {
-        let Some(fetcher) = self.by_leader.get_mut(&leader) else { return Vec::new() };
-        fetcher.handle_response(now, number, response, self.config.backoff)
+        let backoff = self.config.backoff;
+        let Some(fetcher) = self.end_request(leader, number) else { return Vec::new() };
+        fetcher.handle_response(now, response, backoff)
     }
 
     /// Handles a request that will get no response.
     pub(in crate::partition) fn handle_failure(&mut self, now: Instant, leader: BrokerId, number: FetchNumber) {
-        if let Some(fetcher) = self.by_leader.get_mut(&leader) {
-            fetcher.handle_failure(now, number, self.config.backoff);
+        let backoff = self.config.backoff;
+        if let Some(fetcher) = self.end_request(leader, number) {
+            fetcher.handle_failure(now, backoff);
         }
+    }
+
+    /// When the loop that fetches a partition has last had a response.
+    pub(super) fn responded_at(&self, partition: PartitionId) -> Option<Instant> {
+        self.by_leader.get(self.leaders.get(&partition)?)?.responded_at
+    }
+
+    /// Ends a request. Returns its loop, if it is the fetch in flight there.
+    fn end_request(&mut self, leader: BrokerId, number: FetchNumber) -> Option<&mut Fetcher> {
+        let mut lanes = self.by_leader.range_mut((leader, FetchLane::Live)..=(leader, FetchLane::CatchUp));
+        lanes.find_map(|(_, fetcher)| fetcher.end_request(number).then_some(fetcher))
     }
 
     /// Asserts the invariants in the module's head.

@@ -21,6 +21,7 @@ fn partition(index: i32) -> PartitionId {
 fn at(offset: i64) -> Position {
     Position {
         damaged_in: None,
+        is_lag_unknown: false,
         leader_epoch: LeaderEpoch(3),
         offset: Offset(offset),
         counted: Offset(offset),
@@ -258,4 +259,22 @@ fn a_new_epoch_or_a_pause_ends_the_reports_and_the_next_fetch_waits_for_the_sync
         assert_eq!(after_sync(&mut fetchers, Position { leader_epoch, ..ahead(6, 10) }), None);
         assert!(after_sync(&mut fetchers, Position { leader_epoch, ..at(10) }).is_some());
     }
+}
+
+#[test]
+fn a_replica_that_catches_up_does_not_hold_up_the_live_lane() {
+    let mut fetchers = fetchers(2);
+    let (first, ..) = next_request(&mut fetchers, START, 0).unwrap();
+    fetchers.handle_response(START, LEADER, first, response(9, &[0, 1]));
+    fetchers.set_lane(partition(1), FetchLane::CatchUp, LeaderEpoch(3));
+
+    let [live, catch_up] = &fetchers.poll(START, ME, |_| true, |_| Some(at(5)))[..] else {
+        panic!("one for each lane")
+    };
+    assert_eq!([live.lane, catch_up.lane], FetchLane::ALL);
+    assert_eq!(live.request.forgotten_topics_data[0].partitions, [1]);
+
+    fetchers.handle_response(START, LEADER, live.number, response(9, &[0]));
+    assert_eq!(next_request(&mut fetchers, START, 6).unwrap().2, [0]);
+    assert_eq!(fetchers.handle_response(START, LEADER, catch_up.number, response(10, &[1])).len(), 1);
 }
