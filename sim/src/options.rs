@@ -258,9 +258,11 @@ const FAULTS_FROM: SimTime = SimTime(300_000_000);
 impl Options {
     /// Draws the options of a seed, with overrides.
     pub fn draw(seed: u64, variation: &Variation) -> Self {
+        let stressed = variation.for_cluster_stress(seed);
+        let cluster = stressed.as_ref().unwrap_or(variation);
         let mut options = match variation.story {
             Some(story) => story.scenario().options(seed),
-            None => Self::of_any(seed, variation),
+            None => Self::of_any(seed, cluster),
         };
         options.faults.retain(|scheduled| variation.allows(scheduled.class()));
         options.judge = variation.judge;
@@ -268,7 +270,7 @@ impl Options {
             .with_encryption(seed, variation)
             .with_write_ahead(seed, variation)
             .with_direct_io(seed, variation)
-            .with_stress(seed, variation)
+            .with_stress(seed, cluster)
             .with_share_groups(seed, variation)
             .with_tiers(seed, variation)
             .maybe_with_access(seed, variation);

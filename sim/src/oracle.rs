@@ -30,6 +30,7 @@ mod images;
 pub mod ledger;
 mod library;
 mod quorum;
+mod racks;
 mod reads;
 mod reassignments;
 mod recreated_topics;
@@ -129,6 +130,7 @@ pub struct Oracle {
     images: Images,
     decisions: decisions::Decisions,
     quorum: QuorumHistory,
+    racks: racks::Racks,
     replicas: Replicas,
     reassignments: Reassignments,
     recreated_topics: RecreatedTopics,
@@ -148,6 +150,8 @@ pub struct Oracle {
     noisy_at: Option<SimTime>,
     /// Whether the run has only load, which must not disturb the cluster.
     expects_stability: bool,
+    /// Whether leaders change only as planned, so that `acks=1` loses nothing.
+    pub has_only_handovers: bool,
     acked_records: u64,
     counts: BTreeMap<&'static str, u64>,
     /// Whether only the history checkers judge the run, so that the oracle reports liveness alone.
@@ -188,6 +192,7 @@ impl Oracle {
             images: Images::default(),
             decisions: decisions::Decisions::default(),
             quorum: QuorumHistory::default(),
+            racks: racks::Racks::new(options),
             replicas: Replicas::default(),
             reassignments: Reassignments::default(),
             recreated_topics: RecreatedTopics::new(options),
@@ -200,6 +205,7 @@ impl Oracle {
             forgets: options.forgets,
             noisy_at: None,
             expects_stability: options.stress == Stress::Overload && options.faults.is_empty(),
+            has_only_handovers: options.has_only_handovers(),
             acked_records: 0,
             counts: BTreeMap::new(),
             is_blind: options.judge == Judge::History,

@@ -18,7 +18,7 @@ pub enum Node {
 pub struct Nodes(u64);
 
 /// The maximum number of brokers in a run.
-pub const BROKERS_MAX: usize = 8;
+pub const BROKERS_MAX: usize = 9;
 
 /// A line between nodes that bytes do not cross.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,6 +3,9 @@
 //! With idempotence it keeps each partition's batches in order and retries each until the outcome is known. Without, it
 //! sends each batch once, and the outcome of an unanswered one is unknown.
 //!
+//! As librdkafka does, it concludes from an acknowledgement that the earlier batches are in the log too. It checks that by
+//! retrying them: each must be acknowledged as a duplicate.
+//!
 //! During a burst it does not think: it keeps its connections as full as it may, until it has sent the whole burst.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -62,8 +65,6 @@ struct Queue {
     acked_at: BTreeMap<u64, i64>,
     /// How many are on their way.
     in_flight: usize,
-    /// Whether one may have come before the first: the log has taken it for the producer's first then.
-    overtaken: bool,
     /// Whether one on its way has failed: the others must come back before it is sent again.
     rewinds: bool,
 }
@@ -87,9 +88,6 @@ struct Batch {
 
 /// How many batches of one producer and partition may be on their way: a broker remembers as many (KIP-98).
 const IN_FLIGHT_MAX: usize = 5;
-
-/// The number of the first batch of a producer in a partition.
-const FIRST: u64 = 1;
 
 /// How long something that was abandoned may stay under way.
 const ABANDONED_FOR: Duration = Duration::from_millis(300);
@@ -369,7 +367,10 @@ impl Producer {
                 context.oracle.require(!batch.bad, "Refuses", || unexpected("an invalid batch was accepted"));
                 context.oracle.count(PRODUCED);
                 let (ids, at) = (batch.ids.clone(), answer.base_offset);
-                if self.options.acks == -1 || context.oracle.is_sole(place) {
+                if self.options.acks == 1 {
+                    context.oracle.judge_leader_ack(place, broker, batch.sent_at);
+                }
+                if self.options.acks == -1 || context.oracle.is_sole(place) || context.oracle.has_only_handovers {
                     context.notes.are_sent(context.now, batch.noted, place, &ids, at);
                     if context.oracle.may_be_believed(place, broker) {
                         context.oracle.acked(place, batch.era, &ids, at);
@@ -378,7 +379,6 @@ impl Producer {
                 self.settle(place, number);
                 if let Some(queue) = self.queues.get_mut(&place) {
                     queue.acked_at.insert(number, at);
-                    queue.overtaken |= !oldest;
                 }
             }
             Ok(ErrorCode::DuplicateSequenceNumber) if self.options.idempotent => self.settle(place, number),
@@ -398,15 +398,12 @@ impl Producer {
                 self.retry(place, number);
             }
             Ok(ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId) if self.options.idempotent => {
-                // A log accepts any first sequence number from an unknown producer, even that of its second batch
-                // (KIP-360).
-                let was_too_late = number == FIRST && queue.overtaken;
                 // A replica that began at the current log start offset knows nothing of deleted batches; old versions
                 // do not return that offset.
                 let previous_at = queue.acked_at.range(..number).next_back().map_or(0, |(_, at)| *at);
                 let is_behind = answer.log_start_offset < 0 || answer.log_start_offset > previous_at;
                 let may_be_deleted = context.oracle.loses_records(place) && is_behind;
-                let excused = !oldest || was_too_late || may_be_deleted || context.oracle.era(place) != queue.era;
+                let excused = !oldest || may_be_deleted || context.oracle.era(place) != queue.era;
                 context.oracle.require(excused, "Idempotence", || {
                     unexpected("the oldest batch in flight was rejected as out of order")
                 });
@@ -428,8 +425,8 @@ impl Producer {
         }
     }
 
-    /// The broker has no state for this producer: it lost power under `flush=page-cache`, or never accepted the first
-    /// batch. Batches in flight are abandoned, and a new producer id restarts all sequences.
+    /// The broker has no state for this producer: it lost power under `flush=page-cache`. Batches in flight are
+    /// abandoned, and a new producer id restarts all sequences.
     fn begin_again(&mut self) {
         self.identity = None;
         self.queues.clear();
@@ -500,8 +497,6 @@ impl Queue {
         // A broker remembers no more batches than this, and the oldest may be sent again.
         let is_near = |batch: &&mut Batch| batch.number < oldest + window as u64;
         let batch = self.batches.iter_mut().find(|batch| !batch.sent).filter(is_near)?;
-        // The first may get a retriable error, or be resent elsewhere, before this one is accepted.
-        self.overtaken |= oldest == FIRST && batch.number > FIRST;
         (batch.sent, batch.sent_at) = (true, now);
         self.in_flight += 1;
         Some(batch)

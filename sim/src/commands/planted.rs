@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use highwater_sim::case::FaultClass;
-use highwater_sim::options::{Kind, Variation};
+use highwater_sim::options::{Kind, Stress, Variation};
 use highwater_sim::plant::Bug;
 
 use super::flaws::{Flaw, Search, search};
@@ -88,7 +88,10 @@ pub fn variation_of(bug: Bug) -> Variation {
         only_tiered: true,
         ..Variation::default()
     };
+    let stressed = |stress| Variation { stress: Some(stress), ..Variation::default() };
     let (brokers, kind) = match bug {
+        Bug::VotersIgnoreRacks | Bug::DrainIgnoresRacks | Bug::IsolatedLeaderServes => return stressed(Stress::Racks),
+        Bug::HandoverSkipped => return stressed(Stress::Handovers),
         Bug::TierBytesCountedTwice
         | Bug::TierFailedUploadCounted
         | Bug::TierEvictedBeforeUpload

@@ -1,8 +1,10 @@
-//! Runs that overload the brokers, fill their disks, or concentrate their faults on segment recycling.
+//! Runs that overload the brokers, fill their disks, lose racks, or concentrate on handovers or segment recycling.
 //!
 //! A stress is applied after all other draws and has its own random streams, so a seed without one is unaffected.
+//! Those that need a cluster also choose its size and the kind of run.
 
 mod overload;
+mod racks;
 mod recycling;
 mod space;
 
@@ -29,6 +31,43 @@ pub enum Stress {
     Recycling,
     /// Disks fill up and stay full, while brokers with small reserves restart.
     Space,
+    /// Up to nine brokers in three racks lose one rack after the other, while brokers are drained.
+    Racks,
+    /// Only shutdowns, drains, reassignments and preferred elections change leaders, so `acks=1` must lose nothing.
+    Handovers,
+    /// Deposed leaders truncate recycled segments, and lose power while they do.
+    Truncations,
+}
+
+impl Variation {
+    /// What the cluster is drawn with, if the run has a stress that needs a certain one.
+    pub(super) fn for_cluster_stress(&self, seed: u64) -> Option<Self> {
+        let rng = &mut Stream::new(seed, Concern::Stress, 4);
+        let is_free = *self == Self { judge: self.judge, plant: self.plant, ..Self::default() };
+        let drawn = match rng.below(100) {
+            0 if is_free => Stress::Racks,
+            1..3 if is_free => Stress::Handovers,
+            3..7 if is_free => Stress::Truncations,
+            _ => Stress::None,
+        };
+
+        let stress = self.stress.unwrap_or(drawn);
+        let sizes: &[usize] = match stress {
+            Stress::Racks => &[4, 5, 6, 6, 9],
+            Stress::Handovers => &[3, 4, 5],
+            Stress::Truncations => &[3],
+            Stress::None | Stress::Overload | Stress::OverloadWithFaults | Stress::Recycling | Stress::Space => {
+                return None;
+            }
+        };
+        Some(Self {
+            stress: Some(stress),
+            brokers: self.brokers.or(Some(*rng.pick(sizes))),
+            kind: self.kind.or(Some(Kind::Plain)),
+            transactions: self.transactions || rng.chance(250),
+            ..self.clone()
+        })
+    }
 }
 
 impl Options {
@@ -47,6 +86,10 @@ impl Options {
             _ => Stress::None,
         };
         let stress = variation.stress.unwrap_or(drawn);
+        if matches!(stress, Stress::Racks | Stress::Handovers | Stress::Truncations) {
+            // The cluster was drawn for this stress, so a corruption must not rule it out.
+            self.faults.retain(|scheduled| !scheduled.class().is_unseen());
+        }
         if !self.allows_stress(stress, variation) {
             return self;
         }
@@ -61,7 +104,9 @@ impl Options {
             }
             Stress::OverloadWithFaults => self.add_overload(rng),
             Stress::Space => self.fill_disks(variation, rng),
-            Stress::Recycling => {
+            Stress::Racks => self.add_rack_outages(variation, rng),
+            Stress::Handovers => self.add_handovers(variation, rng),
+            Stress::Recycling | Stress::Truncations => {
                 self.recycle_constantly(rng);
                 self.add_recycling_faults(variation, rng);
             }
@@ -81,7 +126,9 @@ impl Options {
             Stress::Space => matches!(self.kind, Kind::Plain | Kind::Ambushed | Kind::Lasting),
             Stress::Overload => self.kind == Kind::Plain,
             Stress::OverloadWithFaults => matches!(self.kind, Kind::Plain | Kind::Ambushed),
-            Stress::Recycling => self.kind == Kind::Plain && variation.direct_io != Some(false),
+            Stress::Racks | Stress::Handovers | Stress::Truncations if self.brokers.len() < 3 => false,
+            Stress::Racks | Stress::Handovers => self.kind == Kind::Plain,
+            Stress::Recycling | Stress::Truncations => self.kind == Kind::Plain && variation.direct_io != Some(false),
         }
     }
 }

@@ -19,6 +19,7 @@ impl Oracle {
     /// An incarnation of a broker has published a metadata image.
     pub fn image_shown(&mut self, broker: usize, incarnation: u64, image: &Arc<Image>) {
         self.judge_stability_of_image(image);
+        self.judge_replica_spread(image);
         let (offset, before) = match self.images.newest() {
             Some(newest) => (Some(newest.offset()), Some(coordinators(newest))),
             None => (None, None),

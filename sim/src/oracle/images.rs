@@ -89,6 +89,12 @@ impl Images {
         self.by_offset.last_key_value().map(|(_, shown)| &shown.image)
     }
 
+    /// The last one that a broker has published.
+    pub fn of_broker(&self, broker: usize) -> Option<&Image> {
+        let (_, offset) = self.shown.get(&broker)?;
+        Some(&self.by_offset.get(offset)?.image)
+    }
+
     /// Whether a broker was active in every image from an offset on.
     pub fn was_active_since(&self, broker: usize, offset: Offset) -> bool {
         let before = self.by_offset.range(..offset).next_back();
@@ -178,6 +184,7 @@ impl Images {
             row.leader.is_some()
                 && row.isr.len() == row.replicas.len()
                 && !row.is_reassigning()
+                && row.successor.is_none()
                 && !is_to_leave(newest, row)
         };
         let lacking = newest.partitions().find(|(_, _, row)| !is_whole(row) && !self.may_be_lost(row));
@@ -314,6 +321,7 @@ impl Epochs {
             (before.leader.is_some() && now.leader.is_none(), "partition without a leader"),
             (ended && !is_where_it_was, "partition reassigned"),
             (ended && is_where_it_was, "reassignment cancelled"),
+            (before.successor.is_some() && takes_over == before.successor, "leader handed over"),
             (before.leader.is_some() && takes_over.is_some(), "leader changed"),
             (takes_over.is_some_and(|leader| before.elr.contains(&leader)), "eligible leader elected"),
         ];

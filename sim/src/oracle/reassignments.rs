@@ -53,6 +53,11 @@ impl Reassignments {
         });
     }
 
+    /// Whether an operator has ever asked for a reassignment of a partition with this name.
+    pub fn was_requested(&self, topic: &str, index: PartitionIndex) -> bool {
+        self.requested.iter().any(|(id, wish)| id.index == index && *wish.topic == *topic)
+    }
+
     /// A reassignment has started, whether or not the previous one had completed.
     pub fn begun(&mut self, id: PartitionId, target: &[BrokerId]) {
         if let Some(wish) = self.requested.get_mut(&id) {

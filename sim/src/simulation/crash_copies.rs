@@ -37,7 +37,7 @@ const BATCH_PREFIX_LEN: usize = 12;
 impl Simulation {
     /// Checks the logs of a shard whose sync is about to end, which is when most is unsynced.
     pub(super) fn crash_copies(&mut self, index: usize, shard: ShardId) {
-        if self.options.stress != Stress::Recycling {
+        if !matches!(self.options.stress, Stress::Recycling | Stress::Truncations) {
             return;
         }
         let broker = &mut self.brokers[index];

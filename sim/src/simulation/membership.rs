@@ -21,6 +21,9 @@ impl Simulation {
         }
         let now = self.queue.now();
         let voters = healthy.first().map(|index| self.brokers[*index].voters.clone()).unwrap_or_default();
+        let are_all_healthy = healthy.len() == self.brokers.len();
+        self.oracle.judge_voter_spread(now, voters.iter().copied().filter(|_| are_all_healthy));
+
         let has_spare = healthy.iter().any(|index| !voters.contains(index));
         let idle_max = self.brokers[0].config.controller_quorum_voter_silence_max + self.patience();
         for (index, broker) in self.brokers.iter_mut().enumerate() {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::disk::LogStep;
 use crate::faults::{Death, Degradation, Fault, ScheduledFault, Target, Trigger};
-use crate::options::{FAULTS_FROM, Options, ProducerOptions, Range, Variation};
+use crate::options::{FAULTS_FROM, Options, ProducerOptions, Range, Stress, Variation};
 use crate::rng::Stream;
 
 /// Runs per mille that keep the faults that were drawn before.
@@ -89,15 +89,21 @@ impl Options {
             ]);
         }
 
+        let truncates = self.stress == Stress::Truncations;
         let mut at = FAULTS_FROM + Duration::from_millis(rng.between(200, 800));
         while at < self.heal_at {
             let fault = match rng.below(6) {
+                _ if truncates => Fault::Apart(Duration::from_millis(rng.between(600, 1200))),
                 0..4 if has_followers => Fault::Apart(Duration::from_millis(rng.between(500, 900))),
                 4 => death(Death::Stop, rng),
                 _ => crash_or_failed_sync(rng),
             };
             let target = Target::LeaderOf(rng.index(self.topics.len()), 0);
             self.faults.push(ScheduledFault { at, target, fault });
+            if truncates {
+                let target = Target::Next(*rng.pick(&FOLLOWER_TRIGGERS));
+                self.faults.push(ScheduledFault { at, target, fault: death(Death::PowerLoss, rng) });
+            }
             if rng.chance(300) {
                 // The log stops recycling with unsynced appends, and with most of the old contents behind them.
                 let target = Target::Next(Trigger::Log(LogStep::ReusesSpare));
