@@ -7,6 +7,7 @@ overview.
 from .broker import Broker
 from .cluster import Cluster
 from .ports import free_ports
+from .program import Program
 from .proxy import Bandwidth, Proxy, Route
 from .secured import AUTHORIZER, SaslBroker, TlsBroker
 from .server import Server
@@ -17,6 +18,7 @@ __all__ = [
     "Bandwidth",
     "Broker",
     "Cluster",
+    "Program",
     "Proxy",
     "Route",
     "SaslBroker",
