@@ -180,12 +180,13 @@ def main(old, new):
             create_topic(admin, topic, config)
         with Load(cluster.bootstrap) as load:
             load.wait_for_progress()
+            old_versions = share_versions(cluster)
             # The controller goes second, so that both versions are active controller of a mixed cluster if possible.
             controller = cluster.controller()
             first, last = (broker for broker in BROKERS if broker != controller)
             # SIGKILL leaves a WAL of the old version for the new one to replay.
             for broker, end in (first, cluster.kill), (controller, cluster.stop), (last, cluster.stop):
-                assert not any(share_versions(cluster)), f"share.version is set before broker {broker} is upgraded"
+                assert share_versions(cluster) == old_versions, f"share.version has changed before broker {broker}"
                 end(broker)
                 cluster[broker].binary = cluster.binary
                 cluster[broker].configure(f"http.listeners={cluster[broker].registry}")
