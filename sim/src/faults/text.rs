@@ -363,8 +363,8 @@ mod tests {
             ("1s broker-1 SlowSync times=0 lasting=1s", "`times=0` is not a number from 1 to 1000"),
             ("1s broker-1 SlowNetwork times=2 lasting=1s", "SlowNetwork applies to the `network`, not to `broker-1`"),
             (
-                "1s network Partition from=b9 to=b1 lasting=1s",
-                "`from=b9` is not a list of nodes such as b1,c3: broker 1 and client 3",
+                "1s network Partition from=b10 to=b1 lasting=1s",
+                "`from=b10` is not a list of nodes such as b1,c3: broker 1 and client 3",
             ),
             ("1s broker-1 HungDisk calls=None lasting=1s", "`calls=None` is not one of [Syncs, Changes, All]"),
         ] {

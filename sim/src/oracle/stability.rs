@@ -52,8 +52,11 @@ impl Oracle {
         let Some(older) = older.cloned() else { return };
         for (topic, index, before) in older.partitions() {
             let Some(after) = image.partition(PartitionId { topic: topic.id, index }) else { continue };
-            let has_moved = before.leader.is_some() && before.leader != after.leader;
-            let has_shrunk = before.isr.iter().any(|member| !after.isr.contains(member));
+
+            // An internal topic moves a replica to a rack whose first broker has joined late.
+            let is_assigned = |broker| after.replicas.contains(&broker) || !topic.is_internal();
+            let has_moved = before.leader.is_some_and(is_assigned) && before.leader != after.leader;
+            let has_shrunk = before.isr.iter().any(|member| is_assigned(*member) && !after.isr.contains(member));
             if has_moved || has_shrunk {
                 self.note_instability(|| format!("{}/{index} changes from {before:?} to {after:?}", topic.name));
             }
