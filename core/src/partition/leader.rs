@@ -53,6 +53,8 @@ pub(super) struct Leader {
     pub(super) repairs: Repairs,
     /// Whether it rejects clients, because it has [no evidence](crate::unconfirmed) that it still leads.
     pub(super) is_unconfirmed: bool,
+    /// Whether its broker is in controlled shutdown.
+    pub(super) is_stopping: bool,
     me: BrokerId,
     /// How long an ISR member may lag (`replica.lag.time.max.ms`).
     lag_max: Duration,
@@ -101,6 +103,7 @@ impl Leader {
             last_retriable_error: LastRetriableError::default(),
             repairs: Repairs::default(),
             is_unconfirmed: false,
+            is_stopping: false,
             leader_acked_end: Offset(0),
             commit_lag: CommitLag::default(),
             followers: Followers::default(),

@@ -48,6 +48,8 @@ pub struct Lifecycle {
     sent_at: Instant,
     next_at: Instant,
     leaving: Leaving,
+    /// The earliest end of a controlled shutdown. If its leaders stop too, a follower fetches their last records meanwhile.
+    stays_until: Instant,
     pub lease: Lease,
 }
 
@@ -83,6 +85,7 @@ impl Lifecycle {
             sent_at: now,
             next_at: now,
             leaving: Leaving::No,
+            stays_until: now,
             lease: Lease::new(config, now),
         }
     }
@@ -107,6 +110,14 @@ impl Lifecycle {
     pub fn next_request(&mut self, now: Instant, image: &Image, is_active: bool) -> Option<ControllerRequest> {
         self.learn(image);
         self.review_lease(now, image, is_active);
+
+        // If all brokers stop, nobody is left to hand over to, and soon no controller to say so.
+        if let Leaving::Until(end) = &mut self.leaving
+            && !image.brokers().any(|broker| image.is_active(broker.id))
+        {
+            *end = (*end).min(now + self.interval);
+        }
+
         if self.is_waiting || self.next_at > now || !self.needs_request(image, is_active) {
             return None;
         }
@@ -164,7 +175,7 @@ impl Lifecycle {
             ControllerResponse::BrokerHeartbeat(response) => match code_of(response.error_code) {
                 ErrorCode::StaleBrokerEpoch => self.stale_epoch = self.epoch.take(),
                 _ if response.should_shut_down && matches!(self.leaving, Leaving::Until(_)) => {
-                    self.leaving = Leaving::Gone
+                    self.leaving = Leaving::Until(self.stays_until.max(now))
                 }
                 _ if response.should_shut_down => self.is_replaced = self.is_stalled(),
                 _ => {}
@@ -183,6 +194,7 @@ impl Lifecycle {
     pub fn leave(&mut self, now: Instant, image: &Image) {
         let is_alone = image.brokers().nth(1).is_none();
         self.leaving = if is_alone || !self.is_broker { Leaving::Gone } else { Leaving::Until(now + LEAVE_MAX) };
+        self.stays_until = now + self.interval.min(LEAVE_MAX);
         self.next_at = now;
     }
 

@@ -107,6 +107,7 @@ impl IsrChanges {
         replicas: &mut Replicas,
     ) {
         let leader = replicas.leaders.get_mut(&id).expect("checked by the caller");
+        leader.is_stopping = !image.is_active(self.broker);
         leader.refresh_followers(image);
         let is_proposed = leader.maybe_drop_from_isr(now, image)
             || leader.maybe_expand_isr(now, image)

@@ -31,14 +31,12 @@ pub(super) fn world() -> World {
 
 /// The other broker says that it lives, or wants to be fenced.
 fn heartbeat(world: &mut World, want_fence: bool) {
-    let broker_epoch = world.controller.image().broker(BrokerId(2)).unwrap().epoch;
-    let heartbeat = BrokerHeartbeatRequest {
-        broker_id: 2,
-        broker_epoch,
-        current_metadata_offset: broker_epoch,
-        want_fence,
-        ..Default::default()
-    };
+    send_heartbeat(world, BrokerHeartbeatRequest { broker_id: 2, want_fence, ..Default::default() });
+}
+
+fn send_heartbeat(world: &mut World, heartbeat: BrokerHeartbeatRequest) {
+    let broker_epoch = world.controller.image().broker(BrokerId(heartbeat.broker_id)).unwrap().epoch;
+    let heartbeat = BrokerHeartbeatRequest { broker_epoch, current_metadata_offset: broker_epoch, ..heartbeat };
     let origin = Origin::client(SHARD, Ticket(0));
     let request = ControllerRequest::BrokerHeartbeat(heartbeat);
     world.controller_decides(Request::Ask { origin, entropy: 0, seed: Default::default(), request });
@@ -126,4 +124,18 @@ fn a_failed_broker_stays_listed_for_a_moment_and_only_beside_its_topics() {
     }
     world.advance(Duration::from_secs(1));
     assert_eq!(listed(&mut world, Some(&["far"])), [1]);
+}
+
+/// After a shutdown of all brokers, a follower returned first and led without the last records of `acks=1`.
+#[test]
+fn a_leader_that_stops_with_its_followers_acknowledges_nothing_alone() {
+    let mut world = stale_image::world();
+    for broker_id in [1, 2] {
+        send_heartbeat(&mut world, BrokerHeartbeatRequest { broker_id, want_shut_down: true, ..Default::default() });
+    }
+    world.publish();
+
+    world.send(produce(1, "shared", 0, batch(&["a"])), 12);
+    world.sync_all();
+    assert_eq!(world.answers, []);
 }
