@@ -285,6 +285,7 @@ impl Shard {
                         survey.handle_response(now.mono, broker, response);
                     }
                 }
+                Some((RpcPurpose::ProducerIds, _)) => {}
                 Some((purpose, response)) => self.partitions.handle_rpc_response(now, purpose, response, out),
             }
         }

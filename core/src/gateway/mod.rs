@@ -196,6 +196,7 @@ impl Gateway {
         }
         let before = std::mem::replace(&mut self.image, image);
         self.is_adopted = true;
+        self.rpcs.extend(self.producer_ids.prefetch(self.config.node_id, &before, &self.image));
         if has_other_quotas {
             self.throttle.forgive();
             self.unmute(now, Instant(u64::MAX), out);

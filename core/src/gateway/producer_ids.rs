@@ -4,15 +4,29 @@
 
 use std::ops::Range;
 
-use highwater_wire::{AllocateProducerIdsRequest, AllocateProducerIdsResponse, ErrorCode};
+use highwater_wire::{AllocateProducerIdsRequest, AllocateProducerIdsResponse, ErrorCode, InitProducerIdRequest};
 
 use super::call::Context;
 use crate::controller::{ControllerRequest, ControllerResponse};
-use crate::ids::ProducerId;
+use crate::ids::{BrokerId, ProducerId};
+use crate::metadata::Image;
+use crate::partition::{BrokerRpc, RpcPurpose};
 
 /// The unused ids of this shard's block.
 #[derive(Debug, Default)]
 pub(super) struct ProducerIds(Range<i64>);
+
+impl ProducerIds {
+    /// The request for a first block, if `own` has just become active in a cluster. Idempotent producers can then start
+    /// while there is no controller.
+    pub(super) fn prefetch(&self, own: BrokerId, before: &Image, after: &Image) -> Option<BrokerRpc> {
+        let is_in_cluster = |image: &Image| image.is_active(own) && image.brokers().nth(1).is_some();
+        (self.0.is_empty() && is_in_cluster(after) && !is_in_cluster(before)).then(|| {
+            let request = InitProducerIdRequest { transactional_id: None, ..Default::default() }.into();
+            BrokerRpc { to: own, request, purpose: RpcPurpose::ProducerIds }
+        })
+    }
+}
 
 /// Takes an unused id. None if a block had to be asked for: its response goes to [`take_from_block`].
 pub(super) fn take(context: &mut Context<'_>) -> Option<Result<ProducerId, ErrorCode>> {

@@ -38,4 +38,6 @@ pub enum RpcPurpose {
     RestorePoint(StepId),
     /// A broker without a lease asks this one what it leads.
     LeaderSurvey(BrokerId),
+    /// The gateway asks itself for a producer id, so that it gets a block of them.
+    ProducerIds,
 }

@@ -72,6 +72,7 @@ impl RpcSender {
             | RpcPurpose::RestorePoint(_)
             | RpcPurpose::LeaderSurvey(_) => 2,
             RpcPurpose::DeadLetters(_) => 3,
+            RpcPurpose::ProducerIds => unreachable!("it goes to this broker"),
         };
         self.events.extend(self.lanes[lane].send(now.mono, Peer::Broker(to), request, purpose, out));
     }
@@ -125,6 +126,7 @@ impl RpcSender {
                     RpcPurpose::RestorePoint(_) => answer.decode::<TakeRestorePointRequest>().map(Into::into),
                     RpcPurpose::Backlog(_) => answer.decode::<DescribeBacklogRequest>().map(Into::into),
                     RpcPurpose::LeaderSurvey(_) => answer.decode::<MetadataRequest>().map(Into::into),
+                    RpcPurpose::ProducerIds => unreachable!("it goes to this broker"),
                 };
                 Some((purpose, response.ok()))
             }

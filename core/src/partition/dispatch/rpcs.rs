@@ -45,7 +45,9 @@ impl Partitions {
             (RpcPurpose::RestorePoint(id), response) => {
                 self.with_restore_points(now, out, |points, host| points.handle_response(host, id, response));
             }
-            (RpcPurpose::Backlog(_) | RpcPurpose::LeaderSurvey(_), _) => unreachable!("no partition has sent it"),
+            (RpcPurpose::Backlog(_) | RpcPurpose::LeaderSurvey(_) | RpcPurpose::ProducerIds, _) => {
+                unreachable!("no partition has sent it")
+            }
         }
     }
 }

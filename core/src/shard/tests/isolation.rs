@@ -1,6 +1,6 @@
 //! A broker that has lost contact with the controller, and whose follower does not fetch.
 
-use highwater_wire::{ShareFetchRequest, Uuid, share_fetch};
+use highwater_wire::{InitProducerIdRequest, ShareFetchRequest, Uuid, share_fetch};
 
 use super::*;
 
@@ -93,4 +93,13 @@ fn another_leader_is_named_only_while_it_names_itself() {
 
     set_lease_expired(&mut world, false);
     assert_eq!(leader_of(&mut world, "far"), 2);
+}
+
+/// A shard asked for its first block of ids only when its first producer came.
+#[test]
+fn an_idempotent_producer_starts_without_a_controller() {
+    let mut world = isolated_world();
+    world.lacks_controller = true;
+    let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
+    assert_eq!(ask!(world, InitProducerId, request, 4).error_code, 0);
 }
