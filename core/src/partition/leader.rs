@@ -53,7 +53,7 @@ pub(super) struct Leader {
     pub(super) repairs: Repairs,
     /// Whether it rejects clients, because it has [no evidence](crate::unconfirmed) that it still leads.
     pub(super) is_unconfirmed: bool,
-    /// Whether its broker is in controlled shutdown.
+    /// Whether its broker has asked to hand over, for a controlled shutdown or a hung disk.
     pub(super) is_stopping: bool,
     me: BrokerId,
     /// How long an ISR member may lag (`replica.lag.time.max.ms`).

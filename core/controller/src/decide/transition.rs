@@ -210,9 +210,8 @@ impl<'a> Transition<'a> {
 
         let mut immediate = self.clone();
         // A preferred election outlasts the changes of the ISR that happen meanwhile.
-        if self.before.successor.filter(|successor| self.image.is_active(*successor))
-            == self.after.replicas.first().copied()
-        {
+        let active_successor = self.before.successor.filter(|successor| self.image.is_active(*successor));
+        if active_successor == self.after.replicas.first().copied() {
             immediate.election = Election::Preferred;
         }
         immediate.retire();

@@ -52,11 +52,11 @@ impl Leader {
         successor.is_some_and(|successor| self.maybe_hand_over(now, image, successor))
     }
 
-    /// What a new batch waits for. Once a successor is named, the local log is not enough.
+    /// What a new batch waits for. Once a successor is named or the broker stops, the local log is not enough.
     pub(super) fn effective_acks(&self, acks: Acks) -> Acks {
         // If all replicas stop, there is no successor, and the first of the ISR or the ELR to return will lead.
-        let stops_with_followers = self.is_stopping && self.state().replicas.len() > 1;
-        if acks == Acks::Leader && (self.is_handing_over() || stops_with_followers) { Acks::All } else { acks }
+        let may_be_replaced = self.is_stopping && self.state().replicas.len() > 1;
+        if acks == Acks::Leader && (self.is_handing_over() || may_be_replaced) { Acks::All } else { acks }
     }
 
     pub(super) fn is_handing_over(&self) -> bool {
