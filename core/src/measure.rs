@@ -16,6 +16,7 @@ use crate::disk::space::SpaceReport;
 use crate::group::{GroupId, KnownGroups};
 use crate::ids::{Offset, PartitionId, TopicId};
 use crate::metadata::Image;
+use crate::metadata::racks::Voter;
 use crate::time::Instant;
 
 /// Everything that is measured.
@@ -47,8 +48,8 @@ pub struct Measures {
     pub restore_point_age: Option<Duration>,
     /// The newest metadata, once this start is registered in them.
     pub image: Option<Arc<Image>>,
-    /// The node ids of the voters of the metadata quorum.
-    pub voters: Vec<i32>,
+    /// The voters of the metadata quorum.
+    pub voters: Vec<Voter>,
 }
 
 /// A gauge: a current value.

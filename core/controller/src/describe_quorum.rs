@@ -124,6 +124,7 @@ impl Followers {
             log_end_offset,
             last_fetch_timestamp: last.map_or(UNKNOWN, |at| at.0),
             last_caught_up_timestamp: caught_up.map_or(UNKNOWN, |at| at.0),
+            rack: member.rack.clone(),
         }
     }
 }

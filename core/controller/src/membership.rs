@@ -71,6 +71,7 @@ pub fn decide_join(
         never_votes: !request.is_controller,
         is_dismissed: quorum.members().of_broker(broker).any(|earlier| earlier.is_dismissed),
         is_appointed: false,
+        rack: quorum.members().of_broker(broker).next().map(|earlier| earlier.rack.clone()).unwrap_or_default(),
     };
     let earlier: Vec<&Member> = quorum.members().of_broker(broker).filter(|it| it.id() != member.id()).collect();
     let names_replaced =
@@ -139,7 +140,8 @@ pub fn decide_voters(
 /// Replaces a voter with a learner whose rack has at least two fewer.
 fn more_even(image: &Image, leader: RaftId, voters: &[&Member], ready: &[&Member]) -> Option<[MemberChange; 2]> {
     let in_rack = |member: &&&Member| rack_mates(image, member, voters).count();
-    let learner = ready.iter().filter(|learner| image.is_active(learner.broker())).min_by_key(in_rack)?;
+    let may_come = |learner: &&&Member| image.is_active(learner.broker()) || !learner.rack.is_empty();
+    let learner = ready.iter().filter(may_come).min_by_key(in_rack)?;
 
     let may_go = |voter: &&&Member| voter.id() != leader && !rack_mates(image, voter, voters).any(|it| it.is_appointed);
     let voter = voters.iter().filter(may_go).max_by_key(in_rack)?;
@@ -149,8 +151,12 @@ fn more_even(image: &Image, leader: RaftId, voters: &[&Member], ready: &[&Member
 
 /// The voters in a member's rack. Brokers without a rack count as one rack.
 fn rack_mates<'a>(image: &'a Image, member: &'a Member, voters: &'a [&Member]) -> impl Iterator<Item = &'a Member> {
-    // The rack of a node that is only a controller is unknown, so it counts as a rack of its own.
-    let rack = |member: &Member| image.broker(member.broker()).map(|broker| &broker.rack).ok_or(member.id());
+    // A node that is only a controller and names no rack counts as a rack of its own, so that it keeps its vote.
+    let rack = |member: &'a Member| match image.broker(member.broker()) {
+        Some(broker) => Ok(broker.rack.as_deref()),
+        None if member.rack.is_empty() => Err(member.id()),
+        None => Ok(Some(member.rack.as_str())),
+    };
     voters.iter().copied().filter(move |voter| rack(voter) == rack(member) || planted::is(Bug::VotersIgnoreRacks))
 }
 

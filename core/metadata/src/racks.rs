@@ -1,10 +1,12 @@
 //! What the loss of a rack would stop, for `cluster health`, the console and the metrics.
 //!
-//! It judges the placement, as if every replica were in sync. Brokers without a rack count as one rack, and a cluster
-//! with a single rack has no risks. The rack of a node that is only a controller is unknown.
+//! It judges the placement, as if every replica were in sync. Nodes without a rack count as one rack, and a cluster
+//! whose brokers are in a single rack has no risks.
 
 use std::collections::BTreeMap;
 use std::fmt;
+
+use highwater_wire::describe_quorum::ReplicaState;
 
 use crate::{Image, Topic};
 
@@ -18,6 +20,21 @@ pub struct RackRisks<'a> {
     /// How many brokers of each rack can take replicas.
     sizes: BTreeMap<&'a str, usize>,
     found: BTreeMap<(&'a str, Subject, Cause), Stopped>,
+}
+
+/// A voter of the metadata quorum.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Voter {
+    /// Its `node.id`.
+    pub node: i32,
+    /// Its rack if it is only a controller, or else empty.
+    pub rack: String,
+}
+
+impl From<&ReplicaState> for Voter {
+    fn from(replica: &ReplicaState) -> Self {
+        Self { node: replica.replica_id, rack: replica.rack.clone() }
+    }
 }
 
 /// What would stop.
@@ -46,7 +63,7 @@ struct Stopped {
 /// One consequence of a rack's loss. It displays as a sentence with the remedy.
 #[derive(Debug)]
 pub struct RackRisk<'a> {
-    /// The rack; empty for the brokers that have none.
+    /// The rack; empty for the nodes that have none.
     pub rack: &'a str,
     /// What would stop.
     pub subject: Subject,
@@ -58,7 +75,7 @@ pub struct RackRisk<'a> {
 
 impl<'a> RackRisks<'a> {
     /// The risks of these voters, and of the topics that `includes` selects.
-    pub fn of_image(image: &'a Image, voters: &[i32], includes: impl Fn(&Topic) -> bool) -> Self {
+    pub fn of_image(image: &'a Image, voters: &'a [Voter], includes: impl Fn(&Topic) -> bool) -> Self {
         let mut risks = Self::default();
         for broker in image.brokers() {
             risks.add_broker(broker.id.0, broker.rack.as_deref(), broker.is_drained);
@@ -80,8 +97,13 @@ impl<'a> RackRisks<'a> {
     }
 
     /// Adds the metadata quorum.
-    pub fn add_voters(&mut self, voters: &[i32]) {
-        self.add(Subject::Quorum, voters, voters.len() / 2 + 1, String::new);
+    pub fn add_voters(&mut self, voters: &'a [Voter]) {
+        for voter in voters {
+            self.racks.entry(voter.node).or_insert(&voter.rack);
+        }
+
+        let nodes: Vec<_> = voters.iter().map(|voter| voter.node).collect();
+        self.add(Subject::Quorum, &nodes, nodes.len() / 2 + 1, String::new);
     }
 
     /// Adds a partition that needs `isr_min` of its replicas.
@@ -136,6 +158,7 @@ impl<'a> RackRisks<'a> {
 impl RackRisk<'_> {
     fn remedy(&self) -> &'static str {
         match (self.subject, self.cause) {
+            (Subject::Quorum, _) if self.rack.is_empty() => "set that key, also on nodes that are only controllers",
             (Subject::Quorum, Cause::UnevenSpread) => {
                 "unless the controller moves a voter by itself, run `highwater quorum add` for a node of another \
                  rack, and `highwater quorum remove` for one of this"
@@ -156,7 +179,7 @@ impl RackRisk<'_> {
 impl fmt::Display for RackRisk<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.rack {
-            "" => write!(out, "the loss of the brokers without broker.rack would stop ")?,
+            "" => write!(out, "the loss of the nodes without broker.rack would stop ")?,
             rack => write!(out, "the loss of rack {rack} would stop ")?,
         }
         let names = self.names.join(", ");
@@ -199,10 +222,22 @@ mod tests {
         }
     }
 
+    /// Three controllers in one zone gave no warning.
+    #[test]
+    fn nodes_that_are_only_controllers_count_for_their_racks() {
+        for (racks, expected) in [(["a", "b", "d"], None), (["a", "b", "b"], Some("b")), (["", "", ""], Some(""))] {
+            let voters: Vec<_> = (7..).zip(racks).map(|(node, rack)| Voter { node, rack: rack.into() }).collect();
+            let mut risks = cluster("a b c");
+            risks.add_voters(&voters);
+            assert_eq!(risks.iter().next().map(|risk| risk.rack), expected);
+        }
+    }
+
     #[test]
     fn a_risk_names_the_rack_what_stops_and_the_remedy() {
         let mut risks = cluster("a b a");
-        risks.add_voters(&[1, 2, 3]);
+        let voters = [1, 2, 3].map(|node| Voter { node, rack: String::new() });
+        risks.add_voters(&voters);
         for index in 0..4 {
             risks.add_partition("t", index, &[1, 3], 1);
         }

@@ -123,9 +123,7 @@ impl Identity {
             directory_id: Id::new(self.directory_id),
             host: listener.map(|listener| listener.advertised_host.clone()).unwrap_or_default(),
             port: listener.map_or(0, |listener| listener.advertised_port.into()),
-            never_votes: false,
-            is_dismissed: false,
-            is_appointed: false,
+            ..Member::default()
         }
     }
 

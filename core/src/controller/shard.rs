@@ -37,6 +37,7 @@ use crate::ids::{BootId, Incarnation, Offset, RaftId, ShardId, SyncToken};
 use crate::log::RecoveryPoints;
 use crate::measure::{Gauge, Measures};
 use crate::message::{QuorumRequest, ShardMessage};
+use crate::metadata::racks::Voter;
 use crate::metadata::{Image, METADATA_PARTITION, METADATA_TOPIC};
 use crate::outbox::{Halt, Input, Machine, Outbox, SyncRequest};
 use crate::planted::{self, Bug};
@@ -578,7 +579,11 @@ impl ControllerShard {
                 .into(),
             space: self.disk.report(),
             image: self.image().cloned(),
-            voters: quorum.members().voters().map(|voter| voter.node_id).collect(),
+            voters: quorum
+                .members()
+                .voters()
+                .map(|voter| Voter { node: voter.node_id, rack: voter.rack.clone() })
+                .collect(),
             ..Measures::default()
         }
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_base::ids::BrokerId;
 use highwater_client_machine::admin::{cluster, partitions};
-use highwater_metadata::racks::RackRisks;
+use highwater_metadata::racks::{RackRisks, Voter};
 use highwater_rest::Failure;
 use highwater_security::acl::ResourceType;
 use highwater_security::sasl::Mechanism;
@@ -208,8 +208,7 @@ fn point(sample: &ActivitySample) -> Option<Value> {
 /// What the loss of a rack would stop, among the topics that the caller may see.
 fn rack_warnings(call: &Call, topics: &[MetadataResponseTopic], quorum: Option<&PartitionData>) -> Value {
     let visible: BTreeSet<_> = topics.iter().filter_map(|topic| topic.name.as_deref()).collect();
-    let voters: Vec<_> =
-        quorum.iter().flat_map(|quorum| &quorum.current_voters).map(|voter| voter.replica_id).collect();
+    let voters: Vec<_> = quorum.iter().flat_map(|quorum| &quorum.current_voters).map(Voter::from).collect();
 
     let image = call.host().image();
     let risks = RackRisks::of_image(&image, &voters, |topic| visible.contains(&*topic.name));

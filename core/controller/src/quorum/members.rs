@@ -38,6 +38,9 @@ pub struct Member {
     /// Whether an operator made it a voter. Its rack then keeps its voters until the next automatic promotion.
     #[prost(bool, tag = "8")]
     pub is_appointed: bool,
+    /// The `broker.rack` of a node that is only a controller, or else empty. A broker's is in its registration.
+    #[prost(string, tag = "9")]
+    pub rack: String,
 }
 
 impl Member {

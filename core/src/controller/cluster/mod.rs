@@ -13,6 +13,7 @@ mod joining;
 mod lease;
 mod lifecycle;
 mod probes;
+mod racks;
 mod raft_transport;
 
 use std::collections::BTreeMap;
@@ -31,10 +32,11 @@ use self::discovery::Discovery;
 use self::forward::{ForwardEvent, Forwarder};
 use self::joining::{Hint, Joining};
 use self::lifecycle::Lifecycle;
+use self::racks::ControllerRacks;
 use self::raft_transport::{RaftTransport, TransportEvents};
 use super::QuorumHost;
 use super::Request;
-use super::quorum::{Member, Quorum};
+use super::quorum::{Member, MemberChange, Quorum};
 use super::{ControllerEvent, ControllerRequest, ControllerResponse, Registration, identity};
 use crate::client::Address;
 use crate::config::BrokerConfig;
@@ -95,6 +97,7 @@ pub struct Cluster {
     cluster_id: String,
     discovery: Discovery,
     moved: MovedMembers,
+    racks: ControllerRacks,
     raft: RaftTransport,
     forwarder: Forwarder,
     lifecycle: Lifecycle,
@@ -184,6 +187,7 @@ impl Cluster {
             cluster_id: cluster_id.to_owned(),
             discovery: Discovery::new(config, peers(RAFT_TIMEOUT, FIRST_PROBE_CONNECTION, Vec::new()), now),
             moved: MovedMembers::default(),
+            racks: ControllerRacks::new(config),
             raft: RaftTransport::new(peers(RAFT_TIMEOUT, ConnectionId(0), Vec::new())),
             forwarder: Forwarder::new(peers(REQUEST_TIMEOUT, FIRST_REQUEST_CONNECTION, bootstrap)),
             lifecycle: Lifecycle::new(registration.to_request(cluster_id), config, now),
@@ -270,7 +274,8 @@ impl Cluster {
         (self.last_sender, self.contacted_at) = (Some(sender), now.mono);
         self.lifecycle.lease.note_contact(now.mono);
         request.messages.into_iter().try_for_each(|message| local.host.step(local.disk, now, from, message))?;
-        Ok(RaftMessagesResponse { messages: local.host.take_messages_for(from) })
+        let rack = self.racks.report(local.host.quorum());
+        Ok(RaftMessagesResponse { messages: local.host.take_messages_for(from), rack })
     }
 
     /// Handles a sender that knows this node by another Raft id. A node without a log joins the sender's cluster. The
@@ -345,7 +350,8 @@ impl Cluster {
             return Ok(());
         }
         if id < FIRST_REQUEST_CONNECTION {
-            let events = self.raft.handle(now.mono, id, input, out);
+            let mut events = self.raft.handle(now.mono, id, input, out);
+            self.racks.handle_reports(std::mem::take(&mut events.racks));
             return handle_transport(now, local, events);
         }
         let events = self.forwarder.handle(now.mono, id, input, out);
@@ -371,7 +377,8 @@ impl Cluster {
             self.promotion_at = now.mono + PROMOTION_INTERVAL;
             let host = &*local.host;
             let (is_reachable, is_silent) = (|it| host.is_reachable(it, now), |it| host.is_silent(it, now));
-            let changes = match self.address_change(now, host) {
+            let rack_change = self.racks.take_changed(host.quorum()).map(MemberChange::AddLearner);
+            let changes = match self.address_change(now, host).or(rack_change) {
                 Some(change) => vec![change],
                 None => decide_voters(host.quorum(), host.view(), self.voters_wanted, is_reachable, is_silent),
             };

@@ -34,6 +34,8 @@ struct Recipient {
 pub struct TransportEvents {
     /// The messages in members' responses.
     pub responses: Vec<(RaftId, Bytes)>,
+    /// The racks in those responses.
+    pub racks: Vec<(RaftId, String)>,
     /// Members that a message did not reach.
     pub unreached: Vec<RaftId>,
     /// Brokers whose connection broke.
@@ -118,8 +120,9 @@ impl RaftTransport {
                 PeerEvent::Answered(Recipient { member, broker }, answer) => {
                     self.broken.remove(&broker);
                     // Raft retransmits if a response cannot be decoded.
-                    let messages = answer.decode::<RaftMessagesRequest>().map(|response| response.messages);
-                    all.responses.extend(messages.into_iter().flatten().map(|message| (member, message)));
+                    let Ok(response) = answer.decode::<RaftMessagesRequest>() else { continue };
+                    all.responses.extend(response.messages.into_iter().map(|message| (member, message)));
+                    all.racks.extend(response.rack.map(|rack| (member, rack)));
                 }
                 // Requests that were lost with a connection are reported before the connection itself.
                 PeerEvent::Lost { purpose: Recipient { member, broker }, .. } => {
@@ -140,6 +143,7 @@ impl RaftTransport {
 impl TransportEvents {
     fn extend(&mut self, other: Self) {
         self.responses.extend(other.responses);
+        self.racks.extend(other.racks);
         self.unreached.extend(other.unreached);
         self.broken.extend(other.broken);
         self.refusing.extend(other.refusing);

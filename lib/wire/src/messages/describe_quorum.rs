@@ -91,6 +91,9 @@ pub struct ReplicaState {
     /// When it last had all that the leader had, in milliseconds since the Unix epoch; -1 if unknown.
     #[field(versions = 1.., default = -1, ignorable)]
     pub last_caught_up_timestamp: i64,
+    /// The rack of a node that is only a controller. Empty if it has none, and for a broker.
+    #[field(tag = 10_000, ignorable, own)]
+    pub rack: String,
 }
 
 /// A node in the quorum.

@@ -37,4 +37,7 @@ pub struct RaftMessagesRequest {
 pub struct RaftMessagesResponse {
     /// Messages of the recipient for the sender, in raft's own encoding.
     pub messages: Vec<Bytes>,
+    /// The recipient's rack if it is only a controller, or else empty. Null if the quorum need not know.
+    #[field(tag = 0)]
+    pub rack: Option<String>,
 }

@@ -6,6 +6,7 @@ use highwater_client::SessionError;
 use highwater_client_machine::admin::cluster::describe_quorum;
 use highwater_client_machine::{CallError, Target, TopicPartition};
 use highwater_metadata::config::SCHEMAS_TOPIC;
+use highwater_metadata::racks::Voter;
 use highwater_security::acl::reserved::AUDIT_TOPIC;
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_quorum::{PartitionData, ReplicaState};
@@ -47,6 +48,8 @@ pub struct Observation {
 pub struct Quorum {
     pub leader: i32,
     pub voters: Vec<i32>,
+    /// The same with their racks.
+    pub voter_racks: Vec<Voter>,
     /// The voters that are silent or behind.
     pub lagging: Vec<i32>,
     pub learners: Vec<i32>,
@@ -145,6 +148,7 @@ impl Quorum {
         Self {
             leader: quorum.leader_id,
             voters: voters().map(|voter| voter.replica_id).collect(),
+            voter_racks: voters().map(Voter::from).collect(),
             lagging: voters().filter(|voter| !is_in_sync(voter)).map(|voter| voter.replica_id).collect(),
             learners: quorum.observers.iter().map(|learner| learner.replica_id).collect(),
         }

@@ -243,7 +243,7 @@ fn rack_warnings(cluster: &Observation) -> Vec<String> {
     }
 
     if let Some(quorum) = &cluster.quorum {
-        risks.add_voters(&quorum.voters);
+        risks.add_voters(&quorum.voter_racks);
     }
     for (name, partition) in &cluster.partitions {
         let replicas = cluster.reassignments.get(name).map_or(&partition.replicas, |reassignment| &reassignment.from);
