@@ -234,9 +234,9 @@ impl Image {
     }
 
     /// The `min.insync.replicas` of a topic, if it was set anywhere.
-    pub fn min_insync_replicas(&self, topic: &Topic) -> Option<usize> {
+    pub fn min_insync_replicas(&self, topic_configs: &Configs) -> Option<usize> {
         let key = topic_key("min.insync.replicas").expect("the key is in the table");
-        match self.with_layers(|layers| layers.set_for_topic(&topic.configs, key))? {
+        match self.with_layers(|layers| layers.set_for_topic(topic_configs, key))? {
             Value::Integer(count) => usize::try_from(count).ok(),
             other => unreachable!("min.insync.replicas is a number, not {other:?}"),
         }

@@ -56,7 +56,7 @@ fn add_partitions(
     spend(budget, added)?;
     let factor = topic.partition(PartitionIndex(0)).map_or(1, |partition| partition.replicas_after().count());
     let assigned = match &wanted.assignments {
-        None => place(image, added, factor, entropy)?,
+        None => place(image, &topic.configs, added, factor, entropy)?,
         Some(assignments) => assign_manually(image, assignments, added, factor)?,
     };
     for (index, replicas) in assigned.into_iter().enumerate() {

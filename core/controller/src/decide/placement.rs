@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 
 use highwater_base::ids::BrokerId;
+use highwater_metadata::config::Configs;
 use highwater_metadata::{Broker, Counts, Image};
 use highwater_wire::ErrorCode;
 
@@ -77,6 +78,7 @@ pub(super) fn default_replication_factor(image: &Image) -> i16 {
 /// If there are not enough brokers, or none that could lead.
 pub(super) fn place(
     image: &Image,
+    topic_configs: &Configs,
     partitions: usize,
     replication_factor: usize,
     start: u128,
@@ -97,20 +99,29 @@ pub(super) fn place(
     brokers.rotate_left(start);
     brokers.sort_by_key(|broker| broker.is_drained);
     brokers.extend(image.brokers().filter(|broker| !image.is_active(broker.id)));
+
+    // Half of the replicas are as many as the default minimum needs.
+    let running_min = image.min_insync_replicas(topic_configs).unwrap_or(0).max(replication_factor.div_ceil(2));
     let everywhere = Load::of(image);
     let mut topic = Load::default();
     let mut placed = Vec::new();
     for _ in 0..partitions {
-        let replicas = place_one(image, &brokers, replication_factor, &topic, &everywhere);
+        let replicas = place_one(image, &brokers, replication_factor, running_min, &topic, &everywhere);
         topic.add(&replicas);
         placed.push(replicas);
     }
     Ok(placed)
 }
 
-fn place_one(image: &Image, brokers: &[&Broker], factor: usize, topic: &Load, everywhere: &Load) -> Vec<BrokerId> {
-    // As many as the default min.insync.replicas needs.
-    let running_min = factor.div_ceil(2);
+/// For the first `running_min` replicas, a running broker takes precedence over the spread.
+fn place_one(
+    image: &Image,
+    brokers: &[&Broker],
+    factor: usize,
+    running_min: usize,
+    topic: &Load,
+    everywhere: &Load,
+) -> Vec<BrokerId> {
     let mut replicas = Vec::new();
     while replicas.len() < factor {
         let is_leader = replicas.is_empty();

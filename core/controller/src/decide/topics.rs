@@ -188,7 +188,7 @@ fn create_topic(
 ) -> Result<CreatableTopicResult, ApiError> {
     check_new_name(draft.image(), &topic.name)?;
     let configs = checked_configs(draft.image(), topic)?;
-    let assignments = assign(draft.image(), topic, entropy)?;
+    let assignments = assign(draft.image(), topic, &configs, entropy)?;
     schemas_topic::check_partitions(&topic.name, assignments.len())?;
     schemas_topic::check_configs(draft.image(), &topic.name, &Configs::new(), &configs)?;
 
@@ -251,7 +251,12 @@ fn check_new_name(image: &Image, name: &str) -> Result<(), ApiError> {
 }
 
 /// The replicas of each partition, chosen or checked.
-fn assign(image: &Image, topic: &CreatableTopic, entropy: u128) -> Result<Vec<Vec<BrokerId>>, ApiError> {
+fn assign(
+    image: &Image,
+    topic: &CreatableTopic,
+    configs: &Configs,
+    entropy: u128,
+) -> Result<Vec<Vec<BrokerId>>, ApiError> {
     if !topic.assignments.is_empty() {
         return assign_manually(image, topic);
     }
@@ -273,7 +278,7 @@ fn assign(image: &Image, topic: &CreatableTopic, entropy: u128) -> Result<Vec<Ve
     let partitions = usize::try_from(partitions).ok().filter(|partitions| *partitions > 0).ok_or_else(|| {
         ApiError::new(ErrorCode::InvalidPartitions, "the number of partitions must be positive, or -1 for the default")
     })?;
-    place(image, partitions, replication_factor, entropy)
+    place(image, configs, partitions, replication_factor, entropy)
 }
 
 fn assign_manually(image: &Image, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, ApiError> {

@@ -433,7 +433,7 @@ fn minimum(image: &Image, topic: &Topic, partition: &Partition) -> usize {
     };
     let is_safe = partition.replicas_before().count() >= SAFE_REPLICATION_FACTOR;
     let default = if is_safe { SAFE_REPLICATION_FACTOR - 1 } else { 1 };
-    image.min_insync_replicas(topic).unwrap_or(default).min(factor).max(1)
+    image.min_insync_replicas(&topic.configs).unwrap_or(default).min(factor).max(1)
 }
 
 /// Reduces an ISR to its usable members and `exempt`. That gains nothing if the usable ones are fewer than `minimum`,

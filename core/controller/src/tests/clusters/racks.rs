@@ -1,6 +1,7 @@
 //! Everything that places a replica keeps the spread over the racks.
 
 use highwater_metadata::OFFSETS_TOPIC;
+use highwater_wire::create_topics::CreatableTopicConfig;
 
 use super::*;
 
@@ -30,6 +31,16 @@ fn a_topic_that_is_created_during_an_outage_is_spread_if_it_can_take_writes() {
         assert_eq!(racks_of(&cluster, "t"), expected);
         assert_eq!(cluster.partition("t").isr.len(), 2);
     }
+}
+
+#[test]
+fn a_higher_minimum_gets_as_many_running_replicas() {
+    let mut cluster = cluster("a b c a b c");
+    cluster.kill(&[3, 6]);
+    let mut topic = wanted("t", 1, 3);
+    topic.configs.push(CreatableTopicConfig { name: "min.insync.replicas".into(), value: Some("3".into()) });
+    cluster.create_topic(topic);
+    assert_eq!(cluster.partition("t").isr.len(), 3);
 }
 
 #[test]

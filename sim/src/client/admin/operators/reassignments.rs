@@ -76,7 +76,8 @@ impl Reassignments {
     /// Any brokers, as many as before, or others, but never so few that less than before must be in sync.
     fn target(&mut self, image: &Image, id: PartitionId, row: &Partition) -> Vec<BrokerId> {
         // Unless it is configured, a minimum of two takes three replicas.
-        let is_configured = image.topic_by_id(id.topic).is_some_and(|topic| image.min_insync_replicas(topic).is_some());
+        let is_configured =
+            image.topic_by_id(id.topic).is_some_and(|topic| image.min_insync_replicas(&topic.configs).is_some());
         let least = row.isr_min + usize::from(!is_configured && row.isr_min > 1);
         let before = row.replicas_before().count();
         let most = REPLICAS_MAX.min(self.brokers).max(before);
