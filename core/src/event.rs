@@ -74,6 +74,8 @@ pub enum Event {
     },
     /// The disk responds again.
     DiskResponsive,
+    /// This broker has been without the controller for so long that its metadata may be out of date.
+    LeaseExpired,
     /// This broker reaches neither the controller nor all in-sync followers of a partition that it leads.
     Isolated,
     /// Every leader on this broker has evidence again that it leads.

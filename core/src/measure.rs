@@ -48,6 +48,8 @@ pub struct Measures {
     pub restore_point_age: Option<Duration>,
     /// The newest metadata, once this start is registered in them.
     pub image: Option<Arc<Image>>,
+    /// Whether those may be out of date, for lack of contact to the controller.
+    pub is_lease_expired: bool,
     /// The voters of the metadata quorum.
     pub voters: Vec<Voter>,
 }
@@ -217,6 +219,7 @@ impl Measures {
         self.shares.append(&mut other.shares);
         self.groups.append(&mut other.groups);
         self.image = self.image.take().or(other.image);
+        self.is_lease_expired |= other.is_lease_expired;
         self.voters.append(&mut other.voters);
     }
 }

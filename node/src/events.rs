@@ -41,6 +41,11 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
                  recovers"
             );
         }
+        Event::LeaseExpired => warn!(
+            log,
+            "this broker has no contact to the controller, so its metadata may be out of date. Check the connections \
+             between the nodes, and that a majority of the voters is up"
+        ),
         Event::Isolated => error!(
             log,
             "this broker reaches neither the controller nor all in-sync followers, so other brokers may have taken over; \

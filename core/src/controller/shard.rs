@@ -577,6 +577,7 @@ impl ControllerShard {
         Measures {
             gauges: [(Gauge::ActiveController, leads.into()), (Gauge::UnconfirmedLeaders, self.unconfirmed.len())]
                 .into(),
+            is_lease_expired: self.is_lease_expired,
             space: self.disk.report(),
             image: self.image().cloned(),
             voters: quorum
@@ -609,6 +610,7 @@ impl ControllerShard {
         let is_expired = self.cluster.is_lease_expired();
         if std::mem::replace(&mut self.is_lease_expired, is_expired) != is_expired {
             out.shards.extend(self.adoption.shards().map(|shard| (shard, ShardMessage::LeaseExpired(is_expired))));
+            out.events.extend(is_expired.then_some(Event::LeaseExpired));
         }
         let unadopted = self.image().is_none().then(|| self.host.view().offset());
         let answer = |Origin { shard, asker }, response| {

@@ -158,6 +158,11 @@ impl Observed {
             return Err(format!("partitions without contact to the controller and an in-sync follower: {count}"));
         }
         let image = measures.image.ok_or("the broker is not registered")?;
+        let own = image.broker_config().node_id;
+        if measures.is_lease_expired && image.partitions().all(|(.., partition)| partition.leader != Some(own)) {
+            return Err("the broker has no contact to the controller, and leads no partition".to_owned());
+        }
+
         let in_sync = self.in_sync.check(&image);
         self.maybe_warn(in_sync.as_ref().err());
         in_sync

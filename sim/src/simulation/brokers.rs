@@ -401,6 +401,7 @@ impl Simulation {
             }
             CoreEvent::ClusterBootstrapped { .. }
             | CoreEvent::TransactionHangs { .. }
+            | CoreEvent::LeaseExpired
             | CoreEvent::LogRecovered { .. } => {}
         }
     }

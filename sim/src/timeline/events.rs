@@ -46,6 +46,7 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Description> {
         CoreEvent::KeysErased { offset } => note(format!("has erased the keys that were retired up to {offset}"), None),
         CoreEvent::ForeignNodeRejected { node, .. } => note(format!("rejects the unknown node {node}"), None),
         CoreEvent::DiskHangs { .. } => note("detects a hung disk".to_owned(), None),
+        CoreEvent::LeaseExpired => note("has no contact to the controller".to_owned(), None),
         CoreEvent::Isolated => note("has no evidence that it still leads".to_owned(), None),
         CoreEvent::IsolationEnded => note("knows again what it leads".to_owned(), None),
         CoreEvent::DiskResponsive => note("detects that its disk responds again".to_owned(), None),
