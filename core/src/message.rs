@@ -51,8 +51,8 @@ pub enum ShardMessage {
     LeaseExpired(bool),
     /// The sender's partitions whose leader has no evidence that it still leads.
     Unconfirmed(Arc<BTreeSet<PartitionId>>),
-    /// The same for the leaders on other brokers. `None` once this broker has a lease again.
-    UnconfirmedElsewhere(Option<Arc<BTreeSet<PartitionId>>>),
+    /// The same for the leaders on other brokers.
+    UnconfirmedElsewhere(Arc<BTreeSet<PartitionId>>),
     /// The sender has measured less free disk space than the broker's level allows.
     SpaceDropped,
     /// The broker's new level of free disk space.

@@ -193,10 +193,11 @@ impl Shard {
 
     fn handle_lease(&mut self, now: Now, is_expired: bool, out: &mut Outbox) {
         self.partitions.handle_lease(now, is_expired);
+        self.gateway.handle_lease(is_expired);
         if is_expired && self.id == ShardId(1) {
             self.survey = Some(LeaderSurvey::new(self.config.node_id, now.mono));
         } else if self.survey.take().is_some() {
-            self.broadcast(|| ShardMessage::UnconfirmedElsewhere(None), out);
+            self.broadcast(|| ShardMessage::UnconfirmedElsewhere(Arc::default()), out);
         }
     }
 
@@ -208,7 +209,7 @@ impl Shard {
         }
 
         let unconfirmed = Arc::new(survey.unconfirmed(now.mono, image));
-        self.broadcast(|| ShardMessage::UnconfirmedElsewhere(Some(Arc::clone(&unconfirmed))), out);
+        self.broadcast(|| ShardMessage::UnconfirmedElsewhere(Arc::clone(&unconfirmed)), out);
     }
 
     /// Sends a message to every data shard.

@@ -243,7 +243,7 @@ pub(super) struct Context<'a> {
     pub(super) validation: &'a mut Validation,
     pub(super) suspected: &'a SuspectedBrokers,
     pub(super) unconfirmed: &'a UnconfirmedLeaders,
-    pub(super) unconfirmed_elsewhere: Option<&'a BTreeSet<PartitionId>>,
+    pub(super) unconfirmed_elsewhere: &'a BTreeSet<PartitionId>,
     pub(super) activity: &'a [Arc<ActivitySample>],
     pub(super) out: &'a mut Outbox,
 }

@@ -20,20 +20,24 @@ use crate::time::Instant;
 const REDIRECT_AFTER: Duration = Duration::from_secs(3);
 
 impl Gateway {
+    /// Handles the expiry or the return of this broker's lease.
+    pub fn handle_lease(&mut self, is_expired: bool) {
+        self.is_lease_expired = is_expired;
+    }
+
     /// Handles a shard's report of its unconfirmed leaders.
     pub fn handle_unconfirmed(&mut self, shard: ShardId, partitions: Arc<BTreeSet<PartitionId>>) {
         self.unconfirmed.replace(shard, partitions);
     }
 
     /// Handles the result of a survey of the other brokers.
-    pub fn handle_unconfirmed_elsewhere(&mut self, partitions: Option<Arc<BTreeSet<PartitionId>>>) {
+    pub fn handle_unconfirmed_elsewhere(&mut self, partitions: Arc<BTreeSet<PartitionId>>) {
         self.unconfirmed_elsewhere = partitions;
     }
 
     /// Whether a connection is to be closed after this outcome.
     pub(super) fn should_ask_elsewhere(&self, now: Instant, id: ConnectionId, outcome: &Outcome) -> bool {
-        let has_lease = self.unconfirmed_elsewhere.is_none();
-        if has_lease {
+        if !self.is_lease_expired {
             return false;
         }
         let connection = &self.connections[&id];
@@ -53,7 +57,7 @@ impl Context<'_> {
     pub(super) fn leader_in(&self, id: PartitionId, partition: &Partition) -> Option<BrokerId> {
         let is_unconfirmed = match partition.leader? == self.config.node_id {
             true => self.unconfirmed.contains(id),
-            false => self.unconfirmed_elsewhere.is_some_and(|partitions| partitions.contains(&id)),
+            false => self.unconfirmed_elsewhere.contains(&id),
         };
         partition.leader.filter(|_| !is_unconfirmed)
     }

@@ -117,8 +117,9 @@ pub struct Gateway {
     validation: Validation,
     suspected: SuspectedBrokers,
     unconfirmed: UnconfirmedLeaders,
-    /// The unconfirmed leaders on other brokers; `None` while this broker has a lease.
-    unconfirmed_elsewhere: Option<Arc<BTreeSet<PartitionId>>>,
+    /// The unconfirmed leaders on other brokers.
+    unconfirmed_elsewhere: Arc<BTreeSet<PartitionId>>,
+    is_lease_expired: bool,
     requests: RequestTimes,
     activity: Vec<Arc<ActivitySample>>,
     /// Bytes of all unanswered requests.
@@ -178,7 +179,8 @@ impl Gateway {
             validation: Validation::default(),
             suspected: SuspectedBrokers::default(),
             unconfirmed: UnconfirmedLeaders::default(),
-            unconfirmed_elsewhere: None,
+            unconfirmed_elsewhere: Arc::default(),
+            is_lease_expired: false,
             requests: RequestTimes::default(),
             activity: Vec::new(),
             bytes_in_progress: 0,
@@ -514,7 +516,7 @@ impl Gateway {
             validation: &mut self.validation,
             suspected: &self.suspected,
             unconfirmed: &self.unconfirmed,
-            unconfirmed_elsewhere: self.unconfirmed_elsewhere.as_deref(),
+            unconfirmed_elsewhere: &self.unconfirmed_elsewhere,
             activity: &self.activity,
             out,
         }
