@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 
 use highwater_wire::{
-    AddPartitionsToTxnRequest, AnyResponse, DescribeBacklogRequest, MetadataRequest, ProduceRequest,
-    TakeRestorePointRequest, UpdateShareStateRequest, WriteTxnMarkersRequest,
+    AddPartitionsToTxnRequest, AnyResponse, DescribeBacklogRequest, InitProducerIdRequest, MetadataRequest,
+    ProduceRequest, TakeRestorePointRequest, UpdateShareStateRequest, WriteTxnMarkersRequest,
 };
 
 use crate::gateway::Gateway;
@@ -70,9 +70,9 @@ impl RpcSender {
             RpcPurpose::ShareState(..)
             | RpcPurpose::Backlog(_)
             | RpcPurpose::RestorePoint(_)
-            | RpcPurpose::LeaderSurvey(_) => 2,
+            | RpcPurpose::LeaderSurvey(_)
+            | RpcPurpose::ProducerIds => 2,
             RpcPurpose::DeadLetters(_) => 3,
-            RpcPurpose::ProducerIds => unreachable!("it goes to this broker"),
         };
         self.events.extend(self.lanes[lane].send(now.mono, Peer::Broker(to), request, purpose, out));
     }
@@ -126,7 +126,7 @@ impl RpcSender {
                     RpcPurpose::RestorePoint(_) => answer.decode::<TakeRestorePointRequest>().map(Into::into),
                     RpcPurpose::Backlog(_) => answer.decode::<DescribeBacklogRequest>().map(Into::into),
                     RpcPurpose::LeaderSurvey(_) => answer.decode::<MetadataRequest>().map(Into::into),
-                    RpcPurpose::ProducerIds => unreachable!("it goes to this broker"),
+                    RpcPurpose::ProducerIds => answer.decode::<InitProducerIdRequest>().map(Into::into),
                 };
                 Some((purpose, response.ok()))
             }
