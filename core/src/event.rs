@@ -10,6 +10,7 @@ mod share;
 mod tiering;
 
 use std::net::IpAddr;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -80,6 +81,15 @@ pub enum Event {
     Isolated,
     /// Every leader on this broker has evidence again that it leads.
     IsolationEnded,
+    /// A leader stops with records of `acks=1` or `acks=0` that a replica which may be elected next lacks.
+    StopsUnreplicated {
+        /// The partition.
+        partition: PartitionId,
+        /// The topic's name.
+        topic: String,
+        /// The offsets that may be lost.
+        offsets: Range<Offset>,
+    },
     /// Another broker is unreachable, or the connection to it was lost. This broker keeps retrying.
     PeerUnreachable {
         /// Its address.

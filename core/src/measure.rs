@@ -32,6 +32,8 @@ pub struct Measures {
     pub wal_writes: Histogram,
     /// Bytes that scrubs have verified.
     pub scrubbed_bytes: u64,
+    /// Records that followers have truncated to match their leaders.
+    pub truncated_records: u64,
     /// What clients have written to the topics and read of them here.
     pub traffic: BTreeMap<TopicId, Traffic>,
     /// The state of the disk.
@@ -211,6 +213,7 @@ impl Measures {
         self.syncs.add(&other.syncs);
         self.wal_writes.add(&other.wal_writes);
         self.scrubbed_bytes += other.scrubbed_bytes;
+        self.truncated_records += other.truncated_records;
         other.traffic.into_iter().for_each(|(topic, traffic)| self.traffic.entry(topic).or_default().add(traffic));
         self.space = self.space.or(other.space);
         self.restore_point_age = self.restore_point_age.or(other.restore_point_age);

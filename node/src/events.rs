@@ -110,6 +110,10 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
                 "topic" => topic,
                 "partition" => partition.index.0, "producer_id" => producer.0, "offset" => first_offset.0);
         }
+        Event::StopsUnreplicated { partition, topic, offsets } => {
+            warn!(log, "stopping with records that were acknowledged without replication; they are lost if another replica is elected first";
+                "topic" => topic, "partition" => partition.index.0, "from" => offsets.start.0, "to" => offsets.end.0);
+        }
         Event::ReplicaTruncated { partition, topic, from, to } => {
             info!(log, "log truncated to match the leader's"; "topic" => topic,
                 "partition" => partition.index.0, "from" => from.0, "to" => to.0);

@@ -66,6 +66,7 @@ impl Partitions {
         Measures {
             gauges: self.gauges().into_iter().chain(integrity).chain(remote).collect(),
             scrubbed_bytes: self.scrubber.bytes(),
+            truncated_records: self.replicas.truncated_records,
             syncs: self.replicas.lane.latencies().clone(),
             wal_writes: self.durability.wal().latencies().clone(),
             traffic: self.traffic.clone(),

@@ -298,6 +298,7 @@ impl Partitions {
         self.cleaning.stop_compaction(&mut self.replicas, out);
         self.readiness = Readiness::Stopping { passes_left: 2, passed: None };
         self.durability.begin_stop();
+        self.report_unreplicated(out);
         self.reject_unverified(now, out);
         if !self.shares.is_empty() {
             self.with_shares(now, out, Shares::stop);
@@ -367,6 +368,18 @@ impl Partitions {
                     topic: leader.state().topic.to_string(),
                     producer,
                     first_offset,
+                });
+            }
+        }
+    }
+
+    fn report_unreplicated(&self, out: &mut Outbox) {
+        for (&partition, leader) in self.replicas.leaders.iter() {
+            if let Some(offsets) = leader.unreplicated() {
+                out.events.push(Event::StopsUnreplicated {
+                    partition,
+                    topic: leader.state().topic.to_string(),
+                    offsets,
                 });
             }
         }

@@ -46,6 +46,8 @@ pub(super) struct Replicas {
     pub(super) damage_changed: BTreeSet<PartitionId>,
     /// The other brokers whose disks are full.
     pub(super) full_peers: Vec<BrokerId>,
+    /// How many offsets followers have truncated to match their leaders.
+    pub(super) truncated_records: u64,
     /// Whether the next sync must release the space that logs have beyond their records.
     is_release_due: bool,
     /// The source of the first serial number for each encrypted log.
@@ -67,6 +69,7 @@ impl Replicas {
             suspects: BTreeMap::new(),
             damage_changed: BTreeSet::new(),
             full_peers: Vec::new(),
+            truncated_records: 0,
             is_release_due: false,
             serials,
             shortage: None,

@@ -339,6 +339,20 @@ pub const METRICS: &[Metric] = &[
     counter("highwater_scrubbed_bytes_total", &[], "Bytes of record batches that scrubs have verified.", |it, out| {
         out.put(&[], it.measures.scrubbed_bytes);
     }),
+    counter(
+        "highwater_truncated_records_total",
+        &[],
+        "Records that this broker's replicas have truncated to match their leaders.",
+        |it, out| out.put(&[], it.measures.truncated_records),
+    )
+    .alerts(
+        "RecordsTruncated",
+        // A broker usually truncates as it starts, before its first scrape.
+        "increase($[15m]) > 0 or ($ > 0 unless $ offset 15m)",
+        "1m",
+        "{{ $labels.instance }} has truncated records after a change of leader, and its log names them. Those that were \
+         written with acks=1 or acks=0 are lost. Use acks=all.",
+    ),
     gauge(
         "kafka_controller_kafkacontroller_activecontrollercount",
         &[],

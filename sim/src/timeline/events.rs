@@ -47,6 +47,9 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Description> {
         CoreEvent::ForeignNodeRejected { node, .. } => note(format!("rejects the unknown node {node}"), None),
         CoreEvent::DiskHangs { .. } => note("detects a hung disk".to_owned(), None),
         CoreEvent::LeaseExpired => note("has no contact to the controller".to_owned(), None),
+        CoreEvent::StopsUnreplicated { partition, .. } => {
+            note("stops with unreplicated records".to_owned(), of(*partition))
+        }
         CoreEvent::Isolated => note("has no evidence that it still leads".to_owned(), None),
         CoreEvent::IsolationEnded => note("knows again what it leads".to_owned(), None),
         CoreEvent::DiskResponsive => note("detects that its disk responds again".to_owned(), None),

@@ -293,6 +293,7 @@ impl Truncation {
         replica.truncate_damage();
         let (to, topic) = (replica.log.end_offset(), replica.state.topic.to_string());
         out.events.push(Event::ReplicaTruncated { partition: id, topic, from, to });
+        replicas.truncated_records += from.0.abs_diff(to.0);
         replicas.lane.mark_dirty(id);
         true
     }

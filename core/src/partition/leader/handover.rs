@@ -3,8 +3,10 @@
 //! The controller waits for the leader, because only the leader knows which follower has the records that were
 //! acknowledged without replication. Any other successor would make it truncate them.
 
+use std::ops::Range;
+
 use super::{Leader, Repair};
-use crate::ids::{BrokerId, PartitionId};
+use crate::ids::{BrokerId, Offset, PartitionId};
 use crate::message::Acks;
 use crate::metadata::{Image, Partition};
 use crate::time::Instant;
@@ -50,6 +52,12 @@ impl Leader {
         let successor = successors(image, id, self.me)
             .find(|member| self.followers.end_of(*member) >= Some(needed) && !self.repairs.is_damaged(*member));
         successor.is_some_and(|successor| self.maybe_hand_over(now, image, successor))
+    }
+
+    /// The offsets that this leader has acknowledged alone, if there are other replicas and those may lack them.
+    pub(in crate::partition) fn unreplicated(&self) -> Option<Range<Offset>> {
+        let offsets = self.replica.high_watermark..self.leader_acked_end;
+        (self.state().replicas.len() > 1 && !offsets.is_empty()).then_some(offsets)
     }
 
     /// What a new batch waits for. Once a successor is named or the broker stops, the local log is not enough.

@@ -139,3 +139,18 @@ fn a_leader_that_stops_with_its_followers_acknowledges_nothing_alone() {
     world.sync_all();
     assert_eq!(world.answers, []);
 }
+
+#[test]
+fn a_leader_that_stops_names_what_it_has_acknowledged_alone() {
+    let mut world = stale_image::world();
+    for topic in ["t", "shared"] {
+        assert_eq!(world.try_append(1, topic, batch(&["a", "b"])), ErrorCode::None);
+    }
+    world.handle(Input::Stop);
+
+    let named = world.events.iter().filter_map(|event| match event {
+        Event::StopsUnreplicated { topic, offsets, .. } => Some((topic.as_str(), offsets.start.0..offsets.end.0)),
+        _ => None,
+    });
+    assert_eq!(named.collect::<Vec<_>>(), [("shared", 0..2)]);
+}
