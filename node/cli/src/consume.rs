@@ -131,9 +131,18 @@ pub async fn run(args: Args) -> Result<(), CliError> {
         () = signals.next() => return Ok(()),
     };
     let warnings = Warnings::default();
-    Consuming { session, args: &args, printer, unfinished, printed: 0, done: BTreeMap::new(), warnings }
-        .run(signals)
-        .await
+    Consuming {
+        session,
+        args: &args,
+        printer,
+        unfinished,
+        printed: 0,
+        done: BTreeMap::new(),
+        last_read: BTreeMap::new(),
+        warnings,
+    }
+    .run(signals)
+    .await
 }
 
 /// Joins the group, or assigns the partitions and returns them.
@@ -193,6 +202,8 @@ struct Consuming<'a> {
     printed: u64,
     /// The next offset of each partition, for printed records that the group member does not know of yet.
     done: BTreeMap<TopicPartition, Offset>,
+    /// The offset of the last record of each partition, since it was assigned.
+    last_read: BTreeMap<TopicPartition, i64>,
     warnings: Warnings,
 }
 
@@ -244,6 +255,14 @@ impl Consuming<'_> {
         }
     }
 
+    fn report_rewind(&mut self, partition: &TopicPartition, first: i64, last: i64) {
+        if let Some(before) = self.last_read.insert(partition.clone(), last).filter(|before| *before >= first) {
+            eprintln!(
+                "highwater: {partition} has lost the printed records {first} to {before}, and uses their offsets again"
+            );
+        }
+    }
+
     fn is_done(&self) -> bool {
         let is_at_end = self.unfinished.as_ref().is_some_and(BTreeSet::is_empty);
         self.args.count.is_some_and(|count| self.printed >= count) || (self.args.exit_at_end && is_at_end)
@@ -252,6 +271,10 @@ impl Consuming<'_> {
     fn handle_completion(&mut self, completion: Completion) -> Result<(), CliError> {
         match completion {
             Completion::Fetched { partition, records, .. } => {
+                if let Some((first, last)) = records.first().zip(records.last()) {
+                    self.report_rewind(&partition, first.offset, last.offset);
+                }
+
                 let left = self.args.count.map_or(u64::MAX, |count| count - self.printed);
                 for record in records.iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
                     self.printer.print(&partition, record, None)?;
@@ -281,6 +304,7 @@ impl Consuming<'_> {
             Completion::Revoked => {
                 self.flush()?;
                 self.unfinished = None;
+                self.last_read.clear();
                 self.session.command(Command::Release);
             }
             Completion::Left { outcome } => {
