@@ -90,6 +90,11 @@ pub enum Event {
         /// The offsets that may be lost.
         offsets: Range<Offset>,
     },
+    /// A listener accepts only passwords, but there is no user.
+    NoUsers {
+        /// Its name.
+        listener: String,
+    },
     /// Another broker is unreachable, or the connection to it was lost. This broker keeps retrying.
     PeerUnreachable {
         /// Its address.

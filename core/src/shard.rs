@@ -17,6 +17,7 @@ use self::rpc_sender::RpcSender;
 use crate::client::Address;
 use crate::config::BrokerConfig;
 use crate::disk::Disk;
+use crate::event::Event;
 use crate::gateway::{Gateway, ShareInput};
 use crate::ids::{BrokerId, ConnectionId, ShardId};
 use crate::message::ShardMessage;
@@ -51,7 +52,7 @@ pub struct Shard {
 
 impl Shard {
     /// Opens the data shard `id` of `shards`. It recovers its partitions when the first image arrives, and then reports
-    /// [`Event::Ready`](crate::event::Event::Ready). All its random values derive from `seed`, which must differ at
+    /// [`Event::Ready`]. All its random values derive from `seed`, which must differ at
     /// every start.
     ///
     /// # Errors
@@ -184,11 +185,24 @@ impl Shard {
         self.update_addresses(now, &image, out);
         if let Some(before) = self.partitions.adopted() {
             self.rpc_sender.abandon_replaced(now.mono, before, &image, out);
+        } else if self.id == ShardId(1) && image.access().credentials().len() == 0 {
+            self.report_lack_of_users(out);
         }
         self.partitions.adopt(now, &image, out);
         let offset = image.offset();
         self.gateway.adopt(now, image, out);
         out.shards.push((ShardId::CONTROLLER, ShardMessage::ImageAdopted { offset }));
+    }
+
+    /// The first node creates no administrator if it is only a controller, or had no listener with passwords then.
+    fn report_lack_of_users(&self, out: &mut Outbox) {
+        for (index, listener) in self.config.listeners.iter().enumerate() {
+            let login = &self.config.access.logins[&listener.name];
+            let needs_stored_users = listener.protocol.has_sasl() && login.bearer.is_none() && login.users.is_empty();
+            if needs_stored_users && !self.config.is_internal(index) {
+                out.events.push(Event::NoUsers { listener: listener.name.clone() });
+            }
+        }
     }
 
     fn handle_lease(&mut self, now: Now, is_expired: bool, out: &mut Outbox) {

@@ -52,6 +52,10 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
              it sends the clients of those partitions elsewhere. Check the connections between the nodes"
         ),
         Event::IsolationEnded => info!(log, "this broker is in contact with the controller or its followers again"),
+        Event::NoUsers { listener } => {
+            warn!(log, "nobody can authenticate, because the cluster has no users; define one with user_NAME in the listener's \
+                sasl.jaas.config, and add it to super.users"; "listener" => listener);
+        }
         Event::DiskResponsive => info!(log, "the disk responds again"),
         Event::PeerUnreachable { address, reason } => {
             info!(log, "broker is unreachable"; "address" => address, "reason" => reason);

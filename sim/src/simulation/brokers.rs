@@ -402,6 +402,7 @@ impl Simulation {
             CoreEvent::ClusterBootstrapped { .. }
             | CoreEvent::TransactionHangs { .. }
             | CoreEvent::LeaseExpired
+            | CoreEvent::NoUsers { .. }
             | CoreEvent::StopsUnreplicated { .. }
             | CoreEvent::LogRecovered { .. } => {}
         }

@@ -50,6 +50,7 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Description> {
         CoreEvent::StopsUnreplicated { partition, .. } => {
             note("stops with unreplicated records".to_owned(), of(*partition))
         }
+        CoreEvent::NoUsers { listener } => note(format!("has no users for {listener}"), None),
         CoreEvent::Isolated => note("has no evidence that it still leads".to_owned(), None),
         CoreEvent::IsolationEnded => note("knows again what it leads".to_owned(), None),
         CoreEvent::DiskResponsive => note("detects that its disk responds again".to_owned(), None),
