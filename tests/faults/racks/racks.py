@@ -7,6 +7,7 @@ import os
 import random
 import sys
 import time
+from collections import Counter
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
@@ -40,8 +41,10 @@ class Client(Program):
         stored = {value.decode() for value in read_topic(bootstrap, self.name, PARTITIONS).values()}
         lost = (self.values("ack") | self.values("read")) - stored
         assert not lost, f"{self.name} has lost {sorted(lost)}"
-        errors = sum(words[0] == "error" for words in self.lines())
-        print(f"{self.name}: {len(self.values('ack'))} acknowledged, none lost, {errors} errors reported")
+        errors = Counter(" ".join(words[1:]) for words in self.lines() if words[0] == "error")
+        print(f"{self.name}: {len(self.values('ack'))} acknowledged, none lost, {errors.total()} errors reported")
+        for reason, count in errors.most_common(3):
+            print(f"  {count} times {reason}")
 
 
 def drain(cluster, rng):
@@ -112,6 +115,36 @@ def check_warning(cluster):
 
     cluster.cli("cluster rebalance")
     wait_until_healthy(cluster)
+
+
+def check_dedicated_controllers():
+    """Nodes that are only controllers have racks too. Brokers without them are ready only while they lead."""
+    cluster = Cluster("num.shards=1", "http.listeners=", size=6, racks="aababc")
+    controllers, brokers = list(cluster)[:3], list(cluster)[3:]
+
+    def warnings():
+        return json.loads(brokers[0].run("cluster", "health", "--json", check=False).stdout)["warnings"]
+
+    with ExitStack() as running:
+        for node in controllers:
+            node.configure("process.roles=controller", f"listeners=INTERNAL://{node.internal}")
+        for node in brokers:
+            node.configure("process.roles=broker")
+        for node in cluster:
+            running.push(node).launch()
+        wait_for("the brokers", lambda: all(node.reports_ready() for node in brokers))
+        wait_for("the warning", lambda: any("rack a would stop the metadata quorum" in it for it in warnings()))
+
+        controllers[1].stop()
+        controllers[1].configure("broker.rack=c")
+        controllers[1].launch()
+        brokers[0].cli("cluster health --strict --disk-used-max 100 --wait 60")
+
+        brokers[0].cli("kafka-topics --create --topic single --replica-assignment 4 "
+                       f"--bootstrap-server {brokers[0].bootstrap}")
+        cluster.kill(1, 2, 3)
+        wait_for("the leases", lambda: all("no contact to the controller" in node.log() for node in brokers))
+        wait_for("readiness", lambda: [node.reports_ready() for node in brokers] == [True, False, False])
 
 
 def measure_failover(cluster, survivors, topics):
@@ -189,6 +222,7 @@ def main():
     parser.add_argument("--seed", type=int, default=1)
     arguments = parser.parse_args()
     print(f"tests/run racks --rounds {arguments.rounds} --seed {arguments.seed}", flush=True)
+    check_dedicated_controllers()
 
     settings = "num.shards=1", "http.listeners=", "controller.quorum.voter.silence.max.ms=8000"
     with Cluster(*settings, size=6, racks=RACKS, has_links=True) as cluster, ExitStack() as running:
