@@ -1,6 +1,7 @@
 //! Which records a leader uploads, and which have expired.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use super::Host;
 use crate::config::TierConfig;
@@ -98,13 +99,14 @@ pub(super) fn eligible(now: WallMs, replica: &Replica, config: &TierConfig, pres
     from..end.max(from)
 }
 
-/// The offsets to upload now: stable ones that are overdue, fill an extent, or keep a segment on the disk.
+/// The offsets to upload now: stable ones that are overdue, fill an extent, or keep a segment on the disk. The oldest
+/// has `waited` for its upload.
 pub(super) fn due(
     host: &Host<'_>,
     replica: &Replica,
     config: &TierConfig,
     pressure: Pressure,
-    is_overdue: bool,
+    waited: Duration,
 ) -> Option<Range<Offset>> {
     let Range { start, mut end } = eligible(host.now.wall, replica, config, pressure);
     let stable = replica.last_stable_offset();
@@ -115,10 +117,14 @@ pub(super) fn due(
         return None;
     }
 
+    // Records with old timestamps are beyond local retention when they arrive, and would each be an upload.
+    let ms = config.local_retention.ms.filter(|ms| waited + super::TICK >= Duration::from_millis(*ms));
+    let local_retention = AgeLimit { ms, ..config.local_retention };
+
     let log = &replica.log;
-    let is_due = is_overdue
+    let is_due = waited >= host.config.remote.upload_interval
         || start < log.snapshot_offset(end)
         || log.bytes_between(start, end) >= pressure.upload_bytes_min(host.config.remote.extent_bytes)
-        || log.aged_end(config.local_retention, host.now.wall, end) > start;
+        || log.aged_end(local_retention, host.now.wall, end) > start;
     is_due.then_some(start..end)
 }

@@ -287,7 +287,7 @@ impl Tiering {
         let tier = replica.state.tier.as_ref().filter(|_| led.needs_upload(host, replica, self.pressure));
         let Some((tier, pointer)) = tier.zip(replica.pointer()) else { return Ok(()) };
 
-        let offsets = policy::due(host, replica, &tier.config, self.pressure, led.is_overdue(host));
+        let offsets = policy::due(host, replica, &tier.config, self.pressure, led.waited(host.now.mono));
         let expiry = Expiry::new(host, replica, &tier.config, pointer, led.failed_bytes);
         self.uploads.last_number += 1;
         let number = self.uploads.last_number;
@@ -394,7 +394,7 @@ impl Led {
         };
         let mut expiry = Expiry::new(host, replica, &tier.config, pointer, self.failed_bytes);
         pointer.manifest.root.is_some() && expiry.take(&pointer.manifest.oldest)
-            || policy::due(host, replica, &tier.config, pressure, self.is_overdue(host)).is_some()
+            || policy::due(host, replica, &tier.config, pressure, self.waited(host.now.mono)).is_some()
     }
 
     fn proposal(&self, id: PartitionId) -> Option<LogChange> {

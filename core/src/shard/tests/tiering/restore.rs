@@ -341,6 +341,17 @@ fn an_idle_cluster_is_current_without_requests_or_garbage() {
 }
 
 #[test]
+fn records_with_old_timestamps_are_uploaded_together() {
+    let mut broker = Tiered::with_points(LARGE_EXTENTS, &[NOT_YET_UPLOADED[0], ("local.retention.ms", "20000")]);
+    for offset in 0..10 {
+        broker.produce(offset..offset + 1);
+        broker.wait_s(1);
+    }
+    broker.wait_s(15);
+    assert_eq!((broker.offset_at(EARLIEST_LOCAL), broker.log_objects()), (10, 2));
+}
+
+#[test]
 fn points_share_their_pieces_and_merge_small_ones() {
     let mut old = Tiered::with_points(LARGE_EXTENTS, NOT_YET_UPLOADED);
     let mut counts = Vec::new();
