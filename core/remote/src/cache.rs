@@ -88,7 +88,7 @@ impl Cache {
             manifests: Pool::new(index_bytes / 2),
             pages: Pool::new(index_bytes / 2),
             footers: Pool::new(index_bytes),
-            blocks: Pool::new(capacity - 2 * index_bytes),
+            blocks: Pool::of_blocks(capacity - 2 * index_bytes),
             store: StoreClient::new(StoreUser::Reads, request_timeout),
             pacer: Pacer::default(),
             windows: BTreeMap::new(),

@@ -4,6 +4,8 @@
 //! * A value stays for [`HOLD`] after it was loaded, unless it has been read to its end. Too many readers therefore take
 //!   turns, and do not evict each other's values before these are used.
 //! * Read-ahead evicts only what is finished or idle.
+//! * Blocks that are partly read are evicted at a bounded rate. A consumer of more partitions than fit would otherwise
+//!   replace all of them with each fetch.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,6 +17,12 @@ const HOLD: Duration = Duration::from_millis(500);
 
 /// A value or a reader that was not used for so long is idle.
 pub(crate) const IDLE: Duration = Duration::from_secs(10);
+
+/// A value that was not used for so long has lost its reader. By default a group evicts such a consumer.
+pub(crate) const ABANDONED: Duration = Duration::from_secs(300);
+
+/// The pause between two evictions of blocks that may still have a reader.
+const BLOCK_TURN: Duration = Duration::from_millis(250);
 
 /// The pause before a failed load is repeated.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -64,6 +72,9 @@ pub(crate) struct Pool<V> {
     slots: BTreeMap<Key, Slot<V>>,
     /// The slots that are not being loaded, in the order of eviction.
     order: BTreeSet<(Rank, Key)>,
+    /// The pause between two reads that evict an unfinished value, and its end.
+    turn: Duration,
+    next_turn: Instant,
 }
 
 #[derive(Debug)]
@@ -83,7 +94,18 @@ enum Rank {
 
 impl<V: Clone> Pool<V> {
     pub fn new(capacity: u64) -> Self {
-        Self { capacity, bytes: 0, slots: BTreeMap::new(), order: BTreeSet::new() }
+        Self {
+            capacity,
+            bytes: 0,
+            slots: BTreeMap::new(),
+            order: BTreeSet::new(),
+            turn: Duration::ZERO,
+            next_turn: Instant::default(),
+        }
+    }
+
+    pub fn of_blocks(capacity: u64) -> Self {
+        Self { turn: BLOCK_TURN, ..Self::new(capacity) }
     }
 
     pub fn capacity(&self) -> u64 {
@@ -149,16 +171,22 @@ impl<V: Clone> Pool<V> {
     }
 
     fn make_space(&mut self, now: Instant, bytes: u64, need: Need) -> bool {
+        let has_turn = self.next_turn <= now;
         while self.bytes.saturating_add(bytes) > self.capacity {
             if need == Need::Read && self.slots.len() < SLOTS_MIN {
                 break;
             }
             let may_evict = |(rank, key): &&(Rank, Key)| match (rank, need) {
                 (Rank::Finished(_), _) => true,
-                (Rank::Used(_), Need::Read) => self.slots[key].loaded_at + HOLD <= now,
+                (Rank::Used(at), Need::Read) => {
+                    *at + ABANDONED <= now || has_turn && self.slots[key].loaded_at + HOLD <= now
+                }
                 (Rank::Used(at), Need::ReadAhead) => *at + IDLE <= now,
             };
-            let Some(&(_, key)) = self.order.iter().take(LOADS_MAX).find(may_evict) else { return false };
+            let Some(&(rank, key)) = self.order.iter().take(LOADS_MAX).find(may_evict) else { return false };
+            if need == Need::Read && matches!(rank, Rank::Used(_)) {
+                self.next_turn = now + self.turn;
+            }
             self.remove(key);
         }
         true
@@ -184,7 +212,7 @@ mod tests {
     }
 
     fn full_pool() -> Pool<()> {
-        let mut pool = Pool::new(4 * SLOT_BYTES);
+        let mut pool = Pool::of_blocks(4 * SLOT_BYTES);
         for position in 0..4 {
             assert_eq!(pool.reserve(START, key(position), 0, Need::Read), Reservation::Granted);
             pool.fill(START, key(position), Some(((), 0)));
@@ -202,6 +230,16 @@ mod tests {
         assert_eq!(pool.reserve(later, key(4), 0, Need::Read), Reservation::Granted);
         assert_eq!([0, 1].map(|position| pool.get(later, key(position))), [Ok(()), Err(Miss::Pending)]);
         assert_eq!(pool.bytes(), pool.capacity());
+    }
+
+    /// A replay of 160 partitions downloaded six times what it delivered.
+    #[test]
+    fn one_fetch_evicts_only_one_block_that_is_partly_read() {
+        let mut pool = full_pool();
+        let later = START + IDLE;
+        assert_eq!(pool.reserve(later, key(4), 0, Need::Read), Reservation::Granted);
+        assert_eq!(pool.reserve(later, key(5), 0, Need::Read), Reservation::Denied);
+        assert_eq!(pool.reserve(later + BLOCK_TURN, key(5), 0, Need::Read), Reservation::Granted);
     }
 
     #[test]

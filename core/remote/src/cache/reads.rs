@@ -79,6 +79,7 @@ impl Cache {
                 let loaded = self.block(now, source, &extent, block, Need::Read)?;
                 slices.extend(loaded.slice(&(from..i64::MAX), u64::MAX, true).map(|(slice, _)| slice));
                 if block.span.base >= source.log.start {
+                    self.blocks.finish(now, (extent.object, block.position));
                     return Ok(slices);
                 }
             }
