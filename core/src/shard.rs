@@ -165,6 +165,7 @@ impl Shard {
             ShardMessage::LeaseExpired(is_expired) => self.handle_lease(now, is_expired, out),
             ShardMessage::UnconfirmedElsewhere(partitions) => self.gateway.handle_unconfirmed_elsewhere(partitions),
             ShardMessage::Unconfirmed(partitions) => self.gateway.handle_unconfirmed(from, partitions),
+            ShardMessage::ReadsBucket(is_reading) => self.partitions.handle_bucket_reader(from, is_reading),
             ShardMessage::SpaceLevel(level) => self.partitions.handle_space_level(now, level, out),
             ShardMessage::Image(image) => self.adopt(now, image, out),
             ShardMessage::NotController { ticket } => self.gateway.handle_not_controller(now, ticket, out),

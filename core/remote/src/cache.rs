@@ -4,6 +4,7 @@
 //! [woken](Cache::take_woken), and its readers look again.
 
 mod reads;
+mod share;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -17,6 +18,7 @@ use highwater_base::time::Instant;
 use highwater_metadata::remote::{LogId, ObjectId};
 use highwater_storage::encryption::PartitionKeys;
 pub use reads::{RemoteRead, Source};
+use share::MemoryShare;
 
 use crate::block::LoadedBlock;
 use crate::extent::{Block, Footer};
@@ -42,6 +44,7 @@ pub struct Cache {
     pages: Pool<Arc<Manifest>>,
     footers: Pool<Arc<Footer>>,
     blocks: Pool<Arc<LoadedBlock>>,
+    share: MemoryShare,
     store: StoreClient<(Location, Part)>,
     pacer: Pacer,
     windows: BTreeMap<PartitionId, reads::Window>,
@@ -81,14 +84,15 @@ enum Part {
 }
 
 impl Cache {
-    /// A cache of `capacity` bytes, of which manifests and footers get a sixteenth each.
-    pub fn new(capacity: u64, request_timeout: Duration) -> Self {
-        let index_bytes = capacity / 16;
+    /// One of the caches of `shards` that have `total_bytes` together. Manifests and footers get a sixteenth each.
+    pub fn new(total_bytes: u64, shards: u16, request_timeout: Duration) -> Self {
+        let index_bytes = total_bytes / 16 / u64::from(shards);
         Self {
             manifests: Pool::new(index_bytes / 2),
             pages: Pool::new(index_bytes / 2),
             footers: Pool::new(index_bytes),
-            blocks: Pool::of_blocks(capacity - 2 * index_bytes),
+            blocks: Pool::of_blocks(0),
+            share: MemoryShare::of(total_bytes / 16 * 14),
             store: StoreClient::new(StoreUser::Reads, request_timeout),
             pacer: Pacer::default(),
             windows: BTreeMap::new(),
@@ -210,6 +214,7 @@ impl Cache {
         block: &Block,
         need: Need,
     ) -> Result<Arc<LoadedBlock>, Miss> {
+        self.note_read(now);
         let key = (extent.object, block.position);
         self.blocks.get(now, key).or_else(|_| {
             let reservation = match self.pacer.free_at() <= now + QUOTA_BURST {

@@ -112,6 +112,14 @@ impl<V: Clone> Pool<V> {
         self.capacity
     }
 
+    /// Changes the capacity, and evicts what a smaller one cannot hold.
+    pub fn resize(&mut self, capacity: u64) {
+        let is_smaller = capacity < std::mem::replace(&mut self.capacity, capacity);
+        while let Some(&(_, key)) = self.order.first().filter(|_| is_smaller && self.bytes > capacity) {
+            self.remove(key);
+        }
+    }
+
     pub fn bytes(&self) -> u64 {
         self.bytes
     }

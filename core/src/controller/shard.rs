@@ -401,6 +401,7 @@ impl ControllerShard {
             | ShardMessage::LeaseExpired(_)
             | ShardMessage::UnconfirmedElsewhere(_)
             | ShardMessage::QuotaUsed(_)
+            | ShardMessage::ReadsBucket(_)
             | ShardMessage::Suspected(_)
             | ShardMessage::ControllerResponse { .. }
             | ShardMessage::NotController { .. }

@@ -211,7 +211,7 @@ impl Partitions {
         disk.create_dir(&LogPath::root().join(directory::PARTITIONS))
             .map_err(|error| halt_of("cannot create", directory::PARTITIONS, error))?;
         let durability = Durability::open(&config, &mut disk, Secret::Salt.stream(seed), now.mono)?;
-        let cache = Cache::new(config.remote.cache_bytes / u64::from(config.shards), config.remote.request_timeout);
+        let cache = Cache::new(config.remote.cache_bytes, config.shards, config.remote.request_timeout);
         let mut replicas = Replicas::new(disk, cache, Secret::Serials.stream(seed));
         replicas.lane.mark_directory(LogPath::root());
         Ok(Self {

@@ -2,6 +2,8 @@
 
 use highwater_wire::describe_log_dirs::RemoteStatus;
 
+use crate::ids::ShardId;
+use crate::message::ShardMessage;
 use crate::outbox::Outbox;
 use crate::partition::tiering::{Host, TierJob, Tiering};
 use crate::partition::{Partitions, Readiness};
@@ -27,6 +29,11 @@ impl Partitions {
             }
         });
         self.advance_tiering(now, out);
+    }
+
+    /// Handles that another shard has begun or ceased to read from the bucket.
+    pub fn handle_bucket_reader(&mut self, shard: ShardId, is_reading: bool) {
+        self.replicas.cache.handle_announcement(shard, is_reading);
     }
 
     /// This shard's part of the broker's state of tiered storage, if the broker has a store.
@@ -80,5 +87,10 @@ impl Partitions {
         self.requests.searches.resume(now.mono, &woken, &mut self.replicas, &mut self.jobs, out);
         self.respond_to_changed_watches(now, out);
         self.replicas.cache.send_due(now.mono, &mut out.store);
+
+        if let Some(is_reading) = self.replicas.cache.take_announcement(now.mono) {
+            let others = (1..=self.config.shards).map(ShardId).filter(|shard| *shard != self.config.shard);
+            out.shards.extend(others.map(|shard| (shard, ShardMessage::ReadsBucket(is_reading))));
+        }
     }
 }

@@ -60,7 +60,7 @@ mod tests {
         let mut pointer = RemoteLog::default();
         pointer.manifest.root = Some(ObjectId::default());
         pointer.manifest.total.end = 7;
-        let mut cache = Cache::new(1 << 20, Duration::from_secs(30));
+        let mut cache = Cache::new(1 << 20, 1, Duration::from_secs(30));
         let mut restarts = Restarts::default();
         let mut start_after = |seconds| restarts.start(Instant(0) + Duration::from_secs(seconds), &pointer, &mut cache);
 

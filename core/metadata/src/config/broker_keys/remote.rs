@@ -36,8 +36,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Long,
         Some("268435456"),
         Check::AtLeast(1 << 10),
-        "The memory for records and indexes that were read from tiered storage, divided among the shards. Highwater's \
-         own key.",
+        "The memory for records and indexes that were read from tiered storage, divided among the shards that \
+         read. Highwater's own key.",
     )
     .read_only(),
     Key::new(
