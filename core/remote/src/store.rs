@@ -1,7 +1,7 @@
 //! The boundary to the object store: the requests that a driver performs, and their retries.
 //!
-//! A driver completes each request exactly once, within its timeout, and does not retry. A request that has failed may
-//! still take effect, also much later. No error halts the broker.
+//! A driver completes each request exactly once, and does not repeat it. A request that has failed may still take
+//! effect, also much later. No error halts the broker.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -17,8 +17,10 @@ pub const NAMES_MAX: usize = 1000;
 pub const WHOLE_OBJECT_BYTES_MAX: u64 = 256 << 20;
 
 /// The pauses before the retries of a request.
-pub const RETRY_PAUSES: [Duration; 3] =
-    [Duration::from_millis(50), Duration::from_millis(200), Duration::from_millis(800)];
+const RETRY_PAUSES: [Duration; 3] = [Duration::from_millis(50), Duration::from_millis(200), Duration::from_millis(800)];
+
+/// The retries of a request that is throttled. One failure among thousands of requests fails a restore point.
+const THROTTLED_RETRIES_MAX: usize = 30;
 
 /// Identifies a request within a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,7 +55,7 @@ pub struct StoreRequest {
     pub id: StoreId,
     /// What to do.
     pub operation: Operation,
-    /// The time after which the driver gives up, and drops the payload.
+    /// The time without progress after which the driver gives up, and drops the payload.
     pub timeout: Duration,
 }
 
@@ -103,9 +105,12 @@ pub enum StoreError {
     /// An operator must act: on credentials, a missing bucket or the configuration.
     #[error("{0}")]
     Rejected(String),
-    /// A timeout, a connection error or an overloaded store.
+    /// A timeout, a connection error or a failure of the store.
     #[error("{0}")]
     Unavailable(String),
+    /// The store asks for fewer requests.
+    #[error("{0}")]
+    Throttled(String),
 }
 
 /// The result of an operation.
@@ -125,6 +130,19 @@ struct Attempt<P> {
     purpose: P,
     operation: Operation,
     retries: usize,
+}
+
+impl StoreError {
+    /// The pause before a retry, counted from 0; `None` if the request is given up.
+    pub fn pause_before(&self, retry: usize) -> Option<Duration> {
+        match self {
+            Self::Unavailable(_) => RETRY_PAUSES.get(retry).copied(),
+            Self::Throttled(_) if retry < THROTTLED_RETRIES_MAX => {
+                RETRY_PAUSES.get(retry).or(RETRY_PAUSES.last()).copied()
+            }
+            Self::Throttled(_) | Self::NotFound | Self::Rejected(_) => None,
+        }
+    }
 }
 
 impl<P> StoreClient<P> {
@@ -160,8 +178,8 @@ impl<P> StoreClient<P> {
     /// Takes the driver's result. Returns it with its purpose, unless the operation is retried.
     pub fn complete(&mut self, now: Instant, id: StoreId, result: StoreResult) -> Option<(P, StoreResult)> {
         let attempt = self.sent.remove(&id).expect("a request completes once");
-        if let (Err(StoreError::Unavailable(_)), Some(pause)) = (&result, RETRY_PAUSES.get(attempt.retries)) {
-            self.queue(now + *pause, Attempt { retries: attempt.retries + 1, ..attempt });
+        if let Some(pause) = result.as_ref().err().and_then(|error| error.pause_before(attempt.retries)) {
+            self.queue(now + pause, Attempt { retries: attempt.retries + 1, ..attempt });
             return None;
         }
         Some((attempt.purpose, result))

@@ -1,7 +1,7 @@
 //! Performs the requests of tiered storage, on S3 or in a folder. [`highwater_remote::store`] has the contract.
 //!
 //! Invariants:
-//! * All I/O runs on the store's own threads, so a store that hangs blocks no caller beyond its timeout.
+//! * All I/O runs on the store's own threads, so a store that hangs blocks no caller for good.
 //! * Only a missing object is [`StoreError::NotFound`]. A missing bucket or folder is [`StoreError::Rejected`].
 //!
 //! Deliberately absent: a limit on the requests in progress, and quotas. Both are the core's.
@@ -13,12 +13,14 @@ mod location;
 mod s3;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{io, thread};
 
+use futures_util::{StreamExt as _, stream};
 use highwater_metadata::config::{BrokerConfig, REMOTE_URL};
-use highwater_remote::store::{Operation, RETRY_PAUSES, StoreError, StoreResult};
+use highwater_remote::store::{Operation, StoreError, StoreResult};
 use highwater_s3::role::ReadVariable;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
@@ -29,6 +31,16 @@ use self::s3::Bucket;
 
 /// The most threads for file I/O and name resolution.
 const BLOCKING_THREADS_MAX: usize = 16;
+
+/// A request to a bucket whose bytes keep moving may take so many times its timeout.
+const SLOW_LINK_FACTOR: u32 = 40;
+
+/// The requests that an offline command has in progress.
+const PARALLEL_REQUESTS_MAX: usize = 64;
+
+/// How long such a command retries on a store that has worked or that throttles, and its longest pause.
+const PATIENCE: Duration = Duration::from_secs(300);
+const PAUSE_MAX: Duration = Duration::from_secs(3);
 
 /// The store that `remote.storage.url` names. Clones share it. The default has no URL, and rejects every request.
 #[derive(Clone, Debug, Default)]
@@ -70,6 +82,7 @@ struct Driver {
     /// The timeout of [`Store::execute`].
     timeout: Duration,
     counts: Mutex<BTreeMap<&'static str, Counts>>,
+    has_succeeded: AtomicBool,
     runtime: Handle,
     /// The thread ends when this is dropped.
     _running: oneshot::Sender<()>,
@@ -94,7 +107,9 @@ impl Store {
         let remote = config.remote();
         let Some(url) = &remote.url else { return Ok(Self::default()) };
         let backend = match Location::parse(url)? {
-            Location::Bucket { name, prefix } => Backend::Bucket(Bucket::new(name, prefix, &config.s3, variable)?),
+            Location::Bucket { name, prefix } => {
+                Backend::Bucket(Bucket::new(name, prefix, &config.s3, remote.request_timeout, variable)?)
+            }
             Location::Folder(root) => Backend::Folder(Arc::new(Folder::new(root))),
         };
 
@@ -103,6 +118,7 @@ impl Store {
             backend,
             timeout: remote.request_timeout,
             counts: Mutex::new(["put", "get", "delete", "list"].map(|kind| (kind, Counts::default())).into()),
+            has_succeeded: AtomicBool::new(false),
             runtime: start_thread(dropped)?,
             _running: running,
         }))))
@@ -119,28 +135,39 @@ impl Store {
             .map_err(|error| OpenError::invalid(REMOTE_URL, format_args!("cannot create the folder: {error}")))
     }
 
-    /// Starts one attempt. `complete` is called once within the timeout, on any thread, and must not block.
+    /// Starts one attempt. `complete` is called once, on any thread, and must not block.
     pub fn submit(&self, operation: Operation, timeout: Duration, complete: impl FnOnce(StoreResult) + Send + 'static) {
         let Some(driver) = &self.0 else {
-            return complete(Err(StoreError::Rejected(format!("{REMOTE_URL} is not set on this node"))));
+            return complete(Err(no_url()));
         };
         let shared = Arc::clone(driver);
         driver.runtime.spawn(async move { complete(shared.perform(operation, timeout).await) });
     }
 
-    /// Performs an operation for an offline command. It blocks, and retries as a broker does.
+    /// Performs an operation for an offline command. It blocks, and retries.
     ///
     /// # Errors
     /// Those of the last attempt.
     pub fn execute(&self, operation: Operation) -> StoreResult {
-        for pause in RETRY_PAUSES {
-            let result = self.attempt(operation.clone());
-            if !matches!(result, Err(StoreError::Unavailable(_))) {
-                return result;
+        self.execute_all(vec![operation]).remove(0)
+    }
+
+    /// The same for many in parallel. The results are in order, and end with the first error other than a missing object.
+    pub fn execute_all(&self, operations: Vec<Operation>) -> Vec<StoreResult> {
+        let Some(driver) = &self.0 else { return vec![Err(no_url())] };
+        let shared = Arc::clone(driver);
+        let (sender, receiver) = mpsc::channel();
+        driver.runtime.spawn(async move {
+            let requests = stream::iter(operations).map(|operation| shared.perform_patiently(operation));
+            let mut results = requests.buffered(PARALLEL_REQUESTS_MAX);
+            while let Some(result) = results.next().await {
+                let is_last = !matches!(result, Ok(_) | Err(StoreError::NotFound));
+                if sender.send(result).is_err() || is_last {
+                    break;
+                }
             }
-            thread::sleep(pause);
-        }
-        self.attempt(operation)
+        });
+        receiver.into_iter().collect()
     }
 
     /// The totals by kind of operation; none without a URL.
@@ -149,6 +176,7 @@ impl Store {
         driver.counts.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
+    #[cfg(test)]
     fn attempt(&self, operation: Operation) -> StoreResult {
         let timeout = self.0.as_ref().map(|driver| driver.timeout).unwrap_or_default();
         let (sender, receiver) = mpsc::channel();
@@ -164,6 +192,23 @@ impl OpenError {
 }
 
 impl Driver {
+    async fn perform_patiently(&self, operation: Operation) -> StoreResult {
+        let began = Instant::now();
+        let mut retry = 0;
+        loop {
+            let error = match self.perform(operation.clone(), self.timeout).await {
+                Err(error @ (StoreError::Unavailable(_) | StoreError::Throttled(_))) => error,
+                result => return result,
+            };
+
+            // A wrong endpoint must fail quickly.
+            let is_there = self.has_succeeded.load(Ordering::Relaxed) || matches!(error, StoreError::Throttled(_));
+            let longer = (is_there && began.elapsed() < PATIENCE).then_some(PAUSE_MAX);
+            tokio::time::sleep(error.pause_before(retry).or(longer).ok_or(error)?).await;
+            retry += 1;
+        }
+    }
+
     async fn perform(&self, operation: Operation, timeout: Duration) -> StoreResult {
         let (kind, sent_bytes) = match &operation {
             Operation::Put { parts, .. } => ("put", parts.iter().map(|part| part.len()).sum()),
@@ -172,6 +217,7 @@ impl Driver {
             Operation::List { .. } => ("list", 0),
         };
 
+        let timeout = if matches!(self.backend, Backend::Bucket(_)) { timeout * SLOW_LINK_FACTOR } else { timeout };
         let result = match &self.backend {
             Backend::Bucket(bucket) => tokio::time::timeout(timeout, bucket.perform(operation)).await,
             Backend::Folder(folder) => tokio::time::timeout(timeout, Arc::clone(folder).perform(operation)).await,
@@ -179,6 +225,7 @@ impl Driver {
         let late =
             |_| StoreError::Unavailable(format!("the store did not complete a {kind} request within {timeout:?}"));
         let result = result.map_err(late).flatten();
+        self.has_succeeded.fetch_or(result.is_ok(), Ordering::Relaxed);
 
         let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
         let counts = counts.entry(kind).or_default();
@@ -189,6 +236,10 @@ impl Driver {
         }
         result
     }
+}
+
+fn no_url() -> StoreError {
+    StoreError::Rejected(format!("{REMOTE_URL} is not set on this node"))
 }
 
 /// Runs a runtime on a new thread, until the sender of `dropped` is gone.

@@ -1,31 +1,37 @@
 //! A bucket of S3, or of a store that speaks its protocol.
 //!
-//! Deliberately absent: multipart uploads, since objects are small; bulk deletion, which some stores lack; proxies.
+//! Deliberately absent: multipart uploads, since objects are small; bulk deletion, which some stores lack.
 
 mod credentials;
 mod errors;
+mod proxy;
+mod socket;
 #[cfg(test)]
 mod tests;
 mod transport;
+mod writes;
 
 use std::ops::Range;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{TryStreamExt as _, stream};
 use highwater_http_client::Origin;
 use highwater_metadata::config::{REMOTE_URL, S3Config};
 use highwater_remote::store::{NAMES_MAX, Operation, StoreError, StoreResponse, StoreResult};
+use highwater_s3::is_url_part;
 use highwater_s3::role::ReadVariable;
-use highwater_s3::{find_cause, is_url_part};
 use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::list::{PaginatedListOptions, PaginatedListStore as _};
 use object_store::path::Path;
-use object_store::{GetOptions, ObjectStore as _, ObjectStoreExt as _, Result, RetryConfig};
+use object_store::{GetOptions, ObjectStore as _, ObjectStoreExt as _, PutMode, Result, RetryConfig};
 
-use self::transport::Transport;
+use self::proxy::Proxy;
+use self::transport::{Route, Transport};
 use crate::OpenError;
 
 const ENDPOINT: &str = "remote.storage.s3.endpoint";
+const SSE_ALGORITHM: &str = "remote.storage.s3.sse.algorithm";
 
 /// The objects that one operation deletes at a time.
 const CONCURRENT_DELETES_MAX: usize = 32;
@@ -42,6 +48,7 @@ impl Bucket {
         name: String,
         prefix: String,
         config: &S3Config,
+        silence_max: Duration,
         variable: ReadVariable<'_>,
     ) -> Result<Self, OpenError> {
         let setting =
@@ -51,16 +58,23 @@ impl Bucket {
             return Err(OpenError::invalid("remote.storage.s3.region", "it must consist of letters, digits and -_"));
         }
 
+        let proxy = config.proxy_url.as_ref().map(|url| Proxy::parse(url.expose())).transpose()?;
+        let route = Route { silence_max, https_proxy: proxy.clone(), http_proxy: proxy };
+
         let no_retries = RetryConfig { max_retries: 0, ..RetryConfig::default() };
         let builder = AmazonS3Builder::new().with_bucket_name(&name).with_retry(no_retries);
-        let credentials = credentials::provider(config, builder.clone(), variable)?;
+        let credentials = credentials::provider(config, builder.clone(), &route, variable)?;
         let mut builder = builder
             .with_credentials(credentials)
             .with_region(region)
-            .with_http_connector(Transport::new(setting(&config.ca_file, &["AWS_CA_BUNDLE"]))?)
+            .with_http_connector(Transport::new(setting(&config.ca_file, &["AWS_CA_BUNDLE"]), route)?)
             .with_disable_bulk_delete(true);
 
         builder = match setting(&config.endpoint, &["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]) {
+            Some(url) if config.is_virtual_hosted => {
+                let url = check_endpoint(&url)?.replacen("://", &format!("://{name}."), 1);
+                builder.with_endpoint(url).with_allow_http(true).with_virtual_hosted_style_request(true)
+            }
             Some(url) => builder.with_endpoint(check_endpoint(&url)?).with_allow_http(true),
             // Amazon's wildcard certificate does not cover a bucket with a dot.
             None => builder.with_virtual_hosted_style_request(!name.contains('.')),
@@ -68,38 +82,49 @@ impl Bucket {
         if !config.signs_payloads {
             builder = builder.with_unsigned_payload(true).with_checksum_algorithm(Checksum::CRC64NVME);
         }
+
+        let algorithm = setting(&config.sse_algorithm, &["AWS_SERVER_SIDE_ENCRYPTION"]);
+        let builder = with_encryption(builder, algorithm, setting(&config.sse_kms_key_id, &["AWS_SSE_KMS_KEY_ID"]))?;
         Ok(Self { client: builder.build().map_err(|error| OpenError::invalid(REMOTE_URL, error))?, name, prefix })
     }
 
     pub(crate) async fn perform(&self, operation: Operation) -> StoreResult {
         let empty = StoreResponse::default();
-        let result = match operation {
-            Operation::Put { name, parts } => self.put(&name, parts).await.map(|()| empty),
-            Operation::Get { name, range } => self.get(&name, range).await.map(|body| StoreResponse { body, ..empty }),
+        match operation {
+            Operation::Put { name, parts } => self.put(&name, parts, PutMode::Overwrite).await.map(|()| empty),
+            Operation::Get { name, range } => {
+                let (body, _) = self.get(&name, range).await.map_err(|error| self.explain(&error))?;
+                Ok(StoreResponse { body, ..empty })
+            }
             Operation::Delete(names) => {
                 let names = stream::iter(names.into_iter().map(Ok).collect::<Vec<_>>());
                 names.try_for_each_concurrent(CONCURRENT_DELETES_MAX, |name| self.delete(name)).await.map(|()| empty)
             }
             Operation::List { prefix, after } => {
-                self.list(&prefix, after).await.map(|names| StoreResponse { names, ..empty })
+                let names = self.list(&prefix, after).await.map_err(|error| self.explain(&error))?;
+                Ok(StoreResponse { names, ..empty })
             }
-        };
-        result.map_err(|error| errors::explain(&self.name, &error))
+        }
     }
 
-    async fn put(&self, name: &str, parts: Vec<Bytes>) -> Result<()> {
-        self.client.put(&self.path_of(name)?, parts.into_iter().collect()).await.map(drop)
-    }
-
-    async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Bytes> {
+    /// Returns the bytes, and the object's ETag.
+    async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<(Bytes, Option<String>)> {
         let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
-        self.client.get_opts(&self.path_of(name)?, options).await?.bytes().await
+        let mut found = self.client.get_opts(&self.path_of(name)?, options).await?;
+        let e_tag = found.meta.e_tag.take();
+        Ok((found.bytes().await?, e_tag))
     }
 
-    async fn delete(&self, name: String) -> Result<()> {
-        match self.client.delete(&self.path_of(&name)?).await {
-            Err(error) if find_cause(&error) == Some(&StoreError::NotFound) => Ok(()),
-            result => result,
+    /// It retries by itself: under throttling, one of an operation's many names would always fail.
+    async fn delete(&self, name: String) -> Result<(), StoreError> {
+        let path = self.path_of(&name).map_err(|error| self.explain(&error))?;
+        let mut retry = 0;
+        loop {
+            match self.client.delete(&path).await.map_err(|error| self.explain(&error)) {
+                Ok(()) | Err(StoreError::NotFound) => return Ok(()),
+                Err(error) => tokio::time::sleep(error.pause_before(retry).ok_or(error)?).await,
+            }
+            retry += 1;
         }
     }
 
@@ -122,8 +147,30 @@ impl Bucket {
         }
     }
 
+    fn explain(&self, error: &object_store::Error) -> StoreError {
+        errors::explain(&self.name, error)
+    }
+
     fn path_of(&self, name: &str) -> Result<Path> {
         Ok(Path::parse(format!("{}{name}", self.prefix))?)
+    }
+}
+
+fn with_encryption(
+    builder: AmazonS3Builder,
+    algorithm: Option<String>,
+    key_id: Option<String>,
+) -> Result<AmazonS3Builder, OpenError> {
+    match (algorithm.as_deref(), key_id) {
+        (None, None) => Ok(builder),
+        (None | Some("aws:kms"), Some(key_id)) => Ok(builder.with_sse_kms_encryption(key_id)),
+        (Some("aws:kms:dsse"), Some(key_id)) => Ok(builder.with_dsse_kms_encryption(key_id)),
+        (Some(algorithm @ ("AES256" | "aws:kms" | "aws:kms:dsse")), None) => {
+            Ok(builder.with_config("aws_server_side_encryption".parse().expect("it is a key"), algorithm))
+        }
+        (Some(_), _) => {
+            Err(OpenError::invalid(SSE_ALGORITHM, "it must be aws:kms, aws:kms:dsse, or AES256 without a KMS key"))
+        }
     }
 }
 

@@ -161,7 +161,7 @@ fn error_of(fault: StoreFault) -> Option<StoreError> {
     let unavailable = |cause: &str| Some(StoreError::Unavailable(cause.to_owned()));
     match fault {
         StoreFault::Hang | StoreFault::LateEffect => unavailable("the request timed out"),
-        StoreFault::Overload => unavailable("503 Slow Down"),
+        StoreFault::Overload => Some(StoreError::Throttled("503 Slow Down".to_owned())),
         StoreFault::Outage => unavailable("connection refused"),
         StoreFault::LostResponse => unavailable("connection reset"),
         StoreFault::ExpiredCredentials => Some(StoreError::Rejected("the credentials have expired".to_owned())),

@@ -26,6 +26,14 @@ pub struct S3Config {
     pub ca_file: Option<String>,
     /// Whether `checksum` is `sha256`.
     pub signs_payloads: bool,
+    /// `virtual.hosted.enable`.
+    pub is_virtual_hosted: bool,
+    /// `proxy.url`.
+    pub proxy_url: Option<Secret>,
+    /// `sse.algorithm`.
+    pub sse_algorithm: Option<String>,
+    /// `sse.kms.key.id`.
+    pub sse_kms_key_id: Option<String>,
 }
 
 impl S3Config {
@@ -46,6 +54,10 @@ impl S3Config {
             region: text("remote.storage.s3.region"),
             ca_file: text("remote.storage.s3.ca.file"),
             signs_payloads: read.text("remote.storage.s3.checksum") == "sha256",
+            is_virtual_hosted: read.boolean("remote.storage.s3.virtual.hosted.enable"),
+            proxy_url: text("remote.storage.s3.proxy.url").map(Secret::from),
+            sse_algorithm: text("remote.storage.s3.sse.algorithm"),
+            sse_kms_key_id: text("remote.storage.s3.sse.kms.key.id"),
         })
     }
 }

@@ -19,7 +19,7 @@ use object_store::client::HttpClient;
 use object_store::{CredentialProvider, StaticCredentialProvider};
 use tokio::sync::Mutex;
 
-use super::transport::Transport;
+use super::transport::{Route, Transport};
 use crate::OpenError;
 
 const REMEDY: &str = "set remote.storage.s3.access.key.id and remote.storage.s3.secret.access.key, or \
@@ -34,6 +34,7 @@ const REREAD_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) fn provider(
     config: &S3Config,
     builder: AmazonS3Builder,
+    route: &Route,
     variable: ReadVariable<'_>,
 ) -> Result<AwsCredentialProvider, OpenError> {
     if let Some((id, secret)) = &config.access_key {
@@ -55,7 +56,8 @@ pub(super) fn provider(
     if !config.has_instance_credentials {
         return Err(OpenError::Credentials(REMEDY.to_owned()));
     }
-    let transport = Transport::new(variable("AWS_CA_BUNDLE"))?;
+    // The services without TLS are local to the machine, and their keys must not pass a proxy in clear text.
+    let transport = Transport::new(variable("AWS_CA_BUNDLE"), Route { http_proxy: None, ..route.clone() })?;
     role::provider(builder.with_http_connector(transport.clone()), HttpClient::new(transport), variable)
         .map_err(|error| OpenError::Credentials(error.to_string()))
 }

@@ -17,6 +17,7 @@ pub(super) fn explain(bucket: &str, error: &object_store::Error) -> StoreError {
         (Some(StoreError::Unavailable(cause)), _) | (None, Some(RoleError::Unavailable(cause))) => {
             StoreError::Unavailable(about(cause))
         }
+        (Some(StoreError::Throttled(cause)), _) => StoreError::Throttled(about(cause)),
         (None, None) => StoreError::Unavailable(about(&error.to_string())),
     }
 }
@@ -26,7 +27,7 @@ pub(super) fn of_response(server: &str, status: StatusCode, body: &[u8]) -> Stor
     let text = String::from_utf8_lossy(body);
     let Some(ErrorResponse { code, message }) = ErrorResponse::find(&text) else {
         let cause = format!("{server} responded with {status}");
-        return if is_transient(status) { StoreError::Unavailable(cause) } else { StoreError::Rejected(cause) };
+        return of_status(status, cause);
     };
 
     let cause = format!("{message:.300} ({code:.60})");
@@ -38,7 +39,10 @@ pub(super) fn of_response(server: &str, status: StatusCode, body: &[u8]) -> Stor
         "InvalidToken" | "InvalidTokenId" => "the session token of the credentials is wrong, or has expired",
         "InvalidIdentityToken" | "ExpiredTokenException" => "check AWS_WEB_IDENTITY_TOKEN_FILE",
         "AccessDenied" if message.contains("sts:") => "let the role in AWS_ROLE_ARN trust the node's identity",
-        "AccessDenied" => "allow s3:ListBucket, and s3:GetObject, s3:PutObject and s3:DeleteObject below the prefix",
+        "AccessDenied" => {
+            "allow s3:ListBucket, and s3:GetObject, s3:PutObject and s3:DeleteObject below the prefix; a policy \
+             may also demand remote.storage.s3.sse.algorithm"
+        }
         "PermanentRedirect" | "AuthorizationHeaderMalformed" => "set remote.storage.s3.region to the bucket's region",
         "RequestTimeTooSkewed" => "correct the node's clock",
         "InvalidRange" => "the object is corrupt: it is shorter than when it was written",
@@ -46,8 +50,16 @@ pub(super) fn of_response(server: &str, status: StatusCode, body: &[u8]) -> Stor
         "RequestTimeout" | "BadDigest" | "IncompleteBody" | "OperationAborted" => {
             return StoreError::Unavailable(cause);
         }
-        _ if is_transient(status) => return StoreError::Unavailable(cause),
-        _ => return StoreError::Rejected(cause),
+        "SlowDown" | "RequestLimitExceeded" | "KMS.ThrottlingException" => return StoreError::Throttled(cause),
+        _ => return of_status(status, cause),
     };
     StoreError::Rejected(format!("{cause}; {remedy}"))
+}
+
+fn of_status(status: StatusCode, cause: String) -> StoreError {
+    match status {
+        StatusCode::TOO_MANY_REQUESTS => StoreError::Throttled(cause),
+        _ if is_transient(status) => StoreError::Unavailable(cause),
+        _ => StoreError::Rejected(cause),
+    }
 }

@@ -1,6 +1,7 @@
 //! The bucket and the metadata service are one scripted server on loopback.
 
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::collections::BTreeMap;
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpListener;
 use std::sync::mpsc::{self, Receiver};
 
@@ -12,6 +13,8 @@ use crate::Store;
 const KEYS: &str = "access.key.id=configured secret.access.key=s3cret";
 const VARIABLES: &str = "AWS_ACCESS_KEY_ID=environment AWS_SECRET_ACCESS_KEY=s3cret";
 const ROLE: &str = "instance.credentials.enable=true";
+/// The ETag of every response (RFC 1321).
+const MD5_OF_ABC: &str = "900150983cd24fb0d6963f7d28e17f72";
 
 struct Mock {
     url: String,
@@ -27,11 +30,15 @@ impl Mock {
         let (sender, requests) = mpsc::channel();
         std::thread::spawn(move || {
             for ((status, body), mut socket) in script.into_iter().zip(listener.incoming().flatten()) {
-                let lines = BufReader::new(&socket).lines().map(Result::unwrap);
-                sender.send(lines.take_while(|line| !line.is_empty()).collect()).unwrap();
-                let len = body.len();
-                write!(socket, "HTTP/1.1 {status} -\r\nconnection: close\r\ncontent-length: {len}\r\n\r\n{body}")
-                    .unwrap();
+                let mut reader = BufReader::new(&socket);
+                let head: Vec<_> =
+                    (&mut reader).lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
+                let sent = head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+                reader.read_exact(&mut vec![0; sent.unwrap_or(0)]).unwrap();
+                sender.send(head.concat()).unwrap();
+
+                let headers = format!("connection: close\r\netag: \"{MD5_OF_ABC}\"\r\ncontent-length: {}", body.len());
+                write!(socket, "HTTP/1.1 {status} -\r\n{headers}\r\n\r\n{body}").unwrap();
             }
         });
         Self { url, requests }
@@ -43,8 +50,9 @@ impl Mock {
         let pairs = settings.split(' ').filter_map(|pair| pair.split_once('='));
         let (variables, keys): (Vec<_>, Vec<_>) = pairs.partition(|(name, _)| name.starts_with("AWS_"));
 
-        let mut keys: Vec<_> = keys.iter().map(|&(key, value)| (format!("remote.storage.s3.{key}"), value)).collect();
-        keys.push((REMOTE_URL.to_owned(), "s3://lake/prod"));
+        let mut keys: BTreeMap<_, _> =
+            keys.iter().map(|&(key, value)| (format!("remote.storage.s3.{key}"), value)).collect();
+        keys.insert(REMOTE_URL.to_owned(), "s3://lake/prod");
         let config =
             BrokerConfig::from_pairs(keys.iter().map(|(key, value)| (key.as_str(), *value, "a test"))).unwrap();
         Store::open_with(&config, &|wanted| Some(variables.iter().find(|(name, _)| *name == wanted)?.1.to_owned()))
@@ -102,7 +110,7 @@ fn an_error_names_its_cause_and_is_not_retried() {
         (404, "", "Rejected", "responded with 404"),
         (403, "<Code>SignatureDoesNotMatch</Code>", "Rejected", "credentials are wrong"),
         (400, "<Code>ExpiredToken</Code>", "Rejected", "credentials have expired"),
-        (503, "<Code>SlowDown</Code>", "Unavailable", "SlowDown"),
+        (503, "<Code>SlowDown</Code>", "Throttled", "SlowDown"),
         (502, "", "Unavailable", "responded with 502"),
     ] {
         let mock = Mock::start(&[(status, &format!("<Error>{code}<Token-0>s3cret</Token-0></Error>")), (200, "")]);
@@ -124,4 +132,35 @@ fn a_list_continues_after_a_short_page() {
     assert_eq!(mock.open(KEYS).unwrap().attempt(list).unwrap().names, ["a/2", "a/3"]);
     assert!(mock.requests.recv().unwrap().contains("start-after=prod%2Fa%2F1"));
     assert!(mock.requests.recv().unwrap().contains("continuation-token=t"));
+}
+
+fn put(text: &'static str) -> Operation {
+    Operation::Put { name: "a".to_owned(), parts: vec![text.into()] }
+}
+
+/// SeaweedFS accepted a flipped bit, and the local copy was deleted.
+#[test]
+fn an_upload_is_read_back_unless_the_response_proves_it_intact() {
+    for (sent, stored, requests, is_ok) in [("abc", "", 1, true), ("abd", "abd", 2, true), ("abd", "abc", 2, false)] {
+        let mock = Mock::start(&[(200, ""), (200, stored)]);
+        assert_eq!(mock.open(KEYS).unwrap().attempt(put(sent)).is_ok(), is_ok);
+        assert_eq!(mock.requests.try_iter().count(), requests);
+    }
+}
+
+#[test]
+fn settings_shape_the_request_that_a_proxy_sees() {
+    for (settings, expected) in [
+        ("endpoint=http://localhost:1", "PUT http://localhost:1/lake/prod/a "),
+        ("endpoint=http://localhost:1 virtual.hosted.enable=true", "PUT http://lake.localhost:1/prod/a "),
+        ("endpoint=https://localhost:1", "CONNECT localhost:1 "),
+        ("sse.algorithm=AES256", "x-amz-server-side-encryption: AES256"),
+        ("sse.kms.key.id=k", "x-amz-server-side-encryption-aws-kms-key-id: k"),
+    ] {
+        let mock = Mock::start(&[(407, "")]);
+        let store = mock.open(&format!("{KEYS} proxy.url={} {settings}", mock.url.replace("//", "//u:p@"))).unwrap();
+        assert!(store.attempt(put("abc")).unwrap_err().to_string().contains("407"));
+        let request = mock.requests.recv().unwrap();
+        assert!(request.contains(expected) && request.contains("proxy-authorization: Basic dTpw"), "{request}");
+    }
 }

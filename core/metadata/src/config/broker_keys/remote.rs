@@ -71,8 +71,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::Int,
         Some("30000"),
         Check::AtLeast(1),
-        "The time in milliseconds after which a request to the object store is abandoned and retried. Highwater's own \
-         key.",
+        "The time in milliseconds without progress after which a request to the object store is abandoned and retried. \
+         Highwater's own key.",
     )
     .read_only(),
     Key::new(
@@ -116,7 +116,7 @@ pub(super) const KEYS: &[Key] = &[
         Kind::String,
         Some("crc64nvme"),
         Check::OneOf(&["crc64nvme", "sha256"]),
-        "How the store verifies an upload. Use sha256, which needs more CPU time, if the store rejects or ignores \
+        "How the store verifies an upload. Use sha256, which needs more CPU time, if the store rejects \
          crc64nvme. Highwater's own key.",
     )
     .read_only(),
@@ -148,6 +148,15 @@ pub(super) const KEYS: &[Key] = &[
     )
     .read_only(),
     Key::new(
+        "remote.storage.s3.proxy.url",
+        Kind::Password,
+        None,
+        Check::Any,
+        "An HTTP proxy for the requests to the bucket, and for HTTPS requests for credentials: http://HOST:PORT, \
+         with USER:PASSWORD@ before the host if it needs them. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
         "remote.storage.s3.region",
         Kind::String,
         None,
@@ -162,6 +171,33 @@ pub(super) const KEYS: &[Key] = &[
         None,
         Check::Any,
         "The secret of remote.storage.s3.access.key.id. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "remote.storage.s3.sse.algorithm",
+        Kind::String,
+        None,
+        Check::Any,
+        "The server-side encryption to request: AES256, aws:kms or aws:kms:dsse. The default is \
+         AWS_SERVER_SIDE_ENCRYPTION, and then the bucket's own setting. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "remote.storage.s3.sse.kms.key.id",
+        Kind::String,
+        None,
+        Check::Any,
+        "The KMS key for server-side encryption, which implies aws:kms. The default is AWS_SSE_KMS_KEY_ID. \
+         Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
+        "remote.storage.s3.virtual.hosted.enable",
+        Kind::Boolean,
+        Some("false"),
+        Check::Any,
+        "Whether the bucket's name goes before the host of remote.storage.s3.endpoint, instead of into the path. \
+         Highwater's own key.",
     )
     .read_only(),
     Key::new(
