@@ -3,6 +3,7 @@
 //! Invariants:
 //! * An object is written under a temporary name, fsynced and renamed. Then every directory above it is fsynced.
 //! * No request creates or removes the root, so a folder that has vanished is not mistaken for an empty one.
+//! * An object is as private as the data directory, except towards those who may write to the root.
 
 #[cfg(test)]
 mod tests;
@@ -11,6 +12,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom, Write as _};
 use std::ops::Range;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,6 +37,7 @@ const RENAME_ATTEMPTS_MAX: usize = 8;
 #[derive(Debug)]
 pub(crate) struct Folder {
     root: PathBuf,
+    data_directory: PathBuf,
     /// Requests wait here and not in Tokio's queue, so that a timeout drops their payload.
     threads: Arc<Semaphore>,
     /// Whether a request has found claims. They are never deleted, so a folder without them is then a bare mount point.
@@ -42,8 +45,13 @@ pub(crate) struct Folder {
 }
 
 impl Folder {
-    pub(crate) fn new(root: PathBuf) -> Self {
-        Self { root, threads: Arc::new(Semaphore::new(BLOCKING_THREADS_MAX)), had_claims: AtomicBool::new(false) }
+    pub(crate) fn new(root: PathBuf, data_directory: PathBuf) -> Self {
+        Self {
+            root,
+            data_directory,
+            threads: Arc::new(Semaphore::new(BLOCKING_THREADS_MAX)),
+            had_claims: AtomicBool::new(false),
+        }
     }
 
     pub(crate) fn create(&self) -> io::Result<()> {
@@ -106,7 +114,8 @@ impl Folder {
         remove_abandoned(&uploads)?;
 
         let temporary = uploads.join(format!("{:032x}", u128::from_le_bytes(highwater_entropy::seed()?)));
-        if let Err(error) = write(&temporary, parts).and_then(|()| self.publish(&temporary, &target)) {
+        let written = self.create_file(&temporary).and_then(|file| write(file, parts));
+        if let Err(error) = written.and_then(|()| self.publish(&temporary, &target)) {
             // If this fails too, a later request removes the file.
             _ = fs::remove_file(&temporary);
             return Err(error);
@@ -115,6 +124,19 @@ impl Folder {
         // Whoever has created one of these directories may not have fsynced its name yet.
         self.directories_above(&target).try_for_each(sync)?;
         sync(&self.root)
+    }
+
+    fn create_file(&self, path: &Path) -> io::Result<File> {
+        let root = self.root.metadata()?;
+        let data_mode = self.data_directory.metadata().map_or(root.mode(), |data| data.mode());
+        // Brokers that run as different users share the folder through its write permissions.
+        let writers = root.mode() & 0o022;
+        let mode = (data_mode | writers << 1 | writers | 0o600) & 0o666;
+        let file = File::options().write(true).create_new(true).mode(mode).open(path)?;
+
+        // What an operator writes as root must stay readable for the brokers. For any other user this fails.
+        _ = fchown(&file, Some(root.uid()), None);
+        Ok(file)
     }
 
     fn publish(&self, temporary: &Path, target: &Path) -> io::Result<()> {
@@ -208,8 +230,7 @@ fn is_name_part(part: &str) -> bool {
     is_url_part(part, "-._")
 }
 
-fn write(path: &Path, parts: &[Bytes]) -> io::Result<()> {
-    let mut file = File::create_new(path)?;
+fn write(mut file: File, parts: &[Bytes]) -> io::Result<()> {
     for part in parts {
         file.write_all(part)?;
     }

@@ -110,7 +110,7 @@ impl Store {
             Location::Bucket { name, prefix } => {
                 Backend::Bucket(Bucket::new(name, prefix, &config.s3, remote.request_timeout, variable)?)
             }
-            Location::Folder(root) => Backend::Folder(Arc::new(Folder::new(root))),
+            Location::Folder(root) => Backend::Folder(Arc::new(Folder::new(root, config.log_dir.clone().into()))),
         };
 
         let (running, dropped) = oneshot::channel();

@@ -1,3 +1,4 @@
+use std::os::unix::fs::PermissionsExt as _;
 use std::time::SystemTime;
 
 use highwater_metadata::config::{BrokerConfig, REMOTE_URL};
@@ -105,4 +106,15 @@ fn a_request_that_hangs_times_out_and_delays_no_other() {
 
     assert!(matches!(receiver.recv().unwrap(), Err(StoreError::Unavailable(_))));
     store.execute(put("a")).unwrap();
+}
+
+#[test]
+fn an_object_is_as_private_as_the_data_directory() {
+    let [root, data] = [0o755, 0o700].map(|mode| {
+        let directory = tempfile::tempdir().unwrap();
+        fs::set_permissions(&directory, fs::Permissions::from_mode(mode)).unwrap();
+        directory
+    });
+    Folder::new(root.path().into(), data.path().into()).put("a", &[]).unwrap();
+    assert_eq!(root.path().join("a").metadata().unwrap().mode() & 0o777, 0o600);
 }
