@@ -136,7 +136,7 @@ fn find(context: &Context<'_>, key_type: i8, key: &str) -> Coordinator {
         Ok(topic) => topic,
         Err((code, why)) => return Coordinator { error_message: Some(why.to_owned()), ..refuse(code) },
     };
-    let leader = coordinator_partition(context.image, topic, key).and_then(|id| context.leader_of(id));
+    let leader = coordinator_partition(context.image, topic, key).and_then(|id| context.coordinator_of(id));
     let broker = leader.and_then(|leader| context.image.broker(leader));
     let Some((broker, endpoint)) = broker.and_then(|broker| Some((broker, broker.endpoint(context.listener_name())?)))
     else {

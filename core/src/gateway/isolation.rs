@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_wire::records::crc32c;
 use highwater_wire::{AnyResponse, ErrorCode};
 
 use super::Gateway;
@@ -60,6 +61,20 @@ impl Context<'_> {
             false => self.unconfirmed_elsewhere.contains(&id),
         };
         partition.leader.filter(|_| !is_unconfirmed)
+    }
+
+    /// The broker that FindCoordinator names.
+    ///
+    /// kafka-go's groups use version 0, and always ask the first bootstrap server that accepts a connection. So instead
+    /// of an unconfirmed leader, that version gets one of its possible successors. A wrong guess makes the client retry.
+    pub(super) fn coordinator_of(&self, id: PartitionId) -> Option<BrokerId> {
+        self.leader_of(id).or_else(|| {
+            let partition = self.image.partition(id).filter(|_| self.version == 0)?;
+            let unconfirmed = partition.leader?;
+            let mut successors = partition.replicas.iter().copied().filter(|replica| *replica != unconfirmed);
+            let guess = crc32c(&[&self.now.mono.0.to_le_bytes()]) as usize;
+            successors.nth(guess.checked_rem(partition.replicas.len() - 1)?)
+        })
     }
 }
 

@@ -147,6 +147,17 @@ def check_dedicated_controllers():
         wait_for("readiness", lambda: [node.reports_ready() for node in brokers] == [True, False, False])
 
 
+def check_first_bootstrap_server(cluster, kafka_go):
+    """kafka-go asks only that broker for a coordinator, also while it is cut off."""
+    cluster.cli("topic create late")
+    cluster.cli("produce late", stdin="1\n")
+    with cut_off(cluster, cluster.rack("a")):
+        cluster[1].wait_for("isolation", lambda: not cluster[1].reports_ready())
+        with Client("late", [kafka_go, cluster.bootstrap, "late"]) as late:
+            late.wait_for("a new group reads", lambda: late.values("read"), RECOVERY_SECONDS, 0.5)
+    wait_until_healthy(cluster)
+
+
 def measure_failover(cluster, survivors, topics):
     """The seconds until all partitions have an ISR of survivors, and those of the topics have taken a write."""
     def has_failed_over():
@@ -232,6 +243,7 @@ def main():
             running.enter_context(client).wait_for_progress()
 
         check_warning(cluster)
+        check_first_bootstrap_server(cluster, arguments.kafka_go)
         run(cluster, clients, arguments.rounds, random.Random(arguments.seed))
         for client in clients:
             client.check_log(cluster.bootstrap)

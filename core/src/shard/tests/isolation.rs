@@ -1,6 +1,6 @@
 //! A broker that has lost contact with the controller, and whose follower does not fetch.
 
-use highwater_wire::{InitProducerIdRequest, ShareFetchRequest, Uuid, share_fetch};
+use highwater_wire::{FindCoordinatorRequest, InitProducerIdRequest, ShareFetchRequest, Uuid, share_fetch};
 
 use super::*;
 
@@ -102,4 +102,18 @@ fn an_idempotent_producer_starts_without_a_controller() {
     world.lacks_controller = true;
     let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
     assert_eq!(ask!(world, InitProducerId, request, 4).error_code, 0);
+}
+
+/// A group of kafka-go read nothing for as long as its first bootstrap server was cut off.
+#[test]
+fn a_client_that_asks_only_this_broker_is_sent_to_a_possible_coordinator() {
+    let mut world = stale_image::world();
+    let find = |world: &mut World, key: &str, version| {
+        ask!(world, FindCoordinator, FindCoordinatorRequest { key: key.into(), ..Default::default() }, version).node_id
+    };
+    let group = ('a'..='z').map(String::from).find(|group| find(&mut world, group, 0) == 1).unwrap();
+
+    world.advance(Duration::from_secs(4));
+    set_lease_expired(&mut world, true);
+    assert_eq!([0, 3].map(|version| find(&mut world, &group, version)), [2, -1]);
 }
