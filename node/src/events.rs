@@ -196,9 +196,11 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
             }
         }
         Event::Group(event) => log_group(log, event),
-        Event::Tiering(event @ TieringEvent::Recovered(_)) => info!(log, "{}", event),
+        Event::Tiering(event @ (TieringEvent::Recovered(_) | TieringEvent::IsProduction(_))) => info!(log, "{}", event),
         Event::Tiering(event) => warn!(log, "{}", event),
-        Event::RestorePoint(event @ PointEvent::Stored { is_first: true, .. }) => info!(log, "{}", event),
+        Event::RestorePoint(event @ (PointEvent::Stored { is_first: true, .. } | PointEvent::Rewrapped)) => {
+            info!(log, "{}", event)
+        }
         Event::RestorePoint(event @ PointEvent::Stored { .. }) => debug!(log, "{}", event),
         Event::RestorePoint(event) => warn!(log, "{}", event),
         Event::Share(event) => {

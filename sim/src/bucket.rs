@@ -50,11 +50,15 @@ impl Bucket {
     /// Performs an operation. A list shows the objects as they were at `listed_at`.
     ///
     /// # Errors
-    /// The object or the range of a read does not exist.
+    /// The object or the range of a read does not exist, or a swap's condition does not hold.
     pub fn apply(&mut self, operation: &Operation, now: SimTime, listed_at: SimTime) -> StoreResult {
         let mut response = StoreResponse::default();
         match operation {
             Operation::Put { name, parts } => self.put(name, parts.concat().into(), now),
+            Operation::Swap { name, expected, .. } if self.find(name) != expected.as_ref() => {
+                return Err(StoreError::Conflict);
+            }
+            Operation::Swap { name, body, .. } => self.put(name, body.clone(), now),
             Operation::Get { name, range } => response.body = self.read(name, range.clone())?,
             Operation::Delete(names) => self.delete(names, now),
             Operation::List { prefix, after } => response.names = self.list(prefix, after.as_ref(), listed_at),
@@ -81,7 +85,8 @@ impl Bucket {
         Ok(bytes.slice(range))
     }
 
-    fn delete(&mut self, names: &[String], now: SimTime) {
+    /// Removes objects.
+    pub fn delete(&mut self, names: &[String], now: SimTime) {
         assert!(names.len() <= NAMES_MAX, "a store limits the names in one request");
         for name in names {
             if let Some(object) = self.objects.remove(name) {

@@ -40,7 +40,7 @@ pub use self::operators::Duty;
 pub use self::secured::AccessOptions;
 pub use self::shares::{Cleanup, FeederOptions, Habit, ShareGroupOptions, ShareOptions, WorkerOptions};
 pub use self::stress::{Bursts, Limits, SpaceOptions, Stress};
-pub use self::tiers::{TierOptions, TierSwitch};
+pub use self::tiers::{Chore, TierOptions, TierSwitch};
 pub use self::transactions::{TransactionOptions, Transactor};
 pub use self::variation::{Variation, parse_brokers};
 use crate::clock::SimTime;

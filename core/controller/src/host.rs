@@ -407,22 +407,25 @@ impl QuorumHost {
         saved.map_err(|error| self.io("cannot write a checkpoint in", error))
     }
 
-    /// Makes this member the only voter, after the others are permanently lost. All entries of its log take effect.
+    /// Makes this member the only voter, after the others are permanently lost. All entries of its log take effect,
+    /// and `to_records` makes a snapshot of the result.
     /// Returns the dropped members, and the number of entries that may never have been committed. See
     /// [`Quorum::force_single_voter`] for the remaining steps.
     ///
     /// # Errors
     /// An I/O error, or the log holds an invalid record.
-    pub fn force_single_voter(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(Vec<Member>, u64), Halt> {
+    pub fn force_single_voter(
+        &mut self,
+        disk: &mut dyn Disk,
+        now: Now,
+        to_records: impl FnOnce(&Image) -> Vec<Record>,
+    ) -> Result<(Vec<Member>, u64), Halt> {
         let applied = self.quorum.applied_index();
         let mut machine = Controller::at(Arc::clone(&self.view));
         for (index, payload) in self.quorum.payloads_after(applied) {
             self.apply_payload(&mut machine, index, payload)?;
         }
-        // Lost entries may have had newer pointers and restore points, so the cluster must claim a new generation.
-        let mut records = machine.image().to_records();
-        records.retain(|record| !matches!(record, Record::Bucket(_)));
-        let forced = self.quorum.force_single_voter(disk, now, encode(&records));
+        let forced = self.quorum.force_single_voter(disk, now, encode(&to_records(machine.image())));
         forced.map_err(|error| self.io("cannot write a snapshot in", error))?;
         let own = self.quorum.id();
         let lost = self.quorum.members().iter().filter(|member| member.id() != own).cloned().collect();

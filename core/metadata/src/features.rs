@@ -43,11 +43,13 @@ pub enum CapabilityLevel {
     TieredStorage = 9,
     /// Planned handovers: an older leader would not confirm one.
     Handovers = 10,
+    /// Leases on the bucket, and encrypted pieces: an older broker would delete without a lease, and drop the keys.
+    BucketLeases = 11,
 }
 
 impl CapabilityLevel {
     /// The level of this version.
-    pub const OWN: Self = Self::Handovers;
+    pub const OWN: Self = Self::BucketLeases;
 
     /// Its number on the wire and in the metadata.
     pub fn code(self) -> i8 {
@@ -67,7 +69,8 @@ impl CapabilityLevel {
             7 => Self::SyncReports,
             8 => Self::ShareGroups,
             9 => Self::TieredStorage,
-            10.. => Self::OWN,
+            10 => Self::Handovers,
+            11.. => Self::OWN,
         }
     }
 }
@@ -105,6 +108,11 @@ pub fn has_tiered_storage(image: &Image) -> bool {
 /// Whether every broker supports [`CapabilityLevel::Handovers`].
 pub fn has_handovers(image: &Image) -> bool {
     image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::Handovers)
+}
+
+/// Whether every broker supports [`CapabilityLevel::BucketLeases`].
+pub fn has_bucket_leases(image: &Image) -> bool {
+    image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::BucketLeases)
 }
 
 /// Whether share groups are served.

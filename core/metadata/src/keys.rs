@@ -48,6 +48,11 @@ impl DataKeyRecord {
         Self { topic_id: topic.into(), version: version.0, master_key_id: master.id().0, wrapped }
     }
 
+    /// The same key under the first of `masters`; `None` if they cannot unwrap it.
+    pub fn rewrapped(&self, masters: &MasterKeys) -> Option<Self> {
+        Some(Self::wrap(masters.iter().next()?, self.topic_id.into(), KeyVersion(self.version), &self.unwrap(masters)?))
+    }
+
     fn unwrap(&self, masters: &MasterKeys) -> Option<DataKey> {
         let name = Self::name(self.topic_id.into(), KeyVersion(self.version));
         masters.find(MasterKeyId(self.master_key_id))?.unwrap(&name, &self.wrapped)

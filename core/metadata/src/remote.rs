@@ -10,6 +10,9 @@ use highwater_base::ids::{LeaderEpoch, Offset, PartitionId, PartitionIndex};
 
 use crate::record::Id;
 
+/// What [`RESTORE_EPOCH_STEP`] is for leader epochs.
+pub const RESTORE_PRODUCER_ID_STEP: i64 = 1 << 36;
+
 /// The most leader epochs in a pointer.
 pub const EPOCHS_MAX: usize = 16;
 
@@ -37,6 +40,59 @@ pub struct Bucket {
     /// If the cluster was restored: the point that was the newest of the restored generation at that time.
     #[prost(message, optional, tag = "7")]
     pub origin: Option<PointId>,
+    /// The renewals of the generation's lease.
+    #[prost(message, required, tag = "8")]
+    pub ownership: Ownership,
+    /// Whether a point has had connectors' configurations in clear text.
+    #[prost(bool, tag = "9")]
+    pub had_clear_secrets: bool,
+    /// The generation that the cluster had before. A delayed proposal must not bring it back.
+    #[prost(fixed64, tag = "10")]
+    pub given_up: u64,
+}
+
+/// The cluster's side of its lease in the bucket. Each renewal is committed here before it is stored there, so a lease
+/// that is ahead of this was renewed by another cluster.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Ownership {
+    /// The number of the last renewal that has begun.
+    #[prost(uint64, tag = "1")]
+    pub sequence: u64,
+    /// Its random bits.
+    #[prost(fixed64, tag = "2")]
+    pub token: u64,
+    /// The last renewal that has succeeded, and has found no other cluster that reads this generation.
+    #[prost(uint64, tag = "3")]
+    pub cleared: u64,
+    /// The role with which a missing lease is written.
+    #[prost(enumeration = "Role", tag = "4")]
+    pub role: i32,
+}
+
+/// What a cluster is among those that use a bucket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+pub enum Role {
+    /// It is production, unless its predecessor turns out to be running.
+    Candidate = 0,
+    /// It is production, unless one of a higher rank is.
+    Production = 1,
+    /// It runs beside production, by intent.
+    Drill = 2,
+    /// It runs beside production, but took itself for it: a stale copy, or a cluster that was replaced.
+    Displaced = 3,
+    /// The operator has declared it gone.
+    Pruned = 4,
+}
+
+/// A compare-and-set of the [`Ownership`].
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct OwnershipChange {
+    /// The state on which it is based.
+    #[prost(message, required, tag = "1")]
+    pub before: Bucket,
+    /// The new state; absent to give the generation up, since another cluster has continued it.
+    #[prost(message, optional, tag = "2")]
+    pub after: Option<Ownership>,
 }
 
 /// Identifies a restore point in a bucket.
@@ -194,6 +250,9 @@ pub struct RemoteChanges {
     /// A change of the state of restore points.
     #[prost(message, optional, tag = "4")]
     pub points: Option<BucketChange>,
+    /// A step of the lease's renewal.
+    #[prost(message, optional, tag = "5")]
+    pub ownership: Option<OwnershipChange>,
 }
 
 /// A leader's change of its pointer.
@@ -214,9 +273,35 @@ pub struct LogChange {
 }
 
 impl Bucket {
+    /// The state in which the cluster claims a new generation with this role.
+    #[must_use]
+    pub fn without_generation(self, role: Role) -> Self {
+        let ownership = Ownership { role: role.into(), ..Ownership::default() };
+        let given_up = self.generation.max(self.given_up);
+        Self {
+            ownership,
+            given_up,
+            attempt: self.attempt,
+            had_clear_secrets: self.had_clear_secrets,
+            ..Self::default()
+        }
+    }
+
     /// Whether no restore point names the objects that no pointer led to at this metadata offset.
     pub fn has_released(&self, offset: Offset) -> bool {
         self.retained_since.is_none_or(|since| offset.0 <= since)
+    }
+}
+
+impl OwnershipChange {
+    /// The state after the change; `None` if it is stale.
+    pub fn applied_to(&self, current: Bucket) -> Option<Bucket> {
+        let is_current = current.generation == self.before.generation && current.ownership == self.before.ownership;
+        match self.after {
+            Some(ownership) => is_current.then_some(Bucket { ownership, ..current }),
+            // A broker whose image is behind would take this cluster's own lease or point for another's.
+            None => (current == self.before).then(|| current.without_generation(Role::Displaced)),
+        }
     }
 }
 

@@ -2,8 +2,10 @@
 //!
 //! ```text
 //! generations/GENERATION-FOUNDER                              a cluster's claim
+//! generations/GENERATION.lease                                its lease
 //! GENERATION/logs/TOPIC/PARTITION-SERIES/VERSION-EPOCH-NONCE  an extent, or a part of a manifest
 //! GENERATION/points/cuts/NUMBER                               a restore point
+//! GENERATION/points/cuts/NUMBER.held                          the operator's hold on it
 //! GENERATION/points/data/NUMBER-TOPIC-PARTITION-OFFSET        a piece, which later points may use too
 //! GENERATION/pruned                                           the operator's word that the cluster is gone
 //! ```
@@ -19,7 +21,7 @@ use crate::manifest::Entry;
 /// A generation is the time of its claim, followed by so many random bits.
 const RANDOM_BITS: u32 = 20;
 
-/// The prefix of all claims.
+/// The prefix of all claims and leases.
 pub const CLAIMS: &str = "generations/";
 
 /// The claim of a generation by the cluster whose first node has the Raft id `founder`.
@@ -31,6 +33,21 @@ pub fn claim(generation: u64, founder: u64) -> String {
 pub fn parse_claim(name: &str) -> Option<(u64, u64)> {
     let (generation, founder) = name.strip_prefix(CLAIMS)?.split_once('-')?;
     Some((u64::from_str_radix(generation, 16).ok()?, u64::from_str_radix(founder, 16).ok()?))
+}
+
+/// The name of a generation's lease.
+pub fn lease(generation: u64) -> String {
+    format!("{CLAIMS}{generation:016x}.lease")
+}
+
+/// The generation in a lease's name.
+pub fn parse_lease(name: &str) -> Option<u64> {
+    u64::from_str_radix(name.strip_prefix(CLAIMS)?.strip_suffix(".lease")?, 16).ok()
+}
+
+/// The prefix of a generation's logs and points.
+pub fn generation_prefix(generation: u64) -> String {
+    format!("{generation:016x}/")
 }
 
 /// The prefix of the objects that a generation has written for a log.
@@ -79,6 +96,16 @@ pub fn cuts_prefix(generation: u64) -> String {
 /// The name of a restore point.
 pub fn point(id: PointId) -> String {
     format!("{}{:012}", cuts_prefix(id.generation), id.number)
+}
+
+/// The empty object that keeps a restore point from expiring.
+pub fn hold(id: PointId) -> String {
+    format!("{}.held", point(id))
+}
+
+/// The number in the name of a hold.
+pub fn held_number(generation: u64, name: &str) -> Option<u64> {
+    point_number(generation, name.strip_suffix(".held")?)
 }
 
 /// The name of a piece.

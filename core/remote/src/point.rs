@@ -4,8 +4,10 @@
 //! that belong to restore points, and that successive points share.
 
 mod coverage;
+pub mod piece;
 pub mod step;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -68,6 +70,9 @@ pub struct ClusterState {
     /// Whether ACLs were enforced.
     #[prost(bool, tag = "3")]
     pub has_authorizer: bool,
+    /// What topics inherited from the brokers' configuration, by topic key. Empty in a point of version 0.1.5.
+    #[prost(btree_map = "string, string", tag = "4")]
+    pub inherited: BTreeMap<String, String>,
 }
 
 /// One partition in a restore point.
@@ -94,6 +99,20 @@ pub struct LogCopy {
     /// The tail, in order. The first piece may begin before `start`. An object's version is the number of its point.
     #[prost(message, repeated, tag = "7")]
     pub pieces: Vec<Entry>,
+    /// The key that [encrypts](piece) them; empty if they are stored as they are.
+    #[prost(bytes = "bytes", tag = "8")]
+    pub piece_key: Bytes,
+}
+
+/// What is known of a point without its master key. The numbers are 0 in a point of version 0.1.5.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct PointHeader {
+    /// Its [`RestorePoint::taken_ms`].
+    #[prost(int64, tag = "1")]
+    pub taken_ms: i64,
+    /// Its [`RestorePoint::metadata_offset`].
+    #[prost(int64, tag = "2")]
+    pub metadata_offset: i64,
 }
 
 /// Why a stored point cannot be read.
@@ -104,7 +123,7 @@ pub enum OpenPointError {
     Format(#[from] SmallFileError),
     /// Its key is not configured.
     #[error("it is encrypted under the master key {0}; configure that key in encryption.master.keys")]
-    MissingKey(MasterKeyId),
+    MissingKey(MasterKeyId, PointHeader),
 }
 
 /// The stored form of a point.
@@ -118,12 +137,51 @@ struct Envelope {
     tag: Vec<u8>,
     #[prost(bytes = "vec", tag = "4")]
     body: Vec<u8>,
+    #[prost(message, required, tag = "5")]
+    header: PointHeader,
 }
 
 impl RestorePoint {
     /// Its generation and number.
     pub fn id(&self) -> PointId {
         PointId { generation: self.generation, number: self.number }
+    }
+
+    /// Its time and its metadata offset.
+    pub fn header(&self) -> PointHeader {
+        PointHeader { taken_ms: self.taken_ms, metadata_offset: self.metadata_offset }
+    }
+
+    /// All its pointers, also those of topics whose uploads are paused or delayed.
+    pub fn pointers(&self) -> impl Iterator<Item = RemoteLog> {
+        let uncut = self
+            .cluster
+            .records
+            .iter()
+            .filter_map(|value| if let Record::RemoteLog(pointer) = decode(value)? { Some(pointer) } else { None });
+        self.logs.iter().filter_map(|log| log.pointer.clone()).chain(uncut)
+    }
+
+    /// Puts it and its data keys under the first of `masters`. Returns whether that has changed it.
+    pub fn rewrap(&mut self, masters: &MasterKeys) -> bool {
+        let first = masters.iter().next().map(|key| key.id().0);
+        let mut is_changed = std::mem::replace(&mut self.cluster.master_key, first) != first;
+        for value in &mut self.cluster.records {
+            if let Some(Record::DataKey(key)) = decode(value)
+                && let Some(rewrapped) = key.rewrapped(masters).filter(|rewrapped| *rewrapped != key)
+            {
+                *value = Record::DataKey(rewrapped).to_key_value().1.expect("a metadata record has a value");
+                is_changed = true;
+            }
+        }
+        is_changed
+    }
+
+    /// Whether it has the records of a topic with connectors' configurations in clear text.
+    pub fn has_clear_secrets(&self, image: &Image) -> bool {
+        let clear = self.logs.iter().filter(|log| log.piece_key.is_empty() && !log.pieces.is_empty());
+        let mut topics = clear.filter_map(|log| image.topic_by_id(log.topic_id.into()));
+        topics.any(|topic| topic.keys.is_none() && topic.config.cleanup_policy.compact && topic.name.contains("config"))
     }
 
     /// A covered partition.
@@ -147,7 +205,8 @@ impl RestorePoint {
     /// The stored form. `masters` are those of the image from which it was taken, and `seed` must be fresh.
     pub fn to_object(&self, masters: &MasterKeys, seed: &Seed) -> Bytes {
         let master_key = self.cluster.master_key;
-        let mut envelope = Envelope { master_key, body: self.encode_to_vec(), ..Envelope::default() };
+        let mut envelope =
+            Envelope { master_key, header: self.header(), body: self.encode_to_vec(), ..Envelope::default() };
         if let Some(id) = master_key {
             let master = masters.find(MasterKeyId(id)).expect("a node's master keys do not change");
             let name = names::point(self.id());
@@ -163,9 +222,9 @@ impl RestorePoint {
     /// # Errors
     /// It is corrupt, another point or of a newer version, or its master key is missing.
     pub fn from_object(id: PointId, bytes: &[u8], masters: &MasterKeys) -> Result<Self, OpenPointError> {
-        let Envelope { master_key, wrapped_key, tag, mut body } = Envelope::from_bytes(bytes)?;
+        let Envelope { master_key, wrapped_key, tag, mut body, header } = Envelope::from_bytes(bytes)?;
         if let Some(master) = master_key.map(MasterKeyId) {
-            let master = masters.find(master).ok_or(OpenPointError::MissingKey(master))?;
+            let master = masters.find(master).ok_or(OpenPointError::MissingKey(master, header))?;
             let key = master.unwrap(names::point(id).as_bytes(), &wrapped_key).ok_or(SmallFileError::Damaged)?;
             if !tag.try_into().is_ok_and(|tag| key.cipher(&[]).open(NONCE, &[], &mut body, tag)) {
                 return Err(SmallFileError::Damaged.into());
@@ -190,7 +249,8 @@ impl ClusterState {
 
         let kept = image.to_records().into_iter().filter(|record| is_kept(image, record));
         let records = kept.filter_map(|record| record.to_key_value().1).collect();
-        Some(Self { records, master_key, has_authorizer: image.authorizer().is_some() })
+        let inherited = image.with_layers(|layers| layers.inherited_by_topics());
+        Some(Self { records, master_key, has_authorizer: image.authorizer().is_some(), inherited })
     }
 }
 
@@ -220,6 +280,10 @@ impl fmt::Debug for RestorePoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&names::point(self.id()))
     }
+}
+
+fn decode(value: &Bytes) -> Option<Record> {
+    Record::from_key_value(None, Some(value.clone())).ok().flatten()
 }
 
 fn is_kept(image: &Image, record: &Record) -> bool {

@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_base::time::Instant;
+use highwater_base::time::{Instant, WallMs};
 
 /// The most names in one delete request, and in the response to a list request.
 pub const NAMES_MAX: usize = 1000;
@@ -36,6 +36,8 @@ pub struct StoreId {
 pub enum StoreUser {
     /// The check that the bucket belongs to this cluster.
     Claim,
+    /// The renewal of the cluster's lease.
+    Lease,
     /// Uploads of extents and manifests.
     Uploads,
     /// The cache.
@@ -69,6 +71,15 @@ pub enum Operation {
         /// Its contents.
         parts: Vec<Bytes>,
     },
+    /// The same for a small object, but only if it is still as expected. Otherwise [`StoreError::Conflict`].
+    Swap {
+        /// The object's name.
+        name: String,
+        /// Its present contents; `None` if it must not exist.
+        expected: Option<Bytes>,
+        /// Its new contents.
+        body: Bytes,
+    },
     /// Reads an object.
     Get {
         /// The object's name.
@@ -94,6 +105,8 @@ pub struct StoreResponse {
     pub body: Bytes,
     /// What a `List` has found.
     pub names: Vec<String>,
+    /// Whether a `Swap` was a read and a write, since the store has no conditional writes.
+    pub is_unconditional: bool,
 }
 
 /// Why an operation has failed. The texts name the cause, and contain no secret.
@@ -102,6 +115,9 @@ pub enum StoreError {
     /// The bucket exists, but the object does not.
     #[error("the object does not exist")]
     NotFound,
+    /// The condition of a `Swap` does not hold.
+    #[error("the object was changed at the same time")]
+    Conflict,
     /// An operator must act: on credentials, a missing bucket or the configuration.
     #[error("{0}")]
     Rejected(String),
@@ -115,6 +131,26 @@ pub enum StoreError {
 
 /// The result of an operation.
 pub type StoreResult = Result<StoreResponse, StoreError>;
+
+/// The store and the clock of an offline command. Its requests block, and are retried.
+pub trait BlockingStore {
+    /// Performs operations in parallel. The results are in order, and may end with an error other than a missing object.
+    fn execute_all(&mut self, operations: Vec<Operation>) -> Vec<StoreResult>;
+
+    /// The time.
+    fn now(&self) -> WallMs;
+
+    /// Lets time pass.
+    fn sleep(&mut self, duration: Duration);
+
+    /// Performs one operation.
+    ///
+    /// # Errors
+    /// The store's.
+    fn execute(&mut self, operation: Operation) -> StoreResult {
+        self.execute_all(vec![operation]).remove(0)
+    }
+}
 
 /// One user's requests in progress, each with a purpose `P`. It retries those that find the store unavailable.
 #[derive(Debug)]
@@ -140,7 +176,7 @@ impl StoreError {
             Self::Throttled(_) if retry < THROTTLED_RETRIES_MAX => {
                 RETRY_PAUSES.get(retry).or(RETRY_PAUSES.last()).copied()
             }
-            Self::Throttled(_) | Self::NotFound | Self::Rejected(_) => None,
+            Self::Throttled(_) | Self::NotFound | Self::Conflict | Self::Rejected(_) => None,
         }
     }
 }
@@ -161,6 +197,12 @@ impl<P> StoreClient<P> {
         self.queue(at, Attempt { purpose, operation, retries: 0 });
     }
 
+    /// Drops all operations, whose results are then ignored.
+    pub fn cancel_all(&mut self) {
+        self.unsent.clear();
+        self.sent.clear();
+    }
+
     /// When [`Self::send_due`] has work.
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.unsent.first_key_value().map(|((at, _), _)| *at)
@@ -175,9 +217,9 @@ impl<P> StoreClient<P> {
         }
     }
 
-    /// Takes the driver's result. Returns it with its purpose, unless the operation is retried.
+    /// Takes the driver's result. Returns it with its purpose, unless the operation is retried or cancelled.
     pub fn complete(&mut self, now: Instant, id: StoreId, result: StoreResult) -> Option<(P, StoreResult)> {
-        let attempt = self.sent.remove(&id).expect("a request completes once");
+        let attempt = self.sent.remove(&id)?;
         if let Some(pause) = result.as_ref().err().and_then(|error| error.pause_before(attempt.retries)) {
             self.queue(now + pause, Attempt { retries: attempt.retries + 1, ..attempt });
             return None;

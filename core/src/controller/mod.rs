@@ -22,6 +22,6 @@ pub use identity::{
     ABANDONED_FILE, KAFKA_FILE, META_FILE, check_directory, copy_identity, raise_format_for_encryption,
 };
 pub(crate) use recovery::create_first_node;
-pub use recovery::{RecoveredQuorum, recover_quorum, reset_generation, reset_quorum};
+pub use recovery::{RecoveredQuorum, recover_quorum, reset_quorum, revive_backup};
 pub use shard::ControllerShard;
 pub(crate) use shard::draw_id;

@@ -9,10 +9,11 @@ use super::QuorumHost;
 use super::identity::Identity;
 use super::quorum::{Member, QuorumConfig};
 use crate::config::BrokerConfig;
-use crate::disk::memory::MemoryDisk;
-use crate::disk::{Disk, LogPath, read_file};
+use crate::disk::{Disk, LogPath};
 use crate::ids::{BrokerId, Offset, RaftId, ShardId};
 use crate::log::{Dirty, RecoveryPoints};
+use crate::metadata::record::{ProducerIdsRecord, Record};
+use crate::metadata::remote::{Bucket, RESTORE_EPOCH_STEP, RESTORE_PRODUCER_ID_STEP, Role};
 use crate::metadata::{Image, METADATA_PARTITION};
 use crate::outbox::Halt;
 use crate::time::Now;
@@ -44,7 +45,7 @@ pub fn recover_quorum(disk: &mut dyn Disk, now: Now) -> Result<RecoveredQuorum, 
     if !host.quorum().is_member() {
         return Err(no_member());
     }
-    let (lost, uncertain_entries) = host.force_single_voter(disk, now)?;
+    let (lost, uncertain_entries) = host.force_single_voter(disk, now, |image| without_generation(image, false))?;
     let unsynced = host.dirty(disk);
     Ok(RecoveredQuorum { node: identity.node_id, cluster_id: identity.cluster_id, lost, uncertain_entries, unsynced })
 }
@@ -64,28 +65,38 @@ pub fn reset_quorum(disk: &mut dyn Disk) -> Result<Dirty, Halt> {
     Ok(dirty)
 }
 
-/// Makes a single node that was restored from a backup claim a new generation, since its pointers are old. Returns
-/// whether it had one; its metadata log must then be synced.
+/// Prepares a single node that was restored from a backup, whose metadata log must then be synced. As after a restore
+/// from a bucket, it uses no leader epoch or producer id of the lost node, nor of the `earlier_restores` since the backup.
 ///
 /// # Errors
 /// The metadata log is damaged, or cannot be written.
-pub fn reset_generation(disk: &mut dyn Disk, now: Now) -> Result<bool, Halt> {
-    // Opening the log of the only voter appends to it, so a node without a bucket is recognized on a copy.
-    let dir = LogPath::root().join(METADATA_LOG);
-    let failed = |error| Halt::Io { action: "cannot read", path: METADATA_LOG.into(), error };
-    let mut copy = MemoryDisk::new();
-    copy.create_dir(&dir).map_err(failed)?;
-    copy.create_dir(&RecoveryPoints::directory()).map_err(failed)?;
-    for entry in disk.list(&dir).map_err(failed)? {
-        let path = dir.join(&entry.name);
-        copy.put(&path, read_file(disk, &path, u64::MAX).map_err(failed)?.unwrap_or_default());
-    }
+pub fn revive_backup(disk: &mut dyn Disk, now: Now, earlier_restores: u8, is_drill: bool) -> Result<(), Halt> {
+    let steps = 1 + i32::from(earlier_restores);
+    let to_records = |image: &Image| {
+        let mut records = without_generation(image, is_drill);
+        for record in &mut records {
+            if let Record::Partition(partition) = record {
+                partition.leader_epoch += steps * RESTORE_EPOCH_STEP;
+            }
+        }
 
-    let has_generation = open_host(&mut copy, RaftId(1), now)?.machine().image().bucket().generation != 0;
-    if has_generation {
-        open_host(disk, RaftId(1), now)?.force_single_voter(disk, now)?;
-    }
-    Ok(has_generation)
+        let next_producer_id = image.next_producer_id() + i64::from(steps) * RESTORE_PRODUCER_ID_STEP;
+        records.push(Record::ProducerIds(ProducerIdsRecord { broker_id: -1, next_producer_id }));
+        records
+    };
+    open_host(disk, RaftId(1), now)?.force_single_voter(disk, now, to_records).map(drop)
+}
+
+/// Lost entries may have had newer pointers and restore points, so the cluster must claim a new generation.
+fn without_generation(image: &Image, is_drill: bool) -> Vec<Record> {
+    let before = image.bucket();
+    let was_drill = matches!(before.ownership.role(), Role::Drill | Role::Displaced);
+    let bucket = before.without_generation(if is_drill || was_drill { Role::Drill } else { Role::Candidate });
+
+    let mut records = image.to_records();
+    records.retain(|record| !matches!(record, Record::Bucket(_)));
+    records.extend((bucket != Bucket::default()).then_some(Record::Bucket(bucket)));
+    records
 }
 
 /// Writes the identity and the metadata log of the founder of `image`, as the only voter.

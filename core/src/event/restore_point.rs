@@ -16,6 +16,9 @@ pub enum PointEvent {
     /// Several attempts in a row have failed, the last for this reason. Repeated only for another reason.
     #[error("the next restore point is delayed: {0}")]
     Delayed(String),
+    /// The node has several master keys, and the stored points need only the first.
+    #[error("all restore points are under the first master key")]
+    Rewrapped,
     /// Expired points could not be deleted, for this reason.
     #[error("cannot delete expired restore points: {0}")]
     NotDeleted(String),

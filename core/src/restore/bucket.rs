@@ -1,4 +1,4 @@
-//! Finds generations and restore points in a bucket, and reads verified objects.
+//! Finds restore points in a bucket, and reads verified objects.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -6,21 +6,21 @@ use std::sync::Arc;
 use bytes::Bytes;
 use highwater_security::encryption::MasterKeys;
 
-use super::RestoreError;
+use super::{Generations, RestoreError};
 use crate::config::BrokerConfig;
 use crate::metadata::Image;
-use crate::metadata::remote::{ObjectId, PointId};
+use crate::metadata::remote::PointId;
 use crate::remote::extent::Footer;
-use crate::remote::framing::Framed as _;
+use crate::remote::framing::Framed;
 use crate::remote::manifest::{Entry, Manifest};
 use crate::remote::names;
-use crate::remote::point::{OpenPointError, RestorePoint};
-use crate::remote::store::{NAMES_MAX, Operation, StoreError, StoreResult};
+use crate::remote::point::{OpenPointError, PointHeader, RestorePoint, piece};
+use crate::remote::store::{BlockingStore, NAMES_MAX, Operation, StoreError, StoreResult};
 
 /// A store whose requests block.
-pub type Store<'a> = dyn FnMut(Operation) -> StoreResult + 'a;
+pub type Store<'a> = dyn BlockingStore + 'a;
 
-/// Which restore point is wanted. What is not given is the newest.
+/// Which restore point is wanted. The default is production's newest.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Selection {
     /// Its generation.
@@ -38,53 +38,48 @@ pub fn find_point(
     masters: &MasterKeys,
     selection: Selection,
 ) -> Result<RestorePoint, RestoreError> {
-    let candidates = match selection.generation {
-        Some(generation) => BTreeSet::from([generation]),
-        None => generations(store)?,
+    let Some(generation) = selection.generation else {
+        let generations = Generations::read(store)?;
+        let generation = generations.to_restore(store)?;
+        let point = find_point(store, masters, Selection { generation: Some(generation), ..selection })?;
+        return generations.check_unambiguous(store, &point).map(|()| point);
     };
-    for generation in candidates.into_iter().rev() {
-        let numbers = point_numbers(store, generation)?;
-        let Some(&newest) = numbers.last() else { continue };
-        let number = selection.number.unwrap_or(newest);
-        if !numbers.contains(&number) {
-            return Err(RestoreError::Refused(format!(
-                "generation {generation:016x} has no restore point {number}, only {numbers:?}"
-            )));
-        }
 
-        let point = read_point(store, PointId { generation, number }, masters)?;
-        if selection.generation.is_none() {
-            check_origin(store, &point)?;
-        }
-        return Ok(point);
+    let numbers = point_numbers(store, generation)?;
+    let number = selection.number.unwrap_or(*numbers.last().ok_or(RestoreError::NoPoint)?);
+    if !numbers.contains(&number) {
+        return Err(RestoreError::Refused(format!(
+            "generation {generation:016x} has no restore point {number}, only {numbers:?}"
+        )));
     }
-    Err(RestoreError::NoPoint)
-}
-
-/// Fails if the cluster from which this one was restored has continued, as it does during a drill.
-fn check_origin(store: &mut Store<'_>, point: &RestorePoint) -> Result<(), RestoreError> {
-    let Some(origin) = point.origin else { return Ok(()) };
-    if point_numbers(store, origin.generation)?.last().is_none_or(|newest| *newest <= origin.number) {
-        return Ok(());
-    }
-    Err(RestoreError::Refused(format!(
-        "generation {:016x} was restored from generation {:016x}, which has taken restore points since; choose one \
-         with --generation",
-        point.generation, origin.generation
-    )))
-}
-
-/// All generations that were ever claimed.
-///
-/// # Errors
-/// The store fails.
-pub fn generations(store: &mut Store<'_>) -> Result<BTreeSet<u64>, RestoreError> {
-    list_numbers(store, names::CLAIMS, |name| Some(names::parse_claim(name)?.0))
+    read_point(store, PointId { generation, number }, masters)
 }
 
 /// The numbers of a generation's points.
-pub(super) fn point_numbers(store: &mut Store<'_>, generation: u64) -> Result<BTreeSet<u64>, RestoreError> {
+///
+/// # Errors
+/// The store fails.
+pub fn point_numbers(store: &mut Store<'_>, generation: u64) -> Result<BTreeSet<u64>, RestoreError> {
     list_numbers(store, &names::cuts_prefix(generation), |name| names::point_number(generation, name))
+}
+
+/// The numbers of those that an operator holds.
+///
+/// # Errors
+/// The store fails.
+pub fn held_numbers(store: &mut Store<'_>, generation: u64) -> Result<BTreeSet<u64>, RestoreError> {
+    list_numbers(store, &names::cuts_prefix(generation), |name| names::held_number(generation, name))
+}
+
+/// A point's header, which needs no master key.
+///
+/// # Errors
+/// It is missing or corrupt, or the store fails.
+pub fn read_header(store: &mut Store<'_>, id: PointId, masters: &MasterKeys) -> Result<PointHeader, RestoreError> {
+    match read_point(store, id, masters) {
+        Err(RestoreError::Locked { error: OpenPointError::MissingKey(_, header), .. }) => Ok(header),
+        point => Ok(point?.header()),
+    }
 }
 
 pub(super) fn read_point(
@@ -95,7 +90,7 @@ pub(super) fn read_point(
     let name = names::point(id);
     RestorePoint::from_object(id, &get(store, &name)?, masters).map_err(|error| match error {
         OpenPointError::Format(_) => RestoreError::damaged(&name, error),
-        OpenPointError::MissingKey(_) => RestoreError::Refused(format!("cannot read {name}: {error}")),
+        OpenPointError::MissingKey(..) => RestoreError::Locked { name, error },
     })
 }
 
@@ -107,35 +102,20 @@ pub fn image_of(point: &RestorePoint, config: Arc<BrokerConfig>) -> Result<Image
     point.image(config).map_err(|error| RestoreError::damaged(&names::point(point.id()), error))
 }
 
-/// The roots of a point's manifests, under their names in another generation.
-pub(super) fn read_roots(
-    store: &mut Store<'_>,
-    point: &RestorePoint,
-    generation: u64,
-) -> Result<Vec<(String, Bytes)>, RestoreError> {
-    let mut roots = Vec::new();
-    for pointer in point.logs.iter().filter_map(|log| log.pointer.as_ref()) {
-        let Some(root) = pointer.manifest.root else { continue };
-        let manifest = read_manifest(store, &names::object(pointer.id, root))?;
-        roots.push((names::object(pointer.id, ObjectId { generation, ..root }), manifest.to_bytes()));
-    }
-    Ok(roots)
-}
-
 /// A root or a page.
 ///
 /// # Errors
 /// It is missing or corrupt, or the store fails.
 pub fn read_manifest(store: &mut Store<'_>, name: &str) -> Result<Manifest, RestoreError> {
-    Manifest::from_bytes(&get(store, name)?).map_err(|error| RestoreError::damaged(name, error))
+    parse(name, &get(store, name)?)
 }
 
-/// The batches of a piece, or of any other extent.
+/// The verified batches in a piece or any other extent. `key` is empty unless the object is encrypted whole.
 ///
 /// # Errors
-/// It is missing or corrupt, or the store fails.
-pub fn read_piece(store: &mut Store<'_>, name: &str, entry: &Entry) -> Result<Bytes, RestoreError> {
-    let bytes = get(store, name)?;
+/// It is corrupt.
+pub fn batches_of(name: &str, entry: &Entry, key: &[u8], object: Bytes) -> Result<Bytes, RestoreError> {
+    let bytes = piece::decrypt(key, entry, object).ok_or_else(|| RestoreError::damaged(name, "its tag is wrong"))?;
     let part = |range: std::ops::Range<u64>| bytes.get(range.start as usize..range.end as usize).unwrap_or_default();
     let footer = Footer::of(entry, part(entry.footer_range())).map_err(|error| RestoreError::damaged(name, error))?;
     for block in &footer.blocks {
@@ -144,8 +124,39 @@ pub fn read_piece(store: &mut Store<'_>, name: &str, entry: &Entry) -> Result<By
     Ok(bytes.slice(..entry.span.bytes as usize))
 }
 
+/// Reads objects in parallel. A missing one is an error in its place.
+///
+/// # Errors
+/// The store fails.
+pub fn get_all(store: &mut Store<'_>, names: &[String]) -> Result<Vec<Result<Bytes, RestoreError>>, RestoreError> {
+    let reads = names.iter().map(|name| Operation::Get { name: name.clone(), range: None }).collect();
+    let body = |(name, result): (&String, StoreResult)| match result {
+        Ok(response) => Ok(Ok(response.body)),
+        Err(error @ StoreError::NotFound) => Ok(Err(RestoreError::damaged(name, error))),
+        Err(error) => Err(failed("read", name)(error)),
+    };
+    names.iter().zip(store.execute_all(reads)).map(body).collect()
+}
+
+pub(super) fn parse<T: Framed>(name: &str, object: &[u8]) -> Result<T, RestoreError> {
+    T::from_bytes(object).map_err(|error| RestoreError::damaged(name, error))
+}
+
 pub(super) fn put(store: &mut Store<'_>, name: String, bytes: Bytes) -> Result<(), RestoreError> {
-    store(Operation::Put { name: name.clone(), parts: vec![bytes] }).map(drop).map_err(failed("write", &name))
+    put_all(store, &[(name, bytes)])
+}
+
+pub(super) fn put_all(store: &mut Store<'_>, objects: &[(String, Bytes)]) -> Result<(), RestoreError> {
+    let writes = objects.iter().cloned().map(|(name, bytes)| Operation::Put { name, parts: vec![bytes] }).collect();
+    for ((name, _), result) in objects.iter().zip(store.execute_all(writes)) {
+        result.map_err(failed("write", name))?;
+    }
+    Ok(())
+}
+
+pub(super) fn delete(store: &mut Store<'_>, names: Vec<String>) -> Result<(), RestoreError> {
+    let Some(first) = names.first().cloned() else { return Ok(()) };
+    store.execute(Operation::Delete(names)).map(drop).map_err(failed("delete", &first))
 }
 
 /// Calls `visit` with each page of the names that have a prefix.
@@ -159,7 +170,8 @@ pub fn list(
 ) -> Result<(), RestoreError> {
     let mut after = None;
     loop {
-        let names = store(Operation::List { prefix: prefix.to_owned(), after }).map_err(failed("list", prefix))?.names;
+        let names =
+            store.execute(Operation::List { prefix: prefix.to_owned(), after }).map_err(failed("list", prefix))?.names;
         after = names.get(NAMES_MAX - 1).cloned();
         visit(store, names)?;
         if after.is_none() {
@@ -186,9 +198,5 @@ fn list_numbers(
 }
 
 fn get(store: &mut Store<'_>, name: &str) -> Result<Bytes, RestoreError> {
-    match store(Operation::Get { name: name.to_owned(), range: None }) {
-        Ok(response) => Ok(response.body),
-        Err(error @ StoreError::NotFound) => Err(RestoreError::damaged(name, error)),
-        Err(error) => Err(failed("read", name)(error)),
-    }
+    get_all(store, &[name.to_owned()])?.remove(0)
 }

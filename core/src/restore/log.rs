@@ -1,13 +1,12 @@
 //! Writes the tail of a partition as a local log, and aborts the transactions that are open at its end.
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
 use highwater_wire::records::{Batches, ControlType, Marker};
 use rand_chacha::ChaCha12Rng;
 
+use super::download::Downloads;
 use super::groups::GroupReset;
-use super::{RestoreError, Store, bucket};
+use super::{Plan, Progress, RestoreError, WrittenLog, bucket};
 use crate::controller::draw_id;
 use crate::disk::Disk;
 use crate::encryption::{Decryptor, Encryptor};
@@ -28,31 +27,26 @@ pub(super) struct LogWriter<'a> {
     groups: GroupReset<'a>,
     now: Now,
     random: &'a mut ChaCha12Rng,
-    aborted_producers: BTreeSet<i64>,
 }
 
 impl<'a> LogWriter<'a> {
-    pub(super) fn new(image: &'a Image, uncovered: &'a [String], now: Now, random: &'a mut ChaCha12Rng) -> Self {
-        Self { image, groups: GroupReset::new(uncovered, now.wall), now, random, aborted_producers: BTreeSet::new() }
+    pub(super) fn new(image: &'a Image, plan: &'a Plan, now: Now, random: &'a mut ChaCha12Rng) -> Self {
+        Self { image, groups: GroupReset::new(plan, now.wall), now, random }
     }
 
-    pub(super) fn aborted_transactions(&self) -> usize {
-        self.aborted_producers.len()
-    }
-
-    /// Creates a log, and returns its end. `count` gets the size of each downloaded piece.
+    /// Creates a log from the next pieces.
     pub(super) fn write(
         &mut self,
         disk: &mut dyn Disk,
-        store: &mut Store<'_>,
+        downloads: &mut Downloads<'_, '_>,
         copy: &LogCopy,
-        count: &mut dyn FnMut(u64),
-    ) -> Result<Offset, RestoreError> {
+        progress: &mut dyn Progress,
+    ) -> Result<WrittenLog, RestoreError> {
         let id = copy.partition();
         let start = Offset(copy.start);
         let mut created = None;
         for piece in &copy.pieces {
-            for (base, batch) in self.download(store, copy, piece)? {
+            for (base, batch) in self.batches_in(downloads.take()?, copy, piece)? {
                 let log = match &mut created {
                     Some(log) => log,
                     // The start may lie inside the first batch.
@@ -60,19 +54,19 @@ impl<'a> LogWriter<'a> {
                 };
                 log.append_as_follower(disk, &batch).map_err(RestoreError::disk)?;
             }
-            count(piece.span.bytes);
+            progress.note_bytes(piece.span.bytes);
         }
 
         let mut log = created.map_or_else(|| self.create(disk, id, start), Ok)?;
         log.delete_records_before(disk, start).map_err(RestoreError::disk)?;
-        self.append_corrections(disk, id, &mut log)?;
-        self.close(disk, log)
+        let aborted_producers = self.append_corrections(disk, id, &mut log)?;
+        Ok(WrittenLog { end: self.close(disk, log)?, aborted_producers })
     }
 
     /// The decrypted batches of a piece that reach beyond the tail's start, with their base offsets.
-    fn download(
+    fn batches_in(
         &mut self,
-        store: &mut Store<'_>,
+        object: Bytes,
         copy: &LogCopy,
         piece: &Entry,
     ) -> Result<Vec<(Offset, Bytes)>, RestoreError> {
@@ -82,16 +76,16 @@ impl<'a> LogWriter<'a> {
         let mut decryptor = topic.keys.as_ref().map(|keys| Decryptor::new(keys.of_partition(id.index)));
 
         let mut batches = Vec::new();
-        for stored in Batches(bucket::read_piece(store, &name, piece)?) {
-            let (header, mut batch) = stored.map_err(|error| RestoreError::damaged(&name, error))?;
+        for stored in Batches(bucket::batches_of(&name, piece, &copy.piece_key, object)?) {
+            let (mut header, mut batch) = stored.map_err(|error| RestoreError::damaged(&name, error))?;
             if header.next_offset() <= copy.start {
                 continue;
             }
             if let Some(decryptor) = &mut decryptor {
-                batch = decryptor.decrypt(&batch).map_err(|error| RestoreError::damaged(&name, error))?.1;
+                (header, batch) = decryptor.decrypt(&batch).map_err(|error| RestoreError::damaged(&name, error))?;
             }
-            if *topic.name == *OFFSETS_TOPIC && !header.is_control() {
-                self.groups.note(&batch);
+            if *topic.name == *OFFSETS_TOPIC {
+                self.groups.note(&header, &batch);
             }
             batches.push((Offset(header.base_offset), batch));
         }
@@ -109,7 +103,14 @@ impl<'a> LogWriter<'a> {
     }
 
     /// Appends abort markers and group records, in the new epoch: the lost cluster had other records at these offsets.
-    fn append_corrections(&mut self, disk: &mut dyn Disk, id: PartitionId, log: &mut Log) -> Result<(), RestoreError> {
+    /// Returns the producers whose transactions it has aborted.
+    fn append_corrections(
+        &mut self,
+        disk: &mut dyn Disk,
+        id: PartitionId,
+        log: &mut Log,
+    ) -> Result<Vec<i64>, RestoreError> {
+        let mut aborted = Vec::new();
         let mut batches = Vec::new();
         for producer in log.describe_producers() {
             if producer.current_txn_start_offset < 0 || planted::is(Bug::RestoreOpenNotAborted) {
@@ -118,7 +119,7 @@ impl<'a> LogWriter<'a> {
             let marker = Marker { control: ControlType::Abort, coordinator_epoch: producer.coordinator_epoch.max(0) };
             let epoch = i16::try_from(producer.producer_epoch).expect("a log's producer epochs have 16 bits");
             batches.push(marker.to_batch(producer.producer_id, epoch, self.now.wall.0));
-            self.aborted_producers.insert(producer.producer_id);
+            aborted.push(producer.producer_id);
         }
         batches.extend(self.groups.take_batches());
 
@@ -126,7 +127,7 @@ impl<'a> LogWriter<'a> {
         for batch in batches {
             log.append_internal(disk, epoch, &batch, self.now).map_err(RestoreError::disk)?;
         }
-        Ok(())
+        Ok(aborted)
     }
 
     /// Leaves a checkpoint, so that the first start does not read the log again. No node starts before all is synced.

@@ -8,18 +8,16 @@ use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::Rng as _;
 
 use super::RestoreError;
+use super::plan::{Plan, is_covered};
+use crate::config::Configs;
 use crate::controller::draw_id;
 use crate::ids::{KeyVersion, Offset, RaftId, TopicId};
 use crate::metadata::record::{
     ClusterRecord, ConfigOwner, ConfigRecord, CredentialRecord, Id, PartitionRecord, ProducerIdsRecord, Record,
     TopicRecord,
 };
-use crate::metadata::remote::{Bucket, RESTORE_EPOCH_STEP, RemoteLog, ReplicationGoal};
-use crate::metadata::{DataKeyRecord, Image, TRANSACTIONS_TOPIC, Topic};
-use crate::remote::point::RestorePoint;
-
-/// What [`RESTORE_EPOCH_STEP`] is for leader epochs.
-const PRODUCER_ID_STEP: i64 = 1 << 36;
+use crate::metadata::remote::{Bucket, RESTORE_EPOCH_STEP, RESTORE_PRODUCER_ID_STEP, RemoteLog, ReplicationGoal};
+use crate::metadata::{DataKeyRecord, Image, Topic};
 
 /// With more generations in a bucket, leader epochs could overflow.
 const GENERATIONS_MAX: usize = 8192;
@@ -27,6 +25,7 @@ const GENERATIONS_MAX: usize = 8192;
 /// See the [module](self).
 pub(super) struct Rebuild<'a> {
     old: &'a Image,
+    overrides: &'a BTreeMap<String, Configs>,
     /// The number of generations in the bucket. Each restore adds one, so it gives each a range of epochs and ids.
     generations: usize,
     /// The new ids of the uncovered topics.
@@ -34,19 +33,14 @@ pub(super) struct Rebuild<'a> {
     key_seed: Seed,
 }
 
-/// The topics whose records a point lacks. `image` is the point's.
-pub fn uncovered_topics(point: &RestorePoint, image: &Image) -> Vec<String> {
-    let uncovered = image.topics().filter(|topic| !is_covered(point, topic) && *topic.name != *TRANSACTIONS_TOPIC);
-    uncovered.map(|topic| topic.name.to_string()).collect()
-}
-
 impl<'a> Rebuild<'a> {
-    pub(super) fn new(old: &'a Image, point: &RestorePoint, generations: usize, random: &mut ChaCha12Rng) -> Self {
+    pub(super) fn new(plan: &'a Plan, generations: usize, random: &mut ChaCha12Rng) -> Self {
+        let Plan { image: old, point, overrides, .. } = plan;
         let uncovered = old.topics().filter(|topic| !is_covered(point, topic));
         let new_ids = uncovered.map(|topic| (topic.id.into(), Id::new(draw_id(random)))).collect();
         let mut key_seed = Seed::default();
         random.fill_bytes(&mut key_seed.0);
-        Self { old, generations, new_ids, key_seed }
+        Self { old, overrides, generations, new_ids, key_seed }
     }
 
     /// The image before the node's first registration, which elects it everywhere.
@@ -56,7 +50,7 @@ impl<'a> Rebuild<'a> {
         }
         let config = self.old.broker_config();
         let cluster_id = config.cluster_id.clone().unwrap_or_else(|| self.old.cluster_id().to_owned());
-        let next_producer_id = self.raised(self.old.next_producer_id(), PRODUCER_ID_STEP);
+        let next_producer_id = self.raised(self.old.next_producer_id(), RESTORE_PRODUCER_ID_STEP);
 
         let mut records = vec![
             Record::Cluster(ClusterRecord { cluster_id, founder: founder.0 }),
@@ -65,6 +59,12 @@ impl<'a> Rebuild<'a> {
         ];
         records.extend(self.old.to_records().into_iter().filter_map(|record| self.convert(record, bucket.generation)));
         records.extend(self.old.topics().filter_map(|topic| self.goal(topic)).map(Record::ReplicationGoal));
+        for topic in self.old.topics() {
+            for (key, value) in self.overrides.get(&*topic.name).cloned().unwrap_or_default() {
+                let owner = Some(ConfigOwner::Topic(self.id(topic.id.into())));
+                records.push(Record::Config(ConfigRecord { owner, key, value: Some(value) }));
+            }
+        }
         if let Some((user, credentials)) = &config.access.administrator {
             for credential in credentials {
                 records.push(Record::Credential(CredentialRecord::new(user, credential, true)));
@@ -153,8 +153,4 @@ impl<'a> Rebuild<'a> {
     fn raised(&self, old: i64, step: i64) -> i64 {
         (old + step).max(2 * step * self.generations as i64)
     }
-}
-
-fn is_covered(point: &RestorePoint, topic: &Topic) -> bool {
-    topic.partition_ids().all(|id| point.log(id).is_some())
 }

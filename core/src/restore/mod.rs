@@ -4,38 +4,52 @@
 //! controller adds the others as brokers join.
 //!
 //! Invariants:
-//! * A restore writes only its claim and its own generation, and deletes nothing.
+//! * A restore writes only its lease, its claim and its own generation.
+//! * Its lease is stored before the point is checked. A running original therefore deletes nothing of a complete point.
 //! * No leader epoch or producer id is used again: neither the lost cluster's, nor an earlier restore's.
 //! * A topic keeps its id only together with its records. Whatever refers to an uncovered topic sees it as deleted.
 
 mod bucket;
+mod download;
+mod generations;
 mod groups;
+mod inventory;
+mod leased;
 mod log;
 mod metadata;
+mod plan;
 mod prune;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
-pub use self::bucket::{Selection, Store, find_point, generations, image_of, list, read_manifest, read_piece};
+pub use self::bucket::{
+    Selection, Store, batches_of, find_point, get_all, held_numbers, image_of, list, point_numbers, read_header,
+    read_manifest,
+};
+use self::download::Downloads;
+pub use self::generations::Generations;
+use self::inventory::Inventory;
+pub use self::inventory::{check_complete, hold};
+use self::leased::LeasedStore;
 use self::log::LogWriter;
 use self::metadata::Rebuild;
-pub use self::metadata::uncovered_topics;
+pub use self::plan::Plan;
 pub use self::prune::{Prune, Pruned, is_pruned};
 use crate::config::BrokerConfig;
 use crate::controller::{create_first_node, draw_id};
 use crate::disk::{Disk, LogPath};
-use crate::ids::{RaftId, ShardId};
+use crate::ids::{Offset, RaftId, ShardId};
 use crate::log::RecoveryPoints;
-use crate::metadata::Image;
-use crate::metadata::remote::{Bucket, PointId};
+use crate::metadata::remote::{Bucket, ObjectId, PointId, Role};
 use crate::outbox::Halt;
-use crate::partition::directory::PARTITIONS;
+use crate::partition::directory::{self, PARTITIONS};
 use crate::remote::names;
-use crate::remote::point::{LogCopy, RestorePoint};
+use crate::remote::point::{LogCopy, OpenPointError, RestorePoint};
 use crate::remote::store::StoreError;
 use crate::time::Now;
 
@@ -47,6 +61,49 @@ pub struct Founder {
     pub seed: [u8; 32],
     /// The time of the restore.
     pub now: Now,
+    /// The operator's choices.
+    pub options: RestoreOptions,
+}
+
+/// The choices for a restore.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RestoreOptions {
+    /// Whether the cluster is a drill even if production has stopped.
+    pub is_drill: bool,
+    /// Whether tiered records may be missing from the bucket.
+    pub allows_missing: bool,
+    /// Whether the covered topics lose their retention time.
+    pub keeps_expired: bool,
+}
+
+/// What a restore has done so far. With it, another restore of the same point can continue. `()` remembers nothing.
+pub trait Progress {
+    /// A log that an earlier restore has left complete and durable.
+    fn written(&self, _directory: &LogPath) -> Option<WrittenLog> {
+        None
+    }
+
+    /// Counts the bytes of pieces.
+    fn note_bytes(&mut self, _bytes: u64) {}
+
+    /// Notes a log that is complete, but not synced.
+    ///
+    /// # Errors
+    /// That cannot be recorded.
+    fn note_log(&mut self, _directory: &LogPath, _log: &WrittenLog) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Progress for () {}
+
+/// A log in the new data directory.
+#[derive(Clone, Debug)]
+pub struct WrittenLog {
+    /// Its end offset.
+    pub end: Offset,
+    /// The producers whose transactions were open at its cut.
+    pub aborted_producers: Vec<i64>,
 }
 
 /// The result of a restore.
@@ -54,8 +111,8 @@ pub struct Founder {
 pub struct Restored {
     /// The new cluster's generation.
     pub generation: u64,
-    /// The topics that are empty now.
-    pub uncovered: Vec<String>,
+    /// The number of objects that [`RestoreOptions::allows_missing`] has excused.
+    pub missing_objects: usize,
     /// The number of transactions that were open at the cut.
     pub aborted_transactions: usize,
 }
@@ -84,6 +141,22 @@ pub enum RestoreError {
         /// What is wrong with it.
         reason: String,
     },
+    /// Tiered records of a point cannot be read.
+    #[error("the restore point is incomplete; {example} (missing or corrupt objects in all: {count})")]
+    Incomplete {
+        /// How many objects are missing or corrupt.
+        count: usize,
+        /// The error of one.
+        example: Box<Self>,
+    },
+    /// A point needs a master key that is not configured.
+    #[error("cannot read {name}: {error}")]
+    Locked {
+        /// The object.
+        name: String,
+        /// Which key it needs.
+        error: OpenPointError,
+    },
     /// The operator must change something first.
     #[error("{0}")]
     Refused(String),
@@ -93,7 +166,7 @@ pub enum RestoreError {
 }
 
 /// Fills an empty data directory, and claims a new generation. The caller must then sync all files, and must not let a
-/// node start before. `progress` gets the downloaded bytes and their total.
+/// node start before.
 ///
 /// # Errors
 /// The node cannot serve this cluster, an object is missing or corrupt, or the store or the disk fails.
@@ -102,83 +175,106 @@ pub fn restore(
     store: &mut Store<'_>,
     point: &RestorePoint,
     founder: &Founder,
-    progress: &mut dyn FnMut(u64, u64),
+    progress: &mut dyn Progress,
 ) -> Result<Restored, RestoreError> {
-    let old = check_node(point, &founder.config)?;
-    let generations = bucket::generations(store)?;
-    let newest =
-        bucket::point_numbers(store, point.generation)?.last().map_or(point.number, |last| point.number.max(*last));
-
+    let plan = Plan::new(point, founder)?;
+    let generations = Generations::read(store)?;
     let mut random = ChaCha12Rng::from_seed(founder.seed);
     let raft_id = RaftId(random.next_u64().max(1));
-    let highest = generations.last().map_or(point.generation, |last| point.generation.max(*last));
-    let generation = names::next_generation(highest, founder.now.wall, random.next_u64());
-    let origin = Some(PointId { generation: point.generation, number: newest });
-    let state = Bucket { generation, origin, ..Bucket::default() };
-    let image = Rebuild::new(&old, point, generations.len(), &mut random).run(raft_id, state)?;
+    let mut state = new_bucket(store, &generations, point, founder, random.next_u64())?;
+    state.had_clear_secrets = point.has_clear_secrets(&plan.image);
+    let generation = state.generation;
+    let image = Rebuild::new(&plan, generations.claimed.len(), &mut random).run(raft_id, state)?;
 
-    // The roots are small, and the first to be deleted if the old cluster still runs.
-    let roots = bucket::read_roots(store, point, generation)?;
-    let uncovered = uncovered_topics(point, &old);
-    let mut writer = LogWriter::new(&image, &uncovered, founder.now, &mut random);
-    write_logs(disk, store, point, &mut writer, progress)?;
-    let aborted_transactions = writer.aborted_transactions();
+    let store = &mut LeasedStore::new(store, founder.config.remote(), generation, point.id());
+    store.set_lease(generations.leases.newcomer(Role::Drill))?;
+    let inventory = take_inventory(store, point, generation, founder.options)?;
+
+    let mut writer = LogWriter::new(&image, &plan, founder.now, &mut random);
+    let aborted_transactions = write_logs(disk, store, &plan, &mut writer, progress)?;
     create_first_node(disk, &image, draw_id(&mut random), founder.now)?;
 
+    // A running original replaces its roots soon, so the new cluster gets copies.
+    let roots =
+        inventory.roots.into_iter().map(|(log, id, root)| (names::object(log, ObjectId { generation, ..id }), root));
     bucket::put(store, names::claim(generation, raft_id.0), image.cluster_id().to_owned().into())?;
-    for (name, root) in roots {
-        bucket::put(store, name, root)?;
-    }
-    Ok(Restored { generation, uncovered, aborted_transactions })
+    bucket::put_all(store, &roots.collect::<Vec<_>>())?;
+
+    // An original that was still running at the start may have been stopped since.
+    let lease = Generations::read(store)?.leases.newcomer(state.ownership.role());
+    store.set_lease(lease)?;
+    Ok(Restored { generation, missing_objects: inventory.damage.len(), aborted_transactions })
 }
 
-/// Checks that a node with this configuration can be restored from a point, and returns the point's metadata.
-///
-/// # Errors
-/// It lacks a role, a master key or authorization, or the point is of a newer version.
-pub fn check_node(point: &RestorePoint, config: &Arc<BrokerConfig>) -> Result<Image, RestoreError> {
-    let refuse = |reason: &str| Err(RestoreError::Refused(reason.to_owned()));
-    if !config.is_broker || !config.is_controller {
-        return refuse("the first node of a restored cluster needs process.roles=broker,controller");
-    }
-    if point.cluster.has_authorizer && config.access.policy.is_none() && !config.access.allows_downgrade {
-        return refuse(
-            "the cluster enforced ACLs, and this configuration does not; pass the flags that its nodes had, such as \
-             --secure, or --set unsafe.allow.security.downgrade=true",
-        );
-    }
-
-    let image = bucket::image_of(point, Arc::clone(config))?;
-    for topic in image.topics() {
-        if let Some(key) = topic.keys.as_ref().and_then(|keys| keys.missing_master_key()) {
-            let name = &topic.name;
-            return refuse(&format!("topic {name} needs the master key {key}; add it to encryption.master.keys"));
-        }
-    }
-    Ok(image)
+fn new_bucket(
+    store: &mut Store<'_>,
+    generations: &Generations,
+    point: &RestorePoint,
+    founder: &Founder,
+    random: u64,
+) -> Result<Bucket, RestoreError> {
+    let highest =
+        generations.claimed.iter().chain(generations.leases.0.keys()).copied().fold(point.generation, u64::max);
+    let newest = bucket::point_numbers(store, point.generation)?.into_iter().fold(point.number, u64::max);
+    let role = if founder.options.is_drill { Role::Drill } else { Role::Candidate };
+    Ok(Bucket {
+        generation: names::next_generation(highest, founder.now.wall, random),
+        origin: Some(PointId { generation: point.generation, number: newest }),
+        ..Bucket::default().without_generation(role)
+    })
 }
 
+/// Gives up the lease of `generation` if the point is of no use.
+fn take_inventory(
+    store: &mut Store<'_>,
+    point: &RestorePoint,
+    generation: u64,
+    options: RestoreOptions,
+) -> Result<Inventory, RestoreError> {
+    let inventory = Inventory::checked(store, point).and_then(|mut inventory| {
+        if options.allows_missing { Ok(inventory) } else { inventory.require_intact().map(|()| inventory) }
+    });
+    if let Err(RestoreError::Damaged { .. } | RestoreError::Incomplete { .. }) = inventory {
+        bucket::delete(store, vec![names::lease(generation)])?;
+    }
+    inventory
+}
+
+/// Returns the number of transactions that were open.
 fn write_logs(
     disk: &mut dyn Disk,
     store: &mut Store<'_>,
-    point: &RestorePoint,
+    plan: &Plan,
     writer: &mut LogWriter<'_>,
-    progress: &mut dyn FnMut(u64, u64),
-) -> Result<(), RestoreError> {
-    let total = point.logs.iter().map(LogCopy::piece_bytes).sum();
-    let mut done = 0;
-    let mut count = |bytes| {
-        done += bytes;
-        progress(done, total);
+    progress: &mut dyn Progress,
+) -> Result<usize, RestoreError> {
+    let directory = |copy: &LogCopy| {
+        let topic = plan.image.topic_by_id(copy.topic_id.into()).expect("a point's metadata has its logs");
+        directory::path_of(&topic.name, copy.partition())
     };
+    let mut written = Vec::new();
+    let mut unwritten = Vec::new();
+    for copy in &plan.point.logs {
+        if let Some(log) = progress.written(&directory(copy)) {
+            progress.note_bytes(copy.piece_bytes());
+            written.push((copy.partition(), log));
+        } else {
+            unwritten.push(copy);
+        }
+    }
 
     disk.create_dir(&LogPath::root().join(PARTITIONS))?;
-    let mut ends = Vec::new();
-    for copy in &point.logs {
-        ends.push((copy.partition(), writer.write(disk, store, copy, &mut count)?));
+    let mut downloads = Downloads::new(store, &unwritten);
+    for copy in unwritten {
+        let log = writer.write(disk, &mut downloads, copy, progress)?;
+        progress.note_log(&directory(copy), &log)?;
+        written.push((copy.partition(), log));
     }
+
     // With recovery points, a log that is lost before the first start is not mistaken for an empty one.
-    Ok(RecoveryPoints::open(disk, ShardId(1)).map_err(Halt::from)?.record(disk, &ends)?)
+    let ends: Vec<_> = written.iter().map(|(id, log)| (*id, log.end)).collect();
+    RecoveryPoints::open(disk, ShardId(1)).map_err(Halt::from)?.record(disk, &ends)?;
+    Ok(written.iter().flat_map(|(_, log)| &log.aborted_producers).collect::<BTreeSet<_>>().len())
 }
 
 impl RestoreError {

@@ -1,24 +1,23 @@
 //! Deletes the objects of a cluster that no longer exists, except those that later generations still use.
 //!
-//! A cluster never begins to use another generation's objects after its start, so its newest point names all that it
-//! will ever need. Claims stay, since restores count them.
+//! A cluster never begins to use another generation's objects after its start, so its oldest point names all that it
+//! and its other points will ever need. Claims stay, since restores count them.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
-use super::{RestoreError, Store, bucket};
+use super::inventory::Inventory;
+use super::{Generations, RestoreError, Store, bucket};
 use crate::config::BrokerConfig;
-use crate::metadata::Topic;
-use crate::metadata::remote::{LogId, ObjectId, PointId};
+use crate::metadata::remote::{PointId, Role};
+use crate::planted::{self, Bug};
+use crate::remote::lease::Lease;
 use crate::remote::names;
-use crate::remote::point::RestorePoint;
-use crate::remote::store::{Operation, StoreError};
-use crate::time::WallMs;
 
 /// The plan to prune one generation.
 #[derive(Debug)]
 pub struct Prune {
     generation: u64,
+    generations: Generations,
     needed: BTreeSet<String>,
     has_successor: bool,
 }
@@ -37,40 +36,31 @@ impl Prune {
     ///
     /// # Errors
     /// The generation may be in use or has the only points, or what another one needs cannot be read.
-    pub fn plan(
-        store: &mut Store<'_>,
-        config: &Arc<BrokerConfig>,
-        generation: u64,
-        now: WallMs,
-    ) -> Result<Self, RestoreError> {
-        let mut others = bucket::generations(store)?;
+    pub fn plan(store: &mut Store<'_>, config: &BrokerConfig, generation: u64) -> Result<Self, RestoreError> {
+        let generations = Generations::read(store)?;
+        let mut others = generations.claimed.clone();
         if !others.remove(&generation) {
             let known: Vec<_> = others.iter().map(|other| format!("{other:016x}")).collect();
             return Err(refusal(generation, &format!("the bucket has only [{}]", known.join(", "))));
         }
-        let delay_ms = config.remote().delete_delay.as_millis() as i64;
-        if newest_point(store, config, generation)?.is_some_and(|point| now.0 - point.taken_ms < delay_ms) {
-            let reason = "it has a restore point within remote.storage.delete.delay.ms, so its cluster may be running";
-            return Err(refusal(generation, reason));
-        }
 
-        let mut prune = Self { generation, needed: BTreeSet::new(), has_successor: false };
+        let mut prune = Self { generation, generations, needed: BTreeSet::new(), has_successor: false };
         let mut has_survivor = false;
         for other in others {
-            if other < generation {
-                has_survivor |= !bucket::point_numbers(store, other)?.is_empty();
-            } else if let Some(point) = newest_point(store, config, other)? {
-                prune.keep_point(store, config, &point)?;
-                prune.has_successor = true;
-                has_survivor = true;
-            } else if !is_pruned(store, other)? {
-                let reason = format!(
-                    "generation {other:016x} may need it, and has no restore point that shows what; turn its points on"
-                );
-                return Err(refusal(generation, &reason));
+            let points = bucket::point_numbers(store, other)?;
+            has_survivor |= !points.is_empty();
+            if other > generation {
+                prune.keep_needs(store, config, other, points)?;
             }
         }
-        if has_survivor { Ok(prune) } else { Err(refusal(generation, "no other generation has a restore point")) }
+        if !has_survivor {
+            return Err(refusal(generation, "no other generation has a restore point"));
+        }
+
+        if !planted::is(Bug::BucketProductionPruned) {
+            prune.check_unused(store, config)?;
+        }
+        Ok(prune)
     }
 
     /// Whether a later generation continues the cluster. If not, this one may be the cluster that is in use.
@@ -89,6 +79,10 @@ impl Prune {
         progress: &mut dyn FnMut(Pruned),
     ) -> Result<Pruned, RestoreError> {
         if deletes {
+            // This fails if the cluster has renewed its lease after all, and makes it a stale copy if it starts later.
+            let lease = self.generations.leases.0.get(&self.generation).cloned().unwrap_or_default();
+            let pruned = Lease { role: Role::Pruned.into(), sequence: u64::MAX, ..lease };
+            self.generations.replace(store, self.generation, &pruned)?;
             bucket::put(store, names::pruned(self.generation), Default::default())?;
         }
 
@@ -99,8 +93,8 @@ impl Prune {
                 let (kept, unused): (Vec<_>, Vec<_>) = names.into_iter().partition(|name| self.needed.contains(name));
                 counts.kept += kept.len();
                 counts.unused += unused.len();
-                if deletes && !unused.is_empty() {
-                    store(Operation::Delete(unused)).map_err(bucket::failed("delete from", &prefix))?;
+                if deletes {
+                    bucket::delete(store, unused)?;
                 }
                 progress(counts);
                 Ok(())
@@ -109,46 +103,80 @@ impl Prune {
         Ok(counts)
     }
 
-    fn keep_point(
-        &mut self,
-        store: &mut Store<'_>,
-        config: &Arc<BrokerConfig>,
-        point: &RestorePoint,
-    ) -> Result<(), RestoreError> {
-        let image = bucket::image_of(point, Arc::clone(config))?;
-        for pointer in image.topics().flat_map(Topic::partition_ids).filter_map(|id| image.remote_log(id)) {
-            let Some(root) = pointer.manifest.root else { continue };
-            for page in self.keep_manifest(store, pointer.id, root)? {
-                self.keep_manifest(store, pointer.id, page)?;
+    fn check_unused(&self, store: &mut Store<'_>, config: &BrokerConfig) -> Result<(), RestoreError> {
+        let Self { generation, ref generations, .. } = *self;
+        let refuse = |reason: &str| Err(refusal(generation, reason));
+        if generations.leases.production() == Some(generation) && self.has_successor {
+            return refuse("it is production; if a later one has replaced it, run `highwater bucket promote` for that");
+        }
+        if let Some(number) =
+            (&bucket::held_numbers(store, generation)? & &bucket::point_numbers(store, generation)?).first()
+        {
+            return refuse(&format!("its restore point {number} is held; end that with `highwater bucket release`"));
+        }
+
+        if generations.is_running(store, generation)? {
+            return refuse("its cluster is running");
+        }
+        for other in generations.leases.0.keys().filter(|other| !generations.claimed.contains(other)) {
+            if generations.is_running(store, *other)? {
+                return refuse("a restore is in progress");
+            }
+        }
+
+        // Without a lease, only its points show that it runs.
+        if !generations.leases.0.contains_key(&generation)
+            && let Some(number) = bucket::point_numbers(store, generation)?.pop_last()
+        {
+            let header = bucket::read_header(store, PointId { generation, number }, &config.encryption.master_keys)?;
+            if store.now().0 - header.taken_ms < config.remote().delete_delay.as_millis() as i64 {
+                return refuse(
+                    "it has a restore point within remote.storage.delete.delay.ms, so its cluster may be running",
+                );
             }
         }
         Ok(())
     }
 
-    /// Keeps a root or a page with its entries, and returns the pages among them.
-    fn keep_manifest(
+    /// Keeps what the later generation `other` and its `points` need.
+    fn keep_needs(
         &mut self,
         store: &mut Store<'_>,
-        log: LogId,
-        id: ObjectId,
-    ) -> Result<Vec<ObjectId>, RestoreError> {
-        let entries = bucket::read_manifest(store, &names::object(log, id))?.entries;
-        for object in entries.iter().map(|entry| entry.object).chain([id]) {
-            if object.generation == self.generation {
-                self.needed.insert(names::object(log, object));
+        config: &BrokerConfig,
+        other: u64,
+        points: BTreeSet<u64>,
+    ) -> Result<(), RestoreError> {
+        if is_pruned(store, other)? {
+            return Ok(());
+        }
+        let prefix = names::logs_prefix(self.generation);
+        let mut obstacle = "it has none; turn its points on".to_owned();
+
+        // A point may expire meanwhile, or be under a master key that is gone.
+        for number in points {
+            let point =
+                bucket::read_point(store, PointId { generation: other, number }, &config.encryption.master_keys);
+            let outcome = point.and_then(|point| {
+                let mut inventory = Inventory::read(store, &point)?;
+                self.needed.extend(inventory.names.extract_if(.., |name| name.starts_with(&prefix)));
+                inventory.require_intact()
+            });
+            match outcome {
+                Ok(()) => {
+                    self.has_successor = true;
+                    return Ok(());
+                }
+                Err(error @ RestoreError::Store { .. }) => return Err(error),
+                Err(error) => obstacle = error.to_string(),
             }
         }
-        Ok(entries.iter().filter(|entry| entry.is_page()).map(|entry| entry.object).collect())
-    }
-}
 
-fn newest_point(
-    store: &mut Store<'_>,
-    config: &BrokerConfig,
-    generation: u64,
-) -> Result<Option<RestorePoint>, RestoreError> {
-    let Some(number) = bucket::point_numbers(store, generation)?.pop_last() else { return Ok(None) };
-    bucket::read_point(store, PointId { generation, number }, &config.encryption.master_keys).map(Some)
+        let reason = format!(
+            "generation {other:016x} may need it, and no restore point shows what ({obstacle}); if that one is gone \
+             too, prune it first"
+        );
+        Err(refusal(self.generation, &reason))
+    }
 }
 
 /// Whether the operator has declared that a generation's cluster is gone.
@@ -156,11 +184,7 @@ fn newest_point(
 /// # Errors
 /// The store fails.
 pub fn is_pruned(store: &mut Store<'_>, generation: u64) -> Result<bool, RestoreError> {
-    let name = names::pruned(generation);
-    match store(Operation::Get { name: name.clone(), range: None }) {
-        Err(StoreError::NotFound) => Ok(false),
-        result => result.map(|_| true).map_err(bucket::failed("read", &name)),
-    }
+    Ok(bucket::get_all(store, &[names::pruned(generation)])?.remove(0).is_ok())
 }
 
 fn refusal(generation: u64, reason: &str) -> RestoreError {

@@ -313,11 +313,7 @@ fn collect(parts: &[Part]) -> Bytes {
     for part in parts {
         match part {
             Part::Bytes(bytes) => frame.extend_from_slice(bytes),
-            Part::File(slice) => {
-                let mut bytes = vec![0; slice.len as usize];
-                slice.bytes.read_exact_at(slice.pos, &mut bytes).unwrap();
-                frame.extend(bytes);
-            }
+            Part::File(slice) => frame.extend(slice.read().unwrap()),
         }
     }
     frame.into()

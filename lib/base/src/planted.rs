@@ -462,6 +462,18 @@ bugs! {
     DrainIgnoresRacks = "drain-ignores-racks",
     /// A leader that reaches neither the controller nor its followers goes on acknowledging.
     IsolatedLeaderServes = "isolated-leader-serves",
+    /// A copy of a cluster overwrites a lease that the original has renewed since.
+    BucketStaleCopyOwns = "bucket-stale-copy-owns",
+    /// Garbage is deleted without a later renewal of the lease.
+    BucketDeletionUnproven = "bucket-deletion-unproven",
+    /// A cluster deletes the objects that a running drill reads.
+    BucketDrillIgnored = "bucket-drill-ignored",
+    /// The pieces of a kept restore point expire with those of other points.
+    BucketKeptPiecesExpire = "bucket-kept-pieces-expire",
+    /// The extents of a kept restore point are released for deletion.
+    BucketKeptExtentsReleased = "bucket-kept-extents-released",
+    /// `bucket prune` takes production for a cluster that is gone.
+    BucketProductionPruned = "bucket-production-pruned",
     /// A planned change of leader does not wait until the successor has the acknowledged records.
     HandoverSkipped = "handover-skipped",
     /// A replica whose log does not reach the end of the bucket serves consumers.

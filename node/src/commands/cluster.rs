@@ -1,24 +1,27 @@
 //! `cluster restore`, which creates the first node of a cluster from a bucket.
 
+mod journal;
+
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::{Args, Subcommand};
 use highwater_cli::error::CliError;
-use highwater_cli::progress::Progress;
 use highwater_cli::{cluster, format_size, format_timestamp, json, wait_for};
 use highwater_client::Clock;
-use highwater_core::config::BrokerConfig;
+use highwater_core::config::{BrokerConfig, Configs};
 use highwater_core::remote::point::{LogCopy, RestorePoint};
-use highwater_core::restore::{self, Founder, RestoreError, Restored, Selection};
+use highwater_core::restore::{self, Founder, Plan, RestoreError, RestoreOptions, Restored, Selection};
 use highwater_store::Store;
 use highwater_terminal::table::{counted, print_line};
 use serde::Serialize;
 
+use self::journal::{Entries, Journal};
 use super::backup::Failure;
 use super::backup::files::{PlainDisk, at};
-use super::backup::target::{Target, sync_tree};
+use super::backup::target::sync_tree;
 use super::bucket::{self, parse_generation};
 use crate::args::ServeArgs;
 use crate::config::Loaded;
@@ -34,7 +37,8 @@ pub enum Command {
     ///
     /// Pass the flags and the configuration with which the node will serve: they name its data directory, which must be
     /// new or empty, the bucket and the master keys. Then start it, and let the other nodes join with empty
-    /// directories. Nothing of the old cluster is changed in the bucket.
+    /// directories. Nothing of the old cluster is changed in the bucket. After an interruption, the same
+    /// command continues.
     Restore(Box<RestoreArgs>),
 }
 
@@ -43,12 +47,21 @@ pub enum Command {
 #[command(mut_arg("check", |arg| arg.help("Only show what would be restored").visible_alias("dry-run")))]
 #[command(mut_arg("join", |arg| arg.hide(true)))]
 pub struct RestoreArgs {
-    /// Restore this generation of the bucket instead of the newest.
+    /// Restore this generation of the bucket instead of production's.
     #[arg(long, value_name = "HEX", value_parser = parse_generation)]
     generation: Option<u64>,
     /// Restore this point instead of the newest, if it has not expired.
     #[arg(long, value_name = "NUMBER")]
     point: Option<u64>,
+    /// Never become production in the bucket, even if the old cluster has stopped.
+    #[arg(long)]
+    drill: bool,
+    /// Restore although tiered records are missing from the bucket. Their readers get errors.
+    #[arg(long)]
+    allow_missing: bool,
+    /// Set retention.ms=-1 on the covered topics, so that nothing of an old point expires.
+    #[arg(long)]
+    keep_expired: bool,
     /// Keep the password of the user `admin`, instead of writing a new one to admin.properties.
     #[arg(long)]
     keep_admin_password: bool,
@@ -72,8 +85,12 @@ struct Summary {
     local_bytes: u64,
     tiered_bytes: u64,
     uncovered: Vec<String>,
+    truncated: Vec<String>,
+    expiring: Vec<String>,
+    overrides: BTreeMap<String, Configs>,
     generation: Option<String>,
     aborted_transactions: Option<usize>,
+    missing_objects: Option<usize>,
     admin_file: Option<String>,
 }
 
@@ -89,41 +106,56 @@ fn restore(args: &RestoreArgs) -> Result<Summary, Failure> {
     if args.node.join.is_some() {
         return Err(CliError::Usage("a restored node is the first of its cluster, so it takes no --join".into()).into());
     }
-    let (loaded, store) = bucket::open(&args.node)?;
-    let config = Arc::new(loaded.config.clone());
-
-    let selection = Selection { generation: args.generation, number: args.point };
-    let masters = &config.encryption.master_keys;
-    let point = restore::find_point(&mut |operation| store.execute(operation), masters, selection)?;
-    let image = restore::check_node(&point, &config)?;
-    let summary = Summary::of(&point, restore::uncovered_topics(&point, &image));
+    let (loaded, mut store) = bucket::open(&args.node)?;
+    let point = find_point(args, &loaded.config, &mut store)?;
+    let summary = Summary::of(Plan::new(&point, &args.founder(loaded.config.clone())?)?);
     if args.node.check {
         return Ok(summary);
     }
 
-    let data = PathBuf::from(&config.log_dir);
-    let restored = fill(&data, args, loaded, &store, &point)?;
+    let data = PathBuf::from(&loaded.config.log_dir);
+    let restored = fill(&data, args, loaded, &mut store, &point)?;
     let admin_file = data.join(administrator::FILE);
     Ok(Summary {
         generation: Some(format!("{:016x}", restored.generation)),
         aborted_transactions: Some(restored.aborted_transactions),
+        missing_objects: Some(restored.missing_objects),
         admin_file: admin_file.exists().then(|| admin_file.display().to_string()),
         ..summary
     })
+}
+
+/// The selected point. An interrupted drill continues with its own, unless that has expired.
+fn find_point(args: &RestoreArgs, config: &BrokerConfig, store: &mut Store) -> Result<RestorePoint, RestoreError> {
+    let masters = &config.encryption.master_keys;
+    let selected = restore::find_point(store, masters, Selection { generation: args.generation, number: args.point })?;
+    let begun = Entries::read(config.log_dir.as_ref()).map(|entries| entries.point());
+
+    if let Some(begun) =
+        begun.filter(|begun| args.drill && args.point.is_none() && begun.generation == selected.generation)
+        && restore::point_numbers(store, begun.generation)?.contains(&begun.number)
+    {
+        return restore::find_point(
+            store,
+            masters,
+            Selection { generation: Some(begun.generation), number: Some(begun.number) },
+        );
+    }
+    Ok(selected)
 }
 
 fn fill(
     data: &Path,
     args: &RestoreArgs,
     loaded: Loaded,
-    store: &Store,
+    store: &mut Store,
     point: &RestorePoint,
 ) -> Result<Restored, Failure> {
     if let Some(parent) = data.parent() {
         fs::create_dir_all(parent).map_err(at("create", parent))?;
     }
-    let refusal = "a restore into this directory has not finished; empty it, and run `highwater cluster restore` again";
-    let mut target = Target::claim_empty(data, refusal)?;
+    let refusal = "a restore into this directory has not finished; run `highwater cluster restore` again";
+    let (mut journal, mut target) = Journal::open(data, point, refusal)?;
 
     // The first start of a new cluster does the same: it checks the listeners, and creates certificates and a password.
     let quiet = slog::Logger::root(slog::Discard, slog::o!());
@@ -136,20 +168,39 @@ fn fill(
         fs::remove_file(&file).map_err(at("remove", &file))?;
     }
 
-    let founder = Founder { config: Arc::new(config), seed: highwater_entropy::seed()?, now: Clock::start().now() };
-    let mut progress = Progress::alone();
-    let mut show =
-        |done, total| progress.show(|_| format!("downloaded {} of {}", format_size(done), format_size(total)));
-    let mut disk = PlainDisk::writable(data);
-    let restored = restore::restore(&mut disk, &mut |operation| store.execute(operation), point, &founder, &mut show)?;
+    let outcome = restore::restore(&mut PlainDisk::writable(data), store, point, &args.founder(config)?, &mut journal);
+    let restored = match outcome {
+        Err(error @ RestoreError::Store { .. }) if journal.has_logs() => {
+            journal.save()?;
+            target.keep();
+            return Err(Failure::failed(format!("{error}; run the command again to continue")));
+        }
+        Err(error @ RestoreError::Incomplete { .. }) => {
+            let remedy = "choose an earlier one with --point, or accept that with --allow-missing";
+            return Err(CliError::Damaged(format!("{error}; {remedy}")).into());
+        }
+        outcome => outcome?,
+    };
 
+    journal.finish()?;
     sync_tree(data)?;
     target.release()?;
     Ok(restored)
 }
 
+impl RestoreArgs {
+    fn founder(&self, config: BrokerConfig) -> Result<Founder, Failure> {
+        let options = RestoreOptions {
+            is_drill: self.drill,
+            allows_missing: self.allow_missing,
+            keeps_expired: self.keep_expired,
+        };
+        Ok(Founder { config: Arc::new(config), seed: highwater_entropy::seed()?, now: Clock::start().now(), options })
+    }
+}
+
 impl Summary {
-    fn of(point: &RestorePoint, uncovered: Vec<String>) -> Self {
+    fn of(Plan { point, uncovered, truncated, expiring, overrides, .. }: Plan) -> Self {
         let pointers = point.logs.iter().filter_map(|log| log.pointer.as_ref());
         Self {
             from_generation: format!("{:016x}", point.generation),
@@ -161,6 +212,10 @@ impl Summary {
             local_bytes: point.logs.iter().map(LogCopy::piece_bytes).sum(),
             tiered_bytes: pointers.map(|pointer| pointer.manifest.total.bytes).sum(),
             uncovered,
+            truncated,
+            expiring,
+            overrides,
+            missing_objects: None,
             generation: None,
             aborted_transactions: None,
             admin_file: None,
@@ -183,18 +238,39 @@ impl Summary {
         let tiered = format_size(self.tiered_bytes);
         let partitions = counted(*partitions, "partition");
         print_line(&format!("It covers {partitions}: {local} go to the disk, {tiered} stay in the bucket."))?;
-        for topic in &self.uncovered {
-            print_line(&format!("Not covered, so empty and without offsets: {topic}"))?;
-        }
+        self.print_topics()?;
 
         let Some((generation, aborted)) = self.generation.as_ref().zip(self.aborted_transactions) else {
             return Ok(());
         };
         print_line(&format!("Restored as generation {generation}. Open transactions aborted: {aborted}."))?;
+        if let Some(missing @ 1..) = self.missing_objects {
+            print_line(&format!(
+                "It lacks {}; `highwater bucket verify` names the offsets.",
+                counted(missing, "object")
+            ))?;
+        }
         if let Some(file) = &self.admin_file {
             print_line(&format!("The user admin has a new password, in {file}."))?;
         }
         Ok(print_line("Start this node with the same flags, and let the other nodes join with empty directories.")?)
+    }
+
+    fn print_topics(&self) -> std::io::Result<()> {
+        for topic in &self.uncovered {
+            print_line(&format!("Not covered, so empty and without offsets: {topic}"))?;
+        }
+        for topic in &self.truncated {
+            print_line(&format!("Its uploads were paused or delayed, so it ends with the last one: {topic}"))?;
+        }
+        for (topic, overrides) in &self.overrides {
+            let settings: Vec<_> = overrides.iter().map(|(key, value)| format!("{key}={value}")).collect();
+            print_line(&format!("Set on {topic}, instead of this node's defaults: {}", settings.join(", ")))?;
+        }
+        for topic in &self.expiring {
+            print_line(&format!("Its oldest records have expired since, and stay only with --keep-expired: {topic}"))?;
+        }
+        Ok(())
     }
 }
 

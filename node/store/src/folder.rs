@@ -9,7 +9,7 @@
 mod tests;
 
 use std::collections::BTreeSet;
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom, Write as _};
 use std::ops::Range;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
@@ -29,6 +29,8 @@ use crate::BLOCKING_THREADS_MAX;
 
 /// The directory of the files that are being written.
 const UPLOADS: &str = ".uploads";
+/// The prefix of the files whose locks make swaps atomic.
+const LOCK: &str = ".lock";
 /// The age at which such a file counts as left by a crash. Removing one too early only fails its request.
 const ABANDONED_AFTER: Duration = Duration::from_secs(3600);
 /// How often a rename is tried, since a concurrent deletion may remove its empty target directory.
@@ -74,6 +76,9 @@ impl Folder {
         let empty = StoreResponse::default();
         let result = match operation {
             Operation::Put { name, parts } => self.put(name, parts).map(|()| empty),
+            Operation::Swap { name, expected, body } => self
+                .swap(name, expected.as_ref(), body)
+                .map(|is_locked| StoreResponse { is_unconditional: !is_locked, ..empty }),
             Operation::Get { name, range } => self.get(name, range.clone()).map(|body| StoreResponse { body, ..empty }),
             Operation::Delete(names) => self.delete(names).map(|()| empty),
             Operation::List { prefix, after } => {
@@ -90,6 +95,7 @@ impl Folder {
 
         result.map_err(|error| match error.kind() {
             ErrorKind::NotFound if matches!(operation, Operation::Get { .. }) => StoreError::NotFound,
+            ErrorKind::AlreadyExists if matches!(operation, Operation::Swap { .. }) => StoreError::Conflict,
             kind if needs_operator(kind) => StoreError::Rejected(format!("folder {root}: {error}")),
             _ => StoreError::Unavailable(format!("folder {root}: {error}")),
         })
@@ -124,6 +130,24 @@ impl Folder {
         // Whoever has created one of these directories may not have fsynced its name yet.
         self.directories_above(&target).try_for_each(sync)?;
         sync(&self.root)
+    }
+
+    /// Returns whether the file system has granted a lock. Other contents are [`ErrorKind::AlreadyExists`].
+    fn swap(&self, name: &str, expected: Option<&Bytes>, body: &Bytes) -> io::Result<bool> {
+        let path = self.root.join(format!("{LOCK}-{}", name.replace('/', "-")));
+        let lock = self.create_file(&path).or_else(|_| File::options().write(true).open(&path))?;
+        let is_locked = match lock.try_lock() {
+            Ok(()) => true,
+            Err(TryLockError::Error(_)) => false,
+            Err(TryLockError::WouldBlock) => {
+                return Err(io::Error::other(format!("another process is writing {name}")));
+            }
+        };
+
+        if if_found(self.get(name, None))?.as_ref() != expected {
+            return Err(ErrorKind::AlreadyExists.into());
+        }
+        self.put(name, std::slice::from_ref(body)).map(|()| is_locked)
     }
 
     fn create_file(&self, path: &Path) -> io::Result<File> {

@@ -15,12 +15,13 @@ mod s3;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 use std::{io, thread};
 
 use futures_util::{StreamExt as _, stream};
+use highwater_base::time::WallMs;
 use highwater_metadata::config::{BrokerConfig, REMOTE_URL};
-use highwater_remote::store::{Operation, StoreError, StoreResult};
+use highwater_remote::store::{BlockingStore, Operation, StoreError, StoreResult};
 use highwater_s3::role::ReadVariable;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
@@ -185,6 +186,20 @@ impl Store {
     }
 }
 
+impl BlockingStore for Store {
+    fn execute_all(&mut self, operations: Vec<Operation>) -> Vec<StoreResult> {
+        Self::execute_all(self, operations)
+    }
+
+    fn now(&self) -> WallMs {
+        WallMs(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64)
+    }
+
+    fn sleep(&mut self, duration: Duration) {
+        thread::sleep(duration);
+    }
+}
+
 impl OpenError {
     fn invalid(key: &'static str, reason: impl ToString) -> Self {
         Self::Invalid { key, reason: reason.to_string() }
@@ -212,6 +227,7 @@ impl Driver {
     async fn perform(&self, operation: Operation, timeout: Duration) -> StoreResult {
         let (kind, sent_bytes) = match &operation {
             Operation::Put { parts, .. } => ("put", parts.iter().map(|part| part.len()).sum()),
+            Operation::Swap { body, .. } => ("put", body.len()),
             Operation::Get { .. } => ("get", 0),
             Operation::Delete(_) => ("delete", 0),
             Operation::List { .. } => ("list", 0),

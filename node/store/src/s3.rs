@@ -12,6 +12,7 @@ mod transport;
 mod writes;
 
 use std::ops::Range;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -41,6 +42,8 @@ pub(crate) struct Bucket {
     client: AmazonS3,
     name: String,
     prefix: String,
+    /// Whether the store enforces `If-Match`, once that is known.
+    has_conditions: OnceLock<bool>,
 }
 
 impl Bucket {
@@ -85,13 +88,18 @@ impl Bucket {
 
         let algorithm = setting(&config.sse_algorithm, &["AWS_SERVER_SIDE_ENCRYPTION"]);
         let builder = with_encryption(builder, algorithm, setting(&config.sse_kms_key_id, &["AWS_SSE_KMS_KEY_ID"]))?;
-        Ok(Self { client: builder.build().map_err(|error| OpenError::invalid(REMOTE_URL, error))?, name, prefix })
+        let client = builder.build().map_err(|error| OpenError::invalid(REMOTE_URL, error))?;
+        Ok(Self { client, name, prefix, has_conditions: OnceLock::new() })
     }
 
     pub(crate) async fn perform(&self, operation: Operation) -> StoreResult {
         let empty = StoreResponse::default();
         match operation {
             Operation::Put { name, parts } => self.put(&name, parts, PutMode::Overwrite).await.map(|()| empty),
+            Operation::Swap { name, expected, body } => {
+                let is_conditional = self.swap(&name, expected, body).await?;
+                Ok(StoreResponse { is_unconditional: !is_conditional, ..empty })
+            }
             Operation::Get { name, range } => {
                 let (body, _) = self.get(&name, range).await.map_err(|error| self.explain(&error))?;
                 Ok(StoreResponse { body, ..empty })

@@ -100,6 +100,12 @@ pub fn variation_of(bug: Bug) -> Variation {
         | Bug::TierFailedPutCommitted
         | Bug::TierBlockUnverified
         | Bug::TierErrorOutOfRange
+        | Bug::BucketStaleCopyOwns
+        | Bug::BucketDeletionUnproven
+        | Bug::BucketDrillIgnored
+        | Bug::BucketKeptPiecesExpire
+        | Bug::BucketKeptExtentsReleased
+        | Bug::BucketProductionPruned
         | Bug::TierOrphansKept => return tiered(1, Kind::Plain),
         Bug::TierLaterAbortOmitted | Bug::TierUploadsUnstable | Bug::RestoreOpenNotAborted => {
             return Variation { transactions: true, ..tiered(1, Kind::Plain) };

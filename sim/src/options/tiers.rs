@@ -31,6 +31,26 @@ pub struct TierOptions {
     pub has_restore_points: bool,
     /// The moment whose bucket is restored into a second cluster, if any.
     pub restore_at: Option<SimTime>,
+    /// What an operator does with the bucket, from when on, and for how long.
+    pub chore: Option<(Chore, SimTime, Duration)>,
+}
+
+/// What happens to the bucket beside the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Chore {
+    /// An old copy of all disks is started.
+    StaleCopy,
+    /// A backup of the single node is restored and started.
+    Backup,
+    /// The newest restore point is restored and started, with or without `--drill`.
+    Drill {
+        /// Whether it has the flag.
+        is_declared: bool,
+    },
+    /// The newest restore point is held.
+    Hold,
+    /// A lifecycle rule removes the claim and the lease.
+    LostClaim,
 }
 
 /// When a topic is tiered.
@@ -73,11 +93,13 @@ impl Options {
             switches,
             has_restore_points,
             restore_at: rng.chance(400).then(|| SimTime(rng.between(self.heal_at.0 / 4, self.heal_at.0))),
+            chore: self.draw_chore(has_restore_points, &mut Stream::new(seed, Concern::Tiers, 6)),
         });
 
         if self.stress != Stress::Overload {
             self.add_store_faults(rng);
             self.add_triggered_tier_faults(rng);
+            self.add_wrong_clocks(rng);
             self.faults.retain(|scheduled| variation.allows(scheduled.class()));
             self.faults.sort_by_key(|scheduled| scheduled.at);
         }
@@ -108,12 +130,51 @@ impl Options {
         if let Some(tiers) = &mut options.tiers {
             tiers.switches.clear();
             tiers.restore_at = None;
+            tiers.chore = None;
         }
         for broker in &mut options.brokers {
             broker.wall_offset_ms += at.since(SimTime(0)).as_millis() as i64;
             broker.limits = Limits::default();
         }
         options
+    }
+
+    /// Adds kills and faults of the store to the first two seconds of a restored cluster.
+    pub(crate) fn add_faults_after_restore(&mut self, rng: &mut Stream) {
+        self.heal_at = FAULTS_FROM + Duration::from_secs(2);
+        self.add_store_faults(rng);
+        for _ in 0..rng.between(1, 3) {
+            let target = Target::Broker(rng.index(self.brokers.len()));
+            self.schedule_at_random(target, FaultClass::Kill.draw(Nodes::default(), rng), rng);
+        }
+        self.faults.sort_by_key(|scheduled| scheduled.at);
+    }
+
+    fn draw_chore(&self, has_restore_points: bool, rng: &mut Stream) -> Option<(Chore, SimTime, Duration)> {
+        let mut chores = vec![Chore::StaleCopy, Chore::LostClaim];
+        if has_restore_points {
+            chores.extend([
+                Chore::Drill { is_declared: false },
+                Chore::Drill { is_declared: true },
+                Chore::Hold,
+                Chore::Hold,
+            ]);
+        }
+        if self.brokers.len() == 1 {
+            chores.push(Chore::Backup);
+        }
+
+        let at = SimTime(rng.between(0, self.heal_at.0 * 3 / 4));
+        let lasting = Duration::from_millis(rng.between(2_000, 6_000));
+        rng.chance(600).then(|| (*rng.pick(&chores), at, lasting))
+    }
+
+    /// Steps of the wall clock, where they can expire extents.
+    fn add_wrong_clocks(&mut self, rng: &mut Stream) {
+        if self.topics.iter().any(|topic| topic.limit("retention.ms").is_some()) && rng.chance(500) {
+            let target = Target::Broker(rng.index(self.brokers.len()));
+            self.schedule_at_random(target, FaultClass::ClockStep.draw(Nodes::default(), rng), rng);
+        }
     }
 
     fn reduce_other_load(&mut self) {

@@ -2,7 +2,7 @@
 //!
 //! Properties:
 //! * **ReferencedExists**: every object that a committed pointer leads to is in the bucket, and is readable.
-//! * **ObjectsImmutable**: no object is replaced by other bytes.
+//! * **ObjectsImmutable**: no object is replaced by other bytes, except leases and the encryption of points.
 //! * **TiersAgree**: extents, and reads of uploaded offsets, have the committed batches byte for byte, without a gap,
 //!   and with the aborted transactions that the markers give.
 //! * **InRangeServed**: a fetch of an uploaded offset within the log does not fail as out of range.
@@ -13,13 +13,14 @@
 //!   brokers, so do those that none has named.
 //!
 //! `RetentionAsSet` and `LogStart` apply to a pointer's start, and `SealedAtRest` to extents. [`points`] and
-//! [`restored`] check restore points.
+//! [`restored`] check restore points, and [`sharing`] a second cluster on the bucket.
 
 mod garbage;
 mod journal;
 mod points;
 mod reads;
 mod restored;
+mod sharing;
 mod uploaded;
 
 use std::any::Any;
@@ -30,6 +31,7 @@ use highwater_core::ids::{Offset, PartitionId};
 use highwater_core::metadata::remote::{LogId, RemoteLog};
 use highwater_core::metadata::{Image, Topic};
 use highwater_core::partition::{Partitions, Scope};
+use highwater_core::remote::names;
 use highwater_core::remote::store::Operation;
 
 use self::journal::Journal;
@@ -48,6 +50,8 @@ pub struct Tiers {
     /// What the cluster was restored from, if it was.
     pub origin: Option<restored::Origin>,
     points: points::Points,
+    /// What a drill or a hold protects.
+    pub protection: Option<sharing::Protection>,
     is_used: bool,
     journals: BTreeMap<PartitionId, Journal>,
     logs: BTreeMap<LogId, UploadedLog>,
@@ -66,13 +70,18 @@ impl Tiers {
         Self { is_used, ..Self::default() }
     }
 
-    /// A broker sends a request.
+    /// A broker sends a request. Those for the cluster's lease belong to no partition, and go on for ever.
     pub fn note_request(&mut self, operation: &Operation, now: SimTime) {
         let name = match operation {
-            Operation::Put { name, .. } | Operation::Get { name, .. } | Operation::List { prefix: name, .. } => name,
+            Operation::Put { name, .. }
+            | Operation::Swap { name, .. }
+            | Operation::Get { name, .. }
+            | Operation::List { prefix: name, .. } => name,
             Operation::Delete(names) => names.first().expect("a request deletes something"),
         };
-        self.last_request = Some((now, name.clone()));
+        if !name.starts_with(names::CLAIMS) {
+            self.last_request = Some((now, name.clone()));
+        }
     }
 
     /// The time of the last request, and a name in it.
@@ -93,11 +102,15 @@ impl Oracle {
             Operation::Put { name, parts } => {
                 let bytes = parts.concat();
                 self.judge_change(name);
+                if names::parse_lease(name).is_some() || self.is_rewrapped_point(name, &bytes) {
+                    return;
+                }
                 let judged = self.maybe_note_point(name, &bytes);
                 self.note(judged.map_err(|failure| points::violation(name, failure)));
                 let is_same = self.tiers.bucket.find(name).is_none_or(|stored| *stored == bytes);
                 self.require(is_same, "ObjectsImmutable", || format!("{name} is replaced by other bytes"));
             }
+            Operation::Swap { name, .. } => self.judge_change(name),
             Operation::Delete(names) => {
                 for name in names {
                     self.judge_object_deletion(name);
@@ -117,6 +130,7 @@ impl Oracle {
 
     fn judge_object_deletion(&mut self, name: &str) {
         self.judge_change(name);
+        self.judge_protection(name);
         let is_referenced = self.tiers.live_logs().any(|log| log.referenced.contains(name));
         self.require(!is_referenced, "ReferencedExists", || format!("{name} is deleted, but a manifest names it"));
         let is_needed = self.tiers.points.needed.contains(name);

@@ -1,7 +1,8 @@
 //! The phases in which tiered storage must come to rest.
 //!
 //! Properties:
-//! * **IdleWithoutRequests**: once everything is uploaded and collected, the requests to the store end.
+//! * **IdleWithoutRequests**: once everything is uploaded and collected, the requests to the store end, apart from
+//!   those for the cluster's lease.
 
 use std::time::Duration;
 

@@ -8,6 +8,7 @@ mod access;
 mod availability;
 mod brokers;
 mod budget;
+mod chores;
 mod connections;
 mod crash_copies;
 mod damage;
@@ -80,6 +81,7 @@ pub struct Simulation {
     spare_outbox: Option<Box<Outbox>>,
     network: Network,
     store: store::Store,
+    chore: chores::Stage,
     clients: Vec<Box<dyn Client>>,
     /// When each client wakes next.
     alarms: Vec<SimTime>,
@@ -154,6 +156,8 @@ enum Event {
     Repeat { broker: usize, incarnation: u64, echo: Echo },
     /// A request reaches the object store.
     Store(Box<store::Transfer>),
+    /// The chore on the bucket goes on. In a second cluster: the first one is to run again.
+    Chore,
     /// Tiered storage may have come to rest.
     DrainCheck,
     /// The availability check runs.
@@ -218,6 +222,7 @@ impl Simulation {
             queue: EventQueue::new(),
             network: Network::new(&options, frame_bytes_max, Stream::new(seed, Concern::Network, 0)),
             store: store::Store::new(seed),
+            chore: chores::Stage::Due,
             clients: clients(seed, &options),
             alarms: Vec::new(),
             actions: Vec::new(),
@@ -289,6 +294,9 @@ impl Simulation {
             self.queue.schedule(scheduled.at, Event::Fault { index });
         }
         self.queue.schedule(self.options.heal_at, Event::Heal);
+        if let Some((_, at, _)) = self.options.tiers.as_ref().and_then(|tiers| tiers.chore) {
+            self.queue.schedule(at, Event::Chore);
+        }
         if self.options.has_witness {
             self.queue.schedule(SimTime(0), Event::Look);
         }
@@ -342,6 +350,7 @@ impl Simulation {
                 }
             }
             Event::Store(transfer) => self.reach_store(&transfer),
+            Event::Chore => self.advance_chore(),
             Event::DrainCheck => self.check_drain(),
             Event::Look => self.look_at_health(),
             Event::Heal => self.heal(),

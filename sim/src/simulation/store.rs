@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use highwater_core::ids::ShardId;
-use highwater_core::remote::store::{Operation, StoreError, StoreId, StoreRequest, StoreResponse, StoreResult};
+use highwater_core::remote::store::{
+    BlockingStore, Operation, StoreError, StoreId, StoreRequest, StoreResponse, StoreResult,
+};
+use highwater_core::time::WallMs;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Event, Inside, Simulation};
@@ -41,11 +44,14 @@ pub(super) struct ActiveFault {
 #[derive(Debug)]
 pub(super) struct Transfer {
     sender: Sender,
-    operation: Operation,
+    pub operation: Operation,
     fault: Option<StoreFault>,
     /// When the sender gets the result; `None` if it gets an error instead.
     returns_at: Option<SimTime>,
 }
+
+/// The store of an offline command, which takes no time. The function performs its requests.
+pub(super) struct CommandStore<F>(pub WallMs, pub F);
 
 #[derive(Clone, Copy, Debug)]
 struct Sender {
@@ -92,7 +98,7 @@ impl Simulation {
     /// A request takes effect.
     pub(super) fn reach_store(&mut self, transfer: &Transfer) {
         let now = self.queue.now();
-        let Transfer { sender, operation, fault, returns_at } = transfer;
+        let Transfer { sender, operation, fault, .. } = transfer;
         self.trace.event(now, "store", sender.id.number);
         self.trace.log(now, "store", || format!("applies {}", describe(operation)));
 
@@ -101,12 +107,16 @@ impl Simulation {
         self.oracle.judge_store_operation(operation);
         let result = self.oracle.tiers.bucket.apply(operation, now, listed_at);
         self.maybe_copy_bucket();
-        if let Some(at) = returns_at {
-            let result = result.map(|response| self.store.maybe_damage(response, *fault));
-            self.return_from_store(*sender, *at, result);
-        }
+        self.respond_from_store(transfer, result);
         if matches!(operation, Operation::Put { .. }) {
             self.maybe_trigger_fault(Trigger::Uploads, sender.broker);
+        }
+    }
+
+    pub(super) fn respond_from_store(&mut self, transfer: &Transfer, result: StoreResult) {
+        if let Some(at) = transfer.returns_at {
+            let result = result.map(|response| self.store.maybe_damage(response, transfer.fault));
+            self.return_from_store(transfer.sender, at, result);
         }
     }
 
@@ -156,6 +166,18 @@ impl Store {
     }
 }
 
+impl<F: FnMut(&Operation) -> StoreResult> BlockingStore for CommandStore<F> {
+    fn execute_all(&mut self, operations: Vec<Operation>) -> Vec<StoreResult> {
+        operations.iter().map(&mut self.1).collect()
+    }
+
+    fn now(&self) -> WallMs {
+        self.0
+    }
+
+    fn sleep(&mut self, _: Duration) {}
+}
+
 /// The error that a driver reports for a fault, if it notices one.
 fn error_of(fault: StoreFault) -> Option<StoreError> {
     let unavailable = |cause: &str| Some(StoreError::Unavailable(cause.to_owned()));
@@ -170,9 +192,10 @@ fn error_of(fault: StoreFault) -> Option<StoreError> {
     }
 }
 
-fn describe(operation: &Operation) -> String {
+pub(super) fn describe(operation: &Operation) -> String {
     match operation {
         Operation::Put { name, .. } => format!("PUT {name}"),
+        Operation::Swap { name, .. } => format!("PUT {name} if it is unchanged"),
         Operation::Get { name, range } => format!("GET {name} {range:?}"),
         Operation::Delete(names) => format!("DELETE {}", names.join(" ")),
         Operation::List { prefix, .. } => format!("LIST {prefix}"),

@@ -44,7 +44,9 @@ pub(super) fn reject_update(error: &ApiError) -> UpdateFeaturesResponse {
 /// The capability level that a broker needs to register. An older broker could not read what the cluster's logs may
 /// hold.
 pub(super) fn needed(image: &Image) -> CapabilityLevel {
-    if image.bucket() != Default::default() || image.topics().any(|topic| topic.config.tier.is_some()) {
+    if image.bucket().ownership.sequence > 0 {
+        CapabilityLevel::BucketLeases
+    } else if image.bucket() != Default::default() || image.topics().any(|topic| topic.config.tier.is_some()) {
         CapabilityLevel::TieredStorage
     } else if image.access().to_records().next().is_some() {
         CapabilityLevel::Security

@@ -51,7 +51,9 @@ pub(super) fn decide(draft: &mut Draft, request: &AlterRemoteStorageRequest) -> 
     };
 
     let bucket = draft.image().bucket();
-    if let Some(generation) = changes.generation.filter(|_| bucket.generation == 0) {
+    if let Some(generation) =
+        changes.generation.filter(|generation| bucket.generation == 0 && *generation > bucket.given_up)
+    {
         draft.push(Record::Bucket(Bucket { generation, ..bucket }));
     }
     for change in changes.logs {
@@ -65,6 +67,10 @@ pub(super) fn decide(draft: &mut Draft, request: &AlterRemoteStorageRequest) -> 
         }
     }
     if let Some(bucket) = changes.points.and_then(|change| changed_bucket(draft, broker, change)) {
+        draft.push(Record::Bucket(bucket));
+    }
+    let ownership = changes.ownership.filter(|_| draft.image().point_coordinator() == Some(broker));
+    if let Some(bucket) = ownership.and_then(|change| change.applied_to(draft.image().bucket())) {
         draft.push(Record::Bucket(bucket));
     }
     response(ErrorCode::None)
@@ -107,7 +113,7 @@ fn changed_log(draft: &Draft, broker: BrokerId, change: LogChange) -> Option<Rem
 fn changed_bucket(draft: &Draft, broker: BrokerId, change: BucketChange) -> Option<Bucket> {
     let image = draft.image();
     let before = image.bucket();
-    let mut after = change.bucket;
+    let mut after = Bucket { ownership: before.ownership, ..change.bucket };
 
     // This record changes no pointer. Unless it is included, an idle cluster would advance the offset forever.
     if after.retained_since != before.retained_since && after.retained_since == Some(image.offset().0) {

@@ -362,7 +362,7 @@ fn a_survivor_can_be_made_the_only_voter() {
     hosts.pass(500);
     let now = hosts.now;
     let (mut disk, mut host) = hosts.hosts.remove(1);
-    let (lost, uncertain) = host.force_single_voter(&mut disk, now).unwrap();
+    let (lost, uncertain) = host.force_single_voter(&mut disk, now, highwater_metadata::Image::to_records).unwrap();
     assert_eq!((lost.len(), uncertain), (2, 0));
     drop(host);
     let mut host = open(&mut disk, 1, now, SILENCE_MS);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::Configs;
 use super::broker_keys::broker_key;
 use super::key::{Key, Value};
+use super::topic_keys::TOPIC_KEYS;
 use crate::config::CleanerConfig;
 
 /// Where a value was set, with DescribeConfigs' code.
@@ -100,6 +101,21 @@ impl<'a> Layers<'a> {
         let settings = self.own_settings(topic, Source::Topic, key);
         let mut set = settings.iter().filter(|setting| setting.source != Source::Default);
         set.find_map(|setting| key.parse(&setting.scaled()).ok())
+    }
+
+    /// What topics inherit from the broker, by topic key: the values that are set, and those that delete records.
+    pub fn inherited_by_topics(&self) -> Configs {
+        static NO_OVERRIDES: Configs = Configs::new();
+
+        let mut inherited = Configs::new();
+        for key in TOPIC_KEYS {
+            let deletes = matches!(key.name, "cleanup.policy" | "retention.bytes" | "retention.ms");
+            let settings = self.topic_settings(&NO_OVERRIDES, key);
+            if let Some(setting) = settings.first().filter(|setting| deletes || setting.source != Source::Default) {
+                inherited.insert(key.name.to_owned(), setting.scaled().trim().to_owned());
+            }
+        }
+        inherited
     }
 
     /// Every value of a group key, highest precedence first.

@@ -35,6 +35,12 @@ pub struct RemoteConfig {
     pub request_timeout: Duration,
     /// `remote.storage.restore.point.interval.ms`, unless restore points are off.
     pub restore_point_interval: Option<Duration>,
+    /// `remote.storage.restore.point.keep.daily`.
+    pub daily_points: usize,
+    /// `remote.storage.restore.point.keep.hourly`.
+    pub hourly_points: usize,
+    /// `remote.storage.secrets.warning.enable`.
+    pub warns_of_secrets: bool,
     /// `remote.storage.restore.replication.factor.max`.
     pub restored_factor_max: usize,
     /// `remote.storage.upload.interval.ms`.
@@ -74,6 +80,9 @@ impl RemoteConfig {
             request_timeout: duration("remote.storage.request.timeout.ms"),
             restore_point_interval: Some(duration("remote.storage.restore.point.interval.ms"))
                 .filter(|interval| !interval.is_zero()),
+            daily_points: read.integer("remote.storage.restore.point.keep.daily"),
+            hourly_points: read.integer("remote.storage.restore.point.keep.hourly"),
+            warns_of_secrets: read.boolean("remote.storage.secrets.warning.enable"),
             restored_factor_max: read.integer("remote.storage.restore.replication.factor.max"),
             upload_interval: duration("remote.storage.upload.interval.ms"),
             copy_bytes_per_s: read.integer("remote.log.manager.copy.max.bytes.per.second"),

@@ -82,6 +82,7 @@ impl Partitions {
             false => changed.into_iter().filter(|id| self.replicas.is_replicated(*id)).collect(),
         };
         self.review_followers(now, &reviewed, image, out);
+        self.tiering.follow_generation(&self.config, image, out);
         self.with_restore_points(now, out, |points, host| points.adopt(host));
         self.advance_tiering(now, out);
         self.respond_to_deletions(now, out);

@@ -38,7 +38,7 @@ impl Partitions {
             now,
             config: &self.config,
             image: self.image.as_ref()?,
-            is_claim_verified: self.tiering.is_claim_verified(),
+            tiering: &mut self.tiering,
             replicas: &self.replicas,
             coordinators: &self.coordinators,
             jobs: &mut self.jobs,

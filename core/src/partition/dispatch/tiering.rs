@@ -19,6 +19,7 @@ impl Partitions {
         }
         self.with_tiering(now, out, |tiering, host| match id.user {
             StoreUser::Claim => tiering.handle_claim_result(host, id, result),
+            StoreUser::Lease => tiering.handle_lease_result(host, id, result),
             StoreUser::Uploads => tiering.handle_upload_result(host, id, result),
             StoreUser::Collector => tiering.handle_collector_result(host, id, result),
             StoreUser::Points | StoreUser::Pieces => unreachable!("restore points have taken their results"),

@@ -15,12 +15,14 @@ use rand_chacha::rand_core::Rng as _;
 use super::Host;
 use super::attempt::{Attempt, StepId};
 use super::expiry::Expiry;
+use super::kept::KeptPoints;
 use super::plan::Layout;
 use crate::config::RemoteConfig;
 use crate::event::{Event, PointEvent};
 use crate::ids::Ticket;
 use crate::metadata::Image;
 use crate::metadata::remote::{Bucket, BucketChange, PointId, RemoteChanges};
+use crate::partition::tiering::Proof;
 use crate::partition::{BrokerRpc, tiering};
 use crate::remote::names;
 use crate::remote::point::{ClusterState, LogCopy, RestorePoint};
@@ -38,6 +40,9 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after a failure. It doubles up to [`BACKOFF_MAX`], and never exceeds the interval.
 const BACKOFF_MIN: Duration = Duration::from_millis(500);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
+
+/// How often the coordinator looks whether the lease has been renewed.
+const PROOF_PAUSE: Duration = Duration::from_millis(100);
 
 /// So many failures in a row are not reported, since any election can cause them.
 const QUIET_FAILURES: u32 = 3;
@@ -74,6 +79,9 @@ pub(super) struct Coordinator {
     latest: Latest,
     expiry: Option<Expiry>,
     abandoned: BTreeSet<u64>,
+    pub(super) kept: KeptPoints,
+    /// The generation that all this belongs to.
+    generation: u64,
 }
 
 /// The committed point that this coordinator knows.
@@ -108,8 +116,7 @@ enum Proposal {
 enum Purpose {
     Load(PointId),
     Save(Box<RestorePoint>),
-    List,
-    Delete,
+    Expire,
 }
 
 /// Its error says why the point is delayed.
@@ -134,6 +141,8 @@ impl Coordinator {
             latest: Latest::default(),
             expiry: None,
             abandoned: BTreeSet::new(),
+            kept: KeptPoints::default(),
+            generation: 0,
         }
     }
 
@@ -143,6 +152,10 @@ impl Coordinator {
 
     pub(super) fn adopt(&mut self, host: &mut Host<'_>) {
         let bucket = host.image.bucket();
+        if std::mem::replace(&mut self.generation, bucket.generation) != bucket.generation {
+            self.forget_generation(host);
+        }
+
         let is_on = host.image.remote_config().restore_point_interval.is_some();
         let is_chosen = tiering::acts_for_cluster(host.config, host.image);
         self.is_active = is_chosen && (is_on || bucket.retained_since.is_some());
@@ -194,10 +207,18 @@ impl Coordinator {
         let progress = match purpose {
             Purpose::Load(id) => self.handle_loaded(host, id, result),
             Purpose::Save(point) => self.handle_saved(host, point, result),
-            Purpose::List => self.continue_expiry(host, result.map(|response| Some(response.names))),
-            Purpose::Delete => self.continue_expiry(host, result.map(|_| None)),
+            Purpose::Expire => self.continue_expiry(host, result),
         };
         self.conclude(host, progress);
+    }
+
+    fn forget_generation(&mut self, host: &Host<'_>) {
+        self.end_attempt(host);
+        self.store.cancel_all();
+        self.latest = Latest::default();
+        self.expiry = None;
+        self.abandoned.clear();
+        self.kept = KeptPoints::default();
     }
 
     fn conclude(&mut self, host: &mut Host<'_>, progress: Progress) {
@@ -215,13 +236,15 @@ impl Coordinator {
         let now = host.now.mono;
         let bucket = host.image.bucket();
         self.token = bucket.token;
-        if let Some(expiry) = self.expiry.as_mut().filter(|expiry| expiry.due <= now) {
-            let operation = expiry.begin();
-            self.request(now, Purpose::List, operation);
+        if !self.may_use_bucket(host)? {
             return Ok(());
         }
-        if !host.is_claim_verified {
-            return Err(format!("broker {} has not found the cluster's claim in the bucket", host.config.broker));
+
+        // With a short delete delay, an expiry may always be due.
+        if let Some(expiry) = self.expiry.as_mut().filter(|expiry| expiry.due <= now.min(self.due)) {
+            let operation = expiry.begin(&mut self.kept);
+            self.request(now, Purpose::Expire, operation);
+            return Ok(());
         }
 
         let Some(interval) = host.image.remote_config().restore_point_interval else { return self.turn_off(host) };
@@ -238,6 +261,25 @@ impl Coordinator {
         self.began = now;
         self.due = now + interval;
         self.begin_attempt(host)
+    }
+
+    /// Whether the cluster has proved that it owns its generation. If not, the next task is postponed.
+    fn may_use_bucket(&mut self, host: &Host<'_>) -> Result<bool, String> {
+        let outcome = match host.tiering.proof(host.image) {
+            _ if !host.tiering.is_claim_verified() => {
+                Err(format!("broker {} has not found the cluster's claim in the bucket", host.config.broker))
+            }
+            Proof::Given => return Ok(true),
+            Proof::Pending => Ok(false),
+            Proof::Failed(reason) => Err(format!("cannot write to the bucket: {reason}")),
+        };
+
+        let retry_at = host.now.mono + PROOF_PAUSE;
+        self.due = self.due.max(retry_at);
+        if let Some(expiry) = &mut self.expiry {
+            expiry.due = expiry.due.max(retry_at);
+        }
+        outcome
     }
 
     fn handle_loaded(&mut self, host: &Host<'_>, id: PointId, result: StoreResult) -> Progress {
@@ -307,8 +349,7 @@ impl Coordinator {
     }
 
     fn save(&mut self, host: &Host<'_>) -> Progress {
-        let mut seed = Seed::default();
-        self.random.fill_bytes(&mut seed.0);
+        let seed = self.draw_seed();
         let point = &self.attempt.as_ref().expect("its upload has just ended").point;
         let bytes = point.to_object(&host.image.broker_config().encryption.master_keys, &seed);
         if bytes.len() as u64 > WHOLE_OBJECT_BYTES_MAX {
@@ -324,7 +365,9 @@ impl Coordinator {
 
     fn handle_saved(&mut self, host: &mut Host<'_>, point: Box<RestorePoint>, result: StoreResult) -> Progress {
         result.map_err(|error| format!("cannot write to the bucket: {error}"))?;
-        let bucket = Bucket { point: point.number, point_taken_ms: point.taken_ms, ..host.image.bucket() };
+        let mut bucket = Bucket { point: point.number, point_taken_ms: point.taken_ms, ..host.image.bucket() };
+        bucket.had_clear_secrets |=
+            self.latest.point.iter().chain([&*point]).any(|point| point.has_clear_secrets(host.image));
         self.propose(host, Proposal::Commit(point), bucket)
     }
 
@@ -374,38 +417,51 @@ impl Coordinator {
 /// Expiry.
 impl Coordinator {
     fn maybe_schedule_expiry(&mut self, host: &Host<'_>) {
-        let has_superseded = self.latest.point.is_some() && !self.latest.has_expiry;
-        if self.expiry.is_some() || !has_superseded && self.abandoned.is_empty() {
+        if self.expiry.is_some() {
             return;
         }
-        let due = host.now.mono + host.image.remote_config().delete_delay;
+        // This pass deletes nothing, so it need not wait.
+        if host.is_rotating_keys() && !self.kept.is_rewrapped {
+            self.expiry = Some(Expiry::new(host.now.mono, self.generation, None, BTreeSet::new()));
+            return;
+        }
+
+        // Kept points expire also while the cluster is idle.
+        let has_superseded = self.latest.point.is_some() && (!self.latest.has_expiry || self.kept.oldest().is_some());
+        if !has_superseded && self.abandoned.is_empty() {
+            return;
+        }
+        let delay = host.image.remote_config().delete_delay;
+        let due = host.now.mono + if self.latest.has_expiry { delay.max(BACKOFF_MIN) } else { delay };
         let abandoned = std::mem::take(&mut self.abandoned);
-        self.expiry = Some(Expiry::new(due, host.image.bucket().generation, self.latest.point.as_ref(), abandoned));
+        self.expiry = Some(Expiry::new(due, self.generation, self.latest.point.as_ref(), abandoned));
         self.latest.has_expiry = true;
     }
 
-    /// Takes the names that a listing has found, or nothing after a deletion.
-    fn continue_expiry(&mut self, host: &mut Host<'_>, result: Result<Option<Vec<String>>, StoreError>) -> Progress {
+    fn continue_expiry(&mut self, host: &mut Host<'_>, result: StoreResult) -> Progress {
         let now = host.now.mono;
+        let seed = self.draw_seed();
         let expiry = self.expiry.as_mut().expect("an expiry outlasts its requests");
-        let next = match result {
-            Ok(Some(names)) => expiry.handle_listed(names),
-            Ok(None) => expiry.next_listing(),
-            Err(error) => {
+        let result = result.map_err(|error| error.to_string());
+        match result.and_then(|response| expiry.handle_response(host, &mut self.kept, response, &seed)) {
+            Ok(Some(operation)) => self.request(now, Purpose::Expire, operation),
+            Ok(None) => return self.finish_expiry(host),
+            Err(reason) => {
                 expiry.due = now + backoff_max(host.image);
-                host.out.events.push(Event::RestorePoint(PointEvent::NotDeleted(error.to_string())));
-                return Ok(());
+                host.out.events.push(Event::RestorePoint(PointEvent::NotDeleted(reason)));
             }
-        };
-        if let Some(operation) = next {
-            let purpose = if matches!(operation, Operation::Delete(_)) { Purpose::Delete } else { Purpose::List };
-            self.request(now, purpose, operation);
-            return Ok(());
+        }
+        Ok(())
+    }
+
+    fn finish_expiry(&mut self, host: &mut Host<'_>) -> Progress {
+        if host.is_rotating_keys() && !std::mem::replace(&mut self.kept.is_rewrapped, true) {
+            host.out.events.push(Event::RestorePoint(PointEvent::Rewrapped));
         }
 
-        let since = expiry.retained_since(host.image.bucket());
+        let mut expiry = self.expiry.take().expect("an expiry outlasts its requests");
+        let since = expiry.retained_since(host.image.bucket(), &self.kept);
         self.latest.lost.append(&mut expiry.unseen);
-        self.expiry = None;
         self.retain_since(host, since)
     }
 
@@ -439,6 +495,12 @@ impl Coordinator {
 
 /// Requests.
 impl Coordinator {
+    fn draw_seed(&mut self) -> Seed {
+        let mut seed = Seed::default();
+        self.random.fill_bytes(&mut seed.0);
+        seed
+    }
+
     fn request(&mut self, now: Instant, purpose: Purpose, operation: Operation) {
         self.store.submit(now, purpose, operation);
         self.task = Task::Store;

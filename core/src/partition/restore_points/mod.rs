@@ -1,16 +1,19 @@
 //! Restore points: consistent cuts of the cluster, stored in its bucket.
 //!
 //! One shard of the cluster is the `coordinator`. It leads an `attempt` through its steps, commits the point, and lets
-//! old ones expire (`expiry`). Every data shard is a `participant`, which pins the `tail` of each log that it leads,
+//! old ones expire (`expiry`) unless they are `kept`.
+//! Every data shard is a `participant`, which pins the `tail` of each log that it leads,
 //! and stores it (`upload`). `docs/contributing/restore-points.md` has the invariants.
 
 mod attempt;
 mod coordinator;
 mod expiry;
+mod kept;
 mod participant;
 mod plan;
 mod tail;
 mod upload;
+mod warnings;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +21,7 @@ use std::time::Duration;
 use highwater_wire::AnyResponse;
 use highwater_wire::describe_log_dirs::RemoteStatus;
 use rand_chacha::ChaCha12Rng;
+use rand_chacha::rand_core::SeedableRng as _;
 
 pub use self::attempt::StepId;
 use self::coordinator::Coordinator;
@@ -26,6 +30,7 @@ use self::participant::Participant;
 pub use self::upload::{PieceJob, PieceRead};
 use super::coordinators::HostedCoordinators;
 use super::replicas::Replicas;
+use super::tiering::Tiering;
 use super::{BrokerRpc, JobIds, PartitionsConfig};
 use crate::event::PointEvent;
 use crate::ids::{JobId, PartitionId};
@@ -53,7 +58,7 @@ pub(super) struct Host<'a> {
     pub(super) now: Now,
     pub(super) config: &'a PartitionsConfig,
     pub(super) image: &'a Arc<Image>,
-    pub(super) is_claim_verified: bool,
+    pub(super) tiering: &'a mut Tiering,
     pub(super) replicas: &'a Replicas,
     pub(super) coordinators: &'a HostedCoordinators,
     pub(super) jobs: &'a mut JobIds,
@@ -80,8 +85,9 @@ impl RestorePoints {
             return;
         }
         let roles = self.roles.get_or_insert_with(|| {
-            let coordinator = Coordinator::new(self.random.clone(), config);
-            Box::new(Roles { coordinator, participant: Participant::new(config) })
+            let coordinator = Coordinator::new(ChaCha12Rng::from_rng(&mut self.random), config);
+            let participant = Participant::new(ChaCha12Rng::from_rng(&mut self.random), config);
+            Box::new(Roles { coordinator, participant })
         });
         roles.coordinator.adopt(host);
     }
@@ -159,18 +165,27 @@ impl RestorePoints {
         self.status().map(|status| status.age(now))
     }
 
-    /// Adds that age if there is a point, and the reason for a delay.
+    /// Adds that age if there is a point, the reason for a delay, and the warnings.
     pub(super) fn add_status(&self, now: Instant, image: &Image, remote: &mut RemoteStatus) {
         let Some(status) = self.status() else { return };
         if image.bucket().point != 0 {
             remote.restore_point_age_ms = i64::try_from(status.age(now).as_millis()).unwrap_or(i64::MAX);
         }
         remote.problems.extend(status.problem.clone().map(|reason| PointEvent::Delayed(reason).to_string()));
+        remote.warnings.extend(warnings::of(image));
+        remote.warnings.extend(self.roles.iter().flat_map(|roles| roles.coordinator.kept.warnings()));
     }
 
     /// The state of the cluster's restore points, if they are on and this shard coordinates them.
     fn status(&self) -> Option<&PointStatus> {
         self.roles.as_ref()?.coordinator.status()
+    }
+}
+
+impl Host<'_> {
+    /// Whether the node has an earlier master key besides its first.
+    fn is_rotating_keys(&self) -> bool {
+        self.image.broker_config().encryption.master_keys.iter().nth(1).is_some()
     }
 }
 

@@ -7,6 +7,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use rand_chacha::ChaCha12Rng;
+
 use super::tail::{Start, Tail, check_backlog};
 use super::upload::Uploader;
 use super::{Host, Obstacle, name_of};
@@ -57,8 +59,8 @@ enum Hold {
 }
 
 impl Participant {
-    pub(super) fn new(config: &RemoteConfig) -> Self {
-        Self { session: None, ended: VecDeque::new(), uploader: Uploader::new(config) }
+    pub(super) fn new(random: ChaCha12Rng, config: &RemoteConfig) -> Self {
+        Self { session: None, ended: VecDeque::new(), uploader: Uploader::new(random, config) }
     }
 
     pub(super) fn holds_commits(&self) -> bool {
@@ -141,7 +143,7 @@ impl Session {
         if host.image.offset() < metadata_offset {
             return Err(Obstacle::Waiting("its metadata is behind".into()));
         }
-        if !host.is_claim_verified && !self.targets.is_empty() {
+        if !host.tiering.is_claim_verified() && !self.targets.is_empty() {
             return Err(Obstacle::Waiting("it has not found the cluster's claim in the bucket".into()));
         }
 

@@ -11,8 +11,8 @@ use crate::log::{Export, Log};
 use crate::metadata::remote::RemoteLog;
 use crate::partition::replica::Replica;
 use crate::remote::manifest::Entry;
-use crate::remote::point::LogCopy;
 use crate::remote::point::step::Target;
+use crate::remote::point::{LogCopy, piece};
 
 /// So many small pieces at the end of a tail are uploaded again as one.
 const SMALL_PIECES_MAX: usize = 16;
@@ -35,6 +35,7 @@ pub(super) struct Tail {
     pub(super) copy: LogCopy,
     /// The records for those.
     pub(super) source: Option<Export>,
+    pub(super) needs_key: bool,
 }
 
 impl Start {
@@ -62,7 +63,9 @@ impl Tail {
         }
 
         let small_bytes = host.image.remote_config().extent_bytes / 2;
-        let previous = target.previous.as_ref().filter(|previous| is_continued(previous, log, start, end));
+        let needs_key = host.image.topic_by_id(id.topic).is_none_or(|topic| piece::needs_key(host.image, topic));
+        let previous = target.previous.as_ref().filter(|previous| previous.piece_key.is_empty() != needs_key);
+        let previous = previous.filter(|previous| is_continued(previous, log, start, end));
         let (pieces, from) =
             previous.map_or((Vec::new(), start), |previous| reuse(previous, log, start, end, small_bytes));
         let source = (from < end).then(|| log.export(&host.replicas.disk, from..end, u64::MAX)).transpose();
@@ -70,7 +73,9 @@ impl Tail {
 
         let last_epoch = log.epoch_at(end.advanced(-1)).filter(|_| start < end).map(|epoch| epoch.0);
         let Target { topic_id, index, .. } = *target;
-        Ok(Self { copy: LogCopy { topic_id, index, start: start.0, end: end.0, last_epoch, pointer, pieces }, source })
+        let piece_key = previous.map(|previous| previous.piece_key.clone()).unwrap_or_default();
+        let copy = LogCopy { topic_id, index, start: start.0, end: end.0, last_epoch, pointer, pieces, piece_key };
+        Ok(Self { copy, source, needs_key })
     }
 }
 

@@ -2,6 +2,11 @@
 
 use std::io;
 
+use bytes::Bytes;
+use highwater_security::encryption::Seed;
+use rand_chacha::ChaCha12Rng;
+use rand_chacha::rand_core::Rng as _;
+
 use super::tail::Tail;
 use super::{Host, Obstacle, name_of};
 use crate::config::RemoteConfig;
@@ -10,8 +15,9 @@ use crate::log::Export;
 use crate::metadata::remote::ObjectId;
 use crate::outbox::Job;
 use crate::remote::extent::Extent;
+use crate::remote::manifest::Entry;
 use crate::remote::names;
-use crate::remote::point::LogCopy;
+use crate::remote::point::{LogCopy, piece};
 use crate::remote::store::{Operation, StoreClient, StoreId, StoreResult, StoreUser};
 
 /// No further piece is read while so many are being stored.
@@ -26,6 +32,7 @@ pub(super) struct Uploader {
     /// The bytes in its requests, including those of cancelled uploads.
     buffered_bytes: u64,
     upload: Option<Upload>,
+    random: ChaCha12Rng,
 }
 
 /// The purpose of a request.
@@ -52,18 +59,25 @@ pub struct PieceJob {
     source: Export,
     bytes_max: u64,
     now_ms: i64,
+    object: ObjectId,
+    key: Bytes,
 }
 
 /// The result of a [`PieceJob`].
 #[derive(Debug)]
 pub struct PieceRead {
     rest: Export,
-    piece: io::Result<Option<Extent>>,
+    piece: io::Result<Option<(Entry, Vec<Bytes>)>>,
 }
 
 impl Uploader {
-    pub(super) fn new(config: &RemoteConfig) -> Self {
-        Self { store: StoreClient::new(StoreUser::Pieces, config.request_timeout), buffered_bytes: 0, upload: None }
+    pub(super) fn new(random: ChaCha12Rng, config: &RemoteConfig) -> Self {
+        Self {
+            store: StoreClient::new(StoreUser::Pieces, config.request_timeout),
+            buffered_bytes: 0,
+            upload: None,
+            random,
+        }
     }
 
     /// Begins to store `tails` for a point, unless that has begun. Returns the logs once all pieces are stored.
@@ -105,10 +119,8 @@ impl Uploader {
         match read.piece {
             Err(error) => upload.failure = Some(format!("cannot read {}: {error}", name_of(host.image, id))),
             Ok(None) => {}
-            Ok(Some(piece)) => {
-                let generation = host.image.bucket().generation;
-                let (entry, parts) =
-                    piece.into_object(ObjectId { generation, version: upload.number, ..ObjectId::default() });
+            Ok(Some(_)) if !host.tiering.is_claim_verified() => upload.failure = Some("it has lost its claim".into()),
+            Ok(Some((entry, parts))) => {
                 tail.copy.pieces.push(entry);
                 tail.source = (entry.span.end < tail.copy.end).then_some(read.rest);
 
@@ -145,12 +157,20 @@ impl Uploader {
         let bytes_max = host.image.remote_config().extent_bytes;
         if self.store.in_progress() < REQUESTS_MAX
             && self.buffered_bytes < BUFFERED_EXTENTS_MAX * bytes_max
-            && let Some(source) = upload.unread.last_mut().and_then(|tail| tail.source.take())
+            && let Some(tail) = upload.unread.last_mut()
+            && let Some(source) = tail.source.take()
         {
-            let job = *upload.job.insert(host.jobs.issue());
-            host.out
-                .jobs
-                .push((job, Job::ReadPiece(Box::new(PieceJob { source, bytes_max, now_ms: host.now.wall.0 }))));
+            if tail.needs_key && tail.copy.piece_key.is_empty() {
+                let mut key = Seed::default();
+                self.random.fill_bytes(&mut key.0);
+                tail.copy.piece_key = Bytes::copy_from_slice(&key.0);
+            }
+
+            let generation = host.image.bucket().generation;
+            let object =
+                ObjectId { generation, version: upload.number, leader_epoch: 0, nonce: self.random.next_u64() };
+            let job = PieceJob { source, bytes_max, now_ms: host.now.wall.0, object, key: tail.copy.piece_key.clone() };
+            host.out.jobs.push((*upload.job.insert(host.jobs.issue()), Job::ReadPiece(Box::new(job))));
         }
     }
 }
@@ -158,7 +178,10 @@ impl Uploader {
 impl PieceJob {
     /// Does the work.
     pub fn run(mut self) -> PieceRead {
-        let piece = Extent::read(&mut self.source, self.bytes_max, self.now_ms);
+        let piece = Extent::read(&mut self.source, self.bytes_max, self.now_ms).map(|extent| {
+            let (entry, parts) = extent?.into_object(self.object);
+            Some((entry, piece::encrypt(&self.key, &entry, parts)))
+        });
         PieceRead { rest: self.source, piece }
     }
 }

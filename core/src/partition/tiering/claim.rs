@@ -41,6 +41,13 @@ impl Claim {
         Self { store, chosen: None, is_stored: false, is_verified: false, backoff: Backoff::default() }
     }
 
+    pub fn reset(&mut self) {
+        self.store.cancel_all();
+        self.chosen = None;
+        self.is_stored = false;
+        self.is_verified = false;
+    }
+
     pub fn is_verified(&self) -> bool {
         self.is_verified
     }
@@ -59,7 +66,9 @@ impl Claim {
             0 => Step::Survey,
             generation => Step::Verify(generation),
         };
-        self.store.submit(host.now.mono, step, Operation::List { prefix: names::CLAIMS.to_owned(), after: None });
+        // A bucket with many generations has more names than one listing.
+        let after = host.image.bucket().generation.checked_sub(1).map(names::lease);
+        self.store.submit(host.now.mono, step, Operation::List { prefix: names::CLAIMS.to_owned(), after });
     }
 
     /// Takes the result of a request, and fails with what the operator must know.
@@ -92,25 +101,29 @@ impl Claim {
             ));
         }
 
-        let newest = claims.iter().map(|(generation, _)| *generation).max().unwrap_or(0);
+        let newest = claims.iter().map(|(generation, _)| *generation).fold(host.image.bucket().given_up, u64::max);
         let generation = *self.chosen.get_or_insert(names::next_generation(newest, host.now.wall, random.next_u64()));
-        let parts = vec![host.image.cluster_id().to_owned().into()];
-        self.store.submit(
-            host.now.mono,
-            Step::Store,
-            Operation::Put { name: names::claim(generation, founder), parts },
-        );
+        self.store.submit(host.now.mono, Step::Store, put(host.image, generation));
         Ok(())
     }
 
     fn verify(&mut self, claims: &[(u64, u64)], generation: u64) -> Result<(), String> {
         self.is_verified = claims.iter().any(|(claimed, _)| *claimed == generation);
-        self.is_verified.then_some(()).ok_or_else(|| {
-            format!(
-                "it lacks this cluster's claim {}{generation:016x}-*; {REMOTE_URL} must name the same store on every \
-                 broker, and a folder must be shared",
-                names::CLAIMS
-            )
-        })
+        self.is_verified.then_some(()).ok_or_else(|| missing(generation))
     }
+}
+
+/// The request that stores the cluster's claim of a generation.
+pub(super) fn put(image: &Image, generation: u64) -> Operation {
+    let name = names::claim(generation, image.founder().map_or(0, |founder| founder.0));
+    Operation::Put { name, parts: vec![image.cluster_id().to_owned().into()] }
+}
+
+/// The error for a store without that claim.
+pub(super) fn missing(generation: u64) -> String {
+    format!(
+        "it lacks this cluster's claim {}{generation:016x}-*; {REMOTE_URL} must name the same store on every broker, and \
+         a folder must be shared",
+        names::CLAIMS
+    )
 }

@@ -4,20 +4,22 @@
 //! logs that are retired.
 //!
 //! Invariants:
-//! * Only objects of this cluster's generation are deleted.
+//! * Only objects of this cluster's generation are deleted, and only with a [`Permit`].
 //! * An object stays for `remote.storage.delete.delay.ms`, and for as long as a restore point may name it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::permit::Permit;
 use super::sweep::Sweep;
 use super::{Backoff, Host};
-use crate::ids::{Offset, PartitionId};
+use crate::ids::{LeaderEpoch, Offset, PartitionId};
 use crate::metadata::Image;
 use crate::metadata::remote::{LogId, ObjectId};
 use crate::remote::cache::Miss;
 use crate::remote::names;
+use crate::remote::point::RestorePoint;
 use crate::remote::store::{NAMES_MAX, Operation, StoreClient, StoreError, StoreId, StoreResult, StoreUser};
 use crate::time::Instant;
 
@@ -32,6 +34,9 @@ pub(super) struct Collector {
     sweep_line: VecDeque<PartitionId>,
     sweep_times: BTreeMap<PartitionId, Instant>,
     sweep: Option<Sweep>,
+    /// The sweeps by the pointers of the oldest kept restore point.
+    point_sweeps: Vec<Sweep>,
+    permit: Permit,
     /// The logs that were retired up to this metadata offset may be purged from this time on.
     purgeable: Option<(Offset, Instant)>,
     /// The retired logs that have no objects left.
@@ -44,6 +49,7 @@ pub(super) enum Step {
     /// Delete objects, of which so many are the first of the garbage.
     Delete(usize),
     ListSwept,
+    ListBeforePoint(Box<Sweep>),
     ListRetired(LogId),
 }
 
@@ -63,10 +69,28 @@ impl Collector {
             sweep_line: VecDeque::new(),
             sweep_times: BTreeMap::new(),
             sweep: None,
+            point_sweeps: Vec::new(),
+            permit: Permit::default(),
             purgeable: None,
             purged: BTreeSet::new(),
             backoff: Backoff::default(),
         }
+    }
+
+    /// Forgets the garbage of a generation that the cluster has given up.
+    pub fn reset(&mut self) {
+        self.store.cancel_all();
+        self.garbage.clear();
+        self.sweep = None;
+        self.point_sweeps.clear();
+        self.permit = Permit::default();
+    }
+
+    /// Deletes what was garbage already at the oldest kept point. The leaders' own garbage would wait for days, and
+    /// begin to wait anew after each election.
+    pub fn sweep_before(&mut self, point: &RestorePoint) {
+        let sweep = |pointer| Sweep::new(Arc::new(pointer), LeaderEpoch(0), Offset(point.metadata_offset));
+        self.point_sweeps = point.pointers().map(sweep).collect();
     }
 
     /// Queues objects to which no pointer leads from the metadata offset `unreferenced_since` on.
@@ -96,10 +120,12 @@ impl Collector {
     }
 
     pub fn advance(&mut self, host: &mut Host<'_>) {
+        self.permit.follow(host.now.mono, host.image);
         if self.store.in_progress() > 0 || !self.backoff.is_over(host.now.mono) {
             return;
         }
-        let next = self.next_deletion(host).or_else(|| self.next_purge(host)).or_else(|| self.next_sweep(host));
+        let next = self.next_deletion().or_else(|| self.next_purge(host));
+        let next = next.or_else(|| self.next_sweep(host)).or_else(|| self.next_point_sweep(host));
         if let Some((step, operation)) = next {
             self.store.submit(host.now.mono, step, operation);
         }
@@ -131,22 +157,22 @@ impl Collector {
                 self.backoff = Backoff::default();
             }
             Step::ListSwept => self.handle_swept(host, names),
+            Step::ListBeforePoint(sweep) => self.handle_swept_before_point(host, *sweep, names),
             Step::ListRetired(log) if names.is_empty() => drop(self.purged.insert(log)),
             Step::ListRetired(_) => self.store.submit(host.now.mono, Step::Delete(0), Operation::Delete(names)),
         }
     }
 
-    fn next_deletion(&self, host: &Host<'_>) -> Option<(Step, Operation)> {
-        let is_due = |garbage: &&Garbage| {
-            garbage.due <= host.now.mono && host.image.bucket().has_released(garbage.unreferenced_since)
-        };
+    fn next_deletion(&self) -> Option<(Step, Operation)> {
+        let is_due = |garbage: &&Garbage| self.permit.allows(garbage.due, garbage.unreferenced_since);
         let due = self.garbage.iter().take_while(is_due).take(NAMES_MAX);
         let names: Vec<_> = due.map(|garbage| names::object(garbage.log, garbage.object)).collect();
         (!names.is_empty()).then_some((Step::Delete(names.len()), Operation::Delete(names)))
     }
 
     fn next_purge(&mut self, host: &Host<'_>) -> Option<(Step, Operation)> {
-        if !host.acts_for_cluster() || self.purgeable.is_some_and(|(_, at)| host.now.mono < at) {
+        let due = self.purgeable.map_or(Instant::default(), |(_, at)| at);
+        if !host.acts_for_cluster() || !self.permit.allows(due, Offset(0)) {
             return None;
         }
         let bucket = host.image.bucket();
@@ -154,7 +180,8 @@ impl Collector {
         retired.peek()?;
 
         let waited = self.purgeable.map(|(offset, _)| offset);
-        let Some((log, _)) = retired.find(|(_, since)| Some(*since) <= waited && bucket.has_released(*since)) else {
+        let Some((log, _)) = retired.find(|(_, since)| Some(*since) <= waited && self.permit.allows(due, *since))
+        else {
             if waited < host.image.retired_logs().map(|(_, since)| since).max() {
                 self.purgeable = Some((host.image.offset(), host.now.mono + host.config.remote.delete_delay));
             }
@@ -182,10 +209,7 @@ impl Collector {
         let sweep = self.sweep.as_mut().filter(|_| self.garbage.len() + NAMES_MAX <= GARBAGE_MAX)?;
         let log = sweep.pointer.id;
         match sweep.mark(host.now.mono, &mut host.replicas.cache) {
-            Ok(()) => {
-                let prefix = names::log_prefix(host.image.bucket().generation, log);
-                Some((Step::ListSwept, Operation::List { prefix, after: sweep.listed.clone() }))
-            }
+            Ok(()) => Some((Step::ListSwept, sweep.next_listing(host.image.bucket().generation))),
             Err(Miss::Pending) => None,
             Err(Miss::Failed) => {
                 self.sweep = None;
@@ -195,16 +219,33 @@ impl Collector {
         }
     }
 
-    fn handle_swept(&mut self, host: &Host<'_>, mut listed: Vec<String>) {
+    fn handle_swept(&mut self, host: &Host<'_>, listed: Vec<String>) {
         let mut sweep = self.sweep.take().expect("a sweep lasts until its listing has ended");
-        let log = sweep.pointer.id;
-        let objects = listed.iter().filter_map(|name| names::parse_object(host.image.bucket().generation, log, name));
-        let garbage: Vec<_> = objects.filter(|object| sweep.is_garbage(object)).collect();
-        self.add(host, log, &garbage, sweep.image_offset);
+        let garbage = sweep.find_garbage(host.image.bucket().generation, listed);
+        self.add(host, sweep.pointer.id, &garbage, sweep.image_offset);
+        self.sweep = Some(sweep).filter(Sweep::has_more);
+    }
 
-        if listed.len() >= NAMES_MAX {
-            sweep.listed = listed.pop();
-            self.sweep = Some(sweep);
+    fn next_point_sweep(&mut self, host: &mut Host<'_>) -> Option<(Step, Operation)> {
+        let mut sweep = self.point_sweeps.pop_if(|sweep| self.permit.allows(Instant::default(), sweep.image_offset))?;
+        match sweep.mark(host.now.mono, &mut host.replicas.cache) {
+            Ok(()) => {
+                let listing = sweep.next_listing(host.image.bucket().generation);
+                return Some((Step::ListBeforePoint(Box::new(sweep)), listing));
+            }
+            Err(Miss::Pending) => self.point_sweeps.push(sweep),
+            // The sweep for the next point finds the same garbage.
+            Err(Miss::Failed) => {}
         }
+        None
+    }
+
+    fn handle_swept_before_point(&mut self, host: &Host<'_>, mut sweep: Sweep, listed: Vec<String>) {
+        let garbage = sweep.find_garbage(host.image.bucket().generation, listed);
+        if !garbage.is_empty() {
+            let names = garbage.into_iter().map(|object| names::object(sweep.pointer.id, object)).collect();
+            self.store.submit(host.now.mono, Step::Delete(0), Operation::Delete(names));
+        }
+        self.point_sweeps.extend(Some(sweep).filter(Sweep::has_more));
     }
 }

@@ -3,11 +3,12 @@
 //! | part | responsibility |
 //! |---|---|
 //! | `claim` | the cluster's generation, and the check that this broker has the same bucket |
+//! | `owner`, `neighbours` | the lease that proves the generation to be this cluster's, and the other clusters' leases |
 //! | `uploads`, `upload`, `policy` | when and how a leader changes its pointer |
 //! | `eviction` | when a replica deletes segments that are uploaded |
 //! | `replica` | a replica's view of both tiers |
 //! | `restarts` | a new leader that is behind the bucket |
-//! | `collector`, `sweep` | deleting objects that nothing refers to |
+//! | `collector`, `sweep`, `permit` | deleting objects that nothing refers to |
 //! | `problems` | what the operator is told |
 //!
 //! The invariants are in `docs/contributing/tiered-storage.md`. Sources: KIP-405, KIP-1023.
@@ -15,6 +16,9 @@
 mod claim;
 mod collector;
 mod eviction;
+mod neighbours;
+mod owner;
+mod permit;
 mod policy;
 mod problems;
 mod replica;
@@ -30,6 +34,8 @@ use claim::Claim;
 use collector::Collector;
 use highwater_wire::AlterRemoteStorageRequest;
 use highwater_wire::describe_log_dirs::RemoteStatus;
+use owner::Owner;
+pub(super) use owner::Proof;
 use policy::Pressure;
 use problems::Problems;
 use rand_chacha::ChaCha12Rng;
@@ -42,14 +48,16 @@ use super::durability::Truncations;
 use super::replicas::Replicas;
 use super::{JobIds, PartitionsConfig};
 use crate::controller::ControllerRequest;
-use crate::event::TieringTask;
+use crate::event::{Event, TieringEvent, TieringTask};
 use crate::ids::{Offset, PartitionId, ShardId, Ticket};
 use crate::measure::TierMeasures;
 use crate::message::ShardMessage;
 use crate::metadata::Image;
+use crate::metadata::features::has_bucket_leases;
 use crate::metadata::remote::RemoteChanges;
 use crate::outbox::{Job, Outbox};
 use crate::remote::cache::{BlockJob, Cache, CheckedBlock};
+use crate::remote::point::RestorePoint;
 use crate::remote::store::{StoreId, StoreResult};
 use crate::replicated::Asker;
 use crate::time::{Instant, Now, Reason};
@@ -68,7 +76,10 @@ pub(super) struct Tiering {
     /// The tiered partitions with a replica on this shard.
     partitions: BTreeSet<PartitionId>,
     pub restarts: Restarts,
+    /// The generation in the last image.
+    generation: u64,
     claim: Claim,
+    owner: Owner,
     uploads: Uploads,
     collector: Collector,
     problems: Problems,
@@ -125,7 +136,9 @@ impl Tiering {
         Self {
             partitions: BTreeSet::new(),
             restarts: Restarts::default(),
+            generation: 0,
             claim: Claim::new(timeout),
+            owner: Owner::new(timeout),
             uploads: Uploads::new(timeout),
             collector: Collector::new(timeout),
             problems: Problems::default(),
@@ -147,10 +160,41 @@ impl Tiering {
         self.claim.is_verified()
     }
 
+    /// Whether the shard that acts for the cluster has proved that the cluster owns its generation.
+    pub fn proof(&self, image: &Image) -> &Proof {
+        if has_bucket_leases(image) { &self.owner.proof } else { &Proof::Given }
+    }
+
+    /// The numbers of the restore points from which running clusters were restored.
+    pub fn leased_points(&self) -> impl Iterator<Item = u64> {
+        let points = self.owner.neighbours.readers(self.generation).filter_map(|(_, lease)| lease.point);
+        points.filter(|point| point.generation == self.generation).map(|point| point.number)
+    }
+
+    /// Handles that a kept restore point has become the oldest.
+    pub fn handle_oldest_point(&mut self, point: &RestorePoint) {
+        self.collector.sweep_before(point);
+    }
+
+    /// Starts over if the cluster has given up its generation. It must see each image before anything is written.
+    pub fn follow_generation(&mut self, config: &PartitionsConfig, image: &Image, out: &mut Outbox) {
+        let before = std::mem::replace(&mut self.generation, image.bucket().generation);
+        if before == self.generation || before == 0 {
+            return;
+        }
+        self.claim.reset();
+        self.owner.reset();
+        self.collector.reset();
+        if config.shard == ShardId(1) {
+            out.events.push(Event::Tiering(TieringEvent::IsStale(before)));
+        }
+    }
+
     pub fn poll_timeout(&self, cache: &Cache) -> Option<(Instant, Reason)> {
         let tick_at = self.tick_at?;
         let others = [
             self.claim.store.poll_timeout(),
+            self.owner.store.poll_timeout(),
             self.uploads.store.poll_timeout(),
             self.collector.store.poll_timeout(),
             cache.poll_timeout(),
@@ -200,7 +244,9 @@ impl Tiering {
             self.collector.advance(host);
         }
 
+        self.owner.advance(host);
         self.maybe_propose(host);
+        self.owner.store.send_due(host.now.mono, &mut host.out.store);
         self.claim.store.send_due(host.now.mono, &mut host.out.store);
         self.uploads.store.send_due(host.now.mono, &mut host.out.store);
         self.collector.store.send_due(host.now.mono, &mut host.out.store);
@@ -213,6 +259,15 @@ impl Tiering {
             Ok(()) => {}
             Err(reason) => self.problems.raise(host, TieringTask::Claim, None, &reason),
         }
+    }
+
+    pub fn handle_lease_result(&mut self, host: &mut Host<'_>, id: StoreId, result: StoreResult) {
+        match self.owner.handle_stored(host, id, result, &mut self.random) {
+            Ok(()) if self.owner.proof == Proof::Given => self.problems.clear(host, TieringTask::Lease, None),
+            Ok(()) => {}
+            Err(reason) => self.problems.raise(host, TieringTask::Lease, None, &reason),
+        }
+        self.is_proposal_due |= self.owner.proposal().is_some();
     }
 
     pub fn handle_collector_result(&mut self, host: &mut Host<'_>, id: StoreId, result: StoreResult) {
@@ -243,8 +298,10 @@ impl Tiering {
         let mut status = RemoteStatus {
             lacks_claim: !self.is_claim_verified(),
             problems: self.problems.texts(),
+            generation: self.generation.cast_signed(),
             ..RemoteStatus::default()
         };
+        self.owner.add_status(self.generation, &mut status);
         for measures in self.measures(now, replicas) {
             status.remote_bytes += measures.remote_bytes.cast_signed();
             status.upload_lag_bytes += measures.upload_lag_bytes.cast_signed();
@@ -279,6 +336,7 @@ impl Tiering {
             logs: self.uploads.proposals(),
             purged: self.collector.proposals(host.image),
             points: None,
+            ownership: self.owner.proposal(),
         };
         if changes != RemoteChanges::default() {
             self.is_proposal_in_flight = true;

@@ -10,6 +10,8 @@ use crate::ids::{LeaderEpoch, Offset};
 use crate::metadata::remote::{ObjectId, RemoteLog};
 use crate::planted::{self, Bug};
 use crate::remote::cache::{Cache, Miss};
+use crate::remote::names;
+use crate::remote::store::{NAMES_MAX, Operation};
 use crate::time::Instant;
 
 /// See the [module](self).
@@ -17,8 +19,8 @@ pub(super) struct Sweep {
     pub pointer: Arc<RemoteLog>,
     /// The offset of the image that had the pointer.
     pub image_offset: Offset,
-    /// The last name that has been listed.
-    pub listed: Option<String>,
+    /// The last name of a full listing.
+    listed: Option<String>,
     epoch: LeaderEpoch,
     /// The parts of the manifest that are yet to be read.
     unread: Vec<ObjectId>,
@@ -48,7 +50,23 @@ impl Sweep {
         Ok(())
     }
 
-    pub fn is_garbage(&self, object: &ObjectId) -> bool {
+    pub fn next_listing(&self, generation: u64) -> Operation {
+        Operation::List { prefix: names::log_prefix(generation, self.pointer.id), after: self.listed.clone() }
+    }
+
+    /// Takes the result of that listing.
+    pub fn find_garbage(&mut self, generation: u64, listed: Vec<String>) -> Vec<ObjectId> {
+        self.listed = listed.get(NAMES_MAX - 1).cloned();
+        let objects = listed.into_iter().filter_map(|name| names::parse_object(generation, self.pointer.id, &name));
+        objects.filter(|object| self.is_garbage(object)).collect()
+    }
+
+    /// Whether another listing must follow it.
+    pub fn has_more(&self) -> bool {
+        self.listed.is_some()
+    }
+
+    fn is_garbage(&self, object: &ObjectId) -> bool {
         assert!(self.unread.is_empty(), "the manifest is read before objects are listed");
         let is_decided = object.leader_epoch < self.epoch.0 || object.version <= self.pointer.manifest.version;
         is_decided && !self.referenced.contains(&(object.version, object.nonce))

@@ -252,6 +252,8 @@ impl Tiering {
         match read.extents {
             // The stable offsets end within their first batch, after DeleteRecords.
             Ok(extents) if extents.is_empty() => self.postpone_upload(host, id),
+            // The cluster has given up its generation meanwhile.
+            Ok(_) if !self.is_claim_verified() => self.postpone_upload(host, id),
             Ok(extents) => self.store_objects(host, id, extents),
             Err(error) => self.handle_log_error(host, id, error),
         }

@@ -3,6 +3,7 @@
 mod restore;
 
 use highwater_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
+use highwater_wire::describe_log_dirs::RemoteStatus;
 use highwater_wire::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
 use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
 use highwater_wire::{
@@ -11,7 +12,7 @@ use highwater_wire::{
 
 use super::*;
 use crate::remote::names;
-use crate::remote::store::{Operation, StoreError, StoreResponse, StoreResult};
+use crate::remote::store::{BlockingStore, Operation, StoreError, StoreResponse, StoreResult};
 
 const BROKER: &[(&str, &str)] = &[
     ("remote.storage.url", "file:///bucket"),
@@ -35,6 +36,7 @@ const BATCH_BYTES: i64 = 68;
 struct Tiered {
     world: World,
     objects: BTreeMap<String, Bytes>,
+    /// Without those for the cluster's lease.
     requests: usize,
     is_down: bool,
 }
@@ -72,11 +74,15 @@ impl Tiered {
     }
 
     fn perform(&mut self, operation: Operation) -> StoreResult {
-        self.requests += 1;
+        self.requests += usize::from(!format!("{operation:?}").contains(names::CLAIMS));
         let mut response = StoreResponse::default();
         match operation {
             _ if self.is_down => return Err(StoreError::Rejected("the key has expired".to_owned())),
             Operation::Put { name, parts } => drop(self.objects.insert(name, parts.concat().into())),
+            Operation::Swap { name, expected, .. } if self.objects.get(&name) != expected.as_ref() => {
+                return Err(StoreError::Conflict);
+            }
+            Operation::Swap { name, body, .. } => drop(self.objects.insert(name, body)),
             Operation::Get { name, range } => {
                 let object = self.objects.get(&name).ok_or(StoreError::NotFound)?;
                 response.body =
@@ -138,9 +144,17 @@ impl Tiered {
     }
 
     fn configure(&mut self, name: &str, value: impl ToString) -> i16 {
+        self.configure_resource((2, "t"), name, value)
+    }
+
+    fn configure_cluster(&mut self, name: &str, value: impl ToString) {
+        assert_eq!(self.configure_resource((4, ""), name, value), 0);
+    }
+
+    fn configure_resource(&mut self, (resource_type, resource): (i8, &str), name: &str, value: impl ToString) -> i16 {
         let configs =
             vec![AlterableConfig { name: name.to_owned(), config_operation: 0, value: Some(value.to_string()) }];
-        let resources = vec![AlterConfigsResource { resource_type: 2, resource_name: "t".into(), configs }];
+        let resources = vec![AlterConfigsResource { resource_type, resource_name: resource.into(), configs }];
         let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
         ask!(self.world, IncrementalAlterConfigs, request, 1).responses[0].error_code
     }
@@ -155,12 +169,35 @@ impl Tiered {
     }
 
     fn problems(&mut self) -> String {
+        self.status().problems.join("\n")
+    }
+
+    fn warnings(&mut self) -> String {
+        self.status().warnings.join("\n")
+    }
+
+    fn status(&mut self) -> RemoteStatus {
         let mut response = ask!(self.world, DescribeLogDirs, DescribeLogDirsRequest::default(), 5);
-        response.results.remove(0).remote.unwrap().problems.join("\n")
+        response.results.remove(0).remote.unwrap()
     }
 
     fn log_objects(&self) -> usize {
         self.objects.keys().filter(|name| name.contains("/logs/")).count()
+    }
+}
+
+/// The broker runs while a command waits.
+impl BlockingStore for Tiered {
+    fn execute_all(&mut self, operations: Vec<Operation>) -> Vec<StoreResult> {
+        operations.into_iter().map(|operation| self.perform(operation)).collect()
+    }
+
+    fn now(&self) -> WallMs {
+        self.world.now.wall
+    }
+
+    fn sleep(&mut self, duration: Duration) {
+        self.wait_s(duration.as_secs() as u32 + 1);
     }
 }
 

@@ -79,6 +79,15 @@ pub struct RemoteStatus {
     pub lacks_claim: bool,
     /// What fails or is delayed at present, and why.
     pub problems: Vec<String>,
+    /// What the operator should know although nothing fails.
+    #[field(tag = 0)]
+    pub warnings: Vec<String>,
+    /// The cluster's generation in the bucket; 0 if it has none.
+    #[field(tag = 1)]
+    pub generation: i64,
+    /// The generation that is production; 0 if this broker does not know.
+    #[field(tag = 2)]
+    pub production: i64,
 }
 
 impl RemoteStatus {
@@ -92,6 +101,9 @@ impl RemoteStatus {
         self.lacks_claim |= other.lacks_claim;
         other.problems.retain(|problem| !self.problems.contains(problem));
         self.problems.append(&mut other.problems);
+        self.warnings.append(&mut other.warnings);
+        self.generation = self.generation.max(other.generation);
+        self.production = self.production.max(other.production);
         self
     }
 }

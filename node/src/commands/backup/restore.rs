@@ -9,7 +9,7 @@ use clap::Args;
 use highwater_cli::error::CliError;
 use highwater_cli::progress::Progress;
 use highwater_client::Clock;
-use highwater_core::controller::{METADATA_LOG, reset_generation};
+use highwater_core::controller::{METADATA_LOG, revive_backup};
 
 use super::files::{PlainDisk, at, create_directory, create_file, sync};
 use super::manifest::{Contents, Manifest, PERMISSIONS, damaged};
@@ -27,6 +27,12 @@ pub struct RestoreArgs {
     /// Only verify the backup's checksums. Exits 3 if it is damaged.
     #[arg(long, conflicts_with = "data")]
     check: bool,
+    /// Only test the backup: the node never becomes production in its bucket.
+    #[arg(long, conflicts_with = "check")]
+    drill: bool,
+    /// How often the node has been restored and used since this backup was taken. Sinks need that to notice this restore.
+    #[arg(long, value_name = "COUNT", default_value_t = 0, conflicts_with = "check")]
+    earlier_restores: u8,
     /// Print the result as a JSON object.
     #[arg(long)]
     json: bool,
@@ -34,7 +40,7 @@ pub struct RestoreArgs {
 
 /// Runs `restore`.
 pub fn run(args: &RestoreArgs) -> Result<(), CliError> {
-    let manifest = if args.check { check(&args.backup) } else { restore(&args.backup, &args.data) };
+    let manifest = if args.check { check(&args.backup) } else { restore(args) };
     let done = if args.check { "Verified the backup of" } else { "Restored" };
     manifest.map_err(|Failure(error)| error)?.print(done, args.json)
 }
@@ -51,7 +57,8 @@ fn check(backup: &Path) -> Result<Manifest, Failure> {
     Ok(manifest)
 }
 
-fn restore(backup: &Path, data: &Path) -> Result<Manifest, Failure> {
+fn restore(args: &RestoreArgs) -> Result<Manifest, Failure> {
+    let RestoreArgs { backup, data, .. } = args;
     let manifest = Manifest::read(backup)?;
     let refusal = "a restore into this directory has not finished; empty it, and run `highwater restore` again";
     let target = Target::claim(data, backup, refusal)?;
@@ -70,9 +77,8 @@ fn restore(backup: &Path, data: &Path) -> Result<Manifest, Failure> {
         file.sync_all().map_err(at("sync", &path))?;
     }
 
-    if reset_generation(&mut PlainDisk::writable(data), Clock::start().now())? {
-        sync_tree(&data.join(METADATA_LOG))?;
-    }
+    revive_backup(&mut PlainDisk::writable(data), Clock::start().now(), args.earlier_restores, args.drill)?;
+    sync_tree(&data.join(METADATA_LOG))?;
 
     for directory in manifest.entries.iter().filter(|entry| entry.contents.is_none()) {
         let path = data.join(&directory.path);

@@ -45,6 +45,14 @@ impl Target {
         Ok(target)
     }
 
+    /// Takes a directory that an interrupted command has left marked, and removes all entries but the `kept` ones.
+    pub fn resume(path: &Path, kept: &[&str]) -> io::Result<Self> {
+        let mut target = Self { path: path.to_owned(), is_created: false, is_filled: false };
+        target.remove_all_but(kept).map_err(at("clear", path))?;
+        target.is_filled = true;
+        Ok(target)
+    }
+
     /// Runs a step that refuses a marked directory, as a broker's preparations do. It must write no metadata or logs.
     pub fn while_unmarked<T>(&mut self, refusal: &str, step: impl FnOnce() -> T) -> io::Result<T> {
         fs::remove_file(self.marker()).map_err(at("remove", &self.marker()))?;
@@ -91,11 +99,17 @@ impl Target {
         Ok(paths?.into_iter().filter(|path| !path.ends_with(LOST_AND_FOUND)).collect())
     }
 
+    fn remove_all_but(&self, kept: &[&str]) -> io::Result<()> {
+        let is_kept = |path: &PathBuf| *path == self.marker() || kept.iter().any(|name| path.ends_with(name));
+        for path in self.entries()?.into_iter().filter(|path| !is_kept(path)) {
+            if path.is_dir() { fs::remove_dir_all(path)? } else { fs::remove_file(path)? }
+        }
+        Ok(())
+    }
+
     fn undo(&self) -> io::Result<()> {
         if self.is_filled {
-            for path in self.entries()?.into_iter().filter(|path| *path != self.marker()) {
-                if path.is_dir() { fs::remove_dir_all(path)? } else { fs::remove_file(path)? }
-            }
+            self.remove_all_but(&[])?;
             sync(&self.path)?;
             fs::remove_file(self.marker())?;
         }

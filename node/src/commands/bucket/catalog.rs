@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
+use bytes::Bytes;
 use highwater_core::config::BrokerConfig;
 use highwater_core::ids::PartitionId;
 use highwater_core::metadata::record::Id;
@@ -12,7 +13,7 @@ use highwater_core::remote::manifest::Entry;
 use highwater_core::remote::names;
 use highwater_core::remote::point::RestorePoint;
 use highwater_core::remote::store::NAMES_MAX;
-use highwater_core::restore::{self, RestoreError, Selection};
+use highwater_core::restore::{self, Generations, RestoreError, Selection};
 
 /// The logs of one generation at one time.
 pub(super) struct Catalog {
@@ -34,17 +35,24 @@ pub(super) struct Log {
     pub newest_upload: Vec<ObjectId>,
     /// The extents that belong to the restore point, with their names.
     pub pieces: Vec<(String, Entry)>,
+    pub piece_key: Bytes,
 }
 
 impl Catalog {
-    /// Reads a generation, by default the newest. `None` if no cluster has claimed it, or it is pruned.
+    /// Reads a generation, by default the one that a restore takes. `None` if no cluster has claimed it, or it is pruned.
     pub fn read(
         store: &mut restore::Store<'_>,
         config: &Arc<BrokerConfig>,
         generation: Option<u64>,
     ) -> Result<Option<Self>, RestoreError> {
-        for claimed in restore::generations(store)?.into_iter().rev() {
-            if generation.is_some_and(|wanted| wanted != claimed) || restore::is_pruned(store, claimed)? {
+        let generations = Generations::read(store)?;
+        let generation = match generation.map_or_else(|| generations.to_restore(store), Ok) {
+            Err(RestoreError::NoPoint) => None,
+            generation => Some(generation?),
+        };
+
+        for claimed in generation.map_or_else(|| generations.succession(), |generation| vec![generation]) {
+            if !generations.claimed.contains(&claimed) || restore::is_pruned(store, claimed)? {
                 continue;
             }
             let selection = Selection { generation: Some(claimed), number: None };
@@ -67,7 +75,9 @@ impl Catalog {
                 logs.insert(name.clone(), Log { id: pointer.id, root: pointer.manifest.root, ..Log::default() });
             }
             if let Some(copy) = point.log(id) {
-                logs.entry(name).or_default().pieces = copy.piece_names().zip(copy.pieces.iter().copied()).collect();
+                let log = logs.entry(name).or_default();
+                log.pieces = copy.piece_names().zip(copy.pieces.iter().copied()).collect();
+                log.piece_key = copy.piece_key.clone();
             }
         }
         Ok(Self { generation: point.generation, point: Some(point.number), logs, read_at: Instant::now() })

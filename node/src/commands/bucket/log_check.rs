@@ -2,7 +2,6 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::thread;
 
 use highwater_core::metadata::remote::{LogId, ObjectId};
 use highwater_core::remote::framing::Framed;
@@ -45,7 +44,8 @@ impl<'a> LogCheck<'a> {
     /// Checks one version of the log.
     pub fn run(&mut self, log: &Log) -> Result<Vec<Problem>, RestoreError> {
         // A cluster replaces pieces and pages much sooner than extents, so they are read first.
-        let mut extents = log.pieces.clone();
+        self.check_extents(log.pieces.clone(), &log.piece_key)?;
+        let mut extents = Vec::new();
         let named = |entry: Entry| (names::object(log.id, entry.object), entry);
         for entry in self.read_root(log)?.entries {
             match entry.is_page() {
@@ -54,10 +54,7 @@ impl<'a> LogCheck<'a> {
             }
         }
 
-        extents.retain(|(name, _)| !self.intact.contains(name));
-        for extents in extents.chunks(PARALLEL_READS) {
-            self.check_extents(extents)?;
-        }
+        self.check_extents(extents, &[])?;
         Ok(std::mem::take(&mut self.problems))
     }
 
@@ -95,25 +92,23 @@ impl<'a> LogCheck<'a> {
         Ok(self.unless_damaged(page, Some(entry))?.unwrap_or_default())
     }
 
-    fn check_extents(&mut self, extents: &[(String, Entry)]) -> Result<(), RestoreError> {
-        let store = self.store;
-        let read = |name, entry| restore::read_piece(&mut |operation| store.execute(operation), name, entry);
-        let results: Vec<_> = thread::scope(|scope| {
-            let readers: Vec<_> = extents.iter().map(|(name, entry)| scope.spawn(move || read(name, entry))).collect();
-            readers.into_iter().map(|reader| reader.join().expect("a panic aborts the process")).collect()
-        });
-
-        for ((name, entry), result) in extents.iter().zip(results) {
-            if self.unless_damaged(result, Some(entry))?.is_some() {
-                self.intact.insert(name.clone());
-                (self.on_intact)(entry.span.bytes);
+    fn check_extents(&mut self, mut extents: Vec<(String, Entry)>, key: &[u8]) -> Result<(), RestoreError> {
+        extents.retain(|(name, _)| !self.intact.contains(name));
+        for extents in extents.chunks(PARALLEL_READS) {
+            let names: Vec<_> = extents.iter().map(|(name, _)| name.clone()).collect();
+            for ((name, entry), object) in extents.iter().zip(restore::get_all(&mut self.store.clone(), &names)?) {
+                let batches = object.and_then(|object| restore::batches_of(name, entry, key, object));
+                if self.unless_damaged(batches, Some(entry))?.is_some() {
+                    self.intact.insert(name.clone());
+                    (self.on_intact)(entry.span.bytes);
+                }
             }
         }
         Ok(())
     }
 
     fn read_manifest(&self, log: LogId, object: ObjectId) -> Result<Manifest, RestoreError> {
-        restore::read_manifest(&mut |operation| self.store.execute(operation), &names::object(log, object))
+        restore::read_manifest(&mut self.store.clone(), &names::object(log, object))
     }
 
     /// An extent begins with an offset instead of a tag.

@@ -1,7 +1,10 @@
 //! The subcommands that work on the bucket of tiered storage, without a running cluster.
 
 mod catalog;
+mod hold;
+mod list;
 mod log_check;
+mod promote;
 mod prune;
 mod verify;
 
@@ -22,6 +25,14 @@ use crate::master_keys;
 /// The subcommands of `bucket`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// List the clusters that have used the bucket, with their roles and their restore points.
+    List(list::ListArgs),
+    /// Keep a restore point until it is released. No record that is deleted meanwhile leaves the bucket.
+    Hold(hold::HoldArgs),
+    /// Let a held restore point expire.
+    Release(hold::HoldArgs),
+    /// Make a drill or a copy production, after the cluster that was production is lost.
+    Promote(promote::PromoteArgs),
     /// Read every object that the newest restore point needs, and name those that are missing or corrupt.
     ///
     /// Without a restore point, it checks the newest manifest of each tiered partition. It changes nothing, and may run
@@ -29,8 +40,8 @@ pub enum Command {
     Verify(verify::VerifyArgs),
     /// Delete the objects of a cluster that is gone, except the records that a cluster restored from it still has.
     ///
-    /// Never name the generation of a cluster that runs or may run again. Repeat the command as the restored cluster's
-    /// retention passes. Without --yes it only counts.
+    /// It refuses a cluster that runs, and watches the lease of one that has just stopped for up to 90 s. Repeat the command as
+    /// the restored cluster's retention passes. Without --yes it only counts.
     Prune(prune::PruneArgs),
 }
 
@@ -51,6 +62,10 @@ struct StoreArgs {
 /// Runs a subcommand.
 pub fn run(command: &Command) -> Result<(), CliError> {
     match command {
+        Command::List(args) => list::run(args),
+        Command::Hold(args) => hold::hold(args),
+        Command::Release(args) => hold::release(args),
+        Command::Promote(args) => promote::run(args),
         Command::Verify(args) => verify::run(args),
         Command::Prune(args) => prune::run(args),
     }
@@ -76,9 +91,11 @@ pub(super) fn parse_generation(text: &str) -> Result<u64, String> {
 pub(super) fn failed(error: RestoreError) -> CliError {
     match error {
         RestoreError::NoPoint => CliError::NotFound(error.to_string()),
-        RestoreError::Damaged { .. } => CliError::Damaged(error.to_string()),
+        RestoreError::Damaged { .. } | RestoreError::Incomplete { .. } => CliError::Damaged(error.to_string()),
         RestoreError::Refused(reason) => CliError::Failed(reason),
-        RestoreError::Store { .. } | RestoreError::Disk(_) => CliError::Failed(error.to_string()),
+        RestoreError::Store { .. } | RestoreError::Locked { .. } | RestoreError::Disk(_) => {
+            CliError::Failed(error.to_string())
+        }
     }
 }
 

@@ -4,7 +4,6 @@ use clap::Args;
 use highwater_cli::error::CliError;
 use highwater_cli::json;
 use highwater_cli::progress::Progress;
-use highwater_client::Clock;
 use highwater_core::restore::{Prune, Pruned};
 use highwater_terminal::table::print_line;
 use serde::Serialize;
@@ -14,7 +13,7 @@ use super::{StoreArgs, failed, parse_generation};
 /// The arguments of `bucket prune`.
 #[derive(Debug, Args)]
 pub struct PruneArgs {
-    /// The generation of the cluster that is gone, as `cluster restore` has printed it.
+    /// The generation of the cluster that is gone, as `bucket list` prints it.
     #[arg(value_parser = parse_generation)]
     generation: u64,
     /// Confirm that the cluster is gone, and delete.
@@ -38,9 +37,8 @@ struct Row {
 }
 
 pub(super) fn run(args: &PruneArgs) -> Result<(), CliError> {
-    let (config, store) = args.store.open()?;
-    let mut execute = |operation| store.execute(operation);
-    let prune = Prune::plan(&mut execute, &config, args.generation, Clock::start().now().wall).map_err(failed)?;
+    let (config, mut store) = args.store.open()?;
+    let prune = Prune::plan(&mut store, &config, args.generation).map_err(failed)?;
     if !prune.has_successor() && !args.discard_newest {
         return Err(CliError::Failed(format!(
             "generation {:016x} is the newest, so its cluster may be in use, and nothing else has its records; if it \
@@ -51,7 +49,7 @@ pub(super) fn run(args: &PruneArgs) -> Result<(), CliError> {
 
     let mut progress = Progress::alone();
     let mut show = |counts: Pruned| progress.show(|_| format!("{} objects", counts.unused + counts.kept));
-    let Pruned { unused, kept } = prune.run(&mut execute, args.yes, &mut show).map_err(failed)?;
+    let Pruned { unused, kept } = prune.run(&mut store, args.yes, &mut show).map_err(failed)?;
     progress.clear();
 
     if args.json {

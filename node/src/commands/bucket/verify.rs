@@ -28,7 +28,7 @@ const CATALOG_AGE_MIN: Duration = Duration::from_secs(5);
 /// The arguments of `bucket verify`.
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
-    /// Verify this generation of the bucket instead of the newest.
+    /// Verify this generation of the bucket instead of production's.
     #[arg(long, value_name = "HEX", value_parser = parse_generation)]
     generation: Option<u64>,
     /// Print one JSON object for each problem, and then one for the totals.
@@ -82,8 +82,8 @@ pub fn run(args: &VerifyArgs) -> Result<(), CliError> {
 
 impl Verification {
     fn begin(args: &VerifyArgs) -> Result<Self, CliError> {
-        let (config, store) = args.store.open()?;
-        let catalog = Catalog::read(&mut |operation| store.execute(operation), &config, args.generation);
+        let (config, mut store) = args.store.open()?;
+        let catalog = Catalog::read(&mut store, &config, args.generation);
         let Some(catalog) = catalog.map_err(failed)? else {
             let missing =
                 if args.generation.is_some() { "no such generation, or it is pruned" } else { "no cluster's objects" };
@@ -113,7 +113,7 @@ impl Verification {
             if problems.is_empty() || catalog.read_at.elapsed() < CATALOG_AGE_MIN {
                 break;
             }
-            let newer = Catalog::read(&mut |operation| store.execute(operation), config, Some(catalog.generation))?;
+            let newer = Catalog::read(&mut store.clone(), config, Some(catalog.generation))?;
             let Some(newer) = newer.filter(|newer| newer.point.is_some() == catalog.point.is_some()) else { break };
             *catalog = newer;
             problems = check.run(&log_in(catalog))?;

@@ -118,3 +118,13 @@ fn an_object_is_as_private_as_the_data_directory() {
     Folder::new(root.path().into(), data.path().into()).put("a", &[]).unwrap();
     assert_eq!(root.path().join("a").metadata().unwrap().mode() & 0o777, 0o600);
 }
+
+#[test]
+fn a_swap_needs_the_present_contents() {
+    let (_root, store) = open();
+    for (expected, is_done) in [(Some("1"), false), (None, true), (None, false), (Some("2"), false), (Some("1"), true)]
+    {
+        let swap = Operation::Swap { name: "a".to_owned(), expected: expected.map(Bytes::from), body: "1".into() };
+        assert_eq!(store.execute(swap), if is_done { Ok(StoreResponse::default()) } else { Err(StoreError::Conflict) });
+    }
+}

@@ -10,7 +10,7 @@ use http::StatusCode;
 pub(super) fn explain(bucket: &str, error: &object_store::Error) -> StoreError {
     let about = |cause: &str| format!("bucket {bucket}: {cause:.600}").replace(char::is_control, " ");
     match (find_cause(error), find_cause(error)) {
-        (Some(StoreError::NotFound), _) => StoreError::NotFound,
+        (Some(error @ (StoreError::NotFound | StoreError::Conflict)), _) => error.clone(),
         (Some(StoreError::Rejected(cause)), _) | (None, Some(RoleError::Rejected(cause))) => {
             StoreError::Rejected(about(cause))
         }
@@ -47,7 +47,7 @@ pub(super) fn of_response(server: &str, status: StatusCode, body: &[u8]) -> Stor
         "RequestTimeTooSkewed" => "correct the node's clock",
         "InvalidRange" => "the object is corrupt: it is shorter than when it was written",
         "NotImplemented" => "try remote.storage.s3.checksum=sha256",
-        "RequestTimeout" | "BadDigest" | "IncompleteBody" | "OperationAborted" => {
+        "RequestTimeout" | "BadDigest" | "IncompleteBody" | "OperationAborted" | "ConditionalRequestConflict" => {
             return StoreError::Unavailable(cause);
         }
         "SlowDown" | "RequestLimitExceeded" | "KMS.ThrottlingException" => return StoreError::Throttled(cause),
@@ -58,6 +58,7 @@ pub(super) fn of_response(server: &str, status: StatusCode, body: &[u8]) -> Stor
 
 fn of_status(status: StatusCode, cause: String) -> StoreError {
     match status {
+        StatusCode::PRECONDITION_FAILED => StoreError::Conflict,
         StatusCode::TOO_MANY_REQUESTS => StoreError::Throttled(cause),
         _ if is_transient(status) => StoreError::Unavailable(cause),
         _ => StoreError::Rejected(cause),

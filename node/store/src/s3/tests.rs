@@ -164,3 +164,19 @@ fn settings_shape_the_request_that_a_proxy_sees() {
         assert!(request.contains(expected) && request.contains("proxy-authorization: Basic dTpw"), "{request}");
     }
 }
+
+#[test]
+fn a_swap_finds_out_whether_the_store_enforces_conditions() {
+    let refused = (501, "<Error><Code>NotImplemented</Code></Error>");
+    for (script, is_unconditional) in [
+        (&[(200, "other")][..], Err(StoreError::Conflict)),
+        (&[(200, "old"), (412, ""), (200, "")], Ok(false)),
+        (&[(200, "old"), (412, ""), (412, ""), (200, "other")], Err(StoreError::Conflict)),
+        (&[(200, "old"), (200, "")], Ok(true)),
+        (&[(200, "old"), refused, refused, (200, "old"), (200, "")], Ok(true)),
+    ] {
+        let mock = Mock::start(script);
+        let swap = Operation::Swap { name: "a".to_owned(), expected: Some("old".into()), body: "abc".into() };
+        assert_eq!(mock.open(KEYS).unwrap().attempt(swap).map(|response| response.is_unconditional), is_unconditional);
+    }
+}

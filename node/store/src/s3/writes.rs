@@ -3,10 +3,13 @@
 use bytes::Bytes;
 use highwater_remote::store::StoreError;
 use md5::{Digest as _, Md5};
-use object_store::{ObjectStore as _, PutMode, PutResult};
+use object_store::{ObjectStore as _, PutMode, PutResult, UpdateVersion};
 
 use super::Bucket;
 use super::transport::ChecksumConfirmed;
+
+/// An ETag that no object has.
+const WRONG_E_TAG: &str = "\"00000000000000000000000000000000\"";
 
 impl Bucket {
     /// Stores an object, and verifies it: its local copy may be deleted afterwards.
@@ -28,6 +31,46 @@ impl Bucket {
             }
         }
     }
+
+    /// Replaces an object that has the expected contents. Returns whether the store has enforced that.
+    pub(super) async fn swap(&self, name: &str, expected: Option<Bytes>, body: Bytes) -> Result<bool, StoreError> {
+        let put = |mode| self.put(name, vec![body.clone()], mode);
+        let condition = self.condition(name, expected.as_ref()).await?;
+
+        // A store that ignores conditions accepts a wrong one.
+        if expected.is_some() && self.has_conditions.get().is_none() {
+            match put(if_match(WRONG_E_TAG.to_owned())).await {
+                Ok(()) => return Ok(*self.has_conditions.get_or_init(|| false)),
+                Err(StoreError::Conflict) => _ = self.has_conditions.set(true),
+                Err(StoreError::Rejected(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+
+        match put(condition).await {
+            Ok(()) => Ok(self.has_conditions.get() != Some(&false)),
+            // Other stores refuse every condition, also one that holds.
+            Err(StoreError::Conflict | StoreError::Rejected(_)) => {
+                self.condition(name, expected.as_ref()).await?;
+                put(PutMode::Overwrite).await.map(|()| false)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The condition that an object has the expected contents. Fails unless it holds now.
+    async fn condition(&self, name: &str, expected: Option<&Bytes>) -> Result<PutMode, StoreError> {
+        match self.get(name, None).await.map_err(|error| self.explain(&error)) {
+            Ok((found, e_tag)) if Some(&found) == expected => Ok(if_match(e_tag.unwrap_or_default())),
+            Err(StoreError::NotFound) if expected.is_none() => Ok(PutMode::Create),
+            Ok(_) | Err(StoreError::NotFound) => Err(StoreError::Conflict),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+fn if_match(e_tag: String) -> PutMode {
+    PutMode::Update(UpdateVersion { e_tag: Some(e_tag), version: None })
 }
 
 async fn has_md5(response: &PutResult, parts: Vec<Bytes>) -> bool {

@@ -65,6 +65,22 @@ impl Oracle {
         Ok(())
     }
 
+    /// Whether an object is a point that was stored before, under another master key.
+    pub(super) fn is_rewrapped_point(&self, name: &str, bytes: &[u8]) -> bool {
+        let masters = &CONFIG.encryption.master_keys;
+        let Some(before) = self.tiers.points.stored.values().find(|point| names::point(point.id()) == name) else {
+            return false;
+        };
+        let mut expected = before.clone();
+        expected.rewrap(masters)
+            && RestorePoint::from_object(before.id(), bytes, masters).is_ok_and(|point| point == expected)
+    }
+
+    /// The newest restore point in the bucket.
+    pub fn newest_point(&self) -> Option<&RestorePoint> {
+        self.tiers.points.stored.values().next_back()
+    }
+
     /// Whether the bucket has a restore point.
     pub fn has_restore_point(&self) -> bool {
         !self.tiers.points.stored.is_empty()
@@ -76,7 +92,7 @@ impl Oracle {
     /// What is pending.
     pub fn judge_newest_point(&self, has_swept: bool) -> Result<(), Violation> {
         let Some(image) = self.images.newest() else { return Ok(()) };
-        let newest = self.tiers.points.stored.values().next_back();
+        let newest = self.newest_point();
         let covered = image.topics().filter(|topic| topic.config.tier.is_some() || topic.config.cleanup_policy.compact);
         for id in covered.filter(|topic| *topic.name != *TRANSACTIONS_TOPIC).flat_map(|topic| topic.partition_ids()) {
             let cut = newest.and_then(|point| point.log(id)).map(|log| log.end);
@@ -113,6 +129,13 @@ impl Oracle {
     /// The records of a partition that `read_committed` consumers could get.
     pub(super) fn visible_records(&mut self, id: PartitionId) -> Vec<Visible> {
         self.tiers.journals.get(&id).map(|journal| journal.visible(&mut self.codecs)).unwrap_or_default()
+    }
+
+    /// A point's objects, without those of the logs that begin with a deleted extent.
+    pub fn objects_with_records(&self, point: &RestorePoint) -> Vec<String> {
+        let mut point = point.clone();
+        point.logs.retain(|log| log.pointer.as_ref().is_none_or(|pointer| pointer.start < pointer.manifest.oldest.end));
+        self.objects_of(&point).map_or_else(|_| vec![names::point(point.id())], Vec::from_iter)
     }
 
     fn objects_of(&self, point: &RestorePoint) -> Result<BTreeSet<String>, Failure> {

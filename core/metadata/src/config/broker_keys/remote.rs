@@ -85,6 +85,22 @@ pub(super) const KEYS: &[Key] = &[
     )
     .read_only(),
     Key::new(
+        "remote.storage.restore.point.keep.daily",
+        Kind::Int,
+        Some("0"),
+        Check::Between(0, 400),
+        "The number of days, in UTC, whose first restore point is kept. Days without a point do not count. Deleted \
+         and expired records stay in the bucket for as long. Highwater's own key.",
+    ),
+    Key::new(
+        "remote.storage.restore.point.keep.hourly",
+        Kind::Int,
+        Some("0"),
+        Check::Between(0, 400),
+        "The number of hours whose first restore point is kept. Hours without a point do not count. Deleted and \
+         expired records stay in the bucket for as long. Highwater's own key.",
+    ),
+    Key::new(
         "remote.storage.restore.replication.factor.max",
         Kind::Int,
         Some("32767"),
@@ -200,6 +216,14 @@ pub(super) const KEYS: &[Key] = &[
          Highwater's own key.",
     )
     .read_only(),
+    Key::new(
+        "remote.storage.secrets.warning.enable",
+        Kind::Boolean,
+        Some("true"),
+        Check::Any,
+        "Whether `highwater cluster health` warns that connectors' configurations have been in the bucket in clear \
+         text. Turn it off once their passwords are changed. Highwater's own key.",
+    ),
     Key::new(
         "remote.storage.upload.interval.ms",
         Kind::Int,

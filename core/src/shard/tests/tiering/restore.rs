@@ -1,5 +1,8 @@
 //! Restore points, one a second, and the brokers that are restored from them.
 
+mod backups;
+mod ownership;
+
 use highwater_wire::{
     DeleteTopicsRequest, FindCoordinatorRequest, HeartbeatRequest, InitProducerIdRequest, OffsetCommitRequest,
     SyncGroupRequest,
@@ -8,14 +11,16 @@ use highwater_wire::{
 use super::super::transactions::{self, end, read_committed, write};
 use super::*;
 use crate::controller::quorum::QuorumConfig;
-use crate::controller::{METADATA_LOG, QuorumHost, recover_quorum, reset_generation};
+use crate::controller::{METADATA_LOG, QuorumHost, recover_quorum, revive_backup};
 use crate::ids::{RaftId, Ticket};
 use crate::message::{PartitionRequest, PartitionResponse};
 use crate::metadata::record::{CredentialRecord, Record as MetadataRecord};
 use crate::metadata::remote::RESTORE_EPOCH_STEP;
 use crate::remote::point::RestorePoint;
 use crate::remote::point::step::{Plan, Report, Step, StepRequest, Target};
-use crate::restore::{Founder, Prune, Pruned, RestoreError, Restored, Selection, find_point, restore};
+use crate::restore::{
+    Founder, Generations, Prune, Pruned, RestoreError, RestoreOptions, Restored, Selection, find_point, restore,
+};
 
 type Pairs = &'static [(&'static str, &'static str)];
 
@@ -87,32 +92,65 @@ impl Tiered {
 
     fn point(&mut self) -> Result<RestorePoint, RestoreError> {
         let masters = self.image().broker_config().encryption.master_keys.clone();
-        find_point(&mut |operation| self.perform(operation), &masters, Selection::default())
+        find_point(self, &masters, Selection::default())
+    }
+
+    fn founder(&self, broker: Pairs) -> Founder {
+        let config = Arc::clone(world_on(MemoryDisk::new(), broker).controller.image().broker_config());
+        let seed = [self.names(names::CLAIMS).len() as u8; 32];
+        Founder { config, seed, now: self.world.now, options: RestoreOptions::default() }
+    }
+
+    fn plan(&mut self) -> crate::restore::Plan {
+        crate::restore::Plan::new(&self.point().unwrap(), &self.founder(&[])).unwrap()
     }
 
     fn restore_to_disk(&mut self) -> Result<(MemoryDisk, Restored), RestoreError> {
         let point = self.point()?;
-        let seed = [self.names("generations/").len() as u8; 32];
-        let founder = Founder { config: Arc::clone(self.image().broker_config()), seed, now: self.world.now };
+        self.restore_point(&point, &[])
+    }
+
+    fn restore_point(&mut self, point: &RestorePoint, broker: Pairs) -> Result<(MemoryDisk, Restored), RestoreError> {
+        let founder = self.founder(broker);
         let mut disk = MemoryDisk::new();
-        let restored = restore(&mut disk, &mut |operation| self.perform(operation), &point, &founder, &mut |_, _| {})?;
+        let restored = restore(&mut disk, self, point, &founder, &mut ())?;
         Ok((disk, restored))
     }
 
     /// Restores and starts a broker, with its own copy of the bucket.
     fn restored(&mut self, broker: Pairs) -> Self {
-        let (disk, _) = self.restore_to_disk().unwrap();
-        let image = stored_image(&disk, Arc::clone(self.image().broker_config()));
-        let next_offset = image.offset().0 + 1;
-        let mut world = World { controller: Controller::at(image), next_offset, ..world_on(disk, broker) };
+        let point = self.point().unwrap();
+        self.restored_from(&point, broker)
+    }
+
+    fn restored_from(&mut self, point: &RestorePoint, broker: Pairs) -> Self {
+        let (disk, _) = self.restore_point(point, broker).unwrap();
+        let image = stored_image(&disk, Arc::default());
+        self.started(disk, &image, broker)
+    }
+
+    /// A broker that starts from a copy of this one's disk and metadata.
+    fn copied(&self, broker: Pairs) -> Self {
+        self.started(self.world.shard.partitions.memory_disk().clone(), &self.image(), broker)
+    }
+
+    fn started(&self, disk: MemoryDisk, image: &Image, broker: Pairs) -> Self {
+        let mut world = world_on(disk, broker);
+        let config = Arc::clone(world.controller.image().broker_config());
+        world.controller = Controller::at(Image::from_snapshot(config, image.offset(), &image.to_records()).into());
+        world.next_offset = image.offset().0 + 1;
+        world.now.wall = self.world.now.wall;
         world.start();
         Self { world, objects: self.objects.clone(), requests: 0, is_down: false }
     }
 
-    fn prune(&mut self, generation: u64, now: WallMs) -> Result<Pruned, RestoreError> {
+    fn generation(&self) -> u64 {
+        self.image().bucket().generation
+    }
+
+    fn prune(&mut self, generation: u64) -> Result<Pruned, RestoreError> {
         let config = Arc::clone(self.image().broker_config());
-        let store = &mut |operation| self.perform(operation);
-        Prune::plan(store, &config, generation, now)?.run(store, true, &mut |_| {})
+        Prune::plan(self, &config, generation)?.run(self, true, &mut |_| {})
     }
 
     fn names(&self, part: &str) -> Vec<String> {
@@ -222,10 +260,7 @@ fn missing_replicas_are_a_problem_until_the_operator_accepts_fewer() {
 
     let mut new = old.restored(&[]);
     assert!(new.problems().contains("restored topics lack replicas (1 of them; t had 2)"));
-    let name = "remote.storage.restore.replication.factor.max".to_owned();
-    let configs = vec![AlterableConfig { name, config_operation: 0, value: Some("1".into()) }];
-    let resources = vec![AlterConfigsResource { resource_type: 4, resource_name: "".into(), configs }];
-    ask!(new.world, IncrementalAlterConfigs, IncrementalAlterConfigsRequest { resources, validate_only: false }, 1);
+    new.configure_cluster("remote.storage.restore.replication.factor.max", 1);
     assert_eq!(new.problems(), "");
 }
 
@@ -288,6 +323,10 @@ fn records_that_are_deleted_during_or_after_the_cut_stay_in_the_point() {
 fn a_cut_is_dropped_if_the_controller_has_meanwhile_begun_another_epoch() {
     let mut broker = Tiered::with_points(&[], COMPACTED);
     broker.wait_s(6);
+    // A renewal of the lease would bring a new image, so its first request is lost.
+    while broker.world.out.store.pop().is_none() {
+        broker.world.advance(Duration::from_millis(250));
+    }
     broker.put("a", Some("1"));
     let image = broker.image();
     let (id, partition) = image.partition_named(("t", 0)).unwrap();
@@ -313,7 +352,8 @@ fn an_uncovered_topic_is_named_and_loses_its_offsets_and_groups_lose_their_membe
     ask!(old.world, SyncGroup, sync, 3);
     old.wait_s(4);
     assert_eq!(ask!(old.world, Heartbeat, heartbeat.clone(), 3).error_code, 0);
-    assert_eq!(old.restore_to_disk().unwrap().1.uncovered, ["t"]);
+    assert_eq!(old.plan().uncovered, ["t"]);
+    assert!(old.warnings().contains("no restore point covers t;"));
 
     let mut new = old.restored(&[]);
     for group in ["g", "h"] {
@@ -333,9 +373,9 @@ fn an_idle_cluster_is_current_without_requests_or_garbage() {
     broker.wait_s(20);
     assert_eq!((broker.names("/points/").len(), broker.log_objects()), (1, 0), "{:?}", broker.names(""));
 
-    let before = (broker.requests, broker.image().offset());
+    let before = (broker.requests, broker.image().bucket().attempt);
     broker.wait_s(10);
-    assert_eq!((broker.requests, broker.image().offset()), before);
+    assert_eq!((broker.requests, broker.image().bucket().attempt), before);
     let age = broker.world.shard.partitions.measures(broker.world.now.mono).restore_point_age;
     assert!(age.unwrap() <= Duration::from_secs(1));
 }
@@ -379,7 +419,7 @@ fn a_key_whose_tombstone_was_dropped_between_two_points_stays_deleted() {
         old.wait_s(70);
     }
     assert_eq!(old.keys(), ["a", "b", "c", "d"]);
-    assert!(old.problems().contains("restore point is delayed: broker 1: cannot write to the bucket: the key has"));
+    assert!(old.problems().contains("restore point is delayed: cannot write to the bucket: the key has"));
 
     old.is_down = false;
     old.wait_s(4);
@@ -398,7 +438,7 @@ fn a_damaged_piece_fails_the_restore_and_is_replaced_once_it_is_deleted() {
         old.objects.insert(name.clone(), damaged);
         assert_fails(old.restore_to_disk(), &name);
     }
-    assert_eq!(old.names("generations/").len(), 1, "a failed restore claims nothing");
+    assert_eq!(Generations::read(&mut old).unwrap().claimed.len(), 1, "a failed restore claims nothing");
 
     old.objects.remove(&name);
     old.put("b", Some("1"));
@@ -467,50 +507,29 @@ fn turning_points_off_deletes_them_and_releases_their_objects() {
     broker.wait_s(4);
     assert!(broker.point().is_ok() && broker.image().bucket().retained_since.is_some());
 
-    let fresh = world_on(broker.world.shard.partitions.memory_disk().clone(), &[(INTERVAL, "0")]);
-    let config = Arc::clone(fresh.controller.image().broker_config());
-    let image = Image::from_snapshot(config, broker.image().offset(), &broker.image().to_records());
-    broker.world = World { controller: Controller::at(image.into()), next_offset: broker.world.next_offset, ..fresh };
-    broker.world.start();
+    let mut broker = broker.copied(&[(INTERVAL, "0")]);
     broker.wait_s(6);
     assert_eq!((broker.names("/points/").len(), broker.image().bucket().retained_since), (0, None));
 }
 
 #[test]
-fn after_a_drill_the_operator_chooses_the_generation_or_prunes_the_drill() {
-    let mut live = Tiered::with_points(&[], TIERED);
-    live.wait_s(4);
-    let mut drill = live.restored(&[]);
-    drill.wait_s(4);
-    live.objects = drill.objects.clone();
-    live.produce(0..1);
-    live.wait_s(4);
-    assert_fails(live.point(), "choose one with --generation");
-
-    live.prune(drill.image().bucket().generation, WallMs(2_000_000)).unwrap();
-    assert_eq!(live.point().unwrap().generation, live.image().bucket().generation);
-}
-
-#[test]
 fn a_prune_keeps_what_the_restored_cluster_reads() {
-    let later = WallMs(2_000_000);
     let mut old = Tiered::with_points(&[], TIERED);
     old.produce(0..20);
     old.wait_s(8);
     let generation = old.image().bucket().generation;
-    assert_fails(old.prune(generation, later), "no other generation has a restore point");
+    assert_fails(old.prune(generation), "no other generation has a restore point");
 
     let mut new = old.restored(&[]);
-    assert_fails(new.prune(generation, later), "may need it");
+    assert_fails(new.prune(generation), "may need it");
     new.delete_records_below(10);
     new.wait_s(8);
-    assert_fails(new.prune(generation, old.world.now.wall), "its cluster may be running");
-    assert!(new.prune(generation, later).unwrap().unused > 5, "the point and five extents of two records");
+    assert!(new.prune(generation).unwrap().unused > 5, "the point and five extents of two records");
     assert_eq!(new.consume(10), Ok((10..20).collect()));
 
     new.delete_records_below(20);
     new.wait_s(8);
-    new.prune(generation, later).unwrap();
+    new.prune(generation).unwrap();
     assert_eq!(new.names(&format!("{generation:016x}/")), [names::pruned(generation)]);
 }
 
@@ -524,6 +543,11 @@ fn a_recovered_quorum_and_a_restored_backup_give_up_their_generation() {
 
     let mut backup = recovered.clone();
     recover_quorum(&mut recovered, Now::default()).unwrap();
-    assert!(reset_generation(&mut backup, Now::default()).unwrap());
+    revive_backup(&mut backup, Now::default(), 1, false).unwrap();
     assert_eq!((generation(&recovered), generation(&backup)), (0, 0));
+
+    // Sinks notice a restore by the epoch.
+    let epoch =
+        |disk: &MemoryDisk| stored_image(disk, Arc::default()).partition_named(("t", 0)).unwrap().1.leader_epoch.0;
+    assert_eq!(epoch(&backup), epoch(&recovered) + 2 * RESTORE_EPOCH_STEP);
 }

@@ -1,0 +1,140 @@
+//! Restore points as backups: which ones stay, and that a restore of one lacks nothing.
+
+use super::*;
+use crate::restore::{check_complete, hold};
+
+const NEW_KEY: Pairs = &[(KEY[0].0, "AgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgI=")];
+const BOTH_KEYS: Pairs =
+    &[(KEY[0].0, "AgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgI=,AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=")];
+
+impl Tiered {
+    fn hold_newest(&mut self) -> RestorePoint {
+        let point = self.point().unwrap();
+        hold(self, &point).unwrap();
+        point
+    }
+
+    fn delete_topic(&mut self) {
+        ask!(self.world, DeleteTopics, DeleteTopicsRequest { topic_names: vec!["t".into()], ..Default::default() }, 5);
+    }
+
+    fn has_text(&self, text: &str) -> bool {
+        self.objects.values().any(|bytes| String::from_utf8_lossy(bytes).contains(text))
+    }
+}
+
+#[test]
+fn a_deleted_topic_is_rescued_from_a_held_point() {
+    let mut live = Tiered::filled(&[]);
+    live.configure("local.retention.bytes", -2);
+    live.produce(20..21);
+    live.wait_s(3);
+    live.configure("retention.ms", -1);
+    live.wait_s(3);
+    let point = live.hold_newest();
+    live.delete_topic();
+    live.wait_s(15);
+    assert!(live.warnings().contains("is held"));
+    assert_eq!(live.restored_from(&point, &[]).consume(0), Ok((0..21).collect()));
+
+    live.objects.remove(&names::hold(point.id()));
+    live.wait_s(20);
+    assert_eq!(live.names(&names::generation_prefix(live.generation())).len(), 1);
+}
+
+#[test]
+fn what_only_an_expired_hourly_point_had_is_deleted_also_after_a_restart() {
+    let next_hour = |broker: &mut Tiered, offset| {
+        broker.world.now.wall.0 += 3_600_000;
+        broker.produce(offset..offset + 1);
+        broker.wait_s(10);
+    };
+    let has_first_extent = |broker: &Tiered| broker.objects.values().any(|object| object.starts_with(&[0; 8]));
+
+    let mut broker = Tiered::filled(&[]);
+    broker.configure_cluster("remote.storage.restore.point.keep.hourly", 2);
+    let first = broker.point().unwrap();
+    broker.delete_records_below(20);
+    broker.wait_s(5);
+    next_hour(&mut broker, 20);
+    check_complete(&mut broker, &first).unwrap();
+    assert!(has_first_extent(&broker));
+
+    let mut broker = broker.copied(&[]);
+    broker.wait_s(5);
+    next_hour(&mut broker, 21);
+    assert!(!has_first_extent(&broker));
+}
+
+#[test]
+fn a_held_point_survives_the_rotation_of_the_master_key() {
+    let mut broker = Tiered::with_points(KEY, &[("cleanup.policy", "compact"), ("encryption", "on")]);
+    broker.put("a", Some("1"));
+    broker.wait_s(4);
+    let number = Some(broker.hold_newest().number);
+
+    let mut broker = broker.copied(BOTH_KEYS);
+    broker.wait_s(4);
+    let masters = broker.founder(NEW_KEY).config.encryption.master_keys.clone();
+    let point = find_point(&mut broker, &masters, Selection { generation: None, number }).unwrap();
+    assert_eq!(broker.restored_from(&point, NEW_KEY).keys(), ["a"]);
+}
+
+/// The retention was in the lost brokers' file, so 900 of 1,000 records expired at once.
+#[test]
+fn a_restored_topic_keeps_the_retention_that_it_had_inherited() {
+    for is_recorded in [true, false] {
+        let mut old = Tiered::filled(&[("log.retention.hours", "-1")]);
+        let mut point = old.point().unwrap();
+        point.cluster.inherited.retain(|_, _| is_recorded);
+
+        let mut new = old.restored_from(&point, &[("log.retention.ms", "1000")]);
+        new.wait_s(5);
+        assert_eq!(new.consume(0), Ok((0..20).collect()));
+    }
+}
+
+#[test]
+fn a_paused_topic_is_restored_with_its_uploads_and_no_group_is_ahead_of_them() {
+    let mut old = Tiered::filled(&[]);
+    old.configure("local.retention.bytes", -2);
+    old.configure("remote.log.copy.disable", true);
+    old.produce(20..25);
+    ask!(old.world, OffsetCommit, groups::commit("g", 25), 5);
+    old.wait_s(4);
+    assert_eq!(old.plan().truncated, ["t"]);
+
+    let mut new = old.restored(&[]);
+    assert_eq!(new.consume(0), Ok((0..20).collect()));
+    assert_eq!(groups::fetched(&mut new.world, "g"), Ok(20));
+}
+
+#[test]
+fn a_restore_fails_without_any_one_of_the_tiered_objects() {
+    let mut old = Tiered::filled(&[]);
+    old.wait_s(8);
+    for name in old.names("/logs/") {
+        let object = old.objects.remove(&name).unwrap();
+        assert_fails(old.restore_to_disk(), &name);
+        old.objects.insert(name, object);
+    }
+    old.restore_to_disk().unwrap();
+}
+
+#[test]
+fn a_master_key_hides_the_passwords_of_an_existing_topic_and_the_warning_stays() {
+    let mut broker = Tiered::with_points(&[], TIERED);
+    broker.world.create_configured_topic("connect-configs", 1, COMPACTED);
+    let mut batch = BatchBuilder::new(Compression::None);
+    batch.push(&Record { key: Some("a-password".into()), value: Some("1".into()), ..Record::default() });
+    ask!(broker.world, Produce, produce(-1, "connect-configs", 0, batch.build()), 12);
+    broker.wait_s(4);
+    assert!(broker.has_text("a-password"));
+
+    let mut broker = broker.copied(KEY);
+    broker.wait_s(10);
+    assert!(!broker.has_text("a-password") && broker.warnings().contains("in clear text"));
+    broker.configure_cluster("remote.storage.secrets.warning.enable", false);
+    assert_eq!(broker.warnings(), "");
+    broker.restored(KEY);
+}

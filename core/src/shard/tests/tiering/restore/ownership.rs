@@ -1,0 +1,119 @@
+//! Two clusters on one bucket.
+
+use super::*;
+
+impl Tiered {
+    /// A broker with 20 records that are only in the bucket.
+    pub(super) fn filled(broker: Pairs) -> Self {
+        let mut filled = Self::with_points(broker, TIERED);
+        filled.produce(0..20);
+        filled.wait_s(8);
+        filled
+    }
+
+    /// Lets both brokers run on this one's bucket.
+    fn wait_beside(&mut self, other: &mut Self, seconds: u32) {
+        for _ in 0..seconds {
+            other.objects = self.objects.clone();
+            other.wait_s(1);
+            self.objects = other.objects.clone();
+            self.wait_s(1);
+        }
+        other.objects = self.objects.clone();
+    }
+
+    fn production(&mut self) -> u64 {
+        let production = self.point().unwrap().generation;
+        assert_eq!(self.status().production.cast_unsigned(), production, "brokers and commands agree");
+        production
+    }
+}
+
+/// A cold copy that was started for a test deleted the records and the restore points of production.
+#[test]
+fn a_stale_copy_becomes_a_drill_and_changes_nothing_of_the_original() {
+    for has_lease in [true, false] {
+        let mut live = Tiered::filled(&[]);
+        let mut copy = live.copied(&[]);
+        live.produce(20..30);
+        live.wait_s(8);
+
+        live.objects.retain(|name, _| has_lease || names::parse_lease(name).is_none());
+        copy.objects = live.objects.clone();
+        copy.delete_records_below(20);
+        copy.wait_s(15);
+        assert!(live.objects.iter().all(|(name, bytes)| copy.objects.get(name) == Some(bytes)));
+        assert!(copy.problems().contains("this cluster is a stale copy"));
+    }
+}
+
+#[test]
+fn the_copy_of_a_running_cluster_lets_the_original_renew_first() {
+    let mut live = Tiered::filled(&[]);
+    let generation = live.generation();
+    let mut copy = live.copied(&[]);
+    live.wait_beside(&mut copy, 6);
+    assert_eq!([live.generation(), live.production(), copy.production()], [generation; 3]);
+}
+
+#[test]
+fn a_running_drill_keeps_what_production_has_deleted() {
+    let mut live = Tiered::filled(&[]);
+    let mut drill = live.restored(&[]);
+    live.delete_records_below(20);
+    live.wait_beside(&mut drill, 15);
+    assert!(live.warnings().contains("holds this cluster's records and restore point"));
+    assert!(drill.warnings().contains("this cluster is a drill"));
+    assert_eq!(drill.consume(0), Ok((0..20).collect()));
+
+    live.wait_s(15);
+    assert_eq!((live.names(&names::logs_prefix(live.generation())), live.warnings()), (Vec::new(), String::new()));
+}
+
+#[test]
+fn neither_production_nor_a_running_drill_is_pruned() {
+    let mut live = Tiered::filled(&[]);
+    let mut drill = live.restored(&[]);
+    live.wait_beside(&mut drill, 5);
+    assert_fails(drill.prune(live.generation()), "it is production");
+    assert_fails(drill.prune(drill.generation()), "its cluster is running");
+
+    live.prune(drill.generation()).unwrap();
+    assert_eq!(live.production(), live.generation());
+}
+
+#[test]
+fn a_promoted_drill_keeps_its_records_when_the_old_production_returns() {
+    let mut old = Tiered::filled(&[]);
+    let mut new = old.restored(&[]);
+    old.wait_beside(&mut new, 5);
+    new.world.now.wall.0 += 60_000;
+    new.wait_s(10);
+    assert_fails(new.point(), "choose one with --generation");
+
+    let generation = new.generation();
+    Generations::promote(&mut new, generation).unwrap();
+    new.wait_s(2);
+    assert_eq!((new.production(), new.warnings()), (generation, String::new()));
+
+    old.objects = new.objects.clone();
+    old.delete_records_below(20);
+    old.wait_s(20);
+    assert!(old.problems().contains("or was replaced"));
+    new.objects = old.objects;
+    assert_eq!(new.consume(0), Ok((0..20).collect()));
+}
+
+#[test]
+fn a_lost_claim_is_stored_again_but_not_in_another_bucket() {
+    let live = Tiered::filled(&[]);
+    let mut restarted = live.copied(&[]);
+    restarted.objects.clear();
+    restarted.wait_s(5);
+    assert!(restarted.problems().contains("it lacks this cluster's claim") && restarted.objects.is_empty());
+
+    restarted.objects = live.objects.clone();
+    restarted.objects.retain(|name, _| !name.starts_with(names::CLAIMS));
+    restarted.wait_s(15);
+    assert_eq!((restarted.production(), restarted.problems()), (live.generation(), String::new()));
+}
