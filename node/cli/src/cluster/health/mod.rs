@@ -113,6 +113,9 @@ fn print(report: &Report) -> std::io::Result<()> {
     })?;
     if let Some(tiered) = &report.tiered_storage {
         print_line(&format!("Tiered storage: {tiered}"))?;
+        if let Some(generation) = tiered.generation() {
+            print_line(&format!("Generation: {generation}"))?;
+        }
     }
     let Some(stop) = &report.can_stop else { return Ok(()) };
     let noun = if stop.nodes.len() == 1 { "Node" } else { "Nodes" };

@@ -27,7 +27,7 @@ pub struct Report {
     pub cluster_id: String,
     pub status: Status,
     pub problems: Vec<String>,
-    /// What another failure would stop. They do not affect the status, on which upgrades wait.
+    /// What another failure would stop or lose. They do not affect the status, on which upgrades wait.
     pub warnings: Vec<String>,
     pub brokers: Vec<BrokerRow>,
     pub partitions: Partitions,
@@ -133,7 +133,7 @@ impl Report {
             cluster_id,
             status,
             problems,
-            warnings: rack_warnings(cluster),
+            warnings: rack_warnings(cluster).into_iter().chain(tiered::warnings(cluster)).collect(),
             brokers,
             partitions,
             quorum,
