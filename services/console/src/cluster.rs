@@ -71,11 +71,14 @@ pub(crate) async fn overview(call: &Call) -> Outcome {
         |outcome: Result<Value, Failure>| outcome.unwrap_or_else(|failure| json!({"error": failure.message}));
     let mut body = health(&topics);
     body["brokers"] = brokers(call, &cluster, &topics, &activity, &log_dirs);
-    body["tiered_storage"] = tiered_storage(log_dirs).into();
+    let remote = log_dirs.into_values().filter_map(|log_dir| log_dir.remote).reduce(RemoteStatus::merged);
+    body["tiered_storage"] = remote.as_ref().map(tiered_storage).into();
     body["silent"] = activity.silent.into();
     if may_describe {
         let quorum = describe_quorum(call).await;
-        body["warnings"] = rack_warnings(call, &topics, quorum.as_ref().ok());
+        let mut warnings = rack_warnings(call, &topics, quorum.as_ref().ok());
+        warnings.extend(remote.into_iter().flat_map(|remote| remote.warnings));
+        body["warnings"] = warnings.into();
         body["quorum"] = or_error(quorum.map(|quorum| quorum_nodes(&quorum)));
         body["reassignments"] = or_error(reassignments(call).await);
     }
@@ -179,15 +182,14 @@ async fn log_dirs(call: &Call) -> Result<BTreeMap<i32, DescribeLogDirsResult>, F
 }
 
 /// The totals of the brokers that have an object store.
-fn tiered_storage(log_dirs: BTreeMap<i32, DescribeLogDirsResult>) -> Option<Value> {
-    let total = log_dirs.into_values().filter_map(|log_dir| log_dir.remote).reduce(RemoteStatus::merged)?;
-    Some(json!({
+fn tiered_storage(total: &RemoteStatus) -> Value {
+    json!({
         "remote_bytes": total.remote_bytes,
         "upload_lag_bytes": total.upload_lag_bytes,
         "upload_lag_ms": total.upload_lag_ms,
         "restore_point_age_ms": u64::try_from(total.restore_point_age_ms).ok(),
         "problems": total.problems,
-    }))
+    })
 }
 
 /// One point of a broker's charts. A negative latency is unknown.
@@ -206,7 +208,7 @@ fn point(sample: &ActivitySample) -> Option<Value> {
 }
 
 /// What the loss of a rack would stop, among the topics that the caller may see.
-fn rack_warnings(call: &Call, topics: &[MetadataResponseTopic], quorum: Option<&PartitionData>) -> Value {
+fn rack_warnings(call: &Call, topics: &[MetadataResponseTopic], quorum: Option<&PartitionData>) -> Vec<String> {
     let visible: BTreeSet<_> = topics.iter().filter_map(|topic| topic.name.as_deref()).collect();
     let voters: Vec<_> = quorum.iter().flat_map(|quorum| &quorum.current_voters).map(Voter::from).collect();
 
