@@ -39,6 +39,9 @@ MOVED_BYTES = 10e9
 EXTENTS = 1_000_000
 EXTENT_PARTITIONS = 100
 IDLE_S = 10
+LEASE_REQUESTS_PER_S_MAX = 12
+RESTORED_PARTITIONS = 1000
+RESTORE_DELAY_S = 0.05
 
 
 class TopicBroker(Highwater):
@@ -88,7 +91,7 @@ class TopicBroker(Highwater):
         def is_quiet() -> bool:
             before = self.requests()
             time.sleep(2)
-            return self.requests() == before
+            return self.requests() - before <= 2 * LEASE_REQUESTS_PER_S_MAX
 
         wait_for("the end of the requests", is_quiet, WAIT_S)
 
@@ -264,6 +267,45 @@ def idle(_scale: float, _pairs: int) -> None:
             print_row("Every second" if interval_ms else "Off", str(partitions), str(requests))
 
 
+def restore(scale: float, pairs: int) -> None:
+    """The baseline writes the bucket, so that both can read it. Each partition has an extent and a piece."""
+    binaries = [os.environ["HIGHWATER"], os.environ.get("BASELINE", os.environ["HIGHWATER"])]
+    partitions = math.ceil(RESTORED_PARTITIONS * scale)
+    with scratch() as directory, scratch(MEMORY) as memory, Minio(memory) as minio:
+        lost = TopicBroker(directory / "lost", *bucket_settings(minio.port), f"{POINT_INTERVAL}=0")
+        lost.binary = binaries[1]
+        lines = "".join(f"{number}:{number:0100}\n" for number in range(10 * partitions))
+        with lost:
+            lost.create(partitions, *EVICTED)
+            lost.run("produce", TOPIC, "--key-separator", ":", stdin=lines)
+            lost.await_eviction(10 * partitions)
+            lost.run("topic", "alter", TOPIC, "-c", "local.retention.ms=-2")
+            lost.run("produce", TOPIC, "--key-separator", ":", stdin=lines)
+        lost.configure(f"{POINT_INTERVAL}=1000")
+        with lost:
+            wait_for("a restore point", lambda: "stored restore point" in lost.log(), WAIT_S)
+
+        seconds: list[list[float]] = [[], []]
+        for _, side in product(range(pairs), range(2)):
+            seconds[side].append(restore_seconds(binaries[side], minio, 20 * partitions))
+            note(f"restore by {binaries[side]}: {seconds[side][-1]:.1f} s")
+    print_head("Partitions", "Seconds: this build; baseline", "Ratio")
+    print_row(str(partitions), *comparison(seconds, 1))
+
+
+def restore_seconds(binary: str, minio: Minio, records: int) -> float:
+    with scratch() as directory, delaying_proxy(minio.port, RESTORE_DELAY_S) as port:
+        broker = TopicBroker(directory, *bucket_settings(port), f"{POINT_INTERVAL}=0")
+        broker.binary = binary
+        broker.command_seconds = WAIT_S
+        began = time.monotonic()
+        broker.run("cluster", "restore", *broker.configuration())
+        seconds = time.monotonic() - began
+        with broker:
+            broker.read_mb_per_s(records)
+    return seconds
+
+
 @contextmanager
 def scratch(parent: str | None = None) -> Iterator[Path]:
     with tempfile.TemporaryDirectory(dir=parent) as directory:
@@ -276,7 +318,7 @@ def folder_setting(directory: Path) -> str:
 
 def main() -> None:
     parts: dict[str, Callable[[float, int], None]] = {
-        "produce": produce, "read": read, "move": move, "extents": extents, "idle": idle,
+        "produce": produce, "read": read, "move": move, "extents": extents, "idle": idle, "restore": restore,
     }
     parser = argparse.ArgumentParser(prog="bench/tiered-storage")
     parser.add_argument("parts", nargs="*", metavar="|".join(parts))
