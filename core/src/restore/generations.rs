@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::{RestoreError, Store, bucket};
+use super::{RestoreError, Store, bucket, is_pruned};
 use crate::metadata::remote::Role;
 use crate::remote::framing::Framed as _;
 use crate::remote::lease::{Lease, Leases};
@@ -79,13 +79,15 @@ impl Generations {
         }
     }
 
-    /// Whether a generation's cluster renews its lease. Unless that has expired, this waits for the next renewal.
+    /// Whether a generation's cluster renews its lease. This waits for the next renewal, also of an expired lease,
+    /// since a cluster serves before its first one.
     ///
     /// # Errors
     /// The store fails.
     pub fn is_running(&self, store: &mut Store<'_>, generation: u64) -> Result<bool, RestoreError> {
-        let is_valid = |lease: &&Lease| store.now() < lease.expires_at() && lease.role() != Role::Pruned;
-        let Some(lease) = self.leases.0.get(&generation).filter(is_valid) else { return Ok(false) };
+        let Some(lease) = self.leases.0.get(&generation).filter(|lease| lease.role() != Role::Pruned) else {
+            return Ok(false);
+        };
         for _ in 0..WATCHED_INTERVALS {
             store.sleep(Duration::from_millis(lease.interval_ms) + WATCH_MARGIN / WATCHED_INTERVALS);
             if Self::read(store)?.leases.0.get(&generation) != Some(lease) {
@@ -98,14 +100,14 @@ impl Generations {
     /// Makes a generation production. Its cluster and the others learn that with their next renewals.
     ///
     /// # Errors
-    /// It has no lease or is pruned, or the store fails.
+    /// It is unknown or pruned, or the store fails.
     pub fn promote(store: &mut Store<'_>, generation: u64) -> Result<(), RestoreError> {
         let mut promote = || {
             let all = Self::read(store)?;
-            let is_usable = |lease: &&Lease| lease.role() != Role::Pruned && all.claimed.contains(&generation);
-            let lease = all.leases.0.get(&generation).filter(is_usable).cloned().ok_or_else(|| {
-                RestoreError::Refused(format!("generation {generation:016x} is pruned, or has no lease in the bucket"))
-            })?;
+            let lease = all.leases.0.get(&generation).cloned().unwrap_or_default();
+            if !all.claimed.contains(&generation) || lease.role() == Role::Pruned || is_pruned(store, generation)? {
+                return Err(RestoreError::Refused(format!("generation {generation:016x} is unknown or pruned")));
+            }
             all.replace(
                 store,
                 generation,

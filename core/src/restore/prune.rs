@@ -106,8 +106,9 @@ impl Prune {
     fn check_unused(&self, store: &mut Store<'_>, config: &BrokerConfig) -> Result<(), RestoreError> {
         let Self { generation, ref generations, .. } = *self;
         let refuse = |reason: &str| Err(refusal(generation, reason));
-        if generations.leases.production() == Some(generation) && self.has_successor {
-            return refuse("it is production; if a later one has replaced it, run `highwater bucket promote` for that");
+        let is_unstarted = |lease: &Lease| lease.role() == Role::Candidate && lease.sequence == 0;
+        if generations.leases.production() == Some(generation) && !is_unstarted(&generations.leases.0[&generation]) {
+            return refuse("it is production; if another one should be, run `highwater bucket promote` for that");
         }
         if let Some(number) =
             (&bucket::held_numbers(store, generation)? & &bucket::point_numbers(store, generation)?).first()
@@ -118,8 +119,8 @@ impl Prune {
         if generations.is_running(store, generation)? {
             return refuse("its cluster is running");
         }
-        for other in generations.leases.0.keys().filter(|other| !generations.claimed.contains(other)) {
-            if generations.is_running(store, *other)? {
+        for (other, lease) in generations.leases.0.iter().filter(|(other, _)| !generations.claimed.contains(other)) {
+            if store.now() < lease.expires_at() && generations.is_running(store, *other)? {
                 return refuse("a restore is in progress");
             }
         }
@@ -150,25 +151,33 @@ impl Prune {
             return Ok(());
         }
         let prefix = names::logs_prefix(self.generation);
+        let held = bucket::held_numbers(store, other)?;
         let mut obstacle = "it has none; turn its points on".to_owned();
+        let mut unreadable = BTreeSet::new();
 
-        // A point may expire meanwhile, or be under a master key that is gone.
+        // A point may expire meanwhile, or be under a master key that is gone. That matters only if it is kept.
         for number in points {
             let point =
                 bucket::read_point(store, PointId { generation: other, number }, &config.encryption.master_keys);
-            let outcome = point.and_then(|point| {
+            let keeps_points = point.and_then(|point| {
                 let mut inventory = Inventory::read(store, &point)?;
                 self.needed.extend(inventory.names.extract_if(.., |name| name.starts_with(&prefix)));
-                inventory.require_intact()
+                inventory.require_intact()?;
+                Ok(bucket::image_of(&point, config.clone().into())?.remote_config().keeps_points())
             });
-            match outcome {
-                Ok(()) => {
+            match keeps_points {
+                Ok(keeps_points) if unreadable.iter().any(|number| keeps_points || held.contains(number)) => {
+                    let reason = format!("a kept point of generation {other:016x} may need it ({obstacle})");
+                    return Err(refusal(self.generation, &reason));
+                }
+                Ok(_) => {
                     self.has_successor = true;
                     return Ok(());
                 }
                 Err(error @ RestoreError::Store { .. }) => return Err(error),
                 Err(error) => obstacle = error.to_string(),
             }
+            unreadable.insert(number);
         }
 
         let reason = format!(

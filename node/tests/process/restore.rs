@@ -129,5 +129,5 @@ fn a_secure_cluster_is_restored_from_its_bucket_and_its_key() {
     let mut prune = highwater();
     prune.args(["bucket", "prune", parse(&done.stdout)["generation"].as_str().unwrap(), "--yes", "--set", KEY]);
     prune.args(["--set=remote.storage.delete.delay.ms=0", "--config"]).arg(site.path("server.properties"));
-    assert_fails(&finish(prune, ""), FAILED, "its cluster is running");
+    assert_fails(&finish(prune, ""), FAILED, "it is production");
 }

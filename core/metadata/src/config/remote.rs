@@ -67,6 +67,11 @@ pub struct TierConfig {
 }
 
 impl RemoteConfig {
+    /// Whether hourly or daily restore points are kept.
+    pub fn keeps_points(&self) -> bool {
+        self.restore_point_interval.is_some() && self.hourly_points + self.daily_points > 0
+    }
+
     /// The settings that result from these broker values.
     pub fn resolve(layers: &Layers<'_>) -> Self {
         let read = Reader(|name: &str| layers.broker_value(known(broker_key(name), name)));

@@ -142,7 +142,7 @@ impl Expiry {
     fn read_next(&mut self, host: &Host<'_>, kept: &mut KeptPoints) -> Operation {
         let config = host.image.remote_config();
         let leased: BTreeSet<_> = host.tiering.leased_points().collect();
-        let reads_all = KeptPoints::has_schedule(config) || host.is_rotating_keys() && !kept.is_rewrapped;
+        let reads_all = config.keeps_points() || host.is_rotating_keys() && !kept.is_rewrapped;
         let is_wanted = |number: &u64| reads_all || kept.held.contains(number) || leased.contains(number);
         if let Some(number) = self.stored.iter().copied().find(|number| is_wanted(number) && !kept.knows(*number)) {
             self.step = Step::Read(number);

@@ -32,11 +32,6 @@ struct Summary {
 }
 
 impl KeptPoints {
-    /// Whether the settings keep any point.
-    pub(super) fn has_schedule(config: &RemoteConfig) -> bool {
-        config.restore_point_interval.is_some() && config.hourly_points + config.daily_points > 0
-    }
-
     pub(super) fn knows(&self, number: u64) -> bool {
         self.summaries.contains_key(&number)
     }
@@ -54,7 +49,7 @@ impl KeptPoints {
     pub(super) fn choose(&mut self, config: &RemoteConfig, stored: &BTreeSet<u64>, leased: &BTreeSet<u64>, end: u64) {
         self.summaries.retain(|number, _| stored.contains(number));
         self.spared = &self.held | leased;
-        if Self::has_schedule(config) {
+        if config.keeps_points() {
             self.spared.extend(self.first_of_periods(HOUR_MS, config.hourly_points));
             self.spared.extend(self.first_of_periods(DAY_MS, config.daily_points));
         }

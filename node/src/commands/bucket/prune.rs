@@ -4,8 +4,8 @@ use clap::Args;
 use highwater_cli::error::CliError;
 use highwater_cli::json;
 use highwater_cli::progress::Progress;
-use highwater_core::restore::{Prune, Pruned};
-use highwater_terminal::table::print_line;
+use highwater_core::restore::{Prune, Pruned, point_numbers};
+use highwater_terminal::table::{counted, print_line};
 use serde::Serialize;
 
 use super::{StoreArgs, failed, parse_generation};
@@ -13,7 +13,7 @@ use super::{StoreArgs, failed, parse_generation};
 /// The arguments of `bucket prune`.
 #[derive(Debug, Args)]
 pub struct PruneArgs {
-    /// The generation of the cluster that is gone, as `bucket list` prints it.
+    /// The generation of the cluster that is gone, as `bucket list` prints it. Checking that takes up to 90 s.
     #[arg(value_parser = parse_generation)]
     generation: u64,
     /// Confirm that the cluster is gone, and delete.
@@ -47,6 +47,7 @@ pub(super) fn run(args: &PruneArgs) -> Result<(), CliError> {
         )));
     }
 
+    let points = point_numbers(&mut store, args.generation).map_err(failed)?.len();
     let mut progress = Progress::alone();
     let mut show = |counts: Pruned| progress.show(|_| format!("{} objects", counts.unused + counts.kept));
     let Pruned { unused, kept } = prune.run(&mut store, args.yes, &mut show).map_err(failed)?;
@@ -56,5 +57,6 @@ pub(super) fn run(args: &PruneArgs) -> Result<(), CliError> {
         return Ok(json::print(&Row { unused, kept, is_deleted: args.yes })?);
     }
     let outcome = if args.yes { "were deleted" } else { "would be deleted with --yes" };
-    Ok(print_line(&format!("{unused} objects {outcome}; later generations still use {kept}."))?)
+    print_line(&format!("{unused} objects {outcome}; later generations still use {kept}."))?;
+    Ok(print_line(&format!("The deletion includes {}.", counted(points, "restore point")))?)
 }

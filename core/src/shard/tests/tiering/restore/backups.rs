@@ -80,6 +80,21 @@ fn a_held_point_survives_the_rotation_of_the_master_key() {
     assert_eq!(broker.restored_from(&point, NEW_KEY).keys(), ["a"]);
 }
 
+#[test]
+fn an_unreadable_point_prevents_a_prune_only_while_it_is_held() {
+    let mut old = Tiered::filled(&[]);
+    let mut new = old.restored(&[]);
+    new.wait_s(8);
+    let held = new.hold_newest().id();
+    new.delete_topic();
+    new.wait_s(8);
+
+    new.objects.insert(names::point(held), Bytes::new());
+    assert_fails(new.prune(old.generation()), "a kept point");
+    new.objects.remove(&names::hold(held));
+    new.prune(old.generation()).unwrap();
+}
+
 /// The retention was in the lost brokers' file, so 900 of 1,000 records expired at once.
 #[test]
 fn a_restored_topic_keeps_the_retention_that_it_had_inherited() {

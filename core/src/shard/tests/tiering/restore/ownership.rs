@@ -83,6 +83,23 @@ fn neither_production_nor_a_running_drill_is_pruned() {
 }
 
 #[test]
+fn the_newest_generation_is_not_pruned_while_it_is_production_and_stopped() {
+    let mut old = Tiered::filled(&[]);
+    let mut new = old.restored(&[]);
+    new.wait_s(8);
+    old.objects = new.objects.clone();
+    assert_fails(old.prune(new.generation()), "it is production");
+}
+
+#[test]
+fn a_cluster_that_has_just_started_with_an_expired_lease_counts_as_running() {
+    let mut restarted = Tiered::filled(&[]).copied(&[]);
+    restarted.world.now.wall.0 += 3_600_000;
+    let generation = restarted.generation();
+    assert!(Generations::read(&mut restarted).unwrap().is_running(&mut restarted, generation).unwrap());
+}
+
+#[test]
 fn a_promoted_drill_keeps_its_records_when_the_old_production_returns() {
     let mut old = Tiered::filled(&[]);
     let mut new = old.restored(&[]);
