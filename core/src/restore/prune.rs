@@ -113,7 +113,9 @@ impl Prune {
         if let Some(number) =
             (&bucket::held_numbers(store, generation)? & &bucket::point_numbers(store, generation)?).first()
         {
-            return refuse(&format!("its restore point {number} is held; end that with `highwater bucket release`"));
+            return refuse(&format!(
+                "one of its points is held; end that with `highwater bucket release {number} --generation {generation:016x}`"
+            ));
         }
 
         if generations.is_running(store, generation)? {

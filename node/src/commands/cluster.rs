@@ -231,7 +231,7 @@ impl Summary {
         let protection = if self.is_encrypted { "encrypted" } else { "not encrypted" };
         print_line(&format!("Restore point {point} of generation {from_generation}, taken at {taken}, {protection}."))?;
         if let Some(origin) = &self.origin_generation {
-            print_line(&format!("That cluster was itself restored. If it was a drill, use --generation {origin}."))?;
+            print_line(&format!("That cluster was itself restored, from generation {origin}."))?;
         }
 
         let local = format_size(self.local_bytes);

@@ -69,12 +69,12 @@ impl KeptPoints {
             || self.spared.range(number..).any(names_it) && !planted::is(Bug::BucketKeptPiecesExpire)
     }
 
-    pub(super) fn warnings(&self) -> Vec<String> {
+    pub(super) fn warnings(&self, generation: u64) -> Vec<String> {
         let mut warnings = Vec::new();
         if let Some(number) = self.spared.intersection(&self.held).next() {
             warnings.push(format!(
                 "restore point {number} is held, so no record that was deleted since leaves the bucket; end that with \
-                 `highwater bucket release {number}`"
+                 `highwater bucket release {number} --generation {generation:016x}`"
             ));
         }
         if let Some(number) = self.spared.iter().find(|number| self.summaries[number].pieces.is_none()) {

@@ -173,7 +173,9 @@ impl RestorePoints {
         }
         remote.problems.extend(status.problem.clone().map(|reason| PointEvent::Delayed(reason).to_string()));
         remote.warnings.extend(warnings::of(image));
-        remote.warnings.extend(self.roles.iter().flat_map(|roles| roles.coordinator.kept.warnings()));
+        remote
+            .warnings
+            .extend(self.roles.iter().flat_map(|roles| roles.coordinator.kept.warnings(image.bucket().generation)));
     }
 
     /// The state of the cluster's restore points, if they are on and this shard coordinates them.
