@@ -110,6 +110,9 @@ fn restore(args: &RestoreArgs) -> Result<Summary, Failure> {
     let point = find_point(args, &loaded.config, &mut store)?;
     let summary = Summary::of(Plan::new(&point, &args.founder(loaded.config.clone())?)?);
     if args.node.check {
+        if !args.allow_missing {
+            restore::check_complete(&mut store, &point)?;
+        }
         return Ok(summary);
     }
 
