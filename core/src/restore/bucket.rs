@@ -42,7 +42,7 @@ pub fn find_point(
         let generations = Generations::read(store)?;
         let generation = generations.to_restore(store)?;
         let point = find_point(store, masters, Selection { generation: Some(generation), ..selection })?;
-        return generations.check_unambiguous(store, &point).map(|()| point);
+        return generations.check_unambiguous(store, masters, &point).map(|()| point);
     };
 
     let numbers = point_numbers(store, generation)?;

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_security::encryption::MasterKeys;
 
 use super::{RestoreError, Store, bucket, is_pruned};
-use crate::metadata::remote::Role;
+use crate::metadata::remote::{PointId, Role};
 use crate::remote::framing::Framed as _;
 use crate::remote::lease::{Lease, Leases};
 use crate::remote::names;
@@ -79,6 +80,24 @@ impl Generations {
         }
     }
 
+    /// The first of those that has a restore point, or tiered records and a confirmed role. A restore alone leaves
+    /// manifests too.
+    ///
+    /// # Errors
+    /// The store fails.
+    pub fn in_use(&self, store: &mut Store<'_>) -> Result<Option<u64>, RestoreError> {
+        for generation in self.succession() {
+            let prefix = names::logs_prefix(generation);
+            let listing = store.execute(Operation::List { prefix: prefix.clone(), after: None });
+            let has_records = !listing.map_err(bucket::failed("list", &prefix))?.names.is_empty();
+            let is_confirmed = self.leases.0.get(&generation).is_some_and(|lease| lease.role() == Role::Production);
+            if has_records && is_confirmed || !bucket::point_numbers(store, generation)?.is_empty() {
+                return Ok(Some(generation));
+            }
+        }
+        Ok(None)
+    }
+
     /// Whether a generation's cluster renews its lease. This waits for the next renewal, also of an expired lease,
     /// since a cluster serves before its first one.
     ///
@@ -133,8 +152,27 @@ impl Generations {
     }
 
     /// Fails if another cluster may be the one that is in use, instead of the one that took this point.
-    pub(super) fn check_unambiguous(&self, store: &mut Store<'_>, point: &RestorePoint) -> Result<(), RestoreError> {
+    pub(super) fn check_unambiguous(
+        &self,
+        store: &mut Store<'_>,
+        masters: &MasterKeys,
+        point: &RestorePoint,
+    ) -> Result<(), RestoreError> {
         let chosen = point.generation;
+        if let Some(other) = self.in_use(store)?.filter(|other| *other != chosen) {
+            return Err(ambiguity(&format!(
+                "generation {other:016x} has replaced {chosen:016x}, but has no restore point"
+            )));
+        }
+
+        for &generation in self.claimed.range(chosen + 1..).filter(|later| !self.leases.0.contains_key(later)) {
+            if let Some(number) = bucket::point_numbers(store, generation)?.pop_last()
+                && bucket::read_header(store, PointId { generation, number }, masters)?.taken_ms > point.taken_ms
+            {
+                return Err(ambiguity(&format!("generation {generation:016x} has a newer point, but no lease")));
+            }
+        }
+
         if let Some(own) = self.leases.0.get(&chosen) {
             let has_outlived = |lease: &Lease| match lease.role() {
                 Role::Displaced => lease.renewed_ms > own.renewed_ms,

@@ -39,17 +39,14 @@ pub(super) struct Log {
 }
 
 impl Catalog {
-    /// Reads a generation, by default the one that a restore takes. `None` if no cluster has claimed it, or it is pruned.
+    /// Reads a generation, by default production. `None` if no cluster has claimed it, or it is pruned.
     pub fn read(
         store: &mut restore::Store<'_>,
         config: &Arc<BrokerConfig>,
         generation: Option<u64>,
     ) -> Result<Option<Self>, RestoreError> {
         let generations = Generations::read(store)?;
-        let generation = match generation.map_or_else(|| generations.to_restore(store), Ok) {
-            Err(RestoreError::NoPoint) => None,
-            generation => Some(generation?),
-        };
+        let generation = if generation.is_some() { generation } else { generations.in_use(store)? };
 
         for claimed in generation.map_or_else(|| generations.succession(), |generation| vec![generation]) {
             if !generations.claimed.contains(&claimed) || restore::is_pruned(store, claimed)? {

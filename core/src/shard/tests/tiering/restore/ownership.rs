@@ -134,3 +134,21 @@ fn a_lost_claim_is_stored_again_but_not_in_another_bucket() {
     restarted.wait_s(15);
     assert_eq!((restarted.production(), restarted.problems()), (live.generation(), String::new()));
 }
+
+#[test]
+fn a_replaced_generation_is_not_restored_by_default() {
+    let mut old = Tiered::filled(&[]);
+    // One that is never started replaces nothing.
+    old.restore_to_disk().unwrap();
+    let mut new = old.restored(&[]);
+    new.world.now.wall.0 += 1;
+    new.produce(20..25);
+    new.wait_s(8);
+
+    let intact = new.objects.clone();
+    for lost in [names::lease(new.generation()), names::points_prefix(new.generation())] {
+        new.objects = intact.clone();
+        new.objects.retain(|name, _| !name.starts_with(&lost));
+        assert_fails(new.point(), "choose one with --generation");
+    }
+}
