@@ -34,10 +34,10 @@ pub struct Generations {
 }
 
 impl Generations {
-    /// Reads them.
+    /// Reads them. A corrupt lease counts as none.
     ///
     /// # Errors
-    /// A lease is corrupt, or the store fails.
+    /// The store fails.
     pub fn read(store: &mut Store<'_>) -> Result<Self, RestoreError> {
         let mut found = Self::default();
         let mut leased = Vec::new();
@@ -51,11 +51,11 @@ impl Generations {
         for (generation, object) in leased.into_iter().zip(bucket::get_all(store, &names)?) {
             // A restore that fails deletes its lease.
             let Ok(object) = object else { continue };
-            let lease: Lease = bucket::parse(&names::lease(generation), &object)?;
+            found.objects.insert(generation, object.clone());
+            let Ok(lease) = Lease::from_bytes(&object) else { continue };
             // A cluster that has renewed its lease had a claim, even if that is lost.
             found.claimed.extend((lease.sequence > 0).then_some(generation));
             found.leases.0.insert(generation, lease);
-            found.objects.insert(generation, object);
         }
         Ok(found)
     }

@@ -15,6 +15,9 @@ use crate::time::{Instant, Now};
 /// A lease that has expired so long ago by its own time needs no such observation.
 const CLOCK_ERROR_MAX_MS: i64 = 24 * 3_600_000;
 
+/// The duration that is assumed for a corrupt lease.
+const ENDLESS_MS: u64 = u64::MAX;
+
 /// The leases of all generations, including the own one.
 #[derive(Default)]
 pub(super) struct Neighbours {
@@ -40,6 +43,12 @@ impl Neighbours {
         });
         self.leases = leases;
         self.wall_ms = now.wall.0;
+    }
+
+    /// What stands in for a corrupt lease: it prevents deletions, but not restore points.
+    pub fn instead_of_corrupt(&self, generation: u64) -> Lease {
+        let known = self.leases.0.get(&generation).cloned().unwrap_or_else(|| self.leases.newcomer(Role::Drill));
+        Lease { duration_ms: ENDLESS_MS, ..known }
     }
 
     pub fn is_running(&self, generation: u64) -> bool {
@@ -76,10 +85,12 @@ impl Neighbours {
         for (generation, lease) in self.readers(own).filter(|(_, lease)| lease.expires_at().0 > self.wall_ms) {
             let point = lease.point.filter(|point| point.generation == own);
             let point = point.map(|point| format!(" and restore point {}", point.number)).unwrap_or_default();
+            let end = match lease.duration_ms {
+                ENDLESS_MS => "that cluster runs or is pruned, since its lease is corrupt".to_owned(),
+                duration_ms => format!("{} s after that cluster has stopped", duration_ms / 1000),
+            };
             status.warnings.push(format!(
-                "generation {generation:016x} holds this cluster's records{point}: none leaves the bucket until {} s \
-                 after that cluster has stopped",
-                lease.duration_ms / 1000
+                "generation {generation:016x} holds this cluster's records{point}: none leaves the bucket until {end}"
             ));
         }
     }

@@ -203,8 +203,15 @@ impl Owner {
                 self.read_next(host, renewal);
             }
             Step::ReadOther(other) => {
-                let lease = Lease::from_bytes(&response.body);
-                renewal.others.0.insert(other, lease.map_err(|error| format!("{}: {error}", names::lease(other)))?);
+                let lease = match Lease::from_bytes(&response.body) {
+                    Ok(lease) => lease,
+                    // The rank of a new lease depends on all others.
+                    Err(error) if renewal.stored.is_none() => {
+                        return Err(format!("{}: {error}; delete it if that persists", names::lease(other)));
+                    }
+                    Err(_) => self.neighbours.instead_of_corrupt(other),
+                };
+                renewal.others.0.insert(other, lease);
                 self.read_next(host, renewal);
             }
             Step::Swap => {

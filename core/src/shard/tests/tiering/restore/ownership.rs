@@ -152,3 +152,14 @@ fn a_replaced_generation_is_not_restored_by_default() {
         assert_fails(new.point(), "choose one with --generation");
     }
 }
+
+#[test]
+fn the_corrupt_lease_of_a_drill_delays_no_point_or_restore() {
+    let mut live = Tiered::filled(&[]);
+    let drill = live.restored(&[]).generation();
+    live.objects.insert(names::lease(drill), Bytes::new());
+    live.produce(20..25);
+    live.wait_s(8);
+    assert!(live.warnings().contains("its lease is corrupt"));
+    assert_eq!(live.restored(&[]).consume(0), Ok((0..25).collect()));
+}
