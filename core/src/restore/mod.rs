@@ -216,7 +216,7 @@ fn new_bucket(
     let highest =
         generations.claimed.iter().chain(generations.leases.0.keys()).copied().fold(point.generation, u64::max);
     let newest = bucket::point_numbers(store, point.generation)?.into_iter().fold(point.number, u64::max);
-    let role = if founder.options.is_drill { Role::Drill } else { Role::Candidate };
+    let role = if founder.options.is_drill || founder.config.remote().is_drill { Role::Drill } else { Role::Candidate };
     Ok(Bucket {
         generation: names::next_generation(highest, founder.now.wall, random),
         origin: Some(PointId { generation: point.generation, number: newest }),

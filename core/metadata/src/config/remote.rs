@@ -27,6 +27,8 @@ pub struct RemoteConfig {
     pub cache_bytes: u64,
     /// `remote.storage.delete.delay.ms`.
     pub delete_delay: Duration,
+    /// `remote.storage.drill`.
+    pub is_drill: bool,
     /// `remote.storage.extent.bytes`.
     pub extent_bytes: u64,
     /// `remote.storage.page.entries`.
@@ -80,6 +82,7 @@ impl RemoteConfig {
             url: read.maybe_text(REMOTE_URL).filter(|url| !url.is_empty()),
             cache_bytes: read.integer("remote.storage.cache.bytes"),
             delete_delay: duration("remote.storage.delete.delay.ms"),
+            is_drill: read.boolean("remote.storage.drill"),
             extent_bytes: read.integer("remote.storage.extent.bytes"),
             page_entries: read.integer("remote.storage.page.entries"),
             request_timeout: duration("remote.storage.request.timeout.ms"),

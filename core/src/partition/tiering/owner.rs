@@ -239,7 +239,11 @@ impl Owner {
         let has_later_point =
             points.iter().any(|name| names::point_number(before.generation, name) > Some(before.attempt));
         let is_stale = has_later_point || sequence >= known.sequence && !is_current;
-        if is_stale && !planted::is(Bug::BucketStaleCopyOwns) {
+        // A drill that is promoted while it runs keeps its generation.
+        let has_renewed = !self.neighbours.leases.0.is_empty();
+        let is_declared_copy =
+            host.config.remote.is_drill && !has_renewed && matches!(known.role(), Role::Candidate | Role::Production);
+        if is_declared_copy || is_stale && !planted::is(Bug::BucketStaleCopyOwns) {
             self.proof = Proof::Pending;
             self.committing = Some((OwnershipChange { before, after: None }, None));
             return;
@@ -248,7 +252,7 @@ impl Owner {
         // If this is the copy of a running cluster, the original must get to renew first.
         let interval = Lease::interval(&host.config.remote);
         let first_turn = self.since.unwrap_or(host.now.mono) + interval * 3 / 2 + TICK;
-        if known.sequence > 0 && self.neighbours.leases.0.is_empty() && host.now.mono < first_turn {
+        if known.sequence > 0 && !has_renewed && host.now.mono < first_turn {
             self.due = first_turn;
             return;
         }
@@ -297,7 +301,8 @@ impl Owner {
     fn swap(&mut self, host: &Host<'_>, mut renewal: Renewal) {
         let own = host.image.bucket().generation;
         let mut leases = std::mem::take(&mut renewal.others);
-        let previous = renewal.stored.take().unwrap_or_else(|| leases.newcomer(renewal.ownership.role()));
+        let first_role = if host.config.remote.is_drill { Role::Drill } else { renewal.ownership.role() };
+        let previous = renewal.stored.take().unwrap_or_else(|| leases.newcomer(first_role));
         let Ownership { sequence, token, .. } = renewal.ownership;
         leases.0.insert(own, Lease { sequence, token, ..previous }.extended(host.now.wall, &host.config.remote));
         self.neighbours.observe(renewal.began, host.now, leases);

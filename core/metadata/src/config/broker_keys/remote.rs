@@ -50,6 +50,15 @@ pub(super) const KEYS: &[Key] = &[
     )
     .read_only(),
     Key::new(
+        "remote.storage.drill",
+        Kind::Boolean,
+        Some("false"),
+        Check::Any,
+        "Whether this cluster is a drill, which leaves production's objects alone even if production is stopped. Set it \
+         on every node of a copy before its first start. Highwater's own key.",
+    )
+    .read_only(),
+    Key::new(
         "remote.storage.extent.bytes",
         Kind::Long,
         Some("16777216"),

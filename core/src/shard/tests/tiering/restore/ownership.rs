@@ -57,6 +57,16 @@ fn the_copy_of_a_running_cluster_lets_the_original_renew_first() {
 }
 
 #[test]
+fn a_declared_copy_changes_nothing_of_a_stopped_original() {
+    let stopped = Tiered::filled(&[]);
+    let mut copy = stopped.copied(&[("remote.storage.drill", "true")]);
+    copy.delete_records_below(20);
+    copy.wait_s(15);
+    assert!(stopped.objects.iter().all(|(name, bytes)| copy.objects.get(name) == Some(bytes)));
+    assert!(copy.warnings().contains("this cluster is a drill"));
+}
+
+#[test]
 fn a_running_drill_keeps_what_production_has_deleted() {
     let mut live = Tiered::filled(&[]);
     let mut drill = live.restored(&[]);
