@@ -49,6 +49,9 @@ pub struct Lease {
     /// The point from which the cluster was restored.
     #[prost(message, optional, tag = "9")]
     pub point: Option<PointId>,
+    /// Whether its writer had `remote.storage.drill`.
+    #[prost(bool, tag = "10")]
+    pub is_declared_drill: bool,
 }
 
 /// The leases in a bucket, by generation. A cluster of version 0.1.5 has none.
@@ -67,7 +70,7 @@ impl Lease {
     pub fn extended(self, now: WallMs, config: &RemoteConfig) -> Self {
         let interval_ms = Self::interval(config).as_millis() as u64;
         let duration_ms = config.delete_delay.max(DURATION_MIN).as_millis() as u64;
-        Self { renewed_ms: now.0, interval_ms, duration_ms, ..self }
+        Self { renewed_ms: now.0, interval_ms, duration_ms, is_declared_drill: config.is_drill, ..self }
     }
 
     /// When it expires, on its writer's clock.

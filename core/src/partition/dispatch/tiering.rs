@@ -39,8 +39,9 @@ impl Partitions {
 
     /// This shard's part of the broker's state of tiered storage, if the broker has a store.
     pub(in crate::partition) fn remote_status(&self, now: Instant) -> Option<RemoteStatus> {
-        let mut status = self.tiering.is_active().then(|| self.tiering.status(now, &self.replicas))?;
-        self.restore_points.add_status(now, self.image.as_deref()?, &mut status);
+        let image = self.image.as_deref()?;
+        let mut status = self.tiering.is_active().then(|| self.tiering.status(now, image, &self.replicas))?;
+        self.restore_points.add_status(now, image, &mut status);
         status.problems.extend(self.unmet_replication_goals());
         Some(status)
     }

@@ -294,14 +294,14 @@ impl Tiering {
     }
 
     /// This shard's part of what `cluster health` and the console show.
-    pub fn status(&self, now: Instant, replicas: &Replicas) -> RemoteStatus {
+    pub fn status(&self, now: Instant, image: &Image, replicas: &Replicas) -> RemoteStatus {
         let mut status = RemoteStatus {
             lacks_claim: !self.is_claim_verified(),
             problems: self.problems.texts(),
             generation: self.generation.cast_signed(),
             ..RemoteStatus::default()
         };
-        self.owner.add_status(self.generation, &mut status);
+        self.owner.add_status(image.bucket(), &mut status);
         for measures in self.measures(now, replicas) {
             status.remote_bytes += measures.remote_bytes.cast_signed();
             status.upload_lag_bytes += measures.upload_lag_bytes.cast_signed();

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use highwater_wire::describe_log_dirs::RemoteStatus;
 
-use crate::metadata::remote::Role;
+use crate::metadata::remote::{Bucket, Role};
 use crate::planted::{self, Bug};
 use crate::remote::lease::{Lease, Leases};
 use crate::time::{Instant, Now};
@@ -64,20 +64,24 @@ impl Neighbours {
         })
     }
 
-    pub fn add_status(&self, own: u64, status: &mut RemoteStatus) {
-        let Some(lease) = self.leases.0.get(&own) else { return };
+    pub fn add_status(&self, bucket: Bucket, status: &mut RemoteStatus) {
+        let own = bucket.generation;
+        let lease = self.leases.0.get(&own);
         let production = self.leases.production();
         status.production = production.unwrap_or(0).cast_signed();
 
-        let production = production.map_or("none".to_owned(), |generation| format!("{generation:016x}"));
+        let production = production.map_or("unknown".to_owned(), |generation| format!("{generation:016x}"));
         let consequence = format!(
             "restores use the generation that is production ({production}), which may delete this cluster's old records \
              while it is stopped; if this cluster is to be production, run `highwater bucket promote {own:016x}`"
         );
-        match lease.role() {
+        match lease.map_or(bucket.ownership.role(), Lease::role) {
             Role::Drill => status.warnings.push(format!("this cluster is a drill: {consequence}")),
             Role::Displaced | Role::Pruned => {
                 status.problems.push(format!("this cluster is a stale copy, or was replaced: {consequence}"));
+            }
+            Role::Production if lease.is_some_and(|lease| lease.is_declared_drill) => {
+                status.warnings.push("this cluster is production; remove remote.storage.drill on every node".into());
             }
             Role::Candidate | Role::Production => {}
         }

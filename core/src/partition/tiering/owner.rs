@@ -19,7 +19,7 @@ use super::neighbours::Neighbours;
 use super::{Host, TICK, claim};
 use crate::event::{Event, TieringEvent};
 use crate::metadata::features::has_bucket_leases;
-use crate::metadata::remote::{Ownership, OwnershipChange, PointId, Role};
+use crate::metadata::remote::{Bucket, Ownership, OwnershipChange, PointId, Role};
 use crate::planted::{self, Bug};
 use crate::remote::framing::Framed as _;
 use crate::remote::lease::{Lease, Leases};
@@ -160,8 +160,10 @@ impl Owner {
         outcome
     }
 
-    pub fn add_status(&self, generation: u64, status: &mut RemoteStatus) {
-        self.neighbours.add_status(generation, status);
+    pub fn add_status(&self, bucket: Bucket, status: &mut RemoteStatus) {
+        if self.since.is_some() {
+            self.neighbours.add_status(bucket, status);
+        }
         if self.is_unconditional {
             let warning = "the store has no conditional writes, so a copy of this cluster is noticed only at the next \
                  renewal of its lease";
@@ -239,10 +241,10 @@ impl Owner {
         let has_later_point =
             points.iter().any(|name| names::point_number(before.generation, name) > Some(before.attempt));
         let is_stale = has_later_point || sequence >= known.sequence && !is_current;
-        // A drill that is promoted while it runs keeps its generation.
-        let has_renewed = !self.neighbours.leases.0.is_empty();
+        // A promoted drill has had the key before, and keeps its generation.
+        let had_key = renewal.stored.as_ref().is_some_and(|lease| lease.is_declared_drill);
         let is_declared_copy =
-            host.config.remote.is_drill && !has_renewed && matches!(known.role(), Role::Candidate | Role::Production);
+            host.config.remote.is_drill && !had_key && matches!(known.role(), Role::Candidate | Role::Production);
         if is_declared_copy || is_stale && !planted::is(Bug::BucketStaleCopyOwns) {
             self.proof = Proof::Pending;
             self.committing = Some((OwnershipChange { before, after: None }, None));
@@ -252,7 +254,7 @@ impl Owner {
         // If this is the copy of a running cluster, the original must get to renew first.
         let interval = Lease::interval(&host.config.remote);
         let first_turn = self.since.unwrap_or(host.now.mono) + interval * 3 / 2 + TICK;
-        if known.sequence > 0 && !has_renewed && host.now.mono < first_turn {
+        if known.sequence > 0 && self.neighbours.leases.0.is_empty() && host.now.mono < first_turn {
             self.due = first_turn;
             return;
         }

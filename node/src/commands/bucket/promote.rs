@@ -38,10 +38,7 @@ pub(super) fn run(args: &PromoteArgs) -> Result<(), CliError> {
     }
 
     Generations::promote(&mut store, args.generation).map_err(failed)?;
-    print_line(&format!(
-        "Generation {:016x} is production. Remove remote.storage.drill where it is set.",
-        args.generation
-    ))?;
+    print_line(&format!("Generation {:016x} is production.", args.generation))?;
     if let Some(former) = former {
         print_line(&format!("What only generation {former:016x} has stays in the bucket until that is pruned."))?;
     }

@@ -2,6 +2,8 @@
 
 use super::*;
 
+const DRILL: Pairs = &[("remote.storage.drill", "true")];
+
 impl Tiered {
     /// A broker with 20 records that are only in the bucket.
     pub(super) fn filled(broker: Pairs) -> Self {
@@ -59,11 +61,28 @@ fn the_copy_of_a_running_cluster_lets_the_original_renew_first() {
 #[test]
 fn a_declared_copy_changes_nothing_of_a_stopped_original() {
     let stopped = Tiered::filled(&[]);
-    let mut copy = stopped.copied(&[("remote.storage.drill", "true")]);
+    let mut copy = stopped.copied(DRILL);
     copy.delete_records_below(20);
     copy.wait_s(15);
     assert!(stopped.objects.iter().all(|(name, bytes)| copy.objects.get(name) == Some(bytes)));
     assert!(copy.warnings().contains("this cluster is a drill"));
+}
+
+#[test]
+fn a_drill_keeps_its_role_across_a_restart_before_and_after_its_promotion() {
+    let mut drill = Tiered::filled(&[]).restored(DRILL);
+    drill.wait_s(5);
+    let mut drill = drill.copied(DRILL);
+    drill.world.advance(Duration::from_millis(250));
+    assert!(drill.warnings().contains("this cluster is a drill"));
+
+    let generation = drill.generation();
+    Generations::promote(&mut drill, generation).unwrap();
+    drill.wait_s(5);
+    let mut promoted = drill.copied(DRILL);
+    promoted.wait_s(5);
+    assert_eq!([promoted.generation(), promoted.production()], [generation; 2]);
+    assert!(promoted.warnings().contains("remove remote.storage.drill"));
 }
 
 #[test]
