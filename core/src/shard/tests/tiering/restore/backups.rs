@@ -125,6 +125,18 @@ fn a_paused_topic_is_restored_with_its_uploads_and_no_group_is_ahead_of_them() {
 }
 
 #[test]
+fn the_offsets_in_an_old_point_do_not_expire_at_the_start() {
+    let mut old = Tiered::filled(&[]);
+    ask!(old.world, OffsetCommit, groups::commit("g", 5), 5);
+    old.wait_s(4);
+    old.world.now.wall.0 += 30 * 24 * 3_600_000;
+
+    let mut new = old.restored(&[("offsets.retention.check.interval.ms", "1000")]);
+    new.wait_s(4);
+    assert_eq!(groups::fetched(&mut new.world, "g"), Ok(5));
+}
+
+#[test]
 fn a_restore_fails_without_any_one_of_the_tiered_objects() {
     let mut old = Tiered::filled(&[]);
     old.wait_s(8);
