@@ -15,6 +15,7 @@ use bytes::Bytes;
 use highwater_base::ids::{Offset, PartitionId, PartitionIndex};
 use highwater_metadata::Image;
 use highwater_metadata::config::BrokerConfig;
+use highwater_metadata::config::{Configs, Layers};
 use highwater_metadata::record::{Id, Record};
 use highwater_metadata::remote::{PointId, RemoteLog};
 use highwater_metadata::replicated::{LogRecord as _, RecordError};
@@ -249,7 +250,7 @@ impl ClusterState {
 
         let kept = image.to_records().into_iter().filter(|record| is_kept(image, record));
         let records = kept.filter_map(|record| record.to_key_value().1).collect();
-        let inherited = image.with_layers(|layers| layers.inherited_by_topics());
+        let inherited = image.with_layers(inherited_settings);
         Some(Self { records, master_key, has_authorizer: image.authorizer().is_some(), inherited })
     }
 }
@@ -280,6 +281,24 @@ impl fmt::Debug for RestorePoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&names::point(self.id()))
     }
+}
+
+/// The topic keys that limit retention.
+pub const RETENTION_KEYS: [&str; 2] = ["retention.bytes", "retention.ms"];
+
+/// Compares two values of such a key.
+pub fn retains_longer(value: &str, other: &str) -> bool {
+    let limit = |value: &str| value.parse().unwrap_or(u64::MAX);
+    limit(value) > limit(other)
+}
+
+/// What topics inherit on this broker. A shorter retention of its own does not apply on the others.
+fn inherited_settings(layers: &Layers<'_>) -> Configs {
+    let mut inherited = layers.inherited_by_topics();
+    let mut common = Layers { dynamic: &Configs::new(), ..*layers }.inherited_by_topics();
+    common.retain(|key, value| RETENTION_KEYS.contains(&key.as_str()) && retains_longer(value, &inherited[key]));
+    inherited.append(&mut common);
+    inherited
 }
 
 fn decode(value: &Bytes) -> Option<Record> {

@@ -9,11 +9,10 @@ use crate::ids::PartitionId;
 use crate::log::AgeLimit;
 use crate::metadata::remote::RemoteLog;
 use crate::metadata::{Image, TRANSACTIONS_TOPIC, Topic, is_internal};
-use crate::remote::point::{LogCopy, RestorePoint};
+use crate::remote::point::{LogCopy, RETENTION_KEYS, RestorePoint, retains_longer};
 use crate::time::WallMs;
 
 const RETENTION_MS: &str = "retention.ms";
-const RETENTION_KEYS: [&str; 2] = ["retention.bytes", RETENTION_MS];
 const UNLIMITED: &str = "-1";
 
 /// The outcome of a restore, as far as the point alone shows it. Topics are in order.
@@ -78,7 +77,7 @@ impl Plan {
         configs.extend(overrides.clone());
         let config = self.image.topic_defaults().resolve(&configs);
         if founder.options.keeps_expired {
-            if config.cleanup_policy.delete && config.retention_ms.is_some() && is_covered(&self.point, topic) {
+            if config.cleanup_policy.delete && is_covered(&self.point, topic) {
                 overrides.insert(RETENTION_MS.to_owned(), UNLIMITED.to_owned());
             }
         } else if self.has_expired(topic, &config, founder.now.wall) {
@@ -117,11 +116,9 @@ fn uploaded_part(image: &Image, id: PartitionId) -> LogCopy {
 /// What topics inherited from the lost brokers, and would not from the new node. Its retention may be longer.
 fn changed_defaults(point: &RestorePoint, image: &Image) -> Configs {
     let new = image.with_layers(|layers| Layers { dynamic: &Configs::new(), ..*layers }.inherited_by_topics());
-    let limit = |value: &String| value.parse().unwrap_or(u64::MAX);
-
     let mut changed = point.cluster.inherited.clone();
     changed.retain(|key, old| match new.get(key) {
-        Some(new) if RETENTION_KEYS.contains(&key.as_str()) => limit(new) < limit(old),
+        Some(new) if RETENTION_KEYS.contains(&key.as_str()) => retains_longer(old, new),
         new => new != Some(old),
     });
     changed
