@@ -11,10 +11,14 @@ use highwater_security::encryption::{Cipher, DataKey, Seed};
 use super::NONCE;
 use crate::manifest::Entry;
 
+/// Whether this node has a master key.
+pub fn has_master_key(image: &Image) -> bool {
+    image.broker_config().encryption.master_keys.iter().next().is_some()
+}
+
 /// Whether a topic's pieces need a key. Those of a tiered or an encrypted topic are stored like its extents.
 pub fn needs_key(image: &Image, topic: &Topic) -> bool {
-    let has_master_key = image.broker_config().encryption.master_keys.iter().next().is_some();
-    has_master_key && topic.keys.is_none() && topic.config.tier.is_none() && has_bucket_leases(image)
+    has_master_key(image) && topic.keys.is_none() && topic.config.tier.is_none() && has_bucket_leases(image)
 }
 
 /// The stored form of a piece under a [`LogCopy::piece_key`](super::LogCopy::piece_key).

@@ -48,6 +48,9 @@ pub struct Plan {
     /// The partitions that it leads there.
     #[prost(message, repeated, tag = "2")]
     pub targets: Vec<Target>,
+    /// Whether the coordinator has a master key; absent from version 0.1.5.
+    #[prost(bool, optional, tag = "3")]
+    pub has_master_key: Option<bool>,
 }
 
 /// A partition that takes part.

@@ -16,6 +16,7 @@ use crate::config::RemoteConfig;
 use crate::ids::{LeaderEpoch, Offset, PartitionId, ShardId};
 use crate::partition::leader::Leader;
 use crate::planted::{self, Bug};
+use crate::remote::point::piece::has_master_key;
 use crate::remote::point::step::{Plan, Report, Step, StepRequest, Target};
 use crate::time::Instant;
 
@@ -103,7 +104,7 @@ impl Participant {
 
         let mut report = Report::default();
         match &request.step {
-            Some(Step::Prepare(plan)) => session.prepare(host, Offset(plan.metadata_offset))?,
+            Some(Step::Prepare(plan)) => session.prepare(host, plan)?,
             Some(Step::Hold(())) => session.hold(host)?,
             Some(Step::Cut(phase)) => report.is_changed = session.cut(host, *phase)?,
             Some(Step::Release(())) => session.release(host)?,
@@ -139,8 +140,12 @@ impl Session {
         }
     }
 
-    fn prepare(&mut self, host: &Host<'_>, metadata_offset: Offset) -> Result<(), Obstacle> {
-        if host.image.offset() < metadata_offset {
+    fn prepare(&mut self, host: &Host<'_>, plan: &Plan) -> Result<(), Obstacle> {
+        // The one without a key would upload passwords in clear text.
+        if plan.has_master_key == Some(!has_master_key(host.image)) {
+            return Err(Obstacle::Failed("either it or the lowest broker lacks encryption.master.keys".into()));
+        }
+        if host.image.offset().0 < plan.metadata_offset {
             return Err(Obstacle::Waiting("its metadata is behind".into()));
         }
         if !host.tiering.is_claim_verified() && !self.targets.is_empty() {

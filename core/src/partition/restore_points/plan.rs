@@ -6,6 +6,7 @@ use super::name_of;
 use crate::ids::{BrokerId, LeaderEpoch, PartitionId};
 use crate::metadata::{Image, TRANSACTIONS_TOPIC};
 use crate::planted::{self, Bug};
+use crate::remote::point::piece::has_master_key;
 use crate::remote::point::step::{Plan, Target};
 use crate::remote::point::{LogCopy, Phase};
 
@@ -47,7 +48,11 @@ impl Layout {
         let mut plans = BTreeMap::new();
         for (&id, role) in &self.0 {
             let leader = role.leader.ok_or_else(|| format!("{} has no leader", name_of(image, id)))?;
-            let plan = plans.entry(leader).or_insert(Plan { metadata_offset: image.offset().0, targets: Vec::new() });
+            let plan = plans.entry(leader).or_insert(Plan {
+                metadata_offset: image.offset().0,
+                targets: Vec::new(),
+                has_master_key: Some(has_master_key(image)),
+            });
             plan.targets.push(Target {
                 topic_id: id.topic.into(),
                 index: id.index.0,

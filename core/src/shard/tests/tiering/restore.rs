@@ -307,7 +307,7 @@ fn records_that_are_deleted_during_or_after_the_cut_stay_in_the_point() {
     broker.wait_s(3);
     let topic_id = broker.image().topic("t").unwrap().id.into();
     let targets = vec![Target { topic_id, phase: Some(0), ..Target::default() }];
-    broker.step(Step::Prepare(Plan { metadata_offset: 0, targets }));
+    broker.step(Step::Prepare(Plan { targets, ..Plan::default() }));
     broker.step(Step::Hold(()));
     broker.delete_records_below(2);
     broker.step(Step::Cut(0));
