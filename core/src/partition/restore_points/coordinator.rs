@@ -448,7 +448,9 @@ impl Coordinator {
             Ok(None) => return self.finish_expiry(host),
             Err(reason) => {
                 expiry.due = now + backoff_max(host.image);
-                host.out.events.push(Event::RestorePoint(PointEvent::NotDeleted(reason)));
+                let event = PointEvent::NotDeleted(reason);
+                self.kept.failure = Some(event.to_string());
+                host.out.events.push(Event::RestorePoint(event));
             }
         }
         Ok(())
@@ -459,6 +461,7 @@ impl Coordinator {
             host.out.events.push(Event::RestorePoint(PointEvent::Rewrapped));
         }
 
+        self.kept.failure = None;
         let mut expiry = self.expiry.take().expect("an expiry outlasts its requests");
         let since = expiry.retained_since(host.image.bucket(), &self.kept);
         self.latest.lost.append(&mut expiry.unseen);

@@ -23,6 +23,8 @@ pub(super) struct KeptPoints {
     spared: BTreeSet<u64>,
     /// Whether all points have been put under the first master key.
     pub(super) is_rewrapped: bool,
+    /// Why the last expiry has failed, if it has.
+    pub(super) failure: Option<String>,
 }
 
 struct Summary {
@@ -70,7 +72,7 @@ impl KeptPoints {
     }
 
     pub(super) fn warnings(&self, generation: u64) -> Vec<String> {
-        let mut warnings = Vec::new();
+        let mut warnings = Vec::from_iter(self.failure.clone());
         if let Some(number) = self.spared.intersection(&self.held).next() {
             warnings.push(format!(
                 "restore point {number} is held, so no record that was deleted since leaves the bucket; end that with \

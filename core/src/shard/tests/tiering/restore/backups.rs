@@ -95,6 +95,20 @@ fn an_unreadable_point_prevents_a_prune_only_while_it_is_held() {
     new.prune(old.generation()).unwrap();
 }
 
+#[test]
+fn health_names_a_corrupt_point_that_stops_the_expiry() {
+    let mut broker = Tiered::filled(&[]);
+    let name = names::point(broker.hold_newest().id());
+    broker.objects.insert(name.clone(), Bytes::new());
+    broker.produce(20..21);
+    broker.wait_s(6);
+    assert!(broker.warnings().contains(&name));
+
+    broker.objects.remove(&name);
+    broker.wait_s(6);
+    assert_eq!(broker.warnings(), "");
+}
+
 /// The retention was in the lost brokers' file, so 900 of 1,000 records expired at once.
 #[test]
 fn a_restored_topic_keeps_the_retention_that_it_had_inherited() {
