@@ -21,6 +21,7 @@ use slog::{Logger, debug, info, warn};
 use crate::administrator;
 use crate::args::ServeArgs;
 use crate::broker::{self, Setup};
+use crate::commands::cluster::journal;
 use crate::config::Loaded;
 use crate::data_dir::{DataDir, DataDirError};
 use crate::disk::{self, DataDirectory};
@@ -52,7 +53,9 @@ pub fn run(args: &ServeArgs) -> Exit {
     };
     loaded.ignored_note().inspect(|note| info!(log, "{}", note));
     loaded.warnings.iter().for_each(|warning| warn!(log, "{}", warning));
-    match prepare(loaded, args, &log) {
+    let is_unfinished = journal::is_unfinished(Path::new(&loaded.config.log_dir));
+    let prepared = if is_unfinished { Err(journal::UNFINISHED.into()) } else { prepare(loaded, args, &log) };
+    match prepared {
         Ok((setup, _locked)) => start(setup),
         Err(reason) => {
             slog::crit!(log, "cannot start: {}", reason);

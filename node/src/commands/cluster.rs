@@ -1,6 +1,6 @@
 //! `cluster restore`, which creates the first node of a cluster from a bucket.
 
-mod journal;
+pub(crate) mod journal;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -21,7 +21,6 @@ use serde::Serialize;
 use self::journal::{Entries, Journal};
 use super::backup::Failure;
 use super::backup::files::{PlainDisk, at};
-use super::backup::target::sync_tree;
 use super::bucket::{self, parse_generation};
 use crate::args::ServeArgs;
 use crate::config::Loaded;
@@ -157,12 +156,11 @@ fn fill(
     if let Some(parent) = data.parent() {
         fs::create_dir_all(parent).map_err(at("create", parent))?;
     }
-    let refusal = "a restore into this directory has not finished; run `highwater cluster restore` again";
-    let (mut journal, mut target) = Journal::open(data, point, refusal)?;
+    let (mut journal, mut target) = Journal::open(data, point)?;
 
     // The first start of a new cluster does the same: it checks the listeners, and creates certificates and a password.
     let quiet = slog::Logger::root(slog::Discard, slog::o!());
-    let prepared = target.while_unmarked(refusal, || serve::prepare(loaded, &args.node, &quiet))?;
+    let prepared = target.while_unmarked(journal::UNFINISHED, || serve::prepare(loaded, &args.node, &quiet))?;
     let (setup, _locked) = prepared.map_err(Failure::failed)?;
     let mut config = BrokerConfig::clone(&setup.config);
     drop(setup);
@@ -186,7 +184,6 @@ fn fill(
     };
 
     journal.finish()?;
-    sync_tree(data)?;
     target.release()?;
     Ok(restored)
 }

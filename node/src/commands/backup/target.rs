@@ -45,10 +45,13 @@ impl Target {
         Ok(target)
     }
 
-    /// Takes a directory that an interrupted command has left marked, and removes all entries but the `kept` ones.
-    pub fn resume(path: &Path, kept: &[&str]) -> io::Result<Self> {
+    /// Takes a directory that an interrupted command has left, and removes all entries but the `kept` ones.
+    pub fn resume(path: &Path, kept: &[&str], refusal: &str) -> io::Result<Self> {
         let mut target = Self { path: path.to_owned(), is_created: false, is_filled: false };
         target.remove_all_but(kept).map_err(at("clear", path))?;
+        if !target.marker().exists() {
+            target.mark(refusal)?;
+        }
         target.is_filled = true;
         Ok(target)
     }

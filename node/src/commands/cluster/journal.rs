@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use highwater_cli::format_size;
 use highwater_cli::progress::Progress;
-use highwater_core::controller::ABANDONED_FILE;
+use highwater_core::controller::{ABANDONED_FILE, META_FILE};
 use highwater_core::disk::LogPath;
 use highwater_core::ids::Offset;
 use highwater_core::metadata::remote::PointId;
@@ -19,7 +19,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::backup::Failure;
 use crate::commands::backup::files::{at, create_directory, create_file};
-use crate::commands::backup::target::Target;
+use crate::commands::backup::target::{Target, sync_tree};
+
+/// Why a broker does not start on the directory.
+pub const UNFINISHED: &str = "a restore into this directory has not finished; run `highwater cluster restore` again";
 
 const FILE: &str = "restore-journal";
 const SAVE_INTERVAL: Duration = Duration::from_secs(5);
@@ -45,10 +48,15 @@ pub(super) struct Journal {
     total_bytes: u64,
 }
 
+/// Whether a restore was interrupted. It removes the marker for a moment, before it writes the node's identity.
+pub fn is_unfinished(data: &Path) -> bool {
+    data.join(FILE).exists() && (data.join(ABANDONED_FILE).exists() || !data.join(META_FILE).exists())
+}
+
 impl Entries {
-    /// Those of an interrupted restore. Only a directory on which no broker has started has the marker.
+    /// Those of an interrupted restore.
     pub fn read(data: &Path) -> Option<Self> {
-        let bytes = fs::read(data.join(FILE)).ok().filter(|_| data.join(ABANDONED_FILE).exists())?;
+        let bytes = fs::read(data.join(FILE)).ok().filter(|_| is_unfinished(data))?;
         serde_json::from_slice(&bytes).ok()
     }
 
@@ -59,8 +67,8 @@ impl Entries {
 
 impl Journal {
     /// Takes a directory that is new, empty, or left by an interrupted restore. Its complete logs of `point` stay.
-    pub fn open(data: &Path, point: &RestorePoint, refusal: &str) -> Result<(Self, Target), Failure> {
-        let fresh = Entries::read(data).is_none().then(|| Target::claim_empty(data, refusal)).transpose()?;
+    pub fn open(data: &Path, point: &RestorePoint) -> Result<(Self, Target), Failure> {
+        let fresh = Entries::read(data).is_none().then(|| Target::claim_empty(data, UNFINISHED)).transpose()?;
         let directory = File::open(data).map_err(at("open", data))?;
         let busy = || Failure::failed(format!("another restore into {} is in progress", data.display()));
         directory.try_lock().map_err(|_| busy())?;
@@ -69,7 +77,7 @@ impl Journal {
             Some(target) => (target, None),
             None => {
                 let earlier = Entries::read(data).ok_or_else(busy)?;
-                (Target::resume(data, &[FILE, PARTITIONS])?, Some(earlier))
+                (Target::resume(data, &[FILE, PARTITIONS], UNFINISHED)?, Some(earlier))
             }
         };
         let logs = earlier.filter(|earlier| earlier.point() == point.id()).map(|earlier| earlier.logs);
@@ -98,9 +106,10 @@ impl Journal {
         self.write()
     }
 
-    /// Ends the journal. One flush of the file system leaves little for the syncs of thousands of files.
+    /// Makes all durable, and ends the journal. One flush leaves little for the syncs of thousands of files.
     pub fn finish(&mut self) -> io::Result<()> {
         rustix::fs::syncfs(&self.directory)?;
+        sync_tree(&self.data)?;
         fs::remove_file(self.data.join(FILE))
     }
 
