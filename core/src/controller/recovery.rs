@@ -65,14 +65,21 @@ pub fn reset_quorum(disk: &mut dyn Disk) -> Result<Dirty, Halt> {
     Ok(dirty)
 }
 
+/// A backup's epochs jump by at most this fraction of those that are left, so that they never run out.
+const JUMP_DIVISOR: i32 = 16;
+
 /// Prepares a single node that was restored from a backup, whose metadata log must then be synced. As after a restore
-/// from a bucket, it uses no leader epoch or producer id of the lost node, nor of the `earlier_restores` since the backup.
+/// from a bucket, it uses no leader epoch or producer id of the lost node. It cannot know of earlier restores, so the
+/// length of its jump is `random`.
 ///
 /// # Errors
 /// The metadata log is damaged, or cannot be written.
-pub fn revive_backup(disk: &mut dyn Disk, now: Now, earlier_restores: u8, is_drill: bool) -> Result<(), Halt> {
-    let steps = 1 + i32::from(earlier_restores);
+pub fn revive_backup(disk: &mut dyn Disk, now: Now, random: u16, is_drill: bool) -> Result<(), Halt> {
     let to_records = |image: &Image| {
+        let highest = image.partitions().map(|(_, _, partition)| partition.leader_epoch.0).max().unwrap_or(0);
+        let steps_left = (i32::MAX / 2 - highest) / RESTORE_EPOCH_STEP;
+        let steps = 1 + i32::from(random) % (steps_left / JUMP_DIVISOR).max(1);
+
         let mut records = without_generation(image, is_drill);
         for record in &mut records {
             if let Record::Partition(partition) = record {

@@ -30,9 +30,6 @@ pub struct RestoreArgs {
     /// Only test the backup: the node never becomes production in its bucket.
     #[arg(long, conflicts_with = "check")]
     drill: bool,
-    /// How often the node has been restored and used since this backup was taken. Sinks need that to notice this restore.
-    #[arg(long, value_name = "COUNT", default_value_t = 0, conflicts_with = "check")]
-    earlier_restores: u8,
     /// Print the result as a JSON object.
     #[arg(long)]
     json: bool,
@@ -77,7 +74,8 @@ fn restore(args: &RestoreArgs) -> Result<Manifest, Failure> {
         file.sync_all().map_err(at("sync", &path))?;
     }
 
-    revive_backup(&mut PlainDisk::writable(data), Clock::start().now(), args.earlier_restores, args.drill)?;
+    let random = u16::from_le_bytes(highwater_entropy::seed()?);
+    revive_backup(&mut PlainDisk::writable(data), Clock::start().now(), random, args.drill)?;
     sync_tree(&data.join(METADATA_LOG))?;
 
     for directory in manifest.entries.iter().filter(|entry| entry.contents.is_none()) {

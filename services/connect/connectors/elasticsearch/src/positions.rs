@@ -106,7 +106,9 @@ impl Positions {
         for (partition, &current) in epochs {
             let Some(Entry { position, .. }) = self.open.get_mut(partition) else { continue };
             let stored = position.leader_epoch.replace(current);
-            if stored.is_some_and(|stored| restore::is_between(LeaderEpoch(stored), LeaderEpoch(current))) {
+            if stored.is_some_and(|stored| {
+                restore::is_between(LeaderEpoch(stored.min(current)), LeaderEpoch(stored.max(current)))
+            }) {
                 position.start_generation(partition, "the cluster was restored", &self.warnings);
             }
         }

@@ -23,7 +23,18 @@ impl StoredPosition {
         current: LeaderEpoch,
         end_after: impl AsyncFn(LeaderEpoch) -> Result<i64>,
     ) -> Result<Option<i64>> {
-        let mut earlier = self.epoch.unwrap_or(LeaderEpoch(0));
+        if !restore::is_between(LeaderEpoch(0), current) {
+            return Ok(None);
+        }
+        let before_last = LeaderEpoch((current.0 - restore::EPOCH_STEP).max(0));
+        let mut earlier = match self.epoch {
+            // An earlier restore of the same backup may have jumped further.
+            Some(epoch) if restore::is_between(current, epoch) => before_last,
+            Some(epoch) => epoch,
+            None if self.committed > Some(end_after(before_last).await?) => return Ok(None),
+            None => LeaderEpoch(0),
+        };
+
         while restore::is_between(earlier, current) {
             let end = end_after(earlier).await?;
             if self.epoch.is_some() || self.committed <= Some(end) {
@@ -57,6 +68,7 @@ mod tests {
         check(150, Some(65_540), Some(90), None);
         check(250, Some(65_540), None, Some(200));
         check(250, Some(131_078), Some(90), None);
+        check(250, Some(655_360), Some(90), Some(200));
     }
 
     #[test]

@@ -238,7 +238,8 @@ impl Reader<'_> {
         for (partition, end) in rewound {
             let message = format!(
                 "the cluster was restored, so {partition} goes back from offset {} to {end}. The target keeps the \
-                 records in between, which the topic has lost.",
+                 records in between, which the topic has lost. If an older point or backup was restored before, the \
+                 target also lacks the records between the two.",
                 stored[&partition]
             );
             self.run.recipe.context.warnings.raise(WarningKind::LostInput, &partition.to_string(), message);
