@@ -1,5 +1,12 @@
 //! Restore points as backups: which ones stay, and that a restore of one lacks nothing.
 
+use highwater_wire::alter_share_group_offsets::{
+    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
+use highwater_wire::describe_share_group_offsets::{
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
+};
+
 use super::*;
 use crate::restore::{check_complete, hold};
 
@@ -130,12 +137,20 @@ fn a_paused_topic_is_restored_with_its_uploads_and_no_group_is_ahead_of_them() {
     old.configure("remote.log.copy.disable", true);
     old.produce(20..25);
     ask!(old.world, OffsetCommit, groups::commit("g", 25), 5);
+    let partitions = vec![AlterShareGroupOffsetsRequestPartition { partition_index: 0, start_offset: 25 }];
+    let topics = vec![AlterShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions }];
+    ask!(old.world, AlterShareGroupOffsets, AlterShareGroupOffsetsRequest { group_id: "queue".into(), topics }, 0);
     old.wait_s(4);
     assert_eq!(old.plan().truncated, ["t"]);
 
     let mut new = old.restored(&[]);
     assert_eq!(new.consume(0), Ok((0..20).collect()));
     assert_eq!(groups::fetched(&mut new.world, "g"), Ok(20));
+
+    new.produce(20..30);
+    let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: "queue".into(), topics: None }];
+    let described = ask!(new.world, DescribeShareGroupOffsets, DescribeShareGroupOffsetsRequest { groups }, 1);
+    assert_eq!(described.groups[0].topics[0].partitions[0].start_offset, 20);
 }
 
 #[test]
@@ -178,4 +193,10 @@ fn a_master_key_hides_the_passwords_of_an_existing_topic_and_the_warning_stays()
     broker.configure_cluster("remote.storage.secrets.warning.enable", false);
     assert_eq!(broker.warnings(), "");
     broker.restored(KEY);
+}
+
+#[test]
+fn a_broker_without_a_master_key_takes_no_part_in_an_encrypted_point() {
+    let report = Tiered::filled(&[]).step(Step::Prepare(Plan { has_master_key: Some(true), ..Plan::default() }));
+    assert!(report.failure.unwrap().contains("lacks encryption.master.keys"));
 }
