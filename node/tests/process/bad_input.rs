@@ -18,9 +18,10 @@ fn serves(client: &mut Client) -> bool {
     client.ask(&request, 3).is_ok_and(|answer| answer.error_code == 0)
 }
 
+/// Without the pages of the executable, whose size depends on the profile.
 fn resident_kib(broker: &Broker) -> u64 {
     let status = fs::read_to_string(format!("/proc/{}/status", broker.pid())).unwrap();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();
     line.trim().trim_end_matches(" kB").parse().unwrap()
 }
 
@@ -98,7 +99,7 @@ fn frames_that_never_end_hold_little_memory() {
     let mut bystander = Client::connect(broker.address()).unwrap();
     assert!(serves(&mut bystander));
     let resident = resident_kib(&broker);
-    assert!(resident < 100 * 1024, "{resident} KiB for {} connections", held.len());
+    assert!(resident < 60 * 1024, "{resident} KiB for {} connections", held.len());
 }
 
 #[test]
