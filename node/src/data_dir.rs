@@ -9,6 +9,7 @@ use std::fs::{self, File, TryLockError};
 use std::io::{self, Read as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use highwater_core::config::BrokerConfig;
 use highwater_core::controller::{KAFKA_FILE, META_FILE, check_directory};
@@ -112,6 +113,12 @@ impl DataDir {
     /// The directory's absolute path.
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// Its birth time in nanoseconds since 1970, which no copy of its files preserves.
+    pub fn created_ns(&self) -> Option<u64> {
+        let created = fs::metadata(&self.path).ok()?.created().ok()?;
+        created.duration_since(UNIX_EPOCH).ok()?.as_nanos().try_into().ok()
     }
 
     /// The cluster and the node that have used it; none if it is new. The core checks that file when it opens.

@@ -126,6 +126,7 @@ pub(crate) fn prepare(
     config.allows_unauthenticated_nodes |= allows_plaintext_nodes && !Files::of(directory.path()).has_node();
     config.only_joins &= !config.allows_unauthenticated_nodes;
     config.is_drop_in = args.drop_in;
+    config.directory_created_ns = directory.created_ns();
     let bound = listeners::bind(&mut config.listeners)?;
     exposure::check(&config, &directory, &bound, log)?;
     let metrics = metrics::bind(&config, log)?;

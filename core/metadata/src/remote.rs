@@ -90,9 +90,12 @@ pub struct OwnershipChange {
     /// The state on which it is based.
     #[prost(message, required, tag = "1")]
     pub before: Bucket,
-    /// The new state; absent to give the generation up, since another cluster has continued it.
+    /// The new state; absent to give the generation up.
     #[prost(message, optional, tag = "2")]
     pub after: Option<Ownership>,
+    /// The role in the next generation, if it gives this one up.
+    #[prost(enumeration = "Role", optional, tag = "3", default = "Displaced")]
+    pub next_role: Option<i32>,
 }
 
 /// Identifies a restore point in a bucket.
@@ -294,13 +297,23 @@ impl Bucket {
 }
 
 impl OwnershipChange {
+    /// The change that keeps the generation.
+    pub fn update(before: Bucket, after: Ownership) -> Self {
+        Self { before, after: Some(after), next_role: None }
+    }
+
+    /// The change after which the cluster claims a new generation.
+    pub fn give_up(before: Bucket, next_role: Role) -> Self {
+        Self { before, after: None, next_role: Some(next_role.into()) }
+    }
+
     /// The state after the change; `None` if it is stale.
     pub fn applied_to(&self, current: Bucket) -> Option<Bucket> {
         let is_current = current.generation == self.before.generation && current.ownership == self.before.ownership;
         match self.after {
             Some(ownership) => is_current.then_some(Bucket { ownership, ..current }),
             // A broker whose image is behind would take this cluster's own lease or point for another's.
-            None => (current == self.before).then(|| current.without_generation(Role::Displaced)),
+            None => (current == self.before).then(|| current.without_generation(self.next_role())),
         }
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use highwater_base::time::WallMs;
 use highwater_metadata::config::RemoteConfig;
+use highwater_metadata::record::Id;
 use highwater_metadata::remote::{PointId, Role};
 
 use crate::framing::Framed;
@@ -52,6 +53,20 @@ pub struct Lease {
     /// Whether its writer had `remote.storage.drill`.
     #[prost(bool, tag = "10")]
     pub is_declared_drill: bool,
+    /// The data directory of its writer.
+    #[prost(message, optional, tag = "11")]
+    pub directory: Option<DataDirectory>,
+}
+
+/// Distinguishes a data directory from copies of its files. A snapshot of its volume has the same values.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct DataDirectory {
+    /// The id in its files.
+    #[prost(message, required, tag = "1")]
+    pub id: Id,
+    /// Its birth time in the file system, in nanoseconds since 1970.
+    #[prost(uint64, tag = "2")]
+    pub created_ns: u64,
 }
 
 /// The leases in a bucket, by generation. A cluster of version 0.1.5 has none.
@@ -71,6 +86,11 @@ impl Lease {
         let interval_ms = Self::interval(config).as_millis() as u64;
         let duration_ms = config.delete_delay.max(DURATION_MIN).as_millis() as u64;
         Self { renewed_ms: now.0, interval_ms, duration_ms, is_declared_drill: config.is_drill, ..self }
+    }
+
+    /// Whether it was written from another copy of this data directory.
+    pub fn is_from_copy_of(&self, own: DataDirectory) -> bool {
+        self.directory.is_some_and(|writer| writer.id == own.id && writer != own)
     }
 
     /// When it expires, on its writer's clock.

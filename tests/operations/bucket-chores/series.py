@@ -66,6 +66,21 @@ class Series:
         self.work_past_deletions()
         copy.kill()
 
+    def start_cold_copy_first(self):
+        copy = self.new_node()
+        self.live.stop()
+        shutil.copytree(self.live.data, copy.data)
+        copy.start()
+        copy.cli("topic delete events")
+        copy.wait_for("its warning", lambda: f"promote {self.generation}" in str(copy.health()), interval=0.5)
+        copy.await_point()
+        time.sleep(4 * DELETE_DELAY_SECONDS)
+        copy.kill()
+
+        self.live.bucket("promote", self.generation)
+        self.live.start()
+        self.live.assert_has("events", self.events)
+
     def test_backup(self):
         node = self.new_node()
         node.configure(f"{KEYS}={self.first_key}")
@@ -158,7 +173,7 @@ class Series:
 
 CHORES = [Series.start_cold_copy, Series.test_backup, Series.run_drill, Series.rescue_from_held_point,
           Series.prune_everything, Series.rotate_master_key, Series.lose_claim, Series.promote_drill,
-          Series.restore_after_disaster]
+          Series.restore_after_disaster, Series.start_cold_copy_first]
 
 
 def run(store, client, seed):

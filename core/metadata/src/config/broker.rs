@@ -85,6 +85,8 @@ pub struct BrokerConfig {
     pub only_joins: bool,
     /// Whether the node runs in place of a container of Kafka. Only the driver sets and reads it.
     pub is_drop_in: bool,
+    /// When the data directory was created, in nanoseconds since 1970. The driver sets it, if the file system knows.
+    pub directory_created_ns: Option<u64>,
     /// The name of the inter-broker listener: `controller.listener.names`, or else `inter.broker.listener.name`.
     pub inter_broker_listener_name: String,
     /// `unsafe.allow.unauthenticated.nodes`.
@@ -285,6 +287,7 @@ impl BrokerConfig {
             controller_quorum_nodes,
             only_joins: false,
             is_drop_in: false,
+            directory_created_ns: None,
             controller_quorum_bootstrap_servers,
             inter_broker_listener_name,
             allows_unauthenticated_nodes: read.boolean("unsafe.allow.unauthenticated.nodes"),

@@ -86,6 +86,16 @@ impl Neighbours {
             Role::Candidate | Role::Production => {}
         }
 
+        let former = bucket.given_up;
+        let is_unpruned = self.leases.0.get(&former).is_some_and(|lease| lease.role() != Role::Pruned);
+        if is_unpruned && self.leases.production() == Some(own) {
+            status.warnings.push(format!(
+                "this cluster was copied, moved or recovered from generation {former:016x}, and has replaced it as \
+                 production; if that cluster is gone, run `highwater bucket prune {former:016x}`, and otherwise \
+                 `highwater bucket promote {former:016x}`"
+            ));
+        }
+
         for (generation, lease) in self.readers(own).filter(|(_, lease)| lease.expires_at().0 > self.wall_ms) {
             let point = lease.point.filter(|point| point.generation == own);
             let point = point.map(|point| format!(" and restore point {}", point.number)).unwrap_or_default();

@@ -5,7 +5,8 @@
 //!    gives the generation up.
 //! 2. Commit the next sequence number with a random token.
 //! 3. Read the other leases, and store the claim again if it is lost.
-//! 4. Swap the lease. Of two copies of a cluster, only one succeeds.
+//! 4. Swap the lease. Of two copies of a cluster, only one succeeds. If another copy of this data directory has written
+//!    it, give the generation up instead, but keep the role.
 //! 5. Commit that garbage from before step 2 may be deleted, unless another cluster reads this generation.
 
 use std::time::Duration;
@@ -19,10 +20,11 @@ use super::neighbours::Neighbours;
 use super::{Host, TICK, claim};
 use crate::event::{Event, TieringEvent};
 use crate::metadata::features::has_bucket_leases;
+use crate::metadata::record::Id;
 use crate::metadata::remote::{Bucket, Ownership, OwnershipChange, PointId, Role};
 use crate::planted::{self, Bug};
 use crate::remote::framing::Framed as _;
-use crate::remote::lease::{Lease, Leases};
+use crate::remote::lease::{DataDirectory, Lease, Leases};
 use crate::remote::names;
 use crate::remote::store::{
     NAMES_MAX, Operation, StoreClient, StoreError, StoreId, StoreResponse, StoreResult, StoreUser,
@@ -247,7 +249,7 @@ impl Owner {
             host.config.remote.is_drill && !had_key && matches!(known.role(), Role::Candidate | Role::Production);
         if is_declared_copy || is_stale && !planted::is(Bug::BucketStaleCopyOwns) {
             self.proof = Proof::Pending;
-            self.committing = Some((OwnershipChange { before, after: None }, None));
+            self.committing = Some((OwnershipChange::give_up(before, Role::Displaced), None));
             return;
         }
 
@@ -265,7 +267,7 @@ impl Owner {
         }
         renewal.ownership = Ownership { sequence: known.sequence + 1, token: random.next_u64(), ..known };
         renewal.is_unique = true;
-        self.committing = Some((OwnershipChange { before, after: Some(renewal.ownership) }, Some(renewal)));
+        self.committing = Some((OwnershipChange::update(before, renewal.ownership), Some(renewal)));
     }
 
     fn list_leases(&mut self, host: &Host<'_>, renewal: Renewal, after: Option<String>) {
@@ -305,8 +307,20 @@ impl Owner {
         let mut leases = std::mem::take(&mut renewal.others);
         let first_role = if host.config.remote.is_drill { Role::Drill } else { renewal.ownership.role() };
         let previous = renewal.stored.take().unwrap_or_else(|| leases.newcomer(first_role));
+
+        // A move cannot be told from a copy whose original will start again, and then needs its objects.
+        let directory = data_directory(host);
+        if directory.is_some_and(|directory| previous.is_from_copy_of(directory)) {
+            leases.0.insert(own, previous);
+            let role = leases.next_role(own, |_| true);
+            self.proof = Proof::Pending;
+            self.committing = Some((OwnershipChange::give_up(host.image.bucket(), role), None));
+            return;
+        }
+
         let Ownership { sequence, token, .. } = renewal.ownership;
-        leases.0.insert(own, Lease { sequence, token, ..previous }.extended(host.now.wall, &host.config.remote));
+        let renewed = Lease { sequence, token, directory, ..previous };
+        leases.0.insert(own, renewed.extended(host.now.wall, &host.config.remote));
         self.neighbours.observe(renewal.began, host.now, leases);
 
         let role = self.neighbours.leases.next_role(own, |other| self.neighbours.is_running(other));
@@ -335,7 +349,13 @@ impl Owner {
             after.cleared = after.sequence;
         }
         if after != before.ownership {
-            self.committing = Some((OwnershipChange { before, after: Some(after) }, None));
+            self.committing = Some((OwnershipChange::update(before, after), None));
         }
     }
+}
+
+fn data_directory(host: &Host<'_>) -> Option<DataDirectory> {
+    let config = host.image.broker_config();
+    let id = Id::new(host.image.broker(config.node_id)?.directory_id);
+    Some(DataDirectory { id, created_ns: config.directory_created_ns? })
 }

@@ -135,8 +135,18 @@ impl Tiered {
     }
 
     fn started(&self, disk: MemoryDisk, image: &Image, broker: Pairs) -> Self {
-        let mut world = world_on(disk, broker);
-        let config = Arc::clone(world.controller.image().broker_config());
+        self.started_in(world_on(disk, broker), image, None)
+    }
+
+    /// The same broker, in a data directory with this birth time.
+    fn moved(&self, created_ns: u64) -> Self {
+        let disk = self.world.shard.partitions.memory_disk().clone();
+        self.started_in(world_on(disk, &[]), &self.image(), Some(created_ns))
+    }
+
+    fn started_in(&self, mut world: World, image: &Image, directory_created_ns: Option<u64>) -> Self {
+        let mut config = Arc::clone(world.controller.image().broker_config());
+        Arc::make_mut(&mut config).directory_created_ns = directory_created_ns;
         world.controller = Controller::at(Image::from_snapshot(config, image.offset(), &image.to_records()).into());
         world.next_offset = image.offset().0 + 1;
         world.now.wall = self.world.now.wall;

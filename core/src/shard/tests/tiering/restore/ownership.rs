@@ -68,6 +68,32 @@ fn a_declared_copy_changes_nothing_of_a_stopped_original() {
     assert!(copy.warnings().contains("this cluster is a drill"));
 }
 
+/// A copy for staging was started before the original, and what it deleted left the bucket.
+#[test]
+fn an_undeclared_copy_changes_nothing_of_a_stopped_original() {
+    let mut first = Tiered::filled(&[]).moved(1);
+    first.wait_s(5);
+    let mut stopped = first.moved(1);
+    stopped.wait_s(5);
+    assert_eq!(stopped.generation(), first.generation(), "a restart is no copy");
+
+    let mut copy = stopped.moved(2);
+    copy.delete_records_below(20);
+    copy.wait_s(15);
+    assert!(stopped.objects.iter().all(|(name, bytes)| copy.objects.get(name) == Some(bytes)));
+    assert!(copy.warnings().contains("this cluster was copied, moved or recovered"));
+
+    // A copy of the replaced cluster does not outrank its successor.
+    stopped.objects = copy.objects.clone();
+    let mut second = stopped.moved(3);
+    second.wait_s(8);
+    assert_eq!(second.status().production.cast_unsigned(), copy.generation());
+
+    copy.prune(stopped.generation()).unwrap();
+    copy.wait_s(5);
+    assert_eq!(copy.warnings(), "");
+}
+
 #[test]
 fn a_drill_keeps_its_role_across_a_restart_before_and_after_its_promotion() {
     let mut drill = Tiered::filled(&[]).restored(DRILL);
