@@ -26,7 +26,7 @@ impl StoredPosition {
         if !restore::is_between(LeaderEpoch(0), current) {
             return Ok(None);
         }
-        let before_last = LeaderEpoch((current.0 - restore::EPOCH_STEP).max(0));
+        let before_last = before_last_restore(current);
         let mut earlier = match self.epoch {
             // An earlier restore of the same backup may have jumped further.
             Some(epoch) if restore::is_between(current, epoch) => before_last,
@@ -44,6 +44,32 @@ impl StoredPosition {
         }
         Ok(None)
     }
+
+    /// Whether a position that is not rewound may be of another restore's log, whose records differ from these.
+    pub async fn is_uncertain(
+        self,
+        current: LeaderEpoch,
+        end_after: impl AsyncFn(LeaderEpoch) -> Result<i64>,
+    ) -> Result<bool> {
+        let Some(epoch) = self.epoch.filter(|epoch| restore::is_between(LeaderEpoch(0), *epoch)) else {
+            return Ok(false);
+        };
+        if restore::is_between(current, epoch) {
+            return Ok(true);
+        }
+
+        let start = end_after(before_last_restore(epoch)).await?;
+        if restore::is_between(epoch, current) {
+            // A log that continues the position's restore has records from that time.
+            return Ok(start == end_after(epoch).await?);
+        }
+        // Two restores of backups can draw the same epochs. Only the group's offset has gone back then.
+        Ok(self.committed <= Some(start) && start < self.offset)
+    }
+}
+
+fn before_last_restore(epoch: LeaderEpoch) -> LeaderEpoch {
+    LeaderEpoch((epoch.0 - restore::EPOCH_STEP).max(0))
 }
 
 #[cfg(test)]
@@ -69,6 +95,30 @@ mod tests {
         check(250, Some(65_540), None, Some(200));
         check(250, Some(131_078), Some(90), None);
         check(250, Some(655_360), Some(90), Some(200));
+    }
+
+    /// The log has 100 original records, and 100 each from the restores with 2 and 4 steps.
+    #[test]
+    fn an_offset_from_the_log_of_another_restore_is_uncertain() {
+        let epoch = |steps| LeaderEpoch(steps * restore::EPOCH_STEP + 3);
+        let end_after = async |earlier| Ok(if earlier < epoch(2) { 100 } else { 200 });
+        let cases = [
+            (0, 90, 90, false),
+            (1, 90, 90, true),
+            (2, 150, 150, false),
+            (3, 150, 150, true),
+            (4, 200, 190, false),
+            (4, 250, 240, false),
+            (4, 250, 200, true),
+            (5, 150, 150, true),
+        ];
+
+        for (steps, offset, committed, expected) in cases {
+            let position = StoredPosition { offset, epoch: Some(epoch(steps)), committed: Some(committed) };
+            let verdict = pin!(position.is_uncertain(epoch(4), end_after));
+            let verdict = verdict.poll(&mut Context::from_waker(Waker::noop()));
+            assert_eq!(verdict, Poll::Ready(Ok(expected)), "{position:?}");
+        }
     }
 
     #[test]

@@ -231,6 +231,13 @@ impl Reader<'_> {
             let end_after = async |earlier| admin.restored_end(partition, earlier).await;
             if let Some(end) = position.rewound(LeaderEpoch(*current), end_after).await? {
                 rewound.insert(partition.clone(), end);
+            } else if position.is_uncertain(LeaderEpoch(*current), end_after).await? {
+                let message = format!(
+                    "offset {offset} of {partition} may be from before the last restore of the cluster. If the sink \
+                     has run on an earlier restore, its target lacks records: set its offsets back to the ends of the \
+                     older point or backup."
+                );
+                self.run.recipe.context.warnings.raise(WarningKind::LostInput, &partition.to_string(), message);
             }
         }
         self.sink.set_positions(epochs, &rewound).await?;
