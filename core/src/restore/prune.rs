@@ -152,22 +152,13 @@ impl Prune {
         if is_pruned(store, other)? {
             return Ok(());
         }
-        let prefix = names::logs_prefix(self.generation);
         let held = bucket::held_numbers(store, other)?;
         let mut obstacle = "it has none; turn its points on".to_owned();
         let mut unreadable = BTreeSet::new();
 
         // A point may expire meanwhile, or be under a master key that is gone. That matters only if it is kept.
         for number in points {
-            let point =
-                bucket::read_point(store, PointId { generation: other, number }, &config.encryption.master_keys);
-            let keeps_points = point.and_then(|point| {
-                let mut inventory = Inventory::read(store, &point)?;
-                self.needed.extend(inventory.names.extract_if(.., |name| name.starts_with(&prefix)));
-                inventory.require_intact()?;
-                Ok(bucket::image_of(&point, config.clone().into())?.remote_config().keeps_points())
-            });
-            match keeps_points {
+            match self.keep_point(store, config, PointId { generation: other, number }) {
                 Ok(keeps_points) if unreadable.iter().any(|number| keeps_points || held.contains(number)) => {
                     let reason = format!("a kept point of generation {other:016x} may need it ({obstacle})");
                     return Err(refusal(self.generation, &reason));
@@ -187,6 +178,17 @@ impl Prune {
              too, prune it first"
         );
         Err(refusal(self.generation, &reason))
+    }
+
+    /// Keeps what one point needs, and returns whether its cluster keeps hourly or daily points.
+    fn keep_point(&mut self, store: &mut Store<'_>, config: &BrokerConfig, id: PointId) -> Result<bool, RestoreError> {
+        let point = bucket::read_point(store, id, &config.encryption.master_keys)?;
+        let mut inventory = Inventory::read(store, &point)?;
+        let prefix = names::logs_prefix(self.generation);
+        self.needed.extend(inventory.names.extract_if(.., |name| name.starts_with(&prefix)));
+
+        inventory.require_intact()?;
+        Ok(bucket::image_of(&point, config.clone().into())?.remote_config().keeps_points())
     }
 }
 
