@@ -24,6 +24,7 @@ pub mod outbox;
 pub mod partition;
 pub mod peer;
 pub mod restore;
+pub mod route;
 pub mod shard;
 mod timeouts;
 mod unconfirmed;

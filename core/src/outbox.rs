@@ -13,8 +13,8 @@ use bytes::Bytes;
 use highwater_security::sasl::{Check, SigningKeys, Step};
 pub use highwater_storage::Halt;
 pub use highwater_storage::disk::{Overwrite, SyncRequest};
-use highwater_wire::GroupRecord;
 use highwater_wire::describe_activity::ActivitySample;
+use highwater_wire::{ApiKey, GroupRecord};
 
 use crate::client::Effect;
 pub use crate::client::PeerInput;
@@ -228,6 +228,8 @@ pub enum Flow {
     /// The client has authenticated, so its requests may exceed
     /// [`LOGIN_REQUEST_BYTES_MAX`](crate::limits::LOGIN_REQUEST_BYTES_MAX).
     Authenticated,
+    /// The peer is a broker, so the limits of clients no longer apply.
+    FromNode,
     /// The client holds locks that end with the connection, so it may be idle for so much longer than others.
     AllowIdle(Duration),
     /// Send what is queued, then close.
@@ -251,6 +253,9 @@ pub enum CloseReason {
     /// A produce request with `acks=0` failed, and closing is the only response it can get.
     #[error("a produce request with acks=0 failed: {0}")]
     UnansweredError(String),
+    /// A client has sent the controller listener a request that only brokers' listeners serve.
+    #[error("the controller listener does not serve {0}; use a client listener")]
+    ControllerPort(ApiKey),
     /// Authentication failed.
     #[error("not authenticated: {0}")]
     Login(AuthenticationFailure),

@@ -34,7 +34,7 @@ use crate::disk_watch::DiskWatch;
 use crate::exit::Exit;
 use crate::host::{self, OpenSockets, Signals, Store};
 use crate::limits::ConnectionLimits;
-use crate::shard::{self, ConnectionConfig, Inbox, InboxSender, Message, Report, ShardContext, inbox};
+use crate::shard::{self, ConnectionConfig, Dialer, Inbox, InboxSender, Message, Report, ShardContext, inbox};
 use crate::tls::Tls;
 
 /// How long a broker may take to stop.
@@ -103,9 +103,18 @@ pub async fn run<T: Storage, C: Machine + 'static, S: Machine + 'static, O: Open
         validation_requests,
         &issuers,
         &broker.audit,
+        broker.dialer.clone(),
     )?;
     #[cfg(not(madsim))]
-    crate::metrics::serve(&mut setup, &broker.inboxes, &broker.is_serving, issuers, rejections, broker.audit.clone())?;
+    crate::metrics::serve(
+        &mut setup,
+        &broker.inboxes,
+        &broker.is_serving,
+        issuers,
+        rejections,
+        broker.audit.clone(),
+        broker.dialer.clone(),
+    )?;
     let started = broker.start(&mut setup, &storage, inboxes, open_controller, open_shard);
     tokio::select! {
         biased;
@@ -126,6 +135,8 @@ struct Broker {
     reports: UnboundedReceiver<Report>,
     reporter: UnboundedSender<Report>,
     images: watch::Sender<Option<Arc<Image>>>,
+    /// For all connections to other nodes but those of the quorum.
+    dialer: Dialer,
     validations: mpsc::Sender<(ShardId, ValidationRequest)>,
     audit: SharedJournal,
     progress: Progress,
@@ -183,6 +194,10 @@ impl Broker {
         };
         tokio::task::spawn_local(disk_watch.run());
 
+        let images = watch::Sender::new(None);
+        let dialer = Dialer::new(setup.tls.clone(), setup.log.clone());
+        let dialer = if setup.config.identifies_itself() { dialer.with_routes(images.subscribe()) } else { dialer };
+
         // Under madsim there are no services, and so nothing writes to the topic.
         let has_audit_topic = cfg!(not(madsim)) && setup.config.has_audit_topic();
         let broker = Self {
@@ -191,7 +206,8 @@ impl Broker {
             inboxes: senders,
             reports,
             reporter,
-            images: watch::Sender::new(None),
+            images,
+            dialer,
             validations,
             progress: Progress::default(),
             accepting: Vec::new(),
@@ -239,6 +255,10 @@ impl Broker {
             peers: self.inboxes.clone(),
             reports: self.reporter.clone(),
             images: self.images.clone(),
+            dialer: match id {
+                ShardId::CONTROLLER => Dialer::new(setup.tls.clone(), setup.log.clone()),
+                _ => self.dialer.clone(),
+            },
             validations: self.validations.clone(),
             store: setup.store.clone(),
             clock: setup.clock,

@@ -62,7 +62,7 @@ pub enum Unsafe {
 /// address on the list may still lead to it, through NAT.
 pub fn narrow(config: &mut BrokerConfig, log: &Logger) {
     let is_open = config.internal_listener().is_some_and(|listener| listener.protocol == SecurityProtocol::Plaintext);
-    let at = (0..config.listeners.len()).find(|at| config.is_internal(*at));
+    let at = config.internal_index();
     let Some(at) = at.filter(|_| is_open && !config.allows_unauthenticated_nodes) else { return };
     let listener = &mut config.listeners[at];
     if is_loopback(&listener.advertised_host) && !is_loopback(&listener.host) {
@@ -77,8 +77,8 @@ pub fn narrow(config: &mut BrokerConfig, log: &Logger) {
     config.only_joins = !is_loopback(&config.listeners[at].host) && !listed::may_be_listed(config);
 }
 
-/// Keeps the plaintext controller listener that `--kafka-env` allows from bypassing the security of clients: unlike
-/// Kafka's, it serves records. It is restricted to loopback on a single broker, and gets a warning on any other.
+/// Keeps the plaintext controller listener that `--kafka-env` allows from bypassing the security of clients. It is
+/// restricted to loopback on a single broker, and gets a warning where it serves records.
 pub fn guard_clients(config: &mut BrokerConfig, log: &Logger) {
     let (internal, clients): (Vec<usize>, Vec<usize>) =
         (0..config.listeners.len()).partition(|at| config.is_internal(*at));
@@ -88,7 +88,7 @@ pub fn guard_clients(config: &mut BrokerConfig, log: &Logger) {
     let setting = |key: &str| config.settings.get(key).map_or("", |value| value.trim());
     let listeners = clients.iter().map(|at| &config.listeners[*at]);
     let secured: Vec<_> = listeners.filter(|listener| listener.protocol != SecurityProtocol::Plaintext).collect();
-    if secured.is_empty() && setting("authorizer.class.name").is_empty() {
+    if !config.secures_clients() {
         return;
     }
 
@@ -109,12 +109,12 @@ pub fn guard_clients(config: &mut BrokerConfig, log: &Logger) {
             name,
             KEY
         );
-    } else {
+    } else if config.is_broker && config.replication_listener.is_none() {
         warn!(
             log,
             "listener {} bypasses authentication and ACLs: unlike in Kafka, any host that reaches port {} can read \
-             and write every topic. Do not publish it. Secure it in listener.security.protocol.map, or on a single \
-             node name localhost in controller.quorum.voters and bind it there",
+             and write every topic. Do not publish it. Secure it in listener.security.protocol.map, or set \
+             inter.broker.listener.name",
             name,
             config.listeners[exposed].port
         );

@@ -42,6 +42,11 @@ macro_rules! define_messages {
         }
 
         impl ControllerRequest {
+            /// Whether the controller serves an API.
+            pub fn serves(api: ApiKey) -> bool {
+                matches!(api, $(ApiKey::$name)|+)
+            }
+
             /// The request's API.
             pub fn api(&self) -> ApiKey {
                 match self {

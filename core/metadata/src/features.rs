@@ -45,11 +45,13 @@ pub enum CapabilityLevel {
     Handovers = 10,
     /// Leases on the bucket, and encrypted pieces: an older broker would delete without a lease, and drop the keys.
     BucketLeases = 11,
+    /// IdentifyBroker: an older broker replicates over the controller listener.
+    InterBrokerListener = 12,
 }
 
 impl CapabilityLevel {
     /// The level of this version.
-    pub const OWN: Self = Self::BucketLeases;
+    pub const OWN: Self = Self::InterBrokerListener;
 
     /// Its number on the wire and in the metadata.
     pub fn code(self) -> i8 {
@@ -70,7 +72,8 @@ impl CapabilityLevel {
             8 => Self::ShareGroups,
             9 => Self::TieredStorage,
             10 => Self::Handovers,
-            11.. => Self::OWN,
+            11 => Self::BucketLeases,
+            12.. => Self::OWN,
         }
     }
 }
@@ -108,6 +111,11 @@ pub fn has_tiered_storage(image: &Image) -> bool {
 /// Whether every broker supports [`CapabilityLevel::Handovers`].
 pub fn has_handovers(image: &Image) -> bool {
     image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::Handovers)
+}
+
+/// Whether every broker supports [`CapabilityLevel::InterBrokerListener`].
+pub fn identifies_brokers(image: &Image) -> bool {
+    image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::InterBrokerListener)
 }
 
 /// Whether every broker supports [`CapabilityLevel::BucketLeases`].

@@ -67,7 +67,7 @@ impl Gateway {
 
     /// The connection counts as one of the inter-node listener. A single broker may have none.
     pub(super) fn handle_opened_in_process(&mut self, now: Now, id: ConnectionId, out: &mut Outbox) {
-        let internal = (0..self.config.listeners.len()).find(|listener| self.config.is_internal(*listener));
+        let internal = self.config.internal_index();
         let mut connection = Connection::new(id, internal.unwrap_or(0), Ipv4Addr::LOCALHOST.into());
         if self.stopping || !self.is_adopted {
             connection.close(CloseReason::Stopping, out);
@@ -94,6 +94,7 @@ impl Gateway {
                 Some(authentication::identify(&self.config, listener, certificate).map_err(CloseReason::Login)?);
         }
         if self.config.is_internal(listener) {
+            connection.is_unidentified = true;
             return Ok(Duration::ZERO);
         }
         self.throttle
@@ -102,19 +103,19 @@ impl Gateway {
     }
 
     pub(super) fn handle_frame(&mut self, now: Now, id: ConnectionId, frame: &Bytes, read: Duration, out: &mut Outbox) {
-        let Some(connection) = self.connections.get_mut(&id).filter(|connection| connection.is_open()) else { return };
+        let Some(connection) = self.connections.get(&id).filter(|connection| connection.is_open()) else { return };
+        let listener = connection.listener;
         let identity = connection.identity.clone().unwrap_or_else(|| self.authenticator.identity(id));
         let decoded =
             if self.authenticator.expects_bare(id) { Ok(bare(frame)) } else { decode(frame, &identity.principal) };
         let admitted = decoded.and_then(|(header, request)| {
             self.authenticator.admit(now.mono, id, header.api).map_err(CloseReason::Login)?;
-            Ok((header, request))
+            Ok((self.restrict(id, header.api, identity)?, header, request))
         });
-        let (RequestHeader { api, version, correlation_id, client_id }, request) = match admitted {
+        let (identity, RequestHeader { api, version, correlation_id, client_id }, request) = match admitted {
             Ok(decoded) => decoded,
             Err(reason) => return self.close(id, reason, out),
         };
-        let listener = connection.listener;
         if matches!(&request, Decoded::Request(request) if self.must_redirect(listener, version, request)) {
             return self.disconnect(now, &[id].into(), out);
         }

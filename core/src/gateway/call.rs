@@ -10,9 +10,10 @@ use bytes::Bytes;
 use highwater_security::Principal;
 use highwater_security::sasl::Identity;
 use highwater_wire::describe_activity::ActivitySample;
-use highwater_wire::{ActAsResponse, AnyResponse, ApiKey, DescribeBacklogRequest, Piece};
+use highwater_wire::{ActAsResponse, AnyResponse, ApiKey, DescribeBacklogRequest, IdentifyBrokerResponse, Piece};
 
 use super::authentication::Authenticator;
+use super::controller_port::Fallbacks;
 use super::fetch_session::FetchSessions;
 use super::producer_ids::ProducerIds;
 use super::share::ShareSessions;
@@ -139,6 +140,8 @@ pub(super) enum Outcome {
     Bare(Vec<u8>),
     /// ActAs has succeeded: from now on the connection is this user's, from this address.
     ActAs(Identity, IpAddr),
+    /// IdentifyBroker has succeeded: from now on the connection is a node's.
+    BrokerIdentified,
     /// The request is complete, and the protocol has no response.
     Silent,
     /// No response is possible, so the connection is closed.
@@ -162,6 +165,7 @@ impl Outcome {
                 (Some(vec![Part::Bytes([&len.to_be_bytes(), &message[..]].concat().into())].into()), None)
             }
             Self::ActAs(..) => (encode(Answer::without_records(ActAsResponse::default().into())), None),
+            Self::BrokerIdentified => (encode(Answer::without_records(IdentifyBrokerResponse::default().into())), None),
             Self::Silent => (None, None),
             Self::Close(reason) => (None, Some(reason)),
         }
@@ -241,6 +245,7 @@ pub(super) struct Context<'a> {
     pub(super) authenticator: &'a mut Authenticator,
     pub(super) throttle: &'a mut Throttle,
     pub(super) validation: &'a mut Validation,
+    pub(super) fallbacks: &'a Fallbacks,
     pub(super) suspected: &'a SuspectedBrokers,
     pub(super) unconfirmed: &'a UnconfirmedLeaders,
     pub(super) unconfirmed_elsewhere: &'a BTreeSet<PartitionId>,

@@ -39,6 +39,8 @@ pub(super) struct Connection {
     pub(super) identity: Option<Identity>,
     /// Whether a node acts for that identity, after ActAs.
     pub(super) has_agent: bool,
+    /// Whether it came through the listener between nodes, and has sent no IdentifyBroker.
+    pub(super) is_unidentified: bool,
     pub(super) history: History,
     first: u64,
     queue: VecDeque<Pending>,
@@ -77,6 +79,7 @@ impl Connection {
             peer,
             identity: None,
             has_agent: false,
+            is_unidentified: false,
             accepted_at: None,
             history: History::default(),
             first: 0,

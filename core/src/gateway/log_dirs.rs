@@ -13,6 +13,7 @@ use highwater_wire::describe_log_dirs::{
 };
 
 use super::call::{Context, Outcome};
+use super::controller_port;
 use crate::disk::space::{SpaceLevel, SpaceReport};
 use crate::ids::{PartitionId, ShardId};
 use crate::message::PartitionRequest;
@@ -96,6 +97,7 @@ impl LogDirsCall {
             allocated_bytes: self.space.and_then(|report| report.allocated).map_or(-1, bytes),
             is_full: self.space.is_some_and(|report| report.level == SpaceLevel::Full),
             remote: self.remote,
+            security_warnings: controller_port::warnings(context),
             is_cordoned: context.image.broker(context.config.node_id).is_some_and(|broker| broker.is_drained),
         };
         DescribeLogDirsResponse { results: vec![result], ..Default::default() }

@@ -19,6 +19,7 @@ mod backpressure;
 mod call;
 mod configs;
 mod connection;
+mod controller_port;
 mod deferred;
 mod describe;
 mod envelope;
@@ -115,6 +116,7 @@ pub struct Gateway {
     throttle: Throttle,
     deferred: Deferred,
     validation: Validation,
+    fallbacks: controller_port::Fallbacks,
     suspected: SuspectedBrokers,
     unconfirmed: UnconfirmedLeaders,
     /// The unconfirmed leaders on other brokers.
@@ -177,6 +179,7 @@ impl Gateway {
             throttle: Throttle::new(shard, shards),
             deferred: Deferred::default(),
             validation: Validation::default(),
+            fallbacks: controller_port::Fallbacks::new(),
             suspected: SuspectedBrokers::default(),
             unconfirmed: UnconfirmedLeaders::default(),
             unconfirmed_elsewhere: Arc::default(),
@@ -482,6 +485,9 @@ impl Gateway {
         if self.image.access().has_quotas() || !caller.pause.get().is_zero() {
             self.charge(now.mono, id, caller, &mut outcome, out);
         }
+        if matches!(outcome, Outcome::BrokerIdentified) {
+            self.admit_broker(id, out);
+        }
         let redirect = self.should_ask_elsewhere(now.mono, id, &outcome).then_some(CloseReason::Isolated);
         let connection = self.connections.get_mut(&id).expect("calls end with their connection");
         if let Outcome::ActAs(identity, peer) = &outcome {
@@ -514,6 +520,7 @@ impl Gateway {
             authenticator: &mut self.authenticator,
             throttle: &mut self.throttle,
             validation: &mut self.validation,
+            fallbacks: &self.fallbacks,
             suspected: &self.suspected,
             unconfirmed: &self.unconfirmed,
             unconfirmed_elsewhere: &self.unconfirmed_elsewhere,

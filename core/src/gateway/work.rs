@@ -18,7 +18,7 @@ use super::produce::ProduceCall;
 use super::restore_point::RestorePointCall;
 use super::share::{ShareInput, ShareWork, any_share_request};
 use super::transactions::{MarkersCall, ProducersCall, TransactionsCall};
-use super::{access, activity, configs, describe};
+use super::{access, activity, configs, controller_port, describe};
 use crate::controller::{ControllerResponse, any_controller_request};
 use crate::group::GroupResponse;
 use crate::ids::{Offset, Ticket};
@@ -100,6 +100,7 @@ impl Work {
             }
             AnyRequest::TakeRestorePoint(request) => Self::RestorePoint(RestorePointCall::begin(context, &request)?),
             AnyRequest::Envelope(request) => Self::Envelope(EnvelopeCall::begin(context, &request)?),
+            AnyRequest::IdentifyBroker(request) => return Err(controller_port::identify(context, &request)),
             AnyRequest::ActAs(request) => return Err(authentication::act_as(&request)),
             AnyRequest::SaslHandshake(request) => return Err(authentication::handshake(context, &request)),
             AnyRequest::SaslAuthenticate(request) => Self::Login(AuthenticationCall::begin(context, &request)?),

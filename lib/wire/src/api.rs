@@ -113,6 +113,7 @@ macro_rules! with_apis {
             RedriveRecords = 10015, redrive_records, RedriveRecordsRequest, RedriveRecordsResponse, Clients -> Broker;
             AlterRemoteStorage = 10016, alter_remote_storage, AlterRemoteStorageRequest, AlterRemoteStorageResponse, Brokers -> Controller;
             TakeRestorePoint = 10017, take_restore_point, TakeRestorePointRequest, TakeRestorePointResponse, Brokers -> Broker;
+            IdentifyBroker = 10018, identify_broker, IdentifyBrokerRequest, IdentifyBrokerResponse, Clients -> Broker;
         }
     };
 }

@@ -93,18 +93,9 @@ pub enum LoadError {
         /// Why not.
         error: TextError,
     },
-    /// Records would cross the network less protected than in Kafka.
-    #[error(
-        "Kafka would use the secured listener {secured} for replication, but Highwater uses the controller listener \
-         {plaintext}, which is PLAINTEXT. Secure it in listener.security.protocol.map; on a trusted network, set \
-         unsafe.allow.unauthenticated.nodes=true"
-    )]
-    PlaintextReplication {
-        /// Kafka's inter-broker listener.
-        secured: String,
-        /// The controller listener.
-        plaintext: String,
-    },
+    /// Brokers cannot authenticate on this inter-broker listener.
+    #[error("replication uses the SASL listener {0}, so its sasl.jaas.config needs a username and a password")]
+    NoReplicationLogin(String),
     /// Keys or values are invalid.
     #[error(transparent)]
     Refused(#[from] ConfigErrors),
@@ -148,7 +139,7 @@ impl Loaded {
             variables => warnings.extend(variables.unused_warning()),
         }
         pairs.extend(environment_pairs(environment.into_iter())?);
-        let (config, foreign) = interpret(args, pairs)?;
+        let (mut config, foreign) = interpret(args, pairs)?;
         ignored.extend(config.ignored_keys().chain(foreign.ignored_keys()).map(str::to_owned));
         warnings.extend(foreign.warnings);
         ignored.sort();
@@ -156,7 +147,7 @@ impl Loaded {
         if args.kafka_env && !config.settings.contains_key("log.dirs") {
             warnings.push(format!("KAFKA_LOG_DIRS is not set: ./{} may be outside the volume", config.log_dir));
         }
-        let allows_plaintext_nodes = args.kafka_env && variables::allows_plaintext_nodes(&config)?;
+        let allows_plaintext_nodes = args.kafka_env && variables::allow_plaintext_nodes(&mut config)?;
         Ok(Self { config, ignored, warnings, allows_plaintext_nodes })
     }
 

@@ -20,6 +20,8 @@ pub struct Link {
     pub(super) paused: Cell<bool>,
     /// Whether the client has authenticated, or need not.
     pub(super) is_authenticated: Cell<bool>,
+    /// Whether it came through the inter-node listener, or has identified itself as a broker.
+    pub(super) is_from_node: Cell<bool>,
     pub(super) closing: RefCell<Option<Closing>>,
     /// When a byte last came or went.
     pub(super) active_at: Cell<Instant>,
@@ -56,6 +58,7 @@ impl Link {
             writer: RefCell::new(Writer::new(backlog)),
             paused: Cell::new(false),
             is_authenticated: Cell::new(is_authenticated),
+            is_from_node: Cell::new(false),
             closing: RefCell::new(None),
             active_at: Cell::new(Instant::now()),
             idle_allowance: Cell::default(),
@@ -77,6 +80,7 @@ impl Link {
             Flow::Pause => self.paused.set(true),
             Flow::Resume => self.paused.set(false),
             Flow::Authenticated => self.is_authenticated.set(true),
+            Flow::FromNode => self.is_from_node.set(true),
             Flow::AllowIdle(allowance) => return self.idle_allowance.set(allowance),
             Flow::Close(reason) => {
                 self.closing.borrow_mut().get_or_insert(Closing::Core(reason));

@@ -104,8 +104,6 @@ pub struct Connection {
     pub permit: Option<ConnectionPermit>,
     /// The memory budgets for frames.
     pub budgets: FrameBudgets,
-    /// Whether it came through the inter-node listener.
-    pub is_from_node: bool,
     /// Whether its latest frame is a produce request.
     pub is_producing: bool,
     /// The length of its latest whole frame.
@@ -131,6 +129,9 @@ impl Connection {
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Ended> {
         self.link.register(cx.waker());
+        if self.link.is_from_node.get() {
+            self.permit = None;
+        }
         match self.poll_serve(cx) {
             Poll::Ready(Ok(never)) => match never {},
             Poll::Ready(Err(ended)) => {
@@ -198,7 +199,7 @@ impl Connection {
         {
             self.is_producing = is_produce && self.link.is_authenticated.get();
             let len = self.reader.frame_len();
-            let budget = self.budgets.for_frame(len, self.is_producing, self.is_from_node);
+            let budget = self.budgets.for_frame(len, self.is_producing, self.link.is_from_node.get());
             *reservation = budget.map(|budget| budget.reserve(len, cx.waker()));
         }
         reservation.as_mut().is_none_or(Reservation::poll_granted)
@@ -209,7 +210,7 @@ impl Connection {
         let missing = self.reader.missing();
         if missing > 0 && is_produce(self.reader.received()).is_none() {
             HEAD_BYTES
-        } else if self.is_paused() || self.budgets.produce.is_scarce() && !self.is_from_node {
+        } else if self.is_paused() || self.budgets.produce.is_scarce() && !self.link.is_from_node.get() {
             (missing + HEAD_BYTES).min(SCRATCH_BYTES)
         } else if missing == 0 && self.last_frame_len >= SCRATCH_BYTES {
             (self.last_frame_len / COPIED_ONE_IN).min(SCRATCH_BYTES)

@@ -11,7 +11,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_client::{Connector, Session};
+use highwater_client::Session;
 use highwater_core::client::admin::offsets::{self, LATEST};
 use highwater_core::client::{Address, ClientConfig, Isolation, Target};
 use highwater_core::config::BrokerConfig;
@@ -19,12 +19,12 @@ use highwater_core::ids::{BrokerId, Offset, PartitionId, TopicId};
 use highwater_core::measure::Measures;
 use highwater_core::metadata::Image;
 use highwater_core::metadata::lag::{self, RECORDS_END};
-use highwater_wire::list_offsets::ListOffsetsRequest;
+use highwater_wire::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 use highwater_wire::{RequestMessage, decode_response, encode_request};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::shard::{InProcessLink, InboxSender};
+use crate::shard::{Dialer, InProcessLink, InboxSender};
 
 /// Timeout for fetching high watermarks from another broker. After it, those partitions are left out of the scrape.
 const LEADER_WAIT_MAX: Duration = Duration::from_millis(500);
@@ -54,7 +54,7 @@ pub struct Lag {
 /// Fetches high watermarks.
 pub(super) struct HighWatermarks {
     config: Arc<BrokerConfig>,
-    connector: Connector,
+    dialer: Dialer,
     data_shards: Vec<InboxSender>,
     previous: RefCell<BTreeMap<PartitionId, End>>,
 }
@@ -88,8 +88,8 @@ impl Lag {
 }
 
 impl HighWatermarks {
-    pub(super) fn new(config: Arc<BrokerConfig>, connector: Connector, data_shards: &[InboxSender]) -> Self {
-        Self { config, connector, data_shards: data_shards.to_vec(), previous: RefCell::default() }
+    pub(super) fn new(config: Arc<BrokerConfig>, dialer: Dialer, data_shards: &[InboxSender]) -> Self {
+        Self { config, dialer, data_shards: data_shards.to_vec(), previous: RefCell::default() }
     }
 
     /// The ends of the partitions with offsets committed on this broker, for leaders that respond.
@@ -142,10 +142,13 @@ impl HighWatermarks {
         let mut asking = JoinSet::new();
         for (leader, partitions) in by_leader {
             let request = request(image, &partitions, timestamp);
+            let address = self.address(image, leader);
             if leader == self.config.node_id {
                 let link = InProcessLink::open(&self.data_shards);
                 asking.spawn_local(timeout(LEADER_WAIT_MAX, call_own_broker(link, request, OWN_VERSION)));
-            } else if let Some(mut session) = self.address(image, leader).and_then(|address| self.session(address)) {
+            } else if let Some(address) = address.clone().filter(|address| self.dialer.route(address).is_some()) {
+                asking.spawn_local(timeout(LEADER_WAIT_MAX, list_over_route(self.dialer.clone(), address, request)));
+            } else if let Some(mut session) = address.and_then(|address| self.session(address)) {
                 let call = async move { session.call(Target::Any, request).await.ok() };
                 asking.spawn_local(timeout(LEADER_WAIT_MAX, call));
             }
@@ -171,7 +174,7 @@ impl HighWatermarks {
             seed: u64::from_ne_bytes(highwater_entropy::seed().ok()?),
             ..ClientConfig::new(vec![address])
         };
-        Some(Session::with_connector(&config, self.connector.clone()))
+        Some(Session::with_connector(&config, self.dialer.connector().clone()))
     }
 }
 
@@ -244,6 +247,13 @@ pub(super) async fn call_own_broker<R: RequestMessage>(
     link.send(encode_request(&request, version, 0, None).ok()?.into_bytes());
     let frame = poll_fn(|context| link.poll_receive(context)).await.ok()?;
     let (_, response) = decode_response::<R>(&frame, version).ok()?;
+    Some(response)
+}
+
+async fn list_over_route(dialer: Dialer, address: Address, request: ListOffsetsRequest) -> Option<ListOffsetsResponse> {
+    let frame = encode_request(&request, OWN_VERSION, 0, None).ok()?.into_bytes();
+    let frame = dialer.call(address, frame).await?;
+    let (_, response) = decode_response::<ListOffsetsRequest>(&frame, OWN_VERSION).ok()?;
     Some(response)
 }
 

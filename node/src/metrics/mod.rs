@@ -38,7 +38,7 @@ use self::shares::{ShareLag, ShareTotals};
 use self::table::Scrape;
 use crate::broker::Setup;
 use crate::host;
-use crate::shard::{InboxSender, Message};
+use crate::shard::{Dialer, InboxSender, Message};
 use crate::signing_keys::Issuers;
 
 /// How long the shards may take to report their counters.
@@ -75,24 +75,26 @@ pub fn serve(
     issuers: Issuers,
     rest_rejections: Arc<Rejections>,
     audit: SharedJournal,
+    dialer: Dialer,
 ) -> io::Result<()> {
     if setup.config.http.console.is_some() {
-        let (config, connector) = (Arc::clone(&setup.config), setup.tls.connector().clone());
+        let config = Arc::clone(&setup.config);
+        let dialer = dialer.clone();
         let (shards, clock) = (shards.to_vec(), setup.clock);
         host::start_thread("activity", move || {
-            let ends = HighWatermarks::new(config, connector, &shards[1..]);
+            let ends = HighWatermarks::new(config, dialer, &shards[1..]);
             activity::record(shards, ends, clock)
         })?;
     }
     let Some(listener) = setup.metrics.take() else { return Ok(()) };
     let address = listener.local_addr()?;
     info!(setup.log, "metrics on http://{}/metrics", address; "metrics" => %address);
-    let (config, connector) = (Arc::clone(&setup.config), setup.tls.connector().clone());
+    let config = Arc::clone(&setup.config);
     let (shards, is_serving, log) = (shards.to_vec(), Arc::clone(is_serving), setup.log.clone());
     let clock = setup.clock;
     let store = setup.store.clone();
     host::start_thread("metrics", move || {
-        let ends = HighWatermarks::new(config, connector, &shards[1..]);
+        let ends = HighWatermarks::new(config, dialer, &shards[1..]);
         let broker = Observed {
             shards,
             is_serving,

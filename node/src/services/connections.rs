@@ -3,14 +3,13 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::task::{Context, Poll};
 
-use highwater_client::Connector;
 use highwater_core::client::{Address, Effect, PeerInput};
 use highwater_core::config::BrokerConfig;
 use highwater_core::ids::ConnectionId;
 use highwater_rest::Transport;
 use slog::Logger;
 
-use crate::shard::{Images, InProcessLink, InboxSender, PeerConnections};
+use crate::shard::{Dialer, Images, InProcessLink, InboxSender, PeerConnections};
 
 /// What a service needs to reach the brokers.
 #[derive(Clone)]
@@ -18,7 +17,7 @@ pub(super) struct Brokers {
     pub(super) images: Images,
     /// This broker's data shards, from shard 1 on.
     pub(super) shards: Vec<InboxSender>,
-    pub(super) connector: Connector,
+    pub(super) dialer: Dialer,
     pub(super) log: Logger,
 }
 
@@ -38,7 +37,7 @@ pub(super) fn own_address() -> Address {
 
 impl Connections {
     pub(super) fn new(brokers: &Brokers) -> Self {
-        let peers = PeerConnections::new(brokers.connector.clone(), brokers.log.clone());
+        let peers = PeerConnections::new(brokers.dialer.clone());
         Self { brokers: brokers.clone(), peers, in_process: BTreeMap::new(), opened: VecDeque::new() }
     }
 

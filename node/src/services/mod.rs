@@ -42,7 +42,7 @@ use crate::broker::Setup;
 use crate::disk::Descriptors;
 use crate::host;
 use crate::repeats::Repeats;
-use crate::shard::{Images, InboxSender, ValidationRequests};
+use crate::shard::{Dialer, Images, InboxSender, ValidationRequests};
 use crate::signing_keys::Issuers;
 use crate::tls::ListenerTls;
 use crate::tls::cluster::Files;
@@ -62,6 +62,7 @@ pub fn serve(
     validations: ValidationRequests,
     issuers: &Issuers,
     audit: &SharedJournal,
+    dialer: Dialer,
 ) -> io::Result<Arc<Rejections>> {
     let sockets = std::mem::take(&mut setup.http);
     let directory = Directory::new(images.clone());
@@ -85,9 +86,8 @@ pub fn serve(
     let tls = setup.tls.listener(config.http.security_listener).cloned();
     let signing_keys = issuers.of_listener(&config.listeners[config.http.security_listener].name);
 
-    let connector = setup.tls.connector().clone();
     let salt = highwater_entropy::seed()?;
-    let brokers = Brokers { images: images.clone(), shards: shards.to_vec(), connector, log: log.clone() };
+    let brokers = Brokers { images: images.clone(), shards: shards.to_vec(), dialer, log: log.clone() };
     let policy =
         BrowserPolicy { hosts: config.http.allowed_hosts.clone(), cors_origins: config.http.cors_origins.clone() };
     let server_config = Config { browsers: Some(policy), ..Config::default() };

@@ -142,6 +142,9 @@ impl Connections {
     fn serve(&self, arrival: Arrival, Established { stream, first, certificate, revocation }: Established) {
         let Arrival { id, listener, peer, permit, log } = arrival;
         let link = Rc::new(Link::new(!self.config.has_sasl[listener], revocation, Rc::clone(&self.backlog)));
+        if self.config.is_internal[listener] {
+            link.flow(Flow::FromNode);
+        }
         self.open.links.borrow_mut().insert(id, Rc::clone(&link));
         self.frames.push(id, ConnectionInput::Opened { listener, peer, certificate });
         let connection = Connection {
@@ -153,7 +156,6 @@ impl Connections {
             scratch: Rc::clone(&self.scratch),
             permit,
             budgets: self.budgets.clone(),
-            is_from_node: self.config.is_internal[listener],
             is_producing: false,
             last_frame_len: 0,
             frame_since: None,

@@ -43,7 +43,7 @@ pub use self::frames::FrameQueue;
 pub use self::in_process::InProcessLink;
 use self::in_process::{Delivery, InProcessConnections};
 pub use self::inbox::{Accepted, Inbox, InboxSender, Message, inbox};
-pub use self::peers::PeerConnections;
+pub use self::peers::{Dialer, PeerConnections};
 use self::sync_worker::SyncWorkers;
 use self::wal_worker::WalWorkers;
 use crate::disk::{MakeDurable, OverwriteDurably, ShardStorage};
@@ -98,6 +98,8 @@ pub struct ShardContext {
     pub store: Store,
     /// The process's clocks.
     pub clock: Clock,
+    /// How it connects to other nodes.
+    pub dialer: Dialer,
     /// How connections are served.
     pub connections: ConnectionConfig,
     /// Where events go.
@@ -168,7 +170,7 @@ struct Shard<M, S, O> {
 impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
     fn new(machine: M, context: ShardContext, (syncs, overwrites): (SyncWorkers<S>, WalWorkers<O>)) -> Self {
         let connections = Connections::new(context.connections.clone(), context.clock, context.log.clone());
-        let peers = PeerConnections::new(context.connections.tls.connector().clone(), context.log.clone());
+        let peers = PeerConnections::new(context.dialer.clone());
         Self {
             machine,
             context,

@@ -2,52 +2,135 @@
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::task::{Context, Poll};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::{Context, Poll, ready};
 
+use bytes::Bytes;
 use highwater_client::{Connector, Event, Link};
 use highwater_core::Input;
 use highwater_core::client::{Address, Effect};
 use highwater_core::ids::ConnectionId;
 use highwater_core::outbox::PeerInput;
+use highwater_core::route::{Action, Route, Stage};
 use slog::{Logger, warn};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use super::Images;
 use crate::repeats::Repeats;
+use crate::tls::Tls;
 
 /// Events that wait for the machine: more make the sockets wait.
 const EVENTS_MAX: usize = 64;
 
+/// How a node connects to the others.
+#[derive(Clone, Debug)]
+pub struct Dialer {
+    tls: Tls,
+    /// Present if connections may need a [`Route`].
+    images: Option<Images>,
+    /// Where the next route to a broker begins. A listener that drops packets outlasts a machine's connection.
+    stages: Arc<Mutex<BTreeMap<Address, Stage>>>,
+    log: Logger,
+}
+
 /// The connections of one shard to other brokers. Needs the shard's Tokio runtime.
 pub struct PeerConnections {
-    links: BTreeMap<ConnectionId, (Link, Address)>,
-    connector: Connector,
+    dialer: Dialer,
+    peers: BTreeMap<ConnectionId, Peer>,
+    /// The connections by their current sockets. A route may open several, whose events must not mix.
+    by_socket: BTreeMap<ConnectionId, ConnectionId>,
+    opened: u64,
     events: mpsc::Receiver<(ConnectionId, Event)>,
     events_sender: mpsc::Sender<(ConnectionId, Event)>,
     rejections: Repeats,
-    log: Logger,
+}
+
+/// One connection of the machine.
+struct Peer {
+    socket: ConnectionId,
+    link: Link,
+    address: Address,
+    /// Present until the connection is ready.
+    route: Option<Route>,
+    has_had_route: bool,
+}
+
+impl Dialer {
+    /// One that connects to the addresses as they are, as the quorum does.
+    pub fn new(tls: Tls, log: Logger) -> Self {
+        Self { tls, images: None, stages: Arc::default(), log }
+    }
+
+    /// One for the traffic that may carry records.
+    #[must_use]
+    pub fn with_routes(self, images: Images) -> Self {
+        Self { images: Some(images), ..self }
+    }
+
+    /// The connector for connections without a route.
+    pub fn connector(&self) -> &Connector {
+        self.tls.connector()
+    }
+
+    /// The route of a new connection, if it needs one.
+    pub fn route(&self, address: &Address) -> Option<Route> {
+        let image = self.images.as_ref()?.borrow().clone()?;
+        Route::to(&image, address, self.stages().get(address).copied().unwrap_or_default())
+    }
+
+    /// Sends one request on a new connection without SASL, and returns the response.
+    pub async fn call(self, address: Address, frame: Bytes) -> Option<Bytes> {
+        let connection = ConnectionId(0);
+        let mut peers = PeerConnections::new(self);
+        peers.carry_out(Effect::Connect { connection, address });
+        loop {
+            match peers.next().await.1 {
+                PeerInput::Connected => peers.carry_out(Effect::Send { connection, frame: frame.clone() }),
+                PeerInput::Progress => {}
+                PeerInput::Frame(response) => return Some(response),
+                PeerInput::Disconnected(_) => return None,
+            }
+        }
+    }
+
+    fn remember(&self, address: &Address, stage: Stage) {
+        match stage {
+            Stage::First => self.stages().remove(address),
+            Stage::Probe | Stage::Second | Stage::Fallback => self.stages().insert(address.clone(), stage),
+        };
+    }
+
+    fn stages(&self) -> MutexGuard<'_, BTreeMap<Address, Stage>> {
+        self.stages.lock().expect("nothing panics under this lock")
+    }
 }
 
 impl PeerConnections {
     /// No connections yet.
-    pub fn new(connector: Connector, log: Logger) -> Self {
+    pub fn new(dialer: Dialer) -> Self {
         let (events_sender, events) = mpsc::channel(EVENTS_MAX);
-        Self { links: BTreeMap::new(), connector, events, events_sender, rejections: Repeats::default(), log }
+        Self {
+            dialer,
+            peers: BTreeMap::new(),
+            by_socket: BTreeMap::new(),
+            opened: 0,
+            events,
+            events_sender,
+            rejections: Repeats::default(),
+        }
     }
 
     /// Performs an effect. A frame for a closed connection is dropped; the machine learns of the close from an event.
     pub fn carry_out(&mut self, effect: Effect) {
         match effect {
-            Effect::Connect { connection, address } => {
-                let link = Link::open(connection, address.clone(), self.connector.clone(), self.events_sender.clone());
-                self.links.insert(connection, (link, address));
-            }
-            Effect::Send { connection, frame } => {
-                if let Some((link, _)) = self.links.get(&connection) {
-                    link.send(frame);
+            Effect::Connect { connection, address } => self.open(connection, self.dialer.route(&address), address),
+            Effect::Send { connection, frame } => self.send(connection, frame),
+            Effect::Close { connection } => {
+                if let Some(Peer { route: Some(mut route), address, .. }) = self.remove(connection) {
+                    self.note_failure(&mut route, &address, "no response", false);
                 }
             }
-            Effect::Close { connection } => drop(self.links.remove(&connection)),
         }
     }
 
@@ -58,40 +141,123 @@ impl PeerConnections {
 
     /// The same without waiting.
     pub fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<(ConnectionId, PeerInput)> {
-        self.events.poll_recv(context).map(|event| self.input_of(event.expect("a sender is kept here")))
+        loop {
+            let event = ready!(self.events.poll_recv(context)).expect("a sender is kept here");
+            if let Some(input) = self.handle(event) {
+                return Poll::Ready(input);
+            }
+        }
     }
 
     /// Takes up to `max` of what has happened already.
     pub fn take(&mut self, batch: &mut Vec<Input>, max: usize) {
         for _ in 0..max {
             let Ok(event) = self.events.try_recv() else { return };
-            let (connection, input) = self.input_of(event);
-            batch.push(Input::Peer(connection, input));
+            batch.extend(self.handle(event).map(|(connection, input)| Input::Peer(connection, input)));
         }
     }
 
-    fn input_of(&mut self, (connection, event): (ConnectionId, Event)) -> (ConnectionId, PeerInput) {
-        let input = match event {
-            Event::Connected => PeerInput::Connected,
-            Event::Frame(frame) => PeerInput::Frame(frame),
-            Event::Progress => PeerInput::Progress,
-            Event::Closed(reason) => {
-                self.links.remove(&connection);
-                PeerInput::Disconnected(reason)
+    fn open(&mut self, connection: ConnectionId, route: Option<Route>, address: Address) {
+        self.opened += 1;
+        let socket = ConnectionId(self.opened);
+        let (target, connector) = match &route {
+            Some(route) if route.is_direct() => (route.address(), self.dialer.tls.replication_connector()),
+            Some(_) | None => (&address, self.dialer.connector()),
+        };
+
+        let link = Link::open(socket, target.clone(), connector.clone(), self.events_sender.clone());
+        self.by_socket.insert(socket, connection);
+        self.peers.insert(connection, Peer { socket, link, address, has_had_route: route.is_some(), route });
+    }
+
+    fn remove(&mut self, connection: ConnectionId) -> Option<Peer> {
+        let peer = self.peers.remove(&connection)?;
+        self.by_socket.remove(&peer.socket);
+        Some(peer)
+    }
+
+    fn send(&self, connection: ConnectionId, frame: Bytes) {
+        let Some(peer) = self.peers.get(&connection) else { return };
+        // A broker accepts connections before its new version is in the metadata.
+        let is_outdated = !peer.has_had_route && self.dialer.route(&peer.address).is_some();
+        let closed = || (peer.socket, Event::Closed("the broker was upgraded".to_owned()));
+        if !is_outdated || self.events_sender.try_send(closed()).is_err() {
+            peer.link.send(frame);
+        }
+    }
+
+    fn handle(&mut self, (socket, event): (ConnectionId, Event)) -> Option<(ConnectionId, PeerInput)> {
+        let connection = *self.by_socket.get(&socket)?;
+        let input = match (event, &mut self.peers.get_mut(&connection)?.route) {
+            (Event::Closed(reason), _) => self.handle_closed(connection, reason, false)?,
+            (Event::Refused(reason), _) => self.handle_closed(connection, reason, true)?,
+            (Event::Connected, None) => PeerInput::Connected,
+            (Event::Frame(frame), None) => PeerInput::Frame(frame),
+            (Event::Progress, None) => PeerInput::Progress,
+            (Event::Progress, Some(_)) => return None,
+            (Event::Connected, Some(route)) => {
+                let action = nonce().map(|nonce| route.handle_connected(nonce));
+                self.perform(connection, action)?
             }
-            Event::Refused(reason) => {
-                if let Some((_, address)) = self.links.remove(&connection) {
-                    self.report(&address, &reason);
-                }
-                PeerInput::Disconnected(reason)
+            (Event::Frame(frame), Some(route)) => {
+                let action = route.handle_frame(&frame);
+                self.perform(connection, action)?
             }
         };
-        (connection, input)
+        Some((connection, input))
+    }
+
+    fn perform(&mut self, connection: ConnectionId, action: Result<Action, String>) -> Option<PeerInput> {
+        match action {
+            Ok(Action::Send(frame)) => self.send(connection, frame),
+            Ok(Action::Reconnect) => {
+                let Peer { route, address, .. } = self.remove(connection)?;
+                self.open(connection, route, address);
+            }
+            Ok(Action::Ready) => {
+                let peer = self.peers.get_mut(&connection)?;
+                if peer.route.take()?.is_direct() {
+                    self.dialer.remember(&peer.address, Stage::First);
+                }
+                return Some(PeerInput::Connected);
+            }
+            Err(reason) => return self.handle_closed(connection, reason, true),
+        }
+        None
+    }
+
+    fn handle_closed(&mut self, connection: ConnectionId, reason: String, is_rejected: bool) -> Option<PeerInput> {
+        let Peer { route, address, .. } = self.remove(connection)?;
+        if let Some(mut route) = route {
+            if self.note_failure(&mut route, &address, &reason, is_rejected) {
+                self.open(connection, Some(route), address);
+                return None;
+            }
+        } else if is_rejected {
+            self.report(&address, &reason);
+        }
+        Some(PeerInput::Disconnected(reason))
+    }
+
+    /// Returns whether the route has another attempt.
+    fn note_failure(&self, route: &mut Route, address: &Address, reason: &str, is_rejected: bool) -> bool {
+        if is_rejected && route.is_direct() || route.stage() == Stage::Second {
+            self.report(route.address(), reason);
+        }
+        let continues = route.handle_failed();
+        self.dialer.remember(address, route.stage());
+        continues
     }
 
     fn report(&self, address: &Address, reason: &str) {
         if let Some(left_out) = self.rejections.count(Instant::now(), format!("{address} {reason}")) {
-            warn!(self.log, "cannot connect to the node at {}", address; "reason" => reason, "left_out" => left_out);
+            warn!(self.dialer.log, "cannot connect to the node at {}", address;
+                "reason" => reason, "left_out" => left_out);
         }
     }
+}
+
+fn nonce() -> Result<String, String> {
+    let random = highwater_entropy::seed().map_err(|error| error.to_string())?;
+    Ok(format!("{:032x}", u128::from_ne_bytes(random)))
 }

@@ -35,6 +35,7 @@ pub struct Tls {
     /// By the place of each listener in the configuration.
     listeners: Arc<[Option<ListenerTls>]>,
     connector: Connector,
+    replication_connector: Connector,
 }
 
 /// The TLS of one listener.
@@ -103,6 +104,11 @@ impl Tls {
         &self.connector
     }
 
+    /// The connector for the inter-broker listener that clients use too.
+    pub fn replication_connector(&self) -> &Connector {
+        &self.replication_connector
+    }
+
     /// The join handler, if nodes have node keys.
     pub fn join_handler(&self) -> Option<&Arc<JoinHandler>> {
         self.listeners.iter().flatten().find_map(|listener| listener.join_handler.as_ref())
@@ -115,7 +121,7 @@ impl Tls {
         }
     }
 
-    /// Loads the TLS of the listeners with one name. The inter-node listener also sets the connector.
+    /// Loads the TLS of the listeners with one name. Those between nodes also set their connectors.
     fn open(
         &mut self,
         broker: &BrokerConfig,
@@ -145,8 +151,10 @@ impl Tls {
             }
         };
         let takes_plaintext = internal.is_some() && broker.allows_unauthenticated_nodes;
-        if let Some(client) = client {
-            self.connector = if takes_plaintext { client.or_unencrypted() } else { client };
+        match client {
+            Some(client) if internal.is_none() => self.replication_connector = client,
+            Some(client) => self.connector = if takes_plaintext { client.or_unencrypted() } else { client },
+            None => {}
         }
         let handshake_timeout = broker.tls[name].handshake_timeout;
         Ok(ListenerTls { config, revocations, handshake_timeout, takes_plaintext, join_handler })

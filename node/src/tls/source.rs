@@ -52,6 +52,8 @@ struct TlsSpec {
     config: TlsConfig,
     origin: Origin,
     is_internal: bool,
+    /// Whether brokers connect to it besides clients.
+    has_replication: bool,
     advertised_host: String,
 }
 
@@ -69,8 +71,9 @@ struct Trusts {
     version: u64,
     /// `None` if no client certificates are requested.
     clients: Option<Arc<Trust>>,
-    /// For connections to other nodes, if this is the inter-node listener.
+    /// For connections to other nodes, if they use this listener.
     servers: Option<Arc<Trust>>,
+    is_internal: bool,
 }
 
 #[derive(Debug)]
@@ -107,7 +110,7 @@ impl Source {
         self.server.clone()
     }
 
-    /// The connector for other nodes, if this is the inter-node listener.
+    /// The connector for other nodes, if they use this listener.
     pub fn connector(&self) -> Option<Connector> {
         self.client.clone().map(|client| Connector::with(client).with_revocations(self.revocations()))
     }
@@ -176,7 +179,7 @@ impl Source {
         let requirements = Requirements {
             host: &self.spec.advertised_host,
             as_server: trusts.servers.as_deref(),
-            as_client: trusts.clients.as_deref().filter(|_| self.spec.is_internal),
+            as_client: trusts.clients.as_deref().filter(|_| trusts.servers.is_some()),
         };
         let Some(unfit) = requirements.regression(&self.own.cert, &new.cert) else { return Ok(new) };
         self.valid_at = Some(summary(&new).not_before).filter(|at| *at >= now());
@@ -216,7 +219,7 @@ impl Revocations for CurrentTrusts {
             Side::Client => &trusts.clients,
             Side::Server => &trusts.servers,
         };
-        let is_node = trusts.servers.is_some();
+        let is_node = trusts.is_internal || peer.side == Side::Server;
         trust.as_ref().is_some_and(|trust| match is_node {
             true => trust.verify_chain(&peer.chain, peer.side, peer.verified_at).is_err(),
             false => trust.revokes(&peer.chain),
@@ -244,7 +247,8 @@ impl TlsSpec {
         };
         let listener = broker.listeners.iter().find(|listener| listener.name == name);
         let advertised_host = listener.map(|listener| listener.advertised_host.clone()).unwrap_or_default();
-        Ok(Self { config, origin, is_internal, advertised_host })
+        let has_replication = broker.replication_listener.as_ref().is_some_and(|listener| listener.name == name);
+        Ok(Self { config, origin, is_internal, has_replication, advertised_host })
     }
 
     fn load_key(&self) -> Result<CertifiedKey, LoadError> {
@@ -258,8 +262,15 @@ impl TlsSpec {
 
     fn load_trusts(&self, version: u64) -> Result<Trusts, LoadError> {
         let clients = tls::client_trust(&self.config)?;
-        let servers = self.is_internal.then(|| Trust::of(&self.config).map(Arc::new)).transpose()?;
-        Ok(Trusts { version, clients, servers })
+        let servers = match self.is_internal {
+            true => Some(Trust::of(&self.config)?),
+            // A single broker may have no truststore, on a system without CA certificates.
+            false if self.has_replication => {
+                Trust::of(&self.config).ok().or_else(|| Trust::of_certificates(self.load_key().ok()?.cert))
+            }
+            false => None,
+        };
+        Ok(Trusts { version, clients, servers: servers.map(Arc::new), is_internal: self.is_internal })
     }
 
     fn configs(&self, own: &CertifiedKey, trusts: &Trusts) -> Result<(ServerConfig, Option<ClientConfig>), LoadError> {

@@ -183,7 +183,7 @@ fn read_users(settings: &Configs, listener: &Listener, mechanisms: &[Mechanism])
     users
 }
 
-fn read_inter_broker_credentials(settings: &Configs, listener: &Listener) -> Result<Login, Refusal> {
+pub(super) fn read_inter_broker_credentials(settings: &Configs, listener: &Listener) -> Result<Login, Refusal> {
     const KEY: &str = "sasl.jaas.config";
     let name = listener_keys::reader(settings, &listener.name).text("sasl.mechanism.inter.broker.protocol");
     let mechanism = Mechanism::named(&name).expect("it passed its check");

@@ -24,6 +24,7 @@ use super::listener::Listener;
 use super::listener_keys::{self, ListenerKey};
 use super::quorum::{self, ListedNode};
 use super::reader::{Reader, known};
+use super::replication::ReplicationListener;
 use super::s3::S3Config;
 use super::topic::TopicDefaults;
 use super::topic_keys::topic_key;
@@ -89,6 +90,8 @@ pub struct BrokerConfig {
     pub directory_created_ns: Option<u64>,
     /// The name of the inter-broker listener: `controller.listener.names`, or else `inter.broker.listener.name`.
     pub inter_broker_listener_name: String,
+    /// The listener for records between brokers, if that is another one.
+    pub replication_listener: Option<ReplicationListener>,
     /// `unsafe.allow.unauthenticated.nodes`.
     pub allows_unauthenticated_nodes: bool,
     /// `controller.quorum.voter.count`.
@@ -290,6 +293,7 @@ impl BrokerConfig {
             directory_created_ns: None,
             controller_quorum_bootstrap_servers,
             inter_broker_listener_name,
+            replication_listener: None,
             allows_unauthenticated_nodes: read.boolean("unsafe.allow.unauthenticated.nodes"),
             log_dir: read.list("log.dirs").concat(),
             log_format: if read.text("log.format") == "json" { LogFormat::Json } else { LogFormat::Text },
@@ -356,7 +360,8 @@ impl BrokerConfig {
                 == Some(RACK_AWARE_SELECTOR),
             settings: Configs::new(),
         };
-        let mut config = Self { settings: redact_secrets(settings), ..config };
+        let replication_listener = ReplicationListener::read(&config, &settings);
+        let mut config = Self { settings: redact_secrets(settings), replication_listener, ..config };
         config.complete_quorum()?;
         config.validate()?;
         Ok(config)
@@ -377,6 +382,11 @@ impl BrokerConfig {
     /// Whether `ssl.client.auth` is set for all listeners, but does not apply to this one.
     pub fn ignores_client_auth(&self, listener: &Listener) -> bool {
         listener_keys::ignores_client_auth(&self.settings, listener)
+    }
+
+    /// The index of the inter-broker listener.
+    pub fn internal_index(&self) -> Option<usize> {
+        (0..self.listeners.len()).find(|listener| self.is_internal(*listener))
     }
 
     /// Whether a listener is the inter-broker listener.
@@ -414,11 +424,14 @@ impl BrokerConfig {
 }
 
 impl BrokerConfig {
-    /// Kafka selects the inter-broker listener by `security.inter.broker.protocol`. Highwater selects it by name only,
-    /// so a value that the listener does not satisfy would be misleading.
+    /// Kafka selects the inter-broker listener by `security.inter.broker.protocol`. A value that the listener in use
+    /// does not satisfy would be misleading.
     fn validate_inter_broker_protocol(&self) -> Result<(), Refusal> {
         const KEY: &str = "security.inter.broker.protocol";
         let requested = self.settings.get(KEY).and_then(|name| SecurityProtocol::named(name.trim()));
+        if requested == self.replication_listener.as_ref().map(|listener| listener.protocol) {
+            return Ok(());
+        }
         match requested.filter(|requested| *requested != SecurityProtocol::Plaintext).zip(self.internal_listener()) {
             Some((requested, listener)) if requested != listener.protocol => {
                 let reason = format!("the inter-broker listener {} uses {}", listener.name, listener.protocol.name());

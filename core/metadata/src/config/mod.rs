@@ -33,6 +33,7 @@ mod log_keys;
 mod machines;
 mod quorum;
 mod remote;
+mod replication;
 mod s3;
 mod schema_validation;
 mod scrub;
@@ -69,6 +70,7 @@ pub use machines::{
 };
 pub use quorum::ListedNode;
 pub use remote::{REMOTE_ENABLE, REMOTE_URL, RemoteConfig, TierConfig, deletes_on_disable};
+pub use replication::ReplicationListener;
 pub use s3::S3Config;
 pub use schema_validation::{SchemaValidation, SubjectNameStrategy};
 pub use scrub::ScrubConfig;

@@ -2,7 +2,8 @@
 //!
 //! Kafka has separate listeners for controllers and for replication, and its brokers only connect to controllers.
 //! Highwater has one listener for both, which every node of a cluster needs, and which clients must not reach. It is
-//! Kafka's controller listener, because Kafka's own files let replication share the client listener.
+//! Kafka's controller listener, because Kafka's own files let replication share the client listener. If it is
+//! `PLAINTEXT`, records take [another one](super::ReplicationListener).
 //!
 //! Sources: KIP-595 (`controller.quorum.voters`), KIP-853 (`controller.quorum.bootstrap.servers`).
 

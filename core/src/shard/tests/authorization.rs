@@ -64,7 +64,9 @@ fn denial_codes(api: ApiKey, version: i16) -> &'static [ErrorCode] {
         DescribeUserScramCredentials | AlterUserScramCredentials | UpdateFeatures | UnregisterBroker | DrainBroker => {
             &[CLUSTER]
         }
-        DescribeQuorum | AddRaftVoter | RemoveRaftVoter | InviteNode | RevokeNode | CheckAccess => &[CLUSTER],
+        DescribeQuorum | AddRaftVoter | RemoveRaftVoter | InviteNode | RevokeNode | CheckAccess | IdentifyBroker => {
+            &[CLUSTER]
+        }
         AlterPartition | Envelope | BrokerRegistration | BrokerHeartbeat | AlterRemoteStorage | AllocateProducerIds
         | RaftMessages | JoinQuorum | ProbeNode | ActAs | AdmitNode | UpdateShareState | DescribeBacklog
         | TakeRestorePoint => {

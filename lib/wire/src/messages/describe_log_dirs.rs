@@ -61,6 +61,9 @@ pub struct DescribeLogDirsResult {
     /// Highwater's own: the state of tiered storage, if the broker has a store.
     #[field(versions = 5.., tag = 10_002, ignorable, own)]
     pub remote: Option<RemoteStatus>,
+    /// Highwater's own: the ways around this broker's authentication and ACLs.
+    #[field(versions = 5.., tag = 10_003, ignorable, own)]
+    pub security_warnings: Vec<String>,
 }
 
 /// The state of tiered storage for the partitions that a broker leads.

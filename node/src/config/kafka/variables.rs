@@ -117,22 +117,23 @@ pub(in crate::config) fn default_listeners(pairs: &[Pair], secures_clients: bool
 /// Whether `--kafka-env` allows the listener between nodes although it is unauthenticated. An explicit setting takes
 /// precedence.
 ///
+/// Where the inter-broker listener is secured, records then never fall back to it.
+///
 /// # Errors
-/// Kafka would have secured the replication that this listener carries.
-pub(in crate::config) fn allows_plaintext_nodes(config: &BrokerConfig) -> Result<bool, LoadError> {
-    let plaintext = config.internal_listener().filter(|listener| listener.protocol == SecurityProtocol::Plaintext);
-    let Some(plaintext) = plaintext.filter(|_| !config.settings.contains_key("unsafe.allow.unauthenticated.nodes"))
-    else {
+/// The broker has no credentials for its inter-broker listener.
+pub(in crate::config) fn allow_plaintext_nodes(config: &mut BrokerConfig) -> Result<bool, LoadError> {
+    if !config.has_unauthenticated_nodes() || config.settings.contains_key("unsafe.allow.unauthenticated.nodes") {
         return Ok(false);
-    };
-    let name = config.settings.get("inter.broker.listener.name").map_or("", |name| name.trim());
-    let of_brokers = config.listeners.iter().find(|listener| listener.name.eq_ignore_ascii_case(name));
-    match of_brokers.filter(|listener| listener.protocol != SecurityProtocol::Plaintext) {
-        Some(secured) if !config.controller_quorum_bootstrap_servers.is_empty() => {
-            Err(LoadError::PlaintextReplication { secured: secured.name.clone(), plaintext: plaintext.name.clone() })
-        }
-        _ => Ok(true),
     }
+
+    let has_peers = !config.controller_quorum_bootstrap_servers.is_empty();
+    if let Some(listener) = config.replication_listener.as_mut().filter(|_| has_peers) {
+        if listener.protocol.has_sasl() && listener.login.is_none() {
+            return Err(LoadError::NoReplicationLogin(listener.name.clone()));
+        }
+        listener.is_required = listener.protocol != SecurityProtocol::Plaintext;
+    }
+    Ok(true)
 }
 
 /// Whether a variable configures the JVM or an image's scripts.
@@ -224,6 +225,10 @@ mod tests {
         assert_eq!((allows(true, ""), allows(false, "")), (Ok(true), Ok(false)));
         assert_eq!(allows(true, "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=SSL:SSL,C:SSL"), Ok(false));
         assert_eq!(allows(true, "HIGHWATER_UNSAFE_ALLOW_UNAUTHENTICATED_NODES=false"), Ok(false));
-        assert!(allows(true, "KAFKA_INTER_BROKER_LISTENER_NAME=SSL").unwrap_err().contains("replication"));
+        assert_eq!(allows(true, "KAFKA_INTER_BROKER_LISTENER_NAME=SSL"), Ok(true));
+
+        let sasl =
+            "KAFKA_INTER_BROKER_LISTENER_NAME=SSL KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=SSL:SASL_SSL,C:PLAINTEXT";
+        assert!(allows(true, sasl).unwrap_err().contains("replication"));
     }
 }

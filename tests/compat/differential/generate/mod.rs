@@ -204,6 +204,7 @@ impl Draw<'_> {
             | ApiKey::Envelope
             | ApiKey::AlterRemoteStorage
             | ApiKey::TakeRestorePoint
+            | ApiKey::IdentifyBroker
             | ApiKey::AllocateProducerIds
             | ApiKey::RaftMessages
             | ApiKey::JoinQuorum

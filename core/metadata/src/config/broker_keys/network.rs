@@ -27,7 +27,7 @@ pub(super) const KEYS: &[Key] = &[
         Kind::List,
         None,
         Check::Any,
-        "The first name is that of the listener for all traffic between nodes, and takes precedence over \
+        "The first name is that of the listener between nodes. If it is PLAINTEXT, records use \
          inter.broker.listener.name. Listeners with the other names are not opened. A broker-only node that lacks the \
          listener opens it on a free port.",
     )
@@ -93,7 +93,8 @@ pub(super) const KEYS: &[Key] = &[
         Kind::String,
         Some("PLAINTEXT"),
         Check::OneOf(&SecurityProtocol::NAMES),
-        "The security protocol between brokers. In Highwater the inter-broker listener determines the protocol. A \
+        "The security protocol between brokers. Beside a PLAINTEXT controller listener, it is the default of \
+         inter.broker.listener.name. A \
          value other than PLAINTEXT that differs from that listener's protocol is rejected.",
     )
     .internal()

@@ -133,7 +133,11 @@ impl Report {
             cluster_id,
             status,
             problems,
-            warnings: rack_warnings(cluster).into_iter().chain(tiered::warnings(cluster)).collect(),
+            warnings: rack_warnings(cluster)
+                .into_iter()
+                .chain(tiered::warnings(cluster))
+                .chain(security_warnings(cluster))
+                .collect(),
             brokers,
             partitions,
             quorum,
@@ -233,6 +237,15 @@ pub fn can_stop(cluster: &Observation, nodes: &[i32], ignores_unreplicated: bool
     }
     reasons.extend(hidden_topics(cluster));
     Stop { nodes: nodes.to_vec(), safe: reasons.is_empty(), reasons, partitions: [waiting, unreplicated].concat() }
+}
+
+fn security_warnings(cluster: &Observation) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (id, storage) in &cluster.storage {
+        let reported = storage.iter().flat_map(|storage| &storage.security_warnings);
+        warnings.extend(reported.map(|warning| format!("broker {id}: {warning}")));
+    }
+    warnings
 }
 
 fn rack_warnings(cluster: &Observation) -> Vec<String> {
