@@ -69,7 +69,9 @@ pub(super) fn explain_certificate(error: &CertificateError) -> String {
             presented.join(", ")
         ),
         CertificateError::Other(other) => match other.to_string().as_str() {
-            "UnsupportedCertVersion" => "the peer's certificate is not X.509 version 3".to_owned(),
+            "UnsupportedCertVersion" => {
+                "the peer's certificate is not X.509 version 3, which host names and intermediate CAs need".to_owned()
+            }
             "CaUsedAsEndEntity" => {
                 "the peer's certificate is a CA certificate that is not in the truststore".to_owned()
             }

@@ -17,6 +17,7 @@ mod revocation;
 mod store;
 mod trust;
 mod verifier;
+mod version_1;
 
 use std::sync::{Arc, PoisonError, RwLock};
 

@@ -27,6 +27,7 @@ use super::certificate::Summary;
 use super::explain::explain_certificate;
 use super::store::{StoreError, Trusted};
 use super::verifier::TrustPolicy;
+use super::version_1::Version1;
 use super::{TlsError, cryptography};
 
 /// The contents of a truststore, and how they are applied.
@@ -149,7 +150,6 @@ impl Trust {
         side: Side,
         now: UnixTime,
     ) -> Result<(), Error> {
-        let parsed = ParsedCertificate::try_from(own)?;
         // A certificate that cannot be parsed here would escape the CRLs.
         if !self.revoked.is_empty() && std::iter::once(own).chain(issuers).any(|der| parse(der).is_none()) {
             return Err(CertificateError::BadEncoding.into());
@@ -160,6 +160,13 @@ impl Trust {
         if self.listed.iter().any(|listed| listed == own) {
             return check_validity(own, now);
         }
+        if let Some(old) = Version1::parse(own) {
+            let mut authorities = self.listed.iter().filter_map(|der| parse(der)).filter(is_authority);
+            let is_trusted = authorities.any(|authority| old.is_signed_by(&authority, &self.algorithms));
+            return if is_trusted { check_validity(own, now) } else { Err(CertificateError::UnknownIssuer.into()) };
+        }
+
+        let parsed = ParsedCertificate::try_from(own)?;
         match (side, &self.client_chains) {
             (Side::Server, _) => {
                 verify_server_cert_signed_by_trust_anchor(&parsed, &self.anchors, issuers, now, self.algorithms.all)
