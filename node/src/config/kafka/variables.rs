@@ -1,7 +1,7 @@
 //! The `KAFKA_*` environment variables with which Kafka's container images are configured.
 //!
 //! They are obeyed only with `--kafka-env`, because clients and tools use the prefix too. Those images pass every such
-//! variable to a broker that ignores what it does not know, so an unknown one is only an error if it concerns security.
+//! variable to a broker that ignores what it does not know, so an unknown one is only a warning.
 //!
 //! Sources: the documentation and the example files of the images of Apache Kafka, Confluent and Bitnami.
 
@@ -78,11 +78,12 @@ impl Variables {
                 continue;
             }
             let (key, value) = with_secret_files(key, value)?;
-            if is_known(&key) || key.split('.').any(|word| SECURITY_WORDS.contains(&word)) {
+            if is_known(&key) {
                 pairs.push(Pair { key, value, source });
             } else if let Err(unknown) = check_broker_value(&key, "") {
-                let names_protocol = value.contains("SASL_") || value.contains("SSL");
-                let risk = if names_protocol { ", so a listener may lack the security that it names" } else { "" };
+                let has_security_word = key.split('.').any(|word| SECURITY_WORDS.contains(&word));
+                let names_security = has_security_word || value.contains("SASL_") || value.contains("SSL");
+                let risk = if names_security { ", so a listener may lack the security that it names" } else { "" };
                 warnings.push(format!("{name} is ignored{risk}: {unknown}"));
             }
         }
@@ -207,11 +208,13 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_variable_is_a_warning_unless_it_concerns_security() {
+    fn an_unknown_variable_is_a_warning_that_names_a_risk_to_security() {
         let loaded = load(true, "KAFKA_LOG_DIRS=/a KAFKA_NUM_PARTITION=3 KAFKA_HEAP_OPTS=-Xmx1G").unwrap();
         assert_eq!(loaded.ignored, ["KAFKA_HEAP_OPTS"]);
         assert!(loaded.warnings[0].ends_with("did you mean num.partitions?"), "{:?}", loaded.warnings);
-        assert!(load(true, "KAFKA_TLS_CLIENT_AUTH=required").unwrap_err().contains("KAFKA_TLS_CLIENT_AUTH"));
+
+        let loaded = load(true, "KAFKA_SSL_ENABLED_MECHANISMS=PLAIN").unwrap();
+        assert!(loaded.warnings[0].contains("may lack the security"), "{:?}", loaded.warnings);
     }
 
     #[test]
