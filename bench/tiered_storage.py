@@ -285,21 +285,23 @@ def restore(scale: float, pairs: int) -> None:
         with lost:
             wait_for("a restore point", lambda: "stored restore point" in lost.log(), WAIT_S)
 
+        # Each restored cluster replaces production, so the later restores must name their source.
+        point = json.loads(lost.run("cluster", "restore", "--check", "--json", *lost.configuration()).stdout)
         seconds: list[list[float]] = [[], []]
         for _, side in product(range(pairs), range(2)):
-            seconds[side].append(restore_seconds(binaries[side], minio, 20 * partitions))
+            seconds[side].append(restore_seconds(binaries[side], minio, point["from_generation"], 20 * partitions))
             note(f"restore by {binaries[side]}: {seconds[side][-1]:.1f} s")
     print_head("Partitions", "Seconds: this build; baseline", "Ratio")
     print_row(str(partitions), *comparison(seconds, 1))
 
 
-def restore_seconds(binary: str, minio: Minio, records: int) -> float:
+def restore_seconds(binary: str, minio: Minio, generation: str, records: int) -> float:
     with scratch() as directory, delaying_proxy(minio.port, RESTORE_DELAY_S) as port:
         broker = TopicBroker(directory, *bucket_settings(port), f"{POINT_INTERVAL}=0")
         broker.binary = binary
         broker.command_seconds = WAIT_S
         began = time.monotonic()
-        broker.run("cluster", "restore", *broker.configuration())
+        broker.run("cluster", "restore", "--generation", generation, *broker.configuration())
         seconds = time.monotonic() - began
         with broker:
             broker.read_mb_per_s(records)
