@@ -45,7 +45,7 @@ pub enum CapabilityLevel {
     Handovers = 10,
     /// Leases on the bucket, and encrypted pieces: an older broker would delete without a lease, and drop the keys.
     BucketLeases = 11,
-    /// IdentifyBroker: an older broker replicates over the controller listener.
+    /// IdentifyBroker, and the configurers of dead letters: an older broker would bypass the ACLs for both.
     InterBrokerListener = 12,
 }
 
@@ -116,6 +116,11 @@ pub fn has_handovers(image: &Image) -> bool {
 /// Whether every broker supports [`CapabilityLevel::InterBrokerListener`].
 pub fn identifies_brokers(image: &Image) -> bool {
     image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::InterBrokerListener)
+}
+
+/// Whether groups get a [`Configurer`](crate::config::Configurer), which came with the same level.
+pub fn records_configurers(image: &Image) -> bool {
+    identifies_brokers(image)
 }
 
 /// Whether every broker supports [`CapabilityLevel::BucketLeases`].

@@ -12,6 +12,7 @@ use highwater_wire::{
 
 use super::access::{NO_AUTHORIZER, token_requester};
 use super::call::Context;
+use super::share::letters;
 use super::throttle::is_rejected_for_mutations;
 use crate::controller::{ApiError, ControllerRequest, ControllerResponse, check_security, reject_request, token_owner};
 use crate::ids::{BrokerId, TopicId};
@@ -112,14 +113,28 @@ fn screen(context: &mut Context<'_>, request: &mut ControllerRequest) -> Result<
         Asked::AlterConfigs(request) => {
             return Ok(withhold(
                 &mut request.resources,
-                |it| context.require_for_configs(Operation::AlterConfigs, it.resource_type, &it.resource_name),
+                |resource| {
+                    context.require_for_configs(
+                        Operation::AlterConfigs,
+                        resource.resource_type,
+                        &resource.resource_name,
+                    )?;
+                    letters::sign_replacement(context, resource)
+                },
                 |resources| Asked::AlterConfigs(AlterConfigsRequest { resources, ..Default::default() }),
             ));
         }
         Asked::IncrementalAlterConfigs(request) => {
             return Ok(withhold(
                 &mut request.resources,
-                |it| context.require_for_configs(Operation::AlterConfigs, it.resource_type, &it.resource_name),
+                |resource| {
+                    context.require_for_configs(
+                        Operation::AlterConfigs,
+                        resource.resource_type,
+                        &resource.resource_name,
+                    )?;
+                    letters::sign_change(context, resource)
+                },
                 |resources| {
                     Asked::IncrementalAlterConfigs(IncrementalAlterConfigsRequest { resources, ..Default::default() })
                 },
@@ -177,16 +192,16 @@ fn check_understood(context: &Context<'_>, request: &ControllerRequest) -> Resul
 }
 
 /// Removes the rows that `check` rejects, and builds a separate response for each.
-fn withhold<T>(
+fn withhold<T, E: Into<ApiError>>(
     rows: &mut Vec<T>,
-    mut check: impl FnMut(&T) -> Result<(), ErrorCode>,
+    mut check: impl FnMut(&mut T) -> Result<(), E>,
     request_of: impl Fn(Vec<T>) -> ControllerRequest,
 ) -> Vec<ControllerResponse> {
     let mut answers = Vec::new();
-    for row in std::mem::take(rows) {
-        match check(&row) {
+    for mut row in std::mem::take(rows) {
+        match check(&mut row) {
             Ok(()) => rows.push(row),
-            Err(code) => answers.push(reject_request(&request_of(vec![row]), &code.into())),
+            Err(error) => answers.push(reject_request(&request_of(vec![row]), &error.into())),
         }
     }
     answers

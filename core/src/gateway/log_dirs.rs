@@ -14,6 +14,7 @@ use highwater_wire::describe_log_dirs::{
 
 use super::call::{Context, Outcome};
 use super::controller_port;
+use super::share::letters;
 use crate::disk::space::{SpaceLevel, SpaceReport};
 use crate::ids::{PartitionId, ShardId};
 use crate::message::PartitionRequest;
@@ -97,7 +98,7 @@ impl LogDirsCall {
             allocated_bytes: self.space.and_then(|report| report.allocated).map_or(-1, bytes),
             is_full: self.space.is_some_and(|report| report.level == SpaceLevel::Full),
             remote: self.remote,
-            security_warnings: controller_port::warnings(context),
+            security_warnings: [controller_port::warnings(context), letters::warnings(context)].concat(),
             is_cordoned: context.image.broker(context.config.node_id).is_some_and(|broker| broker.is_drained),
         };
         DescribeLogDirsResponse { results: vec![result], ..Default::default() }

@@ -5,9 +5,11 @@ use std::collections::BTreeSet;
 use highwater_base::ids::{BrokerId, TopicId};
 use highwater_base::planted::{self, Bug};
 use highwater_metadata::config::{
-    Configs, ENCRYPTION, Flush, KEY_VERSION, Key, Kind, Refusal, Update, check_broker_value, check_group_configs,
-    check_group_value, check_topic_configs, check_topic_value, describe, group_key, key_of, topic_key,
+    Configs, Configurer, DEAD_LETTER_TOPIC, ENCRYPTION, Flush, KEY_VERSION, Key, Kind, Refusal, Update,
+    check_broker_value, check_group_configs, check_group_value, check_topic_configs, check_topic_value, describe,
+    group_key, key_of, topic_key,
 };
+use highwater_metadata::features;
 use highwater_metadata::record::{ConfigOwner, ConfigRecord, Record};
 use highwater_metadata::{Image, Partition, Topic};
 use highwater_security::encryption::Seed;
@@ -161,7 +163,10 @@ fn change_key(
 }
 
 /// Validates the changed keys and adds their records to the draft.
-fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, after: Configs, seed: &Seed) -> Result<(), ApiError> {
+fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, mut after: Configs, seed: &Seed) -> Result<(), ApiError> {
+    if matches!(owner, Owner::Group(_)) && !after.contains_key(DEAD_LETTER_TOPIC) {
+        after.remove(Configurer::KEY);
+    }
     if let Owner::MissingTopic = owner {
         check_topic_name(name)?;
     }
@@ -253,7 +258,12 @@ impl Owner<'_> {
                 }
             }
             Self::Group(_) => image.with_layers(|layers| {
-                changed.iter().try_for_each(|(name, value)| check_group_value(name, value, layers))?;
+                for (name, value) in changed {
+                    // An older broker would forward what a client has set.
+                    if name != Configurer::KEY || !features::records_configurers(image) {
+                        check_group_value(name, value, layers)?;
+                    }
+                }
                 check_group_configs(after, layers)
             })?,
         }

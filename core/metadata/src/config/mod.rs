@@ -18,6 +18,7 @@ mod access_keys;
 mod audit;
 mod broker;
 mod broker_keys;
+mod configurer;
 mod coordinator_keys;
 pub mod describe;
 mod direct_io;
@@ -46,6 +47,7 @@ pub use access_keys::{ACCESS_KEYS, AUTHORIZER};
 pub use audit::{AUDIT_PARTITIONS, AuditConfig};
 pub use broker::{BrokerConfig, LogFormat, LogLevel, check_broker_value, key_of};
 pub use broker_keys::{BROKER_KEYS, broker_key};
+pub use configurer::Configurer;
 pub use coordinator_keys::COORDINATOR_KEYS;
 pub use direct_io::DirectIoConfig;
 pub use encryption::{ENCRYPTION, ENCRYPTION_KEYS, EncryptionConfig, KEY_VERSION, KeySource};
@@ -74,7 +76,9 @@ pub use replication::ReplicationListener;
 pub use s3::S3Config;
 pub use schema_validation::{SchemaValidation, SubjectNameStrategy};
 pub use scrub::ScrubConfig;
-pub use share::{DEAD_LETTERS_ENABLE, OffsetReset, ShareGroupConfig, ShareSettings};
+pub use share::{
+    DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, DEAD_LETTERS_ENABLE, OffsetReset, ShareGroupConfig, ShareSettings,
+};
 pub use topic::{
     CleanupPolicy, CompressionType, Flush, ThrottledReplicas, TopicConfig, TopicDefaults, check_topic_configs,
     check_topic_value,

@@ -12,6 +12,13 @@ use super::{Configs, MemberTimes, Value, broker_key, group_key};
 
 /// The topic key that admits dead letters.
 pub const DEAD_LETTERS_ENABLE: &str = "errors.deadletterqueue.group.enable";
+/// The group's key that names its dead-letter topic.
+pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+/// The group's key that puts records into their letters.
+pub const DEAD_LETTER_COPY: &str = "errors.deadletterqueue.copy.record.enable";
+
+/// Kafka's default of `errors.deadletterqueue.topic.name.prefix`.
+pub(super) const DEAD_LETTER_PREFIX: &str = "dlq.";
 
 /// The longest delay or backoff: a week, which is the default retention.
 pub(super) const WAIT_MS_MAX: i64 = 7 * 24 * 3600 * 1000;
@@ -108,8 +115,8 @@ impl ShareGroupConfig {
             backoff_max: millis("share.retry.backoff.max.ms").max(backoff),
             delay: millis("share.delivery.delay.ms"),
             orders_by_key: read.text("share.ordering") == "key",
-            dead_letter_topic: Some(read.text("errors.deadletterqueue.topic.name")).filter(|name| !name.is_empty()),
-            copies_dead_records: read.boolean("errors.deadletterqueue.copy.record.enable"),
+            dead_letter_topic: Some(read.text(DEAD_LETTER_TOPIC)).filter(|name| !name.is_empty()),
+            copies_dead_records: read.boolean(DEAD_LETTER_COPY),
         }
     }
 
@@ -132,6 +139,19 @@ impl OffsetReset {
 }
 
 impl ShareSettings {
+    /// Checks the name of a dead-letter topic. The default prefix stands in for ACLs, so it does not apply to a group
+    /// with a [`Configurer`](super::Configurer).
+    ///
+    /// # Errors
+    /// What the name lacks.
+    pub fn check_prefix(&self, topic: &str, has_configurer: bool) -> Result<(), String> {
+        let prefix = &self.dead_letter_prefix;
+        if topic.starts_with(prefix) || has_configurer && prefix == DEAD_LETTER_PREFIX {
+            return Ok(());
+        }
+        Err(format!("its name must begin with {prefix:?}, the broker's errors.deadletterqueue.topic.name.prefix"))
+    }
+
     pub(crate) fn resolve(broker: &Layers<'_>) -> Self {
         let read = Reader(|name: &str| broker.broker_value(known(broker_key(name), name)));
         Self {

@@ -7,6 +7,7 @@ mod coordinated;
 mod delivery;
 mod lag;
 mod led;
+pub(super) mod letters;
 mod parse;
 mod sessions;
 

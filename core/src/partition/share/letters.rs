@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_security::acl::Operation;
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig};
 use highwater_wire::produce::{PartitionProduceData, TopicProduceData};
 use highwater_wire::records::{BatchBuilder, BatchHeader, Compression, Record, records};
@@ -13,7 +14,7 @@ use highwater_wire::{AnyRequest, AnyResponse, CreateTopicsRequest, ErrorCode, Pr
 
 use super::runs::{Cause, Run, State};
 use super::{Host, Hosted, QueueId, Shares};
-use crate::config::{DEAD_LETTERS_ENABLE, TopicConfig};
+use crate::config::{Configurer, DEAD_LETTERS_ENABLE, TopicConfig};
 use crate::event::ShareWarning;
 use crate::ids::{BrokerId, PartitionIndex};
 use crate::metadata::{Topic, features};
@@ -110,7 +111,7 @@ impl Hosted {
         id: QueueId,
         name: &str,
     ) -> Result<Option<(BrokerId, AnyRequest)>, String> {
-        let Some(topic) = destination(host, id, name)? else {
+        let Some(topic) = destination(host, id, &self.group, name)? else {
             self.letters.sent = Some(Vec::new());
             return Ok(Some((host.image.broker_config().node_id, creation(name).into())));
         };
@@ -219,14 +220,20 @@ impl Hosted {
 ///
 /// # Errors
 /// Why it takes no letters.
-fn destination<'a>(host: &Host<'a>, source: QueueId, name: &str) -> Result<Option<&'a Topic>, String> {
+fn destination<'a>(host: &Host<'a>, source: QueueId, group: &str, name: &str) -> Result<Option<&'a Topic>, String> {
     let settings = host.image.share_settings();
-    if !name.starts_with(&settings.dead_letter_prefix) {
-        let prefix = &settings.dead_letter_prefix;
-        return Err(format!(
-            "its name must begin with {prefix:?}, the broker's errors.deadletterqueue.topic.name.prefix"
-        ));
+    let configurer = Configurer::of(&host.image.group_configs(group));
+    settings.check_prefix(name, configurer.is_some())?;
+    if let Some(configurer) = configurer {
+        let has_copies = host.image.share_config(group).copies_dead_records;
+        let on_source = if has_copies { Operation::Read } else { Operation::Describe };
+        configurer.require(host.image, on_source, &host.replicas.state_of(source.0).topic)?;
+        configurer.require(host.image, Operation::Write, name)?;
+        if settings.creates_dead_letter_topics && host.image.topic(name).is_none() {
+            configurer.require(host.image, Operation::Create, name)?;
+        }
     }
+
     let reason = match host.image.topic(name) {
         _ if !features::has_dead_letters(host.image) => "dead letters need share.version 2",
         None if settings.creates_dead_letter_topics => return Ok(None),

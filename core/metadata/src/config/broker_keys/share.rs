@@ -1,6 +1,7 @@
 //! The defaults and limits of share groups.
 
 use crate::config::key::{Check, Key, Kind};
+use crate::config::share::DEAD_LETTER_PREFIX;
 
 pub(super) const KEYS: &[Key] = &[
     Key::new(
@@ -13,7 +14,7 @@ pub(super) const KEYS: &[Key] = &[
     Key::new(
         "errors.deadletterqueue.topic.name.prefix",
         Kind::String,
-        Some("dlq."),
+        Some(DEAD_LETTER_PREFIX),
         Check::Any,
         "The prefix that the name of a share group's dead-letter topic must have. If it is empty, any name is \
          allowed.",
