@@ -78,14 +78,33 @@ impl Changes {
 
 /// The configuration overrides of a resource.
 pub async fn configured(session: &mut Session, resource: Resource<'_>) -> Result<Configured, CliError> {
-    let own = describe(session, resource).await?.into_iter().filter(|row| row.config_source == resource.source());
-    Ok(own.map(|row| (row.name, row.value)).collect())
+    Ok(overrides(resource, describe(session, resource).await?))
 }
 
 /// Every key of a resource, with its effective value and the source of that.
 pub async fn describe(
     session: &mut Session,
     resource: Resource<'_>,
+) -> Result<Vec<DescribeConfigsResourceResult>, CliError> {
+    describe_unless(session, resource, None).await
+}
+
+/// A group's overrides; none for a caller without DescribeConfigs.
+pub async fn visible_of_group(session: &mut Session, group: &str) -> Result<Configured, CliError> {
+    let resource = Resource::Group(group);
+    Ok(overrides(resource, describe_unless(session, resource, Some(ErrorCode::GroupAuthorizationFailed)).await?))
+}
+
+fn overrides(resource: Resource<'_>, rows: Vec<DescribeConfigsResourceResult>) -> Configured {
+    let own = rows.into_iter().filter(|row| row.config_source == resource.source());
+    own.map(|row| (row.name, row.value)).collect()
+}
+
+/// The `tolerated` error gives no rows.
+async fn describe_unless(
+    session: &mut Session,
+    resource: Resource<'_>,
+    tolerated: Option<ErrorCode>,
 ) -> Result<Vec<DescribeConfigsResourceResult>, CliError> {
     let request = admin::configs::describe([resource], None);
     let response = session.call(owner(resource).unwrap_or(Target::Any), request).await?;
@@ -95,6 +114,7 @@ pub async fn describe(
             (None, _) => {}
             // A broker that predates group configuration.
             (Some(ErrorCode::InvalidRequest), Resource::Group(_)) => continue,
+            (Some(code), _) if Some(code) == tolerated => continue,
             (Some(code), _) => {
                 let action = format!("describe {resource}");
                 return Err(CliError::rejected(&action, code, result.error_message.as_deref()));

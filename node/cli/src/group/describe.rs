@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_client::{Session, SessionError};
-use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::admin::offsets::LATEST;
 use highwater_client_machine::{CallError, Target, admin};
 use highwater_metadata::lag::{self, RECORDS_END};
@@ -14,7 +13,7 @@ use highwater_wire::{ConsumerProtocolAssignment, ErrorCode, share_group_describe
 use serde::Serialize;
 
 use super::{committed, find_coordinator, partitions_of, rejected, share};
-use crate::configs::{self, Configured, configured};
+use crate::configs::{self, Configured};
 use crate::error::{CliError, error_of};
 use crate::json;
 use crate::offsets::offsets;
@@ -40,7 +39,7 @@ pub async fn run(options: &ClientOptions, groups: &[String]) -> Result<(), CliEr
                 (described, Partitions::Committed(rows))
             }
         };
-        let config = configured(&mut session, Resource::Group(group)).await?;
+        let config = configs::visible_of_group(&mut session, group).await?;
         let row = GroupRow { group, described, config, partitions };
         if options.json { json::print(&row)? } else { print_text(&row)? }
     }
