@@ -2,7 +2,7 @@
 
 use highwater_security::HIDDEN;
 
-use super::secrets::{misplaced_secret, shown_name};
+use super::secrets::{has_credentials, misplaced_secret, shown_name};
 
 /// Why a key and value of a topic, group or broker is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -54,7 +54,9 @@ impl Refusal {
 
 /// The reason may quote parts of the value, so it is replaced as well.
 fn invalid_value(key: &str, value: &str, reason: &str) -> String {
-    let (value, reason) = misplaced_secret(value).map_or((value, reason), |reason| (HIDDEN, reason));
+    let with_credentials = has_credentials(value).then_some("is not shown, since it seems to contain credentials");
+    let (value, reason) =
+        misplaced_secret(value).or(with_credentials).map_or((value, reason), |reason| (HIDDEN, reason));
     format!("invalid value {value:?} for {key}: it {reason}")
 }
 
@@ -135,5 +137,19 @@ mod tests {
         assert_eq!(nearest("retension.bytes", names), Some("retention.bytes"));
         assert_eq!(nearest("zookeeper.connect", names), None);
         assert_eq!(nearest(&"x".repeat(100_000), names), None);
+    }
+
+    #[test]
+    fn an_invalid_value_is_hidden_if_it_has_credentials() {
+        for value in [
+            "https://alice:hunter2@host",
+            "alice:hunter2@host:9092",
+            "PlainLoginModule required user_alice=\"hunter2\";",
+            "3 remote.storage.s3.secret.access.key=hunter2",
+        ] {
+            let message = invalid("a.key", value, format!("has the wrong part {value}")).to_string();
+            assert!(!message.contains("hunter2"), "{message}");
+        }
+        assert!(invalid("a.key", "1@a:1,2@b", String::new()).to_string().contains("1@a:1,2@b"));
     }
 }

@@ -2,8 +2,18 @@
 //! key, or into a key's name.
 
 /// How the names of keys with secret values end.
-const SECRET_NAME_ENDS: [&str; 7] =
-    ["password", "passphrase", "secret", "secret.key", "jaas.config", "keystore.key", "master.keys"];
+const SECRET_NAME_ENDS: [&str; 10] = [
+    "password",
+    "passphrase",
+    "secret",
+    "secret.key",
+    "jaas.config",
+    "keystore.key",
+    "master.keys",
+    "secret.access.key",
+    "session.token",
+    "user.info",
+];
 
 /// Why a text cannot be the value of a key that is not secret, as the end of a sentence that starts with "it".
 pub fn misplaced_secret(text: &str) -> Option<&'static str> {
@@ -18,6 +28,16 @@ pub fn misplaced_secret(text: &str) -> Option<&'static str> {
     } else {
         None
     }
+}
+
+/// Whether a value seems to contain credentials, as a URL or a JAAS entry does.
+pub fn has_credentials(value: &str) -> bool {
+    // A list of voters has an `@` too, but no colon before the first.
+    let has_user_info =
+        |rest: &str| rest.split_once('@').is_some_and(|(user, _)| user.contains(':') && !user.contains(','));
+    let lower = value.to_ascii_lowercase();
+    value.split("://").any(has_user_info)
+        || ["password=", "secret=", "token=", "loginmodule "].iter().any(|option| lower.contains(option))
 }
 
 /// The name of an unknown key, without a secret that follows it for lack of an equals sign.
