@@ -18,6 +18,7 @@ use super::connection::Connection;
 use super::{AuthenticationFailure, Gateway, QuotaUse, Sender, api_versions, authentication};
 use crate::event::{AccessEvent, Event};
 use crate::ids::{ConnectionId, JobId, Ticket};
+use crate::metadata::Access;
 use crate::outbox::{CloseReason, Outbox};
 use crate::peer::MULTIPLEXED_SUFFIX;
 use crate::time::{Instant, Now};
@@ -211,6 +212,27 @@ impl Gateway {
         for id in due {
             self.connections.get_mut(&id).expect(IS_THERE).mute(false, out);
             self.serve_deferred(now, id, out);
+        }
+    }
+
+    /// Closes the connections of the users that `before` had, and the current image lacks.
+    pub(super) fn close_deleted_users(&mut self, before: &Access, out: &mut Outbox) {
+        let after = self.image.access();
+        if after.shares_users_with(before) {
+            return;
+        }
+
+        let mut deleted = Vec::new();
+        for connection in self.connections.values().filter(|connection| connection.is_open()) {
+            let represented = connection.identity.as_ref().filter(|_| connection.has_agent).map(|user| &user.principal);
+            if let Some(principal) = represented.or_else(|| self.authenticator.password_user(connection.id))
+                && principal.name().is_some_and(|name| before.has_user(name) && !after.has_user(name))
+            {
+                deleted.push((connection.id, principal.clone()));
+            }
+        }
+        for (id, principal) in deleted {
+            self.close(id, CloseReason::Login(AuthenticationFailure::Deleted(principal)), out);
         }
     }
 

@@ -201,6 +201,7 @@ impl Gateway {
         }
         let before = std::mem::replace(&mut self.image, image);
         self.is_adopted = true;
+        self.close_deleted_users(before.access(), out);
         self.rpcs.extend(self.producer_ids.prefetch(self.config.node_id, &before, &self.image));
         if has_other_quotas {
             self.throttle.forgive();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use highwater_base::limits::{CREDENTIALS_MAX, SALT_BYTES_MAX};
 use highwater_metadata::Access;
-use highwater_metadata::record::{CredentialRecord, Record};
+use highwater_metadata::record::{CredentialRecord, Record, TokenRecord};
 use highwater_security::sasl::{Credential, Hash, USER_BYTES_MAX};
 use highwater_wire::alter_user_scram_credentials::{
     AlterUserScramCredentialsResult, ScramCredentialDeletion, ScramCredentialUpsertion,
@@ -36,11 +36,25 @@ pub(super) fn decide_alter(
     }
     let results = by_user.into_iter().map(|(user, changes)| {
         let records = changes.into_iter().collect::<Result<Vec<_>, _>>().map(mark_superseding);
-        let pushed =
-            records.map(|records| records.into_iter().for_each(|record| draft.push(Record::Credential(record))));
+        let pushed = records.map(|records| push_changes(draft, user, records));
         outcome(user, pushed.err().as_ref())
     });
     AlterUserScramCredentialsResponse { results: results.collect(), ..Default::default() }
+}
+
+/// A deleted user's delegation tokens go too, or it could connect again with one.
+fn push_changes(draft: &mut Draft, user: &str, records: Vec<CredentialRecord>) {
+    for record in records {
+        draft.push(Record::Credential(record));
+    }
+
+    let access = draft.image().access();
+    if !access.has_user(user) {
+        let owned = access.tokens().filter(|(_, token)| token.owner == user);
+        for id in owned.map(|(id, _)| id.to_owned()).collect::<Vec<_>>() {
+            draft.push(Record::Token(TokenRecord { id, token: None }));
+        }
+    }
 }
 
 /// Rejects every user of such a request with the same error.

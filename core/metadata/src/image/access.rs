@@ -70,6 +70,16 @@ impl Access {
         !self.quotas.is_empty()
     }
 
+    /// Whether a user has any credential.
+    pub fn has_user(&self, user: &str) -> bool {
+        Hash::ALL.into_iter().any(|hash| self.credential(user, hash).is_some())
+    }
+
+    /// Whether it is certain, without a comparison, that both have the same users.
+    pub fn shares_users_with(&self, other: &Self) -> bool {
+        self.credentials.ptr_eq(&other.credentials)
+    }
+
     /// Whether both have the same quotas.
     pub fn has_quotas_of(&self, other: &Self) -> bool {
         self.quotas.ptr_eq(&other.quotas) || self.quotas == other.quotas

@@ -39,7 +39,7 @@ impl ListenerAccounts<'_> {
     /// A user of the listener's JAAS entries. Any stored credential hides it, so that a new password replaces it.
     fn configured_user(&self, name: &str) -> Option<Account> {
         let password = self.config.access.logins[&self.config.listeners[self.listener].name].users.get(name)?;
-        if Hash::ALL.into_iter().any(|hash| self.image.access().credential(name, hash).is_some()) {
+        if self.image.access().has_user(name) {
             return None;
         }
         Some(Account { identity: Identity::of(Principal::user(name)), proof: Proof::Password(password.clone()) })

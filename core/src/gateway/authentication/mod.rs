@@ -81,6 +81,9 @@ pub enum AuthenticationFailure {
     /// The client did not reauthenticate in time.
     #[error("the SASL session has expired")]
     Expired,
+    /// The client's user no longer exists.
+    #[error("{0} was deleted")]
+    Deleted(Principal),
     /// The requested mechanism is not available.
     #[error("the mechanism {0:?} is not in sasl.enabled.mechanisms, or differs from the one used before")]
     Mechanism(String),
@@ -161,6 +164,12 @@ impl Authenticator {
     pub(super) fn identity(&self, id: ConnectionId) -> Identity {
         let admitted = self.sessions.get(&id).and_then(|session| session.admitted.as_ref());
         admitted.map_or_else(|| Identity::of(Principal::anonymous()), |(identity, _)| identity.clone())
+    }
+
+    /// The principal of a connection that has authenticated with a password or a delegation token.
+    pub(super) fn password_user(&self, id: ConnectionId) -> Option<&Principal> {
+        let (identity, mechanism) = self.sessions.get(&id)?.admitted.as_ref()?;
+        (*mechanism != Mechanism::OAuthBearer).then_some(&identity.principal)
     }
 
     /// Whether a connection's next frame is a raw SASL message rather than a request.
