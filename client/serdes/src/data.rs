@@ -89,6 +89,16 @@ pub enum Form {
     Internal,
     /// The output of `serde_json`, which earlier releases have stored and hashed.
     Legacy,
+    /// A key of an application from version 0.1.0: [`Form::Legacy`], unless those bytes are random.
+    LegacyKey,
+}
+
+impl Form {
+    /// The form of a key within something of this form.
+    #[must_use]
+    pub fn of_key(self) -> Self {
+        if self == Self::LegacyKey { self } else { Self::Key }
+    }
 }
 
 /// Makes a type [`Data`], as JSON: `impl Json for Order {}`.

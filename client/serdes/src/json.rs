@@ -40,6 +40,8 @@ const SOME: &str = r#"["\/Some","#;
 const DEPTH_MAX: usize = 127;
 /// The deepest nesting of an internal value, which may wrap the deepest input.
 const INTERNAL_DEPTH_MAX: usize = 160;
+/// How many copies of a key must have one order. Two entries of a randomly seeded map do so once in a million times.
+const ORDER_TRIALS: usize = 20;
 /// How the names start under which `serde_json` passes raw text through serde.
 const RAW_PREFIX: &str = "$serde_json::private::";
 
@@ -48,8 +50,10 @@ const RAW_PREFIX: &str = "$serde_json::private::";
 /// # Errors
 /// The value's `Serialize` fails, or the form cannot express it.
 pub fn encode<T: Serialize + DeserializeOwned>(value: &T, form: Form, out: &mut Vec<u8>) -> Result<(), SerdeError> {
-    if form == Form::Legacy {
-        return serde_json::to_writer(out, value).map_err(SerdeError::new);
+    match form {
+        Form::Legacy => return serde_json::to_writer(out, value).map_err(SerdeError::new),
+        Form::LegacyKey => return encode_legacy_key(value, out),
+        Form::Key | Form::Value | Form::Internal => {}
     }
 
     let start = out.len();
@@ -85,6 +89,24 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, SerdeError> {
 /// Like [`decode`], and also reads what [`Form::Legacy`] has written for a float that is not finite.
 pub(crate) fn decode_internal<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, SerdeError> {
     decode(bytes).or_else(|error| Reader::read(bytes, Dialect::Legacy).map_err(|_| error))
+}
+
+/// A map with a random seed had no bytes that could be found again, so it is sorted. Serde does not name the hasher of
+/// a flattened map, but new copies of it differ.
+#[cold]
+fn encode_legacy_key<T: Serialize + DeserializeOwned>(key: &T, out: &mut Vec<u8>) -> Result<(), SerdeError> {
+    let start = out.len();
+    Writer::new(out, Form::Key).write(key)?;
+    let canonical = &out[start..];
+    let Some(legacy) = serde_json::to_vec(key).ok().filter(|legacy| legacy != canonical) else { return Ok(()) };
+
+    let copy = || serde_json::to_vec(&decode::<T>(canonical).ok()?).ok();
+    let first = copy();
+    if (0..ORDER_TRIALS).all(|_| copy() == first) {
+        out.truncate(start);
+        out.extend(legacy);
+    }
+    Ok(())
 }
 
 #[cold]

@@ -152,7 +152,16 @@ impl<K: Writable + ?Sized, V: Writable + ?Sized> Topic<K, V> {
     /// # Errors
     /// The key has no encoding.
     pub fn encode_key(&self, key: &K, out: &mut Vec<u8>) -> Result<bool, SerdeError> {
-        encode(self.keys.as_deref(), key, Form::Key, out).map_err(|error| about("key", &error))
+        self.encode_key_in_form(key, Form::Key, out)
+    }
+
+    /// The same in another form of keys.
+    ///
+    /// # Errors
+    /// The key has no encoding.
+    #[doc(hidden)]
+    pub fn encode_key_in_form(&self, key: &K, form: Form, out: &mut Vec<u8>) -> Result<bool, SerdeError> {
+        encode(self.keys.as_deref(), key, form, out).map_err(|error| about("key", &error))
     }
 
     /// Appends a value's bytes, and returns false for null.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_http_client::{Credentials, Pool};
-use highwater_streams_engine::{Endpoint, Query, Routes, Rows, Stats};
+use highwater_streams_engine::{Endpoint, Query, Routes, Rows, Stats, StoredKey};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 use tokio::sync::{oneshot, watch};
@@ -64,7 +64,13 @@ pub(crate) struct Forwarded {
 impl Queries {
     /// A key's value in a table.
     pub async fn get<K: Data, V: Data>(&self, store: &str, key: &K) -> Result<Option<V>> {
-        Ok(self.0.run(&Query::key(store, key)?).await?.pairs::<K, V>()?.pop().map(|(_, value)| value))
+        Ok(self
+            .0
+            .run(&Query::key(store, &self.stored(key).await)?)
+            .await?
+            .pairs::<K, V>()?
+            .pop()
+            .map(|(_, value)| value))
     }
 
     /// A table's rows from `first` to `last`, in the order of their keys' bytes. `None` is no bound. Each partition is read at
@@ -75,7 +81,9 @@ impl Queries {
         first: Option<&K>,
         last: Option<&K>,
     ) -> Result<Vec<(K, V)>> {
-        self.0.run(&Query::range(store, first, last)?).await?.pairs()
+        let is_legacy = self.has_legacy_keys(first.into_iter().chain(last).any(StoredKey::depends_on_version)).await;
+        let [first, last] = [first, last].map(|bound| Some(StoredKey::new(bound?, is_legacy)));
+        self.0.run(&Query::range(store, first.as_ref(), last.as_ref())?).await?.pairs()
     }
 
     /// A key's windows that start from `first` to `last`. Closed ones are there only within their
@@ -100,12 +108,12 @@ impl Queries {
         first: i64,
         last: i64,
     ) -> Result<Vec<(Windowed<K>, V)>> {
-        self.0.run(&Query::times(store, key, first, last)?).await?.windows()
+        self.0.run(&Query::times(store, &self.stored(key).await, first, last)?).await?.windows()
     }
 
     /// A key's sessions that have not closed.
     pub async fn sessions<K: Data, V: Data>(&self, store: &str, key: &K) -> Result<Vec<(Session<K>, V)>> {
-        self.0.run(&Query::times(store, key, 0, i64::MAX)?).await?.sessions()
+        self.0.run(&Query::times(store, &self.stored(key).await, 0, i64::MAX)?).await?.sessions()
     }
 
     /// This instance's metrics, in Prometheus's text format. `application.server` serves the same at `/metrics`.
@@ -117,6 +125,15 @@ impl Queries {
     /// `application.server` serves the same at `/ready`.
     pub async fn is_ready(&self) -> bool {
         self.0.stats().await.iter().all(|stats| stats.is_ready)
+    }
+
+    async fn stored<K: Data>(&self, key: &K) -> StoredKey<K> {
+        StoredKey::new(key, self.has_legacy_keys(StoredKey::depends_on_version(key)).await)
+    }
+
+    /// Asks the threads only if it `matters`.
+    async fn has_legacy_keys(&self, matters: bool) -> bool {
+        matters && self.0.stats().await.iter().any(|stats| stats.has_legacy_keys)
     }
 }
 

@@ -186,3 +186,20 @@ fn input_of_another_type_keeps_the_error_of_serde_json() {
         assert_eq!(decode::<(f64, Variant)>(input.as_bytes()), Err(SerdeError::new(expected)));
     }
 }
+
+#[test]
+fn a_legacy_key_has_the_bytes_of_serde_json_unless_they_are_random() {
+    type Seedless = HashMap<u32, f64, std::hash::BuildHasherDefault<std::hash::DefaultHasher>>;
+    fn bytes<T: Serialize + DeserializeOwned>(key: &T, form: Form) -> Vec<u8> {
+        let mut out = Vec::new();
+        encode(key, form, &mut out).unwrap();
+        out
+    }
+
+    let seedless: Seedless = (0..20).map(|number| (number, f64::NAN)).collect();
+    assert_eq!(bytes(&seedless, Form::LegacyKey), serde_json::to_vec(&seedless).unwrap());
+    assert_ne!(bytes(&seedless, Form::LegacyKey), bytes(&seedless, Form::Key));
+
+    let seeded: HashMap<u32, u32> = (0..20).map(|number| (number, number)).collect();
+    assert_eq!(bytes(&seeded, Form::LegacyKey), bytes(&seeded, Form::Key));
+}

@@ -47,6 +47,9 @@ pub(crate) struct Checkpoint {
     /// Whether its buffers have records that are not processed yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub holds: bool,
+    /// Whether the application began with version 0.1.0, and keeps its bytes of JSON keys.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub legacy_keys: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -81,7 +84,7 @@ impl Checkpoint {
         stores: impl Iterator<Item = (StoreId, i64, Clock)>,
     ) -> Self {
         let Shared { graph, layout, .. } = shared;
-        let mut checkpoint = Self { time, ..Self::default() };
+        let mut checkpoint = Self { time, legacy_keys: shared.settings.has_legacy_keys, ..Self::default() };
 
         for (store, end, clock) in stores {
             let spec = &graph.stores[store];
@@ -95,6 +98,15 @@ impl Checkpoint {
             checkpoint.topics.insert(layout.names[topic].to_string(), layout.short_id(topic));
         }
         checkpoint
+    }
+
+    /// Whether the application with these checkpoints has the keys of version 0.1.0. They decide the partition of a
+    /// key's state, so all tasks must agree.
+    pub fn have_legacy_keys(all: &[Self]) -> bool {
+        // Later versions leave the ids out only if a checkpoint is too long.
+        let is_from_first_version =
+            |checkpoint: &Self| checkpoint.topics.is_empty() && checkpoint.print().len() < METADATA_BYTES_MAX / 2;
+        all.iter().any(|checkpoint| checkpoint.legacy_keys) || !all.is_empty() && all.iter().all(is_from_first_version)
     }
 
     /// `None` for the metadata of another program, such as a tool that has reset the offsets.
@@ -125,6 +137,7 @@ impl Checkpoint {
     /// Adds what another checkpoint knows. A task has several if its inputs were in different sub-topologies before.
     fn absorb(&mut self, other: &Self) {
         self.time = self.time.max(other.time);
+        self.legacy_keys |= other.legacy_keys;
         for (name, id) in &other.topics {
             self.topics.entry(name.clone()).or_insert(*id);
         }

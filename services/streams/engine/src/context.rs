@@ -134,7 +134,9 @@ impl Context<'_> {
         key_bytes.clear();
         value_bytes.clear();
 
-        let key = topic.encode_key(&record.key, &mut key_bytes)?.then_some(&key_bytes[..]);
+        let key = topic
+            .encode_key_in_form(&record.key, self.shared.settings.key_form(), &mut key_bytes)?
+            .then_some(&key_bytes[..]);
         let value = topic.encode_value(&record.value, &mut value_bytes)?.then_some(&value_bytes[..]);
         self.emit_bytes(name, partition(key), Record::new(key, value, record.timestamp))?;
 
@@ -149,8 +151,13 @@ impl Context<'_> {
         if is_key_null || is_value_null { self.drop_record(node, reason).map(|()| true) } else { Ok(false) }
     }
 
-    /// The canonical bytes of a key that is not null, or of a row that is hashed.
-    pub fn bytes<T: Data>(&mut self, data: &T) -> Result<Blob> {
+    /// The bytes of a key that is not null.
+    pub fn bytes<T: Data>(&mut self, key: &T) -> Result<Blob> {
+        self.prefixed(&[], key, self.shared.settings.key_form())
+    }
+
+    /// The bytes of a row that is hashed.
+    pub fn canonical_bytes<T: Data>(&mut self, data: &T) -> Result<Blob> {
         self.prefixed(&[], data, Form::Key)
     }
 

@@ -49,7 +49,7 @@ pub use self::planted::Bug;
 pub use self::progress::{Links, Neighbours};
 #[doc(hidden)]
 pub use self::progress::{Sequencer, TopicEnds};
-pub use self::query::{Query, Rows};
-pub use self::settings::{KEYS, Settings};
+pub use self::query::{Query, Rows, StoredKey};
+pub use self::settings::{KEYS, Settings, is_topic_name};
 pub use self::state::{Directory, File};
 pub use self::topology::Topology;

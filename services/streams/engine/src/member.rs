@@ -232,6 +232,7 @@ impl Member {
         if self.topics.waits_for(id) {
             let layout =
                 self.topics.handle_response(now.mono, answer.as_ref(), &self.topology.0, &self.settings, out)?;
+            self.settings.has_legacy_keys |= self.topics.has_legacy_keys;
             if let Some(layout) = layout {
                 self.adopt(now, layout, out)?;
             }

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use highwater_serdes::Data;
+use highwater_serdes::{Data, Form, SerdeError};
 use serde::{Deserialize, Serialize};
 
 use crate::context::TIME_MAX;
@@ -124,6 +124,37 @@ impl Rows {
             Ok((window(decode(slot.key)?, slot), unstamp(value)?))
         };
         self.0.iter().map(row).collect()
+    }
+}
+
+/// A key with the bytes that an application's stores have for it.
+#[derive(Clone)]
+pub struct StoredKey<K> {
+    key: K,
+    form: Form,
+}
+
+impl<K: Data> StoredKey<K> {
+    /// The key for an application that has the keys of version 0.1.0, or not.
+    pub fn new(key: &K, is_legacy: bool) -> Self {
+        Self { key: key.clone(), form: if is_legacy { Form::LegacyKey } else { Form::Key } }
+    }
+
+    /// Whether that makes a difference, which is rare.
+    pub fn depends_on_version(key: &K) -> bool {
+        bytes(key).ok() != bytes(&Self::new(key, true)).ok()
+    }
+}
+
+impl<K: Data> Data for StoredKey<K> {
+    const UNPARTITIONED_BYTES: usize = K::UNPARTITIONED_BYTES;
+
+    fn encode(&self, out: &mut Vec<u8>) -> std::result::Result<(), SerdeError> {
+        self.key.encode_in_form(self.form, out)
+    }
+
+    fn decode(bytes: &[u8]) -> std::result::Result<Self, SerdeError> {
+        Ok(Self { key: K::decode(bytes)?, form: Form::Key })
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_keys::{Key, ReadError, Reader, with_prefix};
+use highwater_serdes::Form;
 
 use crate::error::fail;
 use crate::{Bug, Driver, Error, ErrorKind, Neighbours, Result, Untimed};
@@ -26,6 +27,11 @@ pub const KEYS: &[(&str, &str, &str)] = &[
     ("heartbeat.interval.ms", "1000", "The time between heartbeats."),
     ("max.poll.interval.ms", "300000", "How long one record may block a thread before the thread loses its tasks."),
     ("task.stall.timeout.ms", "15000", "After how long without progress a task that has work is reported."),
+    (
+        "state.key.format",
+        "auto",
+        "`0.1.0` forces the bytes that this version has given JSON keys. `auto` follows the checkpoints.",
+    ),
     ("num.standby.replicas", "0", "How many other processes keep a copy of each task's state."),
     ("acceptable.recovery.lag", "10000", "The changelog records that a copy may lack to take a task over."),
     ("max.task.idle.ms", "0", "How long a task waits for an input that is at its end. With -1 it waits for no input."),
@@ -76,6 +82,8 @@ pub struct Settings {
     pub heartbeat_interval: Duration,
     pub poll_interval_max: Duration,
     pub stall_timeout: Duration,
+    /// Whether JSON keys have the bytes of version 0.1.0. A member also sets it when the checkpoints say so.
+    pub has_legacy_keys: bool,
     pub standbys: usize,
     pub acceptable_lag: u64,
     /// `None` if a task never waits.
@@ -140,6 +148,7 @@ impl Settings {
             heartbeat_interval: ms("heartbeat.interval.ms", 1)?,
             poll_interval_max: ms("max.poll.interval.ms", 1)?,
             stall_timeout: ms("task.stall.timeout.ms", 1)?,
+            has_legacy_keys: keys.choice("state.key.format", &["auto", "0.1.0"]).map_err(invalid)? == "0.1.0",
             standbys: integer("num.standby.replicas", 0..=16)? as usize,
             acceptable_lag: integer("acceptable.recovery.lag", 0..=i64::MAX)?.cast_unsigned(),
             task_idle: u64::try_from(idle_ms).ok().map(Duration::from_millis),
@@ -177,6 +186,11 @@ impl Settings {
 
     /// Whether the time of a slice has passed since the driver's clock showed `start`.
     #[inline]
+    /// The form of keys in stores and topics.
+    pub(crate) fn key_form(&self) -> Form {
+        if self.has_legacy_keys { Form::LegacyKey } else { Form::Key }
+    }
+
     pub(crate) fn is_slice_over(&self, start: Duration) -> bool {
         self.driver.elapsed() >= start + crate::SLICE_TIME && !self.has(Bug::UnboundedSlice)
     }
@@ -210,7 +224,8 @@ fn invalid(error: ReadError) -> Error {
     Error::new(ErrorKind::Config, error)
 }
 
-pub(crate) fn is_topic_name(name: &str) -> bool {
+/// Whether Kafka allows this name for a topic.
+pub fn is_topic_name(name: &str) -> bool {
     let is_valid = |character: char| character.is_ascii_alphanumeric() || "._-".contains(character);
     (1..=249).contains(&name.len()) && name.chars().all(is_valid) && !matches!(name, "." | "..")
 }

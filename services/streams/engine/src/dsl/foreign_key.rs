@@ -151,7 +151,7 @@ impl<F: Data, S> Subscriber<F, S> {
         let has_moved = old.is_some() && (new.is_none() || cx.bytes(&new)? != cx.bytes(&old)?);
 
         let hash = match &change.new {
-            Some(row) => Some(RowHash::of(&cx.bytes(row)?)),
+            Some(row) => Some(RowHash::of(&cx.canonical_bytes(row)?)),
             None => None,
         };
         let key = cx.bytes(&key)?;
@@ -247,7 +247,7 @@ fn has_hash<K: Data, V: Data>(
     row: &V,
     hash: RowHash,
 ) -> Result<bool> {
-    if RowHash::of(&cx.bytes(row)?) == hash {
+    if RowHash::of(&cx.canonical_bytes(row)?) == hash {
         return Ok(true);
     }
 

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_serdes::{Data, SerdeError};
+use highwater_serdes::{Data, Form, SerdeError};
 
 use super::closing::Closing;
 use super::combined::Partial;
@@ -114,7 +114,14 @@ impl<K: Data> Data for Session<K> {
     const UNPARTITIONED_BYTES: usize = K::UNPARTITIONED_BYTES + 16;
 
     fn encode(&self, out: &mut Vec<u8>) -> Result<(), SerdeError> {
-        self.key.encode(out).and_then(|()| self.end.encode(out)).and_then(|()| self.start.encode(out))
+        self.encode_in_form(Form::Key, out)
+    }
+
+    fn encode_in_form(&self, form: Form, out: &mut Vec<u8>) -> Result<(), SerdeError> {
+        self.key
+            .encode_in_form(form.of_key(), out)
+            .and_then(|()| self.end.encode(out))
+            .and_then(|()| self.start.encode(out))
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, SerdeError> {

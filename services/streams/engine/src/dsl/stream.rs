@@ -396,7 +396,11 @@ impl<K: Data, V: Data> Stream<K, V> {
             let globals = cx.shared.globals.expect("tasks wait for the global tables");
             let mut wanted = Vec::new();
             let found =
-                if topic.encode_key(&select(&key, &value), &mut wanted)? { globals.get(store, &wanted)? } else { None };
+                if topic.encode_key_in_form(&select(&key, &value), cx.shared.settings.key_form(), &mut wanted)? {
+                    globals.get(store, &wanted)?
+                } else {
+                    None
+                };
             let found = found.map(|stamped| topic.decode_value(Some(crate::state::split_stamp(&stamped).1)));
             let found = found.transpose().map_err(|error| crate::Error::from(error).about(topic.name()))?;
             join(value, found).map_or(Ok(()), |value| cx.forward(node, Record { key, value, timestamp }))

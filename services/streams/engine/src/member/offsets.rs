@@ -170,6 +170,8 @@ impl Member {
         match resumption.decide(&mut warnings) {
             Ok(committed) => {
                 out.lines.extend(warnings.into_iter().map(|warning| (Level::Warn, warning)));
+                // After the group's offsets have expired, only the checkpoint log has this.
+                self.settings.has_legacy_keys |= committed.checkpoint.as_ref().is_some_and(|last| last.legacy_keys);
                 replica.committed = committed;
                 replica.take_role(Role::Restoring, now.mono, &mut self.requests);
             }

@@ -64,6 +64,8 @@ pub struct Stats {
     pub is_idle: bool,
     /// Whether it takes no task because the group has an instance of an older version of this library.
     pub waits_for_older_instances: bool,
+    /// Whether its JSON keys have the bytes of version 0.1.0.
+    pub has_legacy_keys: bool,
     /// Why work was last repeated, unless a commit has followed.
     pub(super) last_retry: Option<String>,
     warned_at: BTreeMap<&'static str, Instant>,
@@ -98,6 +100,7 @@ impl Member {
             }
         }
 
+        stats.has_legacy_keys = self.settings.has_legacy_keys;
         stats.stalled = self.stalls.list();
         let is_stalled = stats.stalled.iter().any(|stall| !stall.is_external);
         stats.is_ready = self.group.is_stable()

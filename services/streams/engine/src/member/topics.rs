@@ -31,7 +31,7 @@ use highwater_wire::{ErrorCode, FindCoordinatorRequest};
 use self::configs::Configs;
 use super::offsets::checkpoints;
 use super::{Outbox, Requests, permanent};
-use crate::checkpoint::topic_records;
+use crate::checkpoint::{Checkpoint, topic_records};
 use crate::description::check_store;
 use crate::error::fail;
 use crate::layout::Layout;
@@ -57,6 +57,8 @@ pub(super) struct Topics {
     /// The changelogs of the stores that the group's offsets name and the topology lacks, with these stores.
     orphans: BTreeMap<String, String>,
     is_registered: bool,
+    /// What the group's checkpoints have said at the start.
+    pub has_legacy_keys: bool,
     configs: Configs,
     layout: Option<Layout>,
 }
@@ -85,6 +87,7 @@ impl Topics {
             missing_since: None,
             orphans: BTreeMap::new(),
             is_registered: false,
+            has_legacy_keys: false,
             configs: Configs::new(graph, settings),
             layout: None,
         }
@@ -238,8 +241,11 @@ impl Topics {
             return permanent(group.error_code, format_args!("group {name}"));
         }
 
+        let checkpoints: Vec<_> = checkpoints(&group).collect();
+        self.has_legacy_keys = Checkpoint::have_legacy_keys(&checkpoints);
+
         // A buffer may go if it is empty, which is known only when its task has stopped: see `leftovers`.
-        for (store, mark) in checkpoints(&group).flat_map(|checkpoint| checkpoint.stores) {
+        for (store, mark) in checkpoints.into_iter().flat_map(|checkpoint| checkpoint.stores) {
             if mark.kind != "buffer" && !graph.stores.iter().any(|spec| spec.name == store) {
                 self.orphans.insert(format!("{name}-{store}-changelog"), store);
             }

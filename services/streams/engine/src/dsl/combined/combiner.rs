@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use highwater_serdes::{Data, Form};
+use highwater_serdes::Data;
 
 use super::Partial;
 use super::panes::{Pane, Panes};
@@ -82,7 +82,7 @@ impl<K: Data, V: 'static, A: Data> Combiner<K, V, A> {
         let id = &mut cx.out.scratch;
         id.clear();
         id.extend_from_slice(&pane.start.to_be_bytes());
-        key.encode_in_form(Form::Key, id)?;
+        key.encode_in_form(cx.shared.settings.key_form(), id)?;
 
         let mut cache = cx.state.caches.writer::<K, Accumulator<A>>(node, &cx.shared.settings.on_failure);
         let time = cache.time().max(timestamp);
