@@ -31,7 +31,8 @@ def check(broker: Broker, stack: ExitStack, leader: str, follower: str) -> None:
     old, new = instances["old"], instances["new"]
     wait_for("all tasks on the old instance", lambda: "older version" in new.log() and old.metric("running_tasks") == 4)
     count_to(2)
-    assert new.metric("running_tasks") == new.metric("ready") == 0
+    assert new.metric("running_tasks") == 0
+    wait_for("readiness beside the old instance", lambda: new.metric("ready") == 2)
 
     old.stop()
     count_to(3)

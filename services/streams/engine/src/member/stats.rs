@@ -59,6 +59,7 @@ pub struct Stats {
     /// The memory of the changes that are not on the local disk yet.
     pub state_bytes: usize,
     /// Whether it has its assignment, runs all of it without a stall of its own, and has no rebalance to wait for.
+    /// It is also ready while it waits for older instances to stop.
     pub is_ready: bool,
     /// Whether it has also processed and committed all input.
     pub is_idle: bool,
@@ -109,6 +110,9 @@ impl Member {
             && self.ending.is_none()
             && !is_stalled;
         stats.is_idle &= stats.is_ready;
+
+        // A rolling update stops the older instances only when this one is ready.
+        stats.is_ready |= stats.waits_for_older_instances && self.ending.is_none();
         stats
     }
 }
