@@ -50,6 +50,8 @@ pub trait Authority {
     fn granted_to(&self, user: &Owner, wanted: BTreeSet<Permission>) -> Result<BTreeSet<Permission>>;
     /// Whether the caller may describe a topic. Every lookup asks, so a permission may be reused for a few seconds.
     fn may_describe(&self, topic: &str) -> Result<bool>;
+    /// The names of the topics that the server knows, also of those that the caller may not describe.
+    fn all_topics(&self) -> Result<Vec<String>>;
 }
 
 /// Who may do something: an owner, and whoever has all permissions of one of the alternatives.

@@ -20,6 +20,7 @@ mod explain;
 mod fixture;
 mod inference;
 mod information_schema;
+mod names;
 mod observer;
 mod partitioning;
 mod plan;

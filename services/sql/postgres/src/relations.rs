@@ -84,7 +84,11 @@ fn resolve(platform: &dyn Platform, name: &str) -> highwater_sql_engine::Result<
     let declared = source.map(|source| Relation::declared(platform, &catalog, &source.name)).transpose();
 
     // Another user's source does not hide a topic of the same name.
-    let may_be_topic = declared.as_ref().map_or_else(|error| error.is_denial(), Option::is_none);
+    let may_be_topic = match (&declared, source) {
+        (Err(error), _) => error.is_denial(),
+        (Ok(_), Some(source)) => source.yields_to_topic(platform)?,
+        (Ok(_), None) => true,
+    };
     if may_be_topic && let Some(topic) = platform.topics(None)?.get(name) {
         return Relation::inferred(platform, name, topic.partitions).map(Some);
     }

@@ -45,6 +45,10 @@ impl Authority for Brokers {
         self.as_server().with_session(async |session| permissions::granted_to(session, user, wanted).await)
     }
 
+    fn all_topics(&self) -> Result<Vec<String>> {
+        Ok(super::topics::describe(self.as_server(), None)?.into_keys().collect())
+    }
+
     fn may_describe(&self, topic: &str) -> Result<bool> {
         match self.authorize_lately(topic, Access::Describe) {
             Err(error) if error.is_denial() => Ok(false),

@@ -8,6 +8,7 @@ use super::define::Definition;
 use super::{Execution, replace, warnings};
 use crate::records::Writer;
 use crate::source::{Column, Encoding, Part, With};
+use crate::topics::{self, Edge};
 use crate::{Access, Change, NewTopic, Source, inference};
 
 impl Execution<'_> {
@@ -23,6 +24,8 @@ impl Execution<'_> {
             self.authorize_edit(old)?;
         } else {
             self.check_name_share()?;
+            let name = &create.name.text;
+            self.catalog.check_name_is_free(self.platform, name, with.text("KAFKA_TOPIC").unwrap_or(name))?;
         }
 
         match &create.query {
@@ -119,6 +122,11 @@ impl Execution<'_> {
             replace::check_source(old, &source)?;
         }
         let new_topic = self.plan_topic(&mut source, with, None)?;
+        // The platform denies the records of Connect's configurations, but a persistent query does not read through it.
+        if new_topic.is_none() && source.partitions == 1 && source.topic.to_lowercase().contains("config") {
+            topics::sample(self.platform, &source.topic, 1, Edge::Oldest)?;
+        }
+
         let mut warnings = Vec::new();
         if new_topic.is_none() && source.value.encoding.is_debezium() {
             warnings = warnings::of_change_events(self.platform, &source)?;

@@ -127,6 +127,10 @@ impl Authority for Guarded {
         Ok(wanted)
     }
 
+    fn all_topics(&self) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+
     fn may_describe(&self, topic: &str) -> Result<bool> {
         Ok(self.guard.require("Describe", topic).is_ok())
     }
