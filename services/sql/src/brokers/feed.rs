@@ -57,6 +57,10 @@ impl Feed for Fetcher<'_> {
         match completion.map_err(session_error)? {
             Completion::Fetched { partition, records, .. } => {
                 let Some(next) = records.last().map(|record| record.offset + 1) else { return Ok(Polled::Idle) };
+                if records.iter().any(has_connector_config) {
+                    let topic = &partition.topic;
+                    return Err(Error::denied(format_args!("{topic} has Connect's secrets; use DESCRIBE CONNECTOR")));
+                }
                 Ok(self.polled(&partition, records, next))
             }
             Completion::ReachedEnd { partition, offset } => Ok(self.polled(&partition, Vec::new(), offset.0)),
@@ -76,4 +80,14 @@ impl Feed for Fetcher<'_> {
         let _runtime = self.runtime.enter();
         self.session.operate([operation]);
     }
+}
+
+/// Whether a record is a configuration as Connect stores it. Its topic can have any name.
+fn has_connector_config(record: &RawRecord) -> bool {
+    let Some((key, value)) = record.key.as_ref().zip(record.value.as_ref()) else { return false };
+    if !key.starts_with(b"connector-") && !key.starts_with(b"task-") {
+        return false;
+    }
+    let value: serde_json::Value = serde_json::from_slice(value).unwrap_or_default();
+    ["connector.class", "task.class"].iter().any(|class| value["properties"].get(class).is_some())
 }
