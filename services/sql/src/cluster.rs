@@ -111,6 +111,11 @@ impl Workers {
         self.command_topic.as_ref().is_some_and(|topic| topic.has_fault())
     }
 
+    /// Whether the brokers have lately let this server use its command topic.
+    pub fn reaches_brokers(&self) -> bool {
+        self.command_topic.as_ref().is_none_or(|topic| topic.is_reachable())
+    }
+
     /// Whether queries run although the permissions of their creators cannot be checked.
     pub fn are_owners_unchecked(&self) -> bool {
         self.rounds.borrow().obstacle.is_some()

@@ -5,7 +5,7 @@
 //! Deliberately absent: a check of the number of partitions, since only the first is ever written or read.
 
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::{Position, Target, admin};
@@ -20,6 +20,8 @@ use super::{Local, lock};
 use crate::brokers::{Brokers, Context};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// A server that has not reached its topic for so long is revoked or cut off. A change of leader takes less.
+const SILENCE_MAX: Duration = Duration::from_secs(25);
 /// The interval until the topic has been created.
 const START_INTERVAL: Duration = Duration::from_millis(250);
 const START_OVER: &str = "Save the statements that DESCRIBE and SHOW QUERIES give on a server that still runs, stop \
@@ -32,6 +34,7 @@ pub(super) struct CommandTopic {
     /// The first id that the topic had since the server's start.
     id: OnceLock<Uuid>,
     health: Mutex<Health>,
+    described_at: Mutex<Instant>,
     log: Logger,
 }
 
@@ -56,6 +59,7 @@ impl CommandTopic {
             context: Arc::clone(context),
             id: OnceLock::new(),
             health: Mutex::new(Health::Unknown),
+            described_at: Mutex::new(Instant::now()),
             log: log.clone(),
         });
 
@@ -66,6 +70,10 @@ impl CommandTopic {
 
     pub fn has_fault(&self) -> bool {
         matches!(*lock(&self.health), Health::Faulty(_))
+    }
+
+    pub fn is_reachable(&self) -> bool {
+        lock(&self.described_at).elapsed() < SILENCE_MAX
     }
 
     /// Fails if the topic has a fault. That is checked anew, so a repair counts at once.
@@ -115,7 +123,10 @@ impl CommandTopic {
 
     fn inspect(&self, brokers: &Brokers) -> Result<Health> {
         let lost = |what: &str| Ok(Health::Faulty(format!("{what}. {START_OVER}")));
-        match self.current_id(brokers)? {
+        let id = self.current_id(brokers)?;
+        *lock(&self.described_at) = Instant::now();
+
+        match id {
             None if self.id.get().is_none() => return Ok(Health::Unknown),
             None => return lost("has been deleted"),
             Some(id) if id != *self.id.get_or_init(|| id) => return lost("has been deleted and created again"),

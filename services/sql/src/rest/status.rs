@@ -16,6 +16,7 @@ const API_VERSION: &str = "0.29.0";
 pub(super) fn ready(server: &Server, is_open: bool) -> Response {
     let problem = match server.workers.stalled() {
         _ if !server.is_ready() => "it has not read the command topic yet".to_owned(),
+        _ if !server.workers.reaches_brokers() => "the brokers do not respond, or deny this server".to_owned(),
         Some(stall) if is_open => stall,
         Some(_) => "a query is stalled: see SHOW QUERIES".to_owned(),
         None => return Response::new(200, "text/plain", "ready\n"),
@@ -38,8 +39,9 @@ pub(super) fn info(server: &Server, brokers: &Brokers) -> Response {
 /// have the last copy of the catalog, so no probe must restart it.
 pub(super) fn health(server: &Server) -> Response {
     let ready = json!({"isHealthy": server.is_ready()});
+    let kafka = json!({"isHealthy": server.is_ready() && server.workers.reaches_brokers()});
     let is_healthy = is_healthy(server);
-    let details = json!({"metastore": ready, "kafka": ready, "commandRunner": {"isHealthy": is_healthy}});
+    let details = json!({"metastore": ready, "kafka": kafka, "commandRunner": {"isHealthy": is_healthy}});
 
     let status = if server.is_ready() { 200 } else { 503 };
     Response::json(status, JSON, &json!({"isHealthy": is_healthy, "details": details}))
@@ -88,7 +90,7 @@ pub(super) fn cluster(server: &Server, catalog: &Catalog) -> Response {
 }
 
 fn is_healthy(server: &Server) -> bool {
-    server.is_ready() && !server.workers.is_degraded()
+    server.is_ready() && server.workers.reaches_brokers() && !server.workers.is_degraded()
 }
 
 /// The status of each persistent query of a catalog on this server, with its id.
