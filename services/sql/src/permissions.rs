@@ -111,6 +111,7 @@ fn acl_of(permission: &Permission) -> (Operation, Option<String>) {
         Permission::View(name) => (Operation::Describe, Some(reserved_name(name))),
         Permission::Manage(name) => (Operation::Alter, Some(reserved_name(name))),
         Permission::Administer => (Operation::AlterConfigs, None),
+        Permission::Monitor => (Operation::Describe, None),
     }
 }
 

@@ -119,7 +119,7 @@ impl Rest {
             }
             Route::ClusterStatus => self.describe(request, status::cluster).await,
             Route::Ready => Ok(status::ready(&self.server, self.admission.is_open())),
-            Route::Metrics => self.describe(request, metrics::scrape).await,
+            Route::Metrics => self.run(request, metrics::scrape).await,
             Route::Lookup => self.lookup(request).await,
             Route::Query | Route::QueryStream | Route::Inserts => unreachable!("it is streamed"),
         }

@@ -37,6 +37,8 @@ pub enum Permission {
     Manage(String),
     /// Managing everything.
     Administer,
+    /// Seeing the metrics of all queries.
+    Monitor,
 }
 
 /// The brokers' authorizer, for a caller whom they have identified.
@@ -99,6 +101,7 @@ impl fmt::Display for Permission {
             Self::View(name) => write!(f, "Describe on {}{name}", reserved::QUERY),
             Self::Manage(name) => write!(f, "Alter on {}{name}", reserved::QUERY),
             Self::Administer => f.write_str("AlterConfigs on the cluster"),
+            Self::Monitor => f.write_str("Describe on the cluster"),
         }
     }
 }

@@ -1,10 +1,14 @@
 //! `/metrics`: this server's persistent queries in Prometheus's text format.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
 use highwater_http::Response;
 use highwater_metrics::{Family, Kind};
-use highwater_sql_engine::{Catalog, QueryState, QueryStatus};
+use highwater_sql_engine::{Permission, Platform as _, QueryState, QueryStatus, Result};
 
+use super::error;
 use super::status::statuses;
+use crate::brokers::Brokers;
 use crate::server::Server;
 
 /// A name after `highwater_sql_query_`, its meaning, and its value.
@@ -48,8 +52,12 @@ pub(crate) const METRICS: [Metric; 8] = [
     ),
 ];
 
-pub(super) fn scrape(server: &Server, catalog: &Catalog) -> Response {
-    let statuses = statuses(server, catalog);
+pub(super) fn scrape(server: &Server, caller: &Brokers) -> Response {
+    let statuses = match monitored(server, caller) {
+        Ok(statuses) => statuses,
+        Err(why) => return error(503, &why.message),
+    };
+
     let mut text = String::new();
     for (name, help, samples) in METRICS {
         let name = format!("highwater_sql_query_{name}");
@@ -80,4 +88,23 @@ pub(super) fn scrape(server: &Server, catalog: &Catalog) -> Response {
     dropped.sample(&[], server.audit.dropped());
 
     Response::new(200, "text/plain; version=0.0.4", text)
+}
+
+/// The queries whose series the caller gets, by their labels.
+fn monitored(server: &Server, caller: &Brokers) -> Result<Vec<(String, QueryStatus)>> {
+    let catalog = caller.catalog();
+    let mut all = statuses(server, &catalog);
+    let Some(authority) = caller.authority() else { return Ok(all) };
+    if !authority.granted([Permission::Monitor].into())?.is_empty() {
+        return Ok(all);
+    }
+
+    // Scraping needed no ACL before there were owners. Such a user's alerts must still fire, but it learns no name.
+    let visible = catalog.visible(caller)?.queries;
+    let only_scrapes = visible.values().all(|query| query.owner.is_none()) && caller.topics(None)?.is_empty();
+    all.retain(|(id, _)| only_scrapes || visible.contains_key(id));
+    for (id, _) in all.iter_mut().filter(|(id, _)| !visible.contains_key(id)) {
+        *id = format!("HIDDEN_{:016x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(&*id));
+    }
+    Ok(all)
 }

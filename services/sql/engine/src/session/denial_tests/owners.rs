@@ -107,7 +107,7 @@ fn name_of(permission: &Permission) -> String {
         Permission::Topic(access, topic) => format!("{access:?} {topic}"),
         Permission::View(name) => format!("View {name}"),
         Permission::Manage(name) => format!("Manage {name}"),
-        Permission::Administer => "Administer".to_owned(),
+        Permission::Administer | Permission::Monitor => format!("{permission:?}"),
     }
 }
 
