@@ -19,13 +19,15 @@ use crate::config::{Config, REGISTRY_AS_CALLER};
 /// The registry's codes for a subject, a version and a schema that do not exist.
 const NOT_FOUND: std::ops::RangeInclusive<u32> = 40401..=40403;
 
-pub(crate) struct System;
+struct System {
+    prints_brackets: bool,
+}
 
 #[derive(Clone)]
 struct Remote(highwater_registry_serdes::Registry);
 
-pub(crate) fn of(registry: highwater_registry_serdes::Registry) -> Services {
-    Services { environment: Arc::new(System), registry: Arc::new(Remote(registry)) }
+pub(crate) fn of(registry: highwater_registry_serdes::Registry, prints_brackets: bool) -> Services {
+    Services { environment: Arc::new(System { prints_brackets }), registry: Arc::new(Remote(registry)) }
 }
 
 /// The registry with the credentials of the configuration.
@@ -37,6 +39,10 @@ pub(crate) fn registry(config: &Config) -> Result<highwater_registry_serdes::Reg
 }
 
 impl Environment for System {
+    fn prints_brackets(&self) -> bool {
+        self.prints_brackets
+    }
+
     fn now_ms(&self) -> i64 {
         UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64
     }

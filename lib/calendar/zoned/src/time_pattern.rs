@@ -18,6 +18,8 @@ const OPTIONAL_SECTIONS_MAX: usize = 6;
 pub struct TimePattern {
     /// For `strftime`, if the offset is not zero, and if it is.
     formats: [String; 2],
+    /// The same with square brackets as text.
+    literal_formats: [String; 2],
     /// For `strptime`: with and without each optional section, and with each form of an offset. True if that is `Z`.
     alternatives: Vec<(String, bool)>,
     zone: TimeZone,
@@ -68,6 +70,7 @@ impl TimePattern {
 
         let variants = expand_optional_sections(pattern)?;
         let formats = [translate(&variants[0], None)?, translate(&variants[0], Some("Z"))?];
+        let literal_formats = [translate(pattern, None)?, translate(pattern, Some("Z"))?];
 
         // A text may also have the brackets themselves, as the times of a web server's log do.
         let mut alternatives = Vec::new();
@@ -79,7 +82,7 @@ impl TimePattern {
                 }
             }
         }
-        Ok(Self { formats, alternatives, zone: zone.map_or(Ok(TimeZone::UTC), time_zone)? })
+        Ok(Self { formats, literal_formats, alternatives, zone: zone.map_or(Ok(TimeZone::UTC), time_zone)? })
     }
 
     /// The text for milliseconds since the Unix epoch.
@@ -87,8 +90,17 @@ impl TimePattern {
     /// # Errors
     /// The year has more than four digits.
     pub fn format(&self, ms: i64) -> Result<String, FormatError> {
+        self.format_with(ms, false)
+    }
+
+    /// The same, where square brackets may be text, and not optional sections.
+    ///
+    /// # Errors
+    /// The year has more than four digits.
+    pub fn format_with(&self, ms: i64, prints_brackets: bool) -> Result<String, FormatError> {
         let time = zoned(ms, self.zone.clone())?;
-        let format = &self.formats[usize::from(time.offset().is_zero())];
+        let formats = if prints_brackets { &self.literal_formats } else { &self.formats };
+        let format = &formats[usize::from(time.offset().is_zero())];
         Ok(BrokenDownTime::from(&time).to_string(format)?)
     }
 

@@ -18,6 +18,7 @@
 mod chains;
 mod clearance;
 mod commands;
+mod environment;
 mod memory;
 mod planted;
 mod pool;

@@ -14,6 +14,7 @@ use highwater_streams_engine::{
 };
 
 use crate::Config;
+use crate::environment::QueryEnvironment;
 
 /// The pause after a failure doubles up to a minute, and starts over after a run of that length.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -61,6 +62,7 @@ struct Running {
     links: Links,
     topology: Topology,
     observer: Arc<Observer>,
+    environment: Arc<QueryEnvironment>,
     member: Box<Member>,
     /// Whether another version of the query is wanted, or none.
     is_outdated: bool,
@@ -122,6 +124,7 @@ impl Runner {
     pub fn handle(&mut self, id: &str, now: Now, input: Input, out: &mut Outbox) -> Vec<LogEntry> {
         if let Some(Ok(running)) = &mut self.running {
             running.member.handle(now, input, out);
+            running.environment.set_legacy(running.member.has_legacy_keys());
             if running.is_outdated && !std::mem::replace(&mut running.is_stopping, true) {
                 running.member.handle(now, Input::Stop, out);
             }
@@ -225,6 +228,8 @@ impl Running {
         };
 
         let mut services = config.services.clone();
+        let environment = Arc::new(QueryEnvironment::new(services.environment));
+        services.environment = Arc::clone(&environment) as _;
         if let Some(registry) = query.owner.as_ref().and_then(|owner| services.registry.restricted_to(owner)) {
             services.registry = registry;
         }
@@ -249,6 +254,7 @@ impl Running {
             links: runner.links.clone(),
             topology,
             observer,
+            environment,
             member: member.into(),
             is_outdated: false,
             is_stopping: false,

@@ -74,6 +74,10 @@ pub struct Session {
 pub struct Settings {
     /// The memory limit of one plain SELECT or push query.
     pub memory_bytes: usize,
+    /// Whether `DELETE TOPIC` also deletes the topic's subjects.
+    pub deletes_subjects: bool,
+    /// Whether lists have a column for owners, if there are any.
+    pub shows_owners: bool,
     /// Which statements there can be.
     pub venue: Venue,
     /// What `SHOW PROPERTIES` lists. It has no secret.
@@ -117,7 +121,13 @@ pub struct Discard<'a>(pub Option<&'a mut dyn Output>);
 
 impl Default for Settings {
     fn default() -> Self {
-        Self { memory_bytes: 256 << 20, venue: Venue::Interactive, properties: BTreeMap::new() }
+        Self {
+            memory_bytes: 256 << 20,
+            deletes_subjects: true,
+            shows_owners: true,
+            venue: Venue::Interactive,
+            properties: BTreeMap::new(),
+        }
     }
 }
 

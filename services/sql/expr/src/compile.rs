@@ -24,6 +24,10 @@ pub trait Environment: Send + Sync {
     fn now_ms(&self) -> i64;
     /// 64 random bits.
     fn random(&self) -> u64;
+    /// Whether square brackets in a time pattern are printed, as version 0.1.0 did.
+    fn prints_brackets(&self) -> bool {
+        false
+    }
 }
 
 /// What an expression is compiled with.

@@ -10,7 +10,7 @@ use highwater_sql_engine::{Error, Services};
 use tokio::runtime::Handle;
 
 use super::Identity;
-use crate::config::{Config, DEFAULT_CONNECT};
+use crate::config::{Config, DEFAULT_CONNECT, PRINTS_BRACKETS};
 use crate::services;
 
 /// How long a request to Kafka Connect may take.
@@ -51,7 +51,15 @@ impl Context {
         let registry = services::registry(config)?;
         let kafka_user = client.login.as_ref().map(|login| login.user.as_str());
         let callers_registry = config.calls_registry_as_caller(kafka_user)?.then(|| registry.clone());
-        Ok(Self { services: services::of(registry), callers_registry, own, tls, connect, platform, runtime })
+        Ok(Self {
+            services: services::of(registry, config.parsed(PRINTS_BRACKETS)?),
+            callers_registry,
+            own,
+            tls,
+            connect,
+            platform,
+            runtime,
+        })
     }
 
     /// The URLs of the workers or the servers that have joined the cluster.
@@ -79,7 +87,9 @@ impl Context {
     /// The services for one caller's statements, which reach the registry as that caller if it is so configured.
     pub(super) fn services_of(&self, identity: &Identity) -> Services {
         match (&self.callers_registry, &identity.authorization) {
-            (Some(registry), Some(header)) => services::of(registry.with_authorization(header.expose())),
+            (Some(registry), Some(header)) => {
+                services::of(registry.with_authorization(header.expose()), self.services.environment.prints_brackets())
+            }
             _ => self.services.clone(),
         }
     }

@@ -74,7 +74,9 @@ impl Execution<'_> {
 
             if let Some(source) = &definition.deleted {
                 self.platform.delete_topic(&source.topic)?;
-                definition.warnings.extend(self.delete_subjects(source));
+                if self.session.settings.deletes_subjects {
+                    definition.warnings.extend(self.delete_subjects(source));
+                }
             }
             return Ok(definition.into_entity(catalog.sequence + 1));
         }

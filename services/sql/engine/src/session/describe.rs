@@ -23,7 +23,7 @@ impl Execution<'_> {
             Listing::Sources(kind) => {
                 let name = if kind == SourceKind::Table { "tables" } else { "streams" };
                 let rows: Vec<_> = self.on_visible(|visible| visible.sources_of(kind).map(source_summary).collect())?;
-                Entity::new(name, json!({name: rows, "hasOwners": self.platform.authority().is_some()}))
+                Entity::new(name, json!({name: rows, "hasOwners": self.shows_owners()}))
             }
             Listing::Topics { all } => self.show_topics(all)?,
             Listing::Queries => self.on_visible(|visible| visible.show_queries())?,
@@ -109,7 +109,7 @@ impl Execution<'_> {
             }
         }
 
-        let has_owners = self.platform.authority().is_some();
+        let has_owners = self.shows_owners();
         Entity::new("queries", json!({"queries": rows, "hasOwners": has_owners})).with_warnings(warnings)
     }
 

@@ -23,6 +23,11 @@ impl Execution<'_> {
         self.platform.authority().map(Authority::caller)
     }
 
+    /// Whether lists have a column for owners.
+    pub(super) fn shows_owners(&self) -> bool {
+        self.platform.authority().is_some() && self.session.settings.shows_owners
+    }
+
     /// Fails unless the caller may replace or alter a source. Many teams may read one topic, so Read is not enough.
     pub(super) fn authorize_edit(&self, source: &Source) -> Result<()> {
         Self::rule_for_changes(source).require(self.platform, &source.name)?;

@@ -88,11 +88,15 @@ fn given_or_now(args: &Args<'_>) -> i64 {
 }
 
 fn format(args: &Args<'_>, pattern: &TimePattern) -> Result<Value> {
-    pattern.format(given_or_now(args)).map(Value::String).map_err(Error::new)
+    format_at(args, pattern, given_or_now(args))
 }
 
 fn format_days(args: &Args<'_>, pattern: &TimePattern) -> Result<Value> {
-    pattern.format(args.long(0) * DAY_MS).map(Value::String).map_err(Error::new)
+    format_at(args, pattern, args.long(0) * DAY_MS)
+}
+
+fn format_at(args: &Args<'_>, pattern: &TimePattern, ms: i64) -> Result<Value> {
+    pattern.format_with(ms, args.about.environment.prints_brackets()).map(Value::String).map_err(Error::new)
 }
 
 fn parse(args: &Args<'_>, pattern: &TimePattern) -> Result<Value> {

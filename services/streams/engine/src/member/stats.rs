@@ -73,6 +73,11 @@ pub struct Stats {
 }
 
 impl Member {
+    /// Whether the application continues from version 0.1.0, with that version's keys.
+    pub fn has_legacy_keys(&self) -> bool {
+        self.settings.has_legacy_keys
+    }
+
     /// Its counters, and its present state.
     pub fn stats(&self) -> Stats {
         let mut stats = Stats {
