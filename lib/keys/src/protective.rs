@@ -25,8 +25,28 @@ const RESTRICTING: &[&str] = &[
 ];
 /// Words of keys that secure a connection or stored data.
 const SECURING: &[&str] = &["acl", "auth", "authentication", "authorization", "kerberos", "kms", "security", "sse"];
+/// Words of keys that protect the records themselves.
+const ENCRYPTING: &[&str] = &["encrypt", "encryption", "kms", "sse"];
 /// How other such words start, as in `sslmode`.
 const SECURING_PREFIXES: &[&str] = &["encrypt", "keystore", "sasl", "ssl", "tls", "truststore"];
+/// Words of keys that only tune a secured connection, or give it credentials. Without those, it fails or stays secure.
+const DETAILS: &[&str] = &[
+    "cipher",
+    "credentials",
+    "jaas",
+    "kerberos",
+    "keystore",
+    "mechanism",
+    "ms",
+    "password",
+    "protocols",
+    "provider",
+    "seconds",
+    "timeout",
+    "token",
+    "user",
+    "username",
+];
 
 /// Whether the name of a key suggests that it restricts, masks or secures.
 pub fn is_protective(name: &str) -> bool {
@@ -44,8 +64,12 @@ pub fn asks_for_protection(name: &str, value: &str) -> bool {
     }
 
     let has_word = |wanted: &[&str]| words(name).iter().any(|word| wanted.contains(&word.as_str()));
+    if has_word(DETAILS) && !has_word(RESTRICTING) && !has_word(ENCRYPTING) {
+        return false;
+    }
     match value.trim().to_ascii_lowercase().as_str() {
-        "" | "none" | "plaintext" => false,
+        "" | "none" | "plaintext" | "disable" | "disabled" | "prefer" => false,
+        ".*" | "*" => !has_word(&["allowed", "allowlist", "include", "whitelist"]),
         // A switch such as `include.query` is about an addition to the records, which an unknown key never makes.
         "true" => !has_word(&["include"]),
         "false" => has_word(&["disable", "disabled"]),
@@ -84,6 +108,10 @@ mod tests {
             ("tls.disabled", "false", true),
             ("column.blacklist", " ", false),
             ("include.schema.changes", "true", false),
+            ("sasl.kerberos.service.name", "kafka", false),
+            ("ssl.handshake.timeout.ms", "5", false),
+            ("encryption.password", "a", true),
+            ("database.include.list", ".*", false),
             ("author", "a", false),
             ("oracle.classes", "a", false),
         ] {

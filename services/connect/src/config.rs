@@ -289,7 +289,6 @@ pub(crate) mod tests {
             ("producer.linger.ms=soon", "producer.linger.ms must be an integer"),
             ("connect.allowed.host=db", "connect.allowed.host: would have no effect"),
             ("connector.client.config.override.allowlist=acks", "allowlist: would have no effect"),
-            ("response.http.headers.config=a", "response.http.headers.config: is not supported"),
             ("rest.extension.classes=A", "rest.extension.classes: is not supported"),
         ] {
             let failure = config(line).and_then(|config| config.settings_to_run("w")).err().unwrap();

@@ -119,7 +119,7 @@ pub(crate) const WORKER_KEYS: &[Key] = &[
     Key::new("rest.extension.classes", List, "Must be empty, since Java's extensions often restrict access."),
     Key::new("access.control.allow.origin", List, "The origins whose web pages may call the REST API."),
     Key::new("access.control.allow.methods", List, "The methods that these pages may use. If empty, all."),
-    Key::unsupported("response.http.headers.config", "Set the headers in a reverse proxy."),
+    Key::ignored("response.http.headers.config", "Set the headers in a reverse proxy."),
     Key::new("topic.creation.enable", Boolean, "Whether sources' `topic.creation.*` keys apply.").default("true"),
     Key::new("topic.tracking.enable", Boolean, "Whether the REST API lists the topics that a connector has used.")
         .default("true"),

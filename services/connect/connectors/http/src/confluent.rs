@@ -91,8 +91,8 @@ const KEYS: &[Key] = &[
         .aliases(&["report.errors.as"]),
     Key::ignored("confluent.*", "No licence is needed."),
     Key::unsupported("regex.patterns", "Mask fields with the transform `MaskField`."),
-    Key::unsupported("oauth2.client.headers", "The token endpoint gets only the client's id, secret and scope."),
-    Key::unsupported("ssl.*", "Put `https.` in front of the key."),
+    Key::ignored("oauth2.client.headers", "The token endpoint gets only the client's id, secret and scope."),
+    Key::ignored("ssl.*", "Put `https.` in front of the key."),
     Key::unsupported("csfle.enabled", "Fields are neither encrypted nor decrypted.").accepting(&["false"]),
     settings::PROXY,
 ];

@@ -35,7 +35,7 @@ pub(crate) const MAX_RETRIES: Key = Key::new(
     COUNT,
     "How often a request is repeated after a timeout or a status of 408, 425, 429 or 5xx. Then the task restarts.",
 );
-pub(crate) const PROXY: Key = Key::unsupported("http.proxy.host", "Let the worker reach the endpoint directly.");
+pub(crate) const PROXY: Key = Key::ignored("http.proxy.host", "Let the worker reach the endpoint directly.");
 
 pub(crate) struct Settings {
     pub url: UrlTemplate,

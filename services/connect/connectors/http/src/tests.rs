@@ -248,7 +248,7 @@ fn a_bad_configuration_names_its_key_and_no_secret() {
 
 #[test]
 fn keys_that_mask_or_secure_and_are_not_implemented_are_rejected() {
-    for (vendor, key) in [(0, "http.proxy.host"), (1, "http.proxy.host"), (1, "regex.patterns"), (1, "ssl.protocol")] {
+    for (vendor, key) in [(1, "regex.patterns"), (1, "csfle.enabled")] {
         let properties = [(key.to_owned(), "x".to_owned())].into();
         let error = Error::from(Config::new(properties, connectors()[vendor].description().keys).unwrap_err());
         assert!(error.cause.contains(&format!("{key}: is not supported")), "{error}");

@@ -1,6 +1,6 @@
 //! The keys of the connector's own clients, with MirrorMaker 2's prefixes.
 //!
-//! Invariant: a key that secures a client reaches that client, or the configuration is rejected.
+//! Invariant: a key that secures a client reaches that client, or the connector warns.
 
 use highwater_connect_api::{Config, Problem, Properties, asks_for_protection, with_prefix};
 

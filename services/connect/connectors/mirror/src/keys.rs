@@ -85,11 +85,7 @@ pub(crate) const SOURCE: Description = Description {
         SYNCS_LOCATION,
         Key::ignored("offset.lag.max", "Every transaction has an offset sync for each of its partitions."),
         Key::ignored("sync.topic.acls.interval.seconds", "ACLs are not copied."),
-        Key::unsupported(
-            "sync.topic.acls.enabled",
-            "ACLs are not copied. Create them in the target, and remove this key."
-        )
-        .accepting(&["false"]),
+        Key::ignored("sync.topic.acls.enabled", "ACLs are not copied. Create them in the target."),
         Key::unsupported("topics.regex", "Put the pattern into `topics`."),
         NO_GROUPS,
         Key::ignored("use.incremental.alter.configs", "Configurations are always changed incrementally."),
@@ -234,8 +230,7 @@ const CONSUMER_CLIENT: Key = Key::new(
 )
 .aliases(&["source.consumer.*", "target.consumer.*"]);
 
-const FORWARDING_ADMIN: Key = Key::unsupported("forwarding.admin.class", "Restrict the connector with ACLs instead.")
-    .accepting(&["org.apache.kafka.clients.admin.ForwardingAdmin"]);
+const FORWARDING_ADMIN: Key = Key::ignored("forwarding.admin.class", "Restrict the connector with ACLs instead.");
 
 const TOPIC_FILTER: Key = Key::new(
     "topic.filter.class",

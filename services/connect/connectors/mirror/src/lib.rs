@@ -27,7 +27,7 @@ use std::sync::Arc;
 
 use highwater_connect_api::{
     Access, Config, Connector, Context, Delivery, Description, Direction, Error, OffsetChange, Pending, Problem,
-    Properties, Result, SourceOffset, SourceOffsets, Task,
+    Properties, Result, SourceOffset, SourceOffsets, Task, WarningKind,
 };
 
 use self::checkpoint::CheckpointTask;
@@ -90,16 +90,15 @@ impl Connector for Mirror {
 
     fn check(&self, config: &Config, _: &Access) -> Vec<Problem> {
         let patterns = self.pattern_keys().iter().filter_map(|key| Filter::patterns(config, key).err());
-        patterns
-            .chain(naming::check(config))
-            .chain(naming::check_flows(config))
-            .chain(client_keys::check(config))
-            .collect()
+        patterns.chain(naming::check(config)).chain(naming::check_flows(config)).collect()
     }
 
     /// The tasks find their partitions themselves, so a new topic restarts none of them.
     fn plan<'a>(&'a self, context: &'a Context, tasks_max: usize) -> Pending<'a, Result<Vec<Properties>>> {
         let count = self.task_count(&context.config, tasks_max);
+        for problem in client_keys::check(&context.config) {
+            context.warnings.raise(WarningKind::Other, &problem.key, &problem);
+        }
 
         // The workers' usual converters would turn the bytes into Base64.
         let mut additions = Properties::new();

@@ -225,12 +225,18 @@ fn each_client_gets_the_keys_with_its_prefixes() {
 }
 
 #[test]
-fn a_key_that_secures_or_selects_is_rejected_until_it_has_an_effect() {
-    let problems = |pairs: &[_]| Mirror::Source.check(&config(Mirror::Source, pairs), &Access::OPERATOR);
+fn a_key_that_secures_or_selects_is_reported_until_it_has_an_effect() {
+    let problems = |pairs: &[_]| {
+        let config = config(Mirror::Source, pairs);
+        Mirror::Source
+            .check(&config, &Access::OPERATOR)
+            .into_iter()
+            .chain(client_keys::check(&config))
+            .collect::<Vec<_>>()
+    };
     for (ineffective, remedy) in [
         (("target.cluster.security.protocol", "SSL"), ("target.cluster.bootstrap.servers", "localhost:1")),
         (("target.producer.security.protocol", "SSL"), ("producer.override.security.protocol", "SSL")),
-        (("producer.sasl.username", "writer"), ("producer.override.sasl.username", "writer")),
         (("old->target.topics", "orders"), ("topics", "orders")),
     ] {
         assert_eq!(problems(&[ineffective])[0].key, ineffective.0);

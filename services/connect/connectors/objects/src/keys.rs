@@ -155,7 +155,7 @@ pub(crate) const KEYS: &[Key] = &[
     Key::new("s3.proxy.url", Text, "It must be empty: proxies are not supported.").importance(Low),
     Key::new("s3.sse.customer.key", Password, "It must be empty: SSE-C is not supported.").importance(Low),
     Key::new("s3.credentials.provider.class", Class, "Only AWS's default chain is supported.").importance(Low),
-    Key::unsupported("s3.credentials.provider.*", "No role is assumed. Set an access key, or give the worker the role.")
+    Key::ignored("s3.credentials.provider.*", "No role is assumed. Set an access key, or give the worker the role.")
         .aliases(&["aws.sts.*", "sts.*"]),
     Key::unsupported("csfle.enabled", "Fields are neither encrypted nor decrypted.").accepting(&["false"]),
 ];

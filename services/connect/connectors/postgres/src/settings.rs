@@ -82,9 +82,11 @@ const OWN_KEYS: &[Key] = &[
     Key::ignored("include.schema.changes", "PostgreSQL's stream has no DDL."),
     Key::ignored("include.schema.comments", "Schemas have no comments."),
     Key::ignored("database.include.list", "Only `database.dbname` is read.").aliases(&["database.whitelist"]),
-    Key::unsupported("slot.stream.params", "Use `table.include.list`, or a publication."),
-    Key::unsupported("database.initial.statements", "Use `ALTER ROLE ... SET` for the connector's user.")
+    Key::ignored("slot.stream.params", "Use `table.include.list`, or a publication."),
+    Key::ignored("database.initial.statements", "Use `ALTER ROLE ... SET` for the connector's user.")
         .aliases(&["database.options", "driver.options"]),
+    Key::ignored("database.sslfactory", "Use `database.sslmode` and `database.sslrootcert`.")
+        .aliases(&["driver.sslfactory"]),
     Key::unsupported("database.channelBinding", "Use `database.sslmode=verify-full`.")
         .aliases(&["driver.channelBinding", "database.gssEncMode", "driver.gssEncMode"])
         .accepting(&["disable", "allow", "prefer"]),
@@ -124,6 +126,7 @@ pub enum Identity {
 impl Settings {
     pub fn new(config: &Config, access: &Access) -> Result<Self, Problem> {
         check(config)?;
+        check_restrictions(config)?;
         Ok(Self {
             config: config.clone(),
             common: Common::new(config, "schema")?,
@@ -194,6 +197,21 @@ fn server(config: &Config, access: &Access) -> Result<Server, Problem> {
         ssl_mode: config.string("database.sslmode").to_owned(),
         ssl_keys,
     })
+}
+
+/// Fails for an ignored key whose value would have hidden tables or rows.
+fn check_restrictions(config: &Config) -> Result<(), Problem> {
+    let restrictions = [
+        ("slot.stream.params", &["tables"][..], "Use `table.include.list`, or a publication."),
+        ("database.initial.statements", &["role", "authorization", "row_security"], "Connect as the restricted user."),
+    ];
+    for (key, words, remedy) in restrictions {
+        let value = config.optional(key).unwrap_or_default().to_ascii_lowercase();
+        if words.iter().any(|word| value.contains(word)) {
+            return Err(Problem::new(key, format_args!("is not supported, and seems to restrict the data. {remedy}")));
+        }
+    }
+    Ok(())
 }
 
 fn identities(config: &Config) -> Result<Vec<(Pattern, Identity)>, Problem> {

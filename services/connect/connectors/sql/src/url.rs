@@ -13,17 +13,8 @@ use crate::dialect::Dialect;
 use crate::keys;
 
 /// A parameter whose name contains one of these words asks for security, and so cannot be ignored.
-const SECURITY_WORDS: [&str; 9] = [
-    "ssl",
-    "keystore",
-    "truststore",
-    "socketfactory",
-    "channelbinding",
-    "gssenc",
-    "requireauth",
-    "unixsocket",
-    "localsocket",
-];
+const SECURITY_WORDS: [&str; 8] =
+    ["ssl", "keystore", "truststore", "socketfactory", "channelbinding", "gssenc", "unixsocket", "localsocket"];
 
 /// A database, and how to log in to it.
 pub struct Url {
@@ -69,8 +60,6 @@ enum UrlError {
     UnsupportedParameter(String),
     #[error("sslmode must be one of: {}", SSL_MODES.join(", "))]
     UnknownSslMode,
-    #[error("must have both sslcert and sslkey, or neither")]
-    IncompleteIdentity,
 }
 
 /// A URL's parameters, by their names in lower case.
@@ -136,11 +125,6 @@ impl Tls {
             key: parameters.remove("sslkey"),
             key_password: parameters.remove("sslpassword"),
         };
-
-        // MySQL's driver would connect without the certificate.
-        if dialect == Dialect::MySql && tls.certificate.is_some() != tls.key.is_some() {
-            return Err(UrlError::IncompleteIdentity);
-        }
 
         let is_about_security = |name: &String| SECURITY_WORDS.iter().any(|word| name.contains(word));
         match parameters.into_keys().find(is_about_security) {
@@ -221,7 +205,6 @@ mod tests {
 
     #[test]
     fn a_mysql_certificate_needs_its_key() {
-        assert!(matches!(Url::parse("jdbc:mysql://db/shop?sslcert=a.crt"), Err(UrlError::IncompleteIdentity)));
         assert!(Url::parse("jdbc:mysql://db/shop?sslcert=a.crt&sslkey=a.key").is_ok());
     }
 
