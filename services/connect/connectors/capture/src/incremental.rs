@@ -99,12 +99,18 @@ impl<W> Incremental<W> {
     pub async fn start(context: &Context, common: &Common, offsets: &SourceOffsets) -> Result<Self> {
         let partition = partition_of(common);
         let stored = offsets.get(&partition).map(State::parse).transpose()?.unwrap_or_default();
+        let mut state = stored.clone();
+
+        // Version 0.1.0 and Debezium store only PostgreSQL's position. Later versions also store each table.
+        let has_position = offsets.get(&common.partition()).is_some_and(|own| own.contains_key("lsn"));
+        if has_position && offsets.len() == 1 && common.signal_topic.is_some() {
+            state.topic.taken_over_ms = Some(crate::now_ns() / 1_000_000);
+        }
         let topic = match common.signal_topic.as_ref().filter(|_| !context.is_trial) {
-            Some(name) => Some(SignalTopic::open(context, name, &common.prefix, stored.topic.clone()).await?),
+            Some(name) => Some(SignalTopic::open(context, name, &common.prefix, state.topic.clone()).await?),
             None => None,
         };
 
-        let mut state = stored.clone();
         state.receive_requests(&with_prefix(common.config.properties(), "signal.request."));
         if offsets.get(&common.partition()).is_some_and(|own| own.contains_key("incremental_snapshot_collections")) {
             state.note_signal_problem("Debezium's unfinished incremental snapshot is not continued. Request it again.");

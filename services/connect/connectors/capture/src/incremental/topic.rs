@@ -47,6 +47,9 @@ pub struct Positions {
     identity: String,
     /// The next offset, by partition.
     next: BTreeMap<i32, i64>,
+    /// Signals up to this time were sent to a predecessor, which has run or ignored them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub taken_over_ms: Option<i64>,
 }
 
 struct Reader {
@@ -140,7 +143,7 @@ impl Reader {
 
         let identity = format!("{} {:032x}", self.name, topic.topic_id.0);
         if identity != self.positions.identity {
-            self.positions = Positions { identity, next: BTreeMap::new() };
+            self.positions = Positions { identity, next: BTreeMap::new(), ..self.positions };
             if !assigned.is_empty() {
                 return Err(Error::unavailable("it was created again"));
             }
@@ -162,6 +165,9 @@ impl Reader {
             Completion::Fetched { partition, records, .. } => {
                 for record in records {
                     self.positions.next.insert(partition.index.0, record.offset.saturating_add(1));
+                    if Some(record.timestamp) <= self.positions.taken_over_ms {
+                        continue;
+                    }
                     let id = format!("{partition}@{}", record.offset);
                     self.deliver(id, record.key.as_deref(), record.value.as_deref()).await?;
                 }
