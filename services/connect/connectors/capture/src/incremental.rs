@@ -13,7 +13,7 @@
 //! Source: Andreakis and Papapanagiotou, "DBLog: A Watermark Based Change-Data-Capture Framework".
 //! Deliberately absent: watermarks that are written to a table, and blocking snapshots.
 
-mod condition;
+pub mod condition;
 mod signal;
 mod state;
 #[cfg(test)]

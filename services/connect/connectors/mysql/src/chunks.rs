@@ -4,10 +4,10 @@
 
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{Error, ErrorKind, Result, WarningKind};
-use highwater_connect_capture::incremental::{Chunk, Request};
+use highwater_connect_capture::incremental::{Chunk, Request, condition};
 use tokio::time::timeout;
 
-use crate::connection::{Connection, RESPONSE_TIMEOUT, timed_out};
+use crate::connection::{Connection, RESPONSE_TIMEOUT, quote, quote_table, timed_out};
 use crate::envelope::Provenance;
 use crate::offset::{Checkpoint, Position};
 use crate::schema::TableDefinition;
@@ -64,6 +64,11 @@ impl Chunks {
         let mut connection = self.take_connection(shared).await?;
         let table = find_table(&request.table, self.table.take(), shared)?;
         let table = self.table.insert(table);
+        if let Some(text) = &request.condition {
+            let published: Vec<_> = table.published_columns().map(quote).collect();
+            let probe = condition::probe(text, &quote_table(&table.name), &published);
+            connection.query(&probe).await.map_err(|error| error.with_remedy(condition::PROBE_REMEDY))?;
+        }
 
         let has_waited = view::begin_after(&mut connection, &shared.server, frontier).await?.is_some();
         let order = Order::read(&mut connection, table).await?;

@@ -60,6 +60,12 @@ impl Table {
         Ok(table)
     }
 
+    /// The names of the columns that its records have.
+    pub fn published_columns(&self) -> impl Iterator<Item = &str> {
+        let is_published = |index: &usize| self.key_columns.contains(index) || self.value_columns.contains(index);
+        (0..self.definition.columns.len()).filter(is_published).map(|index| &*self.definition.columns[index].name)
+    }
+
     pub fn key(&self, row: &[Value]) -> Data {
         self.collection.key(self.key_columns.iter().map(|index| row[*index].clone()).collect())
     }

@@ -19,6 +19,16 @@ pub fn check(condition: &str) -> Result<()> {
     })
 }
 
+/// A query that fails if a condition names anything but the `published` columns of a table. Otherwise the rows that it
+/// selects would reveal the values of an excluded column. All names are quoted.
+pub fn probe(condition: &str, table: &str, published: &[String]) -> String {
+    let columns = published.join(", ");
+    format!("SELECT 1 FROM (SELECT {columns} FROM {table} LIMIT 0) AS highwater_published_columns WHERE ({condition})")
+}
+
+/// The remedy for a failed [`probe`].
+pub const PROBE_REMEDY: &str = "A condition can name only the columns that the connector publishes.";
+
 fn scan(condition: &str) -> std::result::Result<(), &'static str> {
     if condition.contains(['\\', '\0']) {
         return Err("a backslash or NUL");

@@ -11,12 +11,13 @@ use std::time::Duration;
 
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{Error, ErrorKind, Record, Result, WarningKind};
+use highwater_connect_capture::incremental::condition;
 use highwater_connect_capture::incremental::{Chunk, Request};
 use highwater_connect_capture::now_ns;
 use highwater_connect_capture::snapshot::Bound;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Order, View, flushed_position, selected_columns};
+use super::{Order, View, flushed_position, quote, selected_columns};
 use crate::catalog::{self, Listed, Scope};
 use crate::connection::{Connection, malformed};
 use crate::envelope::Provenance;
@@ -63,6 +64,8 @@ struct Scan {
     order: Order,
     /// The publication's row filter.
     row_filter: Option<String>,
+    /// Whether the connector or the publication leaves a column out.
+    hides_columns: bool,
 }
 
 impl Chunks {
@@ -185,11 +188,18 @@ impl Target {
             Error::config("the table has no key that the connector can read")
                 .with_remedy("Give it a primary key that is not deferrable, and grant SELECT on it.")
         })?;
-        Ok(Scan { view, time_us: now_ns() / 1000, table, order, row_filter: restriction.rows })
+        let hides_columns =
+            restriction.columns.is_some() || (0..relation.columns.len()).any(|index| !table.uses(index));
+        Ok(Scan { hides_columns, view, time_us: now_ns() / 1000, table, order, row_filter: restriction.rows })
     }
 
     /// Reads the next rows, and ends the transaction. After a change of the key it starts at the first row again.
     async fn read(&mut self, scan: &mut Scan, request: &Request, shared: &Shared) -> Result<Chunk> {
+        if let Some(text) = request.condition.as_ref().filter(|_| scan.hides_columns) {
+            let probe = condition::probe(text, &self.listed.sql(), &scan.published_columns());
+            self.connection.query(&probe).await.map_err(|error| error.with_remedy(condition::PROBE_REMEDY))?;
+        }
+
         let mut chunk = Chunk::default();
         chunk.order = format!("{}: {}", self.listed.oid, scan.order.signature());
         let after = request.after.as_ref().filter(|_| request.order == chunk.order);
@@ -229,6 +239,11 @@ impl Target {
 }
 
 impl Scan {
+    fn published_columns(&self) -> Vec<String> {
+        let columns = self.table.relation.columns.iter().enumerate();
+        columns.filter(|(index, _)| self.table.uses(*index)).map(|(_, column)| quote(&column.name)).collect()
+    }
+
     /// The query for a chunk. Each row has its key, and then its columns.
     fn query(&self, listed: &Listed, request: &Request, after: Option<&Bound>, last: Option<&Bound>) -> String {
         let key = self.order.sql();
