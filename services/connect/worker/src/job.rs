@@ -16,7 +16,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_connect_api::{Error, ErrorKind, Result, Warnings};
+use highwater_connect_api::{Error, ErrorKind, Lag, Result, Warnings};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
@@ -103,7 +103,12 @@ impl fmt::Display for Job {
 
 impl Owned {
     pub fn status(&self) -> Status {
-        let progress = Progress { ignored: self.warnings.skipped(), ..self.report.borrow().progress };
+        let mut progress = Progress { ignored: self.warnings.skipped(), ..self.report.borrow().progress };
+        // Only a running task follows its input. Its last lag is a lower bound, and 0 would claim that nothing waits.
+        let had_caught_up = progress.lag_records.or(progress.lag_bytes).unwrap_or(0) == 0;
+        if self.status.state != State::Running && had_caught_up {
+            progress.set_lag(Lag::default());
+        }
         Status { progress, ..self.status.clone() }
     }
 
