@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use highwater_client::{Error, Serde, SerdeError};
 use highwater_formats::framing::{Framed, SchemaRef, write_message_indexes};
 use highwater_formats::model::Codec;
-use highwater_formats::registry_client::{Definition, ErrorCode};
+use highwater_formats::registry_client::{Call, Definition, ErrorCode, clear_text_warning};
 use highwater_formats::{ParsedSchema, SchemaType};
 use highwater_serdes::{Form, json};
 use serde::Serialize;
@@ -68,7 +68,7 @@ impl Format {
         Ok(Self {
             registry: registry.clone(),
             subject: subject.to_owned(),
-            definition: Definition { schema_type, text: text.to_owned(), references: Vec::new() },
+            definition: Definition::new(schema_type, text.to_owned()),
             schema,
             encoder: OnceLock::new(),
             writers: Mutex::default(),
@@ -92,12 +92,22 @@ impl Format {
     /// No record is at fault if its own schema is rejected, so that error is never one to skip a record for.
     fn id(&self) -> Result<i32, SerdeError> {
         let Self { registry, subject, definition, .. } = self;
-        let id = if registry.registers {
-            registry.client.register(subject, definition, false)
+        let found = if registry.registers {
+            let registered = registry.client.send(&Call::register(subject, definition, false));
+            registered.map(|registered| (registered.id, registered.has_encryption_rules))
         } else {
-            registry.client.look_up(subject, definition, false).map(|version| version.id)
+            let version = registry.client.look_up(subject, definition, false);
+            version.map(|version| (version.id, version.definition.has_encryption_rules))
         };
-        id.map_err(|error| SerdeError::transient(format_args!("cannot get the id of the schema of {subject}: {error}")))
+        let failed =
+            |error| SerdeError::transient(format_args!("cannot get the id of the schema of {subject}: {error}"));
+        let (id, has_encryption_rules) = found.map_err(failed)?;
+
+        // The application may encrypt the fields itself, and this library has no log.
+        if has_encryption_rules {
+            eprintln!("warning: {}", clear_text_warning(subject));
+        }
+        Ok(id)
     }
 
     fn write<T: Serialize + DeserializeOwned>(&self, value: &T, out: &mut Vec<u8>) -> Result<(), SerdeError> {

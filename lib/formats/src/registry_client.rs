@@ -23,7 +23,7 @@ pub use self::call::Call;
 pub use self::context::Location;
 pub use self::error::{ErrorCode, RegistryError};
 pub use self::references::{Closure, Resolver};
-pub use self::types::{Definition, Reference, Registered, SubjectVersion, Usage, Verdict, Version};
+pub use self::types::{Definition, Reference, Registered, SubjectVersion, Usage, Verdict, Version, clear_text_warning};
 use crate::framing::SchemaRef;
 
 /// The media type of requests and responses.
@@ -172,7 +172,11 @@ impl<T: Transport> RegistryClient<T> {
         self.send(&Call::new(method, target, body))
     }
 
-    fn send<R: DeserializeOwned>(&self, call: &Call<R>) -> Result<R, RegistryError> {
+    /// Makes any call.
+    ///
+    /// # Errors
+    /// The registry rejects it, or cannot be reached.
+    pub fn send<R: DeserializeOwned>(&self, call: &Call<R>) -> Result<R, RegistryError> {
         call.read(&self.0.send(call.method, &call.target, call.body.as_deref()).map_err(RegistryError::Transport)?)
     }
 }

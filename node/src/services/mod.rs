@@ -93,7 +93,13 @@ pub fn serve(
     let server_config = Config { browsers: Some(policy), ..Config::default() };
     let registry = RegistryHandle::start(brokers.clone(), validations, !sockets.is_empty(), clock, audit.clone())?;
     let rejections = Arc::new(Rejections::default());
-    let host = ProxyHost { brokers, registry: registry.clone(), clock, rejections: Arc::clone(&rejections) };
+    let host = ProxyHost {
+        brokers,
+        registry: registry.clone(),
+        clock,
+        rejections: Arc::clone(&rejections),
+        warnings: Arc::default(),
+    };
 
     let audit = audit.clone();
     tokio::task::spawn_local(audit.clone().keep_summing());

@@ -66,6 +66,15 @@ impl Registry for Remote {
         Ok(version.map(|version| version.id))
     }
 
+    fn has_encryption_rules(&self, subject: &str, id: Option<i32>) -> Result<bool, SerdeError> {
+        let client = self.0.client();
+        let definition = match id {
+            Some(id) => client.closure(SchemaRef::Id(id), subject).map(|closure| closure.definition),
+            None => client.version(subject, Version::Latest, false).map(|version| version.definition),
+        };
+        Ok(unless_missing(definition, subject)?.is_some_and(|definition| definition.has_encryption_rules))
+    }
+
     fn has_id(&self, subject: &str, id: i32) -> Result<bool, SerdeError> {
         let client = self.0.client();
         let versions = unless_missing(client.versions(subject, false), subject)?.unwrap_or_default();
@@ -108,7 +117,7 @@ impl Registry for Remote {
 }
 
 fn definition_of(schema: &ParsedSchema) -> Definition {
-    Definition { schema_type: schema.kind(), text: schema.canonical(), references: Vec::new() }
+    Definition::new(schema.kind(), schema.canonical())
 }
 
 /// An error of the registry, with advice if it has not accepted the credentials.

@@ -38,7 +38,7 @@ fn a_subject_is_one_path_segment_and_a_missing_type_is_avro() {
     let client =
         client(|_| (200, json!({ "subject": "a/b", "version": 2, "id": 7, "schema": "x", "references": null })));
     let schema = client.version("a/b", Version::Latest, false).unwrap().definition;
-    assert_eq!(schema, Definition { schema_type: SchemaType::Avro, text: "x".to_owned(), references: Vec::new() });
+    assert_eq!(schema, Definition::new(SchemaType::Avro, "x".to_owned()));
     assert_eq!(client.register("a/b", &schema, true), Ok(7));
     let expected = [
         "GET /subjects/a%2Fb/versions/latest?deleted=false",
@@ -109,5 +109,19 @@ fn references_are_fetched_from_the_context_of_their_referrer_and_once_for_each_n
         let closure = client.closure(schema, "t-value").unwrap();
         let names: Vec<_> = closure.dependencies().iter().map(|dependency| dependency.name).collect();
         assert_eq!(names, ["Unit", "Money", "Line"]);
+    }
+}
+
+#[test]
+fn only_an_enabled_rule_of_encryption_counts() {
+    for (rule_set, expected) in [
+        (json!(null), false),
+        (json!({"domainRules": [{"type": "CEL"}, {"type": "ENCRYPT", "disabled": true}]}), false),
+        (json!({"domainRules": [{"type": "ENCRYPT"}]}), true),
+        (json!({"encodingRules": [{"type": "ENCRYPT_PAYLOAD"}]}), true),
+    ] {
+        let version = json!({"subject": "s", "version": 1, "id": 1, "schema": "x", "ruleSet": rule_set});
+        let version: SubjectVersion = serde_json::from_value(version).unwrap();
+        assert_eq!(version.definition.has_encryption_rules, expected, "{rule_set}");
     }
 }

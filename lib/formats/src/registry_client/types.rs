@@ -20,6 +20,9 @@ pub struct Definition {
     /// The schemas that it refers to directly.
     #[serde(default, deserialize_with = "null_as_empty", skip_serializing_if = "Vec::is_empty")]
     pub references: Vec<Reference>,
+    /// Whether its rules ask writers to encrypt, which none of Highwater's does.
+    #[serde(rename = "ruleSet", default, deserialize_with = "asks_for_encryption", skip_serializing)]
+    pub has_encryption_rules: bool,
 }
 
 /// A reference to another schema.
@@ -54,6 +57,9 @@ pub struct Registered {
     pub id: i32,
     /// Its version in the subject, which older registries do not report.
     pub version: Option<i32>,
+    /// See [`Definition::has_encryption_rules`]. A new version inherits the rules of its subject.
+    #[serde(rename = "ruleSet", default, deserialize_with = "asks_for_encryption")]
+    pub has_encryption_rules: bool,
 }
 
 /// A version that has a certain schema.
@@ -84,6 +90,13 @@ pub enum Version {
     Number(i32),
 }
 
+impl Definition {
+    /// A schema without references and rules.
+    pub fn new(schema_type: SchemaType, text: String) -> Self {
+        Self { schema_type, text, references: Vec::new(), has_encryption_rules: false }
+    }
+}
+
 impl FromStr for Version {
     type Err = &'static str;
 
@@ -107,6 +120,18 @@ impl fmt::Display for Version {
 
 fn avro() -> SchemaType {
     SchemaType::Avro
+}
+
+/// What a writer says about a schema with encryption rules.
+pub fn clear_text_warning(subject: &str) -> String {
+    format!("the schema of {subject} has encryption rules, which are not applied: its fields are written in clear text")
+}
+
+fn asks_for_encryption<'de, D: Deserializer<'de>>(rule_set: D) -> Result<bool, D::Error> {
+    let rule_set = serde_json::Value::deserialize(rule_set)?;
+    let mut rules = ["domainRules", "encodingRules"].into_iter().filter_map(|list| rule_set[list].as_array()).flatten();
+    Ok(rules
+        .any(|rule| rule["disabled"] != true && rule["type"].as_str().is_some_and(|kind| kind.starts_with("ENCRYPT"))))
 }
 
 fn write_type<S: Serializer>(schema_type: &SchemaType, serializer: S) -> Result<S::Ok, S::Error> {

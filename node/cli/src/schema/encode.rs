@@ -6,7 +6,7 @@ use bytes::Bytes;
 use highwater_formats::ParsedSchema;
 use highwater_formats::framing::SchemaRef;
 use highwater_formats::model::CodecError;
-use highwater_formats::registry_client::{Closure, RegistryError, Version};
+use highwater_formats::registry_client::{Closure, RegistryError, Version, clear_text_warning};
 use highwater_formats::transcoder::{FramingEncoder, JsonForm, Transcoder};
 
 use super::source::SourceOptions;
@@ -103,6 +103,9 @@ impl RecordEncoder {
             let registry = client.registry(&options.registry)?;
             let subject = format!("{topic}-{part}");
             let (id, closure) = source.fetch(&subject, &registry)?;
+            if closure.definition.has_encryption_rules {
+                eprintln!("warning: {}", clear_text_warning(&subject));
+            }
 
             // An id is unique only within a context.
             if let Source::Subject(named) = source

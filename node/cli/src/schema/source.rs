@@ -45,7 +45,7 @@ impl SourceOptions {
             };
             references.push(Reference { name, subject, version });
         }
-        Ok(Definition { schema_type, text, references })
+        Ok(Definition { references, ..Definition::new(schema_type, text) })
     }
 }
 

@@ -22,7 +22,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use highwater_connect_api::model::{Kind, Schema, Value};
 use highwater_connect_api::{
-    AclOperation, Config, Converter, Data, Error, ErrorKind, Pending, Plugin, Result, Setup, Side,
+    AclOperation, Config, Converter, Data, Error, ErrorKind, Pending, Plugin, Result, Setup, Side, WarningKind,
+    Warnings,
 };
 use highwater_formats::connect::{Decoding, Encoding, Options};
 use highwater_formats::framing::{Framed, SchemaRef, write_message_indexes};
@@ -50,6 +51,7 @@ struct RegistryConverter {
     options: Options,
     registry: Registry,
     side: Side,
+    warnings: Warnings,
     subjects: Subjects,
     choice: Choice,
     /// The schemas of data without one: those of the scalars, and last that of anything.
@@ -113,6 +115,7 @@ impl RegistryConverter {
             options: keys::options(language, &setup.config)?,
             registry: Registry::new(setup)?,
             side: setup.side,
+            warnings: setup.warnings.clone(),
             subjects: Subjects::of(setup)?,
             choice: Choice::of(&setup.config, setup.is_trial),
             implied: kinds.map(|kind| Arc::new(Schema::new(kind))).collect(),
@@ -154,6 +157,7 @@ impl RegistryConverter {
                 self.registry.authorize(AclOperation::Write, &subject).await?;
                 let registered = self.registry.send(&Call::register(&subject, &definition, normalize)).await;
                 let registered = registered.map_err(|error| error.about(format_args!("registering in {subject}")))?;
+                self.note_rules(topic, registered.has_encryption_rules);
                 (registered.id, None, None)
             }
             Choice::LookUp { normalize } => {
@@ -162,6 +166,7 @@ impl RegistryConverter {
                 self.registry.authorize(AclOperation::Describe, &subject).await?;
                 let found = self.registry.send(&Call::look_up(&subject, &definition, normalize)).await;
                 let found = found.map_err(|error| error.about(format_args!("looking up the schema in {subject}")))?;
+                self.note_rules(topic, found.definition.has_encryption_rules);
                 (found.id, None, None)
             }
             Choice::Id(id) => {
@@ -180,6 +185,7 @@ impl RegistryConverter {
 
         let encoding = match target {
             Some(target) => {
+                self.note_rules(topic, target.has_encryption_rules);
                 let closure = self.resolve(target).await.map_err(unusable)?;
                 let target = closure.parse().map_err(Error::data).map_err(unusable)?;
                 Rc::new(Encoding::with_target(schema, target, self.options)?)
@@ -195,6 +201,13 @@ impl RegistryConverter {
         Ok(Writer { prefix, is_raw: is_raw(encoding.target()), encoding, expires })
     }
 
+    fn note_rules(&self, topic: &str, has_encryption_rules: bool) {
+        if has_encryption_rules {
+            let subject = self.topic_subject(topic);
+            self.warnings.raise(WarningKind::Other, &subject, registry_client::clear_text_warning(&subject));
+        }
+    }
+
     fn derived(&mut self, schema: &Arc<Schema>) -> Result<Rc<Encoding>> {
         let derived = &mut self.writers.entry(schema, Writers::default).derived;
         let encoding = match derived.take() {
@@ -206,7 +219,7 @@ impl RegistryConverter {
 
     fn definition(&mut self, schema: &Arc<Schema>) -> Result<Definition> {
         let text = self.derived(schema)?.target().canonical();
-        Ok(Definition { schema_type: self.language, text, references: Vec::new() })
+        Ok(Definition::new(self.language, text))
     }
 
     fn subject(&mut self, topic: &str, schema: &Arc<Schema>) -> Result<String> {

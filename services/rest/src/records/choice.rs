@@ -4,7 +4,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use highwater_formats::framing::SchemaRef;
-use highwater_formats::registry_client::{Call, Definition, RegistryError, SubjectVersion, Usage, Version};
+use highwater_formats::registry_client::{
+    Call, Definition, RegistryError, SubjectVersion, Usage, Version, clear_text_warning,
+};
 use highwater_formats::transcoder::Transcoder;
 use highwater_formats::{ParsedSchema, SchemaType};
 use highwater_metadata::config::SubjectNameStrategy;
@@ -54,7 +56,7 @@ struct Search<'a> {
 impl Search<'_> {
     async fn by_text(&self, text: &str) -> Chosen {
         let kind = self.choice.kind.unwrap_or(SchemaType::Avro);
-        let definition = Definition { schema_type: kind, text: text.to_owned(), references: Vec::new() };
+        let definition = Definition::new(kind, text.to_owned());
         let transcoder = self.load(definition.clone()).await?;
         let subject = self.subject(self.record_name(transcoder.borrow().schema())?)?;
         let (id, version) = self.register(&subject, &definition).await.map_err(|error| self.failure(&error))?;
@@ -65,10 +67,15 @@ impl Search<'_> {
     async fn register(&self, subject: &str, definition: &Definition) -> Result<(i32, i32), RegistryError> {
         match self.registry.send(Call::look_up(subject, definition, false)).await {
             Err(error) if error.code().is_some_and(|code| code.status() == 404) => {}
-            found => return found.map(|found| (found.id, found.version)),
+            found => {
+                let found = found?;
+                self.note_rules(subject, found.definition.has_encryption_rules);
+                return Ok((found.id, found.version));
+            }
         }
 
         let registered = self.registry.send(Call::register(subject, definition, false)).await?;
+        self.note_rules(subject, registered.has_encryption_rules);
         let version = registered.version.ok_or_else(|| RegistryError::Malformed("a registration".to_owned()))?;
         Ok((registered.id, version))
     }
@@ -79,6 +86,7 @@ impl Search<'_> {
         let hint = named.map_or_else(|| format!("{}-{}", self.topic, self.part), str::to_owned);
         let definition = self.registry.definition(SchemaRef::Id(id), &hint).await;
         let definition = definition.map_err(|error| self.failure(&error))?;
+        self.note_rules(&hint, definition.has_encryption_rules);
         let kind = definition.schema_type;
         let transcoder = self.load(definition).await?;
 
@@ -96,8 +104,15 @@ impl Search<'_> {
     async fn by_version(&self, version: Version) -> Chosen {
         let call = Call::version(&self.subject(None)?, version, false);
         let SubjectVersion { subject, version, id, definition } = self.send(call).await?;
+        self.note_rules(&subject, definition.has_encryption_rules);
         let definition = definition.in_context_of(&subject);
         Ok((ChosenSchema { kind: definition.schema_type, subject, id, version }, self.load(definition).await?))
+    }
+
+    fn note_rules(&self, subject: &str, has_encryption_rules: bool) {
+        if has_encryption_rules {
+            self.registry.proxy.host.warn(clear_text_warning(subject));
+        }
     }
 
     async fn send<R: DeserializeOwned>(&self, call: Call<R>) -> Result<R, Failure> {

@@ -77,6 +77,10 @@ impl Runtime for FixedRegistry {
 }
 
 impl Host for FixedRegistry {
+    fn warn(&self, line: String) {
+        panic!("{line}");
+    }
+
     fn image(&self) -> Arc<Image> {
         unreachable!("records need no metadata")
     }

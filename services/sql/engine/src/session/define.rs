@@ -72,6 +72,11 @@ impl Execution<'_> {
             }
             audit::record_queries(self.platform, statement, &catalog, &definition.changes);
 
+            for change in &definition.changes {
+                if let Change::PutSource(source) = change {
+                    definition.warnings.extend(super::warnings::of_encryption_rules(self.platform, [source]));
+                }
+            }
             if let Some(source) = &definition.deleted {
                 self.platform.delete_topic(&source.topic)?;
                 if self.session.settings.deletes_subjects {

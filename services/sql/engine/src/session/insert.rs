@@ -117,7 +117,8 @@ impl<'a> Execution<'a> {
     }
 
     pub(super) fn insert_values(&self, target: &Name, names: &[Name], rows: &'a [Vec<ast::Expr>]) -> Result<Entity> {
-        let mut inserter = Inserter::new(self.platform, self.writable(target)?)?;
+        let sink = self.writable(target)?;
+        let mut inserter = Inserter::new(self.platform, sink)?;
         let positions = inserter.positions(names)?;
 
         for exprs in rows {
@@ -134,7 +135,7 @@ impl<'a> Execution<'a> {
         }
 
         inserter.flush()?;
-        Ok(Entity::inserted(rows.len()))
+        Ok(Entity::inserted(rows.len()).with_warnings(super::warnings::of_encryption_rules(self.platform, [sink])))
     }
 
     /// A number may be rounded to a decimal, and a struct may lack fields.

@@ -1,13 +1,15 @@
-//! Warnings about a new source or query, from the records that its topics already have.
+//! Warnings about a new source or query, from the records and schemas that its topics already have.
 
 use std::collections::BTreeMap;
 
+use highwater_formats::registry_client::clear_text_warning;
 use highwater_sql_expr::value::is_null;
 use highwater_sql_syntax::Result;
 use highwater_sql_syntax::ast::SourceKind;
 use highwater_streams_engine::RawRecord;
 
 use crate::records::Reader;
+use crate::source::Part;
 use crate::topics::{self, Edge};
 use crate::topology::Row;
 use crate::{NewTopic, Plan, Platform, Source};
@@ -16,6 +18,28 @@ use crate::{NewTopic, Plan, Platform, Source};
 const PLACEHOLDER: &str = "__debezium_unavailable_value";
 /// Kafka's default for `retention.ms`.
 const DEFAULT_RETENTION_MS: i64 = 7 * 86_400_000;
+
+/// A warning for each schema of these sinks that has encryption rules. A registry that fails is not asked again.
+pub(super) fn of_encryption_rules<'a>(
+    platform: &dyn Platform,
+    sinks: impl IntoIterator<Item = &'a Source>,
+) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (sink, part) in sinks.into_iter().flat_map(|sink| [(sink, Part::Key), (sink, Part::Value)]) {
+        let format = sink.format(part);
+        if format.encoding.without_envelope().language().is_none() {
+            continue;
+        }
+
+        let subject = sink.subject(part);
+        match platform.services().registry.has_encryption_rules(&subject, format.schema_id) {
+            Ok(true) => warnings.push(clear_text_warning(&subject)),
+            Ok(false) => {}
+            Err(_) => break,
+        }
+    }
+    warnings
+}
 
 /// What would make the rows of a table of Debezium's events differ from those of the database.
 pub(super) fn of_change_events(platform: &dyn Platform, table: &Source) -> Result<Vec<String>> {
