@@ -6,20 +6,25 @@
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use highwater_core::client::Address;
 use highwater_core::config::{BrokerConfig, Listener};
 use highwater_core::controller::META_FILE;
-use highwater_platform::ClientFile;
+use highwater_core::metadata::Image;
+use highwater_platform::{ClientFile, URL_KEY, property_line};
 use highwater_security::sasl::{Credential, Hash, Login, Mechanism, Nonces, jaas_options};
 use highwater_text::properties;
-use slog::{Logger, info};
+use slog::{Logger, info, warn};
 
 use crate::listeners::listed;
+use crate::shard::Images;
 
 /// The file in the data directory.
 pub const FILE: &str = "admin.properties";
+
+/// The most addresses to which the lists in the file grow.
+const ADDRESSES_MAX: usize = 5;
 
 const USER: &str = "admin";
 const HEADING: &str =
@@ -59,6 +64,8 @@ pub fn prepare(
             has_tls: listener.protocol.is_encrypted(),
             certificates: certificate.as_deref(),
         };
+        // Its metadata will hold credentials.
+        fs::set_permissions(directory, Permissions::from_mode(0o700))?;
         write(directory, &format!("{HEADING}\n{}", file.to_text().expose()))?;
         info!(log, "created the initial admin user; authenticate with --config {}", path.display());
     }
@@ -68,6 +75,66 @@ pub fn prepare(
         config.access.administrator = Some((user, credentials.into()));
     }
     Ok(())
+}
+
+/// Adds the other brokers to the file as they join, so that it works while this one is down.
+pub async fn follow_brokers(directory: PathBuf, mut images: Images, log: Logger) {
+    let mut known = Vec::new();
+    while images.changed().await.is_ok() {
+        let brokers = images.borrow_and_update().as_deref().map(client_addresses).unwrap_or_default();
+        if brokers.len() < 2 || brokers == known {
+            continue;
+        }
+        known.clone_from(&brokers);
+
+        let directory = directory.clone();
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || add_brokers(&directory, &brokers)).await {
+            warn!(log, "cannot add the other brokers to {}: {}", FILE, error);
+        }
+    }
+}
+
+/// The brokers' addresses for the admin user, this one's first.
+fn client_addresses(image: &Image) -> Vec<Address> {
+    let config = image.broker_config();
+    let Some(((listener, _), own)) = password_listener(config).zip(image.broker(config.node_id)) else {
+        return Vec::new();
+    };
+    let brokers = [own].into_iter().chain(image.brokers().filter(|broker| broker.id != own.id));
+    brokers.filter_map(|broker| broker.endpoint(&listener.name)?.address()).collect()
+}
+
+fn add_brokers(directory: &Path, brokers: &[Address]) -> io::Result<()> {
+    let Ok(before) = fs::read_to_string(directory.join(FILE)) else { return Ok(()) };
+    let after = with_brokers(&before, brokers);
+    if after == before { Ok(()) } else { write(directory, &after) }
+}
+
+/// A list that does not begin with this broker is the operator's, and stays.
+fn with_brokers(text: &str, brokers: &[Address]) -> String {
+    let mut changed = text.to_owned();
+    for (key, value) in properties::parse(text) {
+        let mut listed: Vec<String> = value.split(',').map(str::to_owned).collect();
+        let port = listed[0].rsplit(':').next().and_then(|port| port.parse().ok()).unwrap_or_default();
+        // The metadata has no HTTP ports, so all brokers are taken to have the same one.
+        let url = |broker: &Address| format!("https://{}", Address { host: broker.host.clone(), port });
+        let wanted: Vec<String> = match key.as_str() {
+            "bootstrap.servers" => brokers.iter().map(Address::to_string).collect(),
+            URL_KEY => brokers.iter().map(url).collect(),
+            _ => continue,
+        };
+        if wanted.first() != listed.first() {
+            continue;
+        }
+
+        for address in wanted {
+            if listed.len() < ADDRESSES_MAX && !listed.contains(&address) {
+                listed.push(address);
+            }
+        }
+        changed = changed.replace(&property_line(&key, &value), &property_line(&key, &listed.join(",")));
+    }
+    changed
 }
 
 /// The most secure client listener and mechanism for password authentication.
@@ -80,13 +147,14 @@ fn password_listener(config: &BrokerConfig) -> Option<(&Listener, Mechanism)> {
     with_password.max_by_key(|(listener, mechanism)| (listener.protocol.is_encrypted(), *mechanism))
 }
 
-/// Writes the file atomically, readable only by its owner. Also restricts the directory, whose metadata will hold
-/// credentials.
+/// Writes the file atomically, readable only by its owner.
 fn write(directory: &Path, text: &str) -> io::Result<()> {
-    fs::set_permissions(directory, Permissions::from_mode(0o700))?;
     let unfinished = directory.join(crate::disk::SCRATCH_DIRECTORY).join(FILE);
     let mut file = File::options().write(true).create_new(true).mode(0o600).open(&unfinished)?;
     file.write_all(text.as_bytes())?;
+    if let Ok(replaced) = fs::metadata(directory.join(FILE)) {
+        file.set_permissions(replaced.permissions())?;
+    }
     file.sync_all()?;
     fs::rename(unfinished, directory.join(FILE))?;
     File::open(directory)?.sync_all()
@@ -96,4 +164,21 @@ fn read(path: &Path) -> Option<Login> {
     let properties = properties::parse(&fs::read_to_string(path).ok()?);
     let (_, line) = properties.iter().find(|(key, _)| key == "sasl.jaas.config")?;
     Login::of_options(Mechanism::Plain, &jaas_options(line).ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_file_gains_the_other_brokers_unless_the_operator_has_replaced_a_list() {
+        let brokers = ["a", "b"].map(|host| Address { host: host.to_owned(), port: 1 });
+        let file = |servers, urls| property_line("bootstrap.servers", servers) + &property_line(URL_KEY, urls);
+
+        let complete = file("a:1,b:1", "https://a:2,https://b:2");
+        assert_eq!(with_brokers(&file("a:1", "https://a:2"), &brokers), complete);
+        for kept in [complete, file("balancer:1", "https://balancer")] {
+            assert_eq!(with_brokers(&kept, &brokers), kept);
+        }
+    }
 }

@@ -64,6 +64,12 @@ pub fn serve(
     audit: &SharedJournal,
     dialer: Dialer,
 ) -> io::Result<Arc<Rejections>> {
+    tokio::task::spawn_local(crate::administrator::follow_brokers(
+        setup.root.clone(),
+        images.clone(),
+        setup.log.clone(),
+    ));
+
     let sockets = std::mem::take(&mut setup.http);
     let directory = Directory::new(images.clone());
     let files = Files::of(&setup.root);

@@ -38,7 +38,7 @@ fn text(options: &ClientOptions, user: &str, password: &Secret) -> Result<Secret
     let mut bootstrap = addresses.join(",");
     let mut http = properties.http_urls().map(str::to_owned);
 
-    // The administrator's file names one broker. The others are only for failover, so the file works without them.
+    // The administrator's file may name one broker. The others are only for failover, so the file works without them.
     if let Some(Ok(description)) = properties.platform()?.map(|platform| platform.call(&Describe {}))
         && description.brokers.bootstrap.split(',').any(|address| address == addresses[0])
     {
