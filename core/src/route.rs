@@ -7,8 +7,8 @@
 use bytes::Bytes;
 use highwater_security::sasl::{Attempt, Login};
 use highwater_wire::{
-    ErrorCode, IdentifyBrokerRequest, RequestMessage, SaslAuthenticateRequest, SaslHandshakeRequest, Uuid, decode_response,
-    encode_request,
+    ErrorCode, IdentifyBrokerRequest, RequestMessage, SaslAuthenticateRequest, SaslHandshakeRequest, Uuid,
+    decode_response, encode_request,
 };
 
 use crate::client::Address;

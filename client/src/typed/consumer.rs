@@ -309,8 +309,11 @@ impl Consumer {
     /// Commits the positions of the consumer's partitions, or with `enable.auto.offset.store=false` the stored offsets.
     ///
     /// # Errors
-    /// There is no `group.id`, or the group may not have stored them. The next commit tries them again.
+    /// The group may not have stored them. The next commit tries them again. Without a `group.id`, this does nothing.
     pub async fn commit(&mut self) -> Result<(), Error> {
+        if self.shared.lock().settings.group.is_none() {
+            return Ok(());
+        }
         self.wait_for_positions().await?;
         let response = self.shared.update(|state| state.prepare_commit().map(|()| state.commit_stored()))?;
         receive(response).await

@@ -31,9 +31,9 @@ impl Settings {
     pub fn parse(config: &Config) -> Result<Self, Error> {
         let config = config.translated()?;
         let default_class = "org.apache.kafka.clients.producer.internals.DefaultPartitioner";
-        config.refuse("partitioner.class", &[default_class], "set partitioner, or each record's partition")?;
-        config.refuse("enable.gapless.guarantee", &["false"], "use a transaction")?;
-        config.refuse("queuing.strategy", &["fifo"], "records are sent in order")?;
+        config.ignore("partitioner.class", &[default_class], "set partitioner, or each record's partition");
+        config.ignore("enable.gapless.guarantee", &["false"], "use a transaction");
+        config.ignore("queuing.strategy", &["fifo"], "records are sent in order");
 
         let (mut client, connector) = config.resolve()?;
         let producer = &mut client.producer;
@@ -44,7 +44,7 @@ impl Settings {
             producer.transactional = Some(TransactionalConfig { id: id.to_owned(), timeout, bumps_epochs: true });
         }
         if config.flag("enable.idempotence", false)? && !producer.idempotent {
-            return Err(Error::Config("enable.idempotence=true needs acks=all".to_owned()));
+            config.ignore("enable.idempotence", &[], "it needs acks=all");
         }
 
         let ignores_keys = config.flag("partitioner.ignore.keys", false)?;
@@ -78,16 +78,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_that_cannot_be_obeyed_are_refused_by_name() {
+    fn keys_that_the_first_release_has_ignored_are_accepted() {
         for (key, value) in [
-            ("partitioner", "sticky"),
-            ("partitioner.class", "com.example.ByRegion"),
+            ("partitioner.class", "com.example.Partitioner"),
             ("enable.gapless.guarantee", "true"),
             ("queuing.strategy", "lifo"),
             ("enable.idempotence", "true"),
         ] {
-            let error = Settings::parse(&Config::new("broker").set("acks", 1).set(key, value)).unwrap_err();
-            assert!(matches!(&error, Error::Config(text) if text.contains(key)), "{error}");
+            assert!(Settings::parse(&Config::new("broker").set("acks", 1).set(key, value)).is_ok(), "{key}");
         }
+        assert!(Settings::parse(&Config::new("broker").set("partitioner", "modulo")).is_err());
     }
 }
