@@ -38,11 +38,12 @@ impl JoinOptions {
     /// # Errors
     /// The token is not accepted, the member was revoked, or the folder cannot be used.
     pub fn membership(&self, kind: Kind) -> Result<Option<Membership>, Failure> {
-        let text = self.join.as_ref().filter(|text| !text.expose().is_empty());
+        let given = self.join.as_ref().filter(|text| !is_inherited_from_broker(text));
+        let text = given.filter(|text| !text.expose().is_empty());
         let token = text.map(|text| parse(text, kind)).transpose()?;
         if token.is_none() && self.identity.is_none() {
             // An empty token is often the output of an invitation that has failed.
-            return if self.join.is_some() { Err(incomplete(kind)) } else { Ok(None) };
+            return if given.is_some() { Err(incomplete(kind)) } else { Ok(None) };
         }
 
         let path = self.identity.clone().unwrap_or_else(|| format!("{}-identity", kind.name()).into());
@@ -60,6 +61,12 @@ impl JoinOptions {
             (None, None) => Err(Failure::usage(format_args!("{} has no credentials: pass --join", path.display()))),
         }
     }
+}
+
+/// A service may share its environment with a broker, whose token is in the same variable.
+fn is_inherited_from_broker(token: &Secret) -> bool {
+    token.expose().trim().starts_with("hwjoin1_")
+        && std::env::var("HIGHWATER_JOIN").is_ok_and(|text| text == token.expose())
 }
 
 /// The token is parsed here because clap would print a rejected one.
