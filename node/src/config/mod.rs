@@ -26,7 +26,8 @@ use crate::tls::cluster::MalformedToken;
 /// What a broker's environment variables begin with.
 const PREFIX: &str = "HIGHWATER_";
 /// Variables with the prefix that are not configuration of a broker.
-const FOREIGN: &[&str] = &["HIGHWATER_BOOTSTRAP", "HIGHWATER_CLIENT_CONFIG", "HIGHWATER_JOIN", "HIGHWATER_KAFKA_ENV"];
+const FOREIGN: &[&str] =
+    &["HIGHWATER_BOOTSTRAP", "HIGHWATER_CLIENT_CONFIG", "HIGHWATER_JOIN", "HIGHWATER_KAFKA_ENV", "HIGHWATER_NO_OWNERS"];
 
 /// Why the configuration cannot be loaded.
 #[derive(Debug, thiserror::Error)]
