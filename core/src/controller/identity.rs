@@ -256,7 +256,7 @@ mod tests {
 
     #[test]
     fn the_upgrade_page_has_this_version_with_its_format_and_capability_level() {
-        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/upgrading.md")).unwrap();
+        let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/versions.md")).unwrap();
         let row = format!("| {} | {FORMAT_RECYCLING} | {} |", env!("CARGO_PKG_VERSION"), CapabilityLevel::OWN.code());
         assert!(page.contains(&row), "a new format or level needs a new patch version, and the page lacks {row}");
     }
