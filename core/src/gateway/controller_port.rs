@@ -135,6 +135,9 @@ fn check(context: &Context<'_>, request: &IdentifyBrokerRequest) -> Result<(), E
 /// What `cluster health` says about this broker's listener between nodes.
 pub(super) fn warnings(context: &Context<'_>) -> Vec<String> {
     let Context { config, image, .. } = *context;
+    if config.has_own_certificates() && config.access.policy.is_none() {
+        return vec!["there is no authorizer, so any client can create a token and join as a node".to_owned()];
+    }
     let Some(listener) = config.internal_listener().filter(|_| config.has_unauthenticated_nodes()) else {
         return Vec::new();
     };

@@ -7,9 +7,11 @@ use std::path::{Path, PathBuf};
 use clap::Subcommand;
 use highwater_client_machine::{Target, admin};
 use highwater_security::Secret;
+use highwater_security::acl::AclFilter;
 use highwater_security::sasl::{Hash, Mechanism, Nonces};
 use highwater_terminal::table::{Table, print_line};
 use highwater_text::text_file;
+use highwater_wire::delete_acls::DeleteAclsFilter;
 use highwater_wire::describe_user_scram_credentials::DescribeUserScramCredentialsResult;
 use highwater_wire::{AlterUserScramCredentialsRequest, ErrorCode};
 use serde_json::json;
@@ -133,7 +135,28 @@ async fn delete(options: &ClientOptions, name: &str) -> Result<(), CliError> {
     let missing = || CliError::NotFound(format!("there is no user {name:?}; see `highwater user list`"));
     let credentials = users(options, Some(name)).await?.pop().ok_or_else(missing)?.credential_infos;
     let request = admin::users::delete(name, credentials.iter().map(|credential| credential.mechanism));
-    alter(options, &format!("delete the user {name:?}"), request).await
+    let has_acls = has_acls(options, name).await;
+    alter(options, &format!("delete the user {name:?}"), request).await?;
+
+    if has_acls {
+        eprintln!("warning: the ACLs of {name:?} stay, and its connectors and queries run until those are deleted");
+    }
+    Ok(())
+}
+
+/// False also if the ACLs cannot be listed.
+async fn has_acls(options: &ClientOptions, name: &str) -> bool {
+    let filter = DeleteAclsFilter {
+        principal_filter: Some(format!("User:{name}")),
+        resource_type_filter: AclFilter::ANY,
+        resource_name_filter: None,
+        pattern_type_filter: AclFilter::ANY,
+        host_filter: None,
+        operation: AclFilter::ANY,
+        permission_type: AclFilter::ANY,
+    };
+    let listed = options.session().call(Target::Any, admin::acls::describe(filter)).await;
+    listed.is_ok_and(|response| !response.resources.is_empty())
 }
 
 /// All users, or the one of a name if it exists.

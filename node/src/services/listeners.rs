@@ -84,6 +84,10 @@ pub fn bind(
             Err(error) => return Err(HttpBindError(error)),
         }
     }
+    let is_open = |socket: &&HttpSocket| !socket.has_tls && !socket.address.ip().is_loopback();
+    if let Some(open) = sockets.iter().find(is_open).filter(|_| config.http.allowed_hosts.is_empty()) {
+        warn!(log, "web pages can reach {} by DNS rebinding; list its names in http.allowed.hosts", open.url);
+    }
     sockets.extend(bind_for_fronts(config, log));
     Ok(sockets)
 }
