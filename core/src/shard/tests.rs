@@ -38,6 +38,7 @@ macro_rules! ask {
 mod authentication;
 mod authorization;
 mod backpressure;
+mod controller_port;
 mod first_batch;
 mod followers;
 mod full_disk;
