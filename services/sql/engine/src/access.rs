@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use highwater_security::Principal;
 use highwater_security::acl::reserved;
@@ -52,8 +53,8 @@ pub trait Authority {
     fn granted_to(&self, user: &Owner, wanted: BTreeSet<Permission>) -> Result<BTreeSet<Permission>>;
     /// Whether the caller may describe a topic. Every lookup asks, so a permission may be reused for a few seconds.
     fn may_describe(&self, topic: &str) -> Result<bool>;
-    /// The names of the topics that the server knows, also of those that the caller may not describe.
-    fn all_topics(&self) -> Result<Vec<String>>;
+    /// The topics that have this name in any case, also if the caller may not describe them.
+    fn topics_named(&self, name: &str, age_max: Duration) -> Result<Vec<String>>;
 }
 
 /// Who may do something: an owner, and whoever has all permissions of one of the alternatives.

@@ -335,7 +335,7 @@ impl<'a> Planner<'a> {
             {
                 Arc::new(inference::of_topic(self.platform, name)?.ok_or(unknown)?)
             }
-            Ok(source) if self.mode != Mode::Persistent && source.yields_to_topic(self.platform)? => {
+            Ok(source) if source.yields_to_topic(self.platform)? && self.mode != Mode::Persistent => {
                 inference::of_topic(self.platform, name)?.map_or_else(|| Arc::clone(source), Arc::new)
             }
             found => Arc::clone(found?),

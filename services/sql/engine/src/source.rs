@@ -44,6 +44,9 @@ pub struct Source {
     /// Who has created it, if the brokers have said so. Versions before 0.1.2 ignore the field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<Owner>,
+    /// Whether its name was checked against those of topics, which versions before 0.1.6 did not do.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_checked_name: bool,
     /// The topic's partition count when the source was created.
     pub(crate) partitions: i32,
     pub(crate) columns: Vec<Column>,
@@ -143,6 +146,7 @@ impl Source {
             is_read_only: false,
             statement: String::new(),
             owner: None,
+            has_checked_name: false,
         }
     }
 

@@ -1,8 +1,11 @@
 //! The permissions of a caller whom the brokers have identified, and of the owners of what it changes.
 
+use std::time::{Duration, Instant};
+
 use highwater_sql_engine::{Access, Authority, Error, Owner, Permission, Result};
 
 use super::Brokers;
+use crate::cluster::lock;
 use crate::permissions::{self, CheckError, Permissions};
 
 impl Brokers {
@@ -45,8 +48,16 @@ impl Authority for Brokers {
         self.as_server().with_session(async |session| permissions::granted_to(session, user, wanted).await)
     }
 
-    fn all_topics(&self) -> Result<Vec<String>> {
-        Ok(super::topics::describe(self.as_server(), None)?.into_keys().collect())
+    fn topics_named(&self, name: &str, age_max: Duration) -> Result<Vec<String>> {
+        let cached = lock(&self.context.topic_names).clone().filter(|(listed_at, _)| listed_at.elapsed() < age_max);
+        let (_, names) = match cached {
+            Some(listing) => listing,
+            None => {
+                let listing = (Instant::now(), super::topics::describe(self.as_server(), None)?.into_keys().collect());
+                lock(&self.context.topic_names).insert(listing).clone()
+            }
+        };
+        Ok(names.iter().filter(|topic| topic.eq_ignore_ascii_case(name)).cloned().collect())
     }
 
     fn may_describe(&self, topic: &str) -> Result<bool> {

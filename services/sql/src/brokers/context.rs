@@ -1,6 +1,7 @@
 //! The clients and credentials that a process creates once, from its configuration.
 
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 use highwater_base::config::TlsConfig;
 use highwater_http_client::Endpoint;
@@ -31,6 +32,8 @@ pub(crate) struct Context {
     platform: Option<Platform>,
     /// The runtime that serves the sockets of blocking calls.
     pub(super) runtime: Handle,
+    /// The topics that the server has last listed, and when.
+    pub(super) topic_names: Mutex<Option<(Instant, Arc<[String]>)>>,
 }
 
 impl Context {
@@ -59,6 +62,7 @@ impl Context {
             connect,
             platform,
             runtime,
+            topic_names: Mutex::default(),
         })
     }
 

@@ -14,6 +14,7 @@ use crate::{Access, Change, NewTopic, Source, inference};
 impl Execution<'_> {
     pub(super) fn create(&self, create: &Create) -> Result<Definition> {
         let with = With::new(&create.properties)?;
+        let mut warning = None;
         if let Some(old) = self.catalog.sources.get(&create.name.text) {
             if create.if_not_exists {
                 return Ok(Definition::nothing(format!("The {} {} exists", old.kind.noun(), old.name)));
@@ -25,13 +26,15 @@ impl Execution<'_> {
         } else {
             self.check_name_share()?;
             let name = &create.name.text;
-            self.catalog.check_name_is_free(self.platform, name, with.text("KAFKA_TOPIC").unwrap_or(name))?;
+            warning = self.catalog.check_name(self.platform, name, with.text("KAFKA_TOPIC").unwrap_or(name))?;
         }
 
-        match &create.query {
-            Some(query) => self.create_as(create, &with, query),
-            None => self.declare(create, &with),
-        }
+        let mut definition = match &create.query {
+            Some(query) => self.create_as(create, &with, query)?,
+            None => self.declare(create, &with)?,
+        };
+        definition.warnings.extend(warning);
+        Ok(definition)
     }
 
     pub(super) fn alter(&self, kind: SourceKind, name: &Name, columns: &[ast::Column]) -> Result<Definition> {
@@ -56,8 +59,17 @@ impl Execution<'_> {
     pub(super) fn new_source(&self, create: &Create, with: &With<'_>) -> Source {
         let name = &create.name.text;
         let named = Source::new(name, with.text("KAFKA_TOPIC").unwrap_or(name), 1);
-        let owner = self.catalog.sources.get(name).map_or_else(|| self.caller(), |old| old.owner.clone());
-        Source { owner, kind: create.kind, is_read_only: create.is_read_only, statement: self.text.to_owned(), ..named }
+        let old = self.catalog.sources.get(name);
+        let owner = old.map_or_else(|| self.caller(), |old| old.owner.clone());
+        let has_checked_name = old.map_or(owner.is_some(), |old| old.has_checked_name);
+        Source {
+            owner,
+            has_checked_name,
+            kind: create.kind,
+            is_read_only: create.is_read_only,
+            statement: self.text.to_owned(),
+            ..named
+        }
     }
 
     /// Returns the writer that has checked its formats.
@@ -122,7 +134,7 @@ impl Execution<'_> {
             replace::check_source(old, &source)?;
         }
         let new_topic = self.plan_topic(&mut source, with, None)?;
-        // The platform denies the records of Connect's configurations, but a persistent query does not read through it.
+        // No query gets the records of Connect's configurations. With the usual names, say so at once.
         if new_topic.is_none() && source.partitions == 1 && source.topic.to_lowercase().contains("config") {
             topics::sample(self.platform, &source.topic, 1, Edge::Oldest)?;
         }

@@ -150,7 +150,11 @@ impl<'a> Execution<'a> {
 }
 
 fn writable<'a>(platform: &dyn Platform, catalog: &'a Catalog, target: &Name) -> Result<&'a Source> {
-    match catalog.visible_source(platform, target)? {
+    let source = catalog.visible_source(platform, target)?;
+    // Rows must not reach another team's topic under an ambiguous name.
+    source.yields_to_topic(platform)?;
+
+    match source {
         source if source.is_read_only || source.value.encoding.is_debezium() => {
             fail!(target.span => "{} is read-only", source.name)
         }

@@ -127,7 +127,7 @@ impl Authority for Guarded {
         Ok(wanted)
     }
 
-    fn all_topics(&self) -> Result<Vec<String>> {
+    fn topics_named(&self, _: &str, _: std::time::Duration) -> Result<Vec<String>> {
         Ok(Vec::new())
     }
 
