@@ -83,7 +83,7 @@ impl Entity {
 
     /// Whether it says nothing, as for `SET` and `INSERT`. ksqlDB's response has no element then.
     pub fn is_silent(&self) -> bool {
-        self.0["message"] == ""
+        self.0["message"] == "" && self.0["warnings"].get(0).is_none()
     }
 
     /// What it says beyond its table. It may be empty.

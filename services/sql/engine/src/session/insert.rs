@@ -63,6 +63,11 @@ impl<'a> Inserter<'a> {
         Ok(Self { platform, source: source.clone(), writer, partitions, columns, pending: Vec::new() })
     }
 
+    /// What the writer of these rows should know.
+    pub fn warnings(&self) -> Vec<String> {
+        super::warnings::of_encryption_rules(self.platform, [&self.source])
+    }
+
     /// Adds a row that is a JSON object.
     ///
     /// # Errors
@@ -117,8 +122,7 @@ impl<'a> Execution<'a> {
     }
 
     pub(super) fn insert_values(&self, target: &Name, names: &[Name], rows: &'a [Vec<ast::Expr>]) -> Result<Entity> {
-        let sink = self.writable(target)?;
-        let mut inserter = Inserter::new(self.platform, sink)?;
+        let mut inserter = Inserter::new(self.platform, self.writable(target)?)?;
         let positions = inserter.positions(names)?;
 
         for exprs in rows {
@@ -135,7 +139,7 @@ impl<'a> Execution<'a> {
         }
 
         inserter.flush()?;
-        Ok(Entity::inserted(rows.len()).with_warnings(super::warnings::of_encryption_rules(self.platform, [sink])))
+        Ok(Entity::inserted(rows.len()).with_warnings(inserter.warnings()))
     }
 
     /// A number may be rounded to a decimal, and a struct may lack fields.
