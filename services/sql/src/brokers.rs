@@ -107,7 +107,7 @@ impl Brokers {
     }
 
     /// Whether a topic's metadata lists an operation as authorized, which any broker can say.
-    fn may_use(&self, topic: &str, access: Access) -> Result<bool> {
+    pub fn may_use(&self, topic: &str, access: Access) -> Result<bool> {
         let operation = match access {
             Access::Read => READ,
             Access::Write => WRITE,

@@ -72,6 +72,8 @@ pub(crate) struct Stores {
     pub configs: Configs,
     pub offsets: OffsetStore,
     pub statuses: Statuses,
+    /// The partitions whose last fetch has failed, and why.
+    pub unreadable: BTreeMap<TopicPartition, String>,
     /// The next offset to read in each partition.
     positions: BTreeMap<TopicPartition, i64>,
     awaited: Option<AwaitedRecord>,
@@ -266,12 +268,15 @@ async fn handle_fetched(node: &Node, reader: &Session, completion: Completion) {
             }
         }
         Completion::ReachedEnd { partition, offset } => node.change(|shared| {
+            shared.stores.unreadable.remove(&partition);
             if let Some(position) = shared.stores.positions.get_mut(&partition) {
                 *position = offset.0.max(*position);
             }
         }),
         Completion::ConsumeFailed { partition, error } => {
-            node.note_obstacle(format!("cannot read {partition}: {error}"));
+            let reason = format!("cannot read {partition}: {error}");
+            node.change(|shared| shared.stores.unreadable.insert(partition.clone(), reason.clone()));
+            node.note_obstacle(reason);
             sleep(&*node.host, REREAD_DELAY).await;
             let next = node.read().stores.positions[&partition];
             read_from(reader, partition, next);

@@ -129,7 +129,7 @@ impl Worker {
         if shared.is_member {
             return match shared.stores.damage() {
                 Some(error) => Err(NotReady::Damaged(error.clone())),
-                None => Ok(()),
+                None => shared.stores.unreadable.values().next().cloned().map(NotReady::Blocked).map_or(Ok(()), Err),
             };
         }
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::{Position, Target, admin};
-use highwater_sql_engine::{Platform as _, Result};
+use highwater_sql_engine::{Access, Platform as _, Result};
 use highwater_sql_syntax::fail;
 use highwater_terminal::sanitize::one_line;
 use highwater_wire::{ErrorCode, Uuid};
@@ -34,7 +34,7 @@ pub(super) struct CommandTopic {
     /// The first id that the topic had since the server's start.
     id: OnceLock<Uuid>,
     health: Mutex<Health>,
-    described_at: Mutex<Instant>,
+    reached_at: Mutex<Instant>,
     log: Logger,
 }
 
@@ -59,7 +59,7 @@ impl CommandTopic {
             context: Arc::clone(context),
             id: OnceLock::new(),
             health: Mutex::new(Health::Unknown),
-            described_at: Mutex::new(Instant::now()),
+            reached_at: Mutex::new(Instant::now()),
             log: log.clone(),
         });
 
@@ -73,7 +73,7 @@ impl CommandTopic {
     }
 
     pub fn is_reachable(&self) -> bool {
-        lock(&self.described_at).elapsed() < SILENCE_MAX
+        lock(&self.reached_at).elapsed() < SILENCE_MAX
     }
 
     /// Fails if the topic has a fault. That is checked anew, so a repair counts at once.
@@ -124,7 +124,9 @@ impl CommandTopic {
     fn inspect(&self, brokers: &Brokers) -> Result<Health> {
         let lost = |what: &str| Ok(Health::Faulty(format!("{what}. {START_OVER}")));
         let id = self.current_id(brokers)?;
-        *lock(&self.described_at) = Instant::now();
+        if id.is_none() || brokers.may_use(&self.name, Access::Read)? {
+            *lock(&self.reached_at) = Instant::now();
+        }
 
         match id {
             None if self.id.get().is_none() => return Ok(Health::Unknown),
