@@ -134,6 +134,9 @@ pub fn client_id(keys: &Configs) -> Result<Option<String>, String> {
 /// # Errors
 /// The host is missing, or the port is invalid.
 pub fn parse_address(text: &str) -> Result<Address, String> {
+    if text.contains('@') {
+        return Err("an address has no credentials: expected `HOST:PORT`".to_owned());
+    }
     let (host, port) = match text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         Some((host, "")) => (host, None),
         Some((host, rest)) => (host, rest.strip_prefix(':').map(Some).ok_or("expected `[HOST]:PORT`")?),
@@ -266,7 +269,7 @@ mod tests {
         check("::1", "::1", 9092);
         check("[::1]", "::1", 9092);
         check("[::1]:9093", "::1", 9093);
-        for wrong in ["", ":9092", "host:", "host:0", "host:65536", "host:kafka", "[::1]9092"] {
+        for wrong in ["", ":9092", "host:", "host:0", "host:65536", "host:kafka", "[::1]9092", "alice:secret@host:1"] {
             assert!(parse_address(wrong).is_err(), "{wrong}");
         }
     }

@@ -127,7 +127,8 @@ pub fn run() -> ExitCode {
         return exit;
     }
 
-    let args = Args::parse_from(cli::spell_out_config(std::env::args_os().collect()));
+    let args = Args::try_parse_from(cli::spell_out_config(std::env::args_os().collect()));
+    let args = args.unwrap_or_else(|error| highwater_program::failure::exit_with_usage(&error));
     let exit = match args.command {
         None => serve::run(&args.serve),
         Some(Command::Serve(serve_args)) => serve::run(&serve_args),

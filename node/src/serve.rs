@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::thread;
 
 use highwater_client::Clock;
-use highwater_core::config::{BrokerConfig, Listener};
+use highwater_core::config::{BrokerConfig, Listener, has_credentials};
 use highwater_core::config::{LogFormat, LogLevel};
 use highwater_core::controller::ControllerShard;
 use highwater_core::ids::BootId;
@@ -72,7 +72,9 @@ fn print_checked(loaded: &Loaded) -> Exit {
     if let Some(Err(error)) = loaded.config.remote().url.as_deref().map(Location::parse) {
         return fail_without_log(error, Exit::Usage);
     }
-    let settings = loaded.config.settings.iter().map(|(key, value)| format!("{key}={value}\n"));
+    let settings = loaded.config.settings.iter().map(|(key, value)| {
+        format!("{key}={}\n", if has_credentials(value) { highwater_security::HIDDEN } else { value })
+    });
     let notes = loaded.ignored_note().into_iter().chain(loaded.warnings.clone()).map(|note| format!("# {note}\n"));
     match io::stdout().write_all(settings.chain(notes).collect::<String>().as_bytes()) {
         Ok(()) => Exit::Ok,

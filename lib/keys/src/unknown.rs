@@ -15,8 +15,12 @@ const EDITS_MAX: usize = 3;
 /// `suggest` returns the end of the line about an unknown name, as [`did_you_mean`] does.
 pub fn warnings(properties: &Properties, keys: &[Key], suggest: impl Fn(&str, &[Key]) -> String) -> Vec<String> {
     let mut lines = Vec::new();
-    for name in properties.keys() {
+    for (name, value) in properties {
         match Key::find(keys, name) {
+            // It may be a password that has slipped onto a line of its own.
+            None if value.is_empty() && !name.contains('.') => {
+                lines.push("a line without a value is ignored".to_owned())
+            }
             None => lines.push(format!("unknown key {} is ignored{}", shown_name(name), suggest(name, keys))),
             Some(key) if key.presence == Presence::Ignored => lines.push(format!("{name} has no effect. {}", key.doc)),
             Some(_) => {}

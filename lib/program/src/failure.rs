@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::io::{self, Write as _};
 
+use highwater_base::config::secrets::without_secret_arguments;
 use highwater_terminal::sanitize::one_line;
 
 use crate::exit::Exit;
@@ -46,7 +47,23 @@ pub fn invalid(error: impl Display) -> Failure {
 pub fn report(program: &str, outcome: Result<(), Failure>) -> Exit {
     let Err(Failure { exit, message }) = outcome else { return Exit::Ok };
     if exit != Exit::Ok {
-        _ = writeln!(io::stderr(), "{program}: {}", one_line(&message));
+        _ = writeln!(io::stderr(), "{program}: {}", one_line(&without_secrets(&message)));
     }
     exit
+}
+
+/// Ends the process as clap does, but quotes no secret of the command line.
+pub fn exit_with_usage(error: &clap::Error) -> ! {
+    let message = error.to_string();
+    let shown = without_secrets(&message);
+    if shown == message || !error.use_stderr() {
+        error.exit();
+    }
+    _ = write!(io::stderr(), "{shown}");
+    std::process::exit(error.exit_code())
+}
+
+fn without_secrets(message: &str) -> String {
+    let arguments: Vec<_> = std::env::args_os().map(|argument| argument.to_string_lossy().into_owned()).collect();
+    without_secret_arguments(message, &arguments)
 }

@@ -51,7 +51,7 @@ enum Command {
 /// the process.
 pub fn main_with(plugins: Plugins) -> ExitCode {
     host::abort_on_panic_of_this_thread();
-    let outcome = match Command::parse() {
+    let outcome = match Command::try_parse().unwrap_or_else(|error| failure::exit_with_usage(&error)) {
         Command::Run(args) => run::run(&args, plugins),
         Command::Try(args) => trial::run(&args, plugins),
         Command::Client(command) => commands::run(&command),

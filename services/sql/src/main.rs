@@ -51,7 +51,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let Arguments { command, shell } = Arguments::parse();
+    let Arguments { command, shell } = Arguments::try_parse().unwrap_or_else(|error| failure::exit_with_usage(&error));
     let outcome = match command {
         Some(Command::Serve(args)) => server::run(&args),
         Some(Command::Test(args)) => test_runner::run(&args),

@@ -1,5 +1,6 @@
 //! The configuration entries in DescribeConfigs and CreateTopics responses.
 
+use highwater_base::config::secrets::has_credentials;
 use highwater_wire::create_topics::CreatableTopicConfigs;
 use highwater_wire::describe_configs::{DescribeConfigsResourceResult, DescribeConfigsSynonym};
 
@@ -109,7 +110,7 @@ fn written(key: &Key, settings: &[Setting<'_>]) -> Option<String> {
 
 /// The effective value in normalized form; `None` if there is none or it is a secret.
 pub fn shown(key: &Key, settings: &[Setting<'_>]) -> Option<String> {
-    effective(key, settings).filter(|_| !key.is_sensitive()).map(text)
+    effective(key, settings).filter(|_| !key.is_sensitive()).map(text).filter(|value| !has_credentials(value))
 }
 
 fn text(value: Value) -> String {
@@ -175,7 +176,7 @@ fn synonym(key: &Key, setting: &Setting<'_>) -> DescribeConfigsSynonym {
     let value = read.map_or_else(|| setting.value.trim().to_owned(), text);
     DescribeConfigsSynonym {
         name: setting.name.to_owned(),
-        value: (!key.is_sensitive()).then_some(value),
+        value: (!key.is_sensitive() && !has_credentials(&value)).then_some(value),
         source: setting.source as i8,
     }
 }

@@ -53,6 +53,7 @@ pub use direct_io::DirectIoConfig;
 pub use encryption::{ENCRYPTION, ENCRYPTION_KEYS, EncryptionConfig, KEY_VERSION, KeySource};
 pub use group::{check_group_configs, check_group_value, resolve_group};
 pub use group_keys::{GROUP_KEYS, group_key};
+pub use highwater_base::config::secrets::has_credentials;
 pub use highwater_base::config::{
     Check, ClientAuth, ConfigError, ConfigErrors, Configs, Key, Keystore, Kind, Refusal, SecurityProtocol, Store,
     Synonym, TLS_KEYS, TlsConfig, Update, Value,

@@ -40,6 +40,25 @@ pub fn has_credentials(value: &str) -> bool {
         || ["password=", "secret=", "token=", "loginmodule "].iter().any(|option| lower.contains(option))
 }
 
+/// A message about a command line, without the secrets among its arguments. They follow the names of secret keys, also
+/// where a flag or an equals sign is missing.
+pub fn without_secret_arguments(message: &str, arguments: &[String]) -> String {
+    let mut message = message.to_owned();
+    for (index, argument) in arguments.iter().enumerate() {
+        let after_name = SECRET_NAME_ENDS.iter().find_map(|end| Some(argument.split_once(&format!(".{end}"))?.1));
+        let secret = match after_name {
+            Some("" | "=") => arguments.get(index + 1).map(String::as_str).filter(|next| !next.starts_with('-')),
+            Some(rest) => rest.strip_prefix(['=', ':', ' ']),
+            None => has_credentials(argument).then_some(argument.as_str()),
+        };
+        // A shorter one would also match the words around it.
+        if let Some(secret) = secret.filter(|secret| secret.len() > 3) {
+            message = message.replace(secret, highwater_security::HIDDEN);
+        }
+    }
+    message
+}
+
 /// The name of an unknown key, without a secret that follows it for lack of an equals sign.
 pub fn shown_name(name: &str) -> String {
     let is_in_name = |letter: char| letter.is_alphanumeric() || "._-".contains(letter);
@@ -64,6 +83,14 @@ mod tests {
         for value in ["3ssl.key.password = hunter2", "-----BEGIN PRIVATE KEY-----\nhunter2"] {
             let message = invalid("listeners", value, format!("contains {value:?}")).to_string();
             assert!(message.contains("listeners") && !message.contains("hunter2"), "{message}");
+        }
+    }
+
+    #[test]
+    fn a_message_about_a_mistyped_command_line_has_no_secret() {
+        for line in ["--set a.password hunter2", "a.password=hunter2", "-c a.password:hunter2", "-b a:hunter2@host"] {
+            let arguments: Vec<_> = line.split(' ').map(str::to_owned).collect();
+            assert!(!super::without_secret_arguments(line, &arguments).contains("hunter2"), "{line}");
         }
     }
 }

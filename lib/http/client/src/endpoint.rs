@@ -195,7 +195,8 @@ impl Server {
         connect_timeout: Option<Duration>,
     ) -> Result<Self, FetchError> {
         let uri: Uri = url.parse().map_err(|_| FetchError::NotHttp)?;
-        if uri.authority().is_none_or(|authority| authority.as_str().contains('@')) {
+        // A slash in a password ends the authority early.
+        if uri.authority().is_none() || url.contains('@') {
             return Err(FetchError::NotHttp);
         }
 

@@ -91,6 +91,9 @@ impl Error {
 
         let line = first_line + before.matches('\n').count();
         let before: Vec<_> = before.rsplit('\n').next().unwrap_or_default().chars().collect();
+        if may_have_secrets(statement) {
+            return format!("line {line}:{}: {}", before.len() + 1, self.message);
+        }
         let after = after.lines().next().unwrap_or_default();
 
         let marked = after.char_indices().take_while(|(at, _)| span.start + at < span.end).take(CONTEXT_CHARS).count();
@@ -114,6 +117,14 @@ impl fmt::Display for Error {
 }
 
 impl std::error::Error for Error {}
+
+/// Whether a text configures a connector, or defines a variable for that. Errors quote no part of it.
+pub(crate) fn may_have_secrets(text: &str) -> bool {
+    let text = text.to_ascii_lowercase();
+    let has = |word: &str| text.contains(word);
+    has("connector.class")
+        || (has("connector") || has("define")) && ["password", "secret", "token"].into_iter().any(has)
+}
 
 /// The end of a message about an unknown name: the nearest known one, if any is near.
 ///

@@ -117,6 +117,7 @@ impl<'a> Parser<'a> {
         let Span { start, end } = self.span();
         let (found, hint) = match self.peek(0) {
             Token::End => ("the end", String::new()),
+            _ if crate::error::may_have_secrets(self.text) => ("something else", String::new()),
             Token::Word(word) => (&self.text[start..end], did_you_mean(word, self.tried.iter().copied())),
             Token::Quoted(_) | Token::Number(_) | Token::Text(_) | Token::Symbol(_) => {
                 (&self.text[start..end], String::new())
