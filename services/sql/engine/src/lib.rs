@@ -51,6 +51,7 @@ pub use self::plan::Plan;
 pub use self::platform::{
     Access, Feed, NewTopic, Output, Platform, Polled, QueryState, QueryStatus, ServerPlatform, Services, TopicInfo,
 };
+pub use self::records::has_connector_config;
 pub use self::reservation::Reservation;
 pub use self::sandbox::Sandbox;
 pub use self::session::{

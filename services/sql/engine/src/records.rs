@@ -128,6 +128,10 @@ impl Reader {
 
     #[inline]
     pub fn read(&self, partition: i32, record: &RawRecord) -> Result<Decoded> {
+        if has_connector_config(record) {
+            return Err(RecordError::new(Some(Part::Value), SerdeError::new("it has Connect's secrets")));
+        }
+
         let key = if self.has_key() { self.key(record.key.as_deref())? } else { Vec::new() };
         let Some(mut values) = self.values(record)? else {
             return Ok(Decoded { key, row: None, timestamp: record.timestamp });
@@ -372,4 +376,16 @@ fn last_header(record: &RawRecord, wanted: &str) -> Value {
 /// A value that does not keep its whole fetch in memory.
 fn copy(bytes: Option<&[u8]>) -> Value {
     bytes.map_or(Value::Null, |bytes| Value::Bytes(Bytes::copy_from_slice(bytes)))
+}
+
+/// Whether a record is a configuration as Connect stores it. Its topic can have any name.
+pub fn has_connector_config(record: &RawRecord) -> bool {
+    const CLASS: &[u8] = b".class\"";
+    let Some((key, value)) = record.key.as_ref().zip(record.value.as_ref()) else { return false };
+    let has_its_key = key.starts_with(b"connector-") || key.starts_with(b"task-");
+    if !has_its_key || !value.windows(CLASS.len()).any(|bytes| bytes == CLASS) {
+        return false;
+    }
+    let value: serde_json::Value = serde_json::from_slice(value).unwrap_or_default();
+    ["connector.class", "task.class"].iter().any(|class| value["properties"].get(class).is_some())
 }

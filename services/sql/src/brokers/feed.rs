@@ -5,7 +5,7 @@ use std::time::Duration;
 use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_client::Session;
 use highwater_client_machine::{Command, Completion, ConsumeError, Operation, Position, TopicPartition};
-use highwater_sql_engine::{Error, Feed, Polled, Result};
+use highwater_sql_engine::{Error, Feed, Polled, Result, has_connector_config};
 use highwater_sql_postgres::check_planning;
 use highwater_sql_syntax::fail;
 use highwater_streams_engine::RawRecord;
@@ -80,14 +80,4 @@ impl Feed for Fetcher<'_> {
         let _runtime = self.runtime.enter();
         self.session.operate([operation]);
     }
-}
-
-/// Whether a record is a configuration as Connect stores it. Its topic can have any name.
-fn has_connector_config(record: &RawRecord) -> bool {
-    let Some((key, value)) = record.key.as_ref().zip(record.value.as_ref()) else { return false };
-    if !key.starts_with(b"connector-") && !key.starts_with(b"task-") {
-        return false;
-    }
-    let value: serde_json::Value = serde_json::from_slice(value).unwrap_or_default();
-    ["connector.class", "task.class"].iter().any(|class| value["properties"].get(class).is_some())
 }
