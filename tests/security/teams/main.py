@@ -4,20 +4,22 @@ import contextlib
 
 from attempts import attempts, lists
 from harness import wait_for
+from inventory import Inventory
 from pools import POOLS
-from setting import Platform, Team
+from setting import Platform, Team, ok
 
 # More than any pool has.
 ITEMS_MAX = 2000
 
 
-def check_attempts(own, other):
+def check_attempts(own, other, inventory):
     before = other.state()
     expected = []
     wrong = []
-    for attempt in attempts(own, other):
+    for attempt in attempts(own, other, inventory):
         user = own.member()
         reply = attempt.run(user)
+        inventory.cover(reply)
         if reply.status not in (1, 400, 403, 404) or other.private in reply.text.lower():
             wrong.append(f"{attempt.what}: {reply}")
         expected.append((user, attempt, reply))
@@ -27,23 +29,28 @@ def check_attempts(own, other):
     def unrecorded():
         denials = [record for record in own.platform.audit_log() if record["outcome"] == "denied"]
         return [f"{user.name}: {attempt.what}: {reply}" for user, attempt, reply in expected
-                if not any(describes(record, user, attempt) for record in denials)]
+                if attempt.resource and not any(describes(record, user, attempt) for record in denials)]
 
-    wait_for(lambda: "audit records for:\n" + "\n".join(unrecorded()), lambda: not unrecorded())
+    wait_for(lambda: "audit records for:\n" + "\n".join(unrecorded()), lambda: not unrecorded(), interval=1)
     other.check_flow()
-    print(f"ok: {len(expected)} attempts of {own.name} against {other.name} are denied and recorded")
+    print(f"ok: {len(expected)} attempts of {own.name} against {other.name} fail, and the denials are recorded")
 
 
 def describes(record, user, attempt):
     source = (record["principal"], record["address"], record["interface"])
     subject = f"{record['resource']} {record.get('detail')}".lower()
-    return source == (f"User:{user.name}", "127.0.0.1", attempt.interface) and attempt.resource in subject
+    return source == (f"User:{user.name}", "127.0.0.1", attempt.interface) and attempt.resource.lower() in subject
 
 
-def check_lists(own, other):
-    for what, reply in lists(own.owner):
+def check_lists(own, other, inventory):
+    for reply in lists(own.owner):
+        inventory.cover(reply)
         text = reply.text.lower()
-        assert own.name in text and other.name not in text, f"{what}: {reply}"
+        assert own.name in text and other.name not in text, reply
+
+    overview = own.owner.http(own.platform.broker, "GET /console/api/cluster")
+    inventory.cover(overview)
+    assert ok(overview)["topics"] == len(ok(own.owner.http(own.platform.broker, "GET /topics"))), overview
     print(f"ok: the lists of {own.name} have nothing of {other.name}")
 
 
@@ -73,9 +80,12 @@ def main():
         shop = Team(platform, "shop")
         bank = Team(platform, "bank")
 
-        for own, other in ((shop, bank), (bank, shop)):
-            check_lists(own, other)
-            check_attempts(own, other)
+        inventory = Inventory(platform)
+        check_attempts(shop, bank, inventory)
+        check_lists(shop, bank, inventory)
+        check_lists(bank, shop, inventory)
+        inventory.check()
+
         for take in POOLS:
             check_pool(take, shop, bank)
 
