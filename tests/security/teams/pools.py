@@ -31,7 +31,8 @@ def produce_stream(user, team, held):
 
 
 def follower(user, team, held):
-    line = f"GET /topics/{team.name}-orders/partitions/0/records?follow=true"
+    # At the end of the log, the response would only begin after an empty fetch.
+    line = f"GET /topics/{team.name}-orders/partitions/0/records?follow=true&offset=0"
     return is_served(user.send(user.platform.broker, line), held)
 
 
