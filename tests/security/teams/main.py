@@ -6,6 +6,7 @@ from attempts import attempts, lists
 from harness import wait_for
 from inventory import Inventory
 from pools import POOLS
+from regressions import REGRESSIONS
 from setting import Platform, Team, ok
 
 # More than any pool has.
@@ -43,10 +44,15 @@ def describes(record, user, attempt):
 
 
 def check_lists(own, other, inventory):
-    for reply in lists(own.owner):
-        inventory.cover(reply)
-        text = reply.text.lower()
-        assert own.name in text and other.name not in text, reply
+    def incomplete():
+        replies = list(lists(own.owner))
+        for reply in replies:
+            assert other.name not in reply.text.lower(), reply
+            inventory.cover(reply)
+        return [reply for reply in replies if own.name not in reply.text.lower()]
+
+    # Rates and lags appear only with the broker's next sample.
+    wait_for(lambda: f"{own.name} in {incomplete()}", lambda: not incomplete(), interval=2)
 
     overview = own.owner.http(own.platform.broker, "GET /console/api/cluster")
     inventory.cover(overview)
@@ -88,6 +94,9 @@ def main():
 
         for take in POOLS:
             check_pool(take, shop, bank)
+        for check in REGRESSIONS:
+            check(platform, shop, bank)
+            print(f"ok: {check.__name__.replace('_', ' ')}")
 
         logs = [server.log() for server in (platform.broker, platform.connect, platform.sql)]
         for text in [platform.administer("audit --json"), *logs]:

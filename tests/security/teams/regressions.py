@@ -1,0 +1,215 @@
+"""Faults that have shown where two parts of a secured platform meet. Each check takes the platform and two teams."""
+
+import contextlib
+import http.client
+import json
+import re
+
+import psycopg
+from harness import wait_for
+from setting import file_sink, ok
+
+CLEAR_TEXT = "written in clear text"
+
+
+def declare(user, name, topic):
+    return user.sql(f"CREATE STREAM {name} (item STRING) WITH (KAFKA_TOPIC='{topic}', VALUE_FORMAT='JSON')")
+
+
+def succeed(user, line, text=""):
+    reply = user.command(line, text)
+    assert reply.status == 0, f"{line}: {reply.text}"
+    return reply.text
+
+
+def a_stream_cannot_take_the_name_of_another_team(platform, own, other):
+    """Such a stream replaced the rows that the other team and analysts got for that name."""
+    topic = f"{other.name}-orders"
+    for name in (topic, topic.upper(), f"{other.name}_orders", f"{other.name}_orders".upper()):
+        reply = declare(own.owner, f"`{name}`", f"{own.name}-orders")
+        assert reply.status in (400, 403), f"{name}: {reply}"
+
+    later = f"{other.name}-later"
+    ok(declare(own.owner, f"`{later}`", f"{own.name}-copy"))
+    succeed(other.owner, f"topic create {later} --partitions 1")
+    succeed(other.owner, f"produce {later}", '{"item": "genuine"}\n')
+    analyst = platform.create_user("analyst", "Read --topic *")
+    for reply in (analyst.sql(f"SELECT * FROM `{later}`"), analyst.postgres(f'SELECT * FROM "{later}"')):
+        assert "genuine" in reply.text and own.private not in reply.text, reply
+
+
+def sql_does_not_read_the_configurations_of_connectors(platform, own, other):
+    """An analyst with Read on all topics found the connectors' passwords in any SQL tool."""
+    analyst = platform.create_user("curious", "Read --topic *")
+    replies = [analyst.sql("SELECT * FROM `connect-configs`"), analyst.postgres('SELECT * FROM "connect-configs"')]
+    for name, execute in (("by_http", analyst.sql), ("by_postgres", analyst.postgres)):
+        replies.append(execute("PRINT 'connect-configs' FROM BEGINNING LIMIT 2"))
+        replies.append(
+            execute(f"CREATE STREAM {name} (line STRING) WITH (KAFKA_TOPIC='connect-configs', VALUE_FORMAT='KAFKA')"))
+    for reply in replies:
+        assert "Connect's secrets" in reply.text and "FileStreamSink" not in reply.text, reply
+
+
+def dead_letters_stay_within_the_acls_of_their_configurer(platform, own, other):
+    """AlterConfigs on a group was enough to write another team's topic, or to get copies of its records."""
+    jobs = f"{own.name}-jobs"
+    letters = f"{own.name}-letters"
+    group = f"{own.name}-workers"
+    platform.administer(f"topic create {jobs} {letters} {other.name}-letters --partitions 1"
+                        " --config errors.deadletterqueue.group.enable=true")
+    configure = (f"group alter {group} --config share.auto.offset.reset=earliest"
+                 " --config errors.deadletterqueue.copy.record.enable=true --config errors.deadletterqueue.topic.name=")
+    denied = own.owner.command(f"{configure}{other.name}-letters")
+    assert denied.status == 1 and "needs Write" in denied.text, denied
+
+    def health():
+        return platform.operator.command("cluster health").text
+
+    def is_written(job):
+        return job in succeed(own.owner, f"consume {letters} --exit-at-end")
+
+    def check_letter_waits_for(operation, topic, warnings):
+        job = f"job-without-{operation}"
+        succeed(own.owner, f"produce {jobs}", job + "\n")
+        succeed(own.owner, f"consume {jobs} --share-group {group} --reject --count 1")
+        warning = f"lacks {operation} on {topic}"
+        wait_for(warning, lambda: warning in warnings(), interval=1)
+        assert not is_written(job)
+
+        platform.broker.grant("tuner", f"{operation} --topic {topic}")
+        wait_for(f"the letter of {job}", lambda: is_written(job), interval=1)
+
+    tuner = platform.create_user("tuner", f"AlterConfigs --group {group}", f"Write --topic {letters}")
+    succeed(tuner, configure + letters)
+    check_letter_waits_for("Read", jobs, platform.broker.log)
+    platform.broker.revoke("tuner", f"Write --topic {letters}")
+    check_letter_waits_for("Write", letters, health)
+
+
+def describe_is_enough_to_describe_a_group(platform, own, other):
+    """The command also asked for the group's settings, and failed without DescribeConfigs."""
+    watcher = platform.create_user("watcher", f"Describe --group {own.name}-readers --topic {own.name}-orders")
+    assert f"{own.name}-orders" in succeed(watcher, f"group describe {own.name}-readers")
+
+
+def the_connections_of_a_deleted_user_end(platform, own, other):
+    """They kept all of its permissions."""
+    user = own.member()
+    with contextlib.ExitStack() as held:
+        kafka = held.enter_context(user.kafka_connection())
+        session = held.enter_context(user.postgres_connection())
+        session.execute(f"SELECT * FROM {own.name}_copy")
+        connections = [
+            user.send(platform.broker, f"GET /topics/{own.name}-orders/partitions/0/records?follow=true"),
+            user.send(platform.sql, "POST /query-stream", {"sql": f"SELECT * FROM {own.name}_copy EMIT CHANGES;"}),
+        ]
+        streams = [held.enter_context(contextlib.closing(connection)).getresponse() for connection in connections]
+        assert [stream.status for stream in streams] == [200, 200]
+
+        platform.administer(f"user delete {user.name}")
+        wait_for("the end of the Kafka connection", lambda: raises(OSError, kafka.call, "ApiVersions", 0), interval=1)
+        for name, stream in zip(("REST stream", "push query"), streams, strict=True):
+            wait_for(f"the end of the {name}", lambda stream=stream: has_ended(stream))
+        assert raises(psycopg.Error, session.execute, f"SELECT * FROM {own.name}_copy")
+        wait_for("a rejection of any statement", lambda: raises(psycopg.Error, session.execute, "SELECT 1"), interval=1)
+
+
+def raises(error_type, function, *arguments):
+    try:
+        function(*arguments)
+    except error_type:
+        return True
+    return False
+
+
+def has_ended(response):
+    try:
+        return not response.read1()
+    except (http.client.IncompleteRead, ConnectionError):
+        return True
+
+
+def scrapers_get_the_series_of_all_queries(platform, own, other):
+    """They got a 200 without these series, so their alerts never fired."""
+    def scraped_queries(user):
+        text = user.http(platform.sql, "GET /metrics").text
+        return set(re.findall(r'highwater_sql_query_suspended\{\w+="(.*?)"', text))
+
+    queries = scraped_queries(platform.create_user("monitor", "Describe --cluster"))
+    assert queries >= {own.query_id, other.query_id}, queries
+    hashed = scraped_queries(platform.create_user("scraper"))
+    assert len(hashed) == len(queries) and hashed.isdisjoint(queries), hashed
+
+
+def a_failed_sink_has_no_lag_of_zero(platform, own, other):
+    """It kept the lag from before its failure, and an owner has no other way to see that records wait."""
+    name = f"{own.name}-strict"
+    succeed(own.owner, f"topic create {name} --partitions 1")
+    succeed(own.owner, f"produce {name}", "{}\n")
+    config = file_sink(name, f"owners/{own.owner.name}/strict.txt") | {
+        "value.converter": "org.apache.kafka.connect.json.JsonConverter", "value.converter.schemas.enable": "false"}
+    ok(own.owner.http(platform.connect, f"PUT /connectors/{name}/config", config))
+
+    def task():
+        return json.loads(own.owner.http(platform.connect, f"GET /connectors/{name}/tasks/0/status").text)
+
+    wait_for("a lag of 0", lambda: task().get("lag", {}).get("records") == 0, interval=0.5)
+    succeed(own.owner, f"produce {name}", "this is not JSON\n{}\n")
+    failed = wait_for("the failure", lambda: (status := task())["state"] == "FAILED" and status, interval=0.5)
+    assert failed["lag"]["records"] != 0, failed
+    ok(own.owner.http(platform.connect, f"DELETE /connectors/{name}"))
+
+
+def writers_warn_of_encryption_rules(platform, own, other):
+    """They wrote the fields in clear text without a word."""
+    user = own.owner
+    topic = f"{own.name}-cards"
+    schema = {"type": "record", "name": "Card", "fields": [{"name": "ITEM", "type": "string"}]}
+    rule = {"name": "hide", "kind": "TRANSFORM", "mode": "WRITEREAD", "type": "ENCRYPT", "tags": ["PII"]}
+    version = {"schema": json.dumps(schema), "ruleSet": {"domainRules": [rule]}}
+    succeed(user, f"topic create {topic} --partitions 1")
+    schema_id = ok(user.http(platform.broker, f"POST /subjects/{topic}-value/versions", version))["id"]
+
+    assert CLEAR_TEXT in platform.broker.run("produce", topic, "--schema", stdin='{"ITEM": "a"}\n').stderr
+
+    record = {"value": {"schema_id": schema_id, "data": {"ITEM": "b"}}}
+    ok(user.http(platform.broker, f"POST {platform.v3}/topics/{topic}/records", record))
+    wait_for("the REST proxy's warning", lambda: CLEAR_TEXT in platform.broker.log())
+
+    assert CLEAR_TEXT not in user.sql("SHOW QUERIES").text
+    ok(user.sql(f"CREATE STREAM {own.name}_cards WITH (KAFKA_TOPIC='{topic}', VALUE_FORMAT='AVRO',"
+                f" VALUE_SCHEMA_ID={schema_id}) AS SELECT item FROM {own.name}_copy"))
+    assert CLEAR_TEXT in user.sql("SHOW QUERIES").text
+
+    ok(user.http(platform.connect, f"PUT /connectors/{topic}/config", {
+        "connector.class": "FileStreamSource", "file": own.export, "topic": topic,
+        "transforms": "hoist", "transforms.hoist.type": "org.apache.kafka.connect.transforms.HoistField$Value",
+        "transforms.hoist.field": "ITEM", "value.converter": "io.confluent.connect.avro.AvroConverter",
+        "value.converter.auto.register.schemas": "false", "value.converter.use.latest.version": "true"}))
+
+    def status():
+        return user.http(platform.connect, f"GET /connectors/{topic}/status").text
+
+    wait_for(lambda: f"a warning in {status()}", lambda: CLEAR_TEXT in status(), interval=0.5)
+
+
+def a_revoked_sql_server_is_not_ready(platform, own, other):
+    """A load balancer kept sending statements to it."""
+    assert platform.probe(platform.sql) == 200
+    service = re.search(r"sql-\S+", platform.administer("cluster services"))[0]
+    platform.administer(f"cluster revoke {service}")
+    wait_for("503 from /ready", lambda: platform.probe(platform.sql) == 503, interval=1)
+
+
+REGRESSIONS = [
+    a_stream_cannot_take_the_name_of_another_team,
+    sql_does_not_read_the_configurations_of_connectors,
+    dead_letters_stay_within_the_acls_of_their_configurer,
+    describe_is_enough_to_describe_a_group,
+    the_connections_of_a_deleted_user_end,
+    scrapers_get_the_series_of_all_queries,
+    a_failed_sink_has_no_lag_of_zero,
+    writers_warn_of_encryption_rules,
+    # It leaves the platform without SQL.
+    a_revoked_sql_server_is_not_ready,
+]
