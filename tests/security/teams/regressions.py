@@ -68,12 +68,12 @@ def dead_letters_stay_within_the_acls_of_their_configurer(platform, own, other):
     def is_written(job):
         return job in succeed(own.owner, f"consume {letters} --exit-at-end")
 
-    def check_letter_waits_for(operation, topic, warnings):
+    def check_letter_waits_for(operation, topic):
         job = f"job-without-{operation}"
         succeed(own.owner, f"produce {jobs}", job + "\n")
         succeed(own.owner, f"consume {jobs} --share-group {group} --reject --count 1")
         warning = f"lacks {operation} on {topic}"
-        wait_for(warning, lambda: warning in warnings(), interval=1)
+        wait_for(warning, lambda: warning in health(), interval=1)
         assert not is_written(job)
 
         platform.broker.grant("tuner", f"{operation} --topic {topic}")
@@ -81,9 +81,9 @@ def dead_letters_stay_within_the_acls_of_their_configurer(platform, own, other):
 
     tuner = platform.create_user("tuner", f"AlterConfigs --group {group}", f"Write --topic {letters}")
     succeed(tuner, configure + letters)
-    check_letter_waits_for("Read", jobs, platform.broker.log)
+    check_letter_waits_for("Read", jobs)
     platform.broker.revoke("tuner", f"Write --topic {letters}")
-    check_letter_waits_for("Write", letters, health)
+    check_letter_waits_for("Write", letters)
 
 
 def describe_is_enough_to_describe_a_group(platform, own, other):
@@ -112,6 +112,7 @@ def the_connections_of_a_deleted_user_end(platform, own, other):
             wait_for(f"the end of the {name}", lambda stream=stream: has_ended(stream))
         assert raises(psycopg.Error, session.execute, f"SELECT * FROM {own.name}_copy")
         wait_for("a rejection of any statement", lambda: raises(psycopg.Error, session.execute, "SELECT 1"), interval=1)
+        assert session.closed, "the PostgreSQL session is still open"
 
 
 def raises(error_type, function, *arguments):
