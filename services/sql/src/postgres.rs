@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, TcpStream};
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, Mutex, OnceLock, mpsc};
 use std::time::Duration;
 
 use highwater_http_access::Listener;
@@ -77,6 +77,8 @@ struct Login {
     shared: Shared,
     authorization: Authorization,
     peer: IpAddr,
+    /// Why the credentials are no longer valid, once a check has said so.
+    revocation: OnceLock<String>,
 }
 
 pub(crate) async fn serve(listener: Listener, server: Arc<Server>, admission: Rc<Admission>) {
@@ -149,7 +151,7 @@ impl Shared {
             authorization = Authorization::Basic { user, password: password.as_str().into() };
         }
         let server = Arc::clone(&self.server);
-        let login = Login { shared: self.clone(), authorization, peer };
+        let login = Login { shared: self.clone(), authorization, peer, revocation: OnceLock::new() };
         let identity = match login.check() {
             Ok(identity) => identity,
             Err(error) => return wire.end(sqlstate::INVALID_PASSWORD, &error.to_string()),
@@ -235,6 +237,10 @@ impl Login {
 
         let (reply, verdict) = mpsc::channel();
         _ = checks.send((self.authorization.clone(), self.peer, reply));
-        verdict.recv().unwrap_or(Err(LoginError::Stopping))
+        let verdict = verdict.recv().unwrap_or(Err(LoginError::Stopping));
+        if let Err(LoginError::Rejected(Rejection::Unauthenticated(reason))) = &verdict {
+            self.revocation.get_or_init(|| reason.clone());
+        }
+        verdict
     }
 }

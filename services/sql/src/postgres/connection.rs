@@ -203,6 +203,10 @@ impl Connection {
 impl Handler for Connection {
     type Error = Error;
 
+    fn login(&self) -> &Login {
+        &self.login
+    }
+
     fn wire(&mut self) -> &mut Wire {
         &mut self.wire
     }

@@ -5,6 +5,7 @@ use std::io;
 use pgwire::messages::PgWireFrontendMessage as Frontend;
 use pgwire::messages::extendedquery::{Bind, Close, Describe, Execute, Parse};
 
+use super::Login;
 use super::wire::{Wire, sqlstate};
 
 /// Responds to the messages of simple and extended queries in one dialect.
@@ -12,6 +13,7 @@ pub(super) trait Handler {
     type Error;
 
     fn wire(&mut self) -> &mut Wire;
+    fn login(&self) -> &Login;
     fn receive(&mut self) -> io::Result<Frontend> {
         self.wire().receive()
     }
@@ -56,6 +58,9 @@ pub(super) fn serve(mut handler: impl Handler) -> io::Result<()> {
             _ => return handler.wire().end(sqlstate::PROTOCOL_VIOLATION, "this server does not take that message"),
         };
 
+        if let Some(reason) = handler.login().revocation.get().cloned() {
+            return handler.wire().end(sqlstate::INVALID_AUTHORIZATION, &reason);
+        }
         if let Err(error) = &outcome {
             handler.report(error)?;
             is_failed = true;

@@ -72,6 +72,10 @@ pub(super) fn serve(
 impl Handler for Connection {
     type Error = Error;
 
+    fn login(&self) -> &Login {
+        &self.peer.login
+    }
+
     fn wire(&mut self) -> &mut Wire {
         &mut self.peer.wire
     }
