@@ -284,6 +284,8 @@ pub enum PartitionResponse {
     RestorePoint(Box<Report>),
     /// To `DescribeLogDirs`.
     LogDirs {
+        /// Why dead letters wait, by group.
+        blocked_letters: Vec<(String, String)>,
         /// The state of tiered storage.
         remote: Option<Box<highwater_wire::describe_log_dirs::RemoteStatus>>,
         /// Bytes of each log that the shard has open.

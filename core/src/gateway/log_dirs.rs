@@ -26,6 +26,7 @@ pub(super) struct LogDirsCall {
     sizes: Vec<(PartitionId, u64)>,
     space: Option<SpaceReport>,
     remote: Option<RemoteStatus>,
+    blocked_letters: BTreeMap<String, String>,
     missing: u16,
 }
 
@@ -46,7 +47,14 @@ impl LogDirsCall {
         for shard in 1..=context.shards {
             context.ask(ShardId(shard), PartitionRequest::DescribeLogDirs);
         }
-        Ok(Self { wanted, sizes: Vec::new(), space: None, remote: None, missing: context.shards })
+        Ok(Self {
+            wanted,
+            sizes: Vec::new(),
+            space: None,
+            remote: None,
+            blocked_letters: BTreeMap::new(),
+            missing: context.shards,
+        })
     }
 
     /// Takes the sizes of one shard's logs.
@@ -55,7 +63,9 @@ impl LogDirsCall {
         sizes: Vec<(PartitionId, u64)>,
         space: Option<SpaceReport>,
         remote: Option<RemoteStatus>,
+        blocked_letters: Vec<(String, String)>,
     ) {
+        self.blocked_letters.extend(blocked_letters);
         self.sizes.extend(sizes);
         self.space = self.space.or(space);
         self.remote = self.remote.take().into_iter().chain(remote).reduce(RemoteStatus::merged);
@@ -98,7 +108,7 @@ impl LogDirsCall {
             allocated_bytes: self.space.and_then(|report| report.allocated).map_or(-1, bytes),
             is_full: self.space.is_some_and(|report| report.level == SpaceLevel::Full),
             remote: self.remote,
-            security_warnings: [controller_port::warnings(context), letters::warnings(context)].concat(),
+            warnings: [controller_port::warnings(context), letters::warnings(context, self.blocked_letters)].concat(),
             is_cordoned: context.image.broker(context.config.node_id).is_some_and(|broker| broker.is_drained),
         };
         DescribeLogDirsResponse { results: vec![result], ..Default::default() }

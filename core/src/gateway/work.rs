@@ -156,8 +156,8 @@ impl Work {
             }
             (Self::RestorePoint(call), PartitionResponse::RestorePoint(report)) => call.place(*report),
             (Self::Offsets(call), response) => call.place(ticket, response),
-            (Self::LogDirs(call), PartitionResponse::LogDirs { sizes, space, remote }) => {
-                call.place(sizes, space, remote.map(|status| *status))
+            (Self::LogDirs(call), PartitionResponse::LogDirs { sizes, space, remote, blocked_letters }) => {
+                call.place(sizes, space, remote.map(|status| *status), blocked_letters)
             }
             (_, response) => unreachable!("not an answer to what was asked: {response:?}"),
         }

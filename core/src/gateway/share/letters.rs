@@ -1,5 +1,7 @@
 //! Authorizes the settings of dead letters. The broker writes those itself, within the permissions of a [`Configurer`].
 
+use std::collections::BTreeMap;
+
 use highwater_security::acl::{Operation, Resource};
 use highwater_wire::{ErrorCode, alter_configs, incremental_alter_configs};
 
@@ -7,6 +9,7 @@ use crate::config::{Configurer, DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
 use crate::controller::ApiError;
 use crate::gateway::authorization::GROUP_CONFIGS;
 use crate::gateway::call::Context;
+use crate::metadata::Image;
 use crate::metadata::features::records_configurers;
 
 /// The code of IncrementalAlterConfigs' operation.
@@ -77,24 +80,31 @@ fn configurer(
     Ok(is_recorded.then(|| configurer.to_string()))
 }
 
-/// The groups whose dead letters bypass the ACLs, or are blocked by them. One broker reports them.
-pub(in crate::gateway) fn warnings(context: &Context<'_>) -> Vec<String> {
+/// What `cluster health` says about dead letters. `problems` has the groups whose letters wait on this broker.
+pub(in crate::gateway) fn warnings(context: &Context<'_>, mut problems: BTreeMap<String, String>) -> Vec<String> {
     let image = context.image;
+
+    // All brokers know the settings, so only one reports them.
     let reporter = image.brokers().find(|broker| !broker.is_fenced).map(|broker| broker.id);
-    if image.authorizer().is_none() || reporter != Some(context.config.node_id) {
-        return Vec::new();
+    if image.authorizer().is_some() && reporter == Some(context.config.node_id) {
+        let of_settings =
+            image.configured_groups().filter_map(|group| Some((group.to_owned(), problem_of(image, group)?)));
+        problems.extend(of_settings.take(WARNINGS_MAX));
     }
 
-    let warning = |group: &str| {
-        let topic = image.share_config(group).dead_letter_topic.as_ref()?;
-        let reason = match Configurer::of(&image.group_configs(group)) {
-            Some(configurer) => configurer.require(image, Operation::Write, topic).err()?,
-            None => format!("no ACL applies to them until {DEAD_LETTER_TOPIC} is set again"),
-        };
-        Some(match context.may(Operation::Describe, Resource::group(group)) {
-            true => format!("dead letters of group {group}: {reason}"),
-            false => "the dead letters of a group that you may not describe need attention".to_owned(),
-        })
+    let warning = |(group, problem): (&String, &String)| match context.may(Operation::Describe, Resource::group(group))
+    {
+        true => format!("dead letters of group {group}: {problem}"),
+        false => "the dead letters of a group that you may not describe need attention".to_owned(),
     };
-    image.configured_groups().filter_map(warning).take(WARNINGS_MAX).collect()
+    problems.iter().map(warning).take(WARNINGS_MAX).collect()
+}
+
+/// Why a group's dead letters bypass the ACLs, or will be blocked by them.
+fn problem_of(image: &Image, group: &str) -> Option<String> {
+    let topic = image.share_config(group).dead_letter_topic.as_ref()?;
+    match Configurer::of(&image.group_configs(group)) {
+        Some(configurer) => configurer.require(image, Operation::Write, topic).err(),
+        None => Some(format!("no ACL applies to them until {DEAD_LETTER_TOPIC} is set again")),
+    }
 }

@@ -81,7 +81,9 @@ impl Partitions {
             PartitionRequest::DescribeLogDirs => {
                 let sizes = self.replicas.iter().map(|(id, replica)| (id, replica.log.size_bytes())).collect();
                 let remote = self.remote_status(now.mono).map(Box::new);
-                respond(caller, PartitionResponse::LogDirs { sizes, remote, space: self.replicas.disk.report() }, out);
+                let blocked_letters = self.shares.blocked_letters();
+                let space = self.replicas.disk.report();
+                respond(caller, PartitionResponse::LogDirs { sizes, remote, space, blocked_letters }, out);
             }
         }
         self.respond_to_changed_watches(now, out);

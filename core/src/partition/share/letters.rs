@@ -40,6 +40,8 @@ pub(super) struct Letters {
     /// How often in a row the topic has refused the contents. The next letter then goes alone, and then without its
     /// copy.
     refusals: u8,
+    /// Why the last letter could not be written.
+    obstacle: Option<String>,
 }
 
 impl Letters {
@@ -50,6 +52,12 @@ impl Letters {
 }
 
 impl Shares {
+    /// The groups whose letters cannot be written, and why.
+    pub fn blocked_letters(&self) -> Vec<(String, String)> {
+        let waiting = self.queues.values().filter(|hosted| hosted.queue.dead_runs().next().is_some());
+        waiting.filter_map(|hosted| Some((hosted.group.to_string(), hosted.letters.obstacle.clone()?))).collect()
+    }
+
     pub(super) fn maybe_write_letters(&mut self, host: &Host<'_>, id: QueueId) {
         let hosted = self.hosted(id);
         let letters = &mut hosted.letters;
@@ -84,6 +92,7 @@ impl Shares {
         match response.and_then(error_of).unwrap_or(ErrorCode::NetworkException) {
             code if code == ErrorCode::None || planted::is(Bug::ShareLetterDropped) => {
                 hosted.letters.refusals = 0;
+                hosted.letters.obstacle = None;
                 hosted.queue.counters.dead_letters += offsets.len() as i64;
                 for offset in offsets {
                     hosted.queue.archive(offset..offset + 1);
@@ -210,6 +219,7 @@ impl Hosted {
 
     fn block_letters(&mut self, now: Instant, reason: String) {
         let topic = self.queue.config.dead_letter_topic.clone().unwrap_or_default();
+        self.letters.obstacle = Some(format!("they wait for topic {topic}: {reason}"));
         self.queue.warnings.raise(now, ShareWarning::DeadLettersBlocked { topic, reason });
         self.letters.refusals = 0;
         self.letters.postpone(now);

@@ -61,9 +61,9 @@ pub struct DescribeLogDirsResult {
     /// Highwater's own: the state of tiered storage, if the broker has a store.
     #[field(versions = 5.., tag = 10_002, ignorable, own)]
     pub remote: Option<RemoteStatus>,
-    /// Highwater's own: the ways around this broker's authentication and ACLs.
+    /// Highwater's own: what `cluster health` warns of, such as a way around the ACLs.
     #[field(versions = 5.., tag = 10_003, ignorable, own)]
-    pub security_warnings: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// The state of tiered storage for the partitions that a broker leads.

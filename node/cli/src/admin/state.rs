@@ -59,8 +59,8 @@ pub struct Storage {
     pub is_full: bool,
     /// The state of tiered storage, if the broker has a store.
     pub remote: Option<RemoteStatus>,
-    /// The ways around the broker's authentication and ACLs.
-    pub security_warnings: Vec<String>,
+    /// What the broker warns of, apart from tiered storage.
+    pub warnings: Vec<String>,
     /// Whether a directory is offline.
     pub has_failed: bool,
     /// Whether the broker takes no new replicas: it is drained, or in Kafka's terms cordoned.
@@ -204,7 +204,7 @@ impl Storage {
             storage.has_failed |= dir.error_code != 0;
             storage.is_full |= dir.is_full;
             storage.remote = dir.remote;
-            storage.security_warnings = dir.security_warnings;
+            storage.warnings = dir.warnings;
             storage.allocated_bytes = u64::try_from(dir.allocated_bytes).ok();
             if let (Ok(total @ 1..), Ok(free)) = (u64::try_from(dir.total_bytes), u64::try_from(dir.usable_bytes)) {
                 storage.disks.push((total, free.min(total)));

@@ -136,7 +136,7 @@ impl Report {
             warnings: rack_warnings(cluster)
                 .into_iter()
                 .chain(tiered::warnings(cluster))
-                .chain(security_warnings(cluster))
+                .chain(broker_warnings(cluster))
                 .collect(),
             brokers,
             partitions,
@@ -239,10 +239,10 @@ pub fn can_stop(cluster: &Observation, nodes: &[i32], ignores_unreplicated: bool
     Stop { nodes: nodes.to_vec(), safe: reasons.is_empty(), reasons, partitions: [waiting, unreplicated].concat() }
 }
 
-fn security_warnings(cluster: &Observation) -> Vec<String> {
+fn broker_warnings(cluster: &Observation) -> Vec<String> {
     let mut warnings = Vec::new();
     for (id, storage) in &cluster.storage {
-        let reported = storage.iter().flat_map(|storage| &storage.security_warnings);
+        let reported = storage.iter().flat_map(|storage| &storage.warnings);
         warnings.extend(reported.map(|warning| format!("broker {id}: {warning}")));
     }
     warnings
