@@ -34,8 +34,15 @@ def a_stream_cannot_take_the_name_of_another_team(platform, own, other):
     succeed(other.owner, f"topic create {later} --partitions 1")
     succeed(other.owner, f"produce {later}", '{"item": "genuine"}\n')
     analyst = platform.create_user("analyst", "Read --topic *")
-    for reply in (analyst.sql(f"SELECT * FROM `{later}`"), analyst.postgres(f'SELECT * FROM "{later}"')):
-        assert "genuine" in reply.text and own.private not in reply.text, reply
+    for user, expected in ((other.owner, "genuine"), (analyst, "ambiguous")):
+        for reply in (user.sql(f"SELECT * FROM `{later}`"), user.postgres(f'SELECT * FROM "{later}"')):
+            assert expected in reply.text and own.private not in reply.text, reply
+    assert "ambiguous" in platform.operator.sql(f"INSERT INTO `{later}` (item) VALUES ('astray')").text
+
+    # A reader's declaration over the topic itself applies to that reader alone.
+    ok(own.owner.sql(f"DROP STREAM `{later}`"))
+    ok(analyst.sql(f"CREATE STREAM `{later}` (id INT) WITH (KAFKA_TOPIC='{later}', VALUE_FORMAT='JSON')"))
+    assert "genuine" in other.owner.sql(f"SELECT * FROM `{later}`").text
 
 
 def sql_does_not_read_the_configurations_of_connectors(platform, own, other):
