@@ -68,10 +68,10 @@ impl Gateway {
     /// The identity with which a connection that has `identity` may use an API.
     pub(super) fn restrict(&self, id: ConnectionId, api: ApiKey, identity: Identity) -> Result<Identity, CloseReason> {
         let config = &self.config;
-        let is_plaintext = || config.listeners[0].protocol == SecurityProtocol::Plaintext;
-        let is_restricted = self.connections[&id].is_unidentified
-            && (config.replication_listener.is_some()
-                || !config.is_broker && config.identifies_itself() && is_plaintext())
+        let connection = &self.connections[&id];
+        let is_restricted = connection.is_unidentified
+            && (config.replication_listener.is_some() || !config.is_broker && config.identifies_itself())
+            && config.listeners[connection.listener].protocol == SecurityProtocol::Plaintext
             && identifies_brokers(&self.image);
 
         if !is_restricted || QUORUM_APIS.contains(&api) {

@@ -1,4 +1,4 @@
-//! Kafka's inter-broker listener, which carries the records between brokers if the controller listener is `PLAINTEXT`.
+//! Kafka's inter-broker listener, which carries the records between brokers if the controller listener is unauthenticated.
 //!
 //! A secured controller listener admits only nodes, so it keeps that traffic: the other one may be less protected.
 
@@ -29,7 +29,7 @@ impl ReplicationListener {
             .find_map(|key| Some(settings.get(*key)?.trim()).filter(|name| !name.is_empty()))
             .unwrap_or("PLAINTEXT");
         let listener = config.listeners.iter().find(|listener| listener.name.eq_ignore_ascii_case(name))?;
-        if controller.protocol != SecurityProtocol::Plaintext || listener.name == controller.name {
+        if !config.has_unauthenticated_nodes() || listener.name == controller.name {
             return None;
         }
 
