@@ -53,8 +53,13 @@ pub enum ShardMessage {
     Unconfirmed(Arc<BTreeSet<PartitionId>>),
     /// The same for the leaders on other brokers.
     UnconfirmedElsewhere(Arc<BTreeSet<PartitionId>>),
-    /// A broker uses this one's controller listener instead of its inter-broker listener.
-    Fallback(BrokerId),
+    /// A broker has connected to this one's controller listener instead of its inter-broker listener, or no longer.
+    Fallback {
+        /// That broker.
+        broker: BrokerId,
+        /// Whether it has used the controller listener.
+        is_used: bool,
+    },
     /// Whether the sender reads from tiered storage, and so takes a share of the cache.
     ReadsBucket(bool),
     /// The sender has measured less free disk space than the broker's level allows.

@@ -32,7 +32,7 @@ pub enum Stage {
     /// The inter-broker listener.
     #[default]
     First,
-    /// The controller listener, only to see that the broker runs.
+    /// The controller listener, to see that the broker runs. That exempts the next attempt from its connection limits.
     Probe,
     /// The inter-broker listener again.
     Second,
@@ -151,9 +151,9 @@ impl Route {
     pub fn handle_failed(&mut self) -> bool {
         let may_fall_back = self.listener.as_ref().is_none_or(|listener| !listener.is_required);
         self.stage = match self.stage {
-            Stage::First if may_fall_back => Stage::Probe,
-            Stage::Second => Stage::Fallback,
-            Stage::First | Stage::Probe | Stage::Fallback => Stage::First,
+            Stage::First => Stage::Probe,
+            Stage::Second if may_fall_back => Stage::Fallback,
+            Stage::Probe | Stage::Second | Stage::Fallback => Stage::First,
         };
         self.stage != Stage::First
     }

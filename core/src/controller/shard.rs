@@ -400,7 +400,7 @@ impl ControllerShard {
             | ShardMessage::ImageStale(_)
             | ShardMessage::LeaseExpired(_)
             | ShardMessage::UnconfirmedElsewhere(_)
-            | ShardMessage::Fallback(_)
+            | ShardMessage::Fallback { .. }
             | ShardMessage::QuotaUsed(_)
             | ShardMessage::ReadsBucket(_)
             | ShardMessage::Suspected(_)

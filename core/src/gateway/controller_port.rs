@@ -60,9 +60,12 @@ const DESCRIBING_APIS: &[ApiKey] = &[
 ];
 
 impl Gateway {
-    /// Notes that a broker cannot use this one's inter-broker listener.
-    pub fn handle_fallback(&mut self, broker: BrokerId) {
-        self.fallbacks.extend(self.image.broker(broker).map(|broker| (broker.id, broker.epoch)));
+    /// Notes that a broker has begun or ceased to use the controller listener for records.
+    pub fn handle_fallback(&mut self, id: BrokerId, is_used: bool) {
+        match self.image.broker(id).filter(|_| is_used) {
+            Some(broker) => self.fallbacks.insert(id, broker.epoch),
+            None => self.fallbacks.remove(&id),
+        };
     }
 
     /// The identity with which a connection that has `identity` may use an API.
@@ -101,9 +104,15 @@ pub(super) fn identify(context: &mut Context<'_>, request: &IdentifyBrokerReques
     if let Err(error) = check(context, request) {
         return IdentifyBrokerResponse { error_code: error.code() }.into();
     }
-    if request.is_fallback {
+    let is_probe = !request.is_fallback && context.config.is_internal(context.caller.listener);
+    if is_probe {
+        return IdentifyBrokerResponse::default().into();
+    }
+
+    let broker = BrokerId(request.sender_id);
+    if request.is_fallback || context.fallbacks.contains_key(&broker) {
         for shard in 1..=context.shards {
-            context.out.shards.push((ShardId(shard), ShardMessage::Fallback(BrokerId(request.sender_id))));
+            context.out.shards.push((ShardId(shard), ShardMessage::Fallback { broker, is_used: request.is_fallback }));
         }
     }
     Outcome::BrokerIdentified
@@ -121,7 +130,7 @@ fn check(context: &Context<'_>, request: &IdentifyBrokerRequest) -> Result<(), E
     let is_early =
         config.replication_listener.is_some() && image.broker(config.node_id).is_none_or(|own| own.is_fenced);
 
-    if !config.identifies_itself() && !caller.is_node() || is_required && config.is_internal(caller.listener) {
+    if !config.identifies_itself() && !caller.is_node() || is_required && request.is_fallback {
         Err(ErrorCode::ClusterAuthorizationFailed)
     } else if request.receiver_id != config.node_id.0 || is_early && config.is_internal(caller.listener) {
         Err(ErrorCode::BrokerNotAvailable)
@@ -142,19 +151,20 @@ pub(super) fn warnings(context: &Context<'_>) -> Vec<String> {
         return Vec::new();
     };
     let name = &listener.name;
+    let is_plaintext = listener.protocol == SecurityProtocol::Plaintext;
     let mut warnings = Vec::new();
 
     let is_loopback =
         listener.host == "localhost" || listener.host.parse().is_ok_and(|host: IpAddr| host.is_loopback());
     if config.secures_clients() && (!is_loopback || image.brokers().count() > 1) {
-        let has_records = config.replication_listener.is_none() || !identifies_brokers(image);
+        let has_records = !is_plaintext || config.replication_listener.is_none() || !identifies_brokers(image);
         let reach = if has_records { "read and write every topic" } else { "change users and ACLs" };
         warnings.push(format!(
             "listener {name} is unauthenticated: a host that reaches it can act as a node, and {reach}; secure it"
         ));
     }
 
-    let Some(replication) = &config.replication_listener else { return warnings };
+    let Some(replication) = config.replication_listener.as_ref().filter(|_| is_plaintext) else { return warnings };
     for broker in image.brokers().filter(|broker| context.fallbacks.get(&broker.id) == Some(&broker.epoch)) {
         warnings.push(format!(
             "broker {} cannot use listener {}, so its records cross {name} in clear text; its log has the reason",

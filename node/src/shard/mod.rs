@@ -9,6 +9,7 @@
 
 mod alarm;
 mod connections;
+mod dialer;
 mod frames;
 mod in_process;
 mod inbox;
@@ -39,11 +40,12 @@ use tokio::sync::{oneshot, watch};
 use self::alarm::Alarm;
 pub use self::connections::ConnectionConfig;
 use self::connections::Connections;
+pub use self::dialer::Dialer;
 pub use self::frames::FrameQueue;
 pub use self::in_process::InProcessLink;
 use self::in_process::{Delivery, InProcessConnections};
 pub use self::inbox::{Accepted, Inbox, InboxSender, Message, inbox};
-pub use self::peers::{Dialer, PeerConnections};
+pub use self::peers::PeerConnections;
 use self::sync_worker::SyncWorkers;
 use self::wal_worker::WalWorkers;
 use crate::disk::{MakeDurable, OverwriteDurably, ShardStorage};

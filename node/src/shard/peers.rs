@@ -2,37 +2,24 @@
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use highwater_client::{Connector, Event, Link};
+use highwater_client::{Event, Link};
 use highwater_core::Input;
 use highwater_core::client::{Address, Effect};
 use highwater_core::ids::ConnectionId;
 use highwater_core::outbox::PeerInput;
 use highwater_core::route::{Action, Route, Stage};
-use slog::{Logger, warn};
+use slog::warn;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use super::Images;
+use super::Dialer;
 use crate::repeats::Repeats;
-use crate::tls::Tls;
 
 /// Events that wait for the machine: more make the sockets wait.
 const EVENTS_MAX: usize = 64;
-
-/// How a node connects to the others.
-#[derive(Clone, Debug)]
-pub struct Dialer {
-    tls: Tls,
-    /// Present if connections may need a [`Route`].
-    images: Option<Images>,
-    /// Where the next route to a broker begins. A listener that drops packets outlasts a machine's connection.
-    stages: Arc<Mutex<BTreeMap<Address, Stage>>>,
-    log: Logger,
-}
 
 /// The connections of one shard to other brokers. Needs the shard's Tokio runtime.
 pub struct PeerConnections {
@@ -53,57 +40,8 @@ struct Peer {
     address: Address,
     /// Present until the connection is ready.
     route: Option<Route>,
-    has_had_route: bool,
-}
-
-impl Dialer {
-    /// One that connects to the addresses as they are, as the quorum does.
-    pub fn new(tls: Tls, log: Logger) -> Self {
-        Self { tls, images: None, stages: Arc::default(), log }
-    }
-
-    /// One for the traffic that may carry records.
-    #[must_use]
-    pub fn with_routes(self, images: Images) -> Self {
-        Self { images: Some(images), ..self }
-    }
-
-    /// The connector for connections without a route.
-    pub fn connector(&self) -> &Connector {
-        self.tls.connector()
-    }
-
-    /// The route of a new connection, if it needs one.
-    pub fn route(&self, address: &Address) -> Option<Route> {
-        let image = self.images.as_ref()?.borrow().clone()?;
-        Route::to(&image, address, self.stages().get(address).copied().unwrap_or_default())
-    }
-
-    /// Sends one request on a new connection without SASL, and returns the response.
-    pub async fn call(self, address: Address, frame: Bytes) -> Option<Bytes> {
-        let connection = ConnectionId(0);
-        let mut peers = PeerConnections::new(self);
-        peers.carry_out(Effect::Connect { connection, address });
-        loop {
-            match peers.next().await.1 {
-                PeerInput::Connected => peers.carry_out(Effect::Send { connection, frame: frame.clone() }),
-                PeerInput::Progress => {}
-                PeerInput::Frame(response) => return Some(response),
-                PeerInput::Disconnected(_) => return None,
-            }
-        }
-    }
-
-    fn remember(&self, address: &Address, stage: Stage) {
-        match stage {
-            Stage::First => self.stages().remove(address),
-            Stage::Probe | Stage::Second | Stage::Fallback => self.stages().insert(address.clone(), stage),
-        };
-    }
-
-    fn stages(&self) -> MutexGuard<'_, BTreeMap<Address, Stage>> {
-        self.stages.lock().expect("nothing panics under this lock")
-    }
+    /// The attempt of its route that it stems from, if it has had one.
+    stage: Option<Stage>,
 }
 
 impl PeerConnections {
@@ -167,7 +105,7 @@ impl PeerConnections {
 
         let link = Link::open(socket, target.clone(), connector.clone(), self.events_sender.clone());
         self.by_socket.insert(socket, connection);
-        self.peers.insert(connection, Peer { socket, link, address, has_had_route: route.is_some(), route });
+        self.peers.insert(connection, Peer { socket, link, address, stage: route.as_ref().map(Route::stage), route });
     }
 
     fn remove(&mut self, connection: ConnectionId) -> Option<Peer> {
@@ -178,9 +116,13 @@ impl PeerConnections {
 
     fn send(&self, connection: ConnectionId, frame: Bytes) {
         let Some(peer) = self.peers.get(&connection) else { return };
-        // A broker accepts connections before its new version is in the metadata.
-        let is_outdated = !peer.has_had_route && self.dialer.route(&peer.address).is_some();
-        let closed = || (peer.socket, Event::Closed("the broker was upgraded".to_owned()));
+        let is_outdated = match peer.stage {
+            // A broker accepts connections before its new version is in the metadata.
+            None => self.dialer.route(&peer.address).is_some(),
+            Some(Stage::Fallback) => peer.route.is_none() && self.dialer.has_recovered(&peer.address),
+            Some(Stage::First | Stage::Probe | Stage::Second) => false,
+        };
+        let closed = || (peer.socket, Event::Closed("there is a better route to the broker".to_owned()));
         if !is_outdated || self.events_sender.try_send(closed()).is_err() {
             peer.link.send(frame);
         }
@@ -241,7 +183,7 @@ impl PeerConnections {
 
     /// Returns whether the route has another attempt.
     fn note_failure(&self, route: &mut Route, address: &Address, reason: &str, is_rejected: bool) -> bool {
-        if is_rejected && route.is_direct() || route.stage() == Stage::Second {
+        if is_rejected && route.stage() != Stage::Probe || route.stage() == Stage::Second {
             self.report(route.address(), reason);
         }
         let continues = route.handle_failed();
