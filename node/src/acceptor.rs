@@ -1,8 +1,9 @@
 //! Accepts connections and distributes them round-robin over the data shards.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -19,6 +20,9 @@ use crate::shard::{Accepted, InboxSender, Message};
 const BACK_OFF: Duration = Duration::from_millis(100);
 /// Minimum interval between two log lines about rejected connections.
 const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(1);
+/// How many exemptions are kept, and for how long.
+const EXEMPTIONS_MAX: usize = 256;
+const EXEMPTION_LIFETIME: Duration = Duration::from_secs(2);
 
 /// An address that a broker listens on.
 #[derive(Debug)]
@@ -40,6 +44,11 @@ pub struct Acceptor {
     /// Whether new connections are closed immediately.
     is_rejecting: Rc<Cell<bool>>,
     accepted: Cell<u64>,
+    /// The listener that brokers share with clients, if there is one.
+    replication_listener: Option<usize>,
+    /// The latest connections between nodes. A broker that is refused on that listener makes one, and tries again; each
+    /// admits one connection from its address beyond the limits.
+    exemptions: RefCell<VecDeque<(IpAddr, Instant)>>,
     rejections: Rejections,
     log: Logger,
 }
@@ -53,7 +62,13 @@ struct Rejections {
 
 impl Acceptor {
     /// An acceptor for the data shards behind `shards`.
-    pub fn new(shards: Vec<InboxSender>, limits: ConnectionLimits, sockets: OpenSockets, log: Logger) -> Rc<Self> {
+    pub fn new(
+        shards: Vec<InboxSender>,
+        limits: ConnectionLimits,
+        sockets: OpenSockets,
+        replication_listener: Option<usize>,
+        log: Logger,
+    ) -> Rc<Self> {
         assert!(!shards.is_empty(), "a broker has a data shard");
         Rc::new(Self {
             shards,
@@ -61,6 +76,8 @@ impl Acceptor {
             sockets,
             is_rejecting: Rc::default(),
             accepted: Cell::new(0),
+            replication_listener,
+            exemptions: RefCell::default(),
             rejections: Rejections::default(),
             log,
         })
@@ -92,11 +109,16 @@ impl Acceptor {
         if self.is_rejecting.get() {
             return;
         }
-        let permit = match (!is_internal).then(|| self.limits.admit(peer.ip())).transpose() {
+        if is_internal {
+            self.add_exemption(peer.ip());
+        }
+        let is_exempt = is_internal || self.replication_listener == Some(listener) && self.take_exemption(peer.ip());
+
+        let permit = match (!is_exempt).then(|| self.limits.admit(peer.ip())).transpose() {
             Ok(permit) => permit,
             Err(refused) => return self.refuse(&format!("connection from {} refused", peer.ip()), &refused),
         };
-        let socket = match self.sockets.take(stream, is_internal) {
+        let socket = match self.sockets.take(stream, is_exempt) {
             Ok(socket) => socket,
             Err(error) if error.kind() == io::ErrorKind::QuotaExceeded => {
                 return self.refuse(&format!("connection from {} refused", peer.ip()), &error);
@@ -109,6 +131,19 @@ impl Acceptor {
         let id = ConnectionId(number);
         let accepted = Accepted { id, socket, listener, peer: peer.ip().to_canonical(), permit };
         self.shards[turn].send(Message::Accepted(accepted));
+    }
+
+    fn add_exemption(&self, address: IpAddr) {
+        let mut exemptions = self.exemptions.borrow_mut();
+        exemptions.truncate(EXEMPTIONS_MAX - 1);
+        exemptions.push_front((address.to_canonical(), Instant::now()));
+    }
+
+    fn take_exemption(&self, address: IpAddr) -> bool {
+        let mut exemptions = self.exemptions.borrow_mut();
+        exemptions.retain(|(_, added_at)| added_at.elapsed() < EXEMPTION_LIFETIME);
+        let position = exemptions.iter().position(|(exempt, _)| *exempt == address.to_canonical());
+        position.and_then(|position| exemptions.remove(position)).is_some()
     }
 
     fn refuse(&self, what: &str, reason: &dyn std::fmt::Display) {

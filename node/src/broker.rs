@@ -183,7 +183,9 @@ impl Broker {
         let (reporter, reports) = mpsc::unbounded_channel();
         let limits = ConnectionLimits::new(setup.config.max_connections, setup.config.max_connections_per_ip);
         let (sockets, disk_waits) = (OpenSockets::default(), Arc::new(DiskWaits::default()));
-        let acceptor = Acceptor::new(senders[1..].to_vec(), limits, sockets.clone(), setup.log.clone());
+        let replication = setup.config.replication_listener.as_ref().map(|listener| &listener.name);
+        let replication = setup.config.listeners.iter().position(|listener| Some(&listener.name) == replication);
+        let acceptor = Acceptor::new(senders[1..].to_vec(), limits, sockets.clone(), replication, setup.log.clone());
         let disk_watch = DiskWatch {
             waits: Arc::clone(&disk_waits),
             controller: senders[0].clone(),
