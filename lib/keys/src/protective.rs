@@ -33,14 +33,17 @@ const SECURING_PREFIXES: &[&str] = &["encrypt", "keystore", "sasl", "ssl", "tls"
 const DETAILS: &[&str] = &[
     "cipher",
     "credentials",
+    "identification",
     "jaas",
     "kerberos",
     "keystore",
     "mechanism",
     "ms",
+    "oauth",
     "password",
     "protocols",
     "provider",
+    "providers",
     "seconds",
     "timeout",
     "token",
@@ -68,10 +71,10 @@ pub fn asks_for_protection(name: &str, value: &str) -> bool {
         return false;
     }
     match value.trim().to_ascii_lowercase().as_str() {
-        "" | "none" | "plaintext" | "disable" | "disabled" | "prefer" => false,
+        "" | "none" | "plaintext" | "disable" | "disabled" | "prefer" | "preferred" => false,
         ".*" | "*" => !has_word(&["allowed", "allowlist", "include", "whitelist"]),
         // A switch such as `include.query` is about an addition to the records, which an unknown key never makes.
-        "true" => !has_word(&["include"]),
+        "true" => !has_word(&["include", "insecure", "trust"]),
         "false" => has_word(&["disable", "disabled"]),
         _ => true,
     }

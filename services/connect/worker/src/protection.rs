@@ -14,16 +14,24 @@ const CLIENT_PREFIXES: [&str; 6] =
 const OBEYED_BY_CLIENTS: [&str; 5] = ["security.protocol", "ssl.", "sasl.", "enable.ssl.", "exclude.internal.topics"];
 /// The prefixes of keys that are safe to ignore: those of components that a worker lacks and that handle no records,
 /// and `_` and `#`, with which a key is commented out in JSON.
-const WITHOUT_DATA: [&str; 11] = [
+const WITHOUT_DATA: &[&str] = &[
+    "confluent.controlcenter.",
     "confluent.license",
+    "confluent.metrics.",
     "confluent.monitoring.",
+    "confluent.telemetry.",
     "confluent.topic.",
     "database.history.",
+    "kafka.auth.",
+    "kafkastore.",
+    "log4j.",
     "metrics.",
     "prometheus.",
     "reporter.",
     "schema.history.",
+    "security.inter.broker.",
     "signal.",
+    "zookeeper.",
     "_",
     "#",
 ];

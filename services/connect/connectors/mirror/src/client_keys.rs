@@ -1,8 +1,9 @@
 //! The keys of the connector's own clients, with MirrorMaker 2's prefixes.
 //!
-//! Invariant: a key that secures a client reaches that client, or the connector warns.
+//! Invariant: a key that secures a client reaches that client, or the connector warns. It fails if the key asks for TLS
+//! that the worker's producer lacks.
 
-use highwater_connect_api::{Config, Problem, Properties, asks_for_protection, with_prefix};
+use highwater_connect_api::{Config, Context, Problem, Properties, asks_for_protection, with_prefix};
 
 use crate::cluster::Side;
 
@@ -56,4 +57,13 @@ pub(crate) fn check(config: &Config) -> impl Iterator<Item = Problem> {
         let is_unused = properties.get(&effective) != Some(value);
         is_unused.then(|| Problem::new(name, format_args!("does not reach the worker's producer. Set {effective}.")))
     })
+}
+
+/// Whether a key without effect asks for TLS, and the records would be written without it.
+pub(crate) fn exposes_records(context: &Context, key: &str) -> bool {
+    const PROTOCOL: &str = "security.protocol";
+    let has_tls = |protocol: Option<&String>| protocol.is_some_and(|name| name.to_ascii_uppercase().contains("SSL"));
+    let properties = context.config.properties();
+    let effective = properties.get("producer.override.security.protocol").or(context.cluster.get(PROTOCOL));
+    key.ends_with(PROTOCOL) && has_tls(properties.get(key)) && !has_tls(effective)
 }

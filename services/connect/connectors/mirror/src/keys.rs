@@ -256,11 +256,9 @@ const NO_GROUPS: Key =
 
 const CLUSTERS: Key = Key::ignored("clusters", "A connector has one source, and the workers' cluster as its target.");
 
-const PRODUCERS: Key = Key::ignored(
-    "producer.*",
-    "The worker's producer writes to the target; see `producer.override.*`. Its security keys are rejected here.",
-)
-.aliases(&["source.producer.*", "target.producer.*"]);
+const PRODUCERS: Key =
+    Key::ignored("producer.*", "The worker's producer writes to the target; see `producer.override.*`.")
+        .aliases(&["source.producer.*", "target.producer.*"]);
 
 const METRICS: Key = Key::ignored("metric.reporters", "Metrics are the worker's.")
     .aliases(&["metric.names.formats", "add.source.alias.to.metrics"]);

@@ -97,6 +97,9 @@ impl Connector for Mirror {
     fn plan<'a>(&'a self, context: &'a Context, tasks_max: usize) -> Pending<'a, Result<Vec<Properties>>> {
         let count = self.task_count(&context.config, tasks_max);
         for problem in client_keys::check(&context.config) {
+            if client_keys::exposes_records(context, &problem.key) {
+                return Box::pin(async move { Err(problem.into()) });
+            }
             context.warnings.raise(WarningKind::Other, &problem.key, &problem);
         }
 

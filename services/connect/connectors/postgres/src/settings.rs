@@ -82,6 +82,7 @@ const OWN_KEYS: &[Key] = &[
     Key::ignored("include.schema.changes", "PostgreSQL's stream has no DDL."),
     Key::ignored("include.schema.comments", "Schemas have no comments."),
     Key::ignored("database.include.list", "Only `database.dbname` is read.").aliases(&["database.whitelist"]),
+    Key::ignored("truncate.handling.mode", "Use `skipped.operations`."),
     Key::ignored("slot.stream.params", "Use `table.include.list`, or a publication."),
     Key::ignored("database.initial.statements", "Use `ALTER ROLE ... SET` for the connector's user.")
         .aliases(&["database.options", "driver.options"]),

@@ -107,6 +107,7 @@ pub const KEYS: &[Key] = &[
     keys::RETRIES,
     Key::ignored("batch.size", "A transaction holds what the worker has fetched, and statements are sized in bytes."),
     Key::ignored("use.reduction.buffer", "Successive upserts of a key are merged where the database needs it."),
+    Key::ignored("table.whitelist", "It is a key of the source. Use `topics`.").aliases(&["table.include.list"]),
     Key::ignored("table.types", "Anything that the server can insert into is a target."),
     Key::ignored("connection.pool.*", "A task has one connection."),
 ];
