@@ -167,8 +167,21 @@ def chunks_follow_keys_of_any_type(it):
     it.expect_status("RUNNING", "no primary key")
 
 
+def a_condition_names_only_published_columns(it):
+    """The rows that a condition selects would reveal the values of an excluded column."""
+    it.sql("CREATE TABLE t (id int PRIMARY KEY, grade int, salary int)",
+           "INSERT INTO t VALUES (1, 1, 900), (2, 2, 100)")
+    it.start({"snapshot.mode": "no_data", "column.exclude.list": f"{it.name}.t.salary"})
+
+    request_snapshot(it, f"{it.name}.t", "--where", "salary > 500")
+    it.expect_status("RUNNING", "only the columns that the connector publishes")
+
+    request_snapshot(it, f"{it.name}.t", "--where", "grade = 2")
+    it.wait("the selected row", lambda: [event["after"] for event in it.events("t")] == [{"id": 2, "grade": 2}])
+
+
 CHECKS = [tables_of_one_row_have_debeziums_marks, a_key_with_a_tinyint_is_compared_exactly,
           the_snapshot_meets_the_stream_across_kills, a_partly_read_table_may_be_migrated, a_trial_prints_rows,
           snapshot_modes_are_followed, an_incremental_snapshot_survives_writes_and_a_kill,
           chunks_follow_keys_of_any_type, a_stalled_snapshot_releases_its_locks,
-          an_awaited_lock_does_not_block_other_tables]
+          an_awaited_lock_does_not_block_other_tables, a_condition_names_only_published_columns]

@@ -215,8 +215,22 @@ def a_signal_in_a_topic_starts_an_incremental_snapshot_once(it):
     it.expect_warnings("other", set())
 
 
+def a_condition_names_only_published_columns(it):
+    """The rows that a condition selects would reveal the values of an excluded column."""
+    it.sql("CREATE TABLE t (id int PRIMARY KEY, grade int, salary int); INSERT INTO t VALUES (1, 1, 900), (2, 2, 100)")
+    it.start({"snapshot.mode": "no_data", "column.exclude.list": "public.t.salary"})
+    it.wait_for_streams()
+
+    command(it, "public.t", "--where", "salary > 500")
+    expect_message(it, "only the columns that the connector publishes")
+
+    command(it, "public.t", "--where", "grade = 2")
+    it.expect("t", [("r", 2)])
+
+
 CHECKS = [an_incremental_snapshot_is_exactly_once_under_writes_and_kills,
           an_incremental_snapshot_waits_for_a_streamed_commit_to_become_visible,
           the_command_takes_an_incremental_snapshot_of_a_table_that_is_added_later,
           an_incremental_snapshot_pauses_follows_migrations_and_stops,
-          a_signal_in_a_topic_starts_an_incremental_snapshot_once]
+          a_signal_in_a_topic_starts_an_incremental_snapshot_once,
+          a_condition_names_only_published_columns]
