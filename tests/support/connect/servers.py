@@ -226,11 +226,12 @@ def produce(bootstrap, topic, records):
     assert producer.flush(60) == 0 and not failures, failures
 
 
-def consume(bootstrap, topic):
+def consume(bootstrap, topic, credentials=None):
     """All committed messages that the topic has now; none if it does not exist."""
     consumer = confluent_kafka.Consumer({"bootstrap.servers": bootstrap, "group.id": str(uuid.uuid4()),
                                          "enable.auto.commit": False, "enable.partition.eof": True,
-                                         "isolation.level": "read_committed", "fetch.wait.max.ms": 20})
+                                         "isolation.level": "read_committed", "fetch.wait.max.ms": 20,
+                                         **(credentials or {})})
     try:
         found = consumer.list_topics(timeout=30).topics.get(topic)
         unfinished, messages = set(found.partitions if found else ()), []

@@ -3,6 +3,7 @@
 import asyncio
 import threading
 import time
+from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from typing import Self
@@ -41,6 +42,8 @@ class Route:
     delay_seconds: float = 0
     to_server: Bandwidth = field(default_factory=Bandwidth)
     to_client: Bandwidth = field(default_factory=Bandwidth)
+    # It is called with each chunk of either direction, on the proxy's thread.
+    observe: Callable[[bytes], None] | None = None
 
     async def wait_while_cut(self) -> None:
         while self.is_cut:
@@ -107,6 +110,8 @@ async def _forward(
     async def receive() -> None:
         with suppress(OSError):
             while chunk := await source.read(CHUNK_BYTES):
+                if route.observe:
+                    route.observe(chunk)
                 bandwidth = route.to_server if is_to_server else route.to_client
                 await bandwidth.transmit(len(chunk))
                 await in_flight.put((time.monotonic() + route.delay_seconds, chunk))
