@@ -1,23 +1,61 @@
 # shellcheck shell=bash
-# To be sourced after lib.sh.
+# To be sourced after lib.sh. What these functions need of a commit is built once, in the folder WORK.
 #
-#   need_release RELEASE WORK      sets OLD_HIGHWATER. RELEASE is a binary, or a commit, which is built once in the folder WORK
+#   need_release RELEASE WORK           sets OLD_HIGHWATER. RELEASE is a binary, or a commit
+#   need_platform COMMIT WORK SOURCE    the same with Connect and SQL beside it. Also sets OLD_EXAMPLE to the Rust file
+#                                       SOURCE, built as an example of that commit's Streams
 
 need_release() {
   export OLD_HIGHWATER=$1
-  [ -f "$OLD_HIGHWATER" ] || OLD_HIGHWATER=$CACHE/release-$1/highwater
-  locked releases build_release "$1" "$OLD_HIGHWATER" "$2"
+  [ ! -f "$OLD_HIGHWATER" ] || return 0
+  OLD_HIGHWATER=$CACHE/release-$1/highwater
+  locked releases build_release "$1" "$2" highwater
 }
 
-# build_release COMMIT DESTINATION WORK
+need_platform() {
+  OLD_HIGHWATER=$CACHE/release-$1/highwater
+  OLD_EXAMPLE=$(cached "release-$1/example" "$3")
+  export OLD_HIGHWATER OLD_EXAMPLE
+  locked releases build_release "$1" "$2" highwater highwater-connect highwater-sql
+  locked releases build_release_example "$@" "$OLD_EXAMPLE"
+}
+
+# build_release COMMIT WORK PROGRAM...
 build_release() {
-  local work=$3
-  [ ! -f "$2" ] || return 0
-  mkdir "$work/$1"
-  git -C "$ROOT" archive "$1" | tar -x -C "$work/$1"
+  local program missing=()
+  for program in "${@:3}"; do
+    [ -f "$CACHE/release-$1/$program" ] || missing+=("$program")
+  done
+  [ ${#missing[@]} != 0 ] || return 0
+
+  unpack_release "$1" "$2"
+  cargo_build_release "$1" "$2" "${missing[@]/#/--bin=}"
+  for program in "${missing[@]}"; do
+    install -D "$2/target/debug/$program" "$CACHE/release-$1/$program"
+  done
+}
+
+# build_release_example COMMIT WORK SOURCE DESTINATION
+build_release_example() {
+  [ ! -f "$4" ] || return 0
+  unpack_release "$1" "$2"
+  install -D -m 644 "$3" "$2/$1/services/streams/examples/copied.rs"
+  cargo_build_release "$1" "$2" --example=copied
+  install -D "$2/target/debug/examples/copied" "$4"
+}
+
+# unpack_release COMMIT WORK
+unpack_release() {
+  [ ! -d "$2/$1" ] || return 0
+  mkdir "$2/$1"
+  # With the commit's times, cargo could take the crates that it has built for another release as up to date.
+  git -C "$ROOT" archive "$1" | tar -x --touch -C "$2/$1"
+}
+
+# cargo_build_release COMMIT WORK ARGUMENT...
+cargo_build_release() {
   # The load is light, so the quickest build is enough. The flags override the levels that a release gives its hot crates.
   # Releases share the target directory, since they have most libraries in common.
-  (cd "$work/$1" && CARGO_TARGET_DIR=$work/target CARGO_INCREMENTAL=0 RUSTFLAGS="-C opt-level=0 -C debuginfo=0" \
-    cargo build --quiet --locked --bin highwater)
-  install -D "$work/target/debug/highwater" "$2"
+  (cd "$2/$1" && CARGO_TARGET_DIR=$2/target CARGO_INCREMENTAL=0 RUSTFLAGS="-C opt-level=0 -C debuginfo=0" \
+    cargo build --quiet --locked "${@:3}")
 }
