@@ -23,6 +23,7 @@ from expectations import (
 )
 from harness import TlsBroker, wait_for
 from harness.command_line import find_binary
+from harness.ports import connect
 from harness.protocol import fetch_quorum
 from load import Load
 from nodes import SMALL, Nodes, inter_broker_protocol, sasl
@@ -74,6 +75,24 @@ def an_upgrade_survives_a_user_without_cluster_action(stack: ExitStack) -> None:
     nodes = Nodes(stack, sasl("PLAIN", user="unprivileged"))
     upgrade_under_load(nodes)
     expect_fallback(nodes, "brokers need ClusterAction")
+
+    nodes.cli("acl create --principal unprivileged --operation ClusterAction --cluster")
+    wait_for("the end of the fallback", lambda: FALLBACK_WARNING not in nodes.wait_until_healthy(), interval=1)
+
+
+def clients_at_the_connection_limit_do_not_displace_brokers(stack: ExitStack) -> None:
+    nodes = Nodes(stack, [*sasl("PLAIN"), "max.connections=20"])
+    nodes.start()
+    nodes.cli("topic create crowded -p 3 -r 3")
+    _, crowded, follower = nodes.brokers
+
+    with ExitStack() as clients:
+        for _ in range(20):
+            clients.enter_context(connect(crowded.bootstrap, 30))
+        assert follower.stop() == 0
+        follower.start()
+        assert "max.connections=20" in crowded.log()
+    assert FALLBACK_WARNING not in nodes.wait_until_healthy()
 
 
 def the_admin_file_works_without_the_first_broker(stack: ExitStack) -> None:
@@ -169,7 +188,8 @@ def expect_fallback(nodes: Nodes, reason: str) -> None:
 
 CHECKS = [sasl_plain, scram_with_reauthentication_and_a_controller, tls_1_2, tls_1_3_with_a_controller,
           an_upgrade_closes_the_port, an_upgrade_survives_a_wrong_address,
-          an_upgrade_survives_a_user_without_cluster_action, the_admin_file_works_without_the_first_broker]
+          an_upgrade_survives_a_user_without_cluster_action, clients_at_the_connection_limit_do_not_displace_brokers,
+          the_admin_file_works_without_the_first_broker]
 
 
 def has_passed(check: Callable[[ExitStack], None]) -> bool:
