@@ -38,7 +38,7 @@ def flag_facts(command: str, names: list[str], description: str) -> Iterator[str
     notes = dict(re.findall(r"\[([a-z ]+): ([^]]*)\]", " ".join(description.split())))
 
     # Of several defaults, the last is the fallback. One of several words is prose, which may be reworded.
-    default = notes.get("default", "").rpartition(", or ")[2]
+    default = re.split(", or |, else ", notes.get("default", ""))[-1]
     yield f"command {command} {flag}" + (f" = {default}" if len(default.split()) == 1 else "")
 
     for alias in short + re.findall(r"-[\w-]+", notes.get("alias", notes.get("aliases", ""))):
