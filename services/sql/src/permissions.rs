@@ -88,9 +88,17 @@ pub(crate) async fn granted_to(
     owner: &Owner,
     wanted: Permissions,
 ) -> Result<Permissions, Error> {
+    if !can_check_owners(session).await? {
+        return Ok(wanted);
+    }
+    granted(session, Some(&owner.principal()), &wanted).await.map_err(Error::new)
+}
+
+/// Whether the session's user may ask for the permissions of others.
+pub(crate) async fn can_check_owners(session: &mut Session) -> Result<bool, Error> {
     match require_privilege(session).await {
-        Ok(()) => granted(session, Some(&owner.principal()), &wanted).await.map_err(Error::new),
-        Err(CheckError::Unsupported | CheckError::NotPermitted(_)) => Ok(wanted),
+        Ok(()) => Ok(true),
+        Err(CheckError::Unsupported | CheckError::NotPermitted(_)) => Ok(false),
         Err(error @ (CheckError::Unavailable(_) | CheckError::Unauthenticated(_))) => Err(Error::new(error)),
     }
 }

@@ -43,6 +43,17 @@ def a_stream_cannot_take_the_name_of_another_team(platform, own, other):
     ok(own.owner.sql(f"DROP STREAM `{later}`"))
     ok(analyst.sql(f"CREATE STREAM `{later}` (id INT) WITH (KAFKA_TOPIC='{later}', VALUE_FORMAT='JSON')"))
     assert "genuine" in other.owner.sql(f"SELECT * FROM `{later}`").text
+    copy = f"CREATE STREAM `{later}-copy` AS SELECT * FROM `{later}`"
+    assert "another user's columns" in other.owner.sql(copy).text
+
+    # A table stays a table when its owner has left.
+    acl = f"All --topic {later}-table"
+    leaver = platform.create_user("leaver", acl)
+    ok(leaver.sql(f"CREATE TABLE `{later}-table` (id INT PRIMARY KEY, item STRING) WITH (FORMAT='JSON', PARTITIONS=1)"))
+    ok(leaver.sql(f"INSERT INTO `{later}-table` VALUES (1, 'outdated'), (1, 'genuine')"))
+    succeed(platform.operator, f"acl delete --principal leaver --operation {acl}")
+    reply = analyst.sql(f"SELECT * FROM `{later}-table`")
+    assert "genuine" in reply.text and "outdated" not in reply.text, reply
 
 
 def sql_does_not_read_the_configurations_of_connectors(platform, own, other):

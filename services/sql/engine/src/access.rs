@@ -51,6 +51,10 @@ pub trait Authority {
     fn granted(&self, wanted: BTreeSet<Permission>) -> Result<BTreeSet<Permission>>;
     /// Those of some permissions that another user has now. All of them, if the server may not ask.
     fn granted_to(&self, user: &Owner, wanted: BTreeSet<Permission>) -> Result<BTreeSet<Permission>>;
+    /// Whether the server may ask for the permissions of other users.
+    fn can_check_owners(&self) -> Result<bool> {
+        Ok(true)
+    }
     /// Whether the caller may describe a topic. Every lookup asks, so a permission may be reused for a few seconds.
     fn may_describe(&self, topic: &str) -> Result<bool>;
     /// The topics that have this name in any case, also if the caller may not describe them.

@@ -335,7 +335,10 @@ impl<'a> Planner<'a> {
             {
                 Arc::new(inference::of_topic(self.platform, name)?.ok_or(unknown)?)
             }
-            Ok(source) if source.yields_to_topic(self.platform)? && self.mode != Mode::Persistent => {
+            Ok(source) if source.yields_to_topic(self.platform)? => {
+                if self.mode == Mode::Persistent {
+                    fail!(name.span => "{} has another user's columns: declare its topic under another name", source.name);
+                }
                 inference::of_topic(self.platform, name)?.map_or_else(|| Arc::clone(source), Arc::new)
             }
             found => Arc::clone(found?),

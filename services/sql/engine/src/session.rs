@@ -286,6 +286,11 @@ impl<'a> Execution<'a> {
         let settings = &self.session.settings;
         if query.emit.is_none() {
             let plan = self.planner(Mode::Batch).batch(query)?;
+            for source in plan.root.sources() {
+                if let Some(warning) = self.catalog.name_warning(self.platform, source)? {
+                    output.warn(&warning);
+                }
+            }
             batch::run(&plan, self.catalog, self.platform, settings, output)?;
             return Ok(Outcome::Rows(false));
         }

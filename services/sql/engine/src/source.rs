@@ -44,9 +44,9 @@ pub struct Source {
     /// Who has created it, if the brokers have said so. Versions before 0.1.2 ignore the field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<Owner>,
-    /// Whether its name was checked against those of topics, which versions before 0.1.6 did not do.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_checked_name: bool,
+    /// The topics of its name that its creator was entitled to hide. `None` if it has no owner, or is from before 0.1.6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hidden_topics: Option<Vec<String>>,
     /// The topic's partition count when the source was created.
     pub(crate) partitions: i32,
     pub(crate) columns: Vec<Column>,
@@ -146,7 +146,7 @@ impl Source {
             is_read_only: false,
             statement: String::new(),
             owner: None,
-            has_checked_name: false,
+            hidden_topics: None,
         }
     }
 

@@ -48,6 +48,10 @@ impl Authority for Brokers {
         self.as_server().with_session(async |session| permissions::granted_to(session, user, wanted).await)
     }
 
+    fn can_check_owners(&self) -> Result<bool> {
+        self.as_server().with_session(permissions::can_check_owners)
+    }
+
     fn topics_named(&self, name: &str, age_max: Duration) -> Result<Vec<String>> {
         let cached = lock(&self.context.topic_names).clone().filter(|(listed_at, _)| listed_at.elapsed() < age_max);
         let (_, names) = match cached {

@@ -14,7 +14,7 @@ use crate::{Access, Change, NewTopic, Source, inference};
 impl Execution<'_> {
     pub(super) fn create(&self, create: &Create) -> Result<Definition> {
         let with = With::new(&create.properties)?;
-        let mut warning = None;
+        let mut checked = None;
         if let Some(old) = self.catalog.sources.get(&create.name.text) {
             if create.if_not_exists {
                 return Ok(Definition::nothing(format!("The {} {} exists", old.kind.noun(), old.name)));
@@ -26,14 +26,19 @@ impl Execution<'_> {
         } else {
             self.check_name_share()?;
             let name = &create.name.text;
-            warning = self.catalog.check_name(self.platform, name, with.text("KAFKA_TOPIC").unwrap_or(name))?;
+            checked = self.catalog.check_name(self.platform, name, with.text("KAFKA_TOPIC").unwrap_or(name))?;
         }
 
         let mut definition = match &create.query {
             Some(query) => self.create_as(create, &with, query)?,
             None => self.declare(create, &with)?,
         };
-        definition.warnings.extend(warning);
+        if let Some(checked) = checked
+            && let Some(Change::PutSource(source)) = definition.changes.first_mut()
+        {
+            source.hidden_topics = Some(checked.hidden_topics);
+            definition.warnings.extend(checked.warning);
+        }
         Ok(definition)
     }
 
@@ -61,10 +66,9 @@ impl Execution<'_> {
         let named = Source::new(name, with.text("KAFKA_TOPIC").unwrap_or(name), 1);
         let old = self.catalog.sources.get(name);
         let owner = old.map_or_else(|| self.caller(), |old| old.owner.clone());
-        let has_checked_name = old.map_or(owner.is_some(), |old| old.has_checked_name);
         Source {
             owner,
-            has_checked_name,
+            hidden_topics: old.and_then(|old| old.hidden_topics.clone()),
             kind: create.kind,
             is_read_only: create.is_read_only,
             statement: self.text.to_owned(),

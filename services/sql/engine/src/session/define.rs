@@ -21,7 +21,7 @@ const ATTEMPTS_MAX: usize = 200;
 /// What a statement does.
 #[derive(Default)]
 pub(super) struct Definition {
-    changes: Vec<Change>,
+    pub changes: Vec<Change>,
     /// As ksqlDB's: ``stream/`ORDERS`/create``.
     command_id: String,
     message: String,

@@ -20,11 +20,7 @@ struct FunctionInfo {
 impl Execution<'_> {
     pub(super) fn show(&self, listing: Listing) -> Result<Entity> {
         Ok(match listing {
-            Listing::Sources(kind) => {
-                let name = if kind == SourceKind::Table { "tables" } else { "streams" };
-                let rows: Vec<_> = self.on_visible(|visible| visible.sources_of(kind).map(source_summary).collect())?;
-                Entity::new(name, json!({name: rows, "hasOwners": self.shows_owners()}))
-            }
+            Listing::Sources(kind) => self.on_visible(|visible| visible.show_sources(kind))??,
             Listing::Topics { all } => self.show_topics(all)?,
             Listing::Queries => self.on_visible(|visible| visible.show_queries())?,
             Listing::Functions => {
@@ -86,6 +82,17 @@ impl Execution<'_> {
     fn on_visible<T>(&self, describe: impl FnOnce(&Execution<'_>) -> T) -> Result<T> {
         let catalog = self.catalog.visible(self.platform)?;
         Ok(describe(&Execution { catalog: &catalog, ..*self }))
+    }
+
+    fn show_sources(&self, kind: SourceKind) -> Result<Entity> {
+        let mut warnings = Vec::new();
+        for source in self.sources_of(kind) {
+            warnings.extend(self.catalog.name_warning(self.platform, source)?);
+        }
+
+        let name = if kind == SourceKind::Table { "tables" } else { "streams" };
+        let rows: Vec<_> = self.sources_of(kind).map(source_summary).collect();
+        Ok(Entity::new(name, json!({name: rows, "hasOwners": self.shows_owners()})).with_warnings(warnings))
     }
 
     fn show_topics(&self, shows_internal: bool) -> Result<Entity> {
