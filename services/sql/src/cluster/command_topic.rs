@@ -33,6 +33,10 @@ pub(super) struct CommandTopic {
     context: Arc<Context>,
     /// The first id that the topic had since the server's start.
     id: OnceLock<Uuid>,
+    /// What the ids of the queries' groups start with.
+    group_prefix: String,
+    /// Whether the server could use all those groups at its start. Otherwise it may have an ACL for each query.
+    had_groups: OnceLock<bool>,
     health: Mutex<Health>,
     reached_at: Mutex<Instant>,
     log: Logger,
@@ -58,6 +62,8 @@ impl CommandTopic {
             name: highwater_sql_cluster::command_topic(service_id),
             context: Arc::clone(context),
             id: OnceLock::new(),
+            group_prefix: highwater_sql_cluster::application(service_id, ""),
+            had_groups: OnceLock::new(),
             health: Mutex::new(Health::Unknown),
             reached_at: Mutex::new(Instant::now()),
             log: log.clone(),
@@ -124,7 +130,7 @@ impl CommandTopic {
     fn inspect(&self, brokers: &Brokers) -> Result<Health> {
         let lost = |what: &str| Ok(Health::Faulty(format!("{what}. {START_OVER}")));
         let id = self.current_id(brokers)?;
-        if id.is_none() || brokers.may_use(&self.name, Access::Read)? {
+        if id.is_none() || brokers.may_use(&self.name, Access::Read)? && !self.has_lost_groups(brokers)? {
             *lock(&self.reached_at) = Instant::now();
         }
 
@@ -144,6 +150,17 @@ impl CommandTopic {
         }
         let command = format!("highwater topic alter {} --config {}", self.name, repairs.join(" --config "));
         Ok(Health::Faulty(format!("is configured to discard records. Run `{command}`")))
+    }
+
+    /// Whether the permission on the queries' groups has been revoked.
+    fn has_lost_groups(&self, brokers: &Brokers) -> Result<bool> {
+        if self.had_groups.get() == Some(&false) {
+            return Ok(false);
+        }
+        let response = brokers.call(Target::Any, admin::coordinators::of_group(&self.group_prefix))?;
+        let denial = ErrorCode::GroupAuthorizationFailed.code();
+        let is_denied = response.coordinators.iter().any(|found| found.error_code == denial);
+        Ok(*self.had_groups.get_or_init(|| !is_denied) && is_denied)
     }
 
     /// The topic's id; `None` if it does not exist.
