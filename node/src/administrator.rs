@@ -5,7 +5,7 @@
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
 use highwater_core::client::Address;
@@ -153,6 +153,8 @@ fn write(directory: &Path, text: &str) -> io::Result<()> {
     let mut file = File::options().write(true).create_new(true).mode(0o600).open(&unfinished)?;
     file.write_all(text.as_bytes())?;
     if let Ok(replaced) = fs::metadata(directory.join(FILE)) {
+        // If the group cannot be kept, the old file stays, since its readers would be locked out.
+        fchown(&file, None, Some(replaced.gid())).inspect_err(|_| _ = fs::remove_file(&unfinished))?;
         file.set_permissions(replaced.permissions())?;
     }
     file.sync_all()?;
