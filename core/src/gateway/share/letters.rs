@@ -105,6 +105,8 @@ fn problem_of(image: &Image, group: &str) -> Option<String> {
     let topic = image.share_config(group).dead_letter_topic.as_ref()?;
     match Configurer::of(&image.group_configs(group)) {
         Some(configurer) => configurer.require(image, Operation::Write, topic).err(),
-        None => Some(format!("no ACL applies to them until {DEAD_LETTER_TOPIC} is set again")),
+        None => Some(format!(
+            "no ACL applies to their topic {topic} until the group's own user sets {DEAD_LETTER_TOPIC} again"
+        )),
     }
 }
