@@ -31,9 +31,6 @@ pub enum PatternError {
     /// The pattern exceeds the maximum length.
     #[error("a time pattern has at most {PATTERN_BYTES_MAX} bytes")]
     TooLong,
-    /// The pattern has too many sections in square brackets.
-    #[error("a time pattern has at most {OPTIONAL_SECTIONS_MAX} optional sections")]
-    TooManySections,
     /// These letters have no counterpart in `strftime`.
     #[error("the time pattern has the unsupported field {0}")]
     UnsupportedField(String),
@@ -68,7 +65,7 @@ impl TimePattern {
             return Err(PatternError::TooLong);
         }
 
-        let variants = expand_optional_sections(pattern)?;
+        let variants = expand_optional_sections(pattern);
         let formats = [translate(&variants[0], None)?, translate(&variants[0], Some("Z"))?];
         let literal_formats = [translate(pattern, None)?, translate(pattern, Some("Z"))?];
 
@@ -141,7 +138,7 @@ impl TimePattern {
 }
 
 /// The patterns with and without each section in square brackets. The first has all sections.
-fn expand_optional_sections(pattern: &str) -> Result<Vec<String>, PatternError> {
+fn expand_optional_sections(pattern: &str) -> Vec<String> {
     let mut variants = vec![String::new()];
     // For each open section, the variants that leave it out.
     let mut without = Vec::new();
@@ -152,10 +149,8 @@ fn expand_optional_sections(pattern: &str) -> Result<Vec<String>, PatternError> 
         is_quoted ^= character == '\'';
         if character == '[' && !is_quoted {
             sections += 1;
-            if sections > OPTIONAL_SECTIONS_MAX {
-                return Err(PatternError::TooManySections);
-            }
-            without.push(variants.clone());
+            // Each optional section doubles the variants, so a text must have any further ones.
+            without.push(if sections <= OPTIONAL_SECTIONS_MAX { variants.clone() } else { Vec::new() });
         } else if character == ']'
             && !is_quoted
             && let Some(shorter) = without.pop()
@@ -169,7 +164,7 @@ fn expand_optional_sections(pattern: &str) -> Result<Vec<String>, PatternError> 
     }
 
     variants.extend(without.into_iter().flatten());
-    Ok(variants)
+    variants
 }
 
 /// The `strftime` format of a pattern. `offset`, if given, stands for the letter `X`.
