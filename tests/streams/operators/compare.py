@@ -22,6 +22,8 @@ SYMMETRIC = {"stream_outer"}
 PUNCTUAL = {"session_final"}
 # Java remembers a later time than that of its oldest unmatched record, and then emits that record late.
 UNMATCHED, LATE = {"stream_left", "stream_outer"}, "are equal until Java is late"
+# Java emits an unmatched record on arrival if its window has ended, although a partner may come in the grace period.
+EARLY = "are equal until Java ignores the grace period"
 # Java's versioned store loses a deletion that has replaced a value of the same timestamp, when an older value follows.
 UNDELETED = "are equal until Java loses a deletion"
 # These changelogs have other keys than Java's.
@@ -80,6 +82,15 @@ def is_java_late(theirs, own):
     return more and all(b"null" in bytes.fromhex(it[1]) for it in more) and theirs == [it for it in own if it in theirs]
 
 
+def is_java_early(words, theirs, own):
+    """Whether the only difference is the last record without a partner, which is in its grace period."""
+    _, _, reach, grace, *records = words
+    times = [int(record.split(",")[3]) for record in records]
+    more = [it for it in theirs if it not in own]
+    is_in_grace = 0 < max(times) - times[-1] - int(reach) <= int(grace)
+    return is_in_grace and len(more) == 1 and b"null" in bytes.fromhex(more[0][1]) and len(own) == len(theirs) - 1
+
+
 def has_java_lost_deletion(records, own):
     """Whether the last record looks up a key whose version is such a deletion, and we have found nothing."""
     *earlier, (_, key, _, time) = (record.split(",") for record in records)
@@ -97,6 +108,9 @@ def difference(line, java, ours):
         if words[0] in UNMATCHED and is_logged and is_java_late(theirs[0].get("out", []), own[0].get("out", [])):
             return LATE
         if theirs[0] != own[0] or not is_logged:
+            outputs = theirs[0].get("out", []), own[0].get("out", [])
+            if words[0] in UNMATCHED and is_logged and is_java_early(words[:5 + number], *outputs):
+                return EARLY
             if words[0] == "lookup_versioned" and has_java_lost_deletion(words[4:5 + number], own[0].get("out", [])):
                 return UNDELETED
             return f"{' '.join(words[:5 + number])}\n  Java {theirs}\n  ours {own}"
@@ -113,7 +127,7 @@ def main(program, count, seed, operators):
     for line, java, ours in compared:
         operator = line.split()[0]
         records[operator] += java.count("out,")
-        if (text := difference(line, java, ours)) in (LATE, UNDELETED):
+        if (text := difference(line, java, ours)) in (LATE, EARLY, UNDELETED):
             known[operator, text] += 1
         elif text:
             found.setdefault(operator, []).append(text)

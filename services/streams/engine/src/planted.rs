@@ -43,4 +43,6 @@ pub enum Bug {
     PartialsOvertake,
     /// Records that are sorted by time do not wait for the grace period.
     NoSortGrace,
+    /// An outer join emits a record that is out of order without waiting for the grace period.
+    UnmatchedAtOnce,
 }

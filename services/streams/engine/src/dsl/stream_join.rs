@@ -15,7 +15,7 @@ use super::{Either, Stream, millis};
 use crate::context::Context;
 use crate::state::{Entry, Shape, Slot, join};
 use crate::topology::{NodeId, StoreId};
-use crate::{DropReason, Record, Result};
+use crate::{Bug, DropReason, Record, Result};
 
 /// The first byte of a key in the store of unmatched records.
 const RIGHT: u8 = 0;
@@ -234,7 +234,9 @@ impl<K: Data, L: Data, R: Data, W: Clone + 'static> Join<K, L, R, W> {
         let Some(store) = self.unmatched.filter(|_| self.preserved[usize::from(side)] && !is_matched) else {
             return Ok(());
         };
-        if time + self.window.reach(side).1 >= cx.state.clocks[store].0 {
+        // Unlike in Kafka Streams, a record that is out of order also waits for partners within the grace period.
+        let grace = if cx.shared.settings.has(Bug::UnmatchedAtOnce) { 0 } else { self.window.grace };
+        if time + self.window.reach(side).1 + grace >= cx.state.clocks[store].0 {
             keep(cx, store, &join(&[&[side], &key]), &record.value, time)
         } else {
             self.emit(cx, node, record)
