@@ -156,13 +156,12 @@ def large_letter(name: str) -> None:
 
 
 @case
-def lost_letter(name: str) -> None:
+def unwritable_letter(name: str) -> None:
     prepare(name, ["fail", "ok"])
     create(f"{name}-letters", "confluent.value.schema.validation=true")
     with Scripted(name) as instance:
-        instance.finish()
-        assert offsets(f"{name}-out") == [1]
-        assert "has dropped 1 dead letters" in instance.log()
+        instance.expect_failure(f"offset 0 of {name}-in-0", "dead letter cannot be written")
+        assert offsets(f"{name}-out") == []
 
 
 @case

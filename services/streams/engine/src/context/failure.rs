@@ -41,7 +41,7 @@ pub enum DropReason {
     Rejected,
     /// Its asynchronous call has timed out, and it was skipped.
     TimedOut,
-    /// It was skipped for another reason, under which it counts too, and its dead letter cannot be written.
+    /// Only in the reports of versions before 0.1.6, which skipped a record whose dead letter could not be written.
     DeadLetterLost,
 }
 
@@ -168,12 +168,11 @@ impl Context<'_> {
             return Err(error);
         }
 
-        let mut message = error.to_string();
+        let message = error.to_string();
         if let Policy::DeadLetter(topic) = policy
             && let Err(why) = self.write_dead_letter(topic, subject, &message)
         {
-            message = format!("{message}; its dead letter for topic {topic} is lost: {why}");
-            self.out.step_drops.push((subject.node, DropReason::DeadLetterLost));
+            fail!(Topic, "{message}; its dead letter cannot be written to topic {topic}: {why}");
         }
         self.out.skipped = Some(message);
 

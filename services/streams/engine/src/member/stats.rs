@@ -154,9 +154,12 @@ impl Stats {
                 DropReason::Late => ("late records", "check their timestamps and the grace period"),
                 DropReason::NullKey => ("records without a key", "give them one, or filter them"),
                 DropReason::NullValue => ("records without a value", "give them one, or filter them"),
-                DropReason::DeadLetterLost => ("dead letters", "check their topic and its configuration"),
                 // These are logged with their errors.
-                DropReason::Unreadable | DropReason::Failed | DropReason::Rejected | DropReason::TimedOut => continue,
+                DropReason::Unreadable
+                | DropReason::Failed
+                | DropReason::Rejected
+                | DropReason::TimedOut
+                | DropReason::DeadLetterLost => continue,
             };
             let name = &graph.nodes[node].name;
             let total = self.dropped[&(name.clone(), reason)];
