@@ -43,10 +43,12 @@ pub(crate) fn print(threads: &[Stats]) -> String {
     let name = format!("highwater_streams_{name}");
     let mut family = Family::begin(&mut text, &name, Kind::Counter, help);
     for (thread, stats) in threads.iter().enumerate() {
-        for ((operator, reason), count) in &stats.dropped {
-            let reason = serde_json::json!(reason);
-            let reason = reason.as_str().expect("a reason is serialized as its name");
-            family.sample(&[("thread", &thread.to_string()), ("operator", operator), ("reason", reason)], count);
+        for (operator, counts) in &stats.deviations.dropped {
+            for (reason, count) in counts {
+                let reason = serde_json::json!(reason);
+                let reason = reason.as_str().expect("a reason is serialized as its name");
+                family.sample(&[("thread", &thread.to_string()), ("operator", operator), ("reason", reason)], count);
+            }
         }
     }
     text

@@ -292,23 +292,25 @@ impl Context<'_> {
     }
 
     /// Forwards an entry of a flush that has begun at `start`, as a unit of failure. `row` gives its dead letter's value.
+    /// Returns false if it was skipped.
     pub fn flush_entry<K: Data, V: Clone + 'static, R: Data>(
         &mut self,
         node: NodeId,
         record: Record<K, V>,
         row: impl FnOnce(&V) -> Option<&R>,
         start: Duration,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         let settings = self.shared.settings;
         let letter = matches!(settings.on_failure, Policy::DeadLetter(_))
             .then(|| (letter_part(Some(&record.key)), letter_part(row(&record.value))));
-        self.isolate(node, |cx| cx.forward(node, record), || letter)?;
+        let mut is_forwarded = false;
+        self.isolate(node, |cx| cx.forward(node, record).inspect(|()| is_forwarded = true), || letter)?;
         self.state.caches.clear_journal();
 
         // The entries may close any number of windows. Beyond the limits of a slice, later steps emit those.
         self.has_backlog =
             self.has_backlog || self.out.bytes > settings.memory_bytes / 8 || settings.is_slice_over(start);
-        Ok(())
+        Ok(is_forwarded)
     }
 }
 

@@ -16,12 +16,12 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::log::{LoggedCommit, topic_records};
 pub(crate) use self::resume::{GroupOffset, Resumption};
-use crate::Result;
 use crate::context::{Shared, TIME_MAX};
 use crate::error::fail;
 use crate::layout::TaskId;
 use crate::state::Clock;
 use crate::topology::{StoreId, StoreSpec, TopicId};
+use crate::{Deviations, Result};
 
 /// The default of the brokers' `offset.metadata.max.bytes`.
 const METADATA_BYTES_MAX: usize = 4096;
@@ -50,6 +50,9 @@ pub(crate) struct Checkpoint {
     /// Whether the application began with version 0.1.0, and keeps its bytes of JSON keys.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub legacy_keys: bool,
+    /// Only the first of a task's offsets has them, so that those of a group can be summed.
+    #[serde(default, skip_serializing_if = "Deviations::is_empty")]
+    pub deviations: Deviations,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -114,9 +117,9 @@ impl Checkpoint {
         serde_json::from_str(metadata).ok()
     }
 
-    /// The metadata of an offset. Ids and types that do not fit are left to the checkpoint log.
+    /// The metadata of an offset. What does not fit is left to the checkpoint log, beginning with ids and types.
     pub fn print(&self) -> String {
-        let whole = serde_json::to_string(self).expect("its keys are strings");
+        let whole = self.to_json();
         if whole.len() <= METADATA_BYTES_MAX {
             return whole;
         }
@@ -125,7 +128,13 @@ impl Checkpoint {
         for mark in brief.stores.values_mut() {
             mark.types = None;
         }
-        serde_json::to_string(&brief).expect("its keys are strings")
+        let printed = brief.to_json();
+        if printed.len() <= METADATA_BYTES_MAX {
+            return printed;
+        }
+
+        let Self { time, stores, pace, holds, legacy_keys, .. } = brief;
+        Self { time, stores, pace, holds, legacy_keys, ..Self::default() }.to_json()
     }
 
     /// The metadata of an offset in a progress topic: only that topic's id. All offsets of a commit must fit one batch.
@@ -134,10 +143,15 @@ impl Checkpoint {
         Self { time: self.time, topics: id.into_iter().collect(), ..Self::default() }.print()
     }
 
+    fn to_json(&self) -> String {
+        serde_json::to_string(self).expect("its keys are strings")
+    }
+
     /// Adds what another checkpoint knows. A task has several if its inputs were in different sub-topologies before.
     fn absorb(&mut self, other: &Self) {
         self.time = self.time.max(other.time);
         self.legacy_keys |= other.legacy_keys;
+        self.deviations.raise_to(&other.deviations);
         for (name, id) in &other.topics {
             self.topics.entry(name.clone()).or_insert(*id);
         }

@@ -217,6 +217,9 @@ impl TestDriver {
         let mut stats = Stats::default();
         stats.state_bytes = self.tasks.iter().flat_map(|(_, state)| state.bytes()).sum();
         stats.add_drops(&self.topology.0, &self.out.dropped);
+        for (task, _) in &self.tasks {
+            stats.deviations.add(&task.deviations);
+        }
         stats.last_skipped.clone_from(&self.out.skipped);
         stats
     }

@@ -162,6 +162,12 @@ impl Builder {
         if mistakes.is_empty() { graph.finish() } else { Err(Error::new(ErrorKind::Topology, mistakes.join("; "))) }
     }
 
+    /// For SQL: sets where its functions count the records that they drop or alter.
+    #[doc(hidden)]
+    pub fn set_tally(&self, tally: std::sync::Arc<crate::Tally>) {
+        self.0.borrow_mut().graph.tally = tally;
+    }
+
     /// For SQL, whose rows are made of all parts of a record and its partition. The keys count as unchanged.
     #[doc(hidden)]
     pub fn decoded<K: Data, V: Data>(

@@ -13,6 +13,7 @@ mod cache;
 mod checkpoint;
 mod context;
 mod description;
+mod deviations;
 mod driver;
 mod dsl;
 mod error;
@@ -32,6 +33,9 @@ mod topology;
 
 pub use self::context::{DropReason, Dropped, Record};
 pub use self::description::Description;
+pub use self::deviations::Deviations;
+#[doc(hidden)]
+pub use self::deviations::Tally;
 pub use self::driver::{RawRecord, TestDriver};
 pub use self::dsl::{
     Builder, Combined, Either, GlobalTable, Grouped, GroupedTable, JoinWindow, KeyValueStore, Processor,

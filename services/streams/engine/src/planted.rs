@@ -45,4 +45,6 @@ pub enum Bug {
     NoSortGrace,
     /// An outer join emits a record that is out of order without waiting for the grace period.
     UnmatchedAtOnce,
+    /// A task that starts counts its dropped and altered records from zero.
+    CountsNotRestored,
 }

@@ -184,13 +184,13 @@ impl Settings {
         })
     }
 
-    /// Whether the time of a slice has passed since the driver's clock showed `start`.
-    #[inline]
     /// The form of keys in stores and topics.
     pub(crate) fn key_form(&self) -> Form {
         if self.has_legacy_keys { Form::LegacyKey } else { Form::Key }
     }
 
+    /// Whether the time of a slice has passed since the driver's clock showed `start`.
+    #[inline]
     pub(crate) fn is_slice_over(&self, start: Duration) -> bool {
         self.driver.elapsed() >= start + crate::SLICE_TIME && !self.has(Bug::UnboundedSlice)
     }

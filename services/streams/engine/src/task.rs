@@ -31,12 +31,13 @@ pub(crate) use self::input::Input;
 use self::order::Choice;
 pub(crate) use self::queue::memory_of;
 use self::timers::{Tick, parse_tick};
+use crate::checkpoint::Checkpoint;
 use crate::context::{Context, Output, Shared, TIME_MAX};
 use crate::layout::TaskId;
 use crate::progress::{Candidate, Merge};
 use crate::state::State;
 use crate::topology::{Decoded, Graph, NodeId, TopicId};
-use crate::{DropReason, Result, Schedule};
+use crate::{Bug, Deviations, DropReason, Result, Schedule};
 
 pub(crate) struct Task {
     pub id: TaskId,
@@ -48,6 +49,7 @@ pub(crate) struct Task {
     calls: Calls,
     /// The highest timestamp so far, or -1.
     pub stream_time: i64,
+    pub deviations: Deviations,
     /// Whether it has taken a step since the last commit began.
     pub is_dirty: bool,
     /// Whether one of those steps has processed a record or closed windows.
@@ -85,6 +87,7 @@ impl Task {
             event_time: EventTime::new(id, stream_time, shared, now.mono),
             calls: Calls::new(graph, part),
             stream_time,
+            deviations: Deviations::default(),
             is_dirty: false,
             has_advanced: false,
             is_waiting: false,
@@ -94,6 +97,13 @@ impl Task {
             active_at: now.mono,
             punctuations: part.nodes.iter().filter_map(scheduled).collect(),
             has_schedules: part.nodes.iter().any(|node| graph.nodes[*node].punctuation.is_some()),
+        }
+    }
+
+    /// Continues with what its last commit knows besides offsets and clocks.
+    pub fn resume_from(&mut self, checkpoint: &Checkpoint, shared: Shared<'_>, now: Instant) {
+        if !shared.settings.has(Bug::CountsNotRestored) {
+            self.deviations.clone_from(&checkpoint.deviations);
         }
     }
 
@@ -111,7 +121,7 @@ impl Task {
         if !out.calls.is_empty() {
             self.calls.enqueue(state, out)?;
         }
-        out.end_step();
+        out.end_step(shared.graph, &mut self.deviations);
 
         self.is_dirty |= has_stepped;
         self.is_waiting = !has_stepped;
@@ -123,7 +133,7 @@ impl Task {
         let first_output = out.records.len();
         self.flush_caches(&mut self.context(shared, state, out))?;
         self.event_time.note_records(first_output, shared, out, now.mono);
-        out.end_step();
+        out.end_step(shared.graph, &mut self.deviations);
         Ok(())
     }
 

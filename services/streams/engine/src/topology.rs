@@ -12,7 +12,7 @@ use crate::context::{Context, Record};
 use crate::error::fail;
 use crate::progress::{Channel, Lineage, Links, Timing};
 use crate::state::Shape;
-use crate::{Description, Result, Schedule, checkpoint};
+use crate::{Description, Result, Schedule, Tally, checkpoint};
 
 pub(crate) type NodeId = usize;
 pub(crate) type StoreId = usize;
@@ -60,6 +60,7 @@ pub(crate) struct Graph {
     pub checkpoint_log: Option<TopicId>,
     /// The topic for dropped records.
     pub dropped: Option<TopicId>,
+    pub tally: Arc<Tally>,
     /// After how long without a record stream time follows the wall clock.
     pub idle_ms: Option<i64>,
 }

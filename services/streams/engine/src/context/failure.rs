@@ -132,6 +132,7 @@ impl Context<'_> {
         if settings.on_failure == Policy::Fail || settings.has(Bug::SkipSwallows) && self.origin.is_some() {
             return emit(self);
         }
+        self.shared.graph.tally.end_record();
         let extent = self.out.extent();
         let headers = self.headers.clone();
         let savepoint = self.state.savepoint();

@@ -12,11 +12,11 @@ use bytes::Bytes;
 use highwater_client_machine::{OutgoingRecord, PackedRecord, PackedRecords};
 use highwater_wire::records::RecordParts;
 
-use crate::DropReason;
 use crate::progress::Authors;
 use crate::rejections::Rejections;
 use crate::state::Blob;
-use crate::topology::NodeId;
+use crate::topology::{Graph, NodeId};
+use crate::{Deviations, DropReason};
 
 /// Numbers of dropped records, by operator and reason.
 pub(crate) type Drops = BTreeMap<(NodeId, DropReason), u64>;
@@ -102,12 +102,20 @@ impl Output {
         self.dropped.clear();
     }
 
-    /// Counts the step's drops, which can no longer be undone.
+    /// Counts the last drop this many more times.
+    pub fn repeat_last_drop(&mut self, times: usize) {
+        let last = self.step_drops.last().copied();
+        self.step_drops.extend(std::iter::repeat_n(last, times).flatten());
+    }
+
+    /// Counts the step's drops, which can no longer be undone, also in the `totals` of its task.
     #[inline]
-    pub fn end_step(&mut self) {
-        while let Some(drop) = self.step_drops.pop() {
-            *self.dropped.entry(drop).or_default() += 1;
+    pub fn end_step(&mut self, graph: &Graph, totals: &mut Deviations) {
+        while let Some((node, reason)) = self.step_drops.pop() {
+            *self.dropped.entry((node, reason)).or_default() += 1;
+            totals.count_dropped(&graph.nodes[node].name, reason);
         }
+        graph.tally.drain_into(totals);
         self.rejections.end_step();
     }
 

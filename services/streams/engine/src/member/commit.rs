@@ -27,7 +27,7 @@ use crate::context::{Output, Shared};
 use crate::error::fail;
 use crate::state::{State, join, split_stamp};
 use crate::task::Task;
-use crate::{Bug, Result};
+use crate::{Bug, Deviations, Result};
 
 /// The codes with which the brokers would reject every later transaction too.
 const FATAL_CODES: [ErrorCode; 6] = [
@@ -184,6 +184,7 @@ impl Member {
     fn reset_tasks(&mut self, now: Now, is_known: bool) {
         self.stats.aborts += 1;
         self.output.discard();
+        self.topology.0.tally.drain_into(&mut Deviations::default());
 
         for replica in self.replicas.values_mut().filter(|replica| matches!(replica.role, Role::Running(_))) {
             if self.settings.has(Bug::KeepAborted) {
@@ -268,15 +269,17 @@ impl Member {
 
         let mut metadata = BTreeMap::new();
         for sealed in sealed.iter_mut() {
-            let checkpoint = complete_checkpoint(sealed, &self.writer.transaction.ends, shared)?;
-            let printed = checkpoint.print();
+            let mut checkpoint = complete_checkpoint(sealed, &self.writer.transaction.ends, shared)?;
             for (topic, position) in &sealed.committed.positions {
                 let partition = layout.partition(*topic, sealed.task.partition);
                 offsets.offsets.insert(partition.clone(), Offset(*position));
 
-                let is_progress = shared.graph.parts[sealed.task.part].progress.contains(topic);
-                let text = if is_progress { checkpoint.print_id_of(&partition.topic) } else { printed.clone() };
-                metadata.insert(partition, text);
+                if shared.graph.parts[sealed.task.part].progress.contains(topic) {
+                    metadata.insert(partition.clone(), checkpoint.print_id_of(&partition.topic));
+                } else {
+                    metadata.insert(partition, checkpoint.print());
+                    checkpoint.deviations = Deviations::default();
+                }
             }
         }
         let progress = std::mem::take(&mut self.writer.transaction.ledger).into_records(shared)?;

@@ -151,6 +151,7 @@ impl Replica {
         let stores = self.feeds.iter().map(|feed| (feed.store, feed.position, self.state.clocks[feed.store]));
         let mut checkpoint = Checkpoint::new(shared, task.id, task.stream_time, stores);
         checkpoint.pace = pace;
+        checkpoint.deviations.clone_from(&task.deviations);
         checkpoint.holds = task.held_records() > 0;
 
         let positions = task.inputs.iter().filter_map(|input| Some((input.topic, input.offset_to_commit()?)));
@@ -255,6 +256,9 @@ impl Replica {
 
         let stream_time = self.restore_clocks(shared)?;
         let mut task = Task::new(shared, id, &self.committed.positions, stream_time, now);
+        if let Some(checkpoint) = &self.committed.checkpoint {
+            task.resume_from(checkpoint, shared, now.mono);
+        }
         task.follow_progress(shared, &self.state, now.mono)?;
         self.take_role(Role::Running(task.into()), now.mono, requests);
         Ok(())

@@ -8,9 +8,9 @@ use highwater_base::time::Instant;
 
 use super::replica::Role;
 use super::{GLOBALS, Level, Member, Outbox, Stall};
-use crate::DropReason;
 use crate::context::{Drops, Output};
 use crate::topology::Graph;
+use crate::{Deviations, DropReason};
 
 /// How often a warning of one kind is logged.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
@@ -22,6 +22,8 @@ pub struct Stats {
     pub processed: u64,
     /// By operator and reason. A record counts when its transaction commits.
     pub dropped: BTreeMap<(String, DropReason), u64>,
+    /// What its present tasks have dropped or altered, also in earlier runs and on other members.
+    pub deviations: Deviations,
     /// The error of the last record that was skipped.
     pub last_skipped: Option<String>,
     /// Transactions.
@@ -88,6 +90,9 @@ impl Member {
         stats.tasks = self.layout.as_ref().map_or(0, |layout| layout.tasks(&self.topology.0).count());
 
         for (id, replica) in self.replicas.iter().filter(|(id, _)| **id != GLOBALS) {
+            if let Some(checkpoint) = replica.committed.checkpoint.as_ref().filter(|_| replica.is_active()) {
+                stats.deviations.add(&checkpoint.deviations);
+            }
             match &replica.role {
                 Role::Running(task) => {
                     let lag = task.lag(&self.client);

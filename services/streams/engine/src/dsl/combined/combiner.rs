@@ -178,7 +178,10 @@ impl<K: Data, A: Data> Cached<K> for Accumulator<A> {
             Record::new(key, partial, time)
         });
         for record in records.chain(end) {
-            cx.flush_entry(node, record, |partial| partial.aggregate.as_ref(), start)?;
+            let further_records = record.value.records.saturating_sub(1);
+            if !cx.flush_entry(node, record, |partial| partial.aggregate.as_ref(), start)? {
+                cx.out.repeat_last_drop(further_records.into());
+            }
         }
         Ok(())
     }

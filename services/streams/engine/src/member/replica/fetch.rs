@@ -99,6 +99,7 @@ impl Replica {
                 self.state.restore(feed.store, key, record.value.as_deref(), record.timestamp)?;
             } else {
                 *stats.dropped.entry((partition.topic.clone(), DropReason::NullKey)).or_default() += 1;
+                stats.deviations.count_dropped(&partition.topic, DropReason::NullKey);
             }
             feed.position = record.offset + 1;
         }

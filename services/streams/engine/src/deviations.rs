@@ -1,0 +1,132 @@
+//! How many records a task has dropped or altered, and why.
+//!
+//! The counts are part of the task's checkpoint. So they commit with the results, and survive restarts and rebalances.
+
+#![expect(clippy::disallowed_types, reason = "the functions of a topology must be `Sync`")]
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use serde::{Deserialize, Serialize};
+
+use crate::DropReason;
+use crate::checkpoint::Checkpoint;
+
+/// The records that some tasks have dropped or altered since the application's first start.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Deviations {
+    /// By operator and reason.
+    pub dropped: BTreeMap<String, BTreeMap<DropReason, u64>>,
+    /// By reason. Only SQL alters records.
+    pub altered: BTreeMap<String, u64>,
+}
+
+/// For SQL, whose functions have no context: takes their counts to the task that runs them. Each thread needs its own.
+#[derive(Default)]
+pub struct Tally {
+    /// Saves the lock after each record.
+    is_used: AtomicBool,
+    pending: Mutex<Pending>,
+}
+
+#[derive(Default)]
+struct Pending {
+    counts: Deviations,
+    /// Why the current record is altered.
+    reasons: BTreeSet<&'static str>,
+}
+
+impl Deviations {
+    /// Those of a whole application, from the metadata of all offsets of its group.
+    pub fn of_offsets<'a>(metadata: impl IntoIterator<Item = &'a str>) -> Self {
+        let mut total = Self::default();
+        for checkpoint in metadata.into_iter().filter_map(Checkpoint::parse) {
+            total.add(&checkpoint.deviations);
+        }
+        total
+    }
+
+    /// Whether no record was dropped or altered.
+    pub fn is_empty(&self) -> bool {
+        self.dropped.is_empty() && self.altered.is_empty()
+    }
+
+    /// The dropped records of all operators.
+    pub fn dropped_by_reason(&self) -> BTreeMap<DropReason, u64> {
+        let mut totals = BTreeMap::new();
+        for counts in self.dropped.values() {
+            combine(&mut totals, counts, u64::saturating_add);
+        }
+        totals
+    }
+
+    /// Adds those of other tasks.
+    pub fn add(&mut self, other: &Self) {
+        self.combine(other, u64::saturating_add);
+    }
+
+    /// Takes the higher of each two counts, which are about the same tasks.
+    pub fn raise_to(&mut self, other: &Self) {
+        self.combine(other, u64::max);
+    }
+
+    pub(crate) fn count_dropped(&mut self, operator: &str, reason: DropReason) {
+        let count = self.dropped.entry(operator.to_owned()).or_default().entry(reason).or_default();
+        *count = count.saturating_add(1);
+    }
+
+    fn combine(&mut self, other: &Self, operation: fn(u64, u64) -> u64) {
+        for (operator, counts) in &other.dropped {
+            combine(self.dropped.entry(operator.clone()).or_default(), counts, operation);
+        }
+        combine(&mut self.altered, &other.altered, operation);
+    }
+}
+
+impl Tally {
+    /// Counts a dropped record.
+    pub fn count_dropped(&self, operator: &str, reason: DropReason) {
+        self.pending().counts.count_dropped(operator, reason);
+        self.is_used.store(true, Relaxed);
+    }
+
+    /// Counts the current record as altered, once for each reason.
+    pub fn mark_altered(&self, reason: &'static str) {
+        self.pending().reasons.insert(reason);
+        self.is_used.store(true, Relaxed);
+    }
+
+    /// Later marks are about another record.
+    #[inline]
+    pub(crate) fn end_record(&self) {
+        if !self.is_used.load(Relaxed) {
+            return;
+        }
+        let mut pending = self.pending();
+        while let Some(reason) = pending.reasons.pop_first() {
+            *pending.counts.altered.entry(reason.to_owned()).or_default() += 1;
+        }
+    }
+
+    /// Moves its counts to those of a task.
+    #[inline]
+    pub(crate) fn drain_into(&self, totals: &mut Deviations) {
+        if self.is_used.load(Relaxed) {
+            self.end_record();
+            totals.add(&std::mem::take(&mut self.pending().counts));
+            self.is_used.store(false, Relaxed);
+        }
+    }
+
+    fn pending(&self) -> MutexGuard<'_, Pending> {
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn combine<K: Clone + Ord>(counts: &mut BTreeMap<K, u64>, others: &BTreeMap<K, u64>, operation: fn(u64, u64) -> u64) {
+    for (key, other) in others {
+        let count = counts.entry(key.clone()).or_default();
+        *count = operation(*count, *other);
+    }
+}
