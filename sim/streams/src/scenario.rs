@@ -105,6 +105,9 @@ fn draw_keys(rng: &mut Stream) -> BTreeMap<String, String> {
         ("num.standby.replicas", rng.below(2)),
         ("acceptable.recovery.lag", rng.skewed(1, 200)),
         ("timestamp.after.max.ms", i64::MAX.cast_unsigned()),
+        // With these, the windows that close do not depend on the wall clock, and equal those of the test driver.
+        ("stream.time.ahead.max.ms", i64::MAX.cast_unsigned()),
+        ("stream.time.filtered.ms", 0),
         ("replication.factor", 3),
         ("topic.min.insync.replicas", 2),
         // Short segments let the brokers compact the changelogs within a run.

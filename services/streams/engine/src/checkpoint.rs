@@ -50,6 +50,9 @@ pub(crate) struct Checkpoint {
     /// Whether the application began with version 0.1.0, and keeps its bytes of JSON keys.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub legacy_keys: bool,
+    /// By input: the highest timestamp of its last records, if they were ahead of the wall clock.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub ahead: BTreeMap<String, i64>,
     /// Only the first of a task's offsets has them, so that those of a group can be summed.
     #[serde(default, skip_serializing_if = "Deviations::is_empty")]
     pub deviations: Deviations,

@@ -70,6 +70,8 @@ pub(crate) struct Context<'a> {
     pub headers: Headers,
     /// Set by an operator that has left expired entries for a later step.
     pub has_backlog: bool,
+    /// Whether the input record has reached no operator that goes by its time.
+    pub is_filtered: bool,
     /// The reason to count if the current error is skipped.
     pub failure: DropReason,
 }
@@ -99,6 +101,7 @@ impl Context<'_> {
     #[inline]
     pub fn send<K: 'static, V: 'static>(&mut self, to: NodeId, record: Record<K, V>) -> Result<()> {
         let graph = self.shared.graph;
+        self.is_filtered = self.is_filtered && !graph.nodes[to].takes_time();
         let handler = graph.nodes[to].handler.downcast_ref::<Handler<K, V>>();
         handler.expect("the DSL connects only operators of equal types")(self, to, record)
     }

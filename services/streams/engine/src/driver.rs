@@ -100,6 +100,7 @@ impl TestDriver {
         let graph = &*topology.0;
         let now = Now::default();
         settings.task_idle = Some(Duration::ZERO);
+        settings.time_ahead_max_ms = i64::MAX;
 
         // Only the external topics count as existing. The layout derives the partitions of the internal ones.
         let existing =

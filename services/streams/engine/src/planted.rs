@@ -47,4 +47,8 @@ pub enum Bug {
     UnmatchedAtOnce,
     /// A task that starts counts its dropped and altered records from zero.
     CountsNotRestored,
+    /// A record that is ahead of the wall clock advances stream time.
+    FollowsFastClock,
+    /// A record that a filter has removed advances stream time.
+    FilteredMovesTime,
 }

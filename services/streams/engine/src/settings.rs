@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_base::time::WallMs;
 use highwater_keys::{Key, ReadError, Reader, with_prefix};
 use highwater_serdes::Form;
 
@@ -42,6 +43,12 @@ pub const KEYS: &[(&str, &str, &str)] = &[
     ),
     ("auto.offset.reset", "earliest", "Where a new application starts in its streams: `earliest` or `latest`."),
     ("timestamp.after.max.ms", "86400000", "A record that is further ahead of the clock counts as unreadable."),
+    ("stream.time.ahead.max.ms", "1000", "A record that is further ahead of the clock does not advance stream time."),
+    (
+        "stream.time.filtered.ms",
+        "1000",
+        "For how long a partition gets only filtered records before they advance its time.",
+    ),
     ("max.record.bytes", "1000000", "The largest record or store entry. A larger one is an error of its input record."),
     ("deserialization.exception.handler", "fail", "For an unreadable record: `fail`, `skip` or `dead-letter`."),
     ("processing.exception.handler", "fail", "For an operator's error or panic, or a rejected result: the same."),
@@ -95,6 +102,8 @@ pub struct Settings {
     pub append_time_topics: BTreeSet<usize>,
     pub starts_at_end: bool,
     pub timestamp_after_max_ms: i64,
+    pub time_ahead_max_ms: i64,
+    pub time_filtered: Duration,
     pub record_bytes_max: usize,
     pub on_unreadable: Policy,
     pub on_failure: Policy,
@@ -157,6 +166,8 @@ impl Settings {
             append_time_topics: BTreeSet::new(),
             starts_at_end: keys.choice("auto.offset.reset", &["earliest", "latest"]).map_err(invalid)? == "latest",
             timestamp_after_max_ms: integer("timestamp.after.max.ms", 0..=i64::MAX)?,
+            time_ahead_max_ms: integer("stream.time.ahead.max.ms", 0..=i64::MAX)?,
+            time_filtered: ms("stream.time.filtered.ms", 0)?,
             record_bytes_max: integer("max.record.bytes", 1..=INT_MAX)? as usize,
             on_unreadable: policy(keys, "deserialization.exception.handler")?,
             on_failure: policy(keys, "processing.exception.handler")?,
@@ -182,6 +193,17 @@ impl Settings {
             Policy::DeadLetter(topic) => Some(&**topic),
             Policy::Fail | Policy::Skip => None,
         })
+    }
+
+    /// The highest timestamp that advances stream time.
+    #[inline]
+    pub(crate) fn time_max(&self, wall: WallMs) -> i64 {
+        if self.has(Bug::FollowsFastClock) { i64::MAX } else { wall.0.saturating_add(self.time_ahead_max_ms) }
+    }
+
+    #[inline]
+    pub(crate) fn filtered_period(&self) -> Duration {
+        if self.has(Bug::FilteredMovesTime) { Duration::ZERO } else { self.time_filtered }
     }
 
     /// The form of keys in stores and topics.

@@ -64,6 +64,8 @@ pub(crate) struct State {
     reader: Option<Reader>,
     pub clocks: Vec<Clock>,
     pub caches: Caches,
+    /// A higher timestamp moves no clock. The task sets it for each step.
+    pub time_max: i64,
     journal: Option<Journal>,
     /// Whether a read has found the local disk damaged.
     pub is_damaged: Cell<bool>,
@@ -110,6 +112,7 @@ impl State {
             reader: None,
             clocks: vec![Clock::NEW; graph.stores.len()],
             caches: Caches::default(),
+            time_max: i64::MAX,
             journal: None,
             is_damaged: Cell::new(false),
         }
@@ -197,9 +200,11 @@ impl State {
         Ok(())
     }
 
-    /// Moves a store's stream time to at least `time`, and returns it.
+    /// Moves a store's stream time to at least `time`, unless that is ahead of the wall clock, and returns it.
     pub fn observe(&mut self, id: StoreId, time: i64) -> i64 {
-        self.clocks[id].0 = self.clocks[id].0.max(time);
+        if time <= self.time_max {
+            self.clocks[id].0 = self.clocks[id].0.max(time);
+        }
         self.clocks[id].0
     }
 

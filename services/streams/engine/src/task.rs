@@ -14,6 +14,7 @@ mod calls;
 mod event_time;
 mod input;
 mod order;
+mod outliers;
 mod queue;
 #[cfg(test)]
 mod tests;
@@ -68,6 +69,8 @@ pub(crate) struct Task {
     punctuations: Vec<(NodeId, Instant)>,
     /// Whether any operator has a schedule, by either clock.
     has_schedules: bool,
+    /// Whether an operator with a clock gets timestamps that a processor has chosen, which may be in the future.
+    has_retimed_clock: bool,
 }
 
 impl Task {
@@ -97,6 +100,10 @@ impl Task {
             active_at: now.mono,
             punctuations: part.nodes.iter().filter_map(scheduled).collect(),
             has_schedules: part.nodes.iter().any(|node| graph.nodes[*node].punctuation.is_some()),
+            has_retimed_clock: part
+                .nodes
+                .iter()
+                .any(|node| graph.nodes[*node].has_clock() && graph.lineages[*node].is_retimed),
         }
     }
 
@@ -104,6 +111,12 @@ impl Task {
     pub fn resume_from(&mut self, checkpoint: &Checkpoint, shared: Shared<'_>, now: Instant) {
         if !shared.settings.has(Bug::CountsNotRestored) {
             self.deviations.clone_from(&checkpoint.deviations);
+        }
+        for input in &mut self.inputs {
+            if let Some(time) = checkpoint.ahead.get(&input.partition.topic) {
+                input.outliers.note_ahead(*time, now);
+                self.event_time.has_outliers = true;
+            }
         }
     }
 
@@ -114,10 +127,11 @@ impl Task {
             return Ok(false);
         }
 
+        state.time_max = if self.has_retimed_clock { i64::MAX } else { shared.settings.time_max(now.wall) };
         let first_output = out.records.len();
         let has_stepped = self.take_step(shared, state, out, now)?;
         state.caches.clear_journal();
-        self.event_time.note_records(first_output, shared, out, now.mono);
+        self.event_time.note_records(first_output, shared, out, now);
         if !out.calls.is_empty() {
             self.calls.enqueue(state, out)?;
         }
@@ -132,7 +146,7 @@ impl Task {
     pub fn flush(&mut self, shared: Shared<'_>, state: &mut State, out: &mut Output, now: Now) -> Result<()> {
         let first_output = out.records.len();
         self.flush_caches(&mut self.context(shared, state, out))?;
-        self.event_time.note_records(first_output, shared, out, now.mono);
+        self.event_time.note_records(first_output, shared, out, now);
         out.end_step(shared.graph, &mut self.deviations);
         Ok(())
     }
@@ -312,13 +326,13 @@ impl Task {
         let Some(lane) = chosen.lane else {
             let decoded = input.take_decoded();
             let record = input.pop();
-            return self.process(chosen.input, &record, decoded, cx);
+            return self.process(chosen.input, &record, decoded, cx, now);
         };
 
         let merge = self.merges.iter_mut().find(|merge| merge.input == chosen.input).expect("it has lanes");
         let record = merge.pop(lane, cx.state)?;
         let decoded = input.decode(&record, cx.shared, now.wall);
-        self.process(chosen.input, &record, decoded, cx)
+        self.process(chosen.input, &record, decoded, cx, now)
     }
 
     fn process(
@@ -327,6 +341,7 @@ impl Task {
         record: &Fetched,
         decoded: Result<Decoded>,
         cx: &mut Context<'_>,
+        now: Now,
     ) -> Result<()> {
         let mut cx = self.context(cx.shared, cx.state, cx.out);
         let input = &mut self.inputs[input];
@@ -342,7 +357,12 @@ impl Task {
             }
         };
 
-        cx.stream_time = self.stream_time.max(time);
+        let time_max = cx.shared.settings.time_max(now.wall);
+        if time <= time_max {
+            cx.stream_time = self.stream_time.max(time);
+        } else {
+            cx.state.time_max = time_max;
+        }
         if !record.headers.is_empty() {
             cx.headers = record.headers.clone();
         }
@@ -352,10 +372,17 @@ impl Task {
             return cx.skip(source, record, error);
         }
 
-        input.time = input.time.max(time);
+        // As in Kafka Streams, every record can cause a punctuation.
+        let is_filtered = cx.is_filtered && !self.has_schedules;
+        let reached = input.outliers.observe(time, is_filtered, cx.shared.settings, now).unwrap_or(-1);
+        input.time = input.time.max(reached);
         input.processed += 1;
         self.has_backlog = cx.has_backlog;
-        self.move_stream_time(&mut cx, time)
+
+        if time > time_max && !is_filtered {
+            self.note_ahead(time, &mut cx);
+        }
+        self.move_stream_time(&mut cx, reached)
     }
 
     #[inline]
@@ -369,6 +396,7 @@ impl Task {
             origin: None,
             headers: Vec::new(),
             has_backlog: false,
+            is_filtered: true,
             failure: DropReason::Failed,
         }
     }

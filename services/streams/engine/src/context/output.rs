@@ -39,6 +39,8 @@ pub(crate) struct Output {
     pub dropped: Drops,
     /// The error of the last record that was skipped.
     pub skipped: Option<String>,
+    /// The timestamp of the last record that was ahead of the wall clock, if that matters to an operator.
+    pub ahead: Option<i64>,
     /// What the current step has dropped.
     pub(super) step_drops: Vec<(NodeId, DropReason)>,
     pub scratch: Vec<u8>,

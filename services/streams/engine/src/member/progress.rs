@@ -94,7 +94,7 @@ impl Member {
                 Err(_) if state.is_damaged.get() => {}
                 outcome => outcome?,
             }
-            needs_probe |= self.inquiries.probe.is_none() && task.begin_probe(shared, now.mono, &mut topics);
+            needs_probe |= self.inquiries.probe.is_none() && task.begin_probe(shared, now, &mut topics);
         }
         if needs_probe {
             self.inquiries.probe = Some(Probe::start(topics, now.mono, &mut self.requests));

@@ -153,6 +153,9 @@ impl Replica {
         checkpoint.pace = pace;
         checkpoint.deviations.clone_from(&task.deviations);
         checkpoint.holds = task.held_records() > 0;
+        for input in &task.inputs {
+            checkpoint.ahead.extend(input.outliers.highest_ahead().map(|time| (input.partition.topic.clone(), time)));
+        }
 
         let positions = task.inputs.iter().filter_map(|input| Some((input.topic, input.offset_to_commit()?)));
         Committed { positions: positions.collect(), checkpoint: Some(checkpoint) }
@@ -259,7 +262,7 @@ impl Replica {
         if let Some(checkpoint) = &self.committed.checkpoint {
             task.resume_from(checkpoint, shared, now.mono);
         }
-        task.follow_progress(shared, &self.state, now.mono)?;
+        task.follow_progress(shared, &self.state, now)?;
         self.take_role(Role::Running(task.into()), now.mono, requests);
         Ok(())
     }

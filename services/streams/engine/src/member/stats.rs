@@ -143,6 +143,13 @@ impl Stats {
 
     pub(super) fn note_output(&mut self, now: Instant, output: &mut Output, out: &mut Outbox) {
         self.processed += std::mem::take(&mut output.processed);
+        if let Some(time) = output.ahead.take() {
+            self.warn(now, "ahead", out, || {
+                format!(
+                    "the timestamp {time} is beyond stream.time.ahead.max.ms, and closes no window: check the clocks"
+                )
+            });
+        }
         if let Some(error) = output.skipped.take() {
             self.warn(now, "skipped", out, || format!("skipped {error}"));
             self.last_skipped = Some(error);

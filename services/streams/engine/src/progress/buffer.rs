@@ -38,11 +38,36 @@ pub(super) struct Buffer {
     rest: Bytes,
     #[serde(skip)]
     loaded_chunks: u64,
+    #[serde(skip)]
+    search: Search,
+}
+
+/// How far the search for a record that is not ahead of the wall clock has got.
+#[derive(Clone, Copy, Default)]
+enum Search {
+    #[default]
+    NotBegun,
+    /// No chunk before this one has such a record.
+    Reached(u64),
+    Found {
+        offset: i64,
+        time: i64,
+    },
 }
 
 impl Buffer {
     pub fn new(id: u32) -> Self {
-        Self { id, first_chunk: 0, end_chunk: 0, taken: 0, len: 0, head: None, rest: Bytes::new(), loaded_chunks: 0 }
+        Self {
+            id,
+            first_chunk: 0,
+            end_chunk: 0,
+            taken: 0,
+            len: 0,
+            head: None,
+            rest: Bytes::new(),
+            loaded_chunks: 0,
+            search: Search::NotBegun,
+        }
     }
 
     pub fn head(&self) -> Option<&Fetched> {
@@ -84,7 +109,9 @@ impl Buffer {
             return Ok(());
         }
         if self.loaded_chunks == 0 {
-            self.load_chunks(store, state)?;
+            let (bytes, end) = self.read_chunks(self.first_chunk, store, state)?;
+            self.loaded_chunks = end - self.first_chunk;
+            self.rest = bytes.slice(self.taken.min(bytes.len())..);
         }
         let before = self.rest.len();
         let record = decode(&mut self.rest).ok_or_else(incomplete)?;
@@ -92,26 +119,47 @@ impl Buffer {
         Ok(())
     }
 
+    /// The time of the first record after the head that is not beyond `time_max`. Each record is searched once.
+    pub fn successor_time(&mut self, time_max: i64, store: StoreId, state: &State) -> Result<Option<i64>> {
+        let loaded_end = self.first_chunk + self.loaded_chunks;
+        let (mut bytes, mut next_chunk) = match self.search {
+            Search::Found { offset, time } if self.head().is_some_and(|head| head.offset < offset) => {
+                return Ok(Some(time));
+            }
+            Search::Reached(chunk) if chunk >= loaded_end => (Bytes::new(), chunk),
+            Search::NotBegun | Search::Reached(_) | Search::Found { .. } => (self.rest.clone(), loaded_end),
+        };
+
+        loop {
+            if let Some(found) = std::iter::from_fn(|| decode(&mut bytes)).find(|record| record.timestamp <= time_max) {
+                self.search = Search::Found { offset: found.offset, time: found.timestamp };
+                return Ok(Some(found.timestamp));
+            }
+            if next_chunk == self.end_chunk {
+                self.search = Search::Reached(next_chunk);
+                return Ok(None);
+            }
+            (bytes, next_chunk) = self.read_chunks(next_chunk, store, state)?;
+        }
+    }
+
     pub fn check(&self) {
         assert_eq!(self.head.is_some(), self.len > 0, "the first record is in memory");
         assert_eq!(self.first_chunk < self.end_chunk, self.len > 0, "a chunk goes with its last record");
     }
 
-    /// Loads the first chunk, with those that continue it.
-    fn load_chunks(&mut self, store: StoreId, state: &State) -> Result<()> {
+    /// Reads a chunk with those that continue it. Also returns the number of the next.
+    fn read_chunks(&self, mut number: u64, store: StoreId, state: &State) -> Result<(Bytes, u64)> {
         let mut bytes = Vec::new();
         loop {
-            let stamped = state.get(store, &self.key(self.first_chunk + self.loaded_chunks))?.ok_or_else(incomplete)?;
+            let stamped = state.get(store, &self.key(number))?.ok_or_else(incomplete)?;
             let (is_continued, chunk) = split_stamp(&stamped).1.split_first().ok_or_else(incomplete)?;
             bytes.extend_from_slice(chunk);
-            self.loaded_chunks += 1;
+            number += 1;
             if *is_continued == 0 {
-                break;
+                return Ok((bytes.into(), number));
             }
         }
-        let taken = self.taken.min(bytes.len());
-        self.rest = Bytes::from(bytes).slice(taken..);
-        Ok(())
     }
 
     fn key(&self, chunk: u64) -> Blob {

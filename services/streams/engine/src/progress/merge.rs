@@ -11,7 +11,7 @@
 //!
 //! Invariants, asserted by [`Merge::check`]:
 //! * Lanes are sorted by their keys, so that ties are broken alike after a restart.
-//! * A lane's time is at least that of every record that it has buffered.
+//! * A lane's time is at least that of every record that it has buffered, unless that was ahead of the wall clock.
 
 mod attribution;
 mod lane;
@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_base::time::Instant;
+use highwater_base::time::{Instant, Now};
 use highwater_wire::records::Record as Fetched;
 use serde::{Deserialize, Serialize};
 
@@ -64,6 +64,10 @@ pub(crate) struct Merge {
     knows_lanes: bool,
     /// The records before this offset are those of the only lane, and are taken straight from the input.
     bypass_end: i64,
+    /// A higher timestamp is ahead of the wall clock.
+    time_max: i64,
+    /// Whether a record may be buffered that was ahead of the wall clock.
+    may_have_outliers: bool,
 }
 
 /// What is committed with the buffered records.
@@ -79,7 +83,7 @@ struct Stored {
 
 impl Merge {
     /// Continues with what a task has committed.
-    pub fn load(channel: &Channel, inputs: &[Input], shared: Shared<'_>, state: &State, now: Instant) -> Result<Self> {
+    pub fn load(channel: &Channel, inputs: &[Input], shared: Shared<'_>, state: &State, now: Now) -> Result<Self> {
         let (_, store) = channel.reader.expect("the task reads the channel");
         let mut stored: Stored = match state.get(store, LANES_KEY)? {
             Some(stamped) => postcard::from_bytes(split_stamp(&stamped).1).map_err(|_| buffer::incomplete())?,
@@ -87,7 +91,7 @@ impl Merge {
         };
         for lane in &mut stored.lanes {
             lane.buffer.load_head(store, state)?;
-            lane.caught_up_at = Some(now);
+            lane.caught_up_at = Some(now.mono);
         }
 
         let place = |topic| inputs.iter().position(|input| input.topic == topic).expect("the task reads both topics");
@@ -95,6 +99,8 @@ impl Merge {
             input: place(channel.topic),
             progress_input: place(channel.progress),
             store,
+            time_max: shared.settings.time_max(now.wall),
+            may_have_outliers: true,
             stored,
             is_changed: false,
             attribution: Attribution::new(shared.layout.ids[channel.topic] as u32),
@@ -106,6 +112,7 @@ impl Merge {
             bypass_end: 0,
         };
         merge.adopt_neighbours(channel, shared);
+        merge.look_ahead(merge.time_max, state)?;
         Ok(merge)
     }
 
@@ -140,11 +147,30 @@ impl Merge {
         records.front().is_some_and(|record| record.offset < self.bypass_end)
     }
 
+    /// Finds the successors of the lanes' first records that are beyond `time_max`. It precedes each choice.
+    #[inline]
+    pub fn look_ahead(&mut self, time_max: i64, state: &State) -> Result<()> {
+        self.time_max = time_max;
+        if !self.may_have_outliers {
+            return Ok(());
+        }
+
+        for lane in &mut self.stored.lanes {
+            lane.successor_time = None;
+            if lane.buffer.head().is_some_and(|record| record.timestamp > time_max) {
+                lane.successor_time = lane.buffer.successor_time(time_max, self.store, state)?;
+            }
+        }
+        self.may_have_outliers = !self.is_empty();
+        Ok(())
+    }
+
     /// The earliest of the lanes' first records.
     pub fn first(&self) -> Option<Candidate> {
-        let heads = self.stored.lanes.iter().enumerate().filter_map(|(place, lane)| Some((place, lane.buffer.head()?)));
-        let (place, record) = heads.min_by_key(|(_, record)| record.timestamp)?;
-        Some(Candidate { time: record.timestamp, input: self.input, offset: record.offset, lane: Some(place) })
+        let heads = self.stored.lanes.iter().enumerate().filter_map(|(place, lane)| Some((place, lane.order_time()?)));
+        let (place, time) = heads.min_by_key(|(_, time)| *time)?;
+        let offset = self.stored.lanes[place].buffer.head()?.offset;
+        Some(Candidate { time, input: self.input, offset, lane: Some(place) })
     }
 
     /// Whether no lane can still bring a record that comes before this one, which may be of another input.
@@ -159,13 +185,16 @@ impl Merge {
     /// The partition number of a writing task that holds a record back.
     pub fn lane_holding(&self, candidate: Candidate) -> Option<u32> {
         let needed = candidate.time_needed_of(self.input);
-        let holding = self.stored.lanes.iter().find(|lane| lane.time < needed && lane.holds_back(candidate))?;
+        let holding =
+            self.stored.lanes.iter().find(|lane| lane.time < needed && lane.holds_back(candidate, self.time_max))?;
         holding.key.map(|(_, lane)| lane.task)
     }
 
     pub fn pop(&mut self, lane: usize, state: &mut State) -> Result<Fetched> {
         self.is_changed = true;
-        self.stored.lanes[lane].buffer.pop(self.store, state)
+        let record = self.stored.lanes[lane].buffer.pop(self.store, state)?;
+        self.look_ahead(self.time_max, state)?;
+        Ok(record)
     }
 
     /// Takes in a report or some records. Returns false if it has to wait for a fetch.
@@ -186,6 +215,7 @@ impl Merge {
             || self.forget_former_writers(progress);
 
         self.attribution.note_wait(!has_read && records.front().is_some(), now);
+        self.look_ahead(self.time_max, state)?;
         progress.retained = self.attribution.first_unapplied();
         self.is_changed |= has_read;
         Ok(has_read)
@@ -198,6 +228,10 @@ impl Merge {
 
     pub fn is_empty(&self) -> bool {
         self.stored.lanes.iter().all(|lane| lane.buffer.len == 0)
+    }
+
+    pub fn has_writers(&self) -> bool {
+        !self.writers.is_empty()
     }
 
     /// The time of the fastest lane, unless no writer is left. A lane does not count beyond a result that another lane
@@ -216,7 +250,7 @@ impl Merge {
         if !self.knows_lanes {
             return Some(-1);
         }
-        self.stored.lanes.iter().filter_map(|lane| lane.next_time(&idle_time)).min()
+        self.stored.lanes.iter().filter_map(|lane| lane.next_time(&idle_time, self.time_max)).min()
     }
 
     /// The time of the slowest lane with a hold.
@@ -310,7 +344,7 @@ impl Merge {
         for lane in &self.stored.lanes {
             lane.buffer.check();
             let head_time = lane.buffer.head().map_or(-1, |record| record.timestamp.min(TIME_MAX));
-            assert!(head_time <= lane.time, "a lane's time covers its records");
+            assert!(head_time <= lane.time || self.may_have_outliers, "a lane's time covers its records");
         }
     }
 
@@ -352,18 +386,24 @@ impl Merge {
         // Each lane of each task keeps one chunk in memory.
         let lanes = self.stored.lanes.len().max(1) * shared.layout.partitions[records.topic] as usize;
         let chunk_bytes = (shared.settings.memory_bytes / 32 / lanes).clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX / 2);
-        let store = self.store;
+        let Self { store, time_max, .. } = *self;
         let lane = self.lane_mut(key);
 
         let mut encoded = Vec::with_capacity(2 * chunk_bytes);
         let mut count = 0;
+        let mut has_outliers = false;
         while encoded.len() < chunk_bytes && records.front().is_some_and(|record| record.offset < end) {
             let record = records.pop();
             buffer::encode(&record, &mut encoded);
-            lane.time = lane.time.max(record.timestamp.min(TIME_MAX));
+            if record.timestamp <= time_max {
+                lane.time = lane.time.max(record.timestamp.min(TIME_MAX));
+            } else {
+                has_outliers = true;
+            }
             count += 1;
         }
         lane.buffer.push(encoded.chunks(CHUNK_BYTES_MAX.min(shared.settings.record_bytes_max)), count, store, state)?;
+        self.may_have_outliers |= has_outliers;
         Ok(true)
     }
 

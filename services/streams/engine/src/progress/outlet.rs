@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_base::time::Instant;
+use highwater_base::time::{Instant, Now};
 
 use super::report::LaneId;
 use super::skipping::Skipping;
@@ -24,8 +24,10 @@ pub(crate) struct Outlet {
     pub channel: ChannelId,
     task: u32,
     has_overtaken_lane: bool,
-    /// The highest timestamp that it has written, or -1.
+    /// The highest timestamp that it has written and that was not ahead of the wall clock, or -1.
     pub written_time: i64,
+    /// The highest timestamp after the last such record, or -1.
+    pub ahead_time: i64,
     pub written_at: Instant,
     pub skipping: Skipping,
     has_unreported_records: bool,
@@ -42,6 +44,7 @@ impl Outlet {
             task: task.cast_unsigned(),
             has_overtaken_lane: has_overtaken && spec.is_parallel(shared),
             written_time: -1,
+            ahead_time: -1,
             written_at: now,
             skipping: Skipping::default(),
             has_unreported_records: false,
@@ -55,7 +58,7 @@ impl Outlet {
     }
 
     /// Notes the lanes of its records in the output, from the index `first` on. Returns their bytes.
-    pub fn note_records(&mut self, first: usize, shared: Shared<'_>, out: &mut Output, now: Instant) -> usize {
+    pub fn note_records(&mut self, first: usize, shared: Shared<'_>, out: &mut Output, now: Now) -> usize {
         let topic = &shared.layout.names[shared.graph.channels[self.channel].topic];
         let mut bytes = 0;
         for index in first..out.records.len() {
@@ -64,8 +67,14 @@ impl Outlet {
             let is_overtaken = self.has_overtaken_lane && out.overtaken.iter().any(|range| range.contains(&index));
             out.authors.add(self.channel, partition.0, LaneId { task: self.task, is_overtaken });
 
-            self.written_time = self.written_time.max(record.timestamp.map_or(-1, |time| time.0));
-            self.written_at = now;
+            let time = record.timestamp.map_or(-1, |time| time.0);
+            if time <= shared.settings.time_max(now.wall) {
+                self.written_time = self.written_time.max(time);
+                self.ahead_time = -1;
+            } else {
+                self.ahead_time = self.ahead_time.max(time);
+            }
+            self.written_at = now.mono;
             self.has_unreported_records = true;
             bytes += RECORD_OVERHEAD_BYTES
                 + record.parts.key.map_or(0, <[u8]>::len)

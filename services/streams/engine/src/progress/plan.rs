@@ -121,6 +121,12 @@ impl Channel {
 }
 
 impl Node {
+    /// Whether the time of a record counts once that has reached it.
+    #[inline]
+    pub fn takes_time(&self) -> bool {
+        self.sink.is_some() || !self.stores.is_empty() || self.timing.caches || self.timing.retimes
+    }
+
     /// Whether it acts when stream time advances.
     pub fn has_clock(&self) -> bool {
         self.advance.is_some() || matches!(self.punctuation, Some((Schedule::StreamTime(_), _)))

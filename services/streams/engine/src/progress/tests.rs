@@ -1,10 +1,12 @@
 //! Tasks that exchange records and reports through logs in memory. Each test decides which task runs when.
 
+mod producers;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_base::ids::{Offset, PartitionIndex};
-use highwater_base::time::Now;
+use highwater_base::time::{Now, WallMs};
 use highwater_client_machine::{OutgoingRecord, TopicPartition};
 use highwater_serdes::Data;
 
@@ -17,6 +19,9 @@ use crate::topology::TopicRole;
 use crate::{Builder, JoinWindow, RawRecord, Settings, Stream, Topology, Windows};
 
 const IDLE: Duration = Duration::from_secs(1);
+const WALL_MS: i64 = 1_000_000;
+/// A timestamp from a clock that is half an hour fast.
+const AHEAD: i64 = WALL_MS + 1_800_000;
 const WINDOW: Duration = Duration::from_millis(10);
 const FAST: TaskId = TaskId { part: 0, partition: 0 };
 const SLOW: TaskId = TaskId { part: 0, partition: 1 };
@@ -53,7 +58,7 @@ impl Application {
             tasks: BTreeMap::new(),
             logs: Logs::new(),
             unfetched: "",
-            now: Now::default(),
+            now: Now { wall: WallMs(WALL_MS), ..Now::default() },
         };
         for id in application.layout.clone().tasks(graph) {
             application.start(id);
@@ -71,7 +76,7 @@ impl Application {
         let positions = inputs.filter_map(|input| Some((input.topic, input.offset_to_commit()?))).collect();
 
         let mut task = Task::new(shared, id, &positions, -1, self.now);
-        task.follow_progress(shared, &state, self.now.mono).unwrap();
+        task.follow_progress(shared, &state, self.now).unwrap();
         self.tasks.insert(id, (task, state));
     }
 
@@ -144,7 +149,7 @@ fn fetch(task: &mut Task, logs: &Logs, unfetched: &str) {
 
 fn probe(task: &mut Task, shared: Shared<'_>, logs: &Logs, now: Now) {
     let mut topics = BTreeSet::new();
-    task.begin_probe(shared, now.mono, &mut topics);
+    task.begin_probe(shared, now, &mut topics);
 
     let mut ends = LogEnds::default();
     for topic in &topics {
@@ -238,7 +243,11 @@ fn a_writer_that_filters_everything_still_makes_progress() {
     let mut app = Application::new(|builder| gather(&builder.stream("in").filter(|_, time: &i64| time % 2 == 0)));
     app.write("in", 0, &[10, 20]);
     app.write("in", 1, &[15]);
-    assert_eq!(app.run(&[FAST, SLOW, READER]), [10]);
+    assert_eq!(app.run(&[FAST, SLOW, READER]), NOTHING);
+
+    app.wait(app.settings.time_filtered);
+    app.write("in", 1, &[25]);
+    assert_eq!(app.run(&[FAST, SLOW, READER]), [10], "by the lowest timestamp");
 }
 
 #[test]
@@ -287,6 +296,7 @@ fn a_window_closes_by_the_slowest_writer_without_a_later_record() {
         let early = builder.stream::<String, i64>("in").filter(|_, time| *time < 10).repartition("all", Some(1));
         early.group_by_key().windowed_by(Windows::tumbling(WINDOW)).final_results().count("counts").to("out");
     });
+    app.settings.time_filtered = Duration::ZERO;
     app.write("in", 0, &[1, 2, 50]);
     app.write("in", 1, &[3]);
     assert_eq!(app.run(&[FAST, SLOW, READER]), NOTHING);
@@ -364,6 +374,7 @@ fn a_task_is_not_idle_before_its_windows_have_followed_its_own_idle_writers() {
         gather(&counts.to_stream().map(|window, count| (window.key, count.unwrap())));
     });
     let last = TaskId { part: 2, partition: 0 };
+    app.settings.time_filtered = Duration::ZERO;
     app.write("in", 0, &[1, 50]);
     app.write("in", 1, &[1]);
     app.run(&[FAST, SLOW, READER, last]);
@@ -431,6 +442,8 @@ fn check_rollup(bursts: [[i64; 2]; 2]) {
         let results = counts.to_stream().map(|window, count| (window.key, count)).repartition("all", Some(1));
         results.group_by_key().windowed_by(windows).count("second").to("out");
     });
+
+    app.settings.time_filtered = Duration::ZERO;
 
     let mut counted = Vec::new();
     for times in bursts {

@@ -15,11 +15,11 @@ mod reporting;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use highwater_base::time::Instant;
+use highwater_base::time::{Instant, Now};
 
 use self::holds::Following;
 use super::{Input, Task};
-use crate::context::{Output, Shared};
+use crate::context::{Context, Output, Shared};
 use crate::layout::TaskId;
 use crate::progress::{Candidate, Channel, Confirmation, Horizon, Lineage, Merge, Outlet, Throttle};
 use crate::state::State;
@@ -33,6 +33,8 @@ pub(super) struct EventTime {
     pub confirmations: Vec<Confirmation>,
     /// The operators whose clocks follow the progress of the inputs, each with the time that it was last given.
     clocks: Vec<(NodeId, i64)>,
+    /// Whether a record has been ahead of the wall clock. Time may then advance without a record in any task.
+    pub has_outliers: bool,
     /// The record that waits, and the place of the input that holds it back.
     pub held: Option<(Candidate, usize)>,
     /// Where the inputs were when the probe in flight began.
@@ -63,7 +65,7 @@ impl EventTime {
 
     /// Notes what a step has added to the output, from the index `first` on.
     #[inline]
-    pub fn note_records(&mut self, first: usize, shared: Shared<'_>, out: &mut Output, now: Instant) {
+    pub fn note_records(&mut self, first: usize, shared: Shared<'_>, out: &mut Output, now: Now) {
         if first == out.records.len() {
             return out.overtaken.clear();
         }
@@ -83,7 +85,7 @@ impl EventTime {
 
 impl Task {
     /// Makes the task go by the progress of its writers. The test driver does without, since its tasks keep in step.
-    pub fn follow_progress(&mut self, shared: Shared<'_>, state: &State, now: Instant) -> Result<()> {
+    pub fn follow_progress(&mut self, shared: Shared<'_>, state: &State, now: Now) -> Result<()> {
         let load = |channel| Merge::load(channel, &self.inputs, shared, state, now);
         self.merges = channels_of(&self.inputs, shared).map(load).collect::<Result<_>>()?;
         self.adopt_neighbours(shared);
@@ -110,11 +112,22 @@ impl Task {
             let operator = &graph.nodes[**node];
             let is_awaited =
                 operator.timing.holds.is_some_and(|store| self.event_time.following.stores.contains(&store));
-            is_awaited
-                || operator.has_clock() && !lineage.is_retimed && channels.any(|channel| channel.is_parallel(shared))
+            let has_progress = self.event_time.has_outliers || channels.any(|channel| channel.is_parallel(shared));
+            is_awaited || operator.has_clock() && !lineage.is_retimed && has_progress
         };
         let nodes = graph.parts[self.id.part].nodes.iter().filter(follows_progress);
         self.event_time.clocks = nodes.map(|node| (*node, -1)).collect();
+    }
+
+    /// Follows a record that was ahead of the wall clock.
+    #[cold]
+    pub(super) fn note_ahead(&mut self, time: i64, cx: &mut Context<'_>) {
+        if !std::mem::replace(&mut self.event_time.has_outliers, true) {
+            self.start_clocks(cx.shared);
+        }
+        if self.has_retimed_clock || !self.event_time.clocks.is_empty() {
+            cx.out.ahead = Some(time);
+        }
     }
 
     /// Follows a change of the applications that write its inputs or read its outputs.

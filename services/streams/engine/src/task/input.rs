@@ -1,9 +1,12 @@
 //! One partition that a task reads: its fetched records, and its positions.
 
+use std::collections::VecDeque;
+
 use highwater_base::time::WallMs;
 use highwater_client_machine::TopicPartition;
 use highwater_wire::records::Record as Fetched;
 
+use super::outliers::Outliers;
 use super::queue::Queue;
 use crate::Result;
 use crate::context::{Shared, TIME_MAX, catching};
@@ -25,7 +28,12 @@ pub(crate) struct Input {
     queue: Queue,
     /// The first record of `queue`, once it was read.
     head: Option<Result<Decoded>>,
-    /// The highest timestamp that was processed since the task has started, or -1.
+    /// The records after it that were read in search of one that is not ahead of the wall clock.
+    successors: VecDeque<Result<Decoded>>,
+    /// Whether the first record is ahead of the wall clock, once it was read.
+    is_head_ahead: bool,
+    pub outliers: Outliers,
+    /// The highest timestamp that was processed since the task has started, apart from outliers, or -1.
     pub time: i64,
     /// The records that were processed since then, and not skipped.
     pub processed: u64,
@@ -39,6 +47,8 @@ pub(crate) struct Input {
     pub is_at_end: bool,
     /// Whether fetching has stopped for lack of memory since it was last at the end.
     pub has_overflowed: bool,
+    /// Whether it has stopped for that reason now.
+    pub is_paused: bool,
     /// The offsets from `fetched` to the high watermark. `None` unless the last fetch has succeeded.
     pub lag: Option<u64>,
 }
@@ -56,6 +66,9 @@ impl Input {
             feeds_cycle: graph.feeds_cycle(task.part, topic),
             queue: Queue::default(),
             head: None,
+            successors: VecDeque::new(),
+            is_head_ahead: false,
+            outliers: Outliers::default(),
             time: -1,
             processed: 0,
             position,
@@ -63,6 +76,7 @@ impl Input {
             fetched: position,
             is_at_end: false,
             has_overflowed: false,
+            is_paused: false,
             lag: None,
         }
     }
@@ -125,7 +139,7 @@ impl Input {
 
     #[inline]
     pub fn pop(&mut self) -> Fetched {
-        self.head = None;
+        self.head = self.successors.pop_front();
         self.position = if self.queue.len() == 1 { self.fetched } else { Some(self.next_offset() + 1) };
         self.queue.pop().expect("it was chosen for its first record")
     }
@@ -134,6 +148,7 @@ impl Input {
     /// offset to fetch from again.
     pub fn truncate(&mut self, bytes_max: usize) -> Option<i64> {
         self.fetched = Some(self.queue.truncate(bytes_max)?);
+        self.successors.truncate(self.queue.len() - 1);
         self.is_at_end = false;
         self.has_overflowed = true;
         self.fetched
@@ -152,14 +167,37 @@ impl Input {
         if self.head.is_none() {
             self.head = Some(self.decode(record, shared, wall));
         }
-        Some(self.head.as_ref()?.as_ref().map_or(-1, |(time, _)| *time))
+        let time = self.head.as_ref()?.as_ref().map_or(-1, |(time, _)| *time);
+        self.is_head_ahead = time > shared.settings.time_max(wall);
+        Some(time)
+    }
+
+    /// The time by which the first record is ordered against other inputs. If it is ahead of the wall clock, that is
+    /// the time of the next one that is not, since it was written no later.
+    #[inline]
+    pub(super) fn order_time(&mut self, shared: Shared<'_>, wall: WallMs) -> Option<i64> {
+        let own = self.first_time(shared, wall)?;
+        if self.is_head_ahead { self.successor_time(shared, wall).or(Some(own)) } else { Some(own) }
+    }
+
+    #[cold]
+    fn successor_time(&mut self, shared: Shared<'_>, wall: WallMs) -> Option<i64> {
+        loop {
+            if let Some(Ok((time, _))) = self.successors.back()
+                && *time <= shared.settings.time_max(wall)
+            {
+                return Some(*time);
+            }
+            let next = self.queue.get(1 + self.successors.len())?;
+            self.successors.push_back(self.decode(next, shared, wall));
+        }
     }
 
     /// The lowest timestamp to expect of the records that are left, unless they are out of order.
     pub(super) fn next_time(&self) -> i64 {
         match &self.head {
-            Some(Ok((time, _))) => self.time.max(*time),
-            Some(Err(_)) | None => self.time,
+            Some(Ok((time, _))) if !self.is_head_ahead => self.time.max(*time),
+            Some(_) | None => self.time,
         }
     }
 

@@ -60,7 +60,8 @@ impl Task {
     #[inline(never)]
     fn choose_among_inputs(&mut self, shared: Shared<'_>, state: &mut State, now: Now) -> Result<Choice> {
         for place in 0..self.merges.len() {
-            let merge = &self.merges[place];
+            let merge = &mut self.merges[place];
+            merge.look_ahead(shared.settings.time_max(now.wall), state)?;
             let has_record = !merge.is_empty() || merge.is_bypassed(&self.inputs[merge.input]);
             if !has_record && self.read_on(place, shared, state, now.mono)? {
                 return Ok(Choice::Buffered);
@@ -92,13 +93,15 @@ impl Task {
     /// Looks at the inputs that have records left before the next tick.
     fn heads(&mut self, tick: Option<&Tick>, shared: Shared<'_>, now: Now) -> Heads {
         let mut heads = Heads::default();
+        let time_max = shared.settings.time_max(now.wall);
+        let mut awaits_successor = false;
         for (place, input) in self.inputs.iter_mut().enumerate().filter(|(_, input)| !input.is_progress) {
             let merge = self.merges.iter().find(|merge| merge.input == place);
             let offset = input.next_offset();
             let first = match merge.filter(|merge| !merge.is_bypassed(input)) {
                 Some(merge) => merge.first(),
                 None => {
-                    input.first_time(shared, now.wall).map(|time| Candidate { time, input: place, offset, lane: None })
+                    input.order_time(shared, now.wall).map(|time| Candidate { time, input: place, offset, lane: None })
                 }
             };
             let next = first.map_or(offset, |first| first.offset);
@@ -111,11 +114,15 @@ impl Task {
                 heads.is_any_empty |= input.source.is_some() && merge.is_none();
                 continue;
             };
+            awaits_successor |= first.time > time_max && first.lane.is_none() && !input.is_at_end && !input.is_paused;
             keep_earlier(&mut heads.earliest, first);
             if input.feeds_cycle {
                 keep_earlier(&mut heads.earliest_feeding_cycle, first);
             }
         }
+
+        // Records that are ahead of the wall clock say nothing about the time of the next fetch.
+        heads.is_any_missing |= awaits_successor && heads.earliest.is_some_and(|first| first.time <= time_max);
         heads
     }
 

@@ -56,6 +56,10 @@ impl Queue {
         self.later.back().unwrap_or(&self.first).records.as_slice().last()
     }
 
+    pub fn get(&self, index: usize) -> Option<&Fetched> {
+        [&self.first].into_iter().chain(&self.later).flat_map(|fetch| fetch.records.as_slice()).nth(index)
+    }
+
     pub fn extend(&mut self, mut records: Vec<Fetched>) {
         let bytes = records.iter().map(memory_of).sum();
         if bytes < SHARED_BYTES_MIN {

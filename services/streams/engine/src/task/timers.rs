@@ -139,6 +139,8 @@ impl Task {
         let graph = cx.shared.graph;
         cx.state.unmark();
         cx.stream_time = self.stream_time.max(time).max(self.unfinished_tick.unwrap_or(-1));
+        // The time may come from an instance whose clock is ahead of this one's, and is not given again.
+        cx.state.time_max = cx.state.time_max.max(time);
 
         for node in nodes {
             let Some(advance) = &graph.nodes[*node].advance else { continue };

@@ -66,7 +66,8 @@ impl<K: Data, V: 'static, A: Data> Combiner<K, V, A> {
                 }
 
                 let input = as_partial(value, timestamp);
-                if cx.may_cache(node) {
+                // Later partial aggregates would inherit a timestamp that is ahead of the wall clock.
+                if cx.may_cache(node) && timestamp <= cx.state.time_max {
                     return self.cache(cx, node, Record::new(key, input, timestamp));
                 }
                 let partial = input.map(|value| (self.add)(&key, value, None));

@@ -71,6 +71,7 @@ impl Replica {
                     reading.maybe_assign(&input.partition, input_position(input, shared));
                     let is_full = input.bytes() > buffer_bytes;
                     input.has_overflowed |= is_full;
+                    input.is_paused = is_full;
                     reading.set_paused(&input.partition, is_full);
                 }
             }

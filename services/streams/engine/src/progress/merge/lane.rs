@@ -21,8 +21,12 @@ pub(super) type LaneKey = Option<(u32, LaneId)>;
 pub(super) struct Lane {
     pub key: LaneKey,
     pub buffer: Buffer,
-    /// The highest of its reported times and of the timestamps that it has buffered, or -1.
+    /// The highest of its reported times and of the timestamps that it has buffered, unless they were ahead of the wall
+    /// clock; or -1.
     pub time: i64,
+    /// If its first record is ahead of the wall clock: the time of the next one that is not.
+    #[serde(skip)]
+    pub successor_time: Option<i64>,
     /// The writer's source offsets, if its last report says that it has processed all input that it knows of.
     pub caught_up: Option<Positions>,
     /// Whether the last reported time is that of a result which the writer has yet to emit.
@@ -50,6 +54,7 @@ impl Lane {
             key,
             buffer,
             time: -1,
+            successor_time: None,
             caught_up: None,
             is_held: false,
             held_until: None,
@@ -76,16 +81,24 @@ impl Lane {
         }
     }
 
-    /// Whether a record that is ahead of its time must wait for it.
-    pub fn holds_back(&self, candidate: Candidate) -> bool {
+    /// The time by which its first record is ordered. That record was written no later than its successor.
+    #[inline]
+    pub fn order_time(&self) -> Option<i64> {
+        self.buffer.head().map(|record| self.successor_time.unwrap_or(record.timestamp))
+    }
+
+    /// Whether a record that is beyond its time must wait for it. After its records beyond `time_max`, earlier ones
+    /// may still come.
+    pub fn holds_back(&self, candidate: Candidate, time_max: i64) -> bool {
         let has_passed = |horizon: &Horizon| horizon.includes(candidate);
-        self.is_awaited && self.buffer.len == 0 && !self.passable().is_some_and(has_passed)
+        let is_comparable = self.order_time().is_some_and(|time| time <= time_max || candidate.time > time_max);
+        self.is_awaited && !is_comparable && !self.passable().is_some_and(has_passed)
     }
 
     /// The lowest timestamp to expect of its next record. `None` if nobody waits for one.
-    pub fn next_time(&self, idle_time: impl Fn(&Horizon) -> i64) -> Option<i64> {
-        match self.buffer.head() {
-            Some(record) => Some(record.timestamp.min(self.time)),
+    pub fn next_time(&self, idle_time: impl Fn(&Horizon) -> i64, time_max: i64) -> Option<i64> {
+        match self.order_time().filter(|time| *time <= time_max) {
+            Some(time) => Some(time.min(self.time)),
             None => self.is_awaited.then(|| self.time.max(self.passable().map_or(-1, idle_time))),
         }
     }

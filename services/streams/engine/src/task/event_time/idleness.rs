@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use highwater_base::time::Instant;
+use highwater_base::time::{Instant, Now};
 
 use crate::context::Shared;
 use crate::progress::{Horizon, LogEnds};
@@ -19,10 +19,37 @@ const HORIZONS_PER_IDLE_TIME: u32 = 10;
 
 impl Task {
     /// Adds the topics whose ends it needs to know. Returns whether it takes part in the probe.
-    pub fn begin_probe(&mut self, shared: Shared<'_>, now: Instant, topics: &mut BTreeSet<String>) -> bool {
-        let is_own_needed = self.begin_own_probe(shared, now, topics);
+    pub fn begin_probe(&mut self, shared: Shared<'_>, now: Now, topics: &mut BTreeSet<String>) -> bool {
+        let mut is_needed = self.begin_outlier_probe(now, topics);
+        is_needed |= self.begin_own_probe(shared, now.mono, topics);
+        is_needed |= self.begin_idleness_probe(shared, now.mono, topics);
+        is_needed
+    }
+
+    /// Lets the inputs follow the wall clock whose records are all ahead of it, unless their writers report the time.
+    fn begin_outlier_probe(&mut self, now: Now, topics: &mut BTreeSet<String>) -> bool {
+        let mut is_needed = false;
+        for place in 0..self.inputs.len() {
+            if self.merge_of(place).is_some_and(|merge| merge.has_writers() || !merge.is_empty()) {
+                continue;
+            }
+
+            let input = &mut self.inputs[place];
+            if let Some(time) = input.outliers.take_target(input.position) {
+                input.time = input.time.max(time);
+                self.event_time.reviewed = None;
+            }
+            if input.outliers.begin_probe(input.time, now) {
+                topics.insert(input.partition.topic.clone());
+                is_needed = true;
+            }
+        }
+        is_needed
+    }
+
+    fn begin_idleness_probe(&mut self, shared: Shared<'_>, now: Instant, topics: &mut BTreeSet<String>) -> bool {
         if self.merges.is_empty() && self.event_time.confirmations.is_empty() {
-            return is_own_needed;
+            return false;
         }
         let current = self.horizon(now);
         let tick_at = self.tick_at(shared).filter(|at| *at <= now).unwrap_or_default();
@@ -43,10 +70,13 @@ impl Task {
             }
         }
         self.event_time.probed = is_needed.then(|| Arc::new(current));
-        is_needed || is_own_needed
+        is_needed
     }
 
     pub fn handle_log_ends(&mut self, ends: &LogEnds, shared: Shared<'_>) {
+        for input in &mut self.inputs {
+            input.outliers.handle_log_end(ends.of(&input.partition.topic, Some(input.partition.index.0)));
+        }
         self.finish_own_probe(ends);
         let Some(horizon) = self.event_time.probed.take() else { return };
         self.event_time.reviewed = None;

@@ -14,6 +14,7 @@ use crate::context::Shared;
 use crate::progress::{ChannelId, Ledger, Lineage, Merge, Outlet, Positions, Report, SourceTopic, Throttle};
 use crate::state::State;
 use crate::task::Task;
+use crate::task::outliers::CLOCK_MARGIN_MS;
 
 /// How often a task without any event works its reports out again, since they also change with time.
 const QUIET_REVIEW_INTERVAL: Duration = Duration::from_secs(1);
@@ -110,7 +111,11 @@ impl Task {
 
     fn output_time(&self, outlet: &Outlet, shared: Shared<'_>, state: &mut State) -> Result<i64> {
         let lineage = outlet.lineage(shared.graph);
-        if lineage.is_retimed { Ok(outlet.written_time) } else { self.time_behind(lineage, state) }
+        if !lineage.is_retimed {
+            return self.time_behind(lineage, state);
+        }
+        // The time of the inputs stands for the clock at which the records that are ahead were written.
+        Ok(outlet.written_time.max(outlet.ahead_time.min(self.input_time(lineage) - CLOCK_MARGIN_MS)))
     }
 
     /// The positions in all source partitions of a lineage, if the task has processed all that it knows of them.

@@ -1,0 +1,70 @@
+//! Timestamps as real producers have them.
+
+use super::*;
+
+/// Writes the final counts of the topic "in" to "out". The values 5,000 to 5,999 are filtered.
+fn final_counts(builder: &Builder, is_repartitioned: bool) {
+    let mut stream = builder.stream::<String, i64>("in").filter(|_, time| time / 1_000 != 5);
+    if is_repartitioned {
+        stream = stream.repartition("all", Some(1));
+    }
+    stream.group_by_key().windowed_by(Windows::tumbling(WINDOW)).final_results().count("counts").to("out");
+}
+
+#[test]
+fn a_record_that_is_ahead_or_filtered_closes_no_window() {
+    for (outlier, is_repartitioned) in [(AHEAD, false), (AHEAD, true), (5_000, false), (5_000, true)] {
+        let mut app = Application::new(|builder| final_counts(builder, is_repartitioned));
+        app.write("in", 0, &[1, outlier, outlier]);
+        assert_eq!(app.pause(), NOTHING);
+
+        app.write("in", 0, &[2]);
+        app.write("in", is_repartitioned.into(), &[3, 10]);
+        assert_eq!(app.pause(), [3]);
+    }
+}
+
+#[test]
+fn a_record_that_is_ahead_is_ordered_with_its_successor() {
+    let mut app = gathering();
+    app.write("in", 0, &[10, AHEAD]);
+    app.write("in", 1, &[20, 40, 60]);
+    assert_eq!(app.run(&[FAST, SLOW, READER]), [10], "the next record of the first partition may be early");
+
+    app.write("in", 0, &[AHEAD, 30, 50]);
+    assert_eq!(app.run(&[FAST]), NOTHING);
+    app.start(READER);
+    assert_eq!(app.run(&[READER]), [20, AHEAD, AHEAD, 30, 40, 50]);
+}
+
+#[test]
+fn the_inputs_of_one_task_are_ordered_alike() {
+    let mut app = Application::new(|builder| builder.stream::<String, i64>("a").merge(&builder.stream("b")).to("out"));
+    app.write("a", 0, &[10, AHEAD, 30, AHEAD + 2]);
+    app.write("b", 0, &[20, 40, AHEAD + 1, AHEAD + 3]);
+    assert_eq!(app.run(&[FAST]), [10, 20, AHEAD, 30, 40, AHEAD + 1, AHEAD + 2, AHEAD + 3]);
+}
+
+#[test]
+fn a_partition_whose_records_stay_ahead_follows_the_wall_clock() {
+    for is_repartitioned in [false, true] {
+        let mut app = Application::new(|builder| final_counts(builder, is_repartitioned));
+        app.write("in", 0, &[1, AHEAD, AHEAD, AHEAD + 10]);
+        assert_eq!([app.pause(), app.pause(), app.pause()].concat(), [1]);
+
+        app.now.wall = WallMs(2 * AHEAD);
+        assert_eq!(app.pause(), [2]);
+    }
+}
+
+#[test]
+fn a_partition_with_only_filtered_records_holds_nobody_back() {
+    let mut app = Application::new(|builder| gather(&builder.stream("in").filter(|_, time: &i64| time % 2 == 0)));
+    app.write("in", 0, &[10, 20]);
+    app.write("in", 1, &[11]);
+    assert_eq!(app.run(&[FAST, SLOW, READER]), NOTHING);
+
+    app.wait(IDLE);
+    app.write("in", 1, &[21]);
+    assert_eq!(app.run(&[SLOW, READER]), [10]);
+}

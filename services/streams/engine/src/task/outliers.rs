@@ -1,0 +1,89 @@
+//! Keeps the timestamps that are not to be trusted from advancing an input's time.
+//!
+//! A record is *ahead* if it is beyond the wall clock by more than `stream.time.ahead.max.ms`, and *filtered* if it has
+//! reached no state and no sink. Neither advances time. An input that gets nothing else must not hold the others back
+//! for good, so a lasting series of them does: filtered ones to their lowest timestamp, and those ahead with the clock.
+
+use std::time::Duration;
+
+use highwater_base::time::{Instant, Now};
+
+use crate::Settings;
+
+/// For how long an input must have had only records that are ahead before it follows the wall clock.
+const AHEAD_PERIOD: Duration = Duration::from_secs(10);
+/// How far it then stays behind the clock, for the sake of records that are still on their way.
+pub(super) const CLOCK_MARGIN_MS: i64 = 10_000;
+/// The least advance that is worth a request to the brokers and a commit.
+const STEP_MS: i64 = 1_000;
+
+/// The records of one input since the last that has advanced its time.
+#[derive(Default)]
+pub(crate) struct Outliers {
+    /// The lowest timestamp of the filtered ones, and when the first has come.
+    filtered: Option<(i64, Instant)>,
+    ahead: Option<Ahead>,
+}
+
+struct Ahead {
+    highest: i64,
+    since: Instant,
+    /// The next time to advance to, from the wall clock.
+    target: Option<i64>,
+    /// The input's end after that was chosen. Earlier records may be of any age, and must be processed first.
+    log_end: Option<i64>,
+}
+
+impl Outliers {
+    /// Takes a processed record. Returns the time to which it advances its input, if any.
+    #[inline]
+    pub fn observe(&mut self, mut time: i64, is_filtered: bool, settings: &Settings, now: Now) -> Option<i64> {
+        if is_filtered {
+            let (lowest, since) = self.filtered.get_or_insert((time, now.mono));
+            time = time.min(*lowest);
+            *lowest = time;
+            if now.mono < *since + settings.filtered_period() {
+                return None;
+            }
+        }
+        self.filtered = None;
+
+        if time > settings.time_max(now.wall) {
+            self.note_ahead(time, now.mono);
+            return None;
+        }
+        self.ahead = None;
+        Some(time)
+    }
+
+    pub fn note_ahead(&mut self, time: i64, now: Instant) {
+        let ahead = self.ahead.get_or_insert(Ahead { highest: time, since: now, target: None, log_end: None });
+        ahead.highest = ahead.highest.max(time);
+    }
+
+    /// The highest timestamp of the records that were ahead.
+    pub fn highest_ahead(&self) -> Option<i64> {
+        self.ahead.as_ref().map(|ahead| ahead.highest)
+    }
+
+    /// Whether an input at `time` needs to know its end, to follow the wall clock.
+    pub fn begin_probe(&mut self, time: i64, now: Now) -> bool {
+        let Some(ahead) = self.ahead.as_mut().filter(|ahead| ahead.log_end.is_none()) else { return false };
+        let target = ahead.highest.min((now.wall.0 - CLOCK_MARGIN_MS) / STEP_MS * STEP_MS);
+        ahead.target = (target > time && ahead.since + AHEAD_PERIOD <= now.mono).then_some(target);
+        ahead.target.is_some()
+    }
+
+    pub fn handle_log_end(&mut self, log_end: Option<i64>) {
+        if let Some(ahead) = self.ahead.as_mut().filter(|ahead| ahead.target.is_some()) {
+            ahead.log_end = ahead.log_end.or(log_end);
+        }
+    }
+
+    /// The time to which an input at this position advances with the wall clock, if any.
+    pub fn take_target(&mut self, position: Option<i64>) -> Option<i64> {
+        let ahead = self.ahead.as_mut()?;
+        ahead.log_end.take_if(|end| Some(*end) <= position)?;
+        ahead.target.take()
+    }
+}
