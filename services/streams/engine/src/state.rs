@@ -66,6 +66,9 @@ pub(crate) struct State {
     pub caches: Caches,
     /// A higher timestamp moves no clock. The task sets it for each step.
     pub time_max: i64,
+    /// How far the clocks stay behind the timestamps after `settled`, which the task sets too.
+    delay_ms: i64,
+    pub settled: i64,
     journal: Option<Journal>,
     /// Whether a read has found the local disk damaged.
     pub is_damaged: Cell<bool>,
@@ -113,6 +116,8 @@ impl State {
             clocks: vec![Clock::NEW; graph.stores.len()],
             caches: Caches::default(),
             time_max: i64::MAX,
+            delay_ms: graph.delay_ms,
+            settled: 0,
             journal: None,
             is_damaged: Cell::new(false),
         }
@@ -200,12 +205,18 @@ impl State {
         Ok(())
     }
 
-    /// Moves a store's stream time to at least `time`, unless that is ahead of the wall clock, and returns it.
+    /// Advances a store's stream time for a timestamp, unless that is ahead of the wall clock, and returns it.
     pub fn observe(&mut self, id: StoreId, time: i64) -> i64 {
         if time <= self.time_max {
-            self.clocks[id].0 = self.clocks[id].0.max(time);
+            self.clocks[id].0 = self.clocks[id].0.max(self.delayed(time));
         }
         self.clocks[id].0
+    }
+
+    /// The time to which a timestamp moves a clock.
+    #[inline]
+    pub fn delayed(&self, time: i64) -> i64 {
+        time.saturating_sub(self.delay_ms).max(time.min(self.settled))
     }
 
     pub fn next_sequence(&mut self, id: StoreId) -> i64 {

@@ -128,6 +128,8 @@ impl Task {
         }
 
         state.time_max = if self.has_retimed_clock { i64::MAX } else { shared.settings.time_max(now.wall) };
+        state.settled = self.event_time.settling.settled;
+
         let first_output = out.records.len();
         let has_stepped = self.take_step(shared, state, out, now)?;
         state.caches.clear_journal();

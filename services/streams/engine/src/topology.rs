@@ -63,6 +63,8 @@ pub(crate) struct Graph {
     pub tally: Arc<Tally>,
     /// After how long without a record stream time follows the wall clock.
     pub idle_ms: Option<i64>,
+    /// How far the clocks of the stores stay behind stream time while records arrive.
+    pub delay_ms: i64,
 }
 
 pub(crate) struct Node {

@@ -202,7 +202,7 @@ impl<K: Data, L: Data, R: Data, W: Clone + 'static> Join<K, L, R, W> {
         let is_null = single.0.is_null() && single.1.is_null();
 
         // Also for a record that is dropped. What it leaves due would otherwise be emitted by the next restart.
-        if self.unmatched.is_some_and(|store| cx.state.observe(store, time) == time) {
+        if self.unmatched.is_some_and(|store| cx.state.observe(store, time) <= time) {
             self.close(cx, node, time, |cx| self.has_no_result(cx, side, &key, time))?;
         }
 

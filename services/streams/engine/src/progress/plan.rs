@@ -83,6 +83,17 @@ pub struct Neighbours {
 }
 
 impl Topology {
+    /// For SQL: the same topology, whose windows close this much later while records arrive.
+    ///
+    /// # Panics
+    /// If the topology has been cloned.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_delay(mut self, delay_ms: u32) -> Self {
+        Arc::get_mut(&mut self.0).expect("a topology is changed before it is shared").delay_ms = delay_ms.into();
+        self
+    }
+
     /// For SQL: the same topology, as a link in a chain of applications.
     ///
     /// # Panics

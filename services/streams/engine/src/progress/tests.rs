@@ -43,9 +43,13 @@ struct Application {
 
 impl Application {
     fn new(define: impl FnOnce(&Builder)) -> Self {
+        Self::with_delay(0, define)
+    }
+
+    fn with_delay(delay_ms: u32, define: impl FnOnce(&Builder)) -> Self {
         let builder = Builder::new();
         define(&builder);
-        let topology = builder.build().unwrap();
+        let topology = builder.build().unwrap().with_delay(delay_ms);
         let graph = &topology.0;
         let existing: Vec<_> =
             graph.topics.iter().map(|topic| (topic.role == TopicRole::External).then_some(2)).collect();

@@ -11,6 +11,7 @@
 mod holds;
 mod idleness;
 mod reporting;
+mod settling;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use std::sync::Arc;
 use highwater_base::time::{Instant, Now};
 
 use self::holds::Following;
+use self::settling::Settling;
 use super::{Input, Task};
 use crate::context::{Context, Output, Shared};
 use crate::layout::TaskId;
@@ -45,6 +47,7 @@ pub(super) struct EventTime {
     /// `None` if no reader buffers what the task writes ahead of its peers.
     throttle: Option<Throttle>,
     following: Following,
+    pub settling: Settling,
     /// The stream time with which the task has started. Its last report may have been held below that.
     restored_time: i64,
     /// The highest time of a commit.
@@ -112,7 +115,9 @@ impl Task {
             let operator = &graph.nodes[**node];
             let is_awaited =
                 operator.timing.holds.is_some_and(|store| self.event_time.following.stores.contains(&store));
-            let has_progress = self.event_time.has_outliers || channels.any(|channel| channel.is_parallel(shared));
+            let has_progress = self.event_time.has_outliers
+                || graph.delay_ms > 0
+                || channels.any(|channel| channel.is_parallel(shared));
             is_awaited || operator.has_clock() && !lineage.is_retimed && has_progress
         };
         let nodes = graph.parts[self.id.part].nodes.iter().filter(follows_progress);
@@ -213,7 +218,8 @@ impl Task {
     /// The time of the inputs of a lineage, but not beyond a result that one of its operators holds or may yet start.
     fn time_behind(&self, lineage: &Lineage, state: &mut State) -> Result<i64> {
         let reached = self.input_time(lineage).min(self.calls.earliest_time());
-        let mut time = reached.saturating_sub(lineage.grace).max(-1);
+        let delayed = lineage.holds.iter().fold(reached, |time, _| state.delayed(time));
+        let mut time = delayed.saturating_sub(lineage.grace).max(-1);
         for store in &lineage.holds {
             time = state.oldest(*store, time, 1)?.first().map_or(time, |entry| entry.time);
         }

@@ -68,3 +68,16 @@ fn a_partition_with_only_filtered_records_holds_nobody_back() {
     app.write("in", 1, &[21]);
     assert_eq!(app.run(&[SLOW, READER]), [10]);
 }
+
+#[test]
+fn a_delay_covers_a_paused_producer_and_ends_when_the_sources_are_quiet() {
+    for is_repartitioned in [false, true] {
+        let mut app = Application::with_delay(5_000, |builder| final_counts(builder, is_repartitioned));
+        app.write("in", 0, &[10_000, 14_000]);
+        assert_eq!(app.pause(), NOTHING);
+
+        app.write("in", 0, &[10_001, 15_010]);
+        assert_eq!(app.pause(), [2]);
+        assert_eq!([app.pause(), app.pause()].concat(), [1]);
+    }
+}

@@ -59,7 +59,8 @@ impl Task {
         let lineage = outlet.lineage(shared.graph);
         let time = self.input_time(lineage);
 
-        let mut is_pending = lineage.grace > 0 && time >= 0;
+        let delay_ms = (time - state.delayed(time)) * lineage.holds.len() as i64;
+        let mut is_pending = (lineage.grace > 0 || delay_ms > 0) && time >= 0;
         for store in &lineage.holds {
             is_pending = is_pending || !state.oldest(*store, TIME_MAX, 1)?.is_empty();
         }
@@ -67,7 +68,9 @@ impl Task {
         // With a second source, some peers may waive the upstream hold while others do not.
         let has_one_source = shared.graph.parts[self.id.part].sources.len() == 1;
         let upstream = self.merges.first().filter(|_| has_one_source).and_then(Merge::held_until);
-        Ok(upstream.max(is_pending.then_some(time)).map(|time| time.saturating_add(lineage.delay)))
+        Ok(upstream
+            .max(is_pending.then_some(time))
+            .map(|time| time.saturating_add(lineage.delay).saturating_add(delay_ms)))
     }
 
     /// Adds the topics whose ends would let it adopt its peers' time. Returns whether it needs a probe.

@@ -22,6 +22,7 @@ impl Task {
     pub fn begin_probe(&mut self, shared: Shared<'_>, now: Now, topics: &mut BTreeSet<String>) -> bool {
         let mut is_needed = self.begin_outlier_probe(now, topics);
         is_needed |= self.begin_own_probe(shared, now.mono, topics);
+        is_needed |= self.begin_settling(shared, now.mono, topics);
         is_needed |= self.begin_idleness_probe(shared, now.mono, topics);
         is_needed
     }
@@ -78,6 +79,7 @@ impl Task {
             input.outliers.handle_log_end(ends.of(&input.partition.topic, Some(input.partition.index.0)));
         }
         self.finish_own_probe(ends);
+        self.finish_settling(ends, shared);
         let Some(horizon) = self.event_time.probed.take() else { return };
         self.event_time.reviewed = None;
 
