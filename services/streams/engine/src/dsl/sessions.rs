@@ -219,6 +219,7 @@ impl<K: Data, V: 'static, A: Data> Aggregation<K, V, A> {
                 node.timing.holds = Some(store);
                 node.timing.delay = sessions.gap + sessions.grace;
                 node.timing.grace = sessions.grace;
+                node.timing.open_end = Some(Box::new(move |state| state.clocks[store].0 - sessions.grace));
             });
         }
         input.builder.on_advance(changes.node, move |cx, node, time| closing.close(cx, node, time));

@@ -21,6 +21,8 @@ use crate::{DropReason, Record, Result};
 const OVERLAP_MAX: i64 = 10_000;
 /// How much daylight saving time lengthens a window at most.
 const CLOCK_CHANGE_MS_MAX: i64 = 7_200_000;
+/// Clocks change by multiples of this.
+const CLOCK_STEP_MS: usize = 1_800_000;
 
 /// The ascending starts of the windows that contain a time. A window that starts later must not end earlier.
 pub type Calendar = Arc<dyn Fn(i64) -> Vec<i64> + Send + Sync>;
@@ -345,6 +347,7 @@ impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
         let size_max = windows.size + self.calendar.as_ref().map_or(0, |_| CLOCK_CHANGE_MS_MAX);
         let aggregation = Arc::new(self);
         let closing = Arc::clone(&aggregation);
+        let reporting = Arc::clone(&aggregation);
 
         let builder = &input.builder;
         let changes: Stream<_, _> =
@@ -353,6 +356,7 @@ impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
             node.timing.holds = pending;
             node.timing.delay = pending.map_or(0, |_| size_max + windows.grace);
             node.timing.grace = pending.map_or(0, |_| windows.grace);
+            node.timing.open_end = Some(Box::new(move |state| reporting.open_end(state.clocks[store].0)));
         });
         builder.on_advance(changes.node, move |cx, node, time| closing.close(cx, node, time));
 
@@ -371,6 +375,16 @@ impl<K: Data, V: Clone + 'static, A: Data> Aggregation<K, V, A> {
     fn first_open(&self, time: i64) -> i64 {
         let Some(calendar) = &self.calendar else { return self.windows.first_open(time) };
         calendar(time - self.windows.grace).first().copied().unwrap_or(0)
+    }
+
+    /// The end of the oldest window that is open at this stream time.
+    fn open_end(&self, time: i64) -> i64 {
+        let start = self.first_open(time);
+        let usual_end = start + self.windows.size;
+        let Some(calendar) = &self.calendar else { return usual_end };
+
+        let mut ends = (usual_end - CLOCK_CHANGE_MS_MAX..=usual_end + CLOCK_CHANGE_MS_MAX).step_by(CLOCK_STEP_MS);
+        ends.find(|end| calendar(*end).first().is_some_and(|first| *first > start)).unwrap_or(start)
     }
 
     /// Adds a record to its open windows. Returns whether it is late for any.

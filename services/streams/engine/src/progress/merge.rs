@@ -29,7 +29,7 @@ use self::attribution::Attribution;
 use self::lane::{Lane, LaneKey};
 pub use self::sequencer::Sequencer;
 use super::buffer::{self, CHUNK_BYTES_MAX, NO_STAMP};
-use super::report::{Entry, LaneId, writer_id};
+use super::report::{Entry, LaneId, decode_with_open_ends, encode_with_open_ends, writer_id};
 use super::{Candidate, Channel, Horizon, LogEnds, Positions};
 use crate::context::{Shared, TIME_MAX};
 use crate::state::{Blob, State, split_stamp};
@@ -54,6 +54,8 @@ pub(crate) struct Merge {
     is_changed: bool,
     attribution: Attribution,
     is_external: bool,
+    /// Whether the topic only serves lookups, which do not wait for the results of windows that have not ended.
+    is_looked_up: bool,
     /// Whether records wait for a slower writer indefinitely, and not only while that writer has a backlog.
     is_strict: bool,
     /// Whether the brokers set the timestamps. They then ascend with the offsets, and the writers' times do not apply.
@@ -85,10 +87,13 @@ impl Merge {
     /// Continues with what a task has committed.
     pub fn load(channel: &Channel, inputs: &[Input], shared: Shared<'_>, state: &State, now: Now) -> Result<Self> {
         let (_, store) = channel.reader.expect("the task reads the channel");
-        let mut stored: Stored = match state.get(store, LANES_KEY)? {
-            Some(stamped) => postcard::from_bytes(split_stamp(&stamped).1).map_err(|_| buffer::incomplete())?,
-            None => Stored::default(),
+        let (mut stored, open_ends) = match state.get(store, LANES_KEY)? {
+            Some(stamped) => decode_with_open_ends(split_stamp(&stamped).1).ok_or_else(buffer::incomplete)?,
+            None => (Stored::default(), Vec::new()),
         };
+        for (lane, open_end) in stored.lanes.iter_mut().zip(open_ends) {
+            lane.open_end = open_end;
+        }
         for lane in &mut stored.lanes {
             lane.buffer.load_head(store, state)?;
             lane.caught_up_at = Some(now.mono);
@@ -105,6 +110,7 @@ impl Merge {
             is_changed: false,
             attribution: Attribution::new(shared.layout.ids[channel.topic] as u32),
             is_external: shared.graph.topics[channel.topic].role == TopicRole::External,
+            is_looked_up: shared.graph.is_only_looked_up(channel.topic),
             is_strict: false,
             has_append_time: false,
             writers: BTreeSet::new(),
@@ -121,7 +127,8 @@ impl Merge {
         if !std::mem::take(&mut self.is_changed) {
             return Ok(());
         }
-        let stamped = postcard::to_extend(&self.stored, NO_STAMP.to_vec()).expect("all its lengths are known");
+        let open_ends = self.stored.lanes.iter().map(|lane| lane.open_end).collect();
+        let stamped = encode_with_open_ends(&NO_STAMP, &self.stored, open_ends);
         state.put(self.store, Blob::from_slice(LANES_KEY), Some(stamped.into()))
     }
 
@@ -185,8 +192,9 @@ impl Merge {
     /// The partition number of a writing task that holds a record back.
     pub fn lane_holding(&self, candidate: Candidate) -> Option<u32> {
         let needed = candidate.time_needed_of(self.input);
+        let is_behind = |lane: &&Lane| lane.time < needed && !(self.is_looked_up && lane.open_end >= Some(needed));
         let holding =
-            self.stored.lanes.iter().find(|lane| lane.time < needed && lane.holds_back(candidate, self.time_max))?;
+            self.stored.lanes.iter().filter(is_behind).find(|lane| lane.holds_back(candidate, self.time_max))?;
         holding.key.map(|(_, lane)| lane.task)
     }
 
@@ -251,6 +259,12 @@ impl Merge {
             return Some(-1);
         }
         self.stored.lanes.iter().filter_map(|lane| lane.next_time(&idle_time, self.time_max)).min()
+    }
+
+    /// If its records are final results: the earliest end of a window whose result is yet to be taken.
+    pub fn open_end(&self) -> Option<i64> {
+        let highest = self.awaited().filter_map(|lane| lane.open_end).max().filter(|_| self.knows_lanes)?;
+        Some(self.stored.lanes.iter().filter_map(Lane::next_window_end).fold(highest, i64::min))
     }
 
     /// The time of the slowest lane with a hold.

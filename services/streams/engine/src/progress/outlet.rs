@@ -13,7 +13,7 @@ use super::report::LaneId;
 use super::skipping::Skipping;
 use super::{ChannelId, Ledger, Lineage, Positions, Report};
 use crate::context::{Output, Shared};
-use crate::topology::Graph;
+use crate::topology::{Graph, NodeId};
 
 /// An unchanged report is repeated, so that a new reader finds one within the progress topic's retention.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(600);
@@ -24,6 +24,8 @@ pub(crate) struct Outlet {
     pub channel: ChannelId,
     task: u32,
     has_overtaken_lane: bool,
+    /// The operator of which all its records are final results.
+    pub final_results: Option<NodeId>,
     /// The highest timestamp that it has written and that was not ahead of the wall clock, or -1.
     pub written_time: i64,
     /// The highest timestamp after the last such record, or -1.
@@ -43,6 +45,7 @@ impl Outlet {
             channel,
             task: task.cast_unsigned(),
             has_overtaken_lane: has_overtaken && spec.is_parallel(shared),
+            final_results: shared.graph.final_results_in(spec),
             written_time: -1,
             ahead_time: -1,
             written_at: now,
@@ -90,6 +93,7 @@ impl Outlet {
         caught_up: Option<Positions>,
         is_held: bool,
         held_until: Option<i64>,
+        open_end: Option<i64>,
     ) -> Vec<Report> {
         let kinds: &[bool] = if self.has_overtaken_lane { &[false, true] } else { &[false] };
         let report = |&is_overtaken| Report {
@@ -98,6 +102,7 @@ impl Outlet {
             caught_up: caught_up.clone(),
             is_held,
             held_until,
+            open_end,
         };
         kinds.iter().map(report).collect()
     }

@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::context::Shared;
-use crate::state::Shape;
-use crate::topology::{Graph, Node, StoreId, StoreSpec, SubTopology, TopicId, TopicRole};
+use crate::state::{Shape, State};
+use crate::topology::{Graph, Node, NodeId, StoreId, StoreSpec, SubTopology, TopicId, TopicRole};
 use crate::{Schedule, Topology};
 
 pub(crate) type ChannelId = usize;
+type OpenEnd = Box<dyn Fn(&State) -> i64 + Send + Sync>;
 
 /// A topic whose writers report their progress.
 pub(crate) struct Channel {
@@ -36,6 +37,8 @@ pub(crate) struct Timing {
     pub grace: i64,
     /// For how much stream time it holds a result at most, after the last record of that result.
     pub delay: i64,
+    /// For final results: gives the earliest end of a window that is still open.
+    pub open_end: Option<OpenEnd>,
     /// Its other results overtake those that it holds.
     pub overtakes: bool,
     /// It may forward records with timestamps of its own choice.
@@ -160,6 +163,23 @@ impl Graph {
                 self.channels.push(Channel { topic, progress, writer, reader, needs_order: ordered.contains(&topic) });
             }
         }
+    }
+
+    /// The operator of which all records in a channel are final results, if nothing else delays them.
+    pub fn final_results_in(&self, channel: &Channel) -> Option<NodeId> {
+        let (part, lineage) = channel.writer.as_ref()?;
+        let store = *lineage.holds.first().filter(|_| lineage.holds.len() == 1)?;
+        let holder = self.nodes.iter().position(|node| node.timing.holds == Some(store))?;
+
+        let mut bypassing =
+            self.parts[*part].sources.iter().flat_map(|source| self.reached_from(*source, Some(holder)));
+        bypassing.all(|node| self.nodes[node].sink != Some(channel.topic)).then_some(holder)
+    }
+
+    /// Whether a topic only fills tables, in which streams look rows up.
+    pub fn is_only_looked_up(&self, topic: TopicId) -> bool {
+        let mut reached = self.nodes.iter().zip(&self.lineages).filter(|(_, lineage)| lineage.sources.contains(&topic));
+        reached.all(|(node, _)| node.sink.is_none() && node.source.as_ref().is_none_or(|source| source.is_table))
     }
 
     /// Whether a store only holds the waiting records of a channel. Users do not see such stores.

@@ -1,9 +1,11 @@
 //! The records of a progress topic. They are a stored format: a version byte, and an [`Entry`] in postcard's encoding.
+//! The `open_end` of each report may follow, which versions before 0.1.6 ignore.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::context::TIME_MAX;
@@ -36,6 +38,9 @@ pub(crate) struct Report {
     pub is_held: bool,
     /// If readers must not pass `time` even while the task is idle: the time in its sources that releases all results.
     pub held_until: Option<i64>,
+    /// If the lane has only final results: no window that ends before this time is still open.
+    #[serde(skip)]
+    pub open_end: Option<i64>,
 }
 
 /// A sequence of records that is in the order of time if its source partitions are.
@@ -77,12 +82,17 @@ pub struct TopicEnds {
 
 impl Entry {
     pub fn encode(&self) -> Bytes {
-        postcard::to_extend(self, vec![VERSION]).expect("all its lengths are known").into()
+        let open_ends = self.reports.iter().map(|(report, _)| report.open_end).collect();
+        encode_with_open_ends(&[VERSION], self, open_ends).into()
     }
 
     /// Returns `None` for the bytes of another program.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let entry: Self = postcard::from_bytes(bytes.strip_prefix(&[VERSION])?).ok()?;
+        let (mut entry, open_ends) = decode_with_open_ends::<Self>(bytes.strip_prefix(&[VERSION])?)?;
+        for ((report, _), open_end) in entry.reports.iter_mut().zip(open_ends) {
+            report.open_end = open_end;
+        }
+
         let is_valid = |(report, _): &(Report, _)| report.lane.task < entry.tasks && report.time <= TIME_MAX;
         (entry.tasks <= TASKS_MAX && entry.reports.iter().all(is_valid)).then_some(entry)
     }
@@ -186,6 +196,22 @@ impl LogEnds {
     }
 }
 
+/// Encodes a value after a prefix. The [`Report::open_end`] of each of its lanes follows, if any has one.
+pub(super) fn encode_with_open_ends(prefix: &[u8], value: &impl Serialize, open_ends: Vec<Option<i64>>) -> Vec<u8> {
+    let encoded = if open_ends.iter().any(Option::is_some) {
+        postcard::to_extend(&(value, open_ends), prefix.to_vec())
+    } else {
+        postcard::to_extend(value, prefix.to_vec())
+    };
+    encoded.expect("all its lengths are known")
+}
+
+/// The reverse of [`encode_with_open_ends`], for the bytes after the prefix.
+pub(super) fn decode_with_open_ends<T: DeserializeOwned>(bytes: &[u8]) -> Option<(T, Vec<Option<i64>>)> {
+    let (value, rest) = postcard::take_from_bytes(bytes).ok()?;
+    Some((value, postcard::from_bytes(rest).unwrap_or_default()))
+}
+
 /// Identifies an application among the writers of a topic.
 pub(super) fn writer_id(application: &str) -> u32 {
     crc32fast::hash(application.as_bytes())
@@ -207,6 +233,7 @@ mod tests {
             caught_up: Some(at(1, 9)),
             is_held: false,
             held_until: None,
+            open_end: None,
         };
         let entry = Entry { writer: 7, tasks: 2, topic: 3, reports: vec![(report, vec![Run { start: 4, count: 2 }])] };
         let bytes = [0, 7, 2, 3, 1, 1, 0, 10, 1, 1, 2, b'i', b'n', 1, 2, 18, 0, 0, 1, 8, 2];

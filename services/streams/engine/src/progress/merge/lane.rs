@@ -33,6 +33,9 @@ pub(super) struct Lane {
     pub is_held: bool,
     /// See [`Report::held_until`].
     pub held_until: Option<i64>,
+    /// The highest [`Report::open_end`] so far.
+    #[serde(skip)]
+    pub open_end: Option<i64>,
     /// Whether the reader does not wait for those results.
     #[serde(skip)]
     is_waived: bool,
@@ -58,6 +61,7 @@ impl Lane {
             caught_up: None,
             is_held: false,
             held_until: None,
+            open_end: None,
             is_waived: false,
             caught_up_at: None,
             is_awaited: false,
@@ -74,6 +78,7 @@ impl Lane {
         self.time = self.time.max(report.time);
         self.is_held = report.is_held;
         self.held_until = report.held_until;
+        self.open_end = self.open_end.max(report.open_end);
         if self.caught_up != report.caught_up || self.caught_up_at.is_none() {
             self.horizon = overdue.filter(|_| report.caught_up.is_some()).cloned();
             self.caught_up = report.caught_up;
@@ -101,6 +106,12 @@ impl Lane {
             Some(time) => Some(time.min(self.time)),
             None => self.is_awaited.then(|| self.time.max(self.passable().map_or(-1, idle_time))),
         }
+    }
+
+    /// The time before which no window of its next records has ended. `None` if nobody waits for a record.
+    pub fn next_window_end(&self) -> Option<i64> {
+        let is_awaited = self.is_awaited && self.passable().is_none();
+        self.order_time().or(is_awaited.then(|| self.time.max(self.open_end.unwrap_or(-1))))
     }
 
     /// Whether the reader waits for its pending results even while it is idle.

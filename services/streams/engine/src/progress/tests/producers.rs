@@ -81,3 +81,23 @@ fn a_delay_covers_a_paused_producer_and_ends_when_the_sources_are_quiet() {
         assert_eq!([app.pause(), app.pause()].concat(), [1]);
     }
 }
+
+#[test]
+fn a_lookup_waits_only_for_the_windows_that_have_ended() {
+    let mut app = Application::new(|builder| {
+        let windows = builder.stream::<String, i64>("in").group_by_key().windowed_by(Windows::tumbling(WINDOW));
+        let counts = windows.final_results().count("counts").to_stream().select_key(|window, _| window.key.clone());
+        let last = counts.to_table("last");
+        builder
+            .stream::<String, i64>("live")
+            .repartition("live", None)
+            .join_table("", &last, |_, count| count)
+            .to("out");
+    });
+    app.write("in", 0, &[1, 2, 11]);
+    app.write("live", 0, &[15, 20]);
+    assert_eq!(app.pause(), [2]);
+
+    app.write("in", 0, &[20]);
+    assert_eq!(app.pause(), [1]);
+}

@@ -96,7 +96,21 @@ impl Task {
         let follows_all_sources = !lineage.is_retimed && caught_up.as_ref().is_some_and(Positions::are_sums);
         let held_until = self.held_until(outlet, shared, state)?;
         let is_held = held_until.is_some() || follows_all_sources && time < self.input_time(lineage);
-        Ok(outlet.reports(time, caught_up, is_held, held_until))
+        Ok(outlet.reports(time, caught_up, is_held, held_until, self.open_end(outlet, shared, state)))
+    }
+
+    /// See [`Report::open_end`]. A task with a backlog has none, so that its readers' results do not depend on speed.
+    fn open_end(&self, outlet: &Outlet, shared: Shared<'_>, state: &State) -> Option<i64> {
+        let lineage = outlet.lineage(shared.graph);
+        if lineage.is_retimed || self.has_unfinished_work() {
+            return None;
+        }
+        if lineage.holds.is_empty() {
+            return self.inputs_of(lineage).map(|(place, _)| self.merge_of(place)?.open_end()).min()?;
+        }
+
+        let open_end = shared.graph.nodes[outlet.final_results?].timing.open_end.as_ref()?;
+        self.inputs_of(lineage).all(|(_, input)| input.is_drained()).then(|| open_end(state))
     }
 
     /// Whether held results may still become due, when the task finds its own writers idle and follows the fastest.
