@@ -13,6 +13,8 @@ pub enum Bug {
     TerminatedRunsOn,
     /// `OVER` does not wait for its grace period.
     NoSortGrace,
+    /// A query with `latest` starts where its topics end when its tasks first run.
+    LatestAtFirstRun,
 }
 
 impl Bug {

@@ -212,6 +212,7 @@ impl Runner {
 
 impl Running {
     fn new(query: Arc<PersistentQuery>, runner: &Runner, config: &Config) -> Result<Self, String> {
+        let plan = query.plan().map_err(|error| error.message)?;
         let application = crate::application(&config.service_id, &query.id);
         let own = FIXED_KEYS
             .into_iter()
@@ -219,13 +220,17 @@ impl Running {
             .map(|(key, value)| (key.to_owned(), value.to_owned()));
         let keys = config.streams.clone().into_iter().chain(query.properties.clone()).chain(own).collect();
         let settings = Settings::parse(&keys).map_err(|error| error.to_string())?;
-        let settings = Settings {
+        let mut settings = Settings {
+            state_hash: plan.state_hash().filter(|_| config.fixed.is_some()),
             memory_bytes: runner.memory_bytes,
             neighbours: runner.neighbours.clone(),
             slice: config.slice.unwrap_or(settings.slice),
             bug: crate::Bug::NoSortGrace.is(config.bug).then_some(highwater_streams_engine::Bug::NoSortGrace),
             ..settings
         };
+        if !crate::Bug::LatestAtFirstRun.is(config.bug) {
+            settings.start_offsets.clone_from(&query.start_offsets);
+        }
 
         let mut services = config.services.clone();
         let environment = Arc::new(QueryEnvironment::new(services.environment));
@@ -235,8 +240,7 @@ impl Running {
         }
 
         let idle = keys.get(IDLE_PROPERTY).and_then(|ms| ms.parse().ok()).map(Duration::from_millis);
-        let assembled = query.plan().and_then(|plan| plan.topology(&query.id, &services, idle));
-        let (topology, observer) = assembled.map_err(|error| error.message)?;
+        let (topology, observer) = plan.topology(&query.id, &services, idle).map_err(|error| error.message)?;
         let topology = topology.with_links(&runner.links);
 
         let client = ClientConfig { seed: config.client.seed.wrapping_add(runner.owner), ..config.client.clone() };

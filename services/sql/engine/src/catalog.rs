@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use highwater_sql_syntax::ast::{Name, Role};
 use highwater_sql_syntax::{DEPTH_MAX, Error, Result, Type, did_you_mean, fail, parse_type};
+use highwater_streams_engine::StartOffsets;
 use serde::{Deserialize, Serialize};
 
 use crate::observer::LOG_COLUMNS;
@@ -59,6 +60,9 @@ pub struct PersistentQuery {
     /// Who has created it, if the brokers have said so. Versions before 0.1.2 ignore the field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<Owner>,
+    /// With `auto.offset.reset=latest`: where its streams ended when it was created, by topic.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub start_offsets: BTreeMap<String, StartOffsets>,
     pub(crate) plan_version: u32,
     /// It is read only when the query starts, so a plan that cannot be read fails no other query.
     pub(crate) plan: serde_json::Value,

@@ -126,6 +126,7 @@ mod tests {
                 is_paused: false,
                 properties: BTreeMap::new(),
                 owner: None,
+                start_offsets: BTreeMap::new(),
                 plan_version: 0,
                 plan: serde_json::Value::Null,
             })]);

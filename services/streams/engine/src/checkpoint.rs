@@ -50,6 +50,12 @@ pub(crate) struct Checkpoint {
     /// Whether the application began with version 0.1.0, and keeps its bytes of JSON keys.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub legacy_keys: bool,
+    /// By input: its partitions when an application that starts at the end first ran.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub first_partitions: BTreeMap<String, i32>,
+    /// See [`Settings::state_hash`](crate::Settings::state_hash).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state_hash: Option<u32>,
     /// By input: the highest timestamp of its last records, if they were ahead of the wall clock.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub ahead: BTreeMap<String, i64>,
@@ -89,8 +95,9 @@ impl Checkpoint {
         time: i64,
         stores: impl Iterator<Item = (StoreId, i64, Clock)>,
     ) -> Self {
-        let Shared { graph, layout, .. } = shared;
-        let mut checkpoint = Self { time, legacy_keys: shared.settings.has_legacy_keys, ..Self::default() };
+        let Shared { graph, layout, settings, .. } = shared;
+        let mut checkpoint =
+            Self { time, legacy_keys: settings.has_legacy_keys, state_hash: settings.state_hash, ..Self::default() };
 
         for (store, end, clock) in stores {
             let spec = &graph.stores[store];
@@ -101,7 +108,11 @@ impl Checkpoint {
         }
 
         for topic in layout.inputs(graph, task).chain(graph.queues_of(&graph.parts[task.part])) {
-            checkpoint.topics.insert(layout.names[topic].to_string(), layout.short_id(topic));
+            let name = layout.names[topic].to_string();
+            if let Some(count) = settings.first_partitions.get(&name) {
+                checkpoint.first_partitions.insert(name.clone(), *count);
+            }
+            checkpoint.topics.insert(name, layout.short_id(topic));
         }
         checkpoint
     }

@@ -284,6 +284,9 @@ impl Member {
 
     /// Takes the layout that the topics have: the first, or one in which a topic without state has grown.
     fn adopt(&mut self, now: Now, layout: Layout, out: &mut Outbox) -> Result<()> {
+        if self.settings.starts_at_end && self.settings.first_partitions.is_empty() {
+            self.settings.first_partitions = self.topics.first_partitions(&self.topology.0, &layout);
+        }
         if self.layout.is_none() && self.maybe_convert(&layout, out)? {
             return Ok(());
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use highwater_base::time::WallMs;
 use highwater_keys::{Key, ReadError, Reader, with_prefix};
 use highwater_serdes::Form;
+use serde::{Deserialize, Serialize};
 
 use crate::error::fail;
 use crate::{Bug, Driver, Error, ErrorKind, Neighbours, Result, Untimed};
@@ -101,6 +102,12 @@ pub struct Settings {
     /// The linked inputs with `LogAppendTime`, as the brokers have last described them.
     pub append_time_topics: BTreeSet<usize>,
     pub starts_at_end: bool,
+    /// For SQL: where the application starts in these topics, whatever `starts_at_end` says.
+    pub start_offsets: BTreeMap<String, StartOffsets>,
+    /// With `starts_at_end`: the partitions that each topic had at the application's first start.
+    pub first_partitions: BTreeMap<String, i32>,
+    /// For SQL: a hash of what the state means. The application does not continue from state with another.
+    pub state_hash: Option<u32>,
     pub timestamp_after_max_ms: i64,
     pub time_ahead_max_ms: i64,
     pub time_filtered: Duration,
@@ -117,6 +124,15 @@ pub struct Settings {
     pub driver: Arc<dyn Driver>,
     /// The planted bug. It has an effect only in a build with `--cfg planted`.
     pub bug: Option<Bug>,
+}
+
+/// Where a topic ended when an application was created.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StartOffsets {
+    /// The low bits of the topic's id, if it is known. Another topic of its name is read from its start.
+    pub topic_id: Option<u32>,
+    /// By partition. A later partition is read from its start.
+    pub offsets: Vec<i64>,
 }
 
 /// What happens to a record that fails.
@@ -165,6 +181,9 @@ impl Settings {
             neighbours: Neighbours::default(),
             append_time_topics: BTreeSet::new(),
             starts_at_end: keys.choice("auto.offset.reset", &["earliest", "latest"]).map_err(invalid)? == "latest",
+            start_offsets: BTreeMap::new(),
+            first_partitions: BTreeMap::new(),
+            state_hash: None,
             timestamp_after_max_ms: integer("timestamp.after.max.ms", 0..=i64::MAX)?,
             time_ahead_max_ms: integer("stream.time.ahead.max.ms", 0..=i64::MAX)?,
             time_filtered: ms("stream.time.filtered.ms", 0)?,

@@ -41,6 +41,9 @@ impl PersistentQuery {
                     self.how_to_start_over()
                 )
             }
+            Remedy::RevertTopology => {
+                "in the queries file, restore its statement, or give the new one another name and topic".to_owned()
+            }
             _ => self.how_to_start_over(),
         }
     }

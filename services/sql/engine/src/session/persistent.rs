@@ -3,10 +3,12 @@
 //! Each creates a *persistent query*, which runs on the servers and writes to a stream or table, its *sink*. A *queries
 //! file* has the fixed statements of a headless server.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_client_machine::Position;
 use highwater_sql_syntax::ast::{Create, Name, Properties, Query, Role, SourceKind};
 use highwater_sql_syntax::{Error, Quoted, Result, fail};
+use highwater_streams_engine::StartOffsets;
 
 use super::define::Definition;
 use super::{COALESCE_PROPERTY, COMBINE_PROPERTY, Execution, PROPERTIES, Venue, replace, warnings};
@@ -56,7 +58,7 @@ impl<'a> Execution<'a> {
         plan.sink = Some(sink.clone());
         let query = self.persistent(id, &plan, true)?;
         warnings.extend(match &new_topic {
-            Some(_) if self.session.property("auto.offset.reset").is_some_and(|reset| reset == "latest") => None,
+            Some(_) if self.starts_at_end() => None,
             Some(topic) => {
                 warnings::of_retention(self.platform, &plan, topic, self.platform.services().environment.now_ms())
             }
@@ -171,6 +173,10 @@ impl<'a> Execution<'a> {
         self.session.property(property)?.parse().ok()
     }
 
+    fn starts_at_end(&self) -> bool {
+        self.session.property("auto.offset.reset").is_some_and(|reset| reset.trim().eq_ignore_ascii_case("latest"))
+    }
+
     fn is_queries_file(&self) -> bool {
         self.session.settings.venue == Venue::QueriesFile
     }
@@ -240,6 +246,24 @@ impl<'a> Execution<'a> {
         Ok(Some(format!("The topic {} already has records. {consequence}. {advice}", sink.topic)))
     }
 
+    /// See [`PersistentQuery::start_offsets`]. A queries file has none, since it is planned again at each start.
+    fn start_offsets(&self, id: &str, sources: &[&Source]) -> Result<BTreeMap<String, StartOffsets>> {
+        if let Some(replaced) = self.catalog.queries.get(id) {
+            return Ok(replaced.start_offsets.clone());
+        }
+        let mut starts = BTreeMap::new();
+        if !self.starts_at_end() || self.is_queries_file() {
+            return Ok(starts);
+        }
+
+        for Source { topic, .. } in sources.iter().filter(|source| source.kind == SourceKind::Stream) {
+            let topic_id = self.platform.server().map(|server| server.topic_id(topic)).transpose()?;
+            let offsets = topics::offsets(self.platform, topic, Position::Latest)?;
+            starts.insert(topic.clone(), StartOffsets { topic_id: topic_id.map(|id| id as u32), offsets });
+        }
+        Ok(starts)
+    }
+
     fn persistent(&self, id: String, plan: &Plan, owns_sink: bool) -> Result<PersistentQuery> {
         let sink = &plan.sink.as_ref().expect("a persistent query has a sink").source;
         let sources = plan.root.sources();
@@ -253,6 +277,7 @@ impl<'a> Execution<'a> {
             PROPERTIES.into_iter().filter_map(|key| Some((key.to_owned(), self.session.property(key)?.clone())));
         let owner = self.catalog.queries.get(&id).and_then(|old| old.owner.clone()).or_else(|| self.caller());
         Ok(PersistentQuery {
+            start_offsets: self.start_offsets(&id, &sources)?,
             id,
             owner,
             statement: self.text.to_owned(),

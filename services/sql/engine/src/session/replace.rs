@@ -11,6 +11,16 @@ use crate::plan::{Operation, OverFunction, Step};
 use crate::source::{Column, Encoding};
 use crate::{Plan, Source};
 
+impl Plan {
+    /// A hash of its signatures, if it has state besides offsets. A query of a queries file commits it, so the texts of
+    /// the signatures are a stored format.
+    pub fn state_hash(&self) -> Option<u32> {
+        let signatures = state_signatures(self);
+        let scans = self.root.steps().into_iter().filter(|step| step.inputs.is_empty()).count();
+        (signatures.len() > scans).then(|| crc32fast::hash(signatures.join("\n").as_bytes()))
+    }
+}
+
 /// The records that the topic has must stay readable.
 pub(super) fn check_source(old: &Source, new: &Source) -> Result<()> {
     maybe_reject(old, obstacle(old, new))

@@ -94,3 +94,16 @@ fn a_variable_can_be_redefined_at_the_limit() {
     assert_eq!(fixture.rows("SELECT '${v0}';"), ["new"]);
     assert!(fixture.try_rows("DEFINE another = 'new';").unwrap_err().contains("at most 1000 variables"));
 }
+
+#[test]
+fn the_hash_of_the_state_changes_only_with_its_meaning() {
+    let hash = |select: &str| {
+        let mut fixture = with_stream();
+        fixture.run(&format!("CREATE TABLE t AS SELECT k, {select} GROUP BY k;"));
+        fixture.query_of("T").plan().unwrap().state_hash().unwrap()
+    };
+
+    assert_eq!(hash("SUM(n) FROM s WINDOW TUMBLING (SIZE 1 SECOND)"), 0, "checkpoints have it");
+    assert_eq!(hash("SUM(n) FROM s"), hash("SUM(n) + 1 AS total FROM s WHERE n > 0"));
+    assert_ne!(hash("SUM(n) FROM s"), hash("SUM(2 * n) FROM s"));
+}

@@ -59,6 +59,7 @@ pub(super) struct Topics {
     is_registered: bool,
     /// What the group's checkpoints have said at the start.
     pub has_legacy_keys: bool,
+    first_partitions: BTreeMap<String, i32>,
     configs: Configs,
     layout: Option<Layout>,
 }
@@ -88,6 +89,7 @@ impl Topics {
             orphans: BTreeMap::new(),
             is_registered: false,
             has_legacy_keys: false,
+            first_partitions: BTreeMap::new(),
             configs: Configs::new(graph, settings),
             layout: None,
         }
@@ -100,6 +102,15 @@ impl Topics {
     /// For how long a local copy may not have followed a topic, and still get all its tombstones.
     pub fn copy_age_max_ms(&self, topic: TopicId) -> i64 {
         self.configs.copy_ages_max_ms[topic]
+    }
+
+    /// The partitions of each external topic at the application's first start, given this member's first layout.
+    pub fn first_partitions(&self, graph: &Graph, layout: &Layout) -> BTreeMap<String, i32> {
+        let mut counts = self.first_partitions.clone();
+        for topic in (0..graph.topics.len()).filter(|topic| graph.topics[*topic].role == TopicRole::External) {
+            counts.entry(layout.names[topic].to_string()).or_insert(layout.partitions[topic]);
+        }
+        counts
     }
 
     /// The linked inputs whose timestamps the brokers overwrite.
@@ -168,7 +179,7 @@ impl Topics {
         let before = self.layout.clone();
         match step {
             Step::FindCoordinator => self.handle_coordinator(now, answer)?,
-            Step::ReadCheckpoints(_) => self.handle_checkpoints(now, answer, graph)?,
+            Step::ReadCheckpoints(_) => self.handle_checkpoints(now, answer, graph, settings)?,
             Step::Describe => self.handle_metadata(now, answer, graph, settings)?,
             Step::Create(_) => self.retry_at = now + create::handle_creation(answer, out)?,
             Step::Grow(_) => create::handle_growth(answer)?,
@@ -231,7 +242,7 @@ impl Topics {
         permanent(found.error_code, format_args!("group {}", self.group))
     }
 
-    fn handle_checkpoints(&mut self, now: Instant, answer: &Answer, graph: &Graph) -> Result<()> {
+    fn handle_checkpoints(&mut self, now: Instant, answer: &Answer, graph: &Graph, settings: &Settings) -> Result<()> {
         let name = &self.group;
         let Some(group) = answer.decode::<OffsetFetchRequest>().ok().and_then(|mut response| response.groups.pop())
         else {
@@ -243,6 +254,13 @@ impl Topics {
 
         let checkpoints: Vec<_> = checkpoints(&group).collect();
         self.has_legacy_keys = Checkpoint::have_legacy_keys(&checkpoints);
+        for checkpoint in &checkpoints {
+            if checkpoint.state_hash.zip(settings.state_hash).is_some_and(|(stored, wanted)| stored != wanted) {
+                let problem = "its state was computed by another statement";
+                return Err(Error::diagnosed(Fault::StoreChanged, Remedy::RevertTopology, problem));
+            }
+            self.first_partitions.extend(checkpoint.first_partitions.clone());
+        }
 
         // A buffer may go if it is empty, which is known only when its task has stopped: see `leftovers`.
         for (store, mark) in checkpoints.into_iter().flat_map(|checkpoint| checkpoint.stores) {

@@ -203,9 +203,22 @@ fn input_position(input: &Input, shared: Shared<'_>) -> Position {
     match input.fetched {
         Some(offset) => Position::Offset(Offset(offset)),
         None if shared.graph.is_queue(input.topic) => Position::Offset(Offset(0)),
-        None if shared.settings.starts_at_end && input.is_stream(shared.graph) => Position::Latest,
+        None if input.is_stream(shared.graph) => stream_start(input, shared),
         None => Position::Earliest,
     }
+}
+
+/// All records of a partition that is newer than the application are read.
+fn stream_start(input: &Input, Shared { layout, settings, .. }: Shared<'_>) -> Position {
+    let TopicPartition { topic, index } = &input.partition;
+    if let Some(start) = settings.start_offsets.get(topic) {
+        let is_same_topic = start.topic_id.is_none_or(|id| id == layout.short_id(input.topic));
+        let offset = start.offsets.get(index.0 as usize).filter(|_| is_same_topic);
+        return offset.map_or(Position::Earliest, |offset| Position::Offset(Offset(*offset)));
+    }
+
+    let is_original = settings.first_partitions.get(topic).is_some_and(|count| index.0 < *count);
+    if settings.starts_at_end && is_original { Position::Latest } else { Position::Earliest }
 }
 
 fn deleted_records(input: &Input, error: &ConsumeError, graph: &Graph) -> Error {
