@@ -216,7 +216,8 @@ class Nexmark:
 
             expectations = {name: results.Expectation(query.expected or query.ours)}
             with results.Results(self.judge, self.broker.bootstrap, server.dir, expectations) as output:
-                verdict = output.wait(patience_seconds=10)[name]
+                # By default the last windows close after 5 s of idleness, and 10 s more without a record.
+                verdict = output.wait(patience_seconds=25)[name]
         if verdict.difference:
             print(f"{name}: wrong output; of {verdict.rows:,} rows {verdict.difference}", file=sys.stderr)
             if not other_build:

@@ -218,7 +218,9 @@ impl Running {
             .into_iter()
             .chain([("application.id", &*application)])
             .map(|(key, value)| (key.to_owned(), value.to_owned()));
-        let keys = config.streams.clone().into_iter().chain(query.properties.clone()).chain(own).collect();
+        let default = plan.partition_idle_ms().map(|ms| ("partition.idle.ms".to_owned(), ms.to_string()));
+        let keys =
+            default.into_iter().chain(config.streams.clone()).chain(query.properties.clone()).chain(own).collect();
         let settings = Settings::parse(&keys).map_err(|error| error.to_string())?;
         let mut settings = Settings {
             state_hash: plan.state_hash().filter(|_| config.fixed.is_some()),
@@ -241,7 +243,7 @@ impl Running {
 
         let idle = keys.get(IDLE_PROPERTY).and_then(|ms| ms.parse().ok()).map(Duration::from_millis);
         let (topology, observer) = plan.topology(&query.id, &services, idle).map_err(|error| error.message)?;
-        let topology = topology.with_links(&runner.links);
+        let topology = topology.with_delay(plan.delay_ms()).with_links(&runner.links);
 
         let client = ClientConfig { seed: config.client.seed.wrapping_add(runner.owner), ..config.client.clone() };
         let member = Member::new(

@@ -25,6 +25,9 @@ const VERSION_WITH_OVER: u32 = 3;
 /// The versions of the plans that this program reads.
 pub(crate) const PLAN_VERSIONS: RangeInclusive<u32> = FIRST_VERSION..=VERSION_WITH_OVER;
 
+/// See [`Layout::disorder_ms`]. It covers the batching of several producers, and a pause of a few seconds.
+pub(crate) const DISORDER_MS: u32 = 5_000;
+
 /// A streaming query.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
@@ -55,6 +58,9 @@ pub(crate) struct Layout {
     /// Whether sums are combined too, which changes the result of one that overflows.
     #[serde(default)]
     pub combines_sums: bool,
+    /// The disorder that an operator without a `GRACE PERIOD` tolerates. Plans before version 0.1.6 have 0.
+    #[serde(default)]
+    pub disorder_ms: u32,
     /// The topics of the tables that have a `TIMESTAMP` column, and keys in several partitions.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub scattered_tables: BTreeSet<String>,
@@ -177,6 +183,28 @@ pub(crate) struct Join {
 }
 
 impl Plan {
+    /// How much later its windows close while records arrive, because it has final results or an outer join without
+    /// a grace period.
+    pub fn delay_ms(&self) -> u32 {
+        let lacks_grace = |step: &Step| match &step.operation {
+            Operation::Join(Join { kind, within: Some(within), .. }) => {
+                *kind != JoinKind::Inner && within.grace.is_none()
+            }
+            other => other.is_final_without_grace(),
+        };
+        if self.root.steps().into_iter().any(lacks_grace) { self.layout.disorder_ms } else { 0 }
+    }
+
+    /// Its default for `partition.idle.ms`, if that differs. Results that wait anyway can wait for a paused producer.
+    pub fn partition_idle_ms(&self) -> Option<u32> {
+        let disorder_ms = self.layout.disorder_ms;
+        let waits = |step: &Step| match &step.operation {
+            Operation::Over(over) => !over.names_grace,
+            other => other.is_final_without_grace(),
+        };
+        (disorder_ms > 0 && self.root.steps().into_iter().any(waits)).then_some(disorder_ms)
+    }
+
     /// Whether an aggregation combines its rows into partial aggregates before they reach their windows.
     pub(crate) fn combines(&self, aggregation: &Aggregation) -> bool {
         let is_enabled = if aggregation.is_final { self.layout.combines_rows } else { self.coalesces_updates };
@@ -200,6 +228,10 @@ impl Plan {
 }
 
 impl Operation {
+    fn is_final_without_grace(&self) -> bool {
+        matches!(self, Self::Aggregate(Aggregation { is_final: true, window: Some(Window { grace: None, .. }), .. }))
+    }
+
     fn needs_version_with_over(&self) -> bool {
         match self {
             Self::UnionAll { .. } | Self::TopN(_) | Self::Over(_) | Self::WindowRows(_) => true,

@@ -27,7 +27,7 @@ use highwater_sql_syntax::{Result, Span, Type, fail};
 pub(crate) use self::binder::Binder;
 pub(crate) use self::placement::Evidence;
 use self::relation::{Column, Placement, Relation};
-use crate::plan::{ColumnRules, Layout, Operation, Plan, Step};
+use crate::plan::{ColumnRules, DISORDER_MS, Layout, Operation, Plan, Step};
 use crate::source::KeyWindow;
 use crate::topology::KeyEncoding;
 use crate::{Catalog, Columns, Parameter, Platform, inference, information_schema};
@@ -113,6 +113,7 @@ impl<'a> Planner<'a> {
             layout: Layout {
                 key_encoding: KeyEncoding::Canonical,
                 column_rules: ColumnRules::Revised,
+                disorder_ms: DISORDER_MS,
                 ..Layout::default()
             },
             evidence: Evidence::Layout,

@@ -28,6 +28,9 @@ pub(crate) struct Over {
     pub ordering: Ordering,
     pub functions: Vec<OverFunction>,
     pub grace_ms: i64,
+    /// Whether the statement gives a grace period.
+    #[serde(default)]
+    pub names_grace: bool,
     /// How long a partition is kept after its last row has left all `RANGE` frames.
     pub ttl_ms: Option<i64>,
 }

@@ -37,6 +37,9 @@ impl Planner<'_> {
         if is_by_time && !is_descending {
             let has_only_ranges = over.functions.iter().all(|function| function.range_ms().is_some());
             over.ttl_ms = self.ttl_ms.or(has_only_ranges.then_some(RANGE_TTL_MS));
+            if !over.names_grace {
+                over.grace_ms = self.layout.disorder_ms.into();
+            }
             let step = input.step.then(Operation::Over(over));
             return Ok(Relation { step, placement: Placement::Elsewhere, ..input });
         }

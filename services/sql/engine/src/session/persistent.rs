@@ -15,7 +15,7 @@ use super::{COALESCE_PROPERTY, COMBINE_PROPERTY, Execution, PROPERTIES, Venue, r
 use crate::codec::is_native;
 use crate::explain::list;
 use crate::partitioning::{Partitioning, REPARTITION_PROPERTY};
-use crate::plan::{ColumnRules, Layout, Operation, Sink};
+use crate::plan::{ColumnRules, DISORDER_MS, Layout, Operation, Sink};
 use crate::planner::{Evidence, Mode, Planner, StreamingPlan};
 use crate::source::{Column, Encoding, Part, WINDOW_BOUNDS, With};
 use crate::{Access, Change, PersistentQuery, Plan, Source, topics};
@@ -119,7 +119,9 @@ impl<'a> Execution<'a> {
     /// The planner for a persistent query, which may replace an `old` one.
     pub(super) fn persistent_planner(&self, mode: Mode, old: Option<&Plan>) -> Planner<'a> {
         // A queries file is planned at every start and on every server, and must always find the same state.
-        let layout = old.map(|old| old.layout.clone()).or_else(|| self.is_queries_file().then(Layout::default));
+        // Tolerating more disorder does not change that state.
+        let of_file = self.is_queries_file().then(|| Layout { disorder_ms: DISORDER_MS, ..Layout::default() });
+        let layout = old.map(|old| old.layout.clone()).or(of_file);
 
         let evidence = match self.flag(REPARTITION_PROPERTY) {
             Some(true) => Evidence::Given(Partitioning::Scattered),

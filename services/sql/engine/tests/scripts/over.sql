@@ -19,7 +19,7 @@ SELECT * FROM frames;
 --> 6 | 2 | null | 1 | 2 | 3 | 5
 --> 7 | 4 | 2 | null | 4 | 4 | 6
 -- Without a grace period, only a row that would change an emitted result is late.
-CREATE STREAM numbered AS SELECT id, ROW_NUMBER() OVER (PARTITION BY g ORDER BY rowtime) AS n FROM s WHERE id > 6;
+CREATE STREAM numbered AS SELECT id, ROW_NUMBER() OVER (PARTITION BY g ORDER BY rowtime GRACE PERIOD 0 SECONDS) AS n FROM s WHERE id > 6;
 INSERT INTO s VALUES (9, 'a', 0, 8000), (10, 'b', 0, 8000);
 SELECT * FROM numbered;
 --> ID | N
@@ -28,20 +28,20 @@ SELECT * FROM numbered;
 -- A large value and an overflow leave no trace after their frame.
 CREATE STREAM wide (d DOUBLE, n BIGINT) WITH (value_format='json', partitions=1);
 INSERT INTO wide (rowtime, d, n) VALUES (1, 1e30, 9223372036854775807), (2, 1, 1), (3, 2, 2), (4, 0, 0);
-SELECT SUM(d) OVER (ORDER BY rowtime ROWS 1 PRECEDING), SUM(n) OVER (ORDER BY rowtime ROWS 1 PRECEDING) FROM wide EMIT CHANGES;
+SELECT SUM(d) OVER (ORDER BY rowtime ROWS 1 PRECEDING GRACE PERIOD 0 SECONDS), SUM(n) OVER (ORDER BY rowtime ROWS 1 PRECEDING) FROM wide EMIT CHANGES;
 --> 1.0E30 | 9223372036854775807
 --> 1.0E30 | null
 --> 3.0 | 3
 -- The first row, and again after the time to live.
 SET 'highwater.state.ttl.ms' = '2000';
-SELECT id, g FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY g ORDER BY t) AS n FROM s) WHERE n = 1 EMIT CHANGES;
+SELECT id, g FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY g ORDER BY t GRACE PERIOD 0 SECONDS) AS n FROM s) WHERE n = 1 EMIT CHANGES;
 --> ID | G
 --> 1 | a
 --> 4 | null
 --> 7 | a
 EXPLAIN SELECT AVG(x) OVER (PARTITION BY g ORDER BY t RANGE 1 MINUTE PRECEDING) FROM s EMIT CHANGES;
 --> Project AVG(CAST(X AS DOUBLE)) RANGE 60000 ms
--->   Over AVG(CAST(X AS DOUBLE)) RANGE 60000 ms for each G ordered by T and then ROWTIME, ROWPARTITION, ROWOFFSET, grace period 0 ms, time to live 2000 ms
+-->   Over AVG(CAST(X AS DOUBLE)) RANGE 60000 ms for each G ordered by T and then ROWTIME, ROWPARTITION, ROWOFFSET, grace period 5000 ms, time to live 2000 ms
 -->     Scan stream S (G, X, T, ROWTIME, ROWPARTITION, ROWOFFSET)
 -- No word has become reserved.
 SELECT COUNT(*) over, MAX(x) rows, MIN(x) range FROM s;

@@ -29,7 +29,13 @@ impl<'a> Binder<'_, 'a> {
             fail!("with a bounded RANGE, ORDER BY has only the event time");
         }
 
-        let first = || Over { ordering: ordering.clone(), functions: Vec::new(), grace_ms: 0, ttl_ms: None };
+        let first = || Over {
+            ordering: ordering.clone(),
+            functions: Vec::new(),
+            grace_ms: 0,
+            names_grace: false,
+            ttl_ms: None,
+        };
         let over = self.over.get_or_insert_with(first);
         if over.ordering != ordering {
             fail!("each OVER of a SELECT must have the same PARTITION BY and ORDER BY; use a subquery for the others");
@@ -38,6 +44,7 @@ impl<'a> Binder<'_, 'a> {
             fail!("a SELECT has at most {COLUMNS_MAX} calls with OVER");
         }
         over.grace_ms = over.grace_ms.max(written.grace.unwrap_or(0));
+        over.names_grace |= written.grace.is_some();
 
         let text = function.to_string();
         Ok(Expr::leaf(Op::Column(self.scope.len() + position_or_push(&mut over.functions, function), text), ty))
