@@ -6,6 +6,7 @@
 
 mod authority;
 mod context;
+mod deviations;
 mod feed;
 mod identity;
 mod processing_log;
@@ -13,10 +14,10 @@ mod records;
 mod session;
 mod topics;
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use highwater_client_machine::{Position, Target, admin};
 use highwater_http_access::{DELETE, READ, Reporter, WRITE, may_use};
@@ -26,7 +27,7 @@ use highwater_sql_engine::{
     Reservation, Result, ServerPlatform, Services, TopicInfo,
 };
 use highwater_sql_postgres::Caller;
-use highwater_streams_engine::{Query, RawRecord, Rows};
+use highwater_streams_engine::{Deviations, Query, RawRecord, Rows};
 
 pub(crate) use self::context::Context;
 pub(crate) use self::identity::Identity;
@@ -48,6 +49,8 @@ pub(crate) struct Brokers {
     pub memory: Option<Shares>,
     services: Services,
     session: SessionCache,
+    /// When a request for a query's counts has last timed out.
+    timed_out_at: Cell<Option<Instant>>,
     /// The same with the server's credentials.
     server: OnceCell<Box<Self>>,
 }
@@ -63,6 +66,7 @@ impl Brokers {
             memory: None,
             services,
             session: SessionCache::default(),
+            timed_out_at: Cell::default(),
             server: OnceCell::new(),
         }
     }
@@ -239,6 +243,10 @@ impl ServerPlatform for Brokers {
 
     fn progress_topic(&self, topic: &str) -> String {
         highwater_sql_cluster::progress_topic(self.cluster.service_id().unwrap_or_default(), topic)
+    }
+
+    fn deviations(&self, query: &str) -> Option<Deviations> {
+        deviations::fetch(self, &self.application(query))
     }
 
     fn topic_id(&self, topic: &str) -> Result<u128> {

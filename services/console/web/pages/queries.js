@@ -13,7 +13,7 @@ import { badge, banner, button, code, empty, link, stateBadge } from "../widgets
 /**
  * @typedef {{id: string, state: string, queryString: string, sinks: string[], sinkKafkaTopics: string[],
  *   droppedRecords?: Record<string, number>, stalled?: string | null, problems?: string[], owner?: string | null,
- *   suspended?: string | null, isManaged?: boolean}} Query
+ *   suspended?: string | null, isManaged?: boolean, alteredRecords?: Record<string, number>}} Query
  */
 
 /**
@@ -63,8 +63,8 @@ export function queryState({ state, stalled, suspended }) {
 }
 
 /** @param {Query} query */
-function droppedBadges({ droppedRecords = {} }) {
-  const reasons = Object.entries(droppedRecords).filter(([, records]) => records > 0);
+function droppedBadges({ droppedRecords, alteredRecords }) {
+  const reasons = Object.entries({ ...droppedRecords, ...alteredRecords }).filter(([, records]) => records > 0);
   if (reasons.length === 0) return h("span", { class: "muted" }, "None");
   return reasons.map(([reason, records]) =>
     h("div", {}, badge(`${count(records)} ${reason.replaceAll("_", " ")}`, "warning")),
@@ -117,7 +117,7 @@ export function queryTable(view, rows) {
       { name: "Id", cell: (it) => h("span", { class: "name" }, it.id), sort: (it) => it.id },
       { name: "State", cell: queryState, sort: (it) => it.state },
       ...ownerColumn(rows, (it) => it.owner),
-      { name: "Dropped records", cell: droppedBadges },
+      { name: "Dropped or altered", cell: droppedBadges },
       { name: "Writes to", cell: (it) => it.sinkKafkaTopics.map((topic) => link("topics", topic)) },
       { name: "Statement", kind: "text", cell: (it) => h("code", {}, it.queryString) },
       { name: "Actions", kind: "actions", cell: actions },

@@ -182,7 +182,16 @@ impl Runner {
 
         // A cause in this server comes first.
         let stalled = stats.stalled.iter().min_by_key(|stall| stall.is_external).map(Stall::to_string);
-        QueryStatus { state, counts, tasks: stats.running, lag: stats.lag, stalled, suspended: self.suspended.clone() }
+        QueryStatus {
+            state,
+            counts,
+            tasks: stats.running,
+            total_tasks: stats.tasks,
+            lacks_counts: false,
+            lag: stats.lag,
+            stalled,
+            suspended: self.suspended.clone(),
+        }
     }
 
     /// Schedules the next start, after a pause that doubles while the query keeps failing.

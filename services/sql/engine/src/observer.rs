@@ -1,4 +1,5 @@
-//! What a running query counts, and its entries for the processing log. Neither is part of a transaction.
+//! What a running query counts, and its entries for the processing log. Only the counts that it passes to its
+//! [`Tally`] are part of a transaction.
 //!
 //! The *processing log* is the topic in which users read the errors of queries. A *summary* adds entries with the
 //! totals since the previous one. A record is *misplaced* if others with its key may be in another partition.
@@ -15,10 +16,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use highwater_base::time::Instant;
-use highwater_streams_engine::{DropReason, Stats};
+use highwater_streams_engine::{DropReason, Stats, Tally};
 
 pub use self::counts::Counts;
-pub(crate) use self::counts::{reason_name, step_name};
+pub(crate) use self::counts::{Alteration, reason_name, step_name};
 pub use self::log::LogEntry;
 pub(crate) use self::log::{LOG_COLUMNS, Stage};
 use crate::partitioning::misplaced_message;
@@ -34,6 +35,7 @@ pub struct Observer {
     /// The sink comes after the last step.
     steps: Vec<StepCounters>,
     incidents: Mutex<Incidents>,
+    pub(crate) tally: Arc<Tally>,
 }
 
 /// Reports for one step.
@@ -66,7 +68,7 @@ struct Incidents {
 impl Observer {
     pub(crate) fn new(query: &str, steps: usize) -> Self {
         let steps = (0..=steps).map(|_| StepCounters::default()).collect();
-        Self { query: query.to_owned(), steps, incidents: Mutex::default() }
+        Self { query: query.to_owned(), steps, incidents: Mutex::default(), tally: Arc::default() }
     }
 
     /// The entries since the last call.
@@ -126,7 +128,7 @@ impl Observer {
         }
 
         let steps = self.steps.iter().map(|step| [step.rows.load(Relaxed), step.errors.load(Relaxed)]).collect();
-        Counts { steps, dropped, misplaced: incidents.misplaced.clone() }
+        Counts { steps, dropped, misplaced: incidents.misplaced.clone(), deviations: stats.deviations.clone() }
     }
 
     pub(crate) fn of_step(self: &Arc<Self>, step: usize) -> StepObserver {
@@ -172,7 +174,19 @@ impl StepObserver {
     /// The result of a computation. An error is reported.
     #[inline]
     pub fn ok<T>(&self, outcome: crate::Result<T>) -> Option<T> {
-        outcome.inspect_err(|error| self.report(Stage::Processing, error)).ok()
+        self.ok_or_altered(outcome, Alteration::FailedExpression)
+    }
+
+    /// The same, with the reason for which an error alters the result.
+    #[inline]
+    pub fn ok_or_altered<T>(&self, outcome: crate::Result<T>, reason: Alteration) -> Option<T> {
+        outcome.inspect_err(|error| self.report_altered(reason, error)).ok()
+    }
+
+    #[cold]
+    pub fn report_altered(&self, reason: Alteration, error: &dyn Display) {
+        self.report(Stage::Processing, error);
+        self.observer.tally.mark_altered(reason.name());
     }
 
     /// Passes a record's value on. A record without one counts as dropped.
@@ -185,10 +199,12 @@ impl StepObserver {
 
     pub fn count_dropped(&self, reason: DropReason) {
         *self.observer.incidents().dropped.entry((self.step, reason)).or_default() += 1;
+        self.observer.tally.count_dropped(&step_name(self.step), reason);
     }
 
     pub fn count_misplaced(&self, topic: &str) {
         *self.observer.incidents().misplaced.entry(topic.to_owned()).or_default() += 1;
+        self.observer.tally.mark_altered(Alteration::MisplacedKey.name());
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use highwater_client_machine::Position;
 use highwater_sql_expr::{Context, Environment, Value};
 use highwater_sql_syntax::{Error, Result, Type};
-use highwater_streams_engine::{Query, RawRecord, Rows};
+use highwater_streams_engine::{Deviations, Query, RawRecord, Rows};
 
 use crate::{Action, Authority, Catalog, Change, Counts, LogEntry, Registry, Reservation};
 
@@ -78,12 +78,14 @@ pub trait Platform {
     fn sleep(&self, ms: u64);
 }
 
-/// What a push query needs to follow the progress of persistent queries. Callers must not see what it reads.
+/// What a statement needs to know about persistent queries, such as their progress. Callers must not see what it reads.
 pub trait ServerPlatform: Platform {
     /// The id of a persistent query's Streams application.
     fn application(&self, query: &str) -> String;
     /// The topic in which the writers of a topic report their progress.
     fn progress_topic(&self, topic: &str) -> String;
+    /// What a persistent query has committed on all servers. `None` if the brokers do not say so promptly.
+    fn deviations(&self, query: &str) -> Option<Deviations>;
     /// The id of a topic.
     ///
     /// # Errors
@@ -180,6 +182,10 @@ pub struct QueryStatus {
     pub counts: Counts,
     /// The tasks that this server runs.
     pub tasks: Vec<String>,
+    /// The number of tasks on all servers, or 0 if the query does not run.
+    pub total_tasks: usize,
+    /// Whether the counts of the other tasks were asked for in vain.
+    pub lacks_counts: bool,
     /// The offsets that these have yet to process.
     pub lag: u64,
     /// Why one of these tasks makes no progress.
@@ -208,6 +214,7 @@ impl QueryStatus {
         }
         self.counts.add(&other.counts);
         self.tasks.extend(other.tasks);
+        self.total_tasks = self.total_tasks.max(other.total_tasks);
         self.lag += other.lag;
         self.stalled = self.stalled.take().or(other.stalled);
         self.suspended = self.suspended.take().or(other.suspended);

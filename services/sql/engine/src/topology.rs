@@ -80,6 +80,7 @@ impl Plan {
             placement_checks: PlacementChecks::of(self),
             decoded: RefCell::default(),
         };
+        assembly.builder.set_tally(Arc::clone(&assembly.observer.tally));
         if let Some(idle) = idle {
             assembly.builder.advance_time_when_idle(idle);
         }

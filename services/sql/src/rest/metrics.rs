@@ -1,10 +1,11 @@
 //! `/metrics`: this server's persistent queries in Prometheus's text format.
 
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use highwater_http::Response;
 use highwater_metrics::{Family, Kind};
-use highwater_sql_engine::{Permission, Platform as _, QueryState, QueryStatus, Result};
+use highwater_sql_engine::{Counts, Permission, Platform as _, QueryState, QueryStatus, Result};
 
 use super::error;
 use super::status::statuses;
@@ -18,10 +19,10 @@ type Metric = (&'static str, &'static str, Samples);
 #[derive(Clone, Copy)]
 pub(crate) enum Samples {
     One(fn(&QueryStatus) -> u64),
-    ByDropReason,
+    ByReason(fn(&Counts) -> BTreeMap<String, u64>),
 }
 
-pub(crate) const METRICS: [Metric; 8] = [
+pub(crate) const METRICS: [Metric; 9] = [
     (
         "failed",
         "1 if the query has failed on this server, and has not recovered.",
@@ -44,7 +45,16 @@ pub(crate) const METRICS: [Metric; 8] = [
         "The records that they have written, also in aborted transactions.",
         Samples::One(|status| status.counts.written()),
     ),
-    ("dropped_records_total", "The records that they have dropped, by the label `reason`.", Samples::ByDropReason),
+    (
+        "dropped_records_total",
+        "The records that they have ever dropped, by the label `reason`.",
+        Samples::ByReason(Counts::dropped_by_reason),
+    ),
+    (
+        "altered_records_total",
+        "The records whose results they have ever altered, by `reason`.",
+        Samples::ByReason(Counts::altered_by_reason),
+    ),
     (
         "errors_total",
         "Unreadable records, expressions that have failed, and misplaced keys.",
@@ -66,8 +76,8 @@ pub(super) fn scrape(server: &Server, caller: &Brokers) -> Response {
         for (id, status) in &statuses {
             match samples {
                 Samples::One(value) => family.sample(&[("query", id)], value(status)),
-                Samples::ByDropReason => {
-                    for (reason, count) in status.counts.dropped_by_reason() {
+                Samples::ByReason(counts) => {
+                    for (reason, count) in counts(&status.counts) {
                         family.sample(&[("query", id), ("reason", &reason)], count);
                     }
                 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_streams_engine::DropReason;
+use highwater_streams_engine::{Deviations, DropReason};
 
 use crate::explain::list;
 use crate::partitioning::misplaced_message;
@@ -16,6 +16,44 @@ pub struct Counts {
     pub(crate) dropped: BTreeMap<(String, DropReason), u64>,
     /// By topic, the records whose partition does not fit their key.
     pub(crate) misplaced: BTreeMap<String, u64>,
+    /// The committed counts of its tasks since the query was created. All others are since its start on this server.
+    pub(crate) deviations: Deviations,
+}
+
+/// Why a record has another result than it should.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Alteration {
+    FailedExpression,
+    Overflow,
+    FullCollection,
+    MisplacedKey,
+}
+
+impl Alteration {
+    const ALL: [Self; 4] = [Self::FailedExpression, Self::Overflow, Self::FullCollection, Self::MisplacedKey];
+
+    /// The name in checkpoints, metrics and JSON.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::FailedExpression => "failed_expression",
+            Self::Overflow => "overflow",
+            Self::FullCollection => "full_collection",
+            Self::MisplacedKey => "misplaced_key",
+        }
+    }
+
+    fn explanation(self) -> &'static str {
+        match self {
+            Self::FailedExpression => "an expression has failed, and is NULL. KSQL_PROCESSING_LOG has the errors",
+            Self::Overflow => {
+                "a sum does not fit its type, and is NULL. Cast its argument to BIGINT or DECIMAL in a new query"
+            }
+            Self::FullCollection => "COLLECT_LIST, COLLECT_SET or HISTOGRAM has 1,000 elements, and lacks their values",
+            Self::MisplacedKey => {
+                "their keys were placed by another partitioner. KSQL_PROCESSING_LOG has the topic and the remedy"
+            }
+        }
+    }
 }
 
 impl Counts {
@@ -25,6 +63,7 @@ impl Counts {
         for (own, more) in self.steps.iter_mut().flatten().zip(other.steps.iter().flatten()) {
             *own += more;
         }
+        self.deviations.add(&other.deviations);
         for (cause, count) in &other.dropped {
             *self.dropped.entry(cause.clone()).or_default() += count;
         }
@@ -49,22 +88,36 @@ impl Counts {
 
         let usual = [Late, NullKey, NullValue, Unreadable, Failed, Rejected];
         let mut totals = BTreeMap::from(usual.map(|reason| (reason_name(reason), 0)));
-        for ((_, reason), count) in &self.dropped {
-            *totals.entry(reason_name(*reason)).or_default() += count;
+        for (reason, count) in self.deviations.dropped_by_reason() {
+            totals.insert(reason_name(reason), count);
         }
+        totals
+    }
+
+    /// The altered records by the name of their reason, also with 0.
+    pub fn altered_by_reason(&self) -> BTreeMap<String, u64> {
+        let mut totals = BTreeMap::from(Alteration::ALL.map(|reason| (reason.name().to_owned(), 0)));
+        totals.extend(self.deviations.altered.clone());
         totals
     }
 
     /// A sentence for the dropped records, if there are any.
     pub(crate) fn dropped_warning(&self) -> Option<String> {
-        let total: u64 = self.dropped.values().sum();
         let reasons = self.dropped_by_reason().into_iter().filter(|(_, count)| *count > 0);
         let reasons = list(reasons.map(|(reason, count)| format!("{} {count}", reason.replace('_', " "))));
-        (total > 0).then(|| format!("dropped records: {reasons}. See KSQL_PROCESSING_LOG"))
+        (!reasons.is_empty()).then(|| format!("dropped records: {reasons}. See KSQL_PROCESSING_LOG"))
     }
 
-    pub(crate) fn misplaced_warnings(&self) -> impl Iterator<Item = String> {
-        self.misplaced.iter().map(|(topic, count)| misplaced_message(topic, *count))
+    /// A sentence for each reason for which records are altered.
+    pub(crate) fn altered_warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::from_iter(self.misplaced.iter().map(|(topic, count)| misplaced_message(topic, *count)));
+        for reason in Alteration::ALL {
+            let is_explained = reason == Alteration::MisplacedKey && !self.misplaced.is_empty();
+            if let Some(count) = self.deviations.altered.get(reason.name()).filter(|_| !is_explained) {
+                warnings.push(format!("{count} records have altered results: {}", reason.explanation()));
+            }
+        }
+        warnings
     }
 }
 

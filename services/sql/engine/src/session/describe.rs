@@ -71,11 +71,25 @@ impl Execution<'_> {
             "state": state,
             "statusCount": {state: 1},
             "droppedRecords": status.counts.dropped_by_reason(),
+            "alteredRecords": status.counts.altered_by_reason(),
             "stalled": status.stalled,
             "problems": query_problems(status),
             "owner": query.owner.as_ref().map(ToString::to_string),
             "suspended": status.suspended,
         })
+    }
+
+    /// A query's status on this server, with the dropped and altered records of all servers.
+    pub(super) fn status(&self, id: &str) -> QueryStatus {
+        let mut status = self.platform.status(id);
+        let runs_all_tasks = status.total_tasks > 0 && status.tasks.len() == status.total_tasks;
+        if let Some(server) = self.platform.server().filter(|_| !runs_all_tasks) {
+            match server.deviations(id) {
+                Some(committed) => status.counts.deviations.raise_to(&committed),
+                None => status.lacks_counts = true,
+            }
+        }
+        status
     }
 
     /// Runs `describe` on the part of the catalog that the caller may see.
@@ -109,7 +123,10 @@ impl Execution<'_> {
         let mut rows = Vec::new();
         let mut warnings = Vec::new();
         for (id, query) in &self.catalog.queries {
-            let status = self.platform.status(id);
+            let status = self.status(id);
+            if status.lacks_counts {
+                warnings.push(format!("{id}: its counts may be too low, since the brokers have not given its offsets"));
+            }
             rows.push(self.query_summary(query, &status));
             for warning in query_problems(&status).into_iter().chain(status.counts.dropped_warning()) {
                 warnings.push(format!("{id}: {warning}"));
@@ -138,7 +155,7 @@ impl Execution<'_> {
 
     fn query_summaries(&self, is_wanted: impl Fn(&PersistentQuery) -> bool) -> Vec<Value> {
         let wanted = self.catalog.queries.values().filter(|query| is_wanted(query));
-        wanted.map(|query| self.query_summary(query, &self.platform.status(&query.id))).collect()
+        wanted.map(|query| self.query_summary(query, &self.status(&query.id))).collect()
     }
 
     fn description(&self, source: &Source) -> Value {
@@ -170,7 +187,7 @@ impl Execution<'_> {
 pub(super) fn query_warnings(status: &QueryStatus) -> Vec<String> {
     let stalled = status.stalled.iter().map(|why| format!("stalled: {why}"));
     let suspended = status.suspended.iter().map(|why| format!("suspended: {why}"));
-    suspended.chain(stalled).chain(status.counts.misplaced_warnings()).collect()
+    suspended.chain(stalled).chain(status.counts.altered_warnings()).collect()
 }
 
 /// A query's failure and its warnings.

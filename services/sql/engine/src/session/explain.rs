@@ -34,7 +34,7 @@ impl<'a> Execution<'a> {
 
     pub(super) fn explain_running(&self, id: &Name, analyzes: bool) -> Result<Entity> {
         let query = self.catalog.visible_query(self.platform, id)?;
-        let status = self.platform.status(&query.id);
+        let status = self.status(&query.id);
 
         let counts = analyzes.then_some(&status.counts);
         let (mut text, columns) =
