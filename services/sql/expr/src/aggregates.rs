@@ -1,7 +1,7 @@
 //! The table of aggregate functions.
 //!
-//! A state is a [`Value`] that starts as NULL, so stores can hold it. Its shape is part of the stored format. A step
-//! that fails leaves the state as it was.
+//! A state is a [`Value`] that starts as NULL, so stores can hold it. Its shape is part of the stored format. A sum that
+//! overflows has the result NULL. One of integers goes on as a decimal, and has a result again when it fits.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -11,7 +11,7 @@ use highwater_sql_syntax::{DECIMAL_DIGITS_MAX, Result, Type, fail};
 use crate::cast::cast;
 use crate::functions::calculate;
 use crate::value::{self, compare, is_null};
-use crate::{Expr, Value, signature};
+use crate::{Expr, Value, decimal, signature};
 
 /// The most elements that a function collects. Further ones are ignored, as in ksqlDB.
 const ELEMENTS_MAX: usize = 1000;
@@ -342,16 +342,23 @@ impl Aggregate {
         }
     }
 
-    /// Follows a failed update of a table's group, whose row will be taken out all the same. A sum of integers goes on
-    /// as a decimal, and its result is NULL until it fits again.
-    ///
-    /// # Errors
-    /// The decimal overflows too.
-    pub fn carry_overflow(&self, state: &mut Value, amount: &Value, sign: i64, ty: &Type) -> Result<()> {
-        if self.kind != Kind::Sum || !matches!(ty, Type::Int | Type::BigInt) {
-            return Ok(());
+    /// Whether its limit on elements is not the query's own choice, so that a value beyond it is a loss.
+    pub fn has_fixed_limit(&self) -> bool {
+        matches!(self.kind, Kind::List | Kind::Set | Kind::Histogram)
+    }
+
+    /// Whether a state has reached that limit, and would leave a value out.
+    pub fn omits(&self, state: &Value, value: &Value) -> bool {
+        match (self.kind, state) {
+            (Kind::List, Value::Array(values)) => values.len() == ELEMENTS_MAX,
+            (Kind::Set, Value::Array(values)) => {
+                values.len() == ELEMENTS_MAX && values.iter().all(|element| compare(element, value).is_ne())
+            }
+            (Kind::Histogram, Value::Map(counts)) => {
+                counts.len() == ELEMENTS_MAX && counts.binary_search_by(|(key, _)| compare(key, value)).is_err()
+            }
+            _ => false,
         }
-        add_to_sum(state, sign, &cast(amount.clone(), ty, &CARRIED)?, sign < 0, &CARRIED)
     }
 
     /// Whether the state's array starts with the call's limit, which `merge` has no arguments to read from.
@@ -412,15 +419,25 @@ fn double(value: &Value) -> f64 {
 }
 
 fn add_to_sum(state: &mut Value, count: i64, amount: &Value, subtracts: bool, ty: &Type) -> Result<()> {
+    let is_integer = matches!(ty, Type::Int | Type::BigInt);
     match &mut elements(state)[..] {
         [Value::Int64(own), _] if *own + count == 0 => *state = Value::Null,
         [Value::Int64(own), sum] => {
-            // The sum comes first: if it overflows, the count must stay as it was.
-            *sum = match calculate(if subtracts { '-' } else { '+' }, sum, amount, ty)? {
-                carried @ Value::Decimal(_) if matches!(ty, Type::Int | Type::BigInt) => cast(carried, &CARRIED, ty)?,
-                total => total,
-            };
             *own += count;
+            let operator = if subtracts { '-' } else { '+' };
+            let total = calculate(operator, sum, amount, ty).and_then(|total| match total {
+                Value::Decimal(_) if is_integer => cast(total, &CARRIED, ty),
+                total => Ok(total),
+            });
+
+            match total {
+                Ok(total) => *sum = total,
+                Err(error) => {
+                    let carried = decimal::calculate(operator, sum, amount, &CARRIED).ok().filter(|_| is_integer);
+                    *sum = carried.unwrap_or(Value::Null);
+                    return Err(error);
+                }
+            }
         }
         _ if subtracts => *state = Value::Null,
         _ => *state = Value::Array(vec![Value::Int64(count), amount.clone()]),

@@ -103,7 +103,34 @@ fn the_hash_of_the_state_changes_only_with_its_meaning() {
         fixture.query_of("T").plan().unwrap().state_hash().unwrap()
     };
 
-    assert_eq!(hash("SUM(n) FROM s WINDOW TUMBLING (SIZE 1 SECOND)"), 0, "checkpoints have it");
+    assert_eq!(hash("SUM(n) FROM s WINDOW TUMBLING (SIZE 1 SECOND)"), 2_610_150_416, "checkpoints have it");
     assert_eq!(hash("SUM(n) FROM s"), hash("SUM(n) + 1 AS total FROM s WHERE n > 0"));
     assert_ne!(hash("SUM(n) FROM s"), hash("SUM(2 * n) FROM s"));
+}
+
+#[test]
+fn a_sum_that_does_not_fit_is_null_and_counted() {
+    for window in ["", "WINDOW SESSION (1 HOUR)"] {
+        let mut fixture = with_stream();
+        fixture.run(&format!("CREATE TABLE t AS SELECT k, SUM(n) total FROM s {window} WHERE k = 'x' GROUP BY k;"));
+        fixture.run("INSERT INTO s (k, n) VALUES ('x', 2000000000), ('x', 2000000000), ('x', 1);");
+        assert_eq!(fixture.rows("SELECT total FROM t;"), ["null"]);
+
+        fixture.run("INSERT INTO s (k, n) VALUES ('x', -2000000000);");
+        assert_eq!(fixture.rows("SELECT total FROM t;"), ["2000000001"]);
+        assert_eq!(fixture.run("SHOW QUERIES;")["queries"][0]["alteredRecords"]["overflow"], json!(2));
+    }
+}
+
+#[test]
+fn each_value_that_a_collection_leaves_out_is_counted() {
+    for (call, omitted) in [("COLLECT_LIST(n)", 3), ("COLLECT_SET(n)", 2), ("HISTOGRAM(CAST(n AS STRING))", 2)] {
+        let mut fixture = with_stream();
+        let windows = "WINDOW TUMBLING (SIZE 1 HOUR) WHERE k = 'x' GROUP BY k EMIT FINAL";
+        fixture.run(&format!("CREATE TABLE t AS SELECT k, {call} FROM s {windows};"));
+        for number in (0..1002).chain([0]) {
+            fixture.produce("S", 0, Some("x"), Some(json!({"k": "x", "n": number}).to_string().as_bytes()));
+        }
+        assert_eq!(fixture.status_of("T").counts.altered_by_reason()["full_collection"], omitted, "{call}");
+    }
 }

@@ -14,7 +14,7 @@ use smallvec::SmallVec;
 
 use super::collection::{Collection, Entries};
 use super::{Row, extreme};
-use crate::observer::StepObserver;
+use crate::observer::{Alteration, StepObserver};
 use crate::plan::Call;
 
 /// The largest inline state of a call that need not read its elements for each row.
@@ -78,7 +78,7 @@ impl Accumulators {
     }
 
     /// Adds a row to inline states, or with a `sign` of -1 takes it out. A call with DISTINCT asks `is_new` about its
-    /// index and arguments. Returns the last error of a call, which has then ignored the row.
+    /// index and arguments. Returns the last error of a call.
     pub fn update(
         &self,
         states: &mut [Value],
@@ -123,8 +123,11 @@ impl Accumulators {
 impl StoredAccumulators {
     /// For calls that cannot grow.
     pub fn update_inline(&self, mut states: Row, row: Option<Row>, sign: i64) -> Row {
-        if let Some(row) = row {
-            self.observer.ok(self.calls.update(&mut states.0, &row.0, sign, |_, _| true));
+        let Some(row) = row else { return states };
+        for (call, state) in self.calls.0.iter().zip(&mut states.0) {
+            if let Some(args) = self.observer.ok(call.arguments(&row.0)) {
+                self.observer.ok_or_altered(call.update(state, &args, sign), Alteration::Overflow);
+            }
         }
         states
     }
@@ -132,7 +135,7 @@ impl StoredAccumulators {
     /// For calls that cannot grow.
     pub fn merge_inline(&self, mut states: Row, later: Row) -> Row {
         for ((call, state), later) in self.calls.0.iter().zip(&mut states.0).zip(later.0) {
-            self.observer.ok(call.aggregate.merge(state, later, &call.call.ty));
+            self.observer.ok_or_altered(call.aggregate.merge(state, later, &call.call.ty), Alteration::Overflow);
         }
         states
     }
@@ -145,14 +148,35 @@ impl StoredAccumulators {
             }
 
             if let Some(mut collection) = call.collection(state) {
-                collection.add(&args[0], sign, store)?;
+                self.add_element(call, &mut collection, (&args[0], sign), store)?;
                 *state = collection.into_state();
             } else {
-                self.observer.ok(call.update(state, &args, sign));
+                if sign > 0 && args.first().is_some_and(|value| call.aggregate.omits(state, value)) {
+                    self.report_full(call);
+                }
+                self.observer.ok_or_altered(call.update(state, &args, sign), Alteration::Overflow);
                 self.maybe_move_out(call, state, store)?;
             }
         }
         Ok(())
+    }
+
+    fn add_element(
+        &self,
+        call: &Accumulator,
+        collection: &mut Collection,
+        (element, count): (&Value, i64),
+        store: &mut dyn Elements,
+    ) -> streams::Result<()> {
+        if count > 0 && call.aggregate.has_fixed_limit() && collection.omits(element, store)? {
+            self.report_full(call);
+        }
+        collection.add(element, count, store)
+    }
+
+    fn report_full(&self, call: &Accumulator) {
+        self.observer
+            .report_altered(Alteration::FullCollection, &format_args!("{} is full, and lacks a value", call.call));
     }
 
     /// Updates `MIN` and `MAX` over a table. The new row comes first, so that a search for the next result ends at it.
@@ -198,8 +222,8 @@ impl StoredAccumulators {
         store: &mut dyn Elements,
     ) -> streams::Result<Value> {
         let lengths = [&earlier, &later].map(|state| call.collection(state).map(|collection| collection.len));
-        if lengths == [None, None] {
-            self.observer.ok(call.aggregate.merge(&mut earlier, later, &call.call.ty));
+        if lengths == [None, None] && !call.may_exceed_limit(&earlier, &later) {
+            self.observer.ok_or_altered(call.aggregate.merge(&mut earlier, later, &call.call.ty), Alteration::Overflow);
             self.maybe_move_out(call, &mut earlier, store)?;
             return Ok(earlier);
         }
@@ -218,7 +242,7 @@ impl StoredAccumulators {
             store.release(collection.id)?;
         }
         for (element, count) in call.aggregate.elements_of(later) {
-            merged.add(&element, count, store)?;
+            self.add_element(call, &mut merged, (&element, count), store)?;
         }
         Ok(merged.into_state())
     }
@@ -280,13 +304,18 @@ impl Accumulator {
     }
 
     fn update(&self, state: &mut Value, args: &[Cow<'_, Value>], sign: i64) -> Result<()> {
-        let Err(error) = self.aggregate.update(state, args, sign, &self.call.ty) else { return Ok(()) };
-        if self.is_over_table
-            && let [amount] = args
-        {
-            self.aggregate.carry_overflow(state, amount, sign, &self.call.ty)?;
-        }
-        Err(self.about(&error))
+        self.aggregate.update(state, args, sign, &self.call.ty).map_err(|error| self.about(&error))
+    }
+
+    /// Whether merging two inline states may leave values out, which is noticed only element by element.
+    fn may_exceed_limit(&self, earlier: &Value, later: &Value) -> bool {
+        let len = |state: &Value| match state {
+            Value::Array(values) => values.len(),
+            Value::Map(counts) => counts.len(),
+            _ => 0,
+        };
+        self.aggregate.has_fixed_limit()
+            && self.growth.is_some_and(|(_, limit)| (len(earlier) + len(later)) as i64 > limit)
     }
 
     fn finish(&self, state: &Value) -> Value {

@@ -65,6 +65,11 @@ impl Collection {
         }
     }
 
+    /// For `First`, `Set` and `Counts`: whether it is full, and would leave an element out.
+    pub fn omits(&self, element: &Value, store: &dyn Elements) -> Result<bool> {
+        Ok(self.len == self.limit && (self.growth == Growth::First || self.number_of(element, store)?.is_none()))
+    }
+
     pub fn entries(&self, store: &dyn Elements) -> Result<Entries> {
         match self.growth {
             // This skips the deletions of displaced elements, which the store still has for a while.

@@ -17,6 +17,7 @@ use highwater_sql_syntax::fail;
 use highwater_streams_engine::{Error, ErrorKind, Group, Result};
 
 use super::entry_key;
+use crate::observer::Alteration;
 use crate::plan::Call;
 use crate::topology::{Evaluator, Row};
 
@@ -62,6 +63,9 @@ impl FramedAggregate {
             self.push(group, &mut queue, self.partial_of(rows))?;
 
             let whole = self.merged(front, queue.back.clone());
+            if whole.is_none() {
+                self.args.observer.report_altered(Alteration::Overflow, &format_args!("{} is out of range", self.call));
+            }
             let result = whole.map_or(Value::Null, |state| self.aggregate.finish(&state, &self.call.args));
             for row in rows {
                 row.0.push(result.clone());
@@ -117,14 +121,14 @@ impl FramedAggregate {
         let mut state = Value::Null;
         for row in rows {
             let args: Vec<_> = self.args.values(row).into_iter().map(Cow::Owned).collect();
-            self.args.observer.ok(self.aggregate.update(&mut state, &args, 1, &self.call.ty))?;
+            self.aggregate.update(&mut state, &args, 1, &self.call.ty).ok()?;
         }
         Some(state)
     }
 
     fn merged(&self, earlier: Partial, later: Partial) -> Partial {
         let mut state = earlier?;
-        self.args.observer.ok(self.aggregate.merge(&mut state, later?, &self.call.ty))?;
+        self.aggregate.merge(&mut state, later?, &self.call.ty).ok()?;
         Some(state)
     }
 
