@@ -54,19 +54,28 @@ impl Schema {
         Ok(message.path().chunks(2).map(|step| step[1] as usize).collect())
     }
 
-    /// The other names that its fields have in another version, by their numbers.
-    pub fn field_aliases(&self, other: &Self) -> FieldAliases {
+    /// The fields that have another name in another version, by their numbers. One without a name is missing there.
+    pub fn field_aliases(&self, other: &Self, is_other_older: bool) -> FieldAliases {
         let mut aliases = FieldAliases::new();
         for message in self.file.parent_pool().all_messages() {
             let Some(counterpart) = other.file.parent_pool().get_message_by_name(message.full_name()) else { continue };
+            let (older, newer) = if is_other_older { (&counterpart, &message) } else { (&message, &counterpart) };
+            let is_renumbered = is_renumbered(older, newer);
+
             for field in message.fields() {
-                // A name that both versions have was renumbered, as in the schemas that converters derive.
-                if let Some(renamed) = counterpart.get_field(field.number())
-                    && message.get_field_by_name(renamed.name()).is_none()
-                    && widened_type(&renamed) == widened_type(&field)
-                {
-                    let of_message = aliases.entry(message.full_name().to_owned()).or_default();
-                    of_message.insert(field.name().to_owned(), vec![renamed.name().to_owned()]);
+                let same =
+                    counterpart.get_field(field.number()).filter(|same| widened_type(same) == widened_type(&field));
+                let namesake = counterpart.get_field_by_name(field.name());
+                let goes_by_name = match (&same, namesake) {
+                    (_, Some(namesake)) if is_renumbered || namesake.number() == field.number() => true,
+                    (Some(same), _) => is_renumbered && message.get_field_by_name(same.name()).is_some(),
+                    // A field that has only changed its number is still found, unless the other one is known here.
+                    (None, namesake) => namesake.is_none_or(|namesake| message.get_field(namesake.number()).is_none()),
+                };
+
+                if !goes_by_name {
+                    let names = Vec::from_iter(same.map(|same| same.name().to_owned()));
+                    aliases.entry(message.full_name().to_owned()).or_default().insert(field.name().to_owned(), names);
                 }
             }
         }
@@ -85,6 +94,22 @@ impl Schema {
         let message = find(|_| true).filter(is_declared).or_else(|| find(is_declared));
         message.ok_or_else(|| CodecError::new(format!("the schema has no message at {indexes:?}")))
     }
+}
+
+/// Whether a converter has numbered the fields anew after a column was dropped or inserted, so that only their names
+/// count. A single field with a higher number is taken for a name that was used again.
+fn is_renumbered(older: &MessageDescriptor, newer: &MessageDescriptor) -> bool {
+    let is_dense =
+        |message: &MessageDescriptor| message.fields().zip(1..).all(|(field, number)| field.number() == number);
+    let numbers: Vec<_> = older
+        .fields()
+        .filter_map(|field| Some((field.number(), newer.get_field_by_name(field.name())?.number())))
+        .collect();
+
+    let keeps_order = numbers.is_sorted_by_key(|(_, new)| new);
+    let has_lowered = numbers.iter().any(|(old, new)| new < old);
+    let raised = numbers.iter().filter(|(old, new)| new > old).count();
+    is_dense(older) && is_dense(newer) && keeps_order && (has_lowered || raised > 1)
 }
 
 impl Codec for MessageCodec {

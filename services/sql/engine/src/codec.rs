@@ -13,6 +13,7 @@ mod values;
 
 use std::sync::Arc;
 
+use highwater_formats::avro::FieldAliases;
 use highwater_formats::delimited::DelimitedCodec;
 use highwater_formats::model::Codec as _;
 use highwater_serdes::{Data, SerdeError};
@@ -185,7 +186,9 @@ impl Codec {
             Encoding::Delimited => {
                 let codec = self.delimited.as_ref().expect("it has columns");
                 let value = codec.decode(bytes).map_err(SerdeError::new)?;
-                Conversion { writer: codec.schema(), reader: None, is_exact: false }.read(value, &self.read)
+                let former_names = &FieldAliases::new();
+                Conversion { writer: codec.schema(), reader: None, former_names, is_exact: false }
+                    .read(value, &self.read)
             }
             Encoding::Avro | Encoding::Protobuf | Encoding::ProtobufNosr | Encoding::DebeziumAvro => {
                 self.schemas.decode(bytes)

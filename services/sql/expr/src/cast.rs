@@ -2,10 +2,14 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use highwater_sql_syntax::{Error, Result, Type};
+use highwater_sql_syntax::{DECIMAL_DIGITS_MAX, Error, Result, Type};
 
 use crate::value::{self, Text};
 use crate::{Value, decimal, time};
+
+/// The relative error that a few operations on doubles leave, and the digits of a number that it cannot reach.
+const DOUBLE_ERROR_MAX: f64 = 1e-15;
+const RELIABLE_DIGITS: usize = 12;
 
 /// The narrowest type to which both convert without a cast.
 pub fn common_type(one: &Type, other: &Type) -> Option<Type> {
@@ -157,35 +161,62 @@ pub(crate) fn parse(text: &str, to: &Type) -> Result<Value> {
     parsed.ok_or_else(|| Error::new(format_args!("'{text:.60}' is not a value of {to}")))
 }
 
-/// Reads a JSON number. It counts days or milliseconds for a date or a time, and loses its fraction for an integer.
+/// Like [`cast`], for a value that is read or written: a number must not lose digits.
+///
+/// # Errors
+/// The value has no counterpart, or would be rounded.
+pub fn cast_exactly(value: Value, from: &Type, to: &Type) -> Result<Value> {
+    match &value {
+        // Its own scale and digits may be others than those of its type.
+        Value::Decimal(number) => parse_number(&number.to_string(), to),
+        Value::Float64(number) if decimal::digits(to).is_some() => parse_number(&number.to_string(), to),
+        Value::String(text) if *to != Type::String => parse_exactly(text, to),
+        _ => cast(value, from, to),
+    }
+}
+
+/// Like [`parse`], and a decimal must not lose digits.
+pub(crate) fn parse_exactly(text: &str, to: &Type) -> Result<Value> {
+    let value = parse(text, to)?;
+    let Value::Decimal(number) = &value else { return Ok(value) };
+
+    let places = text.split_once('.').map_or(0, |(_, fraction)| fraction.len());
+    let has_all_places = places <= number.scale() as usize && !text.contains(['e', 'E']);
+    if has_all_places || is_same_number(text.trim(), &number.to_string()) { Ok(value) } else { Err(inexact(text, to)) }
+}
+
+/// Reads a JSON number, which must not lose digits. It counts days or milliseconds for a date or a time.
 pub(crate) fn parse_number(text: &str, to: &Type) -> Result<Value> {
     let converted = match to {
         Type::Date | Type::Time | Type::Timestamp => {
             text.parse().ok().map(|number| from_integer(number, to)).transpose()?.flatten()
         }
         Type::Int | Type::BigInt if text.contains(['.', 'e', 'E']) => {
-            from_integer(whole_part(text).ok_or_else(decimal::overflow)?, to)?
+            let whole = parse_exactly(text, &Type::Decimal(DECIMAL_DIGITS_MAX, 0)).map_err(|_| inexact(text, to))?;
+            from_integer(decimal::parts(&whole)?.0, to)?
         }
-        _ => return parse(text, to),
+        _ => return parse_exactly(text, to),
     };
     converted.ok_or_else(|| Error::new(format_args!("{text:.60} is not a value of {to}")))
 }
 
-/// A JSON number without its fraction, if that fits. A DOUBLE would lose digits of a large one.
-fn whole_part(number: &str) -> Option<i128> {
-    let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
-    let unsigned = mantissa.trim_start_matches('-');
-    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
+/// Whether two numbers differ at most by the error of computing with doubles, as 0.30000000000000004 and 0.3 do.
+fn is_same_number(written: &str, rounded: &str) -> bool {
+    let significant = |text: &str| {
+        let mantissa = text.split(['e', 'E']).next().unwrap_or_default();
+        mantissa.replace(['+', '-', '.'], "").trim_matches('0').to_owned()
+    };
+    let kept = significant(rounded);
+    let Some((exact, rounded)) = written.parse::<f64>().ok().zip(rounded.parse::<f64>().ok()) else { return false };
 
-    // The cast saturates. With so many zeros appended, every number but 0 overflows.
-    let whole_digits = (whole.len() as f64 + exponent.parse::<f64>().ok()?) as usize;
-    let zeros = std::iter::repeat_n('0', i128::MAX.ilog10() as usize + 1);
+    let is_near = (exact - rounded).abs() <= DOUBLE_ERROR_MAX * exact.abs();
+    is_near
+        && (kept == significant(written)
+            || kept.len() <= RELIABLE_DIGITS && rounded.abs().log10() < RELIABLE_DIGITS as f64)
+}
 
-    let mut magnitude = 0_i128;
-    for digit in whole.chars().chain(fraction.chars()).chain(zeros).take(whole_digits) {
-        magnitude = magnitude.checked_mul(10)?.checked_add(digit.to_digit(10)?.into())?;
-    }
-    Some(if mantissa.starts_with('-') { -magnitude } else { magnitude })
+fn inexact(text: &str, to: &Type) -> Error {
+    Error::new(format_args!("{text:.60} does not fit {to} without rounding"))
 }
 
 #[cfg(test)]
@@ -197,12 +228,14 @@ mod tests {
         for (text, expected) in [
             ("1234567890123456789.00", Some(1_234_567_890_123_456_789)),
             ("9.007199254740993E+15", Some(9_007_199_254_740_993)),
-            ("-9223372036854775808.9", Some(i64::MIN)),
+            ("-9223372036854775808.0", Some(i64::MIN)),
+            ("-9223372036854775808.1", None),
             ("-9223372036854775809.0", None),
             ("12e3", Some(12_000)),
-            ("199e-2", Some(1)),
-            ("1e-99999999999999999999", Some(0)),
-            ("0e99999999999999999999", Some(0)),
+            ("199e-2", None),
+            ("1998.9999999999998", Some(1999)),
+            ("-0.0", Some(0)),
+            ("1e-99999999999999999999", None),
             ("1e99999999999999999999", None),
         ] {
             assert_eq!(parse_number(text, &Type::BigInt).ok(), expected.map(Value::Int64), "{text}");

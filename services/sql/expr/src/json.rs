@@ -35,7 +35,8 @@ pub struct Typed<'a> {
     pub ty: &'a Type,
     /// The writer's schema, for its logical types.
     pub schema: Option<&'a ConnectSchema>,
-    /// Whether a conversion that changes a value is an error, as are two fields for one column. For an inferred type.
+    /// Whether even a DOUBLE must keep an integer's digits, and two fields for one column are an error.
+    /// For an inferred type.
     pub is_exact: bool,
 }
 
@@ -217,7 +218,7 @@ impl<'a> Typed<'a> {
             }
             Some(b'-' | b'0'..=b'9') => cast::parse_number(json, self.ty),
             Some(b'"') if *self.ty == Type::Boolean => Err(Error::new("a string is not a BOOLEAN")),
-            _ => text_of(raw).and_then(|text| cast::parse(&text, self.ty)),
+            _ => text_of(raw).and_then(|text| cast::parse_exactly(&text, self.ty)),
         }
     }
 

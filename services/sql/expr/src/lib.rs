@@ -27,7 +27,7 @@ pub use highwater_calendar_zoned::TimePattern;
 pub use highwater_formats::model::Value;
 
 pub use self::aggregates::{AGGREGATES, Aggregate, Growth};
-pub use self::cast::{cast, common_type};
+pub use self::cast::{cast, cast_exactly, common_type};
 pub use self::compile::{Compiled, Context, Environment};
 pub use self::expr::{Expr, Op};
 pub use self::functions::{FUNCTIONS, Function};

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use highwater_formats::avro::FieldAliases;
 use highwater_formats::connect::{self, Decoding, Options};
 use highwater_formats::framing::{Framed, SchemaRef, write_message_indexes};
 use highwater_formats::model::Schema;
@@ -70,8 +71,9 @@ struct Writer {
 
 struct Reader {
     decoding: Decoding,
-    /// The reader's schema, if the writer's lacks a column.
+    /// The reader's schema, if the writer's lacks a column or has field numbers.
     defaults: Option<ReaderSchema>,
+    former_names: FieldAliases,
 }
 
 impl Schemas {
@@ -94,7 +96,12 @@ impl Schemas {
         let value = reader.decoding.decode(payload).map_err(SerdeError::new)?;
 
         let is_exact = self.format.inferred.is_some();
-        let conversion = Conversion { writer: reader.decoding.schema(), reader: reader.defaults.as_ref(), is_exact };
+        let conversion = Conversion {
+            writer: reader.decoding.schema(),
+            reader: reader.defaults.as_ref(),
+            former_names: &reader.former_names,
+            is_exact,
+        };
         conversion.read(value, &self.read)
     }
 
@@ -185,8 +192,8 @@ impl Schemas {
         Ok((cached(&self.readers, written_with, |written_with| self.new_reader(written_with))?, payload))
     }
 
-    fn new_reader(&self, (schema, indexes): &WrittenWith) -> Result<Reader> {
-        let schema = match schema {
+    fn new_reader(&self, (written_with, indexes): &WrittenWith) -> Result<Reader> {
+        let schema = match written_with {
             Some(schema) => self.fetch(*schema)?,
             None => self.writer()?.encoding.target().clone(),
         };
@@ -196,14 +203,18 @@ impl Schemas {
         // Declared columns have no field numbers, and only a schema's first message supplies columns.
         let has_numbers =
             self.format.encoding == Encoding::Protobuf && self.format.schema_id.is_some() && indexes == &[0];
-        let needs_defaults = (self.format.encoding == Encoding::Avro || has_numbers)
-            && model::lacks_field(view, view.root(), &self.read);
-        let defaults = if needs_defaults { self.reader_schema(&schema)? } else { None };
-        Ok(Reader { decoding, defaults })
+        let lacks_field = self.format.encoding == Encoding::Avro && model::lacks_field(view, view.root(), &self.read);
+        let defaults = if has_numbers || lacks_field { self.reader_schema(&schema, *written_with)? } else { None };
+
+        let former_names = match &schema {
+            ParsedSchema::Avro(written) if lacks_field => written.field_aliases(),
+            _ => FieldAliases::new(),
+        };
+        Ok(Reader { decoding, defaults, former_names })
     }
 
     /// The schema that the columns come from, or for declared columns the subject's latest.
-    fn reader_schema(&self, written: &ParsedSchema) -> Result<Option<ReaderSchema>> {
+    fn reader_schema(&self, written: &ParsedSchema, written_with: Option<SchemaRef>) -> Result<Option<ReaderSchema>> {
         let id = match self.format.schema_id {
             Some(id) => Some(id),
             None => self.registry.latest(&self.subject)?,
@@ -212,12 +223,23 @@ impl Schemas {
 
         let parsed = self.fetch(SchemaRef::Id(id))?;
         let aliases = match (&parsed, written) {
-            (ParsedSchema::Avro(schema), _) => schema.field_aliases(),
-            (ParsedSchema::Protobuf(schema), ParsedSchema::Protobuf(written)) => schema.field_aliases(written),
+            (ParsedSchema::Avro(schema), _) => with_own_names(schema.field_aliases()),
+            (ParsedSchema::Protobuf(schema), ParsedSchema::Protobuf(written)) => {
+                let is_older = matches!(written_with, Some(SchemaRef::Id(written_id)) if written_id < id);
+                schema.field_aliases(written, is_older)
+            }
             _ => BTreeMap::new(),
         };
         Ok(Some(ReaderSchema { view: view_of(&parsed)?, aliases }))
     }
+}
+
+/// In Avro, a field's own name takes precedence over its aliases.
+fn with_own_names(mut aliases: FieldAliases) -> FieldAliases {
+    for (name, others) in aliases.values_mut().flatten() {
+        others.insert(0, name.clone());
+    }
+    aliases
 }
 
 fn cached<K: Ord, V>(cache: &Cache<K, V>, key: K, make: impl FnOnce(&K) -> Result<V>) -> Result<Arc<V>> {

@@ -183,3 +183,48 @@ fn the_keys_of_a_map_have_their_logical_type() {
     assert_eq!(read(&mut fixture, "(m MAP<TIME, STRING>)", "JSON"), ["{00:00:02=a}"]);
     assert_eq!(fixture.rows("SELECT payload->n[7] FROM t;"), ["b"]);
 }
+
+/// Declares a stream with the first schema, and reads a record of the second.
+fn read_after_change(language: SchemaType, [old, new]: [String; 2], payload: &[u8]) -> Vec<String> {
+    let mut fixture = Fixture::default();
+    framed(&fixture, language, &old, &[]);
+    fixture.produce_values("t", [framed(&fixture, language, &new, payload)]);
+
+    let format = if language == SchemaType::Avro { "AVRO" } else { "PROTOBUF" };
+    fixture.run(&format!("CREATE STREAM s WITH (KAFKA_TOPIC='t', VALUE_FORMAT='{format}', VALUE_SCHEMA_ID=1);"));
+    fixture.rows("SELECT * FROM s;")
+}
+
+#[test]
+fn a_newer_avro_field_has_its_own_value_or_is_unreadable() {
+    let check = |new, payload: &[u8], expected: &[&str]| {
+        let old = json!({"name": "price", "type": "int", "default": 0});
+        let schemas = [old, new].map(|field| json!({"type": "record", "name": "R", "fields": [field]}).to_string());
+        assert_eq!(read_after_change(SchemaType::Avro, schemas, payload), expected);
+    };
+    check(json!({"name": "cost", "type": "int", "aliases": ["price"]}), &[12], &["6"]);
+    check(json!({"name": "price", "type": "double"}), &2.0_f64.to_le_bytes(), &["2"]);
+    check(json!({"name": "price", "type": "double"}), &2.75_f64.to_le_bytes(), &[]);
+}
+
+#[test]
+fn protobuf_goes_by_number_unless_a_converter_has_renumbered_its_fields() {
+    let schema = |names: &str| {
+        let fields: Vec<_> = names.chars().zip(1..).map(|(name, number)| format!("int32 {name} = {number};")).collect();
+        format!(r#"syntax = "proto3"; message R {{ {} }}"#, fields.concat())
+    };
+    // Each field has its number as its value.
+    let payload = [0, 8, 1, 16, 2, 24, 3];
+
+    for (new, expected) in [("ba", "1|2"), ("xba", "1|2"), ("axb", "1|2"), ("b", "null|1"), ("xab", "2|3")] {
+        assert_eq!(read_after_change(SchemaType::Protobuf, ["ab", new].map(schema), &payload), [expected], "{new}");
+    }
+}
+
+#[test]
+fn a_decimal_loses_no_digit_except_the_noise_of_a_double() {
+    let mut fixture = Fixture::default();
+    let numbers = ["0.0049", r#""0.125""#, "1.500", "0.30000000000000004", "25e-2"];
+    fixture.produce_values("t", numbers.map(|number| format!(r#"{{"price": {number}}}"#)));
+    assert_eq!(read(&mut fixture, "(price DECIMAL(8, 2))", "JSON"), ["1.50", "0.30", "0.25"]);
+}

@@ -6,10 +6,10 @@
 use std::sync::Arc;
 
 use highwater_formats::avro::FieldAliases;
-use highwater_formats::model::{Kind, Schema, Type as Model};
+use highwater_formats::model::{Field, Kind, Schema, Type as Model};
 use highwater_serdes::SerdeError;
 use highwater_sql_expr::logical::{self, TimeUnit};
-use highwater_sql_expr::{Value, cast, common_type, value};
+use highwater_sql_expr::{Value, cast, cast_exactly, common_type, value};
 use highwater_sql_syntax::Type;
 
 use super::Result;
@@ -21,17 +21,20 @@ use crate::source::position_of_name;
 pub(super) struct Conversion<'a> {
     pub writer: &'a Schema,
     pub reader: Option<&'a ReaderSchema>,
+    /// The former names of the writer's fields.
+    pub former_names: &'a FieldAliases,
     /// Whether a conversion to a narrower type is an error.
     pub is_exact: bool,
 }
 
-/// Has the former names and the defaults of the fields that a writer's schema lacks.
+/// Has the names that its fields have in a writer's schema, and the defaults of those that are missing there.
 pub(super) struct ReaderSchema {
     pub view: Arc<Schema>,
+    /// The names to look for instead of a field's own.
     pub aliases: FieldAliases,
 }
 
-impl Conversion<'_> {
+impl<'a> Conversion<'a> {
     pub fn read(self, value: Value, ty: &Type) -> Result<Value> {
         self.read_part(value, self.writer.root(), self.reader.map(|reader| reader.view.root()), ty)
     }
@@ -74,17 +77,16 @@ impl Conversion<'_> {
         wanted: Option<&Model>,
         fields: &[(String, Type)],
     ) -> Result<Value> {
+        let has_aliases = !self.former_names.is_empty() || self.reader.is_some_and(|reader| !reader.aliases.is_empty());
         let mut values = Vec::with_capacity(fields.len());
         for (name, ty) in fields {
             let (wanted, aliases) =
                 self.reader.zip(wanted).and_then(|(reader, record)| reader.field(record, name)).unzip();
-            let mut names = [name].into_iter().chain(aliases.unwrap_or_default());
+            let names = aliases.flatten().unwrap_or(std::slice::from_ref(name));
 
-            values.push(match names.find_map(|name| field_of(self.writer, written, name)) {
+            values.push(match self.written_field(written, names) {
                 // Another column may read the same field by an alias.
-                Some((at, field)) if self.reader.is_some_and(|reader| !reader.aliases.is_empty()) => {
-                    self.read_part(parts[at].clone(), &field.ty, wanted, ty)?
-                }
+                Some((at, field)) if has_aliases => self.read_part(parts[at].clone(), &field.ty, wanted, ty)?,
                 Some((at, field)) => {
                     self.read_part(std::mem::replace(&mut parts[at], Value::Null), &field.ty, wanted, ty)?
                 }
@@ -92,6 +94,19 @@ impl Conversion<'_> {
             });
         }
         Ok(Value::Struct(values))
+    }
+
+    /// The writer's field that has one of these names, or else has had one.
+    fn written_field(self, record: &Model, names: &[String]) -> Option<(usize, &'a Field)> {
+        if let Some(found) = names.iter().find_map(|name| field_of(self.writer, record, name)) {
+            return Some(found);
+        }
+
+        let Kind::Struct(id) = record.kind else { return None };
+        let is_wanted = |former: &String| names.iter().any(|name| name.eq_ignore_ascii_case(former));
+        let mut renamed = self.former_names.get(self.writer[id].name())?.iter();
+        let (name, _) = renamed.find(|(_, former_names)| former_names.iter().any(is_wanted))?;
+        field_of(self.writer, record, name)
     }
 
     fn default_of(self, wanted: Option<&Model>, ty: &Type) -> Result<Value> {
@@ -113,21 +128,21 @@ impl Conversion<'_> {
             Value::Int8(number) => cast(Value::Int32(number.into()), &from, ty),
             Value::Int16(number) => cast(Value::Int32(number.into()), &from, ty),
             // By way of its text, 0.1 stays 0.1 and does not become 0.10000000149.
-            Value::Float32(number) => cast(Value::Float64(number.to_string().parse().unwrap_or(f64::NAN)), &from, ty),
-            // Its own scale and digits may be others than those of the schema's type.
-            Value::Decimal(number) => cast(Value::String(number.to_string()), &Type::String, ty),
-            other => cast(other, &from, ty),
+            Value::Float32(number) => {
+                cast_exactly(Value::Float64(number.to_string().parse().unwrap_or(f64::NAN)), &from, ty)
+            }
+            other => cast_exactly(other, &from, ty),
         }
     }
 }
 
 impl ReaderSchema {
     /// The type and the aliases of a record's field.
-    fn field(&self, record: &Model, name: &str) -> Option<(&Model, &[String])> {
+    fn field(&self, record: &Model, name: &str) -> Option<(&Model, Option<&[String]>)> {
         let Kind::Struct(id) = record.kind else { return None };
         let (_, field) = field_of(&self.view, record, name)?;
         let aliases = self.aliases.get(self.view[id].name()).and_then(|fields| fields.get(&field.name));
-        Some((&field.ty, aliases.map_or(&[], Vec::as_slice)))
+        Some((&field.ty, aliases.map(Vec::as_slice)))
     }
 }
 
@@ -164,7 +179,8 @@ fn write_scalar(value: Value, ty: &Type, model: &Model) -> Result<Value> {
             let count = unit.count(&value).ok_or_else(|| SerdeError::new("the time is out of range"))?;
             cast(Value::Int64(count), &Type::BigInt, &to)
         }
-        None => cast(value, ty, &to),
+        None if *ty == to => Ok(value),
+        None => cast_exactly(value, ty, &to),
     };
 
     Ok(match (converted.map_err(SerdeError::new)?, &model.kind) {
