@@ -249,6 +249,10 @@ impl ServerPlatform for Brokers {
         deviations::fetch(self, &self.application(query))
     }
 
+    fn longer_retention_ms(&self, topic: &str) -> Option<i64> {
+        topics::longer_retention_ms(self, topic)
+    }
+
     fn topic_id(&self, topic: &str) -> Result<u128> {
         topics::id(self, topic)
     }

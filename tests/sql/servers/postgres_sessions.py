@@ -175,7 +175,7 @@ def a_key_has_its_windows_past_their_retention(server: SqlServer) -> None:
 def an_old_backlog_gives_a_warning_about_retention(server: SqlServer) -> None:
     server.run("""CREATE STREAM old (at BIGINT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1, RETENTION_MS=-1);
         INSERT INTO old (ROWTIME, at) VALUES (1000, 1);""")
-    for definition, expected in (("lost", True), ("kept WITH (RETENTION_MS=-1)", False)):
+    for definition, expected in (("lost WITH (RETENTION_MS=86400000)", True), ("inheriting", False)):
         assert ("may expire" in str(server.run(f"CREATE STREAM {definition} AS SELECT * FROM old;"))) == expected
 
 

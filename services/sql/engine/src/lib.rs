@@ -49,7 +49,8 @@ pub use self::entity::Entity;
 pub use self::observer::{Counts, LogEntry, Observer};
 pub use self::plan::Plan;
 pub use self::platform::{
-    Access, Feed, NewTopic, Output, Platform, Polled, QueryState, QueryStatus, ServerPlatform, Services, TopicInfo,
+    Access, DEFAULT_RETENTION_MS, Feed, NewTopic, Output, Platform, Polled, QueryState, QueryStatus, ServerPlatform,
+    Services, TopicInfo,
 };
 pub use self::records::has_connector_config;
 pub use self::reservation::Reservation;

@@ -10,6 +10,9 @@ use highwater_streams_engine::{Deviations, Query, RawRecord, Rows};
 
 use crate::{Action, Authority, Catalog, Change, Counts, LogEntry, Registry, Reservation};
 
+/// Kafka's default for `retention.ms`.
+pub const DEFAULT_RETENTION_MS: i64 = 7 * 86_400_000;
+
 /// Brokers and servers, as one caller may use them.
 #[expect(clippy::missing_errors_doc, reason = "each fails if its peer is unavailable or rejects the caller")]
 pub trait Platform {
@@ -86,6 +89,8 @@ pub trait ServerPlatform: Platform {
     fn progress_topic(&self, topic: &str) -> String;
     /// What a persistent query has committed on all servers. `None` if the brokers do not say so promptly.
     fn deviations(&self, query: &str) -> Option<Deviations>;
+    /// A topic's own retention, if the brokers give one that exceeds their default. Unlimited is `i64::MAX`.
+    fn longer_retention_ms(&self, topic: &str) -> Option<i64>;
     /// The id of a topic.
     ///
     /// # Errors

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::{Target, admin};
-use highwater_sql_engine::{NewTopic, Result, TopicInfo};
+use highwater_sql_engine::{DEFAULT_RETENTION_MS, NewTopic, Result, TopicInfo};
 use highwater_wire::ErrorCode;
 use highwater_wire::metadata::MetadataResponseTopic;
 
@@ -33,6 +34,30 @@ pub(super) fn id(brokers: &Brokers, name: &str) -> Result<u128> {
             Some(code) => Attempt::Rejected(code, None),
         })
     })
+}
+
+/// A topic's own retention, if that is longer than the brokers' default. Unlimited retention is `i64::MAX`.
+pub(super) fn longer_retention_ms(brokers: &Brokers, name: &str) -> Option<i64> {
+    let mut request = admin::configs::describe([Resource::Topic(name)], Some(&["retention.ms"]));
+    request.include_synonyms = true;
+    let config = brokers.call(Target::Any, request).ok()?.results.pop()?.configs.pop()?;
+    if config.config_source != Resource::Topic(name).source() {
+        return None;
+    }
+
+    let own = retention_in_ms(&config.name, config.value.as_deref()?)?;
+    let default = config.synonyms.get(1).and_then(|synonym| retention_in_ms(&synonym.name, synonym.value.as_deref()?));
+    (own > default.unwrap_or(DEFAULT_RETENTION_MS)).then_some(own)
+}
+
+fn retention_in_ms(key: &str, value: &str) -> Option<i64> {
+    let unit_ms = match key {
+        "log.retention.hours" => 3_600_000,
+        "log.retention.minutes" => 60_000,
+        _ => 1,
+    };
+    let count: i64 = value.trim().parse().ok()?;
+    Some(if count < 0 { i64::MAX } else { count.saturating_mul(unit_ms) })
 }
 
 /// Fails if the brokers would not create the topic.

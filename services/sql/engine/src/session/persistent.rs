@@ -18,7 +18,7 @@ use crate::partitioning::{Partitioning, REPARTITION_PROPERTY};
 use crate::plan::{ColumnRules, DISORDER_MS, Layout, Operation, Sink};
 use crate::planner::{Evidence, Mode, Planner, StreamingPlan};
 use crate::source::{Column, Encoding, Part, WINDOW_BOUNDS, With};
-use crate::{Access, Change, PersistentQuery, Plan, Source, topics};
+use crate::{Access, Change, NewTopic, PersistentQuery, Plan, Source, topics};
 
 /// The characters of a query's id before its number. It is part of the names of topics.
 const NAME_CHARS_MAX: usize = 44;
@@ -54,7 +54,10 @@ impl<'a> Execution<'a> {
         };
         plan.topology(&id, self.platform.services(), None)?;
 
-        let new_topic = self.plan_topic(&mut sink.source, with, Some(plan.root.sources()[0].partitions))?;
+        let mut new_topic = self.plan_topic(&mut sink.source, with, Some(plan.root.sources()[0].partitions))?;
+        if let Some(topic) = &mut new_topic {
+            self.inherit_retention(topic, &plan);
+        }
         plan.sink = Some(sink.clone());
         let query = self.persistent(id, &plan, true)?;
         warnings.extend(match &new_topic {
@@ -228,6 +231,18 @@ impl<'a> Execution<'a> {
             && !root.steps().iter().any(|step| step.operation.forgets_windows())
             && planned.plan.last_aggregation().is_none();
         Ok(Sink { source, values, is_materialized })
+    }
+
+    /// Results have the timestamps of their input, so a shorter retention would delete those of a backlog at once.
+    fn inherit_retention(&self, topic: &mut NewTopic, plan: &Plan) {
+        let is_decided = topic.configs.iter().any(|(key, value)| *key == "retention.ms" || value == "compact");
+        let Some(server) = self.platform.server().filter(|_| !is_decided) else { return };
+
+        let streams = plan.root.sources().into_iter().filter(|source| source.kind == SourceKind::Stream);
+        if let Some(longest) = streams.filter_map(|source| server.longer_retention_ms(&source.topic)).max() {
+            let retention_ms = if longest == i64::MAX { -1 } else { longest };
+            topic.configs.push(("retention.ms", retention_ms.to_string()));
+        }
     }
 
     /// A warning if the sink's topic has records that the new query would not have written.

@@ -12,12 +12,10 @@ use crate::records::Reader;
 use crate::source::Part;
 use crate::topics::{self, Edge};
 use crate::topology::Row;
-use crate::{NewTopic, Plan, Platform, Source};
+use crate::{DEFAULT_RETENTION_MS, NewTopic, Plan, Platform, Source};
 
 /// What Debezium puts in the place of a large value that PostgreSQL has not repeated.
 const PLACEHOLDER: &str = "__debezium_unavailable_value";
-/// Kafka's default for `retention.ms`.
-const DEFAULT_RETENTION_MS: i64 = 7 * 86_400_000;
 
 /// A warning for each schema of these sinks that has encryption rules. A registry that fails is not asked again.
 pub(super) fn of_encryption_rules<'a>(
