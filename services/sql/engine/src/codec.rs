@@ -17,10 +17,10 @@ use highwater_formats::avro::FieldAliases;
 use highwater_formats::delimited::DelimitedCodec;
 use highwater_formats::model::Codec as _;
 use highwater_serdes::{Data, SerdeError};
-use highwater_sql_expr::Value;
 use highwater_sql_expr::json::{self, FlatReader, ObjectWriter, Times, Typed};
 use highwater_sql_expr::value::is_null;
-use highwater_sql_syntax::{Error, Type, fail};
+use highwater_sql_expr::{Value, cast};
+use highwater_sql_syntax::{DECIMAL_DIGITS_MAX, Error, Type, fail};
 
 pub(crate) use self::envelope::schema_of_envelope;
 use self::envelope::{Envelopes, may_be_envelope};
@@ -46,6 +46,8 @@ pub(crate) struct Codec {
     /// The type to decode: `written` with only the columns in use, followed by those that differ from one of them only
     /// in case.
     read: Type,
+    /// If numbers are rounded: the type to which `read`, which has more digits, is cast.
+    rounded: Option<Type>,
     /// The number of columns in use.
     width: usize,
     is_wrapped: bool,
@@ -91,7 +93,17 @@ impl Codec {
             object_writer: is_json_object.then(|| ObjectWriter::new(&columns)),
             written,
             read,
+            rounded: None,
         })
+    }
+
+    /// The same codec, which rounds a number that has too many digits for its column.
+    pub fn rounding(self) -> Self {
+        if self.encoding == Encoding::Kafka {
+            return self;
+        }
+        let read = with_all_digits(&self.read);
+        Self { schemas: self.schemas.reading(read.clone()), read, rounded: Some(self.read), flat_reader: None, ..self }
     }
 
     /// The columns in use. A source that uses none takes any bytes.
@@ -106,7 +118,11 @@ impl Codec {
             return Ok(columns);
         }
 
-        Ok(match self.decode_value(bytes)? {
+        let mut value = self.decode_value(bytes)?;
+        if let Some(rounded) = &self.rounded {
+            value = cast(value, &self.read, rounded).map_err(SerdeError::new)?;
+        }
+        Ok(match value {
             Value::Struct(mut columns) if self.is_wrapped => {
                 columns.truncate(self.width);
                 columns
@@ -230,6 +246,17 @@ fn columns_to_read(columns: &Columns, used: &[usize]) -> Columns {
         }
     }
     read
+}
+
+/// Gives each exact number in a type as many decimal places as are possible.
+fn with_all_digits(ty: &Type) -> Type {
+    let whole_digits = match ty {
+        Type::Int => 10,
+        Type::BigInt => 19,
+        Type::Decimal(precision, scale) => precision - scale,
+        _ => return ty.map_parts(|part| Ok::<_, Error>(with_all_digits(part))).expect("no part fails"),
+    };
+    Type::Decimal(DECIMAL_DIGITS_MAX, DECIMAL_DIGITS_MAX - whole_digits)
 }
 
 /// JSON without the id of a schema before it.

@@ -114,6 +114,7 @@ impl<'a> Planner<'a> {
                 key_encoding: KeyEncoding::Canonical,
                 column_rules: ColumnRules::Revised,
                 disorder_ms: DISORDER_MS,
+                reads_exactly: true,
                 ..Layout::default()
             },
             evidence: Evidence::Layout,

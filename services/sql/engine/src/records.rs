@@ -126,6 +126,11 @@ impl Reader {
         })
     }
 
+    /// The same reader, which rounds a number that has too many digits for its column.
+    pub fn rounding(self) -> Self {
+        Self { key: self.key.rounding(), value: self.value.rounding(), ..self }
+    }
+
     #[inline]
     pub fn read(&self, partition: i32, record: &RawRecord) -> Result<Decoded> {
         if has_connector_config(record) {

@@ -161,7 +161,7 @@ pub(crate) fn parse(text: &str, to: &Type) -> Result<Value> {
     parsed.ok_or_else(|| Error::new(format_args!("'{text:.60}' is not a value of {to}")))
 }
 
-/// Like [`cast`], for a value that is read or written: a number must not lose digits.
+/// Like [`cast`], for a value that is read: a number must not lose digits.
 ///
 /// # Errors
 /// The value has no counterpart, or would be rounded.

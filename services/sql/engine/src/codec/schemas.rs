@@ -91,6 +91,11 @@ impl Schemas {
         }
     }
 
+    /// The same, for another type with the same fields.
+    pub fn reading(self, read: Type) -> Self {
+        Self { read, ..self }
+    }
+
     pub fn decode(&self, bytes: &[u8]) -> Result<Value> {
         let (reader, payload) = self.reader(bytes)?;
         let value = reader.decoding.decode(payload).map_err(SerdeError::new)?;

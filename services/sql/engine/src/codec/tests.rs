@@ -114,7 +114,7 @@ fn a_renamed_avro_field_is_found_by_its_alias() {
     let records = [framed(&fixture, SchemaType::Avro, &old, &[2]), framed(&fixture, SchemaType::Avro, &new, &[4])];
     fixture.produce_values("t", records);
     assert_eq!(read(&mut fixture, "", "AVRO"), ["1", "2"]);
-    assert_eq!(read(&mut fixture, "(n INT, amount INT)", "AVRO"), ["1|1", "null|2"]);
+    assert_eq!(read(&mut fixture, "(n INT, amount INT)", "AVRO"), ["1|1", "2|2"]);
 }
 
 #[test]
@@ -227,4 +227,15 @@ fn a_decimal_loses_no_digit_except_the_noise_of_a_double() {
     let numbers = ["0.0049", r#""0.125""#, "1.500", "0.30000000000000004", "25e-2"];
     fixture.produce_values("t", numbers.map(|number| format!(r#"{{"price": {number}}}"#)));
     assert_eq!(read(&mut fixture, "(price DECIMAL(8, 2))", "JSON"), ["1.50", "0.30", "0.25"]);
+}
+
+#[test]
+fn a_query_that_may_rely_on_rounding_keeps_it_and_counts_it() {
+    let mut fixture = Fixture::at(crate::Venue::QueriesFile);
+    fixture.produce_values("t", [r#"{"at": 1700000000.75, "price": 0.125}"#, r#"{"at": 1, "price": 2}"#]);
+    fixture.run("CREATE STREAM s (at BIGINT, price DECIMAL(8, 2)) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON');");
+    fixture.run("CREATE STREAM copy AS SELECT * FROM s;");
+
+    assert_eq!(fixture.rows("SELECT * FROM copy;"), ["1700000000|0.13", "1|2.00"]);
+    assert_eq!(fixture.status_of("COPY").counts.altered_by_reason()["rounded"], 1);
 }

@@ -179,8 +179,7 @@ fn write_scalar(value: Value, ty: &Type, model: &Model) -> Result<Value> {
             let count = unit.count(&value).ok_or_else(|| SerdeError::new("the time is out of range"))?;
             cast(Value::Int64(count), &Type::BigInt, &to)
         }
-        None if *ty == to => Ok(value),
-        None => cast_exactly(value, ty, &to),
+        None => cast(value, ty, &to),
     };
 
     Ok(match (converted.map_err(SerdeError::new)?, &model.kind) {

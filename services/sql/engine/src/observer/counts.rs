@@ -27,10 +27,12 @@ pub(crate) enum Alteration {
     Overflow,
     FullCollection,
     MisplacedKey,
+    Rounded,
 }
 
 impl Alteration {
-    const ALL: [Self; 4] = [Self::FailedExpression, Self::Overflow, Self::FullCollection, Self::MisplacedKey];
+    const ALL: [Self; 5] =
+        [Self::FailedExpression, Self::Overflow, Self::FullCollection, Self::MisplacedKey, Self::Rounded];
 
     /// The name in checkpoints, metrics and JSON.
     pub fn name(self) -> &'static str {
@@ -39,6 +41,7 @@ impl Alteration {
             Self::Overflow => "overflow",
             Self::FullCollection => "full_collection",
             Self::MisplacedKey => "misplaced_key",
+            Self::Rounded => "rounded",
         }
     }
 
@@ -48,6 +51,7 @@ impl Alteration {
             Self::Overflow => {
                 "a sum does not fit its type, and is NULL. Cast its argument to BIGINT or DECIMAL in a new query"
             }
+            Self::Rounded => "a number has more digits than its column, and has lost them. Declare a wider type",
             Self::FullCollection => "COLLECT_LIST, COLLECT_SET or HISTOGRAM has 1,000 elements, and lacks their values",
             Self::MisplacedKey => {
                 "their keys were placed by another partitioner. KSQL_PROCESSING_LOG has the topic and the remedy"

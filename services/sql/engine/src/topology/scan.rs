@@ -14,15 +14,17 @@ use highwater_sql_syntax::{Result, fail};
 use highwater_streams_engine::{RawRecord, Record};
 
 use super::{Assembly, Changes, Flow, Key, KeyEncoding, Row, scattered};
-use crate::observer::{Stage, StepObserver};
+use crate::observer::{Alteration, Stage, StepObserver};
 use crate::plan::Step;
-use crate::records::{Reader, RecordError};
+use crate::records::{Decoded, Reader, RecordError};
 use crate::selection::Selection;
 use crate::{Services, Source};
 
 /// Reads the records of one source, counts them, and logs those that are unreadable.
 pub(crate) struct Scanner {
     reader: Reader,
+    /// For the records that `reader` rejects, unless the plan reads exactly.
+    rounding: Option<Reader>,
     topic: String,
     key_encoding: KeyEncoding,
     observer: StepObserver,
@@ -40,24 +42,35 @@ impl Scanner {
         // The event time comes from the source's timestamp column, if it has one.
         let needs_time = true;
         let reader = Reader::new(source, columns, needs_time, &services.registry)?;
-        Ok(Self { reader, topic: source.topic.clone(), key_encoding, observer })
+        Ok(Self { reader, rounding: None, topic: source.topic.clone(), key_encoding, observer })
     }
 
     /// Decodes a record. The row is `None` for a null value, which in a table is a deletion.
     #[inline]
     pub fn read(&self, partition: i32, record: &RawRecord) -> Result<Record<Key, Option<Row>>, RecordError> {
-        let decoded = self.reader.read(partition, record).inspect_err(|error| {
-            if error.is_skippable() {
-                let message = format_args!("offset {} of partition {partition}: {error}", record.offset);
-                self.observer.report(Stage::Reading(self.topic.clone(), error.part), &message);
-            }
-        })?;
+        let decoded =
+            self.reader.read(partition, record).or_else(|error| self.handle_error(partition, record, error))?;
         self.observer.count();
 
         // A key of several columns is null only if all of them are.
         let keeps_nulls = true;
         let key = if decoded.key.is_empty() { None } else { self.key_encoding.key_of(&decoded.key, keeps_nulls) };
         Ok(Record::new(key, decoded.row.map(Row), decoded.timestamp))
+    }
+
+    #[cold]
+    fn handle_error(&self, partition: i32, record: &RawRecord, error: RecordError) -> Result<Decoded, RecordError> {
+        if !error.is_skippable() {
+            return Err(error);
+        }
+        let message = format!("offset {} of partition {partition}: {error}", record.offset);
+
+        if let Some(Ok(rounded)) = self.rounding.as_ref().map(|reader| reader.read(partition, record)) {
+            self.observer.report_altered(Alteration::Rounded, &message);
+            return Ok(rounded);
+        }
+        self.observer.report(Stage::Reading(self.topic.clone(), error.part), &message);
+        Err(error)
     }
 }
 
@@ -99,7 +112,12 @@ impl Assembly<'_> {
         }
 
         let observer = self.observer_of(step);
-        let scanner = Scanner::new(source, columns, self.plan.layout.key_encoding, self.services, observer.clone())?;
+        let mut scanner =
+            Scanner::new(source, columns, self.plan.layout.key_encoding, self.services, observer.clone())?;
+        if !self.plan.layout.reads_exactly {
+            scanner.rounding = Some(Reader::new(source, columns, true, &self.services.registry)?.rounding());
+        }
+
         if self.plan.layout.scattered_tables.contains(&source.topic) {
             let changes = self.builder.decoded(&source.topic, is_table, move |partition, record| {
                 let mut read = scanner.read(partition, record).map_err(SerdeError::from)?;
