@@ -4,9 +4,12 @@
 //! record has. The streams are `a` and `b`, and the tables `t` and `u`.
 
 pub(crate) mod batch;
+pub(crate) mod counts;
 mod input;
+mod oddities;
 mod operator;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_sim::rng::{Concern, Stream};
@@ -14,6 +17,7 @@ use highwater_streams_engine::RawRecord;
 use highwater_streams_sim::internal::{Change, Comparison, InputRecord, Intervention, Scenario};
 
 use self::batch::{Event, Row};
+use self::oddities::Oddities;
 pub(crate) use self::operator::Operator;
 use crate::Service;
 
@@ -47,6 +51,7 @@ pub(crate) struct Job {
     pub combines: bool,
     /// Whether the updates of an aggregation are coalesced.
     pub coalesces: bool,
+    pub oddities: Oddities,
     pub partitions: i32,
     is_live: bool,
     intervention: Option<Intervention>,
@@ -122,6 +127,7 @@ impl Job {
             repartitions_sources: false,
             combines: false,
             coalesces: false,
+            oddities: Oddities::default(),
             partitions: *rng.pick(&[1, 2, 2, 2, 3, 3, 3, 4]),
             is_live: rng.chance(500),
             intervention: None,
@@ -164,6 +170,9 @@ impl Job {
     /// Draws the input.
     pub fn scenario(&self, rng: &mut Stream) -> Scenario {
         let mut live = input::draw(self, rng);
+        let (_closing, others) = live.split_last_mut().expect("there is a closing burst");
+        self.oddities.add_to(others, rng);
+
         let backlog_bursts = if self.is_live { rng.skewed(1, live.len() as u64 / 2) as usize - 1 } else { live.len() };
         let backlog = live.drain(..backlog_bursts).flat_map(|burst| burst.records).collect();
 
@@ -171,10 +180,12 @@ impl Job {
         let is_direct = self.is_direct();
         let keys = [
             ("processing.exception.handler", "skip".to_owned()),
+            ("stream.time.ahead.max.ms", "1000".to_owned()),
+            ("stream.time.filtered.ms", "1000".to_owned()),
             ("partition.idle.ms", rng.skewed(100, 1_000).to_string()),
             ("topic.internal.segment.bytes", rng.skewed(if is_direct { 4_096 } else { 16_384 }, 20_000).to_string()),
         ];
-        Scenario {
+        let mut scenario = Scenario {
             description: format!("{self:?}"),
             partitions: self.partitions,
             keys: keys.map(|(key, value)| (key.to_owned(), value)).into(),
@@ -185,6 +196,21 @@ impl Job {
             has_slow_closures: self.cost >= Duration::from_millis(30),
             intervention: self.intervention.clone(),
             ..Scenario::default()
+        };
+
+        if self.replay.is_none() && self.intervention.is_none() {
+            let job = self.clone();
+            scenario.count_check = Some(Arc::new(move |inputs, found| counts::check(&job, inputs, found)));
+        }
+        scenario
+    }
+
+    /// The `GRACE PERIOD` of its statement after a separator, unless it relies on the default.
+    pub fn grace_clause(&self, separator: &str) -> String {
+        if self.oddities.omits_grace {
+            String::new()
+        } else {
+            format!("{separator}GRACE PERIOD {} MILLISECONDS", self.grace_ms)
         }
     }
 
@@ -279,9 +305,22 @@ impl Query {
 
 /// Runs a batch evaluation on the records of a run.
 pub(crate) fn evaluate(inputs: &[InputRecord], evaluation: impl Fn(&[Event<'_>]) -> Vec<Row>) -> Vec<RawRecord> {
+    let record = |row: Row| RawRecord {
+        timestamp: row.time,
+        key: Some(row.key.into()),
+        value: Some(row.value.into()),
+        ..RawRecord::default()
+    };
+    evaluation(&events(inputs)).into_iter().map(record).collect()
+}
+
+/// The records of the streams and tables of jobs.
+fn events(inputs: &[InputRecord]) -> Vec<Event<'_>> {
     let text = |bytes| str::from_utf8(bytes).expect("the input is text");
     let mut events = Vec::new();
-    for InputRecord { topic, partition, record } in inputs {
+    for InputRecord { topic, partition, record } in
+        inputs.iter().filter(|input| matches!(&*input.topic, "a" | "b" | "t" | "u"))
+    {
         events.push(Event {
             topic,
             partition: *partition,
@@ -290,12 +329,5 @@ pub(crate) fn evaluate(inputs: &[InputRecord], evaluation: impl Fn(&[Event<'_>])
             value: record.value.as_deref().map(text),
         });
     }
-
-    let record = |row: Row| RawRecord {
-        timestamp: row.time,
-        key: Some(row.key.into()),
-        value: Some(row.value.into()),
-        ..RawRecord::default()
-    };
-    evaluation(&events).into_iter().map(record).collect()
+    events
 }

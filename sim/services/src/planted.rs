@@ -78,6 +78,14 @@ pub enum Bug {
     SkipSwallows,
     /// Streams: a partial aggregate advances stream time to its last record, ahead of the records in between.
     PartialsOvertake,
+    /// Streams: an outer join emits a record that is out of order without waiting for the grace period.
+    UnmatchedAtOnce,
+    /// Streams: a task that starts counts its dropped and altered records from zero.
+    CountsNotRestored,
+    /// Streams: a record that is ahead of the wall clock advances stream time.
+    FollowsFastClock,
+    /// Streams: a record that a filter has removed advances stream time.
+    FilteredMovesTime,
     /// SQL: a command takes effect although it was planned on an older catalog.
     UnconditionalCommand,
     /// SQL: a statement counts as done when it is sent.
@@ -88,6 +96,8 @@ pub enum Bug {
     TerminatedRunsOn,
     /// SQL: `OVER` does not wait for its grace period.
     NoSortGrace,
+    /// SQL: a query with `latest` starts where its topics end when its tasks first run.
+    LatestAtFirstRun,
 }
 
 const IN_WORKERS: &[(Bug, worker::Bug)] = &[
@@ -120,6 +130,10 @@ const IN_STREAMS: &[(Bug, streams::Bug)] = &[
     (Bug::UnboundedSlice, streams::Bug::UnboundedSlice),
     (Bug::SkipSwallows, streams::Bug::SkipSwallows),
     (Bug::PartialsOvertake, streams::Bug::PartialsOvertake),
+    (Bug::UnmatchedAtOnce, streams::Bug::UnmatchedAtOnce),
+    (Bug::CountsNotRestored, streams::Bug::CountsNotRestored),
+    (Bug::FollowsFastClock, streams::Bug::FollowsFastClock),
+    (Bug::FilteredMovesTime, streams::Bug::FilteredMovesTime),
 ];
 const IN_SQL: &[(Bug, sql::Bug)] = &[
     (Bug::UnconditionalCommand, sql::Bug::UnconditionalCommand),
@@ -127,6 +141,7 @@ const IN_SQL: &[(Bug, sql::Bug)] = &[
     (Bug::StaleCatalog, sql::Bug::StaleCatalog),
     (Bug::TerminatedRunsOn, sql::Bug::TerminatedRunsOn),
     (Bug::NoSortGrace, sql::Bug::NoSortGrace),
+    (Bug::LatestAtFirstRun, sql::Bug::LatestAtFirstRun),
 ];
 
 impl Bug {

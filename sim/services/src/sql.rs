@@ -2,6 +2,8 @@
 //!
 //! Every fourth seed is headless. A statement is planned in a sandbox on its server's catalog, since planning blocks.
 
+mod evolution;
+mod latest;
 mod script;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -17,6 +19,7 @@ use highwater_sql_engine::{Catalog, Change, Discard, Environment, Piece, Platfor
 use highwater_streams_engine::{Directory, Error, File, Settings, Stats};
 use highwater_streams_sim::internal::{Comparison, Disk, InputRecord, Run, Start, Workload, Written, spend};
 
+use self::latest::{Ends, RECENT};
 use self::script::{Extra, OWNERS, Statement};
 use crate::Service;
 use crate::job::{Job, OUTPUT, Operator, Query, batch, evaluate};
@@ -26,6 +29,7 @@ const SERVICE: &str = "sim_";
 
 struct Servers {
     job: Job,
+    ends: Ends,
     extra: Option<Extra>,
     wants_queries: bool,
     fixed: Option<Catalog>,
@@ -78,7 +82,7 @@ struct SlowEnvironment(Duration);
 
 pub(crate) fn tenant(service: Service, seed: u64, rng_seed: u64, bug: Option<Bug>) -> Box<dyn Tenant> {
     let mut rng = Stream::new(seed, Concern::Client, STREAM);
-    let job = Job::draw(service, &mut rng).with_caches(seed);
+    let job = Job::draw(service, &mut rng).with_caches(seed).with_oddities(service, seed);
     let mut scenario = job.scenario(&mut rng);
 
     // The administrator needs to know which queries read an input.
@@ -89,16 +93,20 @@ pub(crate) fn tenant(service: Service, seed: u64, rng_seed: u64, bug: Option<Bug
     if job.query == Query::Chain {
         scenario.outputs.insert(OWNERS.to_owned(), Comparison::Unordered);
     }
-    if extra == Some(Extra::Drop) {
-        scenario.other_topics.push("GHOST".to_owned());
+    match extra {
+        Some(Extra::Drop) => scenario.other_topics.push("GHOST".to_owned()),
+        Some(Extra::Latest) => _ = scenario.outputs.insert(RECENT.to_owned(), Comparison::Records),
+        Some(Extra::Evolution) => evolution::add_to(&mut scenario, &mut rng),
+        Some(Extra::Race | Extra::InsertInto | Extra::Replace) | None => {}
     }
 
+    let ends = Ends::of(&scenario);
     let scripts = script::scripts(&job, extra);
     let fixed = (seed % 4 == 3).then(|| {
         scripts
             .iter()
             .flatten()
-            .fold(Catalog::new(&log_topic(SERVICE)), |catalog, statement| with_effect(&job, catalog, statement))
+            .fold(Catalog::new(&log_topic(SERVICE)), |catalog, statement| with_effect(&job, &ends, catalog, statement))
     });
     scenario.can_drop_queries = fixed.is_none();
 
@@ -106,6 +114,7 @@ pub(crate) fn tenant(service: Service, seed: u64, rng_seed: u64, bug: Option<Bug
         |script: Vec<_>| Client { statements: script.into(), sequence: 0, ready_at: SimTime(0), waiting: None };
     let servers = Servers {
         job,
+        ends,
         extra,
         wants_queries: true,
         clients: if fixed.is_some() { Vec::new() } else { scripts.map(client).into() },
@@ -120,7 +129,7 @@ pub(crate) fn tenant(service: Service, seed: u64, rng_seed: u64, bug: Option<Bug
     Box::new(Run::new(scenario, servers, rng_seed))
 }
 
-fn plan(job: &Job, catalog: &Catalog, text: &str) -> Vec<Change> {
+fn plan(job: &Job, ends: &Ends, catalog: &Catalog, text: &str) -> Vec<Change> {
     let sandbox = Sandbox::with_catalog(Arc::new(catalog.clone())).expect("its queries start");
     let mut session = Session::new(Default::default());
     for (property, value) in [
@@ -133,14 +142,17 @@ fn plan(job: &Job, catalog: &Catalog, text: &str) -> Vec<Change> {
     if job.query == Query::Sql(Operator::FirstRow) {
         session.set("highwater.state.ttl.ms", Some(&job.size_ms.to_string())).expect("the property is valid");
     }
+    if text.contains(RECENT) {
+        ends.prepare(&sandbox, &mut session);
+    }
 
     let outcome = session.execute(&sandbox, Piece { text, line: 1 }, &[], &mut Discard(None));
     outcome.map(|_| sandbox.submitted()).expect("a statement without its effect is valid")
 }
 
-fn with_effect(job: &Job, mut catalog: Catalog, statement: &Statement) -> Catalog {
+fn with_effect(job: &Job, ends: &Ends, mut catalog: Catalog, statement: &Statement) -> Catalog {
     if !statement.is_done(&catalog) {
-        catalog.apply(plan(job, &catalog, &statement.text));
+        catalog.apply(plan(job, ends, &catalog, &statement.text));
     }
     catalog
 }
@@ -204,7 +216,7 @@ impl Servers {
 }
 
 impl Client {
-    fn step(&mut self, job: &Job, server: (usize, u64), node: &mut Node, now: SimTime, pause: Duration) {
+    fn step(&mut self, job: &Job, ends: &Ends, server: (usize, u64), node: &mut Node, now: SimTime, pause: Duration) {
         let Some(catalog) = node.catalog().filter(|catalog| catalog.sequence >= self.sequence).cloned() else { return };
         self.sequence = catalog.sequence;
         let Some(statement) = self.statements.front() else { return };
@@ -213,7 +225,7 @@ impl Client {
             self.statements.pop_front();
             self.ready_at = now + pause;
         } else {
-            let changes = plan(job, &catalog, &statement.text);
+            let changes = plan(job, ends, &catalog, &statement.text);
             let id = node.submit(self.sequence, &changes);
             self.waiting = Some(Submitted { server, id, sequence: self.sequence, changes });
         }
@@ -228,6 +240,9 @@ impl Workload for Servers {
         start.incarnation += 1;
         start.acknowledged_sequence = self.acknowledged.keys().next_back().copied().unwrap_or(0);
 
+        let registry = Arc::clone(&Sandbox::default().services().registry);
+        evolution::register(&*registry);
+
         Node::new(Config {
             service_id: SERVICE.to_owned(),
             client,
@@ -236,10 +251,7 @@ impl Workload for Servers {
             process: index.to_string(),
             endpoint,
             fixed: self.fixed.clone(),
-            services: Services {
-                environment: Arc::new(SlowEnvironment(self.job.cost)),
-                ..Sandbox::default().services().clone()
-            },
+            services: Services { environment: Arc::new(SlowEnvironment(self.job.cost)), registry },
             folders: Box::new(ServerFolders(disk)),
             slice: Some(settings.slice),
             bug: self.bug,
@@ -296,7 +308,7 @@ impl Workload for Servers {
             let pause = Duration::from_millis(self.rng.skewed(1, 1_500));
             let is_ready = client.waiting.is_none() && client.ready_at <= host.now();
             if is_ready && let Some(node) = &mut nodes[index] {
-                client.step(&self.job, (index, self.starts[index].incarnation), node, host.now(), pause);
+                client.step(&self.job, &self.ends, (index, self.starts[index].incarnation), node, host.now(), pause);
             }
         }
 
@@ -312,6 +324,8 @@ impl Workload for Servers {
         let mut written = Written::new();
         written.insert(OUTPUT.to_owned(), evaluate(inputs, |events| batch::result(&self.job, events)));
         written.insert(OWNERS.to_owned(), evaluate(inputs, |events| batch::owners(&self.job, events)));
+        written.insert(RECENT.to_owned(), self.ends.expected(inputs));
+        written.insert(evolution::PRICES.to_owned(), evolution::expected(inputs));
 
         for topic in self.extra.into_iter().flat_map(Extra::outputs) {
             let is_written = catalog.sources.values().any(|source| source.topic == *topic);

@@ -8,7 +8,7 @@ use highwater_core::ids::ConnectionId;
 use highwater_sim::clock::SimTime;
 use highwater_sim::rng::{Concern, Stream};
 use highwater_sim::tenant::{Host, Tenant, TenantEvent};
-use highwater_streams_engine::{Settings, Stats};
+use highwater_streams_engine::{Deviations, Settings, Stats};
 
 use crate::administrator::Administrator;
 use crate::consumer::Consumer;
@@ -188,7 +188,12 @@ impl<W: Workload> Run<W> {
                 return Err(format!("in {topic}, {difference}"));
             }
         }
-        Ok(())
+
+        let mut counts = BTreeMap::<_, Deviations>::new();
+        for (application, stats) in self.instances.iter().filter_map(Instance::stats).flatten() {
+            counts.entry(application).or_default().add(&stats.deviations);
+        }
+        self.scenario.count_check.as_ref().map_or(Ok(()), |check| check(&inputs, &counts))
     }
 
     fn run_clients(&mut self, host: &mut Host<'_>) {

@@ -1,11 +1,13 @@
 //! What a run consists of, apart from its program and its faults.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::panic::RefUnwindSafe;
+use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_core::client::partition_of_key;
 use highwater_sim::rng::Stream;
-use highwater_streams_engine::{RawRecord, Settings};
+use highwater_streams_engine::{Deviations, RawRecord, Settings};
 
 use crate::CHAOS;
 use crate::administrator::Intervention;
@@ -13,6 +15,10 @@ use crate::comparison::Comparison;
 
 /// An application without slow closures processes its input in about this many slices.
 const SLICES: usize = 120;
+
+/// Gets the input, and the counts of each application. Returns what is wrong.
+pub type CountCheck =
+    Arc<dyn Fn(&[InputRecord], &BTreeMap<String, Deviations>) -> Result<(), String> + Send + Sync + RefUnwindSafe>;
 
 /// The topics of a run, their records, and what is done to them.
 #[derive(Clone, Default)]
@@ -39,6 +45,8 @@ pub struct Scenario {
     pub has_slow_closures: bool,
     /// What the administrator does unasked.
     pub intervention: Option<Intervention>,
+    /// Judges the counts of dropped and altered records.
+    pub count_check: Option<CountCheck>,
 }
 
 /// Records that are sent together.

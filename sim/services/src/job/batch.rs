@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 
 use super::{By, Job, JoinKind, Query};
 
+/// A later timestamp is from a clock that is ahead of the brokers', and moves no time.
+const PRESENT_MS: i64 = 1_000_000;
+
 /// An input record. Those of one partition are in the order of its log.
 #[derive(Clone, Copy)]
 pub(crate) struct Event<'a> {
@@ -39,6 +42,8 @@ struct Fact<'a> {
 struct Aggregate {
     count: i64,
     sum: i64,
+    /// The sum is then NULL. No number is negative, so it never fits again.
+    has_overflowed: bool,
     /// The time of its latest record.
     time: i64,
 }
@@ -85,6 +90,18 @@ pub(crate) fn quotients(events: &[Event<'_>]) -> Vec<Row> {
     stream(events, "a", By::Key).iter().map(row).collect()
 }
 
+/// The number of records with a value that cannot be read.
+pub(crate) fn unreadable(events: &[Event<'_>]) -> usize {
+    events.iter().filter(|event| event.value.is_some() && Fact::parse(event).is_none()).count()
+}
+
+/// The number of records that miss their earliest window.
+pub(crate) fn late(job: &Job, events: &[Event<'_>], overlap: i64) -> usize {
+    // That window ends with a tumbling one of the size of the advance.
+    let facts = stream(events, "a", job.by);
+    facts.len() - windows(&facts, job.size_ms / overlap, 1, job.grace_ms).len()
+}
+
 impl<'a> Fact<'a> {
     fn parse(event: &Event<'a>) -> Option<Self> {
         let (reference, number) = event.value?.split_once(',')?;
@@ -107,7 +124,10 @@ impl<'a> Fact<'a> {
 impl Aggregate {
     fn add(&mut self, fact: &Fact<'_>) -> Self {
         self.count += 1;
-        self.sum += fact.number;
+        match self.sum.checked_add(fact.number) {
+            Some(sum) => self.sum = sum,
+            None => self.has_overflowed = true,
+        }
         self.time = self.time.max(fact.time);
         *self
     }
@@ -118,7 +138,8 @@ impl Aggregate {
 
     fn row(self, key: &str, bounds: &[i64]) -> Row {
         let key = key.bytes().chain(bounds.iter().flat_map(|bound| bound.to_be_bytes())).collect();
-        Row { key, value: format!("{},{}", self.count, self.sum), time: self.time }
+        let sum = field((!self.has_overflowed).then_some(self.sum));
+        Row { key, value: format!("{},{sum}", self.count), time: self.time }
     }
 }
 
@@ -147,7 +168,7 @@ fn owner<'a>(events: &[Event<'a>], fact: &Fact<'_>) -> &'a str {
 }
 
 fn last_time(facts: &[Fact<'_>]) -> i64 {
-    facts.iter().map(|fact| fact.time).max().unwrap_or(0)
+    facts.iter().map(|fact| fact.time).filter(|time| *time <= PRESENT_MS).max().unwrap_or(0)
 }
 
 fn running_totals(facts: &[Fact<'_>]) -> Vec<Row> {
@@ -164,7 +185,7 @@ fn windows<'a>(facts: &[Fact<'a>], size: i64, overlap: i64, grace: i64) -> Vec<W
 
     for fact in facts {
         let time = partition_times.entry(fact.partition).or_insert(0);
-        *time = fact.time.max(*time);
+        *time = last_time(&[*fact]).max(*time);
         for back in 0..overlap {
             let start = (fact.time / advance - back) * advance;
             if *time < start + size + grace {

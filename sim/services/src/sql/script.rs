@@ -5,6 +5,8 @@ mod operators;
 use highwater_sim::rng::Stream;
 use highwater_sql_engine::Catalog;
 
+use super::evolution::{PRICES, SALES};
+use super::latest::RECENT;
 use crate::job::{By, Job, JoinKind, OUTPUT, Query};
 
 /// The topic between the two queries of a chain.
@@ -41,6 +43,10 @@ pub(super) enum Extra {
     Drop,
     /// The job's query is replaced by an equivalent one, paused and resumed.
     Replace,
+    /// A query starts with `auto.offset.reset=latest`.
+    Latest,
+    /// A query copies a stream whose schema changes.
+    Evolution,
 }
 
 impl Statement {
@@ -63,7 +69,8 @@ impl Statement {
 
 impl Extra {
     pub fn draw(job: &Job, rng: &mut Stream) -> Self {
-        let drawn = *rng.pick(&[Self::Race, Self::InsertInto, Self::Drop, Self::Replace]);
+        let drawn =
+            *rng.pick(&[Self::Race, Self::InsertInto, Self::Drop, Self::Replace, Self::Latest, Self::Evolution]);
         if job.inputs().contains(&"a") { drawn } else { Self::Replace }
     }
 
@@ -72,7 +79,7 @@ impl Extra {
         match self {
             Self::Race => &["first", "second"],
             Self::InsertInto => &["copies"],
-            Self::Drop | Self::Replace => &[],
+            Self::Drop | Self::Replace | Self::Latest | Self::Evolution => &[],
         }
     }
 
@@ -90,6 +97,17 @@ impl Extra {
                 Statement::new(format!("CREATE STREAM ghost AS {QUOTIENTS}"), Effect::Declared("ghost")),
                 Statement::new("DROP STREAM ghost", Effect::Dropped("ghost")),
             ],
+            Self::Latest => {
+                let text = format!("CREATE STREAM {RECENT} WITH (kafka_topic='{RECENT}') AS {QUOTIENTS}");
+                vec![Statement::new(text, Effect::Declared(RECENT))]
+            }
+            Self::Evolution => {
+                let mut sales = declaration(job, "STREAM", SALES, "k STRING KEY, price INT");
+                sales.text = sales.text.replace("delimited", "avro");
+                let properties = format!("kafka_topic='{PRICES}', value_format='delimited'");
+                let copy = format!("CREATE STREAM {PRICES} WITH ({properties}) AS SELECT * FROM {SALES}");
+                vec![sales, Statement::new(copy, Effect::Declared(PRICES))]
+            }
             Self::Replace => vec![
                 Statement::new(format!("CREATE OR REPLACE {}", result(job).replace("< 2", "< 3")), Effect::Replaced),
                 Statement::new("PAUSE ALL", Effect::Paused),
@@ -136,7 +154,7 @@ fn declaration(job: &Job, kind: &str, name: &'static str, columns: &str) -> Stat
 fn result(job: &Job) -> String {
     let by = column(job.by);
     let size = format!("{} MILLISECONDS", job.size_ms);
-    let grace = format!("GRACE PERIOD {} MILLISECONDS", job.grace_ms);
+    let grace = job.grace_clause(if matches!(job.query, Query::Pairs(_)) { " " } else { ", " });
     let aggregation = |source: &str, key: &str, is_final: bool| {
         let emit = if is_final { "FINAL" } else { "CHANGES" };
         format!("SELECT {key}, {AGGREGATE} FROM {source} WHERE {SLOW_TRUE} GROUP BY {key} EMIT {emit}")
@@ -146,14 +164,14 @@ fn result(job: &Job) -> String {
         Query::Totals => aggregation("a", by, false),
         Query::Windows { overlap, is_final } => {
             let advance = format!("{} MILLISECONDS", job.size_ms / overlap);
-            aggregation(&format!("a WINDOW HOPPING (SIZE {size}, ADVANCE BY {advance}, {grace})"), by, is_final)
+            aggregation(&format!("a WINDOW HOPPING (SIZE {size}, ADVANCE BY {advance}{grace})"), by, is_final)
         }
-        Query::Sessions { is_final } => aggregation(&format!("a WINDOW SESSION ({size}, {grace})"), by, is_final),
+        Query::Sessions { is_final } => aggregation(&format!("a WINDOW SESSION ({size}{grace})"), by, is_final),
         Query::Pairs(kind) => {
-            format!("{} WITHIN {size} {grace} ON a.{by} = b.{by} WHERE {SLOW_TRUE}", join("a", kind, "b", by))
+            format!("{} WITHIN {size}{grace} ON a.{by} = b.{by} WHERE {SLOW_TRUE}", join("a", kind, "b", by))
         }
         Query::Lookup => lookup(job, "a.n, t.n"),
-        Query::Chain => aggregation(&format!("{OWNERS} WINDOW TUMBLING (SIZE {size}, {grace})"), "owner", true),
+        Query::Chain => aggregation(&format!("{OWNERS} WINDOW TUMBLING (SIZE {size}{grace})"), "owner", true),
         Query::Tables(kind) => format!("{} ON t.k = u.k", join("t", kind, "u", "k")),
         Query::ForeignKey(kind) => format!("{} ON t.r = u.k", join("t", kind, "u", "k")),
         Query::Regrouped => format!("SELECT r, {AGGREGATE} FROM t GROUP BY r HAVING COUNT(*) > 0"),

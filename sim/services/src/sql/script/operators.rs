@@ -6,7 +6,7 @@ use crate::job::{Job, Operator};
 pub(super) fn select(job: &Job, operator: Operator) -> String {
     let by = column(job.by);
     let size = format!("{} MILLISECONDS", job.size_ms);
-    let grace = format!("GRACE PERIOD {} MILLISECONDS", job.grace_ms);
+    let grace = job.grace_clause("");
     let a = format!("a WHERE {SLOW_TRUE}");
     let by_time = format!("PARTITION BY {by} ORDER BY ROWTIME");
     let tumbling = format!("WINDOW TUMBLING (SIZE {size}, {grace}) WHERE {SLOW_TRUE} GROUP BY {by}");

@@ -1,0 +1,85 @@
+//! What real producers and statements add to a job, without changing what the other records must yield.
+
+use highwater_sim::clock::SimTime;
+use highwater_sim::rng::{Concern, Stream};
+use highwater_streams_sim::internal::{Burst, InputRecord};
+
+use super::{By, Job, Operator, Query};
+use crate::Service;
+
+const STREAM: u64 = 63_901;
+/// How far the fast clock is ahead.
+const SKEW_MS: i64 = 1_800_000;
+/// The time of a filtered record. It would close the windows of all others.
+const FILTERED_MS: i64 = 9_000;
+/// Two of these overflow a BIGINT.
+const LARGE: i64 = 1 << 62;
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Oddities {
+    /// Some records come from a second producer, whose clock is ahead of the brokers'.
+    has_fast_clock: bool,
+    has_filtered_outlier: bool,
+    has_large_values: bool,
+    /// The statement has no `GRACE PERIOD`, and relies on the default.
+    pub omits_grace: bool,
+}
+
+impl Job {
+    /// Draws its oddities.
+    pub fn with_oddities(mut self, service: Service, seed: u64) -> Self {
+        if self.replay.is_some() || self.intervention.is_some() {
+            return self;
+        }
+        let mut rng = Stream::new(seed, Concern::Client, STREAM);
+        let is_aggregate = matches!(self.query, Query::Totals | Query::Windows { .. } | Query::Sessions { .. });
+        let is_over = matches!(self.query, Query::Sql(Operator::Rows | Operator::Range));
+        let is_join = matches!(self.query, Query::Pairs(_) | Query::Sql(Operator::SelfJoin));
+
+        // Only the default of `OVER` covers records that are out of order after a long pause.
+        let has_no_late_record = (is_join || self.by == By::Reference) && (self.grace_ms == 0 || !self.is_live);
+        let can_omit_grace = is_over || service == Service::Sql && has_no_late_record;
+
+        self.oddities = Oddities {
+            has_fast_clock: (is_aggregate || is_over || is_join || self.query == Query::Rollup) && rng.chance(400),
+            has_filtered_outlier: (is_aggregate || is_over) && rng.chance(400),
+            has_large_values: is_aggregate && service == Service::Sql && rng.chance(400),
+            omits_grace: can_omit_grace && rng.chance(500),
+        };
+        if is_join && !self.oddities.omits_grace && rng.chance(500) {
+            // Records then arrive after their windows have ended.
+            self.grace_ms = 4 * self.size_ms;
+        }
+        self
+    }
+}
+
+impl Oddities {
+    /// Adds their records. Each comes directly before an ordinary one with its key and reference.
+    pub(super) fn add_to(self, bursts: &mut [Burst], rng: &mut Stream) {
+        let mut needs_filtered = self.has_filtered_outlier;
+        for (burst, number) in bursts.iter_mut().zip(1_000..) {
+            let Some((reference, mut added)) = burst.records.first().and_then(readable) else { continue };
+
+            if self.has_fast_clock && rng.chance(150) {
+                added.record.timestamp = SimTime(0).wall_ms() + SKEW_MS;
+                added.record.value = Some(format!("{reference},{number}").into());
+            } else if self.has_large_values && rng.chance(300) {
+                added.record.value = Some(format!("{reference},{}", LARGE + number).into());
+            } else if needs_filtered && rng.chance(100) {
+                needs_filtered = false;
+                added.record.timestamp = FILTERED_MS;
+                added.record.value = None;
+            } else {
+                continue;
+            }
+            burst.records.insert(0, added);
+        }
+    }
+}
+
+/// The reference of a readable record, and a copy of the record.
+fn readable(input: &InputRecord) -> Option<(String, InputRecord)> {
+    let (reference, number) = str::from_utf8(input.record.value.as_deref()?).ok()?.split_once(',')?;
+    number.parse::<i64>().is_ok().then(|| (reference.to_owned(), input.clone()))
+}
