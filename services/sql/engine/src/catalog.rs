@@ -63,6 +63,9 @@ pub struct PersistentQuery {
     /// With `auto.offset.reset=latest`: where its streams ended when it was created, by topic.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub start_offsets: BTreeMap<String, StartOffsets>,
+    /// Whether the sink's topic has records that this plan has not written, such as those from before a replacement.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_older_results: bool,
     pub(crate) plan_version: u32,
     /// It is read only when the query starts, so a plan that cannot be read fails no other query.
     pub(crate) plan: serde_json::Value,

@@ -123,6 +123,7 @@ mod tests {
                 sources: vec![source.to_owned()],
                 sink: sink.to_owned(),
                 owns_sink: false,
+                has_older_results: false,
                 is_paused: false,
                 properties: BTreeMap::new(),
                 owner: None,

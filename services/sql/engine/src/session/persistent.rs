@@ -59,13 +59,17 @@ impl<'a> Execution<'a> {
             self.inherit_retention(topic, &plan);
         }
         plan.sink = Some(sink.clone());
-        let query = self.persistent(id, &plan, true)?;
+        let mut query = self.persistent(id, &plan, true)?;
         warnings.extend(match &new_topic {
             Some(_) if self.starts_at_end() => None,
             Some(topic) => {
                 warnings::of_retention(self.platform, &plan, topic, self.platform.services().environment.now_ms())
             }
-            None => self.reuse_warning(&sink.source, &plan, old_plan.as_ref())?,
+            None => {
+                let warning = self.reuse_warning(&sink.source, &plan, old_plan.as_ref())?;
+                query.has_older_results = warning.is_some() || old_query.is_some_and(|old| old.has_older_results);
+                warning
+            }
         });
 
         // The sink has the query's text.
@@ -303,6 +307,7 @@ impl<'a> Execution<'a> {
             owns_sink,
             is_paused: false,
             properties: properties.collect(),
+            has_older_results: false,
             plan_version: plan.version(),
             plan: serde_json::to_value(plan).map_err(Error::new)?,
         })
