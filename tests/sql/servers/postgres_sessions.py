@@ -172,6 +172,25 @@ def a_key_has_its_windows_past_their_retention(server: SqlServer) -> None:
         assert connection.execute("SELECT count(*) FROM hourly WHERE page = 'home'").fetchall() == [(2,)]
 
 
+def a_lookup_agrees_with_a_scan(server: SqlServer) -> None:
+    """A lookup evaluated the present select list again, and so returned values that the topic never had."""
+    def define(name: str, items: str) -> None:
+        server.run(f"CREATE OR REPLACE TABLE {name} AS SELECT page, {items} FROM visits GROUP BY page;")
+        server.wait_for_rows(f"SELECT page FROM {name} WHERE n = 2;", [["home"]])
+
+    define("plain", "COUNT(*) AS n")
+    define("stamped", "COUNT(*) AS n, UNIX_TIMESTAMP() AS seen")
+    for factor in (1, 10, 10):
+        define("replaced", f"COUNT(*) * {factor} AS n")
+
+    with connect(server) as connection:
+        for name, reads_topic in {"plain": False, "stamped": True, "replaced": True}.items():
+            scan = f"SELECT * FROM {name}"
+            lookup = f"{scan} WHERE page = 'home'"
+            assert connection.execute(lookup).fetchall() == connection.execute(scan).fetchall(), name
+            assert ("topic=" in str(connection.execute(f"EXPLAIN {lookup}").fetchall())) == reads_topic, name
+
+
 def an_old_backlog_gives_a_warning_about_retention(server: SqlServer) -> None:
     server.run("""CREATE STREAM old (at BIGINT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1, RETENTION_MS=-1);
         INSERT INTO old (ROWTIME, at) VALUES (1000, 1);""")
@@ -195,6 +214,7 @@ def main() -> None:
         the_query_routes_have_the_dialect(server)
         skipped_records_give_a_notice(broker, server)
         a_key_has_its_windows_past_their_retention(server)
+        a_lookup_agrees_with_a_scan(server)
         an_old_backlog_gives_a_warning_about_retention(server)
     print("PostgreSQL's dialect worked through psycopg, the shell and the REST API")
 

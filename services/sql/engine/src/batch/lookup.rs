@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 
 use highwater_sql_expr::value::compare;
-use highwater_sql_expr::{Compiled, Context, Value};
+use highwater_sql_expr::{Compiled, Context, Expr, Function, Op, Value};
 use highwater_sql_syntax::ast::{Role, Shape};
 use highwater_sql_syntax::{Error, Result};
 use highwater_streams_engine::{self as streams, Query, Rows};
@@ -58,6 +58,31 @@ impl Plan {
             && aggregation.window.is_none_or(|window| matches!(window.shape, Shape::Hopping { .. }));
         is_kept.then_some((step, aggregation, after))
     }
+}
+
+/// Whether the state of a table's query gives the rows that the query has left in its topic.
+pub(super) fn agrees_with_topic(catalog: &Catalog, source: &Source) -> bool {
+    let Some(query) = catalog.creating_query(&source.name) else { return false };
+    // The state lacks the windows that are past their retention.
+    if source.window.is_some() || query.has_older_results {
+        return false;
+    }
+
+    let Ok(plan) = query.plan() else { return false };
+    plan.last_aggregation().is_none_or(|(_, _, after)| after.iter().all(|step| is_repeatable(&step.operation)))
+}
+
+/// Whether a filter or a projection has the same result each time that a lookup evaluates it.
+fn is_repeatable(operation: &Operation) -> bool {
+    let mut varies = |expr: &Expr| {
+        let Op::Call(name) = &expr.op else { return false };
+        Function::is_volatile(name) || (expr.args.is_empty() && Function::reads_clock(name))
+    };
+
+    if let Operation::Project(columns) = operation {
+        return !columns.iter().any(|column| column.any(&mut varies));
+    }
+    matches!(operation, Operation::Filter(test) if !test.any(&mut varies))
 }
 
 /// `None` if the topic must be read: no store has the table, the whole key is not given, or a pseudocolumn is used.

@@ -15,7 +15,7 @@ use highwater_streams_engine::RawRecord;
 
 use super::conditions::{Conditions, Restriction};
 use super::identity;
-use super::lookup::look_up;
+use super::lookup::{agrees_with_topic, look_up};
 use super::ranges::{RangeReader, Ranges, ranges};
 use crate::inference::Mapping;
 use crate::records::{Reader, RecordError};
@@ -130,8 +130,7 @@ impl Relation {
         restrictions: &[Restriction],
     ) -> Result<Option<Vec<Vec<Value>>>> {
         let Some(catalog) = &self.catalog else { return Ok(None) };
-        // The state lacks the windows that are past their retention.
-        if self.source.window.is_some() {
+        if restrictions.is_empty() || !agrees_with_topic(catalog, &self.source) {
             return Ok(None);
         }
 
