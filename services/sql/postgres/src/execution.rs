@@ -32,6 +32,7 @@ use self::windows::WindowRule;
 use self::worker::Worker;
 pub(crate) use self::worker::{check_stop, spawn};
 use crate::error::contain;
+use crate::notices::Notices;
 use crate::scan::Readers;
 use crate::{Context, Result, SqlState};
 
@@ -50,6 +51,7 @@ pub struct Cursor {
     state: SessionState,
     plan: LogicalPlan,
     readers: Arc<Readers>,
+    notices: Notices,
     /// `None` after the end or an error.
     worker: Option<Worker>,
     attempt: usize,
@@ -59,12 +61,13 @@ pub struct Cursor {
 
 impl Cursor {
     /// Starts a plan that is optimised already.
-    pub(crate) fn new(context: &Context, state: SessionState, plan: LogicalPlan) -> Result<Self> {
+    pub(crate) fn new(context: &Context, state: SessionState, plan: LogicalPlan, notices: Notices) -> Result<Self> {
         let mut cursor = Self {
             context: context.clone(),
             state,
             plan,
             readers: Arc::new(Readers::new(Arc::clone(&context.caller))),
+            notices,
             worker: None,
             attempt: 0,
             has_returned_rows: false,
@@ -95,6 +98,11 @@ impl Cursor {
     /// A warning about the records that were skipped as unreadable. It also writes them to the processing log.
     pub fn take_warning(&mut self) -> Option<String> {
         self.readers.take_warning()
+    }
+
+    /// The notices about its result since the last call.
+    pub fn take_notices(&mut self) -> Vec<String> {
+        self.notices.take()
     }
 
     fn may_restart(&self) -> bool {

@@ -16,6 +16,7 @@ mod dialect;
 mod error;
 mod execution;
 mod functions;
+mod notices;
 mod planning;
 mod relations;
 mod scan;

@@ -126,7 +126,7 @@ impl Query {
             limits::check_inlining(&plan)?;
             let plan = guards::guard_totals(plan)?;
             let plan = guards::guard_filters(self.environment.state.optimize(&plan)?)?;
-            Cursor::new(&self.environment.context, self.environment.state, plan)
+            Cursor::new(&self.environment.context, self.environment.state, plan, self.environment.notices)
         })
     }
 }

@@ -7,9 +7,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef, TimeUnit};
-use datafusion::catalog::TableProvider;
 use highwater_sql_engine::{Action, Catalog, Origin, Platform, Relation, Source, Type};
+use highwater_sql_syntax::ast::SourceKind;
 
+use crate::notices::Notices;
 use crate::scan::Table;
 use crate::types::marked;
 use crate::{Context, Result};
@@ -34,12 +35,13 @@ pub(crate) fn find(
     platform: &dyn Platform,
     name: &str,
     pseudocolumns: &[&str],
-) -> Result<Option<Arc<dyn TableProvider>>> {
-    let found = resolve(platform, name).inspect_err(|error| audit(platform, name, error))?;
+    notices: &Notices,
+) -> Result<Option<Table>> {
+    let found = resolve(platform, name, notices).inspect_err(|error| audit(platform, name, error))?;
     let Some(relation) = found else { return Ok(None) };
 
     let columns = columns(relation.source(), context.time_zone(), pseudocolumns);
-    Ok(Some(Arc::new(Table::new(relation, columns))))
+    Ok(Some(Table::new(relation, columns)))
 }
 
 /// Adds a denied read to the audit log.
@@ -78,21 +80,39 @@ pub(crate) fn columns(source: &Source, time_zone: &str, pseudocolumns: &[&str]) 
     columns
 }
 
-fn resolve(platform: &dyn Platform, name: &str) -> highwater_sql_engine::Result<Option<Relation>> {
+fn resolve(platform: &dyn Platform, name: &str, notices: &Notices) -> highwater_sql_engine::Result<Option<Relation>> {
     let catalog = platform.catalog();
-    let source = catalog.sources.values().find(|source| source_name(&catalog, source) == name);
+    let folded = catalog.sources.values().find(|source| source_name(&catalog, source) == name);
+    let source = folded.or(catalog.sources.get(name));
     let declared = source.map(|source| Relation::declared(platform, &catalog, &source.name)).transpose();
 
     // Another user's source does not hide a topic of the same name.
     let may_be_topic = match (&declared, source) {
         (Err(error), _) => error.is_denial(),
+        (Ok(_), Some(source)) if folded.is_none() && !is_table_over(source, name) => true,
         (Ok(_), Some(source)) => source.yields_to_topic(platform)?,
         (Ok(_), None) => true,
     };
     if may_be_topic && let Some(topic) = platform.topics(None)?.get(name) {
+        if let (Ok(_), None, Some(source)) = (&declared, folded, source)
+            && source.topic != name
+        {
+            let other = source_name(&catalog, source);
+            notices.add(&format!("\"{name}\" is the topic of that name; for the stream or table, write {other}"));
+        }
         return Relation::inferred(platform, name, topic.partitions).map(Some);
     }
+
+    // A name that is disputed with a topic in another case fails in every spelling.
+    if let (Ok(_), None, Some(source)) = (&declared, folded, source) {
+        source.yields_to_topic(platform)?;
+    }
     declared
+}
+
+/// Whether a topic has the history of a table. Only such a topic is hidden by a source's name in capitals.
+fn is_table_over(source: &Source, topic: &str) -> bool {
+    source.kind == SourceKind::Table && source.topic == topic
 }
 
 fn fold(name: &str, is_taken: impl Fn(&str) -> bool) -> String {

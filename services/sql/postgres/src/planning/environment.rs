@@ -13,6 +13,7 @@ use super::rules;
 use crate::catalog::Catalog;
 use crate::dialect::moving_sum;
 use crate::functions::Functions;
+use crate::notices::Notices;
 use crate::{Context, DATABASE, Result, SqlState, relations};
 
 /// What stays the same each time that one statement is bound.
@@ -20,6 +21,7 @@ pub(super) struct Environment {
     pub context: Context,
     pub catalog: Catalog,
     pub functions: Functions,
+    pub notices: Notices,
     /// It has no file formats, table factories or table functions.
     pub state: SessionState,
     /// Those that the statement mentions.
@@ -50,6 +52,7 @@ impl Environment {
             context: context.clone(),
             catalog,
             functions: Functions::new(context)?,
+            notices: Notices::default(),
             state: builder.build(),
             pseudocolumns,
             relations: RefCell::default(),
@@ -76,9 +79,9 @@ impl Environment {
         let mut known = self.relations.borrow_mut();
         if let Some(platform) = platform
             && !known.contains_key(name)
-            && let Some(table) = relations::find(&self.context, platform, name, &self.pseudocolumns)?
+            && let Some(table) = relations::find(&self.context, platform, name, &self.pseudocolumns, &self.notices)?
         {
-            known.insert(name.clone(), table);
+            known.insert(name.clone(), Arc::new(table));
         }
         known.get(name).cloned().ok_or_else(missing)
     }

@@ -155,7 +155,8 @@ impl Rows {
     }
 
     fn maybe_warn(&mut self, client: &mut dyn Client) {
-        if let Some(warning) = self.cursor.as_mut().and_then(|cursor| cursor.take_warning()) {
+        let Some(cursor) = &mut self.cursor else { return };
+        for warning in cursor.take_notices().into_iter().chain(cursor.take_warning()) {
             client.warn(&warning);
         }
     }

@@ -4,6 +4,7 @@
 
 mod functions;
 mod limits;
+mod names;
 mod scans;
 
 use std::sync::Arc;
@@ -60,6 +61,13 @@ impl Fixture {
 
     fn run(&self, text: &str) -> Result<String> {
         rows_of(&mut self.open(text)?)
+    }
+
+    /// The notices of a query that succeeds, one on each line.
+    fn notices(&self, text: &str) -> String {
+        let mut cursor = self.open(text).unwrap();
+        rows_of(&mut cursor).unwrap();
+        cursor.take_notices().join("\n")
     }
 
     #[track_caller]
