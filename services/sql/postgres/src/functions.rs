@@ -23,6 +23,7 @@ mod regexp;
 mod row;
 pub(crate) mod scalar;
 mod signature;
+mod structs;
 mod syntax;
 mod text;
 mod text_format;
@@ -41,9 +42,11 @@ pub(crate) use self::jsonb::normalize as normalize_jsonb;
 use self::row::{Compute, Evaluator};
 use self::scalar::{Arguments, Returns, Scalar};
 use self::signature::Signature;
+pub(crate) use self::structs::DeclaredStructs;
 pub(crate) use self::syntax::{complete_trim, rewrite};
 pub(crate) use self::text_format::quote_ident;
 pub(crate) use self::value::check_size;
+use crate::notices::Notices;
 use crate::types::PgType;
 use crate::{Context, Result, SqlState};
 
@@ -100,6 +103,7 @@ struct Shared {
     /// The start of the statement, in microseconds from 1970.
     now: i64,
     result_bytes: AtomicUsize,
+    structs: DeclaredStructs,
 }
 
 struct Definition {
@@ -115,14 +119,19 @@ enum Body {
 }
 
 impl Functions {
-    pub fn new(context: &Context) -> Result<Self> {
+    pub fn new(context: &Context, notices: Notices) -> Result<Self> {
         let shared = Shared {
             zone_name: context.time_zone().to_owned(),
             zone: Zone::of_session(context.time_zone())?,
             now: jiff::Timestamp::now().as_microsecond(),
             result_bytes: AtomicUsize::new(0),
+            structs: DeclaredStructs::new(notices),
         };
         Ok(Self { shared: Arc::new(shared) })
+    }
+
+    pub fn structs(&self) -> &DeclaredStructs {
+        &self.shared.structs
     }
 
     /// The overload of a function's name or an operator's symbol that needs the fewest casts. An argument is `None` if

@@ -29,6 +29,7 @@ use self::batch::BatchBuilder;
 pub(crate) use self::reader::Readers;
 use self::restrictions::restriction;
 use crate::Error;
+use crate::functions::DeclaredStructs;
 use crate::relations::{Column, audit};
 
 /// A relation of one statement.
@@ -50,6 +51,16 @@ struct Scan {
 impl Table {
     pub fn new(relation: Relation, columns: Vec<Column>) -> Self {
         Self { relation: Arc::new(relation), columns }
+    }
+
+    /// Adds the structs of its declaration. The JSON of an undeclared topic has the keys of its records.
+    pub fn declare_structs(&self, structs: &DeclaredStructs) {
+        if self.relation.source().is_inferred() {
+            return;
+        }
+        for column in &self.columns {
+            structs.add(column.field.name(), &column.ty);
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 
 use super::row::Row;
 use super::value::{Texts, Value};
-use super::{Definition, strict};
+use super::{DeclaredStructs, Definition, strict};
 use crate::{Error, Result, SqlState};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
@@ -30,7 +30,7 @@ pub(super) const FUNCTIONS: &[Definition] = &[
     strict("#>>(json, text[]) text", |row| as_text(follow_array(row)?)),
     strict("#>>(jsonb, text[]) text", |row| as_text(follow_array(row)?)),
     strict("[](jsonb, text) jsonb", |row| as_json(follow_arguments(row)?)),
-    strict("[](jsonb, int4) jsonb", |row| as_json(document(row, 0).step(&row.integer(1).to_string())?)),
+    strict("[](jsonb, int4) jsonb", |row| as_json(document(row, 0).step(&row.integer(1).to_string(), row.structs())?)),
     strict("json_extract_path(json, text, text...) json", |row| as_json(follow_arguments(row)?)),
     strict("jsonb_extract_path(jsonb, text, text...) jsonb", |row| as_json(follow_arguments(row)?)),
     strict("json_extract_path_text(json, text, text...) text", |row| as_text(follow_arguments(row)?)),
@@ -112,12 +112,16 @@ impl<'a> Json<'a> {
     }
 
     /// The value of the last member with this key.
-    pub fn member(self, name: &str) -> Result<Option<Self>> {
+    pub fn member(self, name: &str, structs: &DeclaredStructs) -> Result<Option<Self>> {
         let mut found = None;
         for (key, value) in self.members() {
             if key.string()? == name {
                 found = Some(value);
             }
+        }
+
+        if found.is_none() {
+            structs.check_keys(self, [name])?;
         }
         Ok(found)
     }
@@ -160,18 +164,22 @@ impl<'a> Json<'a> {
         self.items().nth(self.index(position)?)
     }
 
-    fn step(self, name: &str) -> Result<Option<Self>> {
+    fn step(self, name: &str, structs: &DeclaredStructs) -> Result<Option<Self>> {
         if self.kind() == Kind::Array {
             return Ok(name.trim_start().parse().ok().and_then(|position| self.item(position)));
         }
-        self.member(name)
+        self.member(name, structs)
     }
 
-    fn follow(mut self, path: &mut dyn Iterator<Item = Option<&str>>) -> Result<Option<Self>> {
+    fn follow(
+        mut self,
+        path: &mut dyn Iterator<Item = Option<&str>>,
+        structs: &DeclaredStructs,
+    ) -> Result<Option<Self>> {
         for (depth, name) in path.enumerate() {
             check_depth(depth)?;
             let Some(name) = name else { return Ok(None) };
-            let Some(child) = self.step(name)? else { return Ok(None) };
+            let Some(child) = self.step(name, structs)? else { return Ok(None) };
             self = child;
         }
         Ok(Some(self))
@@ -230,7 +238,7 @@ fn as_text(found: Option<Json<'_>>) -> Result<Value<'_>> {
 fn child<'a>(row: &Row<'a>) -> Result<Option<Json<'a>>> {
     let parent = document(row, 0);
     if row.type_name(1) == "text" {
-        return parent.member(row.text(1));
+        return parent.member(row.text(1), row.structs());
     }
 
     // PostgreSQL stores a scalar of `jsonb` as an array of one element.
@@ -239,11 +247,11 @@ fn child<'a>(row: &Row<'a>) -> Result<Option<Json<'a>>> {
 }
 
 fn follow_array<'a>(row: &Row<'a>) -> Result<Option<Json<'a>>> {
-    document(row, 0).follow(&mut row.elements(1).as_string::<i32>().iter())
+    document(row, 0).follow(&mut row.elements(1).as_string::<i32>().iter(), row.structs())
 }
 
 fn follow_arguments<'a>(row: &Row<'a>) -> Result<Option<Json<'a>>> {
-    document(row, 0).follow(&mut (1..row.len()).map(|position| row.optional_text(position)))
+    document(row, 0).follow(&mut (1..row.len()).map(|position| row.optional_text(position)), row.structs())
 }
 
 fn array_length<'a>(row: &Row<'a>) -> Result<Value<'a>> {

@@ -10,20 +10,20 @@ use datafusion::arrow::array::AsArray as _;
 use super::json::{Json, Kind, check_depth, document, quote};
 use super::row::Row;
 use super::value::{Value, check_size};
-use super::{Definition, strict};
+use super::{DeclaredStructs, Definition, strict};
 use crate::{Result, SqlState};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     strict("_to_jsonb(text) jsonb", |row| Ok(normalize(row.text(0))?.into())),
     strict("_to_jsonb(json) jsonb", |row| Ok(normalize(row.text(0))?.into())),
     strict("_sort_key(jsonb) bytea", sort_key),
-    strict("@>(jsonb, jsonb) bool", |row| contains(document(row, 0), document(row, 1))),
-    strict("<@(jsonb, jsonb) bool", |row| contains(document(row, 1), document(row, 0))),
+    strict("@>(jsonb, jsonb) bool", |row| contains(document(row, 0), document(row, 1), row.structs())),
+    strict("<@(jsonb, jsonb) bool", |row| contains(document(row, 1), document(row, 0), row.structs())),
     strict("? jsonb_exists(jsonb, text) bool", has_key),
     strict("?|(jsonb, text[]) bool", |row| count_keys(row).map(|(found, _)| (found > 0).into())),
     strict("?&(jsonb, text[]) bool", |row| count_keys(row).map(|(_, missing)| (missing == 0).into())),
     strict("||(jsonb, jsonb) jsonb", concatenate),
-    strict("-(jsonb, text) jsonb", |row| remove_keys(row, &[quote(row.text(1))?].into())),
+    strict("-(jsonb, text) jsonb", |row| remove_keys(row, &[quoted_key(row)?].into())),
     strict("-(jsonb, text[]) jsonb", |row| remove_keys(row, &quoted_keys(row)?)),
     strict("-(jsonb, int4) jsonb", remove_element),
     strict("jsonb_pretty(jsonb) text", |row| Writer { indents: true, ..Writer::default() }.render(row)),
@@ -177,15 +177,21 @@ fn append_sort_key(key: &mut Vec<u8>, json: Json<'_>, depth: usize) -> Result<()
     Ok(())
 }
 
-fn contains<'a>(outer: Json<'_>, inner: Json<'_>) -> Result<Value<'a>> {
+fn contains<'a>(outer: Json<'_>, inner: Json<'_>, structs: &DeclaredStructs) -> Result<Value<'a>> {
     // Only at the top does an array contain a bare scalar.
     if outer.kind() == Kind::Array && inner.is_scalar() {
-        return Ok(any_contains(&mut outer.items(), inner, 0, &mut 0)?.into());
+        return Ok(any_contains(&mut outer.items(), inner, 0, &mut 0, structs)?.into());
     }
-    Ok(contains_nested(outer, inner, 0, &mut 0)?.into())
+    Ok(contains_nested(outer, inner, 0, &mut 0, structs)?.into())
 }
 
-fn contains_nested(outer: Json<'_>, inner: Json<'_>, depth: usize, compared: &mut usize) -> Result<bool> {
+fn contains_nested(
+    outer: Json<'_>,
+    inner: Json<'_>,
+    depth: usize,
+    compared: &mut usize,
+    structs: &DeclaredStructs,
+) -> Result<bool> {
     check_depth(depth)?;
     charge(compared, inner)?;
     if outer.kind() != inner.kind() || inner.is_scalar() {
@@ -198,9 +204,9 @@ fn contains_nested(outer: Json<'_>, inner: Json<'_>, depth: usize, compared: &mu
         let is_found = if inner.kind() == Kind::Object
             && let Some(value) = wanted.next()
         {
-            any_contains(&mut outer.member(&item.string()?)?.into_iter(), value, depth, compared)?
+            any_contains(&mut outer.member(&item.string()?, structs)?.into_iter(), value, depth, compared, structs)?
         } else {
-            any_contains(&mut outer.items(), item, depth, compared)?
+            any_contains(&mut outer.items(), item, depth, compared, structs)?
         };
         if !is_found {
             return Ok(false);
@@ -214,9 +220,10 @@ fn any_contains(
     inner: Json<'_>,
     depth: usize,
     compared: &mut usize,
+    structs: &DeclaredStructs,
 ) -> Result<bool> {
     for candidate in candidates {
-        if contains_nested(candidate, inner, depth + 1, compared)? {
+        if contains_nested(candidate, inner, depth + 1, compared, structs)? {
             return Ok(true);
         }
     }
@@ -236,14 +243,20 @@ fn keys(json: Json<'_>) -> impl Iterator<Item = Json<'_>> {
     json.items().step_by(if json.kind() == Kind::Object { 2 } else { 1 })
 }
 
+fn quoted_key(row: &Row<'_>) -> Result<String> {
+    row.structs().check_keys(document(row, 0), [row.text(1)])?;
+    quote(row.text(1))
+}
+
 fn quoted_keys(row: &Row<'_>) -> Result<HashSet<String>> {
     let names = row.elements(1);
     check_size(names.len() * ENTRY_BYTES)?;
+    row.structs().check_keys(document(row, 0), names.as_string::<i32>().iter().flatten())?;
     names.as_string::<i32>().iter().flatten().map(quote).collect()
 }
 
 fn has_key<'a>(row: &Row<'a>) -> Result<Value<'a>> {
-    let wanted = quote(row.text(1))?;
+    let wanted = quoted_key(row)?;
     Ok(keys(document(row, 0)).any(|key| key.0 == wanted).into())
 }
 

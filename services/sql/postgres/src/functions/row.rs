@@ -14,6 +14,7 @@ use super::calendar::Zone;
 use super::intervals::Interval;
 use super::pattern::PatternCache;
 use super::scalar::Call;
+use super::structs::DeclaredStructs;
 use super::value::{self, Value, check_size};
 use crate::Result;
 use crate::execution::check_stop;
@@ -77,6 +78,10 @@ impl<'a> Row<'a> {
 
     pub fn zone(&self) -> &'a Zone {
         &self.evaluator.shared.zone
+    }
+
+    pub fn structs(&self) -> &'a DeclaredStructs {
+        &self.evaluator.shared.structs
     }
 
     pub fn now(&self) -> i64 {

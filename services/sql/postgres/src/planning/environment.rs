@@ -48,11 +48,12 @@ impl Environment {
         builder.aggregate_functions().get_or_insert_default().push(moving_sum::function());
         catalog.install(&mut builder);
 
+        let notices = Notices::default();
         Ok(Self {
             context: context.clone(),
             catalog,
-            functions: Functions::new(context)?,
-            notices: Notices::default(),
+            functions: Functions::new(context, notices.clone())?,
+            notices,
             state: builder.build(),
             pseudocolumns,
             relations: RefCell::default(),
@@ -81,6 +82,7 @@ impl Environment {
             && !known.contains_key(name)
             && let Some(table) = relations::find(&self.context, platform, name, &self.pseudocolumns, &self.notices)?
         {
+            table.declare_structs(self.functions.structs());
             known.insert(name.clone(), Arc::new(table));
         }
         known.get(name).cloned().ok_or_else(missing)

@@ -20,3 +20,27 @@ fn an_unrelated_topic_keeps_its_name_with_a_notice() {
     fixture.declare("INSERT INTO s VALUES (1)");
     assert!(fixture.notices(r#"select x from "TOTALS""#).ends_with("write totals"));
 }
+
+/// Declaring a stream turned `->>'pageUrl'` into NULL.
+#[test]
+fn a_key_that_a_declaration_has_changed_is_not_silently_null() {
+    let fixture =
+        Fixture::new("STREAM t (c STRUCT<pageUrl INT>, l ARRAY<STRUCT<pageUrl INT, `aB` INT>>, m MAP<STRING, INT>)");
+    fixture.produce(0, 0, "", r#"{"c":{"pageUrl":1,"more":2},"l":[{"pageUrl":3,"aB":4}],"m":{"x":5}}"#);
+
+    for item in [
+        "c->>'pageUrl'",
+        "l#>>'{0,pageUrl}'",
+        "json_array_elements(l)->'pageUrl'",
+        "c::jsonb ? 'pageUrl'",
+        "c::jsonb - array['pageUrl']",
+        r#"c::jsonb @> '{"pageUrl":1}'"#,
+    ] {
+        let error = fixture.run(&format!("select {item} from (select * from t) s")).unwrap_err();
+        assert!(error.message.contains("write 'pageurl'"), "{item}: {error}");
+    }
+
+    fixture.check("select c->>'pageurl', l->0->>'aB', m->>'X' from t", "1|4|");
+    assert_eq!(fixture.notices("select c->>'pageurl', m->>'X' from t"), "");
+    assert!(fixture.notices("select c->>'more' from t").ends_with("does not declare"));
+}
