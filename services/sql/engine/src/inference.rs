@@ -3,7 +3,7 @@
 //! Invariant: an inferred column has the values of its field, unchanged. The columns come from a sample, so they are
 //! read exactly, and a record that does not fit ends the query.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 
 use highwater_formats::SchemaType;
@@ -21,6 +21,8 @@ use crate::{Columns, Platform, Registry, Source, catalog, codec};
 
 /// What is deeper stays JSON text.
 const DEPTH_MAX: usize = 8;
+/// The schemas of a sample whose fields are compared. Each may need a request to the registry.
+const SCHEMAS_MAX: usize = 8;
 
 /// How the fields of records become columns.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -31,12 +33,22 @@ pub(crate) enum Mapping {
     Documents,
 }
 
+/// What the columns of an undeclared topic may get wrong. Fields have the names that the records have.
+#[derive(Debug, Default)]
+pub(crate) struct Gaps {
+    /// The fields that are read as text only because they are null in the sample.
+    pub untyped: Vec<String>,
+    /// The fields of the sample's other schemas that have no column.
+    pub omitted: BTreeSet<String>,
+}
+
 /// A stream over the topic of this name, if there is one. Its columns come from the registry, or from its last records.
 pub(crate) fn of_topic(platform: &dyn Platform, name: &Name) -> Result<Option<Source>> {
     let topics = platform.topics(None)?;
     let by_name: BTreeMap<_, _> = topics.iter().map(|topic| (topic.0.clone(), topic)).collect();
     let Ok((topic, info)) = catalog::find(&by_name, name, "topic") else { return Ok(None) };
-    of_sample(platform, &name.text, topic, info.partitions, Mapping::Structs).map(Some)
+    let (source, _) = of_sample(platform, &name.text, topic, info.partitions, Mapping::Structs)?;
+    Ok(Some(source))
 }
 
 /// The same for a topic that is known to exist.
@@ -46,7 +58,7 @@ pub(crate) fn of_sample(
     topic: &str,
     partitions: i32,
     mapping: Mapping,
-) -> Result<Source> {
+) -> Result<(Source, Gaps)> {
     let mut sample = topics::sample(platform, topic, partitions, Edge::Newest)?;
     if mapping == Mapping::Documents && sample.iter().all(|(_, record)| record.value.is_none()) {
         // The topic may end in tombstones or aborted transactions.
@@ -60,9 +72,7 @@ pub(crate) fn of_sample(
         add_columns(&mut source, Part::Key, of_bytes(&keys, Part::Key));
     }
 
-    let subject = source.subject(Part::Value);
-    let structured = of_registered(&*platform.services().registry, &subject, &values).or_else(|| of_documents(&values));
-    let (format, mut fields) = structured.unwrap_or_else(|| of_bytes(&values, Part::Value));
+    let (format, mut fields, gaps) = of_values(platform, &source, &values)?;
     fields.retain(|(name, _)| mapping == Mapping::Documents || !is_reserved(name));
     add_columns(&mut source, Part::Value, (format, fields));
 
@@ -74,7 +84,14 @@ pub(crate) fn of_sample(
             *ty = Type::String;
         }
     }
-    Ok(source)
+    Ok((source, gaps))
+}
+
+/// Whether a JSON object has a number, or an array of numbers, in a field.
+pub(crate) fn has_number(document: &[u8], field: &str) -> bool {
+    fields_of_documents(&[document])
+        .iter()
+        .any(|(name, ty)| name.eq_ignore_ascii_case(field) && scalar_of(ty).is_number())
 }
 
 /// The format and the columns of a registered schema. `message` has the indexes of a message of Protobuf.
@@ -96,6 +113,89 @@ pub(crate) fn of_schema(
         SchemaType::Json => Encoding::JsonSr,
     };
     Ok((Format::new(encoding, wraps), columns))
+}
+
+/// The format and the fields of the values in a sample of a source's topic.
+fn of_values(platform: &dyn Platform, source: &Source, values: &[&[u8]]) -> Result<(Format, Columns, Gaps)> {
+    let registry = &*platform.services().registry;
+    let subject = source.subject(Part::Value);
+    let mut gaps = Gaps::default();
+    if let Some((format, fields)) = of_registered(registry, &subject, values) {
+        gaps.omitted = omitted_fields(registry, &subject, values, &fields);
+        return Ok((format, fields, gaps));
+    }
+
+    let mut fields = fields_of_documents(values);
+    if fields.is_empty() {
+        let (format, fields) = of_bytes(values, Part::Value);
+        return Ok((format, fields, gaps));
+    }
+
+    if fields.iter().any(|(_, ty)| is_untyped(ty)) {
+        adopt_older_numbers(platform, source, &mut fields)?;
+    }
+    for (name, ty) in &mut fields {
+        if is_untyped(ty) {
+            gaps.untyped.push(name.clone());
+        }
+        *ty = nulls_as_strings(ty);
+    }
+    Ok((Format::new(Encoding::Json, true), fields, gaps))
+}
+
+/// Gives fields without a type that of their numbers in the topic's first records. As text, they would sort wrongly.
+fn adopt_older_numbers(platform: &dyn Platform, source: &Source, fields: &mut Columns) -> Result<()> {
+    let sample = topics::sample(platform, &source.topic, source.partitions, Edge::Oldest)?;
+    let values: Vec<_> = sample.iter().filter_map(|(_, record)| record.value.as_deref()).collect();
+    let older: BTreeMap<_, _> = fields_of_documents(&values).into_iter().collect();
+
+    for (name, ty) in fields.iter_mut().filter(|(_, ty)| is_untyped(ty)) {
+        if let Some(found) = older.get(name)
+            && !is_untyped(found)
+            && scalar_of(found).is_number()
+        {
+            *ty = widen(ty.clone(), found.clone());
+        }
+    }
+    Ok(())
+}
+
+/// The fields that some schemas of a sample have beyond `columns`.
+fn omitted_fields(registry: &dyn Registry, subject: &str, values: &[&[u8]], columns: &Columns) -> BTreeSet<String> {
+    let mut record_types = BTreeSet::new();
+    let mut is_protobuf = BTreeMap::new();
+    for (schema, payload) in values.iter().filter_map(|bytes| SchemaRef::split(bytes).ok()) {
+        let has_indexes = *is_protobuf.entry(schema).or_insert_with(|| {
+            registry.schema(schema, subject).is_ok_and(|parsed| parsed.kind() == SchemaType::Protobuf)
+        });
+        record_types.insert((schema, if has_indexes { message_of(payload) } else { vec![0] }));
+        if record_types.len() == SCHEMAS_MAX {
+            break;
+        }
+    }
+
+    let mut names = BTreeSet::new();
+    for (schema, message) in record_types {
+        if let Ok((_, fields)) = of_schema(registry, schema, &message, subject, Part::Value.column_name(), true) {
+            names.extend(fields.into_iter().map(|(name, _)| name));
+        }
+    }
+    names.retain(|name| !columns.iter().any(|(column, _)| column.eq_ignore_ascii_case(name)));
+    names
+}
+
+/// The indexes of the message in a payload of Protobuf.
+fn message_of(payload: &[u8]) -> Vec<usize> {
+    split_message_indexes(payload).map_or_else(|_| vec![0], |(indexes, _)| indexes)
+}
+
+/// A type itself, or that of its elements.
+fn scalar_of(ty: &Type) -> &Type {
+    if let Type::Array(element) = ty { element } else { ty }
+}
+
+fn is_untyped(ty: &Type) -> bool {
+    *scalar_of(ty) == Type::Null
 }
 
 fn is_reserved(name: &str) -> bool {
@@ -137,7 +237,7 @@ fn of_registered(registry: &dyn Registry, subject: &str, values: &[&[u8]]) -> Op
 
     // A damaged record may seem to name a newer one.
     [newest, last].into_iter().find_map(|(schema, payload)| {
-        let message = split_message_indexes(payload).map_or_else(|_| vec![0], |(indexes, _)| indexes);
+        let message = message_of(payload);
         let (mut format, columns) =
             of_schema(registry, schema, &message, subject, Part::Value.column_name(), true).ok()?;
         if let SchemaRef::Id(id) = schema {
@@ -148,16 +248,14 @@ fn of_registered(registry: &dyn Registry, subject: &str, values: &[&[u8]]) -> Op
 }
 
 /// The fields of the values that are JSON objects.
-fn of_documents(values: &[&[u8]]) -> Option<(Format, Columns)> {
+fn fields_of_documents(values: &[&[u8]]) -> Columns {
     let type_of = |bytes: &&[u8]| {
         let document = Json::parse(str::from_utf8(bytes).ok()?.trim_start_matches('\u{feff}')).ok()?;
         document.as_object()?;
         Some(of_json(&document, codec::schema_of_envelope(bytes).as_ref(), 0))
     };
-    match nulls_as_strings(&values.iter().filter_map(type_of).reduce(widen)?) {
-        Type::Struct(fields) if !fields.is_empty() => Some((Format::new(Encoding::Json, true), fields)),
-        _ => None,
-    }
+    let Some(Type::Struct(fields)) = values.iter().filter_map(type_of).reduce(widen) else { return Columns::new() };
+    fields
 }
 
 /// A single column of text or bytes.

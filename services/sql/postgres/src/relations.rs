@@ -11,7 +11,7 @@ use highwater_sql_engine::{Action, Catalog, Origin, Platform, Relation, Source, 
 use highwater_sql_syntax::ast::SourceKind;
 
 use crate::notices::Notices;
-use crate::scan::Table;
+use crate::scan::{Table, UntypedField};
 use crate::types::marked;
 use crate::{Context, Result};
 
@@ -27,6 +27,8 @@ pub(crate) struct Column {
     /// The type of the decoded values.
     pub ty: Type,
     pub origin: Origin,
+    /// Is set if the sample has not shown its type.
+    pub untyped: Option<Arc<UntypedField>>,
 }
 
 /// The stream or table of this name, or else the topic. Of the [`PSEUDOCOLUMNS`] it has only those that are given.
@@ -40,7 +42,16 @@ pub(crate) fn find(
     let found = resolve(platform, name, notices).inspect_err(|error| audit(platform, name, error))?;
     let Some(relation) = found else { return Ok(None) };
 
-    let columns = columns(relation.source(), context.time_zone(), pseudocolumns);
+    let omitted = relation.omitted_fields().join(", ");
+    if !omitted.is_empty() {
+        notices.add(&format!("{name} has the columns of its newest schema: declare a stream to read {omitted}"));
+    }
+
+    let untyped = relation.untyped_fields();
+    let mut columns = columns(relation.source(), context.time_zone(), pseudocolumns);
+    for column in &mut columns {
+        column.untyped = untyped.get(&column.position).map(|field| Arc::new(UntypedField::new(field, notices.clone())));
+    }
     Ok(Some(Table::new(relation, columns)))
 }
 
@@ -75,7 +86,7 @@ pub(crate) fn columns(source: &Source, time_zone: &str, pseudocolumns: &[&str]) 
             },
         };
         let ty = if source.is_inferred() { attribute.ty.clone() } else { with_folded_fields(&attribute.ty) };
-        columns.push(Column { position, field: Arc::new(field), ty, origin: attribute.origin });
+        columns.push(Column { position, field: Arc::new(field), ty, origin: attribute.origin, untyped: None });
     }
     columns
 }

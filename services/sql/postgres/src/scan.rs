@@ -6,6 +6,7 @@ mod batch;
 mod latest;
 mod reader;
 mod restrictions;
+mod untyped;
 
 use std::fmt;
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use highwater_sql_engine::{Ranges, Relation, Restriction};
 use self::batch::BatchBuilder;
 pub(crate) use self::reader::Readers;
 use self::restrictions::restriction;
+pub(crate) use self::untyped::UntypedField;
 use crate::Error;
 use crate::functions::DeclaredStructs;
 use crate::relations::{Column, audit};
@@ -51,6 +53,10 @@ struct Scan {
 impl Table {
     pub fn new(relation: Relation, columns: Vec<Column>) -> Self {
         Self { relation: Arc::new(relation), columns }
+    }
+
+    pub fn columns(&self) -> &[Column] {
+        &self.columns
     }
 
     /// Adds the structs of its declaration. The JSON of an undeclared topic has the keys of its records.

@@ -17,7 +17,7 @@ use super::conditions::{Conditions, Restriction};
 use super::identity;
 use super::lookup::{agrees_with_topic, look_up};
 use super::ranges::{RangeReader, Ranges, ranges};
-use crate::inference::Mapping;
+use crate::inference::{Gaps, Mapping};
 use crate::records::{Reader, RecordError};
 use crate::source::Slot;
 use crate::{Catalog, Observer, Platform, Source, inference};
@@ -30,6 +30,7 @@ pub struct Relation {
     catalog: Option<Arc<Catalog>>,
     ends: Mutex<BTreeMap<i32, i64>>,
     began_ms: i64,
+    gaps: Gaps,
 }
 
 /// A column of a source.
@@ -104,17 +105,46 @@ impl Relation {
 
     /// A topic, with columns from the registry or from its last records.
     pub fn inferred(platform: &dyn Platform, topic: &str, partitions: i32) -> Result<Self> {
-        let source = inference::of_sample(platform, topic, topic, partitions, Mapping::Documents)?;
-        Ok(Self::new(platform, Arc::new(source), None))
+        let (source, gaps) = inference::of_sample(platform, topic, topic, partitions, Mapping::Documents)?;
+        Ok(Self { gaps, ..Self::new(platform, Arc::new(source), None) })
     }
 
     fn new(platform: &dyn Platform, source: Arc<Source>, catalog: Option<Arc<Catalog>>) -> Self {
-        Self { source, catalog, ends: Mutex::default(), began_ms: platform.services().environment.now_ms() }
+        Self {
+            source,
+            catalog,
+            ends: Mutex::default(),
+            began_ms: platform.services().environment.now_ms(),
+            gaps: Gaps::default(),
+        }
     }
 
     /// Its source.
     pub fn source(&self) -> &Source {
         &self.source
+    }
+
+    /// The fields that some sampled records have in their schemas, and that are not among its columns.
+    pub fn omitted_fields(&self) -> Vec<&str> {
+        self.gaps.omitted.iter().map(String::as_str).collect()
+    }
+
+    /// The names of the fields that are read as text only because they are null in the sample, by their columns.
+    pub fn untyped_fields(&self) -> BTreeMap<usize, &str> {
+        let mut untyped = BTreeMap::new();
+        for (position, (_, _, slot)) in self.source.layout().into_iter().enumerate() {
+            if let (Slot::Value(at), Some(fields)) = (slot, &self.source.value.inferred)
+                && self.gaps.untyped.contains(&fields[at].0)
+            {
+                untyped.insert(position, fields[at].0.as_str());
+            }
+        }
+        untyped
+    }
+
+    /// Whether a record has numbers in one of the [`untyped_fields`](Self::untyped_fields). It parses the whole record.
+    pub fn has_number(record: &RawRecord, field: &str) -> bool {
+        record.value.as_ref().is_some_and(|document| inference::has_number(document, field))
     }
 
     /// Whether only the last record of each key is a row.

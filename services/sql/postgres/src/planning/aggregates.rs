@@ -211,6 +211,7 @@ impl Binder<'_> {
     }
 
     fn min_or_max(&mut self, name: &str, value: Typed, rows: Rows) -> Result<Typed> {
+        self.mark_ordered(&value);
         let ty = value.ty.clone();
         match ty.name() {
             "bool" | "json" | "jsonb" | "record" => Err(undefined_function(name, &[value])),

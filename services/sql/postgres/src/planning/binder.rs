@@ -16,6 +16,7 @@ use highwater_sql_engine::Platform;
 use super::environment::Environment;
 use super::nodes;
 use crate::dialect::{Type, Typed, lists, unsupported};
+use crate::scan::UntypedField;
 use crate::syntax::tree::fold;
 use crate::{Result, SqlState};
 
@@ -35,6 +36,8 @@ pub(super) struct Binder<'a> {
     /// The queries that have been bound.
     pub query_count: usize,
     pub window_count: usize,
+    /// The columns whose text comes from a field of unknown type, by their names in the plan.
+    pub untyped_fields: BTreeMap<String, Arc<UntypedField>>,
     column_count: usize,
     copied_nodes: usize,
 }
@@ -121,6 +124,7 @@ impl<'a> Binder<'a> {
             named_queries: Vec::new(),
             query_count: 0,
             window_count: 0,
+            untyped_fields: BTreeMap::new(),
             column_count: 0,
             copied_nodes: 0,
         }
@@ -174,6 +178,9 @@ impl<'a> Binder<'a> {
             let stored = Typed::new(ident(&name), column.value.ty.clone());
             let value = std::mem::replace(&mut column.value, stored);
             column.constant = value.is_untyped().then(|| value.clone());
+            if let Some(field) = self.untyped_field(&value) {
+                self.untyped_fields.insert(name.clone(), field);
+            }
             exprs.push(value.expr);
             names.push(name);
         }
@@ -188,6 +195,18 @@ impl<'a> Binder<'a> {
         }
         let exprs = exprs.into_iter().zip(names).map(|(expr, name)| expr.alias(name)).collect();
         Ok(Relation { plan: nodes::project(plan, exprs)?, columns, order })
+    }
+
+    /// Records that the result depends on the order of a value.
+    pub fn mark_ordered(&self, value: &Typed) {
+        if let Some(field) = self.untyped_field(value) {
+            field.mark_ordered();
+        }
+    }
+
+    /// Only a bare column counts: any cast or function may be the query's way to deal with the text.
+    fn untyped_field(&self, value: &Typed) -> Option<Arc<UntypedField>> {
+        self.untyped_fields.get(&value.expr.try_as_col()?.name).cloned()
     }
 
     /// The column, or else the whole row, of a name that may be qualified.

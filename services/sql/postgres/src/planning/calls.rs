@@ -141,6 +141,10 @@ impl Binder<'_> {
     }
 
     fn extreme(&mut self, is_greatest: bool, arguments: Vec<Typed>) -> Result<Typed> {
+        for argument in &arguments {
+            self.mark_ordered(argument);
+        }
+
         let arguments = self.unify(arguments)?;
         let mut best = arguments[0].clone();
         if !has_sort_key(&best.ty) {

@@ -14,6 +14,7 @@ use super::nodes;
 use super::preparation::path_of;
 use super::sets::TableFunction;
 use crate::dialect::{Type, Typed, unsupported};
+use crate::scan::Table;
 use crate::{Result, SqlState};
 
 /// The columns and conditions of a join.
@@ -101,7 +102,15 @@ impl Binder<'_> {
             return Ok(relation);
         }
         let table = self.environment.table(self.platform, &path)?;
-        self.scan(&path[path.len() - 1], table)
+        let relation = self.scan(&path[path.len() - 1], Arc::clone(&table))?;
+        let Some(table) = table.downcast_ref::<Table>() else { return Ok(relation) };
+
+        for (named, column) in relation.columns.iter().zip(table.columns()) {
+            if let Some(field) = &column.untyped {
+                self.untyped_fields.insert(nodes::name_of(&named.value.expr), Arc::clone(field));
+            }
+        }
+        Ok(relation)
     }
 
     fn join(

@@ -133,6 +133,9 @@ impl Binder<'_> {
 
         let mut exprs = Vec::new();
         for value in values {
+            if matches!(symbol, "<" | "<=" | ">" | ">=") {
+                self.mark_ordered(&value);
+            }
             // A column whose values do not change stays bare, for seeks and lookups.
             let value = if value.ty.data == ty.data && !value.is_untyped() { value } else { self.cast(value, &ty)? };
             exprs.push(self.comparable(value)?);

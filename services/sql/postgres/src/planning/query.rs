@@ -65,6 +65,7 @@ impl Binder<'_> {
     }
 
     pub fn sort_key(&mut self, value: Typed, key: &OrderByExpr) -> Result<SortExpr> {
+        self.mark_ordered(&value);
         let ascending = key.options.asc.unwrap_or(true);
         Ok(self.comparable(value)?.sort(ascending, key.options.nulls_first.unwrap_or(!ascending)))
     }

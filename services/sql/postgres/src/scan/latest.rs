@@ -63,7 +63,7 @@ pub(super) fn rows(scan: &Scan, context: Arc<TaskContext>) -> Result<SendableRec
     let mut columns = scan.columns.clone();
     for (name, arrow_type, ty) in VERSION {
         let field = Arc::new(Field::new(name, arrow_type, false));
-        columns.push(Column { position: columns.len(), field, ty, origin: Origin::Position });
+        columns.push(Column { position: columns.len(), field, ty, origin: Origin::Position, untyped: None });
     }
     let schema = schema_of(&columns);
     let changes = Arc::new(Changes { scan: scan.clone(), columns, schema: Arc::clone(&schema) });

@@ -156,8 +156,14 @@ impl Reader {
 
     fn add_rows(&mut self, decoder: &Decoder<'_>, partition: i32, records: &[RawRecord]) -> Result<()> {
         let mut cells: Vec<_> = self.scan.columns.iter().map(|_| Cell::Null).collect();
+        let columns = self.scan.columns.iter().enumerate();
+        let untyped: Vec<_> = columns.filter_map(|(index, column)| Some((index, column.untyped.clone()?))).collect();
+
         for record in records {
             if decoder.row(partition, record, &mut cells)? == Some(true) {
+                for (index, field) in &untyped {
+                    field.check(&cells[*index], record)?;
+                }
                 self.push(record, &mut cells)?;
             }
         }

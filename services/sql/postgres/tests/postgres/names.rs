@@ -44,3 +44,43 @@ fn a_key_that_a_declaration_has_changed_is_not_silently_null() {
     assert_eq!(fixture.notices("select c->>'pageurl', m->>'X' from t"), "");
     assert!(fixture.notices("select c->>'more' from t").ends_with("does not declare"));
 }
+
+/// A topic that has null in the last thousand records, and in `leading` records before its values.
+fn sparse_topic(leading: usize) -> Fixture {
+    let fixture = Fixture::new("STREAM other (n INT)");
+    let nulls = |count| std::iter::repeat_n(r#"{"n":null,"zip":null}"#, count);
+    for value in nulls(leading).chain([r#"{"n":9,"zip":"9"}"#, r#"{"n":50,"zip":"50"}"#]).chain(nulls(1000)) {
+        fixture.produce(0, 0, "", value);
+    }
+    fixture
+}
+
+#[test]
+fn a_field_that_ends_in_nulls_has_the_type_of_its_first_numbers() {
+    sparse_topic(0).check("select max(n), max(zip) from t", "50|9");
+}
+
+#[test]
+fn numbers_beyond_both_samples_are_not_ordered_as_text() {
+    let fixture = sparse_topic(1000);
+    for query in
+        ["select max(n) from t", "select 1 from t where n > '10'", "select * from (select n from t) s order by 1"]
+    {
+        assert!(fixture.run(query).unwrap_err().message.ends_with("CREATE STREAM"), "{query}");
+    }
+
+    fixture.check("select max(n::int), max(zip) from t", "50|9");
+    assert!(fixture.notices("select n from t").contains("n has numbers"));
+}
+
+#[test]
+fn the_fields_of_other_schemas_give_a_notice() {
+    let fixture = Fixture::new("STREAM other (n INT)");
+    fixture.declare("CREATE STREAM a (n INT, gone INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='AVRO')");
+    fixture.declare("INSERT INTO a VALUES (1, 2)");
+    assert_eq!(fixture.notices("select * from t"), "");
+
+    fixture.declare("CREATE STREAM b (n INT, added INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='AVRO')");
+    fixture.declare("INSERT INTO b VALUES (3, 4)");
+    assert!(fixture.notices("select * from t").ends_with("to read GONE"));
+}
