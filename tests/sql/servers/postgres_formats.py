@@ -53,6 +53,8 @@ SET application_name = 'lost'; SELECT * FROM absent | SHOW application_name | SH
 BEGIN | SET my.a = 1 | SET LOCAL my.a = 2 | SHOW my.a | COMMIT | SHOW my.a | COMMIT | SAVEPOINT a
 START TRANSACTION READ ONLY, ISOLATION LEVEL READ COMMITTED | BEGIN | DISCARD ALL | SHOW my.a | COMMIT
 BEGIN | SAVEPOINT a | SET application_name = b | oops | RELEASE a | ROLLBACK TO a | RELEASE a | ROLLBACK TO a | ABORT
+BEGIN ISOLATION LEVEL REPEATABLE READ | COMMIT AND CHAIN | SHOW transaction_isolation | END | SHOW transaction_isolation
+BEGIN | SET TRANSACTION ISOLATION LEVEL REPEATABLE READ | SHOW transaction_isolation | END | SHOW transaction_isolation
 BEGIN | COMMIT AND CHAIN | END | ROLLBACK AND CHAIN | BEGIN READ ONLY | CREATE TABLE t (n int) | ROLLBACK
 SELECT 'a' AS a, set_config('timezone', 'europe/paris', false) | SELECT set_config('my.a', '3', true) | SHOW my.a
 DECLARE c CURSOR FOR {FIVE} | BEGIN | DECLARE c NO SCROLL CURSOR FOR {FIVE} | FETCH 0 c | FETCH c | MOVE 2 IN c

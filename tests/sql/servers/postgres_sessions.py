@@ -66,6 +66,24 @@ def a_prepared_statement_notices_new_columns(server: SqlServer) -> None:
         assert state_of(connection, "SELECT * FROM growing", prepare=True) == "0A000"
 
 
+def repeatable_read_pins_streams_and_reports_tables(server: SqlServer) -> None:
+    server.run(declare("moves", "n INT") + declare("levels", "id INT PRIMARY KEY, n INT", kind="TABLE"))
+    counts = "SELECT (SELECT count(*) FROM moves), (SELECT count(*) FROM levels)"
+    notices = []
+    with connect(server) as connection:
+        connection.add_notice_handler(lambda notice: notices.append(notice.message_primary))
+        for rows in range(2):
+            connection.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+            for _ in range(2):
+                assert connection.execute(counts).fetchone() == (rows, rows)
+            assert not notices, notices
+
+            server.run(f"INSERT INTO moves VALUES (1); INSERT INTO levels VALUES ({rows}, 1);")
+            assert connection.execute(counts).fetchone() == (rows, rows + 1)
+            assert "LEVELS has changed" in notices.pop()
+            connection.execute("COMMIT")
+
+
 def cursors_and_portals_stream(server: SqlServer) -> None:
     with connect(server) as connection:
         with connection.transaction(), connection.cursor("endless") as cursor:
@@ -206,6 +224,7 @@ def main() -> None:
         rows_arrive_in_both_formats(server)
         what_cannot_be_done_is_rejected(server)
         a_prepared_statement_notices_new_columns(server)
+        repeatable_read_pins_streams_and_reports_tables(server)
         cursors_and_portals_stream(server)
         statements_can_be_ended(server)
         planning_can_be_ended_while_the_broker_hangs(broker, server)

@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use highwater_sql_engine::Platform;
 
+use crate::ReadView;
+
 /// The name of the database that has this dialect.
 pub const DATABASE: &str = "highwater_pg";
 
@@ -25,6 +27,8 @@ pub struct Context {
     pub settings: Arc<BTreeMap<String, String>>,
     /// What it may use.
     pub limits: Limits,
+    /// The earlier reads of its transaction, if that has `REPEATABLE READ`.
+    pub view: Option<Arc<ReadView>>,
 }
 
 /// What the operator allows one statement.

@@ -66,7 +66,7 @@ impl Cursor {
             context: context.clone(),
             state,
             plan,
-            readers: Arc::new(Readers::new(Arc::clone(&context.caller))),
+            readers: Arc::new(Readers::new(context, notices.clone())),
             notices,
             worker: None,
             attempt: 0,
@@ -87,7 +87,7 @@ impl Cursor {
             match self.wait(progress) {
                 Err(error) if error.state == SqlState::OUT_OF_MEMORY && self.may_restart() => {
                     self.attempt += 1;
-                    self.readers = Arc::new(Readers::new(Arc::clone(&self.context.caller)));
+                    self.readers = Arc::new(Readers::new(&self.context, self.notices.clone()));
                     self.worker = Some(contain(|| self.start())?);
                 }
                 outcome => return outcome,

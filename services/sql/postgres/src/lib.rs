@@ -29,6 +29,7 @@ pub use self::error::{Error, Result, SqlState};
 pub use self::execution::Cursor;
 pub use self::functions::function_names;
 pub use self::planning::Query;
+pub use self::scan::ReadView;
 pub use self::session::{
     Binding, Client, Column, Completion, Scope, Session, Status, check_planning, is_complete, split,
 };

@@ -40,7 +40,10 @@ pub(crate) fn find(
     notices: &Notices,
 ) -> Result<Option<Table>> {
     let found = resolve(platform, name, notices).inspect_err(|error| audit(platform, name, error))?;
-    let Some(relation) = found else { return Ok(None) };
+    let Some(mut relation) = found else { return Ok(None) };
+    if let Some(view) = &context.view {
+        view.maybe_pin(&mut relation);
+    }
 
     let omitted = relation.omitted_fields().join(", ");
     if !omitted.is_empty() {

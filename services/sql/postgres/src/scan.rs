@@ -7,6 +7,7 @@ mod latest;
 mod reader;
 mod restrictions;
 mod untyped;
+mod view;
 
 use std::fmt;
 use std::sync::Arc;
@@ -30,6 +31,7 @@ use self::batch::BatchBuilder;
 pub(crate) use self::reader::Readers;
 use self::restrictions::restriction;
 pub(crate) use self::untyped::UntypedField;
+pub use self::view::ReadView;
 use crate::Error;
 use crate::functions::DeclaredStructs;
 use crate::relations::{Column, audit};
@@ -100,20 +102,24 @@ impl TableProvider for Table {
             None => self.columns.clone(),
         };
         let restrictions: Vec<_> = filters.iter().filter_map(|filter| restriction(filter, &self.columns)).collect();
-        let platform = Readers::of(state.config()).platform();
+        let readers = Readers::of(state.config());
+        let platform = readers.platform();
         let audited = |error| {
             audit(&*platform, &self.relation.source().name, &error);
             Error::from(error)
         };
 
-        if let Some(rows) =
-            self.relation.look_up(&*platform, &positions_of(&columns), &restrictions).map_err(audited)?
+        // The rows of a lookup have no offsets to compare with those of other reads.
+        if !readers.is_repeatable
+            && let Some(rows) =
+                self.relation.look_up(&*platform, &positions_of(&columns), &restrictions).map_err(audited)?
         {
             let batch = BatchBuilder::of_rows(&columns, rows)?;
             return Ok(MemorySourceConfig::try_new_exec(&[vec![batch]], schema_of(&columns), None)?);
         }
 
         let ranges = self.relation.ranges(&*platform, &restrictions).map_err(audited)?;
+        readers.add_empty_partitions(&self.relation, &ranges);
         Ok(DataSourceExec::from_data_source(Scan {
             relation: Arc::clone(&self.relation),
             columns,

@@ -7,7 +7,7 @@
 //! * A prepared statement is planned again for each portal, so it has the present permissions and columns.
 //! * A portal that has failed is gone, so that its result cannot look complete.
 //!
-//! Deliberately absent: snapshots across statements, and cursors that move backward.
+//! Deliberately absent: cursors that move backward.
 
 mod command;
 mod interruption;
@@ -34,7 +34,7 @@ pub use self::prepared::Binding;
 use self::prepared::{LastPlan, Prepared};
 pub use self::rows::Column;
 pub use self::script::{is_complete, split};
-use self::settings::{REPORTED, Settings};
+use self::settings::{REPORTED, Settings, TRANSACTION_ISOLATION};
 pub use self::transaction::Status;
 use self::transaction::Transaction;
 use crate::{Caller, Context, Limits, Result, SqlState};
@@ -178,14 +178,18 @@ impl Session {
             process_id: self.process_id,
             settings: Arc::clone(&self.settings.current),
             limits: self.limits.clone(),
+            view: self.settings.is_repeatable_read().then(|| Arc::clone(&self.transaction.view)),
         }
     }
 
     /// Runs a statement without rows, and returns its tag.
     fn control(&mut self, control: Control, client: &mut dyn Client) -> Result<&'static str> {
         match control {
-            Control::Begin(tag) => {
+            Control::Begin(tag, isolation) => {
                 self.begin(client);
+                if isolation.is_some() {
+                    self.settings.set(TRANSACTION_ISOLATION, isolation, true)?;
+                }
                 Ok(tag)
             }
             Control::End { commits, is_chained } => self.end(commits, is_chained, client),

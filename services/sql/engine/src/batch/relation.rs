@@ -28,7 +28,7 @@ pub struct Relation {
     source: Arc<Source>,
     /// The catalog that has declared it.
     catalog: Option<Arc<Catalog>>,
-    ends: Mutex<BTreeMap<i32, i64>>,
+    ends: Arc<Mutex<BTreeMap<i32, i64>>>,
     began_ms: i64,
     gaps: Gaps,
 }
@@ -113,10 +113,15 @@ impl Relation {
         Self {
             source,
             catalog,
-            ends: Mutex::default(),
+            ends: Arc::default(),
             began_ms: platform.services().environment.now_ms(),
             gaps: Gaps::default(),
         }
+    }
+
+    /// Makes its scans end where those of other relations do. `ends` has an offset for each partition read so far.
+    pub fn share_ends(&mut self, ends: Arc<Mutex<BTreeMap<i32, i64>>>) {
+        self.ends = ends;
     }
 
     /// Its source.
@@ -145,6 +150,11 @@ impl Relation {
     /// Whether a record has numbers in one of the [`untyped_fields`](Self::untyped_fields). It parses the whole record.
     pub fn has_number(record: &RawRecord, field: &str) -> bool {
         record.value.as_ref().is_some_and(|document| inference::has_number(document, field))
+    }
+
+    /// The partitions that its topic had when it was declared or sampled.
+    pub fn partition_count(&self) -> i32 {
+        self.source.partitions
     }
 
     /// Whether only the last record of each key is a row.

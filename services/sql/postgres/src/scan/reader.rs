@@ -4,7 +4,7 @@
 //! * A scan ends without an error only if each of its threads has sent all its rows.
 //! * The threads start when the first batch is wanted, and end soon after their stream is dropped.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
@@ -15,17 +15,18 @@ use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::prelude::SessionConfig;
 use futures::{Stream, TryStreamExt as _, stream};
-use highwater_sql_engine::{Decoder, Observer, Platform, Ranges};
+use highwater_sql_engine::{Decoder, Observer, Platform, Ranges, Relation};
 use highwater_sql_expr::json::Cell;
 use highwater_streams_engine::RawRecord;
 use tokio::sync::mpsc;
 
 use super::batch::BatchBuilder;
-use super::{Scan, latest, positions_of, schema_of};
+use super::{ReadView, Scan, latest, positions_of, schema_of};
 use crate::error::contain;
 use crate::execution::spawn;
+use crate::notices::Notices;
 use crate::relations::{Column, audit};
-use crate::{Caller, Result};
+use crate::{Caller, Context, Result};
 
 const THREADS_MAX: usize = 8;
 /// A thread has a connection of its own, which pays off only for so many offsets.
@@ -41,6 +42,10 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 pub(crate) struct Readers {
     caller: Caller,
     observer: Observer,
+    notices: Notices,
+    view: Arc<ReadView>,
+    /// Whether `view` is that of a transaction.
+    pub is_repeatable: bool,
     /// The offsets that were read, and all of the scans that have begun.
     done: AtomicU64,
     total: AtomicU64,
@@ -57,8 +62,16 @@ struct Reader {
 }
 
 impl Readers {
-    pub fn new(caller: Caller) -> Self {
-        Self { caller, observer: Observer::of_scans(), done: AtomicU64::new(0), total: AtomicU64::new(0) }
+    pub fn new(context: &Context, notices: Notices) -> Self {
+        Self {
+            caller: Arc::clone(&context.caller),
+            observer: Observer::of_scans(),
+            notices,
+            view: context.view.clone().unwrap_or_default(),
+            is_repeatable: context.view.is_some(),
+            done: AtomicU64::new(0),
+            total: AtomicU64::new(0),
+        }
     }
 
     pub fn of(config: &SessionConfig) -> Arc<Self> {
@@ -76,6 +89,21 @@ impl Readers {
     /// Logs the records that were skipped since the last call, and returns a warning about them.
     pub fn take_warning(&self) -> Option<String> {
         self.observer.log_skipped(&*self.platform())
+    }
+
+    /// Records the partitions of a table that no thread will read.
+    pub fn add_empty_partitions(&self, relation: &Relation, ranges: &Ranges) {
+        let filled: HashSet<_> = ranges.iter().map(|(partition, _)| *partition).collect();
+        for partition in (0..relation.partition_count()).filter(|partition| !filled.contains(partition)) {
+            self.add_read(relation, partition, None);
+        }
+    }
+
+    fn add_read(&self, relation: &Relation, partition: i32, last_offset: Option<i64>) {
+        let source = relation.source();
+        if relation.is_table() && !self.view.add_read(&source.topic, partition, last_offset) {
+            self.notices.add(&format!("the table {} has changed between two reads of it", source.name));
+        }
     }
 }
 
@@ -139,16 +167,27 @@ impl Reader {
         let decoder = relation.decoder(&*platform, &positions, &self.scan.restrictions, &readers.observer)?;
 
         let mut fetcher = relation.reader(&*platform, self.scan.ranges.clone())?;
+        let mut last_offsets = BTreeMap::new();
         while !fetcher.has_ended() && !self.output.is_closed() {
             let (done_before, total_before) = fetcher.progress();
             let fetched = fetcher.poll().inspect_err(|error| audit(&*platform, &source.name, error))?;
             readers.total.fetch_add(fetcher.progress().1 - total_before, Ordering::Relaxed);
             readers.done.fetch_add(fetcher.progress().0 - done_before, Ordering::Relaxed);
 
-            match fetched {
-                Some((partition, records)) if relation.is_table() => self.add_changes(&decoder, partition, &records)?,
-                Some((partition, records)) => self.add_rows(&decoder, partition, &records)?,
-                None => {}
+            let Some((partition, records)) = fetched else { continue };
+            if let Some(last) = records.last() {
+                last_offsets.insert(partition, last.offset);
+            }
+            if relation.is_table() {
+                self.add_changes(&decoder, partition, &records)?;
+            } else {
+                self.add_rows(&decoder, partition, &records)?;
+            }
+        }
+
+        if fetcher.has_ended() {
+            for (partition, _) in &self.scan.ranges {
+                readers.add_read(&relation, *partition, last_offsets.get(partition).copied());
             }
         }
         self.flush()

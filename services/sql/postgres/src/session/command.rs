@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::select::Select;
+use super::settings::{READ_COMMITTED, REPEATABLE_READ, TRANSACTION_ISOLATION};
 use crate::types::parse_offset;
 use crate::{DATABASE, Error, Result, SqlState, syntax};
 
@@ -18,14 +19,7 @@ const PHRASES: [(&str, &str); 5] = [
     ("names", "client_encoding"),
 ];
 /// The modes of a transaction that make no difference here.
-const MODES: [&str; 6] = [
-    "isolation level read committed",
-    "isolation level read uncommitted",
-    "read only",
-    "read write",
-    "deferrable",
-    "not deferrable",
-];
+const MODES: [&str; 4] = ["read only", "read write", "deferrable", "not deferrable"];
 
 pub(super) enum Command {
     Empty,
@@ -51,8 +45,8 @@ pub(super) struct Fetch {
 
 /// A statement without rows. For a name, `None` is `ALL`.
 pub(super) enum Control {
-    /// With its tag.
-    Begin(&'static str),
+    /// With its tag, and the isolation level if it names one.
+    Begin(&'static str, Option<&'static str>),
     End {
         commits: bool,
         is_chained: bool,
@@ -116,9 +110,11 @@ impl Parser {
         match verb {
             "begin" => {
                 self.accept_any(&["work", "transaction"]);
-                self.modes().map(|()| Control::Begin("BEGIN"))
+                self.modes().map(|isolation| Control::Begin("BEGIN", isolation))
             }
-            "start" if self.accept("transaction") => self.modes().map(|()| Control::Begin("START TRANSACTION")),
+            "start" if self.accept("transaction") => {
+                self.modes().map(|isolation| Control::Begin("START TRANSACTION", isolation))
+            }
             "commit" | "end" => self.end(true),
             "rollback" | "abort" => self.end(false),
             "savepoint" => self.name().map(Control::Savepoint),
@@ -178,15 +174,31 @@ impl Parser {
         Ok(Fetch { cursor: self.name()?, count, is_move })
     }
 
-    fn modes(&mut self) -> Result<()> {
-        while self.accept_any(&MODES) {
+    /// Parses the modes of a transaction, and returns the isolation level among them.
+    fn modes(&mut self) -> Result<Option<&'static str>> {
+        let mut isolation = None;
+        loop {
+            if self.accept("isolation level repeatable read") {
+                isolation = Some(REPEATABLE_READ);
+            } else if self.accept_any(&["isolation level read committed", "isolation level read uncommitted"]) {
+                isolation = Some(READ_COMMITTED);
+            } else if !self.accept_any(&MODES) {
+                break;
+            }
             self.accept_token(&Token::Comma);
         }
+
         if self.accept_any(&["isolation level", "snapshot"]) {
-            let message = "the only isolation level is READ COMMITTED: each statement reads up to the present offsets";
+            let message = "the isolation levels are READ COMMITTED and REPEATABLE READ, without shared snapshots";
             return Err(SqlState::FEATURE_NOT_SUPPORTED.error(message));
         }
-        Ok(())
+        Ok(isolation)
+    }
+
+    /// Parses modes as an assignment to the parameter that has their isolation level.
+    fn set_modes(&mut self, parameter: &str) -> Result<Control> {
+        let Some(isolation) = self.modes()? else { return Ok(Control::Accepted("SET")) };
+        Ok(Control::Set { name: parameter.to_owned(), value: Some(isolation.to_owned()), is_local: false })
     }
 
     fn end(&mut self, commits: bool) -> Result<Control> {
@@ -207,8 +219,11 @@ impl Parser {
         if !self.is_at("session authorization") {
             self.accept("session");
         }
-        if self.accept_any(&["transaction", "characteristics as transaction"]) {
-            return self.modes().map(|()| Control::Accepted("SET"));
+        if self.accept("transaction") {
+            return self.set_modes(TRANSACTION_ISOLATION);
+        }
+        if self.accept("characteristics as transaction") {
+            return self.set_modes("default_transaction_isolation");
         }
 
         let name = self.parameter()?;

@@ -7,6 +7,10 @@ use std::time::Duration;
 use crate::types::{parse_bool, parse_offset, zone_name};
 use crate::{Error, Result, SqlState};
 
+pub(super) const TRANSACTION_ISOLATION: &str = "transaction_isolation";
+pub(super) const READ_COMMITTED: &str = "read committed";
+pub(super) const REPEATABLE_READ: &str = "repeatable read";
+
 /// The size of all names and values of a session.
 const BYTES_MAX: usize = 8 << 10;
 const TIME_UNITS: [(&str, u64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1)];
@@ -62,7 +66,7 @@ const PARAMETERS: &[(&str, &str, Rule)] = &[
     ("synchronous_commit", "on", Rule::Text),
     ("TimeZone", "UTC", Rule::TimeZone),
     ("transaction_deferrable", "off", Rule::Boolean),
-    ("transaction_isolation", "read committed", ISOLATION),
+    (TRANSACTION_ISOLATION, READ_COMMITTED, Rule::Isolation),
     ("transaction_read_only", "on", Rule::Boolean),
     ("transform_null_equals", "off", OFF),
     ("work_mem", "4MB", Rule::Text),
@@ -108,6 +112,7 @@ enum Rule {
     Boolean,
     Duration,
     TimeZone,
+    Isolation,
 }
 
 impl Settings {
@@ -143,7 +148,7 @@ impl Settings {
         let value = rule.normalize(&name, value.unwrap_or(initial), initial)?;
 
         self.current = with_value(&self.current, &name, &value)?;
-        if !is_local {
+        if !is_local && name != TRANSACTION_ISOLATION {
             self.lasting = with_value(&self.lasting, &name, &value)?;
         }
         Ok(())
@@ -163,6 +168,10 @@ impl Settings {
         let mut changed = BTreeMap::clone(&self.current);
         changed.retain(|name, value| self.initial.get(name) != Some(value));
         changed
+    }
+
+    pub fn is_repeatable_read(&self) -> bool {
+        self.current[TRANSACTION_ISOLATION] == REPEATABLE_READ
     }
 
     pub fn statement_timeout(&self) -> Option<Duration> {
@@ -185,6 +194,8 @@ impl Rule {
                 }
                 Some(initial.to_owned())
             }
+            Self::Isolation if value.eq_ignore_ascii_case(REPEATABLE_READ) => Some(REPEATABLE_READ.to_owned()),
+            Self::Isolation => return ISOLATION.normalize(name, value, READ_COMMITTED),
             Self::Text => (!value.contains('\0')).then(|| value.to_owned()),
             Self::Boolean => parse_bool(value).map(|is_on| if is_on { "on" } else { "off" }.to_owned()),
             Self::Duration => parse_ms(value).map(duration_text),

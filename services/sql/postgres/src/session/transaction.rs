@@ -1,8 +1,10 @@
-//! Transactions and savepoints. Nothing is written, so they cover only parameters and portals.
+//! Transactions and savepoints. Nothing is written, so they cover only parameters, portals and the offsets of reads.
 
-use super::settings::Settings;
+use std::sync::Arc;
+
+use super::settings::{Settings, TRANSACTION_ISOLATION};
 use super::{Client, Session};
-use crate::{Result, SqlState};
+use crate::{ReadView, Result, SqlState};
 
 const SAVEPOINTS_MAX: usize = 1000;
 
@@ -20,6 +22,8 @@ pub enum Status {
 /// A transaction block, or the implicit transaction up to the next [`Session::sync`].
 pub(super) struct Transaction {
     pub status: Status,
+    /// Is used only with `REPEATABLE READ`.
+    pub view: Arc<ReadView>,
     start: Snapshot,
     savepoints: Vec<(String, Snapshot)>,
 }
@@ -34,7 +38,7 @@ struct Snapshot {
 impl Transaction {
     pub fn new(settings: &Settings, portal_count: u64) -> Self {
         let start = Snapshot { settings: settings.clone(), portal_count };
-        Self { status: Status::Idle, start, savepoints: Vec::new() }
+        Self { status: Status::Idle, view: Arc::default(), start, savepoints: Vec::new() }
     }
 
     pub fn check_not_failed(&self) -> Result<()> {
@@ -64,7 +68,7 @@ impl Transaction {
 impl Session {
     /// Aborts the transaction, back to its last savepoint.
     pub fn fail(&mut self) {
-        let Transaction { status, start, savepoints } = &mut self.transaction;
+        let Transaction { status, start, savepoints, .. } = &mut self.transaction;
         if *status == Status::Open {
             *status = Status::Failed;
         }
@@ -87,6 +91,7 @@ impl Session {
             client.warn("there is no transaction in progress");
         }
 
+        let isolation = self.settings.value(TRANSACTION_ISOLATION)?.to_owned();
         let commits = commits && self.transaction.status != Status::Failed;
         if !commits {
             self.restore(self.transaction.start.clone());
@@ -94,6 +99,7 @@ impl Session {
         self.end_transaction();
         if is_chained {
             self.begin(client);
+            self.settings.set(TRANSACTION_ISOLATION, Some(&isolation), true)?;
         }
         Ok(if commits { "COMMIT" } else { "ROLLBACK" })
     }

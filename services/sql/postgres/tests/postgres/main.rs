@@ -48,6 +48,7 @@ impl Fixture {
             process_id: None,
             settings: Arc::default(),
             limits: self.limits.clone(),
+            view: None,
         }
     }
 
