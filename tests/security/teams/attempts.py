@@ -180,6 +180,8 @@ def sql(own, other):
     ]
     for statement in statements:
         yield Attempt("sql", f"psql: {statement}", other.name, lambda user, text=statement: user.postgres(text))
+    for source in (stream, f"(SELECT * FROM {stream})"):
+        yield Attempt("sql", f"psql: COPY {source}", other.name, lambda user, text=source: user.copy(text))
 
     statements += [
         f"PRINT '{other.name}-orders' FROM BEGINNING LIMIT 1",

@@ -177,9 +177,10 @@ class User:
         reply = self.http(self.platform.sql, f"POST {path}", {"sql": statement + ";"})
         return dataclasses.replace(reply, statement=statement)
 
-    def postgres_connection(self):
+    def postgres_connection(self, **options):
         return psycopg.connect(host="127.0.0.1", port=self.platform.postgres_port, user=self.name, autocommit=True,
-                               password=self.password, sslmode="verify-full", sslrootcert=str(self.platform.ca))
+                               password=self.password, sslmode="verify-full", sslrootcert=str(self.platform.ca),
+                               **options)
 
     def postgres(self, statement):
         with self.postgres_connection() as connection:
@@ -188,6 +189,14 @@ class User:
             except psycopg.Error as error:
                 return Reply(1, str(error))
             return Reply(0, str(cursor.description and cursor.fetchall()))
+
+    def copy(self, source):
+        with self.postgres_connection(dbname="highwater_pg") as connection:
+            try:
+                with connection.cursor().copy(f"COPY {source} TO STDOUT") as copy:
+                    return Reply(0, b"".join(copy).decode())
+            except psycopg.Error as error:
+                return Reply(1, str(error))
 
 
 class Team:

@@ -18,6 +18,7 @@ READS = [
     "SELECT count(*) FROM shop_totals",
     LOOKUP,
 ]
+COPIES = ["COPY shop_sales TO STDOUT", 'COPY "SHOP_TOTALS" TO STDOUT', f"COPY ({LOOKUP}) TO STDOUT BINARY"]
 LISTS = [
     "SELECT relname FROM pg_class",
     "SELECT attname FROM pg_attribute",
@@ -40,7 +41,7 @@ def reads_are_denied_and_audited(broker: TeamsBroker, server: SqlServer, bob: ps
         return sum("User:bob" in line and "denied" in line for line in server.log().splitlines())
 
     broker.grant("bob", "Describe --topic SHOP --prefix")
-    for query in READS:
+    for query in READS + COPIES:
         before = denials()
         assert state_of(bob, query) == "42501", query
         wait_for(f"audit record of {query}", lambda before=before: denials() > before, 20)
@@ -84,7 +85,7 @@ def main() -> None:
             reads_are_denied_and_audited(broker, server, bob)
             a_revocation_reaches_prepared_statements(broker, bob)
             a_deleted_user_loses_its_queries(broker, server, bob)
-    print(f"{len(READS)} reads in PostgreSQL's dialect were denied and audited")
+    print(f"{len(READS + COPIES)} reads in PostgreSQL's dialect were denied and audited")
 
 
 if __name__ == "__main__":

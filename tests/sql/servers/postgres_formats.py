@@ -63,7 +63,18 @@ DECLARE "H" BINARY CURSOR WITH HOLD FOR {FIVE} | BEGIN | FETCH "H" | ROLLBACK | 
 BEGIN | SAVEPOINT a | DECLARE c CURSOR WITH HOLD FOR {FIVE} | ROLLBACK TO SAVEPOINT a | FETCH c | ROLLBACK
 CLOSE ALL; UNLISTEN *; DISCARD TEMP; DISCARD SEQUENCES; DEALLOCATE ALL | DEALLOCATE absent | DISCARD ALL
 """
+AWKWARD = r"""SELECT * FROM (VALUES (1, E'a\tb\nc\r\b\f\x0b\\', 1.50, ARRAY['a b']), (2, '', NULL, NULL),
+    (3, 'é,"q";~', -2.25, '{}'), (NULL, '\N', 0.00, NULL), (5, '\.', 0.00, NULL)) AS v(n, t, "a,b", list)"""
+# Valid and invalid options of COPY, separated by bars.
+COPY_OPTIONS = r"""
+| BINARY | WITH CSV HEADER | DELIMITER AS ';' NULL AS 'nil' | CSV QUOTE '~' ESCAPE '\' FORCE QUOTE n, t
+(FORMAT "binary", HEADER false) | (HEADER, ENCODING 'UTF-8') | WITH (FORMAT 'csv', HEADER 1, FORCE_QUOTE *)
+(FORMAT csv, NULL '1', DELIMITER E'\t', FORCE_QUOTE ("a,b")) | (FORMAT csv, FORCE_QUOTE (absent)) | (FORMAT xml)
+(FORMAT csv, FORMAT csv) | (absent) | (HEADER maybe) | (DELIMITER) | (DELIMITER 'é') | (DELIMITER 'a') | (QUOTE '"')
+BINARY HEADER | BINARY NULL '' | CSV DELIMITER '"' | CSV NULL ',' | NULL E'\n' | (FORMAT csv, FORCE_NULL (n)) | () | (
+"""
 EXTENDED = [
+    [parse(f"COPY ({FIVE}) TO STDOUT BINARY"), describe(b"S"), bind(), describe(b"P"), execute(rows=2)],
     [parse(""), bind(), describe(b"P"), execute()],
     [parse("SELECT 1; SELECT 2"), bind(), execute()],
     [parse(FIVE, "five"), bind("p", "five"), execute("p", 2), execute("p", 3), execute("p", 1), execute("p")],
@@ -123,6 +134,16 @@ def values_have_the_same_formats(comparison: Comparison) -> None:
             assert comparison.round_trip(info.array_oid, f'{{"{element}",NULL}}'), name
 
 
+def copies_have_the_same_bytes(comparison: Comparison) -> None:
+    for options in COPY_OPTIONS.strip().replace("\n", "|").split("|"):
+        comparison.exchange(query(f"COPY ({AWKWARD}) TO STDOUT {options}"))
+
+    for source in (r"(SELECT '\.' AS t)", "(SELECT FROM (VALUES (1)) AS v)", "pg_enum", "pg_enum (absent)",
+                   "pg_catalog.pg_enum (enumlabel, oid)", "absent", "()", "(SELECT 1", "(EXPLAIN SELECT 1)"):
+        for options in ("", "CSV HEADER", "BINARY"):
+            comparison.exchange(query(f"COPY {source} TO STDOUT {options}; SELECT 1"))
+
+
 def floats_have_the_same_digits(comparison: Comparison) -> None:
     generator = random.Random(SEED)
     for name, layout in (("float4", "!f"), ("float8", "!d")):
@@ -139,6 +160,7 @@ def main() -> None:
             comparison.exchange(query(text))
         for messages in EXTENDED:
             comparison.exchange(b"".join(messages) + SYNC)
+        copies_have_the_same_bytes(comparison)
         values_have_the_same_formats(comparison)
         floats_have_the_same_digits(comparison)
 

@@ -25,7 +25,11 @@ def connect(server: SqlServer, **options) -> psycopg.Connection:
 def state_of(connection: psycopg.Connection, statement: str, **options) -> str | None:
     """The SQLSTATE, if the statement fails."""
     try:
-        connection.execute(statement, **options)
+        if statement.startswith("COPY"):
+            with connection.cursor().copy(statement) as copy:
+                list(copy)
+        else:
+            connection.execute(statement, **options)
     except psycopg.Error as error:
         return error.sqlstate or str(error)
     return None
@@ -45,7 +49,10 @@ def what_cannot_be_done_is_rejected(server: SqlServer) -> None:
             "DROP STREAM sales": "25006",
             "EXPLAIN ANALYZE DELETE FROM sales": "25006",
             "SELECT * INTO copy FROM sales": "25006",
-            "COPY sales TO STDOUT": "0A000",
+            "COPY sales FROM STDIN": "25006",
+            "COPY (DELETE FROM sales RETURNING *) TO STDOUT": "25006",
+            "COPY sales TO 'sales.csv'": "0A000",
+            "COPY (SELECT 1 / (20000 - n) FROM generate_series(1, 20000) n) TO STDOUT": "22012",
             "BEGIN ISOLATION LEVEL SERIALIZABLE": "0A000",
             "SET DateStyle = 'ISO, DMY'": "0A000",
             "SET ROLE admin": "0A000",
@@ -95,12 +102,12 @@ def cursors_and_portals_stream(server: SqlServer) -> None:
         assert b"".join(kind for kind, _ in responses) == b"12DDsDsZ", responses
 
 
-def statements_can_be_ended(server: SqlServer) -> None:
+def statements_can_be_ended(server: SqlServer, statement: str) -> None:
     with connect(server, options="-c statement_timeout=200") as connection, ThreadPoolExecutor() as pool:
-        assert state_of(connection, SILENT) == "57014"
+        assert state_of(connection, statement) == "57014"
 
         connection.execute("SET statement_timeout = '1min'")
-        running = pool.submit(state_of, connection, SILENT)
+        running = pool.submit(state_of, connection, statement)
         wait_for("cancellation", lambda: connection.cancel() or running.done(), 20)
         assert running.result() == "57014"
         assert state_of(connection, "SELECT 1; SELECT 2") is None
@@ -163,6 +170,7 @@ def the_query_routes_have_the_dialect(server: SqlServer) -> None:
 
     assert post("/query-stream", "SELECT * FROM absent").json()["sqlState"] == "42P01"
     assert post("/query-stream", "SET TIME ZONE 9").json()["sqlState"] == "0A000"
+    assert post("/query-stream", "COPY sales TO STDOUT").json()["sqlState"] == "0A000"
     assert post("/ksql", "SHOW STREAMS;").status_code == 400
     assert "highwater_pg" not in server.try_rows("SELECT absent FROM sales EMIT CHANGES;")
 
@@ -226,7 +234,8 @@ def main() -> None:
         a_prepared_statement_notices_new_columns(server)
         repeatable_read_pins_streams_and_reports_tables(server)
         cursors_and_portals_stream(server)
-        statements_can_be_ended(server)
+        statements_can_be_ended(server, SILENT)
+        statements_can_be_ended(server, f"COPY ({ENDLESS}) TO STDOUT")
         planning_can_be_ended_while_the_broker_hangs(broker, server)
         cursors_are_limited_and_end_with_their_client(server)
         the_shell_has_the_dialect(broker, server)

@@ -31,7 +31,7 @@ pub use self::functions::function_names;
 pub use self::planning::Query;
 pub use self::scan::ReadView;
 pub use self::session::{
-    Binding, Client, Column, Completion, Scope, Session, Status, check_planning, is_complete, split,
+    Binding, Client, Column, Completion, CopyMessage, Scope, Session, Status, check_planning, is_complete, split,
 };
 pub use self::syntax::parse;
 pub use self::types::{PgType, read_numeric, write_numeric};

@@ -10,6 +10,7 @@
 //! Deliberately absent: cursors that move backward.
 
 mod command;
+mod copy;
 mod interruption;
 mod portal;
 mod prepared;
@@ -27,6 +28,7 @@ use std::sync::atomic::AtomicBool;
 use highwater_sql_engine::{Platform, Reservation};
 
 use self::command::{Command, Control};
+pub use self::copy::CopyMessage;
 pub use self::interruption::check_planning;
 pub use self::portal::Completion;
 use self::portal::Portal;
@@ -75,6 +77,10 @@ pub trait Client {
     fn begin(&mut self, columns: &[Column]) -> Result<()>;
     /// A row, with each value in its column's format.
     fn row(&mut self, values: Vec<Option<Vec<u8>>>) -> Result<()>;
+    /// A part of the result of `COPY`, which only PostgreSQL's protocol can carry.
+    fn copy(&mut self, _message: CopyMessage) -> Result<()> {
+        Err(SqlState::FEATURE_NOT_SUPPORTED.error("COPY needs PostgreSQL's protocol: use psql, or a SELECT"))
+    }
     /// As for [`Cursor::next`](crate::Cursor::next).
     fn progress(&mut self, done: u64, total: u64) -> Result<()>;
     /// Something that the user should know.
@@ -254,8 +260,8 @@ impl Scope {
     /// The text is not one statement of this dialect.
     pub fn of(text: &str) -> Result<Self> {
         Ok(match Command::parse(text)? {
-            Command::Select(select) if select.assignments.is_empty() => Self::Query,
-            Command::Select(_) | Command::Declare(..) => Self::Both,
+            Command::Select(select) | Command::Copy(_, select) if select.assignments.is_empty() => Self::Query,
+            Command::Select(_) | Command::Copy(..) | Command::Declare(..) => Self::Both,
             Command::Empty | Command::Fetch(_) | Command::Show(_) | Command::Control(_) => Self::Session,
         })
     }

@@ -10,8 +10,9 @@ use std::time::Instant;
 use bytes::{BufMut as _, BytesMut};
 use highwater_sql_engine::Platform;
 use highwater_sql_postgres::{
-    Binding, Caller, Client, Column, Completion, Error, Result, Session, SqlState, Status, split,
+    Binding, Caller, Client, Column, Completion, CopyMessage, Error, Result, Session, SqlState, Status, split,
 };
+use pgwire::messages::copy::{CopyData, CopyDone, CopyOutResponse};
 use pgwire::messages::data::{DataRow, FieldDescription, NoData, ParameterDescription, RowDescription};
 use pgwire::messages::extendedquery::{
     Bind, BindComplete, Close, CloseComplete, Describe, Execute, Parse, ParseComplete, PortalSuspended,
@@ -229,6 +230,17 @@ impl Client for Peer {
             data.put_slice(value.as_deref().unwrap_or_default());
         }
         self.send(Backend::DataRow(DataRow::new(data, values.len() as i16)))
+    }
+
+    fn copy(&mut self, message: CopyMessage) -> Result<()> {
+        self.send(match message {
+            CopyMessage::Begin { is_binary, column_count } => {
+                let formats = vec![is_binary.into(); column_count];
+                Backend::CopyOutResponse(CopyOutResponse::new(is_binary.into(), column_count as i16, formats))
+            }
+            CopyMessage::Data(bytes) => Backend::CopyData(CopyData::new(bytes.into())),
+            CopyMessage::Done => Backend::CopyDone(CopyDone::new()),
+        })
     }
 
     fn progress(&mut self, _: u64, _: u64) -> Result<()> {

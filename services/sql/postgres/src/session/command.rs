@@ -1,9 +1,12 @@
 //! Parses the statements about a session. The library's parser lacks many of their forms, so it gets only queries.
 
+mod copy;
+
 use std::collections::VecDeque;
 
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use super::copy::CopyOptions;
 use super::select::Select;
 use super::settings::{READ_COMMITTED, REPEATABLE_READ, TRANSACTION_ISOLATION};
 use crate::types::parse_offset;
@@ -25,6 +28,7 @@ pub(super) enum Command {
     Empty,
     Select(Select),
     Declare(Declaration, Select),
+    Copy(CopyOptions, Select),
     Fetch(Fetch),
     /// `None` is `ALL`.
     Show(Option<String>),
@@ -100,6 +104,7 @@ impl Parser {
         self.advance();
         match &*verb {
             "declare" => Ok(Command::Declare(self.declaration()?, self.select()?)),
+            "copy" => self.copy(),
             "fetch" | "move" => self.fetch(verb == "move").map(Command::Fetch),
             "show" => self.parameter_or_all().map(Command::Show),
             _ => self.control(&verb).map(Command::Control),
@@ -282,12 +287,15 @@ impl Parser {
         if let Some((_, name)) = PHRASES.into_iter().find(|(phrase, _)| self.accept(phrase)) {
             return Ok(name.to_owned());
         }
+        Ok(self.names(&Token::Period)?.join("."))
+    }
 
-        let mut parts = vec![self.name()?];
-        while self.accept_token(&Token::Period) {
-            parts.push(self.name()?);
+    fn names(&mut self, separator: &Token) -> Result<Vec<String>> {
+        let mut names = vec![self.name()?];
+        while self.accept_token(separator) {
+            names.push(self.name()?);
         }
-        Ok(parts.join("."))
+        Ok(names)
     }
 
     fn name_or_all(&mut self) -> Result<Option<String>> {
@@ -379,8 +387,8 @@ fn rejection(verb: &str) -> Error {
         "print" | "list" | "describe" | "terminate" | "pause" | "resume" | "define" | "assert" | "run" => {
             SqlState::FEATURE_NOT_SUPPORTED.error(format_args!("{unsupported}: {}", other_dialect()))
         }
-        "copy" | "prepare" | "execute" | "listen" | "notify" | "lock" | "call" | "do" | "vacuum" | "analyze"
-        | "cluster" | "reindex" | "checkpoint" | "load" => SqlState::FEATURE_NOT_SUPPORTED.error(unsupported),
+        "prepare" | "execute" | "listen" | "notify" | "lock" | "call" | "do" | "vacuum" | "analyze" | "cluster"
+        | "reindex" | "checkpoint" | "load" => SqlState::FEATURE_NOT_SUPPORTED.error(unsupported),
         _ => SqlState::SYNTAX_ERROR.error(format_args!("syntax error at or near \"{verb}\"")),
     }
 }

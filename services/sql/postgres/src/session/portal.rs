@@ -6,6 +6,7 @@ use std::sync::Arc;
 use datafusion::sql::sqlparser::ast::Statement;
 
 use super::command::{Command, Control, Declaration, Fetch, forward_only};
+use super::copy::CopyOptions;
 use super::prepared::columns_of;
 use super::rows::{self, Rows};
 use super::select::Select;
@@ -43,6 +44,7 @@ enum Work {
     /// With the tag, unless that is `SELECT` and a count.
     Rows(Rows, Option<&'static str>),
     Declare(Declaration, Vec<Column>, Rows),
+    Copy(CopyOptions, Vec<Column>, Rows),
     Fetch(Fetch),
     Control(Control),
 }
@@ -105,6 +107,11 @@ impl Session {
                 return self
                     .declare(declaration, Portal { columns: Some(columns), work: Work::Rows(rows, None), ..portal });
             }
+            // As in PostgreSQL, the limit does not apply.
+            Work::Copy(options, columns, rows) => {
+                let count = contain(|| options.send(columns, rows, &mut self.settings, client))?;
+                return Ok(Completion::Done(format!("COPY {count}")));
+            }
             Work::Control(control) => return Ok(Completion::Done(self.control(control, client)?.to_owned())),
         };
         self.portals.insert(name.to_owned(), portal);
@@ -143,6 +150,10 @@ impl Session {
             Command::Declare(declaration, select) => {
                 let (columns, rows) = self.start_query(statement, select, texts, client)?;
                 Work::Declare(declaration, columns, rows)
+            }
+            Command::Copy(options, select) => {
+                let (columns, rows) = self.start_query(statement, select, texts, client)?;
+                Work::Copy(options, columns, rows)
             }
             Command::Show(name) => {
                 Work::Rows(Rows::of_batch(rows::show(&self.settings, name.as_deref())?), Some("SHOW"))
@@ -231,7 +242,7 @@ impl Session {
 impl Portal {
     fn is_running(&self) -> bool {
         match &self.work {
-            Work::Rows(rows, _) | Work::Declare(.., rows) => rows.is_running(),
+            Work::Rows(rows, _) | Work::Declare(.., rows) | Work::Copy(.., rows) => rows.is_running(),
             Work::Empty | Work::Fetch(_) | Work::Control(_) => false,
         }
     }

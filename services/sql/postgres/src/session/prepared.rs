@@ -63,7 +63,7 @@ impl Session {
         let command = self.parse(text)?;
         let declared = oids.iter().map(|oid| declared_type(*oid)).collect::<Result<Vec<_>>>()?;
         let query = match &command {
-            Command::Select(select) | Command::Declare(_, select) => {
+            Command::Select(select) | Command::Declare(_, select) | Command::Copy(_, select) => {
                 Some(self.interruptibly(|session| session.plan(select, &session.fields(&declared), platform))?)
             }
             Command::Empty | Command::Fetch(_) | Command::Show(_) | Command::Control(_) => None,
@@ -126,9 +126,12 @@ impl Session {
                 Some(schema.fields().iter().map(|field| Column::of(field)).collect())
             }
             Command::Fetch(fetch) if !fetch.is_move => self.describe_portal(&fetch.cursor)?.map(<[_]>::to_vec),
-            Command::Empty | Command::Select(_) | Command::Declare(..) | Command::Fetch(_) | Command::Control(_) => {
-                None
-            }
+            Command::Empty
+            | Command::Select(_)
+            | Command::Declare(..)
+            | Command::Copy(..)
+            | Command::Fetch(_)
+            | Command::Control(_) => None,
         })
     }
 
