@@ -3,6 +3,7 @@
 //! * `definitions` has their columns and `rows` their rows, which come from the statement's `snapshot`.
 //! * `table` and `narrowing` find out which relations a statement asks about, so that no other topic is sampled.
 //! * `functions`, `objects` and `casts` are the system functions and the types such as `regclass`.
+//! * `binary_io` has the functions by which drivers recognise types.
 //! * `pruning` removes the parts of a statement that cannot have rows.
 //!
 //! Invariants:
@@ -11,6 +12,7 @@
 //!
 //! Deliberately absent: any recognition of a client's query by its text.
 
+mod binary_io;
 mod casts;
 mod definitions;
 mod functions;
@@ -40,13 +42,13 @@ pub(crate) struct Catalog {
 }
 
 impl Catalog {
-    pub fn new(context: &Context) -> Self {
-        Self { snapshot: Arc::new(Snapshot::new(context.clone())) }
+    pub fn new(context: &Context, statement: &Statement) -> Self {
+        Self { snapshot: Arc::new(Snapshot::new(context.clone(), binary_io::is_mentioned(statement))) }
     }
 
     /// Prepares a statement for the planner, and fetches what its system functions will need.
     pub fn rewrite(&self, statement: &mut Statement) -> Result<()> {
-        pruning::rewrite(statement);
+        pruning::rewrite(statement, self.snapshot.lists_functions);
         keywords::rewrite(statement);
         casts::rewrite(statement)?;
         functions::prefetch(statement, &self.snapshot)

@@ -44,6 +44,7 @@ use highwater_sql_engine::Platform;
 
 pub(crate) use self::aggregates::is_aggregate;
 use self::binder::Binder;
+pub(crate) use self::calls::arguments_of;
 use self::environment::Environment;
 use crate::dialect::{Type, Typed, Typing, unsupported};
 use crate::error::contain;
@@ -73,7 +74,7 @@ impl Query {
         contain(|| {
             query_of(&statement)?;
             let mentions = preparation::prepare(&mut statement);
-            let environment = Environment::new(context, mentions.pseudocolumns)?;
+            let environment = Environment::new(context, &statement, mentions.pseudocolumns)?;
             environment.catalog.rewrite(&mut statement)?;
             functions::rewrite(&mut statement)?;
 

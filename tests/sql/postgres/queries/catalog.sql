@@ -71,3 +71,13 @@ SELECT pg_size_pretty(big), pg_size_pretty(id * 5120), pg_size_pretty(id * -7000
 SELECT pg_advisory_unlock_all(), pg_is_in_recovery()
 SELECT word FROM pg_get_keywords() WHERE catcode = 'R' AND word LIKE 'sel%'
 SELECT format_type(23)
+SELECT typname, typreceive, typsend, typsend::oid FROM pg_type WHERE typreceive != 0 AND oid IN (16, 25, 1009, 1184, 3802)
+SELECT p.oid, proname, pronamespace FROM pg_type t JOIN pg_proc p ON p.oid = t.typreceive WHERE typname IN ('int4', '_int4')
+SELECT typname FROM pg_type WHERE typreceive::text = 'date_recv' OR typsend = 'boolsend'::regproc
+SELECT slot_name, active FROM pg_replication_slots
+SELECT * FROM pg_policies WHERE tablename = 'sales'
+SELECT defaclrole FROM pg_default_acl
+SELECT * FROM pg_available_extensions WHERE name = 'absent'
+SELECT pg_stat_get_numscans(1)
+SELECT reset_val FROM pg_settings WHERE name = 'search_path'
+WITH k AS (SELECT unnest(c.conkey) AS n FROM pg_constraint c WHERE contype = 'f') SELECT n FROM k JOIN pg_attribute ON attnum = n

@@ -96,3 +96,8 @@ select range(3)
 select * from range(3)
 select to_unixtime(at) from sales
 select nvl(1, 2)
+select parse_ident(' Public . "a.""B" .é$1 '), (parse_ident('a.b'))[2], parse_ident(null)
+select parse_ident('a.')
+select parse_ident('a b')
+select parse_ident('""')
+select parse_ident('1a')

@@ -9,6 +9,7 @@ use datafusion::sql::sqlparser::ast::{
     ArrayElemTypeDef, BinaryOperator, DataType, Expr, Statement, visit_expressions_mut,
 };
 
+use super::binary_io;
 use super::objects::Object;
 use crate::syntax::tree::{call, called, fold, split, take, without_brackets};
 use crate::{Result, SqlState};
@@ -74,6 +75,9 @@ fn maybe_use_oids(operands: Vec<&mut Expr>) {
 }
 
 fn object_of(expr: &Expr) -> Option<Object> {
+    if binary_io::is_column(without_brackets(expr)) {
+        return Some(Object::Function);
+    }
     match called(without_brackets(expr))?.as_str() {
         "pg_typeof" => Some(Object::Type),
         name => Object::of_type(name.trim_start_matches("to_")),

@@ -51,6 +51,7 @@ const FUNCTIONS: &[(&str, RangeInclusive<usize>, &str, Body)] = &[
     ("pg_is_other_temp_schema", 1..=1, "bool", |_, _| text(false)),
     ("pg_my_temp_schema", 0..=0, "oid", |_, _| text(0)),
     ("pg_size_pretty", 1..=1, "text", pg_size_pretty),
+    ("pg_stat_get_numscans", 1..=1, "int8", |_, _| text(0)),
     ("pg_table_is_visible", 1..=1, "bool", pg_table_is_visible),
     ("pg_type_is_visible", 1..=1, "bool", pg_type_is_visible),
     ("session_user", 0..=0, "name", current_user),

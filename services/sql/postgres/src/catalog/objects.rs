@@ -3,6 +3,7 @@
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::TableReference;
 
+use super::binary_io;
 use super::definitions::{NAMESPACES, PG_CATALOG};
 use super::snapshot::{Entry, Snapshot};
 use crate::functions::quote_ident;
@@ -112,7 +113,7 @@ impl Object {
         match self {
             Self::Schema => NAMESPACES.iter().map(|namespace| (namespace.oid, namespace.name)).collect(),
             Self::Role => roles(snapshot),
-            Self::Function => vec![(ARRAY_INPUT_OID, ARRAY_INPUT)],
+            Self::Function => binary_io::all().chain([(ARRAY_INPUT_OID, ARRAY_INPUT)]).collect(),
             Self::Relation | Self::Type => Vec::new(),
         }
     }

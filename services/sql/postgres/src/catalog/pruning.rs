@@ -26,14 +26,16 @@ use crate::syntax::tree::{called, contains, fold, split, take, without_brackets}
 
 const SET_RETURNING_FUNCTIONS: [&str; 3] = ["unnest", "generate_subscripts", "_pg_expandarray"];
 
-pub(super) fn rewrite(statement: &mut Statement) {
-    let ControlFlow::Continue(()) = VisitMut::visit(statement, &mut Pruner::default());
+pub(super) fn rewrite(statement: &mut Statement, lists_functions: bool) {
+    let mut pruner = Pruner { named_queries: BTreeSet::new(), lists_functions };
+    let ControlFlow::Continue(()) = VisitMut::visit(statement, &mut pruner);
 }
 
-#[derive(Default)]
 struct Pruner {
     /// The names of all `WITH` queries so far, each of which may hide a system table.
     named_queries: BTreeSet<String>,
+    /// Whether `pg_proc` has rows.
+    lists_functions: bool,
 }
 
 impl Pruner {
@@ -84,7 +86,9 @@ impl Pruner {
         match factor {
             TableFactor::Derived { subquery, .. } => self.has_no_rows(subquery),
             TableFactor::NestedJoin { table_with_joins, .. } => self.is_empty_join(table_with_joins),
-            _ => self.definition(factor).is_some_and(|definition| matches!(Rows::of(definition), Rows::Empty)),
+            _ => self.definition(factor).is_some_and(|definition| {
+                matches!(Rows::of(definition), Rows::Empty) || (definition.name == "pg_proc" && !self.lists_functions)
+            }),
         }
     }
 
@@ -222,8 +226,14 @@ fn is_hard(expr: &Expr, qualifiers: &[String]) -> bool {
         }
         Expr::Subquery(_) | Expr::InSubquery { .. } | Expr::Exists { .. } => true,
         Expr::Function(function) if matches!(function.args, FunctionArguments::Subquery(_)) => true,
+        // A later join may need the type of the elements.
+        Expr::Function(_) if unnests_column(expr) => false,
         _ => is_array_cast(expr) || called(expr).is_some_and(|name| SET_RETURNING_FUNCTIONS.contains(&name.as_str())),
     }
+}
+
+fn unnests_column(expr: &Expr) -> bool {
+    matches!(planning::arguments_of(expr, "unnest").as_deref(), Some([Expr::CompoundIdentifier(_)]))
 }
 
 /// Whether a condition asks for a `typtype` that no type has.

@@ -3,6 +3,7 @@
 use datafusion::arrow::datatypes::{DataType, Field};
 use datafusion::sql::sqlparser::keywords::ALL_KEYWORDS;
 
+use super::binary_io;
 use super::definitions::{Definition, NAMESPACES};
 use super::objects::{self, OWNER};
 use super::snapshot::{Entry, Snapshot};
@@ -38,6 +39,7 @@ impl Rows {
             "pg_database" => Self::Local(|_| vec![Row::of("datname", DATABASE)]),
             "pg_keywords" => Self::Local(pg_keywords),
             "pg_namespace" => Self::Local(pg_namespace),
+            "pg_proc" => Self::Local(pg_proc),
             "pg_roles" => Self::Local(pg_roles),
             "pg_settings" => Self::Local(pg_settings),
             "pg_tables" => Self::Relations(|_, entry| pg_tables(entry)),
@@ -102,6 +104,13 @@ fn pg_namespace(_: &Snapshot) -> Vec<Row> {
     NAMESPACES.iter().map(|namespace| Row::of("oid", namespace.oid).with("nspname", namespace.name)).collect()
 }
 
+fn pg_proc(snapshot: &Snapshot) -> Vec<Row> {
+    if !snapshot.lists_functions {
+        return Vec::new();
+    }
+    binary_io::all().map(|(oid, name)| Row::of("oid", oid).with("proname", name)).collect()
+}
+
 fn pg_roles(snapshot: &Snapshot) -> Vec<Row> {
     let row = |(oid, name): (u32, &str)| {
         Row::of("oid", oid).with("rolname", name).with("rolcanlogin", name == snapshot.context.user)
@@ -119,7 +128,12 @@ fn pg_settings(snapshot: &Snapshot) -> Vec<Row> {
     for (name, value) in snapshot.context.settings.iter() {
         let capitalised = ["DateStyle", "IntervalStyle", "TimeZone"];
         let spelling = capitalised.into_iter().find(|spelling| spelling.eq_ignore_ascii_case(name));
-        rows.push(Row::of("name", spelling.unwrap_or(name)).with("setting", value));
+        let mut row = Row::of("name", spelling.unwrap_or(name)).with("setting", value);
+        // DBeaver finds the default schema here.
+        if name == "search_path" {
+            row = row.with("reset_val", "\"$user\", public");
+        }
+        rows.push(row);
     }
     rows
 }
@@ -144,9 +158,12 @@ fn pg_type(_: &Snapshot) -> Vec<Row> {
 
 fn type_row(ty: PgType) -> Row {
     let [base, pseudo] = TYPE_KINDS;
+    let [receive, send] = binary_io::names_of(ty);
     Row::of("oid", ty.oid())
         .with("typname", type_name(ty))
         .with("typlen", ty.length())
+        .with("typreceive", receive)
+        .with("typsend", send)
         .with("typbyval", is_passed_by_value(ty))
         .with("typtype", if ty.base.category == 'P' { pseudo } else { base })
 }

@@ -21,6 +21,8 @@ const SAMPLES_MAX: usize = 1000;
 /// What one statement knows of the catalog.
 pub(super) struct Snapshot {
     pub context: Context,
+    /// Whether `pg_proc` has rows: see `binary_io`.
+    pub lists_functions: bool,
     entries: OnceLock<BTreeMap<u32, Entry>>,
     readable_topics: OnceLock<BTreeSet<String>>,
 }
@@ -41,8 +43,8 @@ enum Kind {
 }
 
 impl Snapshot {
-    pub fn new(context: Context) -> Self {
-        Self { context, entries: OnceLock::new(), readable_topics: OnceLock::new() }
+    pub fn new(context: Context, lists_functions: bool) -> Self {
+        Self { context, lists_functions, entries: OnceLock::new(), readable_topics: OnceLock::new() }
     }
 
     /// The relations by their oids. The first call blocks.

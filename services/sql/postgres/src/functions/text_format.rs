@@ -2,12 +2,13 @@
 
 use super::row::Row;
 use super::text::cast_to_text;
-use super::value::Value;
+use super::value::{Texts, Value};
 use super::{Definition, nullable, strict};
 use crate::{Result, SqlState};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
     nullable("format(text, any...) text", format),
+    strict("parse_ident(text) text[]", parse_ident),
     strict("quote_ident(text) text", |row| Ok(quote_ident(row.text(0)).into())),
     strict("quote_literal(any) text", |row| Ok(quote_nullable(cast_to_text(row, 0)?).into())),
     nullable("quote_nullable(any) text", |row| Ok(quote_nullable(cast_to_text(row, 0)?).into())),
@@ -76,6 +77,38 @@ pub(crate) fn quote_ident(name: &str) -> String {
         && name.chars().all(|next| matches!(next, 'a'..='z' | '0'..='9' | '_'))
         && !KEY_WORDS.split(' ').any(|word| word == name);
     if is_plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
+}
+
+fn parse_ident<'a>(row: &Row<'a>) -> Result<Value<'a>> {
+    let text = row.text(0);
+    let invalid = || SqlState::INVALID_PARAMETER_VALUE.error(format_args!("\"{text:.60}\" is not a valid identifier"));
+
+    let mut names = Texts::new();
+    let mut rest = text.trim_ascii_end();
+    loop {
+        let (name, after) = split_identifier(rest.trim_ascii_start()).ok_or_else(invalid)?;
+        names.push(Some(&name))?;
+        if after.is_empty() {
+            return Ok(names.into());
+        }
+        rest = after.trim_ascii_start().strip_prefix('.').ok_or_else(invalid)?;
+    }
+}
+
+/// The name that a text starts with, and the rest.
+fn split_identifier(text: &str) -> Option<(String, &str)> {
+    if let Some(quoted) = text.strip_prefix('"') {
+        let mut end = quoted.find('"')?;
+        while let Some(after) = quoted[end..].strip_prefix("\"\"") {
+            end += 2 + after.find('"')?;
+        }
+        return (end > 0).then(|| (quoted[..end].replace("\"\"", "\""), &quoted[end + 1..]));
+    }
+
+    let is_letter = |next: char| next.is_ascii_alphabetic() || next == '_' || !next.is_ascii();
+    let rest =
+        text.strip_prefix(is_letter)?.trim_start_matches(|next| is_letter(next) || matches!(next, '0'..='9' | '$'));
+    Some((text[..text.len() - rest.len()].to_ascii_lowercase(), rest))
 }
 
 fn quote_nullable(text: Option<String>) -> String {

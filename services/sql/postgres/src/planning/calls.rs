@@ -166,7 +166,7 @@ pub(super) fn positional(argument: &FunctionArg) -> Option<&ast::Expr> {
 }
 
 /// The arguments of a keyword such as ROW, which the parser takes for a function.
-pub(super) fn arguments_of<'a>(expr: &'a ast::Expr, keyword: &str) -> Option<Vec<&'a ast::Expr>> {
+pub(crate) fn arguments_of<'a>(expr: &'a ast::Expr, keyword: &str) -> Option<Vec<&'a ast::Expr>> {
     let ast::Expr::Function(Function { name, args: FunctionArguments::List(list), .. }) = expr else { return None };
     if builtin_name(name) == keyword { list.args.iter().map(positional).collect() } else { None }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use datafusion::catalog::TableProvider;
 use datafusion::execution::{SessionState, SessionStateBuilder, SessionStateDefaults};
 use datafusion::prelude::SessionConfig;
+use datafusion::sql::sqlparser::ast::Statement;
 use highwater_sql_engine::Platform;
 
 use super::rules;
@@ -31,14 +32,14 @@ pub(super) struct Environment {
 }
 
 impl Environment {
-    pub fn new(context: &Context, pseudocolumns: Vec<&'static str>) -> Result<Self> {
+    pub fn new(context: &Context, statement: &Statement, pseudocolumns: Vec<&'static str>) -> Result<Self> {
         let mut config = SessionConfig::new();
         let options = config.options_mut();
         options.execution.time_zone = Some(context.time_zone().to_owned());
         // That check also compares the marks of fields, which the optimiser does not keep.
         options.execution.skip_physical_aggregate_schema_check = true;
 
-        let catalog = Catalog::new(context);
+        let catalog = Catalog::new(context, statement);
         let mut builder = SessionStateBuilder::new()
             .with_config(config)
             .with_optimizer_rules(rules::logical())
