@@ -15,6 +15,9 @@ TABLES = {
     "buyers": (
         "buyer INT, name VARCHAR, mail VARCHAR",
         ["1, 'ann', 'a_n@example.org'", "2, 'bob', 'bob@example.com'", "3, 'cy', 'cy@example.org'"]),
+    "members": (
+        "id INT PRIMARY KEY, name VARCHAR, tags ARRAY<VARCHAR>",
+        ["1, 'ann', ARRAY['a']", "2, 'ann', NULL", "3, NULL, ARRAY['b']"]),
     "events": (
         "id BIGINT, big BIGINT, day DATE, clock TIME, note VARCHAR, tags ARRAY<VARCHAR>, nums ARRAY<INT>",
         ["1, 9223372036854775807, '2024-02-29', '23:59:59', 'Größe 12', ARRAY['a', 'b c'], ARRAY[1, 2, 3]",
@@ -35,7 +38,8 @@ def load(server, postgres) -> None:
     """Creates the tables in a SQL server, and through a connection to PostgreSQL."""
     for name, (columns, rows) in TABLES.items():
         insert = f"INSERT INTO {name} VALUES " + ", ".join(f"({row})" for row in rows) + ";"
-        server.run(declare(name, columns) + insert)
+        kind = "TABLE" if "PRIMARY KEY" in columns else "STREAM"
+        server.run(declare(name, columns, kind=kind) + insert)
 
         translated = columns
         for ours, theirs in POSTGRES_TYPES.items():

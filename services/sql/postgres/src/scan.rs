@@ -25,7 +25,7 @@ use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
 use datafusion::physical_expr::projection::ProjectionExprs;
 use datafusion::physical_expr::{EquivalenceProperties, Partitioning, PhysicalExpr};
 use datafusion::physical_plan::{DisplayFormatType, ExecutionPlan};
-use highwater_sql_engine::{Ranges, Relation, Restriction};
+use highwater_sql_engine::{Origin, Ranges, Relation, Restriction};
 
 use self::batch::BatchBuilder;
 pub(crate) use self::reader::Readers;
@@ -59,6 +59,12 @@ impl Table {
 
     pub fn columns(&self) -> &[Column] {
         &self.columns
+    }
+
+    /// The positions of the columns that identify a row. `None` for a stream, whose keys repeat.
+    pub fn primary_key(&self) -> Option<Vec<usize>> {
+        let is_key = |index: &usize| matches!(self.columns[*index].origin, Origin::Key | Origin::Window);
+        self.relation.is_table().then(|| (0..self.columns.len()).filter(is_key).collect())
     }
 
     /// Adds the structs of its declaration. The JSON of an undeclared topic has the keys of its records.

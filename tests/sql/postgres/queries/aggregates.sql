@@ -83,3 +83,12 @@ select sum(id) over (order by id rows -1 preceding) from sales
 select sum(id) over (order by id rows between 1 preceding and 1 following exclude current row) from sales -- refused
 select lag(id, qty) over (order by id) from sales -- refused
 select bit_or(qty) over (order by id rows 1 preceding) from sales -- refused
+select name, count(*) from members group by id
+select m.*, sum(amount) from members m full join sales s on s.buyer = m.id group by m.id
+select id from members group by 1 having name is not null order by tags, id
+select rank() over (order by name), unnest(tags), (select count(*) from buyers b where b.name = m.name) from members m group by id
+select name, region, count(*) from members m join sales s on s.buyer = m.id group by m.id, rollup (region)
+select name from members group by rollup (id)
+select b.name from members a, members b group by a.id
+select name from (select * from members) m group by id
+select name from buyers group by buyer

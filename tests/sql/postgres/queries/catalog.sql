@@ -1,11 +1,11 @@
 -- Relations and columns.
 SELECT relname, relkind, relnatts FROM pg_class WHERE relname IN ('sales', 'buyers', 'pg_class', 'pg_tables')
-SELECT c.relname FROM pg_catalog.pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE nspname = 'public' AND relname !~ '^ksql'
+SELECT c.relname FROM pg_catalog.pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE nspname = 'public' AND relname !~ '^ksql|_pkey$'
 SELECT schemaname, tablename FROM pg_tables WHERE tablename LIKE 'sal%'
 SELECT attname, attnum, atttypid, atttypmod, attlen, attndims, attnotnull FROM pg_attribute WHERE attrelid = 'sales'::regclass AND attnum > 0
 SELECT attrelid::regclass, attname, format_type(atttypid, atttypmod), atttypid::regtype FROM pg_attribute WHERE attrelid IN ('events'::regclass, 'sales'::regclass) AND attnum > 0
 SELECT table_catalog, table_name, table_type FROM information_schema.tables WHERE table_schema = 'public' AND table_name !~ '^ksql'
-SELECT table_name, column_name, ordinal_position, data_type, udt_name, is_nullable, numeric_precision, numeric_scale, datetime_precision FROM information_schema.columns WHERE table_schema = 'public' AND table_name !~ '^ksql'
+SELECT table_name, column_name, ordinal_position, data_type, udt_name, is_nullable, numeric_precision, numeric_scale, datetime_precision FROM information_schema.columns WHERE table_schema = 'public' AND table_name !~ '^ksql|^members'
 SELECT table_name, column_name FROM information_schema.columns WHERE table_name = 'buyers' OR column_name = 'qty'
 SELECT schema_name FROM information_schema.schemata WHERE schema_name <> 'pg_toast'
 SELECT oid, typname, typlen, typbyval, typtype, typcategory, typelem, typarray FROM pg_type WHERE typname IN ('int4', '_int4', 'jsonb', 'void', 'numeric')

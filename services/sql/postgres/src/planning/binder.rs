@@ -91,6 +91,8 @@ pub(super) struct Named {
     pub is_optional: bool,
     /// The untyped constant that is in every row. A set operation chooses its type.
     pub constant: Option<Typed>,
+    /// The columns of its table's primary key, if it comes directly from a table.
+    pub table_key: Option<Arc<[Expr]>>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -337,6 +339,7 @@ impl Named {
             visibility: Visibility::Always,
             is_optional: false,
             constant: None,
+            table_key: None,
         }
     }
 

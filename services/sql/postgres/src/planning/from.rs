@@ -102,10 +102,13 @@ impl Binder<'_> {
             return Ok(relation);
         }
         let table = self.environment.table(self.platform, &path)?;
-        let relation = self.scan(&path[path.len() - 1], Arc::clone(&table))?;
+        let mut relation = self.scan(&path[path.len() - 1], Arc::clone(&table))?;
         let Some(table) = table.downcast_ref::<Table>() else { return Ok(relation) };
 
-        for (named, column) in relation.columns.iter().zip(table.columns()) {
+        let column_at = |index: usize| relation.columns[index].value.expr.clone();
+        let key = table.primary_key().map(|indexes| indexes.into_iter().map(column_at).collect());
+        for (named, column) in relation.columns.iter_mut().zip(table.columns()) {
+            named.table_key.clone_from(&key);
             if let Some(field) = &column.untyped {
                 self.untyped_fields.insert(nodes::name_of(&named.value.expr), Arc::clone(field));
             }

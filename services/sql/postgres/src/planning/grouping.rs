@@ -1,6 +1,9 @@
 //! GROUP BY and HAVING.
 
-use datafusion::logical_expr::{Expr, GroupingSet, LogicalPlan, ident};
+use std::collections::BTreeSet;
+
+use datafusion::logical_expr::utils::find_out_reference_exprs;
+use datafusion::logical_expr::{Expr, GroupingSet, LogicalPlan, SortExpr, ident};
 use datafusion::sql::sqlparser::ast::{self, GroupByExpr, Select};
 
 use super::binder::{Binder, Deferred, Named, Stage, find};
@@ -16,7 +19,7 @@ type Sets = Vec<Vec<usize>>;
 
 impl Binder<'_> {
     /// Aggregates the rows if the SELECT asks for that, and returns whether it does.
-    pub fn group(&mut self, stage: &mut Stage, select: &Select, outputs: &[Named]) -> Result<bool> {
+    pub fn group(&mut self, stage: &mut Stage, select: &Select, outputs: &[Named], order: &[SortExpr]) -> Result<bool> {
         let items = match &select.group_by {
             GroupByExpr::Expressions(items, modifiers) if modifiers.is_empty() => items,
             other => return Err(unsupported(other)),
@@ -36,6 +39,10 @@ impl Binder<'_> {
         if keys.is_empty() && !has_aggregates {
             self.count_rows();
         }
+
+        let results = outputs.iter().map(|output| &output.value.expr).chain(order.iter().map(|key| &key.expr));
+        let used = self.columns_after_grouping(results.chain(&having));
+        self.add_dependent_keys(&used, &mut keys, &mut sets);
 
         let keys = self.key_columns(stage, keys)?;
         let plan = self.aggregation(stage, &keys, &sets)?;
@@ -84,6 +91,47 @@ impl Binder<'_> {
         Ok(position)
     }
 
+    /// The columns that some results use outside of aggregates.
+    fn columns_after_grouping<'e>(&self, results: impl Iterator<Item = &'e Expr>) -> BTreeSet<String> {
+        let mut used: BTreeSet<_> = results.flat_map(nodes::references).collect();
+        // A deferred column refers only to earlier ones.
+        for (name, deferred) in self.scope.deferred.iter().rev() {
+            if !used.contains(name) {
+                continue;
+            }
+            match deferred {
+                Deferred::Aggregate(_) => {}
+                Deferred::Window(expr) | Deferred::Set(expr) | Deferred::Value(expr) => {
+                    used.extend(nodes::references(expr))
+                }
+                Deferred::Subquery(plan, value) => {
+                    used.extend(self.scope.inputs_of(plan));
+                    used.extend(find_out_reference_exprs(value).iter().filter_map(nodes::outer_name).cloned());
+                }
+            }
+        }
+        used
+    }
+
+    /// Makes keys of the used columns of each table whose primary key is in all sets. They divide no group.
+    fn add_dependent_keys(&self, used: &BTreeSet<String>, keys: &mut Vec<Expr>, sets: &mut Sets) {
+        for column in &self.scope.columns {
+            let Some(table_key) = &column.table_key else { continue };
+            let expr = &column.value.expr;
+            if keys.contains(expr) || !used.contains(&nodes::name_of(expr)) {
+                continue;
+            }
+
+            let is_in_all_sets = |part: &Expr| sets.iter().all(|set| set.iter().any(|key| keys[*key] == *part));
+            if table_key.iter().all(is_in_all_sets) {
+                for set in sets.iter_mut() {
+                    set.push(keys.len());
+                }
+                keys.push(expr.clone());
+            }
+        }
+    }
+
     /// Pairs each key with a column of the stage that has its value.
     fn key_columns(&mut self, stage: &mut Stage, keys: Vec<Expr>) -> Result<Vec<(Expr, Expr)>> {
         self.expand_sets(stage, keys.clone(), false)?;
@@ -113,7 +161,7 @@ impl Binder<'_> {
         // The arguments of `grouping` must be the columns of keys.
         stage.keys = keys.iter().filter(|(key, _)| key.as_literal().is_none()).cloned().collect();
         let mut aggregates = Vec::new();
-        let mut taken = std::collections::BTreeSet::new();
+        let mut taken = BTreeSet::new();
         for (name, deferred) in self.scope.deferred.clone() {
             let Deferred::Aggregate(aggregate) = deferred else { continue };
             let mut aggregate = self.compute(stage, aggregate)?;

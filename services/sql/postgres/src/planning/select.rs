@@ -63,7 +63,7 @@ impl Binder<'_> {
         let mut order = self.sort_keys(order, Some(&columns))?;
         let distinct_on = self.distinct_keys(select.distinct.as_ref(), &columns, &mut order)?;
 
-        let is_grouped = self.group(&mut stage, select, &columns)?;
+        let is_grouped = self.group(&mut stage, select, &columns, &order)?;
         if order.is_empty() && !is_grouped && select.distinct.is_none() && !self.has_sets() {
             order.clone_from(&self.scope.order);
         }
