@@ -39,7 +39,11 @@ select doc::jsonb @> '{"os":"ios"}', '{"geo":{}}' <@ doc::jsonb, doc::jsonb ? 'g
 with v as (select jsonb_array_elements('[1, 1.0, 10, -1, -1.5, 0, 0.5, "a", "ab", "1", null, true, false, [], {}, [1], [1,1], [[1]], ["a",1], {"a":1}, {"a":[1]}, {"a":[1,2],"b":1}, [{"a":1,"b":2}], [{"a":1}]]') j) select a.j, b.j, a.j @> b.j, a.j = b.j, a.j < b.j, a.j || b.j, a.j ? 'a' from v a, v b
 select j from jsonb_array_elements('[10, 9, "a", null, [1], -3]') j order by j
 select count(*) from sales where doc::jsonb = '{ "os":"ios" }' or doc::jsonb -> 'os' in ('"web"')
-select distinct j from jsonb_array_elements('[1, 1.0]') j -- differs: jsonb is grouped by its text => 1;1.0
+select distinct j from jsonb_array_elements('[1, 1.0]') j
+select j, j ->> 0, count(*), count(distinct j::text) from jsonb_array_elements('[[1], [1.0], [2]]') j group by j order by j
+select distinct doc::jsonb -> 'os', 1 from sales order by 1
+select doc::jsonb -> 'os', count(distinct buyer) from sales group by 1 having doc::jsonb -> 'os' <> '"web"'
+select '1'::jsonb union select '1.0' -- differs: set operations compare jsonb by its text => 1;1.0
 select doc::jsonb - 'os', doc::jsonb - array['os', 'geo'], '["a",1,"b"]'::jsonb - 'a', '[1,2,3]'::jsonb - qty, '[1,2]'::jsonb - -1 from sales
 select '1'::jsonb - 'a'
 select jsonb_pretty('{"a":[1,{"b":null}],"c":{},"d":[]}'), jsonb_pretty('1'), jsonb_strip_nulls('{"a":null,"b":[null,{"c":null}]}')

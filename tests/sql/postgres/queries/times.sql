@@ -25,7 +25,13 @@ select interval '1 2:03' day to minute -- refused
 select interval '1 day' = interval '24 hours', interval '1 mon' < interval '31 days', at - '2024-03-09' > interval '30 hours', at - '2024-03-09' between '24 hours' and '48 hours' from sales
 select i from (values (interval '1 day'), (interval '30 hours'), (interval '1 mon'), (interval '40 days')) v(i) order by i
 select min(i), max(i), sum(i), avg(i), greatest(interval '1 day', interval '30 hours') from (values (interval '1 day'), (interval '1000 hours'), (interval '1 mon')) v(i)
-select distinct i from (values (interval '1 day'), (interval '24 hours')) v(i) -- differs: intervals are grouped by their fields => 1 day;24:00:00
+select distinct i from (values (interval '1 day'), (interval '24 hours')) v(i)
+select i, count(*), max(i::text), (select i + i) from (values (interval '1 day'), (interval '24 hours'), (null)) v(i) group by i
+select qty * interval '1 day', count(*) from sales group by rollup (1)
+select distinct interval '1 day' from sales
+select interval '1 day' from sales group by 1
+select buyer, (select count(*) from (select distinct qty * interval '1 day' from sales s where s.buyer = b.buyer) d) from buyers b
+select buyer, (select qty * interval '1 day' from sales s where s.buyer = b.buyer group by 1 order by 1 limit 1) from buyers b
 select justify_days(i), justify_hours(i), justify_interval(i) from unnest('{"65 days 50 hours","1 mon -1 hour","-1 mon 5 days","1 day -49 hours"}'::interval[]) i
 select age(at, day), age(day, at), age(day, date '2023-01-31'), age(day) = age(current_date, day) from sales, events
 select make_date(2024, id, 29), make_time(id, qty, score), make_timestamp(2024, 2, id, 24, 0, 0), make_date(-44, 3, 15) from sales

@@ -50,6 +50,8 @@ pub(super) struct Scope {
     /// The order of the input, if that is a sorted subquery.
     pub order: Vec<SortExpr>,
     pub deferred: Vec<(String, Deferred)>,
+    /// The keys of GROUP BY whose equal values can differ in Arrow, such as `1 day` and `24 hours`.
+    pub inexact_keys: Vec<Typed>,
 }
 
 /// How a deferred column is computed.

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use datafusion::functions_aggregate::expr_fn::first_value;
 use datafusion::logical_expr::utils::find_out_reference_exprs;
 use datafusion::logical_expr::{Expr, GroupingSet, LogicalPlan, SortExpr, ident};
 use datafusion::sql::sqlparser::ast::{self, GroupByExpr, Select};
 
 use super::binder::{Binder, Deferred, Named, Stage, find};
 use super::nodes;
-use crate::dialect::unsupported;
+use crate::dialect::{Type, Typed, unsupported};
 use crate::syntax::tree::{fold, without_brackets};
 use crate::{Result, SqlState};
 
@@ -82,7 +83,10 @@ impl Binder<'_> {
             }
             _ => self.output_or_expression(expr, outputs)?,
         };
-        self.comparable(value.clone())?;
+        let sort_key = self.comparable(value.clone())?;
+        if sort_key != value.expr {
+            self.scope.inexact_keys.push(value.clone());
+        }
 
         let position = keys.iter().position(|key| *key == value.expr).unwrap_or(keys.len());
         if position == keys.len() {
@@ -150,17 +154,51 @@ impl Binder<'_> {
         Ok(pairs)
     }
 
+    /// Groups intervals and `jsonb` by their sort keys. Returns the aggregates that pick a value for each such key.
+    fn merge_equal_keys(&mut self, stage: &mut Stage, keys: &[(Expr, Expr)], groups: &mut [Expr]) -> Result<Vec<Expr>> {
+        let calls_grouping = self.scope.deferred.iter().any(|(_, deferred)| {
+            let Deferred::Aggregate(Expr::AggregateFunction(call)) = deferred else { return false };
+            call.func.name() == "grouping"
+        });
+
+        let mut picks = Vec::new();
+        for (key, column) in keys {
+            let Some(value) = self.scope.inexact_keys.iter().find(|value| value.expr == *key) else { continue };
+            // Grouping sets and `grouping` need the key's own column.
+            let Some(group) = groups.iter_mut().find(|group| *group == column && !calls_grouping) else {
+                self.maybe_report_inexact_equality(&value.ty);
+                continue;
+            };
+
+            let sort_key = self.comparable(Typed::new(column.clone(), value.ty.clone()))?;
+            let name = self.new_name("key");
+            stage.plan = nodes::extend(stage.plan.clone(), vec![sort_key.alias(&name)])?;
+            *group = ident(name);
+            picks.push(first_value(column.clone(), Vec::new()).alias(nodes::name_of(column)));
+        }
+        Ok(picks)
+    }
+
+    /// Adds a notice if equal values of a type can differ in Arrow, which is about to compare them.
+    pub fn maybe_report_inexact_equality(&self, ty: &Type) {
+        if matches!(ty.name(), "interval" | "jsonb") {
+            let message = format!("grouping sets and set operations tell apart equal {ty} values with different texts");
+            self.environment.notices.add(&message);
+        }
+    }
+
     fn aggregation(&mut self, stage: &mut Stage, keys: &[(Expr, Expr)], sets: &Sets) -> Result<LogicalPlan> {
         let mut outputs: Vec<_> = keys.iter().map(|(_, column)| column.clone()).collect();
         let columns_of = |set: &Vec<usize>| set.iter().map(|key| outputs[*key].clone()).collect();
-        let groups = match &sets[..] {
+        let mut groups = match &sets[..] {
             [set] => columns_of(set),
             _ => vec![Expr::GroupingSet(GroupingSet::GroupingSets(sets.iter().map(columns_of).collect()))],
         };
 
+        let mut aggregates = self.merge_equal_keys(stage, keys, &mut groups)?;
+
         // The arguments of `grouping` must be the columns of keys.
         stage.keys = keys.iter().filter(|(key, _)| key.as_literal().is_none()).cloned().collect();
-        let mut aggregates = Vec::new();
         let mut taken = BTreeSet::new();
         for (name, deferred) in self.scope.deferred.clone() {
             let Deferred::Aggregate(aggregate) = deferred else { continue };

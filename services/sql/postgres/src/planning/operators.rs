@@ -46,6 +46,12 @@ impl Binder<'_> {
     }
 
     pub fn binary(&mut self, left: &Syntax, operator: &BinaryOperator, right: &Syntax) -> Result<Typed> {
+        if matches!(right, Syntax::BinaryOp { op: BinaryOperator::StringConcat, .. })
+            && symbol_of(operator).contains('~')
+        {
+            self.environment.notices.add("a ~ b || c is read as a ~ (b || c), unlike in PostgreSQL: add brackets");
+        }
+
         match operator {
             BinaryOperator::And => self.logical(left, Operator::And, right),
             BinaryOperator::Or => self.logical(left, Operator::Or, right),

@@ -44,7 +44,13 @@ impl Binder<'_> {
             SetExpr::SetOperation { left, op, set_quantifier, right } => {
                 let left = self.body(left)?;
                 let right = self.body(right)?;
-                self.set_operation(left, *op, *set_quantifier, right)
+                let relation = self.set_operation(left, *op, *set_quantifier, right)?;
+                if (*op, *set_quantifier) != (SetOperator::Union, SetQuantifier::All) {
+                    for column in &relation.columns {
+                        self.maybe_report_inexact_equality(&column.value.ty);
+                    }
+                }
+                Ok(relation)
             }
             SetExpr::Table(_) => Err(unsupported("TABLE")),
             SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) | SetExpr::Merge(_) => Err(read_only()),

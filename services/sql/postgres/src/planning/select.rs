@@ -148,16 +148,30 @@ impl Binder<'_> {
     ) -> Result<Relation> {
         match distinct {
             None | Some(Distinct::All) => {}
-            Some(Distinct::Distinct) => relation.plan = nodes::distinct(relation.plan)?,
+            Some(Distinct::Distinct) => {
+                let keys =
+                    relation.values().into_iter().map(|value| self.comparable(value)).collect::<Result<Vec<_>>>()?;
+                // Intervals and `jsonb` are equal if their sort keys are.
+                relation.plan = if keys.iter().all(|key| key.try_as_col().is_some()) {
+                    nodes::distinct(relation.plan)?
+                } else {
+                    self.first_rows(relation.plan, keys, Vec::new())?
+                };
+            }
             Some(Distinct::On(_)) => {
                 let (keys, rest) = relation.order.split_at(key_count);
                 let keys = keys.iter().map(|key| key.expr.clone()).collect();
-                let number = self.new_name("row_number");
-                let numbered = nodes::number_rows(relation.plan, keys, rest.to_vec(), &number)?;
-                relation.plan = nodes::filter(numbered, vec![ident(number).eq(lit(1_u64))])?;
+                relation.plan = self.first_rows(relation.plan, keys, rest.to_vec())?;
             }
         }
         Ok(relation)
+    }
+
+    /// The first row for each value of some keys.
+    fn first_rows(&mut self, plan: LogicalPlan, keys: Vec<Expr>, order: Vec<SortExpr>) -> Result<LogicalPlan> {
+        let number = self.new_name("row_number");
+        let numbered = nodes::number_rows(plan, keys, order, &number)?;
+        nodes::filter(numbered, vec![ident(number).eq(lit(1_u64))])
     }
 }
 

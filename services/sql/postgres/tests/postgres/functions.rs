@@ -50,3 +50,17 @@ fn the_results_of_a_statement_are_limited_together() {
 fn wide_results_are_computed_in_smaller_batches() {
     fixture(1000).check("select sum(octet_length(repeat('x', n))) from t", "100000000");
 }
+
+#[test]
+fn a_known_difference_from_postgres_gives_a_notice() {
+    for (query, has_notice) in [
+        ("select 'a' ~ '^' || 'a'", true),
+        ("select 'a' ~ ('^' || 'a')", false),
+        ("select '1'::jsonb union select '1.0'", true),
+        ("select '1'::jsonb union all select '1.0'", false),
+        ("select n * interval '1 day' from t group by rollup (1)", true),
+        ("select n * interval '1 day' from t group by 1", false),
+    ] {
+        assert_eq!(!fixture(1).notices(query).is_empty(), has_notice, "{query}");
+    }
+}
