@@ -33,6 +33,7 @@ use self::worker::Worker;
 pub(crate) use self::worker::{check_stop, spawn};
 use crate::error::contain;
 use crate::notices::Notices;
+use crate::planning::Materialized;
 use crate::scan::Readers;
 use crate::{Context, Result, SqlState};
 
@@ -137,14 +138,7 @@ impl Cursor {
 
     /// DataFusion copies a constant to each row of a batch, without asking for the memory.
     fn batch_rows(&self) -> Result<usize> {
-        let mut bytes = 1;
-        let mut add = |expr: &Expr| {
-            if let Some(constant) = expr.as_literal() {
-                bytes += constant.size() - size_of_val(constant);
-            }
-            Ok(TreeNodeRecursion::Continue)
-        };
-        self.plan.apply_with_subqueries(|step| step.apply_expressions(|expr| expr.apply(&mut add)))?;
+        let bytes = constant_bytes(&self.plan)?.max(1);
         Ok((CONSTANT_BYTES_MAX / bytes).clamp(1, BATCH_ROWS[self.attempt]))
     }
 
@@ -175,4 +169,23 @@ impl Cursor {
             return Ok(Some(batch));
         }
     }
+}
+
+/// The size of the constants in a plan, and in the queries that it materializes.
+fn constant_bytes(plan: &LogicalPlan) -> Result<usize> {
+    let mut bytes = 0;
+    plan.apply_with_subqueries(|step| {
+        if let Some(query) = Materialized::plan_of(step) {
+            bytes += constant_bytes(&query)?;
+        }
+
+        let mut add = |expr: &Expr| {
+            if let Some(constant) = expr.as_literal() {
+                bytes += constant.size() - size_of_val(constant);
+            }
+            Ok(TreeNodeRecursion::Continue)
+        };
+        step.apply_expressions(|expr| expr.apply(&mut add))
+    })?;
+    Ok(bytes)
 }

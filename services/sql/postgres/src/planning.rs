@@ -5,7 +5,7 @@
 //! * `preparation` names the result columns, and corrects the parser's precedences.
 //! * `binder` holds the scopes. `query`, `set_operations`, `select`, `grouping`, `from` and `sets` plan the clauses.
 //! * `expression`, `operators`, `calls`, `aggregates` and `windows` plan the expressions.
-//! * `subqueries` and `decorrelation` turn subqueries into joins.
+//! * `subqueries` and `decorrelation` turn subqueries into joins. `materialized` runs a `WITH` query once.
 //! * `guards`, `rules` and `barrier` keep DataFusion's optimiser from changing results.
 //!
 //! Invariants:
@@ -23,6 +23,7 @@ mod from;
 mod grouping;
 mod guards;
 mod limits;
+mod materialized;
 mod nodes;
 mod operators;
 mod preparation;
@@ -38,6 +39,7 @@ use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::ScalarValue;
+use datafusion::execution::SessionState;
 use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, lit};
 use datafusion::sql::sqlparser::ast::{self, DescribeAlias, Statement};
 use highwater_sql_engine::Platform;
@@ -46,6 +48,7 @@ pub(crate) use self::aggregates::is_aggregate;
 use self::binder::Binder;
 pub(crate) use self::calls::arguments_of;
 use self::environment::Environment;
+pub(crate) use self::materialized::Materialized;
 use crate::dialect::{Type, Typed, Typing, unsupported};
 use crate::error::contain;
 use crate::{Context, Cursor, Result, SqlState, functions};
@@ -124,12 +127,16 @@ impl Query {
                 (plan, _) = bind(&self.statement, Binder::new(&self.environment, None, &constants))?;
             }
 
-            limits::check_inlining(&plan)?;
-            let plan = guards::guard_totals(plan)?;
-            let plan = guards::guard_filters(self.environment.state.optimize(&plan)?)?;
+            let plan = optimize(&self.environment.state, plan)?;
             Cursor::new(&self.environment.context, self.environment.state, plan, self.environment.notices)
         })
     }
+}
+
+fn optimize(state: &SessionState, plan: LogicalPlan) -> Result<LogicalPlan> {
+    limits::check_inlining(&plan)?;
+    let plan = guards::guard_totals(plan)?;
+    guards::guard_filters(state.optimize(&plan)?)
 }
 
 fn null_of(ty: Type) -> Result<Typed> {

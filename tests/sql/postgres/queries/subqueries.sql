@@ -74,3 +74,11 @@ select * from buyers b, (select b.buyer) s
 select id from sales where qty in ((select min(qty) from sales), 2)
 select id from sales where qty not in ((select min(qty) from sales where qty in ((select 1), 3)) + 1, (select 5))
 select id from sales where qty in ((select 1) union (select 2))
+with w as (select n from generate_series(1, 1000) n order by random() limit 10) select count(*) from w a join w b using (n)
+with w as (select id, doc::json from sales order by amount desc limit 3) select id, doc ->> 'os', (select count(*) from w) from w
+with w as (select id from sales where qty > (select min(qty) from sales) order by id limit 3), v as (select a.id from w a, w b order by 1 limit 4) select * from v union all select * from v
+with w as (select id from sales where id > $1 order by id limit $2) select * from w a where exists (select from w b where b.id > a.id) -- parameters: ["1", "3"]
+with w as (select id from sales where id > $1 order by id limit 2) select * from w a, w b -- parameters: ["1"]
+with w as (select id from sales limit 0) select count(*) from w a, w b
+with recursive w as (select id from sales order by id limit 3), r(n) as (select min(id) from w union all select n + 1 from r join w on id = n) select * from r
+select (with w as (select id from sales s where s.buyer = b.buyer order by id limit 1) select x.id + y.id from w x, w y) from buyers b

@@ -14,7 +14,7 @@ use datafusion::sql::sqlparser::ast::{TableAlias, WindowSpec};
 use highwater_sql_engine::Platform;
 
 use super::environment::Environment;
-use super::nodes;
+use super::{Materialized, nodes};
 use crate::dialect::{Type, Typed, lists, unsupported};
 use crate::scan::UntypedField;
 use crate::syntax::tree::fold;
@@ -36,6 +36,8 @@ pub(super) struct Binder<'a> {
     /// The queries that have been bound.
     pub query_count: usize,
     pub window_count: usize,
+    /// The recursive terms around the present clause.
+    pub recursion_depth: usize,
     /// The columns whose text comes from a field of unknown type, by their names in the plan.
     pub untyped_fields: BTreeMap<String, Arc<UntypedField>>,
     column_count: usize,
@@ -128,6 +130,7 @@ impl<'a> Binder<'a> {
             named_queries: Vec::new(),
             query_count: 0,
             window_count: 0,
+            recursion_depth: 0,
             untyped_fields: BTreeMap::new(),
             column_count: 0,
             copied_nodes: 0,
@@ -162,9 +165,10 @@ impl<'a> Binder<'a> {
 
     /// Copies a plan that will be run once more.
     pub fn copy(&mut self, plan: &LogicalPlan) -> Result<LogicalPlan> {
-        let mut count = |_: &LogicalPlan| {
+        let mut count = |node: &LogicalPlan| {
             self.copied_nodes += 1;
             self.copied_nodes > COPIED_NODES_MAX
+                || Materialized::plan_of(node).is_some_and(|query| self.copy(&query).is_err())
         };
         if nodes::any_node(plan, &mut count) {
             return Err(SqlState::STATEMENT_TOO_COMPLEX.error("the statement has too many nested subqueries"));

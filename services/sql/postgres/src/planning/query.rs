@@ -1,17 +1,20 @@
 //! The clauses around the body of a query: WITH, ORDER BY, LIMIT, OFFSET and FETCH.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Schema};
 use datafusion::catalog::cte_worktable::CteWorkTable;
 use datafusion::common::ScalarValue;
-use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, Sort, SortExpr, ident, lit};
+use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Sort, SortExpr, ident, lit};
 use datafusion::sql::sqlparser::ast::{
     self, Cte, LimitClause, OrderBy, OrderByExpr, OrderByKind, SetExpr, SetOperator, SetQuantifier, Value, With,
+    visit_relations,
 };
 
 use super::binder::{Binder, Named, NamedQuery, Relation, apply_alias, evaluate, find};
-use super::{nodes, read_only};
+use super::preparation::path_of;
+use super::{Materialized, nodes, read_only};
 use crate::dialect::{Typed, numeric, unsupported};
 use crate::syntax::tree::{fold, without_brackets};
 use crate::{Result, SqlState};
@@ -22,7 +25,7 @@ impl Binder<'_> {
         let order = checked_order(query)?;
         let visible = self.named_queries.len();
         if let Some(with) = &query.with {
-            self.with(with)?;
+            self.with(with, query)?;
         }
 
         let mut relation = match &*query.body {
@@ -114,6 +117,11 @@ impl Binder<'_> {
             if nodes::is_volatile(&relation.plan) {
                 return Err(unsupported("a second use of a WITH query that has random values"));
             }
+            if nodes::any_node(&relation.plan, &mut picks_by_order) {
+                let message =
+                    format!("WITH query \"{name}\" runs for each use: without a unique order, they can differ");
+                self.environment.notices.add(&message);
+            }
             relation.plan = self.copy(&relation.plan)?;
         }
         self.materialize(relation).map(Some)
@@ -130,7 +138,7 @@ impl Binder<'_> {
         self.materialize(relation)
     }
 
-    fn with(&mut self, with: &With) -> Result<()> {
+    fn with(&mut self, with: &With, query: &ast::Query) -> Result<()> {
         let first = self.named_queries.len();
         for definition in &with.cte_tables {
             let name = fold(&definition.alias.name);
@@ -140,6 +148,11 @@ impl Binder<'_> {
             let mut relation =
                 if with.recursive { self.recursive(definition)? } else { self.query(&definition.query)? };
             apply_alias(&mut relation.columns, &definition.alias)?;
+
+            // Inside a recursion, a query can have other rows in each step.
+            if self.recursion_depth == 0 && Materialized::suits(&relation.plan) && use_count(query, &name) > 1 {
+                relation.plan = Materialized::wrap(&self.new_name("with"), relation.plan, &self.environment.state)?;
+            }
             self.named_queries.push(NamedQuery { name, relation, uses: 0 });
         }
         Ok(())
@@ -168,7 +181,9 @@ impl Binder<'_> {
         apply_alias(&mut previous.columns, &definition.alias)?;
 
         self.named_queries.push(NamedQuery { name: fold(&definition.alias.name), relation: previous, uses: 0 });
+        self.recursion_depth += 1;
         let step = self.body(right)?;
+        self.recursion_depth -= 1;
         if self.named_queries.pop().is_some_and(|named| named.uses == 0) {
             return self.set_operation(start, SetOperator::Union, *set_quantifier, step);
         }
@@ -224,6 +239,26 @@ impl Binder<'_> {
         let value = self.expression(expr)?;
         let count = self.constant_integer(value, "a LIMIT or OFFSET")?;
         count.map(usize::try_from).transpose().map_err(|_| negative.error("LIMIT and OFFSET must not be negative"))
+    }
+}
+
+/// How often a query names a relation, whichever definition the name has there.
+fn use_count(query: &ast::Query, name: &str) -> usize {
+    let mut count = 0;
+    let _: ControlFlow<()> = visit_relations(query, |relation| {
+        count += usize::from(path_of(relation) == [name]);
+        ControlFlow::Continue(())
+    });
+    count
+}
+
+/// Whether a node limits or numbers rows, which it does arbitrarily among ties.
+fn picks_by_order(node: &LogicalPlan) -> bool {
+    let mut is_numbering = |expr: &Expr| matches!(expr, Expr::WindowFunction(call) if call.fun.name() == "row_number");
+    match node {
+        LogicalPlan::Limit(_) => true,
+        LogicalPlan::Window(window) => window.window_expr.iter().any(|expr| nodes::any_part(expr, &mut is_numbering)),
+        _ => false,
     }
 }
 

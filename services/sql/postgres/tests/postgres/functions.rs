@@ -54,6 +54,8 @@ fn wide_results_are_computed_in_smaller_batches() {
 #[test]
 fn a_known_difference_from_postgres_gives_a_notice() {
     for (query, has_notice) in [
+        ("with w as (select n from t limit 20000) select 1 from w a, w b", true),
+        ("with w as (select n from t limit 10) select 1 from w a, w b", false),
         ("select 'a' ~ '^' || 'a'", true),
         ("select 'a' ~ ('^' || 'a')", false),
         ("select '1'::jsonb union select '1.0'", true),
