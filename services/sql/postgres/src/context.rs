@@ -43,6 +43,11 @@ pub struct Limits {
 }
 
 impl Context {
+    /// Whether a statement goes on without a record that it cannot decode.
+    pub(crate) fn skips_unreadable_records(&self) -> bool {
+        self.settings.get("skip_unreadable_records").is_none_or(|value| value == "on")
+    }
+
     /// The session's time zone: an IANA name, or an offset such as `+09:00`.
     pub(crate) fn time_zone(&self) -> &str {
         self.settings.get("timezone").map_or("UTC", String::as_str)
