@@ -219,6 +219,8 @@ def a_lookup_agrees_with_a_scan(server: SqlServer) -> None:
             assert connection.execute(lookup).fetchall() == connection.execute(scan).fetchall(), name
             assert ("topic=" in str(connection.execute(f"EXPLAIN {lookup}").fetchall())) == reads_topic, name
 
+    assert "lookup by key may miss" in str(server.run("INSERT INTO plain VALUES ('other', 1);"))
+
 
 def an_old_backlog_gives_a_warning_about_retention(server: SqlServer) -> None:
     server.run("""CREATE STREAM old (at BIGINT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1, RETENTION_MS=-1);

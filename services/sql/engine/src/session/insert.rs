@@ -139,7 +139,14 @@ impl<'a> Execution<'a> {
         }
 
         inserter.flush()?;
-        Ok(Entity::inserted(rows.len()).with_warnings(inserter.warnings()))
+
+        let mut warnings = inserter.warnings();
+        if inserter.source.kind == ast::SourceKind::Table
+            && let Some(query) = self.catalog.creating_query(&inserter.source.name)
+        {
+            warnings.push(format!("The rows are not in the state of {}, so a lookup by key may miss them", query.id));
+        }
+        Ok(Entity::inserted(rows.len()).with_warnings(warnings))
     }
 
     /// A number may be rounded to a decimal, and a struct may lack fields.
