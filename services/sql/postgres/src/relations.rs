@@ -45,6 +45,9 @@ pub(crate) fn find(
         view.maybe_pin(&mut relation);
     }
 
+    if let Some(warning) = platform.catalog().name_warning(platform, relation.source())? {
+        notices.add(&warning);
+    }
     let omitted = relation.omitted_fields().join(", ");
     if !omitted.is_empty() {
         notices.add(&format!("{name} has the columns of its newest schema: declare a stream to read {omitted}"));
