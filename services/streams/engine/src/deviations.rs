@@ -18,7 +18,7 @@ use crate::checkpoint::Checkpoint;
 pub struct Deviations {
     /// By operator and reason.
     pub dropped: BTreeMap<String, BTreeMap<DropReason, u64>>,
-    /// By reason. Only SQL alters records.
+    /// By reason. All but [`LATE_UPDATE`](Self::LATE_UPDATE) are SQL's.
     pub altered: BTreeMap<String, u64>,
 }
 
@@ -38,6 +38,9 @@ struct Pending {
 }
 
 impl Deviations {
+    /// The reason for a table's update that lookups may have missed, because it was out of order.
+    pub const LATE_UPDATE: &str = "late_update";
+
     /// Those of a whole application, from the metadata of all offsets of its group.
     pub fn of_offsets<'a>(metadata: impl IntoIterator<Item = &'a str>) -> Self {
         let mut total = Self::default();

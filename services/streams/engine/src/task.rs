@@ -21,6 +21,7 @@ mod tests;
 mod timers;
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::Client;
@@ -377,6 +378,7 @@ impl Task {
         // As in Kafka Streams, every record can cause a punctuation.
         let is_filtered = cx.is_filtered && !self.has_schedules;
         let reached = input.outliers.observe(time, is_filtered, cx.shared.settings, now).unwrap_or(-1);
+        let disorder = time..=input.time;
         input.time = input.time.max(reached);
         input.processed += 1;
         self.has_backlog = cx.has_backlog;
@@ -384,7 +386,18 @@ impl Task {
         if time > time_max && !is_filtered {
             self.note_ahead(time, &mut cx);
         }
+        if disorder.end() - time > cx.shared.settings.time_ahead_max_ms && cx.shared.graph.source(source).is_table {
+            self.check_late_update(&disorder, cx.shared.graph);
+        }
         self.move_stream_time(&mut cx, reached)
+    }
+
+    /// Counts a table's update if a stream has passed it while it waited behind one with a later timestamp.
+    #[cold]
+    fn check_late_update(&mut self, waited: &RangeInclusive<i64>, graph: &Graph) {
+        if self.inputs.iter().any(|input| input.is_stream(graph) && waited.contains(&input.time)) {
+            *self.deviations.altered.entry(Deviations::LATE_UPDATE.to_owned()).or_default() += 1;
+        }
     }
 
     #[inline]

@@ -87,7 +87,9 @@ impl JoinWindow {
 
     /// At this stream time of a side's store, its earlier records have expired.
     fn first_kept(self, time: i64) -> i64 {
-        time - (self.before + self.after + self.grace) + 1
+        // Kafka Streams' retention alone would lose a partner exactly on the bound of a one-sided window.
+        let retention = (self.before + self.after + self.grace - 1).max(self.before.max(self.after));
+        time - retention
     }
 }
 
@@ -220,6 +222,7 @@ impl<K: Data, L: Data, R: Data, W: Clone + 'static> Join<K, L, R, W> {
     fn join_and_keep(&self, cx: &mut Context<'_>, node: NodeId, side: u8, record: Record<K, Pair<L, R>>) -> Result<()> {
         let time = record.timestamp;
         let key = cx.bytes(&record.key)?;
+        let is_too_late = self.has_closed_partner(cx, side, &key, time)?;
         let is_matched = self.emit_pairs(cx, node, side, &key, &record)?;
 
         let own = self.stores[usize::from(side)];
@@ -227,7 +230,7 @@ impl<K: Data, L: Data, R: Data, W: Clone + 'static> Join<K, L, R, W> {
         if is_kept {
             keep(cx, own, &key, &record.value, time)?;
         }
-        if !is_kept || self.may_miss_partners(cx, side, time) {
+        if !is_kept || is_too_late || self.may_miss_partners(cx, side, time) {
             cx.drop_record(node, DropReason::Late)?;
         }
 
@@ -283,6 +286,16 @@ impl<K: Data, L: Data, R: Data, W: Clone + 'static> Join<K, L, R, W> {
     fn may_miss_partners(&self, cx: &Context<'_>, side: u8, time: i64) -> bool {
         let other_time = self.other_time(cx, side);
         other_time > time && self.window.first_kept(other_time) > (time - self.window.reach(side).0).max(0)
+    }
+
+    /// Whether the window of one of a record's partners has closed, so that it may have been emitted as unmatched.
+    fn has_closed_partner(&self, cx: &mut Context<'_>, side: u8, key: &[u8], time: i64) -> Result<bool> {
+        let Some(store) = self.unmatched.filter(|_| self.preserved[usize::from(1 - side)]) else { return Ok(false) };
+        let last_closed = cx.state.clocks[store].0 - self.window.reach(1 - side).1 - self.window.grace - 1;
+
+        let (first, last) = self.partner_times(cx, side, time);
+        let other = self.stores[usize::from(1 - side)];
+        Ok(first <= last_closed && !cx.state.fetch(other, key, first, last.min(last_closed))?.is_empty())
     }
 
     fn other_time(&self, cx: &Context<'_>, side: u8) -> i64 {

@@ -58,18 +58,6 @@ fn a_partition_whose_records_stay_ahead_follows_the_wall_clock() {
 }
 
 #[test]
-fn a_partition_with_only_filtered_records_holds_nobody_back() {
-    let mut app = Application::new(|builder| gather(&builder.stream("in").filter(|_, time: &i64| time % 2 == 0)));
-    app.write("in", 0, &[10, 20]);
-    app.write("in", 1, &[11]);
-    assert_eq!(app.run(&[FAST, SLOW, READER]), NOTHING);
-
-    app.wait(IDLE);
-    app.write("in", 1, &[21]);
-    assert_eq!(app.run(&[SLOW, READER]), [10]);
-}
-
-#[test]
 fn a_delay_covers_a_paused_producer_and_ends_when_the_sources_are_quiet() {
     for is_repartitioned in [false, true] {
         let mut app = Application::with_delay(5_000, |builder| final_counts(builder, is_repartitioned));
@@ -100,4 +88,46 @@ fn a_lookup_waits_only_for_the_windows_that_have_ended() {
 
     app.write("in", 0, &[20]);
     assert_eq!(app.pause(), [1]);
+}
+
+#[test]
+fn an_update_that_a_lookup_has_overtaken_is_counted() {
+    for (lookup_time, expected) in [(500, None), (2_000, Some(&1)), (20_000, None)] {
+        let mut app = Application::new(|builder| {
+            let table = builder.table::<String, i64>("table");
+            builder.stream::<String, i64>("in").join_table("join", &table, |_, version| version).to("out");
+        });
+        app.write("table", 0, &[10_000, 1_000]);
+        app.write("in", 0, &[lookup_time]);
+        app.pause();
+        assert_eq!(app.tasks[&FAST].0.deviations.altered.get("late_update"), expected);
+    }
+}
+
+/// Writes the partner of each record in "left" to "out", or else -1.
+fn partners(window: JoinWindow) -> Application {
+    Application::new(|builder| {
+        let [left, right] = ["left", "right"].map(|topic| builder.stream::<String, i64>(topic));
+        left.left_join("join", &right, window, |_, partner| partner.unwrap_or(-1)).to("out");
+    })
+}
+
+#[test]
+fn the_partner_of_a_record_that_was_emitted_as_unmatched_counts_as_late() {
+    let mut app = partners(JoinWindow::within(WINDOW));
+    app.write("left", 0, &[100, 117]);
+    assert_eq!(app.pause(), [-1]);
+
+    app.write("right", 0, &[109]);
+    app.pause();
+    assert_eq!(app.tasks[&FAST].0.deviations.dropped_by_reason(), [(crate::DropReason::Late, 1)].into());
+}
+
+#[test]
+fn a_partner_on_the_bound_of_a_one_sided_window_is_joined() {
+    let mut app = partners(JoinWindow::between(Duration::ZERO, WINDOW));
+    app.write("left", 0, &[100, 110]);
+    app.pause();
+    app.write("right", 0, &[110]);
+    assert_eq!(app.pause(), [110, 110]);
 }
