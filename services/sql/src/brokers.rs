@@ -6,8 +6,8 @@
 
 mod authority;
 mod context;
-mod deviations;
 mod feed;
+mod groups;
 mod identity;
 mod processing_log;
 mod records;
@@ -30,6 +30,7 @@ use highwater_sql_postgres::Caller;
 use highwater_streams_engine::{Deviations, Query, RawRecord, Rows};
 
 pub(crate) use self::context::Context;
+pub(crate) use self::groups::check_renamed_inserts;
 pub(crate) use self::identity::Identity;
 use self::session::{SessionCache, session_error};
 use crate::audit;
@@ -246,7 +247,7 @@ impl ServerPlatform for Brokers {
     }
 
     fn deviations(&self, query: &str) -> Option<Deviations> {
-        deviations::fetch(self, &self.application(query))
+        groups::deviations(self, &self.application(query))
     }
 
     fn longer_retention_ms(&self, topic: &str) -> Option<i64> {

@@ -258,7 +258,12 @@ async fn run_file(path: &Path, config: &Config, context: &Arc<Context>) -> Resul
 
     let context = Arc::clone(context);
     let cluster = Arc::clone(&local);
-    let run = move || declare(&script, session, &Brokers::new(&context, cluster, context.own.clone()));
+    let service_id = config.service_id().to_owned();
+    let run = move || {
+        let brokers = Brokers::new(&context, Arc::<Local>::clone(&cluster), context.own.clone());
+        declare(&script, session, &brokers)?;
+        crate::brokers::check_renamed_inserts(&brokers, &cluster.catalog(), &service_id)
+    };
     if let Err(error) = tokio::task::spawn_blocking(run).await.map_err(Failure::failed)? {
         // The message may have several lines, and a failure is printed as one.
         eprintln!("{}", printable(&error.message));

@@ -15,7 +15,8 @@ impl Plan {
     /// A hash of its signatures, if it has state besides offsets. A query of a queries file commits it, so the texts of
     /// the signatures are a stored format.
     pub fn state_hash(&self) -> Option<u32> {
-        let signatures = state_signatures(self);
+        let mut signatures = state_signatures(self);
+        signatures.extend(self.root.recomputed().into_iter().map(Expr::to_string));
         let scans = self.root.steps().into_iter().filter(|step| step.inputs.is_empty()).count();
         (signatures.len() > scans).then(|| crc32fast::hash(signatures.join("\n").as_bytes()))
     }

@@ -109,6 +109,17 @@ fn the_hash_of_the_state_changes_only_with_its_meaning() {
 }
 
 #[test]
+fn the_hash_covers_the_filter_that_takes_old_rows_out_of_an_aggregate() {
+    let hash = |condition: &str| {
+        let mut fixture = Fixture::default();
+        fixture.run("CREATE TABLE u (k INT PRIMARY KEY, n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);");
+        fixture.run(&format!("CREATE TABLE t AS SELECT n, COUNT(*) FROM u WHERE {condition} GROUP BY n;"));
+        fixture.query_of("T").plan().unwrap().state_hash()
+    };
+    assert_ne!(hash("n > 0"), hash("n < 100"));
+}
+
+#[test]
 fn a_sum_that_does_not_fit_is_null_and_counted() {
     for window in ["", "WINDOW SESSION (1 HOUR)"] {
         let mut fixture = with_stream();
