@@ -137,11 +137,10 @@ impl Codec for MessageCodec {
     }
 }
 
-/// A field's type, with 64 bits for an integer of variable length.
+/// A field's type. Integers of variable length that have the same encoding have one type.
 fn widened_type(field: &FieldDescriptor) -> FieldType {
     match field.field_descriptor_proto().r#type() {
-        FieldType::Int32 => FieldType::Int64,
-        FieldType::Uint32 => FieldType::Uint64,
+        FieldType::Int32 | FieldType::Uint32 | FieldType::Uint64 => FieldType::Int64,
         FieldType::Sint32 => FieldType::Sint64,
         other => other,
     }

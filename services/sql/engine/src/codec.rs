@@ -106,6 +106,12 @@ impl Codec {
         Self { schemas: self.schemas.reading(read.clone()), read, rounded: Some(self.read), flat_reader: None, ..self }
     }
 
+    /// Whether a record since the last call has lacked a column that its subject has dropped.
+    #[inline]
+    pub fn take_missed_field(&self) -> bool {
+        self.schemas.take_missed_field()
+    }
+
     /// The columns in use. A source that uses none takes any bytes.
     #[inline]
     pub fn decode(&self, bytes: &[u8]) -> Result<Vec<Value>> {
@@ -203,8 +209,14 @@ impl Codec {
                 let codec = self.delimited.as_ref().expect("it has columns");
                 let value = codec.decode(bytes).map_err(SerdeError::new)?;
                 let former_names = &FieldAliases::new();
-                Conversion { writer: codec.schema(), reader: None, former_names, is_exact: false }
-                    .read(value, &self.read)
+                Conversion {
+                    writer: codec.schema(),
+                    reader: None,
+                    former_names,
+                    is_exact: false,
+                    has_missed_field: None,
+                }
+                .read(value, &self.read)
             }
             Encoding::Avro | Encoding::Protobuf | Encoding::ProtobufNosr | Encoding::DebeziumAvro => {
                 self.schemas.decode(bytes)

@@ -131,6 +131,12 @@ impl Reader {
         Self { key: self.key.rounding(), value: self.value.rounding(), ..self }
     }
 
+    /// See [`Codec::take_missed_field`].
+    #[inline]
+    pub fn take_missed_field(&self) -> bool {
+        self.key.take_missed_field() | self.value.take_missed_field()
+    }
+
     #[inline]
     pub fn read(&self, partition: i32, record: &RawRecord) -> Result<Decoded> {
         if has_connector_config(record) {

@@ -1,6 +1,7 @@
 //! The formats with a schema: Avro, Protobuf and JSON Schema.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use highwater_formats::avro::FieldAliases;
@@ -57,6 +58,7 @@ pub(super) struct Schemas {
     writer: OnceLock<Writer>,
     readers: Cache<WrittenWith, Reader>,
     logical_types: Cache<SchemaRef, ConnectSchema>,
+    has_missed_field: AtomicBool,
 }
 
 /// The schema that a record names, and its Protobuf message.
@@ -74,6 +76,8 @@ struct Reader {
     /// The reader's schema, if the writer's lacks a column or has field numbers.
     defaults: Option<ReaderSchema>,
     former_names: FieldAliases,
+    /// Whether a column that it lacks was dropped or renamed, rather than added later.
+    has_dropped_columns: bool,
 }
 
 impl Schemas {
@@ -88,6 +92,7 @@ impl Schemas {
             writer: OnceLock::new(),
             readers: Cache::default(),
             logical_types: Cache::default(),
+            has_missed_field: AtomicBool::new(false),
         }
     }
 
@@ -106,8 +111,14 @@ impl Schemas {
             reader: reader.defaults.as_ref(),
             former_names: &reader.former_names,
             is_exact,
+            has_missed_field: reader.has_dropped_columns.then_some(&self.has_missed_field),
         };
         conversion.read(value, &self.read)
+    }
+
+    #[inline]
+    pub fn take_missed_field(&self) -> bool {
+        self.has_missed_field.load(Relaxed) && self.has_missed_field.swap(false, Relaxed)
     }
 
     pub fn is_well_formed(&self, bytes: &[u8]) -> bool {
@@ -215,16 +226,33 @@ impl Schemas {
             ParsedSchema::Avro(written) if lacks_field => written.field_aliases(),
             _ => FieldAliases::new(),
         };
-        Ok(Reader { decoding, defaults, former_names })
+        let has_dropped_columns = match written_with {
+            Some(SchemaRef::Id(id)) if model::lacks_field(view, view.root(), &self.read) => {
+                // Only a count depends on it, so a failure of the registry does not stop the query.
+                !self.precedes_columns(*id).unwrap_or(false)
+            }
+            _ => false,
+        };
+        Ok(Reader { decoding, defaults, former_names, has_dropped_columns })
+    }
+
+    /// Whether a schema may be from before a column was added.
+    fn precedes_columns(&self, written_id: i32) -> Result<bool> {
+        let Some(id) = self.reader_id()? else { return Ok(true) };
+        let view = view_of(&self.fetch(SchemaRef::Id(id))?)?;
+        Ok(written_id < id && !model::lacks_field(&view, view.root(), &self.read))
     }
 
     /// The schema that the columns come from, or for declared columns the subject's latest.
+    fn reader_id(&self) -> Result<Option<i32>> {
+        match self.format.schema_id {
+            Some(id) => Ok(Some(id)),
+            None => self.registry.latest(&self.subject),
+        }
+    }
+
     fn reader_schema(&self, written: &ParsedSchema, written_with: Option<SchemaRef>) -> Result<Option<ReaderSchema>> {
-        let id = match self.format.schema_id {
-            Some(id) => Some(id),
-            None => self.registry.latest(&self.subject)?,
-        };
-        let Some(id) = id else { return Ok(None) };
+        let Some(id) = self.reader_id()? else { return Ok(None) };
 
         let parsed = self.fetch(SchemaRef::Id(id))?;
         let aliases = match (&parsed, written) {

@@ -239,3 +239,17 @@ fn a_query_that_may_rely_on_rounding_keeps_it_and_counts_it() {
     assert_eq!(fixture.rows("SELECT * FROM copy;"), ["1700000000|0.13", "1|2.00"]);
     assert_eq!(fixture.status_of("COPY").counts.altered_by_reason()["rounded"], 1);
 }
+
+#[test]
+fn a_column_counts_as_missing_if_it_was_dropped_and_not_if_it_was_added() {
+    let record = |name| json!({"type": "record", "name": "R", "fields": [{"name": name, "type": "int", "default": 0}]});
+    for (column, expected) in [("amount", 1), ("cents", 0)] {
+        let mut fixture = Fixture::default();
+        let records = ["amount", "cents"].map(|name| framed(&fixture, SchemaType::Avro, &record(name), &[2]));
+        fixture.produce_values("t", records);
+
+        fixture.run(&format!("CREATE STREAM s ({column} INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='AVRO');"));
+        fixture.run("CREATE STREAM copy WITH (VALUE_FORMAT='JSON') AS SELECT * FROM s;");
+        assert_eq!(fixture.status_of("COPY").counts.altered_by_reason()["missing_field"], expected, "{column}");
+    }
+}

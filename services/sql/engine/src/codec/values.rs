@@ -4,6 +4,7 @@
 //! *writer's* schema is the one that a record was written with, and the *reader's* supplies aliases and defaults.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use highwater_formats::avro::FieldAliases;
 use highwater_formats::model::{Field, Kind, Schema, Type as Model};
@@ -25,6 +26,8 @@ pub(super) struct Conversion<'a> {
     pub former_names: &'a FieldAliases,
     /// Whether a conversion to a narrower type is an error.
     pub is_exact: bool,
+    /// Is set for a column that the writer's schema lacks, if that is unexpected.
+    pub has_missed_field: Option<&'a AtomicBool>,
 }
 
 /// Has the names that its fields have in a writer's schema, and the defaults of those that are missing there.
@@ -90,7 +93,12 @@ impl<'a> Conversion<'a> {
                 Some((at, field)) => {
                     self.read_part(std::mem::replace(&mut parts[at], Value::Null), &field.ty, wanted, ty)?
                 }
-                None => self.default_of(wanted, ty)?,
+                None => {
+                    if let Some(flag) = self.has_missed_field {
+                        flag.store(true, Relaxed);
+                    }
+                    self.default_of(wanted, ty)?
+                }
             });
         }
         Ok(Value::Struct(values))

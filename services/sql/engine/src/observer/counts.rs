@@ -28,11 +28,20 @@ pub(crate) enum Alteration {
     FullCollection,
     MisplacedKey,
     Rounded,
+    MissingField,
+    LateUpdate,
 }
 
 impl Alteration {
-    const ALL: [Self; 5] =
-        [Self::FailedExpression, Self::Overflow, Self::FullCollection, Self::MisplacedKey, Self::Rounded];
+    const ALL: [Self; 7] = [
+        Self::FailedExpression,
+        Self::Overflow,
+        Self::FullCollection,
+        Self::MisplacedKey,
+        Self::Rounded,
+        Self::MissingField,
+        Self::LateUpdate,
+    ];
 
     /// The name in checkpoints, metrics and JSON.
     pub fn name(self) -> &'static str {
@@ -42,6 +51,8 @@ impl Alteration {
             Self::FullCollection => "full_collection",
             Self::MisplacedKey => "misplaced_key",
             Self::Rounded => "rounded",
+            Self::MissingField => "missing_field",
+            Self::LateUpdate => Deviations::LATE_UPDATE,
         }
     }
 
@@ -52,6 +63,8 @@ impl Alteration {
                 "a sum does not fit its type, and is NULL. Cast its argument to BIGINT or DECIMAL in a new query"
             }
             Self::Rounded => "a number has more digits than its column, and has lost them. Declare a wider type",
+            Self::MissingField => "their schema no longer has a column, which is NULL or its default. Declare it anew",
+            Self::LateUpdate => "updates of a table were out of order, and lookups may have missed them",
             Self::FullCollection => "COLLECT_LIST, COLLECT_SET or HISTOGRAM has 1,000 elements, and lacks their values",
             Self::MisplacedKey => {
                 "their keys were placed by another partitioner. KSQL_PROCESSING_LOG has the topic and the remedy"

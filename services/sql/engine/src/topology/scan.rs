@@ -25,6 +25,8 @@ pub(crate) struct Scanner {
     reader: Reader,
     /// For the records that `reader` rejects, unless the plan reads exactly.
     rounding: Option<Reader>,
+    /// Whether its records name their schemas, which may change.
+    has_schemas: bool,
     topic: String,
     key_encoding: KeyEncoding,
     observer: StepObserver,
@@ -42,7 +44,8 @@ impl Scanner {
         // The event time comes from the source's timestamp column, if it has one.
         let needs_time = true;
         let reader = Reader::new(source, columns, needs_time, &services.registry)?;
-        Ok(Self { reader, rounding: None, topic: source.topic.clone(), key_encoding, observer })
+        let has_schemas = [&source.key, &source.value].iter().any(|format| format.encoding.language().is_some());
+        Ok(Self { reader, rounding: None, has_schemas, topic: source.topic.clone(), key_encoding, observer })
     }
 
     /// Decodes a record. The row is `None` for a null value, which in a table is a deletion.
@@ -51,6 +54,10 @@ impl Scanner {
         let decoded =
             self.reader.read(partition, record).or_else(|error| self.handle_error(partition, record, error))?;
         self.observer.count();
+        if self.has_schemas && self.reader.take_missed_field() {
+            let message = format!("offset {} of partition {partition}: its schema lacks a column", record.offset);
+            self.observer.report_altered(Alteration::MissingField, &message);
+        }
 
         // A key of several columns is null only if all of them are.
         let keeps_nulls = true;
