@@ -376,8 +376,13 @@ impl Task {
         }
 
         // As in Kafka Streams, every record can cause a punctuation.
-        let is_filtered = cx.is_filtered && !self.has_schedules;
-        let reached = input.outliers.observe(time, is_filtered, cx.shared.settings, now).unwrap_or(-1);
+        let is_filtered = cx.is_filtered && !self.has_schedules && !cx.shared.settings.filtered_period().is_zero();
+        let reached = if is_filtered {
+            let input_time = (input.buffered() == 0).then_some(input.time);
+            input.outliers.observe_filtered(time, input_time, cx.shared.settings, now).unwrap_or(-1)
+        } else {
+            input.outliers.observe(time, time_max, now.mono).unwrap_or(-1)
+        };
         let disorder = time..=input.time;
         input.time = input.time.max(reached);
         input.processed += 1;

@@ -2,7 +2,7 @@
 //!
 //! A record is *ahead* if it is beyond the wall clock by more than `stream.time.ahead.max.ms`, and *filtered* if it has
 //! reached no state and no sink. Neither advances time. An input that gets nothing else must not hold the others back
-//! for good, so a lasting series of them does: filtered ones to their lowest timestamp, and those ahead with the clock.
+//! for good, so a series of them does: filtered ones to their third highest timestamp, and those ahead with the clock.
 
 use std::time::Duration;
 
@@ -17,12 +17,19 @@ pub(super) const CLOCK_MARGIN_MS: i64 = 10_000;
 /// The least advance that is worth a request to the brokers and a commit.
 const STEP_MS: i64 = 1_000;
 
-/// The records of one input since the last that has advanced its time.
+/// The records of one input since the last ordinary one.
 #[derive(Default)]
 pub(crate) struct Outliers {
-    /// The lowest timestamp of the filtered ones, and when the first has come.
-    filtered: Option<(i64, Instant)>,
+    filtered: Option<Filtered>,
     ahead: Option<Ahead>,
+}
+
+/// The timestamps of those that are filtered and not ahead.
+struct Filtered {
+    lowest: i64,
+    /// In descending order, with -1 for none.
+    highest: [i64; 3],
+    since: Instant,
 }
 
 struct Ahead {
@@ -34,26 +41,55 @@ struct Ahead {
     log_end: Option<i64>,
 }
 
-impl Outliers {
-    /// Takes a processed record. Returns the time to which it advances its input, if any.
+impl Filtered {
     #[inline]
-    pub fn observe(&mut self, mut time: i64, is_filtered: bool, settings: &Settings, now: Now) -> Option<i64> {
-        if is_filtered {
-            let (lowest, since) = self.filtered.get_or_insert((time, now.mono));
-            time = time.min(*lowest);
-            *lowest = time;
-            if now.mono < *since + settings.filtered_period() {
-                return None;
-            }
-        }
-        self.filtered = None;
+    fn add(&mut self, time: i64) {
+        let [first, second, third] = self.highest;
+        self.highest = [first.max(time), second.max(first.min(time)), third.max(second.min(time))];
+        self.lowest = self.lowest.min(time);
+    }
+}
 
-        if time > settings.time_max(now.wall) {
-            self.note_ahead(time, now.mono);
+impl Outliers {
+    /// Takes a record that was not filtered. Returns the time to which it advances its input, if any.
+    #[inline]
+    pub fn observe(&mut self, time: i64, time_max: i64, now: Instant) -> Option<i64> {
+        self.filtered = None;
+        if time > time_max {
+            self.note_ahead(time, now);
             return None;
         }
         self.ahead = None;
         Some(time)
+    }
+
+    /// The same for a filtered record. `input_time` is given if no other record is fetched.
+    #[inline]
+    pub fn observe_filtered(
+        &mut self,
+        time: i64,
+        input_time: Option<i64>,
+        settings: &Settings,
+        now: Now,
+    ) -> Option<i64> {
+        let series = self.filtered.get_or_insert(Filtered { lowest: i64::MAX, highest: [-1; 3], since: now.mono });
+        let is_lasting = now.mono >= series.since + settings.filtered_period();
+        if time <= settings.time_max(now.wall) {
+            series.add(time);
+        } else if is_lasting {
+            self.note_ahead(time, now.mono);
+            return None;
+        }
+
+        let reached = series.highest[2].max(series.lowest);
+        // A burst from a wrong clock is further from the input's time than it is long.
+        let is_continuous =
+            input_time.is_some_and(|start| series.lowest.saturating_sub(start) <= reached - series.lowest);
+        if !is_lasting && !is_continuous {
+            return None;
+        }
+        self.ahead = None;
+        Some(reached)
     }
 
     pub fn note_ahead(&mut self, time: i64, now: Instant) {

@@ -58,6 +58,28 @@ fn a_partition_whose_records_stay_ahead_follows_the_wall_clock() {
 }
 
 #[test]
+fn a_burst_of_filtered_records_closes_a_window_only_if_it_continues_the_time_of_its_partition() {
+    for (start, expected) in [(4_990, &[1][..]), (1, &[])] {
+        let mut app = Application::new(|builder| final_counts(builder, true));
+        app.write("in", 0, &[start, 5_000, 5_010, 5_020, 5_030, 5_040]);
+        assert_eq!(app.pause(), expected);
+    }
+}
+
+#[test]
+fn a_slow_clock_among_filtered_records_holds_nobody_back() {
+    let mut app = Application::new(|builder| gather(&builder.stream("in").filter(|_, time: &i64| time % 2 == 0)));
+    app.write("in", 0, &[100]);
+    let mut passed = Vec::new();
+    for step in 0..4 {
+        app.write("in", 1, &[101 + 2 * step, 1 + 2 * step]);
+        app.wait(IDLE / 2);
+        passed.extend(app.run(&[FAST, SLOW, READER]));
+    }
+    assert_eq!(passed, [100]);
+}
+
+#[test]
 fn a_delay_covers_a_paused_producer_and_ends_when_the_sources_are_quiet() {
     for is_repartitioned in [false, true] {
         let mut app = Application::with_delay(5_000, |builder| final_counts(builder, is_repartitioned));
