@@ -219,6 +219,13 @@ def a_lookup_agrees_with_a_scan(server: SqlServer) -> None:
             assert connection.execute(lookup).fetchall() == connection.execute(scan).fetchall(), name
             assert ("topic=" in str(connection.execute(f"EXPLAIN {lookup}").fetchall())) == reads_topic, name
 
+    server.run("""CREATE TABLE bare WITH (WRAP_SINGLE_VALUE=false) AS
+        SELECT page, NULLIF(COUNT(*), 3) AS n FROM visits GROUP BY page;""")
+    server.wait_for_rows("SELECT n FROM bare;", [[2]])
+    server.run("INSERT INTO visits (page) VALUES ('home');")
+    for condition in ("", "WHERE page = 'home'"):
+        server.wait_for_rows(f"SELECT n FROM bare {condition};", [])
+
     assert "lookup by key may miss" in str(server.run("INSERT INTO plain VALUES ('other', 1);"))
 
 

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use highwater_sql_expr::value::compare;
+use highwater_sql_expr::value::{compare, is_null};
 use highwater_sql_expr::{Compiled, Context, Expr, Function, Op, Value};
 use highwater_sql_syntax::ast::{Role, Shape};
 use highwater_sql_syntax::{Error, Result};
@@ -120,7 +120,13 @@ pub(super) fn look_up(
             continue;
         }
 
-        let Some(found) = lookup.find(&parts, &key)? else { return Ok(None) };
+        let Some(mut found) = lookup.find(&parts, &key)? else { return Ok(None) };
+        if let [only] = sink.values[..]
+            && !source.value.is_wrapped(1)
+        {
+            // In the topic, an unwrapped NULL is a deletion.
+            found.retain(|(_, row)| !is_null(&row[only]));
+        }
         rows.extend(found.iter().map(|found| select(found, slots, &sink.values)));
     }
     Ok(Some(rows))
