@@ -12,15 +12,16 @@ mod tests;
 mod values;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use highwater_formats::avro::FieldAliases;
 use highwater_formats::delimited::DelimitedCodec;
 use highwater_formats::model::Codec as _;
 use highwater_serdes::{Data, SerdeError};
+use highwater_sql_expr::Value;
 use highwater_sql_expr::json::{self, FlatReader, ObjectWriter, Times, Typed};
 use highwater_sql_expr::value::is_null;
-use highwater_sql_expr::{Value, cast};
-use highwater_sql_syntax::{DECIMAL_DIGITS_MAX, Error, Type, fail};
+use highwater_sql_syntax::{Error, Type, fail};
 
 pub(crate) use self::envelope::schema_of_envelope;
 use self::envelope::{Envelopes, may_be_envelope};
@@ -38,6 +39,15 @@ const FRAME_BYTES: usize = 5;
 /// The first capacity for an encoded column, so that few records need more.
 const COLUMN_BYTES: usize = 48;
 
+/// How versions before 0.1.6 have read records. Their queries may rely on it.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Leniency {
+    /// A number loses the digits that its column does not have.
+    pub rounds: bool,
+    /// A Protobuf field's name takes precedence over its number.
+    pub prefers_names: bool,
+}
+
 /// Reads and writes the keys or the values of a source.
 pub(crate) struct Codec {
     encoding: Encoding,
@@ -46,8 +56,7 @@ pub(crate) struct Codec {
     /// The type to decode: `written` with only the columns in use, followed by those that differ from one of them only
     /// in case.
     read: Type,
-    /// If numbers are rounded: the type to which `read`, which has more digits, is cast.
-    rounded: Option<Type>,
+    leniency: Leniency,
     /// The number of columns in use.
     width: usize,
     is_wrapped: bool,
@@ -93,20 +102,15 @@ impl Codec {
             object_writer: is_json_object.then(|| ObjectWriter::new(&columns)),
             written,
             read,
-            rounded: None,
+            leniency: Leniency::default(),
         })
     }
 
-    /// The same codec, which rounds a number that has too many digits for its column.
-    pub fn rounding(self) -> Self {
-        if self.encoding == Encoding::Kafka {
-            return self;
-        }
-        let read = with_all_digits(&self.read);
-        Self { schemas: self.schemas.reading(read.clone()), read, rounded: Some(self.read), flat_reader: None, ..self }
+    pub fn with_leniency(self, leniency: Leniency) -> Self {
+        Self { leniency, ..self }
     }
 
-    /// Whether a record since the last call has lacked a column that its subject has dropped.
+    /// Whether a record since the last call has had a schema that has dropped or moved a column.
     #[inline]
     pub fn take_missed_field(&self) -> bool {
         self.schemas.take_missed_field()
@@ -124,11 +128,7 @@ impl Codec {
             return Ok(columns);
         }
 
-        let mut value = self.decode_value(bytes)?;
-        if let Some(rounded) = &self.rounded {
-            value = cast(value, &self.read, rounded).map_err(SerdeError::new)?;
-        }
-        Ok(match value {
+        Ok(match self.decode_value(bytes)? {
             Value::Struct(mut columns) if self.is_wrapped => {
                 columns.truncate(self.width);
                 columns
@@ -191,7 +191,7 @@ impl Codec {
 
     #[inline(never)]
     fn decode_value(&self, bytes: &[u8]) -> Result<Value> {
-        let typed = Typed { ty: &self.read, schema: None, is_exact: self.is_inferred };
+        let typed = Typed { ty: &self.read, schema: None, is_exact: self.is_inferred, rounds: self.leniency.rounds };
         match self.encoding {
             Encoding::None => Ok(Value::Null),
             Encoding::Kafka if self.is_inferred && self.read == Type::String => {
@@ -214,12 +214,14 @@ impl Codec {
                     reader: None,
                     former_names,
                     is_exact: false,
-                    has_missed_field: None,
+                    leniency: self.leniency,
+                    has_dropped_columns: false,
+                    has_missed_field: &AtomicBool::default(),
                 }
                 .read(value, &self.read)
             }
             Encoding::Avro | Encoding::Protobuf | Encoding::ProtobufNosr | Encoding::DebeziumAvro => {
-                self.schemas.decode(bytes)
+                self.schemas.decode(bytes, self.leniency)
             }
         }
     }
@@ -258,17 +260,6 @@ fn columns_to_read(columns: &Columns, used: &[usize]) -> Columns {
         }
     }
     read
-}
-
-/// Gives each exact number in a type as many decimal places as are possible.
-fn with_all_digits(ty: &Type) -> Type {
-    let whole_digits = match ty {
-        Type::Int => 10,
-        Type::BigInt => 19,
-        Type::Decimal(precision, scale) => precision - scale,
-        _ => return ty.map_parts(|part| Ok::<_, Error>(with_all_digits(part))).expect("no part fails"),
-    };
-    Type::Decimal(DECIMAL_DIGITS_MAX, DECIMAL_DIGITS_MAX - whole_digits)
 }
 
 /// JSON without the id of a schema before it.

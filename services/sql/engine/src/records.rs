@@ -13,7 +13,7 @@ use highwater_sql_syntax::ast::Role;
 use highwater_sql_syntax::{Error, fail};
 use highwater_streams_engine::RawRecord;
 
-use crate::codec::{Codec, debezium};
+use crate::codec::{Codec, Leniency, debezium};
 use crate::selection::Selection;
 use crate::source::{KeyWindow, Part, Slot};
 use crate::{Registry, Source};
@@ -126,9 +126,8 @@ impl Reader {
         })
     }
 
-    /// The same reader, which rounds a number that has too many digits for its column.
-    pub fn rounding(self) -> Self {
-        Self { key: self.key.rounding(), value: self.value.rounding(), ..self }
+    pub fn with_leniency(self, leniency: Leniency) -> Self {
+        Self { key: self.key.with_leniency(leniency), value: self.value.with_leniency(leniency), ..self }
     }
 
     /// See [`Codec::take_missed_field`].

@@ -96,12 +96,7 @@ impl Schemas {
         }
     }
 
-    /// The same, for another type with the same fields.
-    pub fn reading(self, read: Type) -> Self {
-        Self { read, ..self }
-    }
-
-    pub fn decode(&self, bytes: &[u8]) -> Result<Value> {
+    pub fn decode(&self, bytes: &[u8], leniency: super::Leniency) -> Result<Value> {
         let (reader, payload) = self.reader(bytes)?;
         let value = reader.decoding.decode(payload).map_err(SerdeError::new)?;
 
@@ -111,7 +106,9 @@ impl Schemas {
             reader: reader.defaults.as_ref(),
             former_names: &reader.former_names,
             is_exact,
-            has_missed_field: reader.has_dropped_columns.then_some(&self.has_missed_field),
+            leniency,
+            has_dropped_columns: reader.has_dropped_columns,
+            has_missed_field: &self.has_missed_field,
         };
         conversion.read(value, &self.read)
     }

@@ -253,3 +253,27 @@ fn a_column_counts_as_missing_if_it_was_dropped_and_not_if_it_was_added() {
         assert_eq!(fixture.status_of("COPY").counts.altered_by_reason()["missing_field"], expected, "{column}");
     }
 }
+
+#[test]
+fn such_a_query_rounds_any_number_of_digits() {
+    let mut fixture = Fixture::at(crate::Venue::QueriesFile);
+    fixture.produce_values("t", [r#"{"n": 1.1102230246251565e-16, "share": 0.3333333333333333}"#]);
+    fixture.run("CREATE STREAM s (n INT, share DECIMAL(38, 2)) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON');");
+    fixture.run("CREATE STREAM copy AS SELECT * FROM s;");
+    assert_eq!(fixture.rows("SELECT * FROM copy;"), ["0|0.33"]);
+}
+
+#[test]
+fn a_field_whose_name_and_number_disagree_is_counted_and_keeps_its_name_in_a_queries_file() {
+    let schema = |fields: &str| format!(r#"syntax = "proto3"; message R {{ {fields} }}"#);
+    for (mut fixture, expected) in [(Fixture::default(), "7"), (Fixture::at(crate::Venue::QueriesFile), "100")] {
+        framed(&fixture, SchemaType::Protobuf, &schema("int32 price = 1;"), &[]);
+        let new = schema("int32 quantity = 1; int32 price = 2;");
+        fixture.produce_values("t", [framed(&fixture, SchemaType::Protobuf, &new, &[0, 8, 7, 16, 100])]);
+
+        fixture.run("CREATE STREAM s WITH (KAFKA_TOPIC='t', VALUE_FORMAT='PROTOBUF', VALUE_SCHEMA_ID=1);");
+        fixture.run("CREATE STREAM copy WITH (VALUE_FORMAT='JSON') AS SELECT * FROM s;");
+        assert_eq!(fixture.rows("SELECT * FROM copy;"), [expected]);
+        assert_eq!(fixture.status_of("COPY").counts.altered_by_reason()["missing_field"], 1);
+    }
+}

@@ -26,8 +26,11 @@ pub(super) struct Conversion<'a> {
     pub former_names: &'a FieldAliases,
     /// Whether a conversion to a narrower type is an error.
     pub is_exact: bool,
-    /// Is set for a column that the writer's schema lacks, if that is unexpected.
-    pub has_missed_field: Option<&'a AtomicBool>,
+    pub leniency: super::Leniency,
+    /// Whether it is unexpected that the writer's schema lacks a column.
+    pub has_dropped_columns: bool,
+    /// Is set for such a column, and for one whose name and number are those of different fields.
+    pub has_missed_field: &'a AtomicBool,
 }
 
 /// Has the names that its fields have in a writer's schema, and the defaults of those that are missing there.
@@ -85,7 +88,7 @@ impl<'a> Conversion<'a> {
         for (name, ty) in fields {
             let (wanted, aliases) =
                 self.reader.zip(wanted).and_then(|(reader, record)| reader.field(record, name)).unzip();
-            let names = aliases.flatten().unwrap_or(std::slice::from_ref(name));
+            let names = self.names_to_find(written, name, aliases.flatten());
 
             values.push(match self.written_field(written, names) {
                 // Another column may read the same field by an alias.
@@ -94,14 +97,28 @@ impl<'a> Conversion<'a> {
                     self.read_part(std::mem::replace(&mut parts[at], Value::Null), &field.ty, wanted, ty)?
                 }
                 None => {
-                    if let Some(flag) = self.has_missed_field {
-                        flag.store(true, Relaxed);
+                    if self.has_dropped_columns {
+                        self.has_missed_field.store(true, Relaxed);
                     }
                     self.default_of(wanted, ty)?
                 }
             });
         }
         Ok(Value::Struct(values))
+    }
+
+    /// A column's aliases, or else its own name.
+    fn names_to_find<'n>(self, record: &Model, name: &'n String, aliases: Option<&'n [String]>) -> &'n [String] {
+        let own = std::slice::from_ref(name);
+        let Some(aliases) = aliases else { return own };
+        if aliases.iter().any(|alias| alias.eq_ignore_ascii_case(name)) || field_of(self.writer, record, name).is_none()
+        {
+            return aliases;
+        }
+
+        // A name that is used again cannot be told from a column that a converter has moved.
+        self.has_missed_field.store(true, Relaxed);
+        if self.leniency.prefers_names { own } else { aliases }
     }
 
     /// The writer's field that has one of these names, or else has had one.
@@ -132,14 +149,19 @@ impl<'a> Conversion<'a> {
         if self.is_exact && *ty != Type::String && common_type(&from, ty).as_ref() != Some(ty) {
             highwater_sql_syntax::fail!("expected {ty}, and found {from}");
         }
+        let convert = if self.leniency.rounds { cast } else { cast_exactly };
         match value {
             Value::Int8(number) => cast(Value::Int32(number.into()), &from, ty),
             Value::Int16(number) => cast(Value::Int32(number.into()), &from, ty),
             // By way of its text, 0.1 stays 0.1 and does not become 0.10000000149.
             Value::Float32(number) => {
-                cast_exactly(Value::Float64(number.to_string().parse().unwrap_or(f64::NAN)), &from, ty)
+                convert(Value::Float64(number.to_string().parse().unwrap_or(f64::NAN)), &from, ty)
             }
-            other => cast_exactly(other, &from, ty),
+            // Its own scale and digits may be others than those of the schema's type.
+            Value::Decimal(number) if self.leniency.rounds => {
+                cast(Value::String(number.to_string()), &Type::String, ty)
+            }
+            other => convert(other, &from, ty),
         }
     }
 }

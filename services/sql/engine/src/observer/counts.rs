@@ -63,7 +63,7 @@ impl Alteration {
                 "a sum does not fit its type, and is NULL. Cast its argument to BIGINT or DECIMAL in a new query"
             }
             Self::Rounded => "a number has more digits than its column, and has lost them. Declare a wider type",
-            Self::MissingField => "their schema no longer has a column, which is NULL or its default. Declare it anew",
+            Self::MissingField => "their schema lacks a column of the source, or has it under another field number",
             Self::LateUpdate => "updates of a table were out of order, and lookups may have missed them",
             Self::FullCollection => "COLLECT_LIST, COLLECT_SET or HISTOGRAM has 1,000 elements, and lacks their values",
             Self::MisplacedKey => {

@@ -14,6 +14,7 @@ use highwater_sql_syntax::{Result, fail};
 use highwater_streams_engine::{RawRecord, Record};
 
 use super::{Assembly, Changes, Flow, Key, KeyEncoding, Row, scattered};
+use crate::codec::Leniency;
 use crate::observer::{Alteration, Stage, StepObserver};
 use crate::plan::Step;
 use crate::records::{Decoded, Reader, RecordError};
@@ -55,7 +56,8 @@ impl Scanner {
             self.reader.read(partition, record).or_else(|error| self.handle_error(partition, record, error))?;
         self.observer.count();
         if self.has_schemas && self.reader.take_missed_field() {
-            let message = format!("offset {} of partition {partition}: its schema lacks a column", record.offset);
+            let message =
+                format!("offset {} of partition {partition}: a column is missing or has moved", record.offset);
             self.observer.report_altered(Alteration::MissingField, &message);
         }
 
@@ -122,7 +124,9 @@ impl Assembly<'_> {
         let mut scanner =
             Scanner::new(source, columns, self.plan.layout.key_encoding, self.services, observer.clone())?;
         if !self.plan.layout.reads_exactly {
-            scanner.rounding = Some(Reader::new(source, columns, true, &self.services.registry)?.rounding());
+            let second = Reader::new(source, columns, true, &self.services.registry)?;
+            scanner.reader = scanner.reader.with_leniency(Leniency { rounds: false, prefers_names: true });
+            scanner.rounding = Some(second.with_leniency(Leniency { rounds: true, prefers_names: true }));
         }
 
         if self.plan.layout.scattered_tables.contains(&source.topic) {
