@@ -3,6 +3,11 @@
 import json
 import os
 import subprocess
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+from databases import MySql
 
 
 def request_snapshot(it, *arguments):
@@ -79,18 +84,78 @@ def a_stalled_snapshot_releases_its_locks(it):
     it.expect_exact_history()
 
 
-def an_awaited_lock_does_not_block_other_tables(it):
-    it.sql("CREATE TABLE report (id int)")
+def an_open_transaction_does_not_delay_the_snapshot(it):
+    """A lock on both tables once took `items`, waited for `orders`, and so made the server roll back the session."""
+    it.sql("CREATE TABLE orders LIKE items")
+    it.fill("items", [1])
     with it.server.connect(database=it.name, autocommit=False) as session:
-        session.query("INSERT INTO items VALUES (1, 0)")
-        # This keeps the table open, as a long query does.
-        session.query("HANDLER report OPEN")
-        it.put({"table.exclude.list": ".*report"})
-        it.expect_status("RUNNING" if it.is_mariadb else "brief lock")
-        it.sql("SET lock_wait_timeout = 1", "SELECT * FROM report")
+        session.query("INSERT INTO orders VALUES (1, 0)")
+        it.start()
+        it.expect("r1")
+        session.query("INSERT INTO items VALUES (2, 0)")
         session.commit()
-    it.wait("row", it.events)
+    it.expect("r1 c2")
+    it.expect_exact_history("orders")
+
+
+@contextmanager
+def slow_commits(it, tables):
+    """Keeps transactions over all tables in MySQL's binlog that are not visible yet. None of them may fail."""
+    def write(first):
+        with it.server.connect(database=it.name, autocommit=False) as session:
+            session.query("SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED")
+            for id in range(first, first + 4000, 4):
+                for table in tables:
+                    session.query(f"INSERT INTO {table} VALUES ({id + 100_000}, 0)")
+                session.query(f"UPDATE items SET n = n + 1 WHERE id = {id}")
+                session.query(f"DELETE FROM items WHERE id = {id + 1}")
+                session.query(f"UPDATE items SET id = -id WHERE id = {id + 2}")
+                session.commit()
+                if is_over.is_set():
+                    return
+
+    if not it.is_mariadb:
+        it.sql("SET GLOBAL binlog_group_commit_sync_delay = 100000")
+        it.stack.callback(it.sql, "SET GLOBAL binlog_group_commit_sync_delay = 0")
+    is_over = threading.Event()
+    with ThreadPoolExecutor() as pool:
+        writers = [pool.submit(write, first) for first in (0, 10_000, 21_000)]
+        try:
+            yield
+        finally:
+            is_over.set()
+        for writer in writers:
+            writer.result()
+
+
+def expect_exact_snapshot_under_slow_commits(it, orders):
+    it.sql(f"CREATE TABLE orders {orders}")
+    it.fill("items", range(25_000))
+    with slow_commits(it, ["orders", "items"]):
+        it.start({"snapshot.slice.ms": 0})
+        it.catch_up()
+    it.catch_up()
     it.expect_exact_history()
+    it.expect_exact_history("orders")
+
+
+def commits_in_progress_need_no_lock(it):
+    count_locks = "SHOW GLOBAL STATUS WHERE Variable_name IN ('Com_lock_tables', 'Com_flush')"
+    locks = it.sql(count_locks)
+    expect_exact_snapshot_under_slow_commits(it, "LIKE items")
+    assert it.sql(count_locks) == locks
+
+
+def commits_in_progress_are_exact_without_a_key(it):
+    expect_exact_snapshot_under_slow_commits(it, "(id int, n int)")
+
+
+def commits_in_progress_are_exact_without_gtids(it):
+    if it.is_mariadb:
+        return
+    it.server = it.stack.enter_context(MySql("--gtid-mode=OFF"))
+    it.create_database()
+    expect_exact_snapshot_under_slow_commits(it, "LIKE items")
 
 
 def a_trial_prints_rows(it):
@@ -184,4 +249,6 @@ CHECKS = [tables_of_one_row_have_debeziums_marks, a_key_with_a_tinyint_is_compar
           the_snapshot_meets_the_stream_across_kills, a_partly_read_table_may_be_migrated, a_trial_prints_rows,
           snapshot_modes_are_followed, an_incremental_snapshot_survives_writes_and_a_kill,
           chunks_follow_keys_of_any_type, a_stalled_snapshot_releases_its_locks,
-          an_awaited_lock_does_not_block_other_tables, a_condition_names_only_published_columns]
+          an_open_transaction_does_not_delay_the_snapshot, commits_in_progress_need_no_lock,
+          commits_in_progress_are_exact_without_a_key, commits_in_progress_are_exact_without_gtids,
+          a_condition_names_only_published_columns]

@@ -83,7 +83,7 @@ impl Chunks {
         let condition = format!("({}) AND ({})", conditions[0], conditions[1]);
         let after = request.after.as_ref().filter(|after| order.accepts(after));
         let mut sql = order.select(table, after, Some(&condition), Some(request.rows_max))?;
-        // Without GTIDs, only a locking read waits for a transaction that is in the binlog and not yet committed.
+        // A locking read waits for a transaction that is in the binlog and not yet committed.
         if !has_waited {
             sql += " LOCK IN SHARE MODE";
         }

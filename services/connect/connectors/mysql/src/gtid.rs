@@ -37,6 +37,18 @@ impl GtidSet {
         self.sources.is_empty() && self.domains.is_empty()
     }
 
+    pub fn contains(&self, gtid: &Gtid) -> bool {
+        match gtid {
+            Gtid::MySql { source, number } => {
+                let mut intervals = self.sources.get(source).into_iter().flatten();
+                intervals.any(|(first, last)| (first..=last).contains(&number))
+            }
+            Gtid::MariaDb { domain, sequence, .. } => {
+                self.domains.get(domain).is_some_and(|(_, last)| sequence <= last)
+            }
+        }
+    }
+
     pub fn add(&mut self, gtid: Gtid) {
         match gtid {
             Gtid::MySql { source, number } => self.add_interval(source, number, number),

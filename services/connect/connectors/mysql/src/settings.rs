@@ -60,7 +60,7 @@ const OWN_KEYS: &[Key] = &[
     Key::new(
         "snapshot.locking.mode",
         KeyType::Choice(LOCKING_MODES),
-        "With any value but `none`, each slice of a snapshot of MySQL starts under a brief lock.",
+        "With any value but `none`, a snapshot of MySQL is exact, and may lock one table briefly as a last resort.",
     )
     .default("minimal"),
     Key::new("include.schema.changes", KeyType::Boolean, "Whether DDL is sent to the topic that the prefix names.")

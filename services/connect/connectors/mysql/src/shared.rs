@@ -11,6 +11,7 @@ use crate::offset::Position;
 use crate::schema::{Session, TableName};
 use crate::server::Server;
 use crate::settings::{Settings, SnapshotMode};
+use crate::snapshot::Overlay;
 use crate::table_changes::TableChanges;
 
 /// MariaDB's flag for `explicit_defaults_for_timestamp` in a query event.
@@ -27,6 +28,8 @@ pub struct Shared {
     pub table_changes: Option<TableChanges>,
     pub history: History,
     pub incremental: Incremental<Position>,
+    /// Present while the stream is on its way to a view that was taken without a lock.
+    pub overlay: Option<Overlay>,
 }
 
 impl Shared {
@@ -49,6 +52,7 @@ impl Shared {
             settings,
             connection,
             history,
+            overlay: None,
         })
     }
 

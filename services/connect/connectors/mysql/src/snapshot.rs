@@ -5,11 +5,12 @@
 //! that are read and drops the others, which that view includes. The offset has no view, so it survives a failover.
 
 mod order;
+mod overlay;
 mod progress;
 mod query;
 pub mod view;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{Error, Result};
@@ -18,6 +19,8 @@ use highwater_connect_capture::snapshot::{Edge, SliceTimer, mark};
 use tokio::time::{Instant, timeout_at};
 
 pub use self::order::Order;
+use self::overlay::ChangedRows;
+pub use self::overlay::Overlay;
 pub use self::progress::Progress;
 use self::query::Page;
 pub use self::query::{Cells, Query, row_bytes};
@@ -31,16 +34,19 @@ use crate::table::Table;
 
 /// The rows of one query. A slice can end only between queries.
 const QUERY_ROWS_MAX: usize = 20_000;
-/// Bounds the time for which a slice holds its lock.
+/// Bounds the time that a slice takes to lock out DDL.
 const SLICE_TABLES_MAX: usize = 256;
 
 /// One database transaction of the snapshot.
 pub struct Slice {
     pub position: Position,
+    /// Whether its first table is unresolved in the [`Overlay`], so that it reads nothing.
+    pub is_unresolved: bool,
     /// `None` while a query has it.
     connection: Option<Connection>,
     /// The tables that are not started.
     tables: VecDeque<TableName>,
+    changed: BTreeMap<TableName, ChangedRows>,
     scan: Option<Scan>,
     timer: SliceTimer,
 }
@@ -50,11 +56,17 @@ struct Scan {
     table: Table,
     order: Order,
     query: Query,
+    changed: ChangedRows,
 }
 
 impl Slice {
     /// Takes a view that includes `frontier`. Returns `None` if all tables are read.
-    pub async fn open(shared: &mut Shared, progress: &Progress, frontier: &Checkpoint) -> Result<Option<Self>> {
+    pub async fn open(
+        shared: &mut Shared,
+        progress: &Progress,
+        frontier: &Checkpoint,
+        needs_lock: bool,
+    ) -> Result<Option<Self>> {
         for name in shared.history.unread().clone() {
             if !shared.settings.snapshots(&name) {
                 shared.history.mark_read(&name);
@@ -71,11 +83,14 @@ impl Slice {
                 .with_remedy("Grant SELECT on the table, or exclude it."));
         }
 
-        let (connection, position) = view::open(shared, &tables, frontier).await?;
+        let (connection, view) = view::open(shared, &tables, frontier, needs_lock).await?;
+        shared.overlay = view.committed.map(|committed| Overlay::new(committed, view.tables));
         Ok(Some(Self {
-            position,
+            position: view.position,
+            is_unresolved: false,
             connection: Some(connection),
-            tables: tables.into(),
+            tables: view.tables.iter().cloned().collect(),
+            changed: BTreeMap::new(),
             scan: None,
             timer: SliceTimer::default(),
         }))
@@ -84,6 +99,9 @@ impl Slice {
     /// Adds a page of rows to the batch, and notes them in `progress`. Returns whether the slice goes on.
     pub async fn read(&mut self, shared: &mut Shared, progress: &mut Progress, batch: &mut Batch) -> Result<bool> {
         let deadline = self.timer.deadline(&shared.context.config);
+        if let Some(overlay) = shared.overlay.take() {
+            self.adopt(overlay);
+        }
         if self.scan.is_none() {
             self.scan = self.start_table(shared, progress).await?;
         }
@@ -100,7 +118,7 @@ impl Slice {
             shared.history.mark_read(&scan.table.name);
             self.skip_empty_tables(shared).await?;
         }
-        self.send(&scan, page, shared, progress, batch)?;
+        self.send(&mut scan, page, shared, progress, batch).await?;
 
         if self.connection.is_some() && shared.streams() && Instant::now() >= deadline {
             return Ok(false);
@@ -115,6 +133,14 @@ impl Slice {
         Ok(true)
     }
 
+    /// Takes the overlay once the stream has completed it, and leaves out the tables from the first unresolved one on.
+    fn adopt(&mut self, overlay: Overlay) {
+        self.changed = overlay.into_tables();
+        let resolved = self.tables.iter().take_while(|name| self.changed.contains_key(name)).count();
+        self.tables.truncate(resolved);
+        self.is_unresolved = resolved == 0;
+    }
+
     async fn start_table(&mut self, shared: &mut Shared, progress: &mut Progress) -> Result<Option<Scan>> {
         // On its way to the view, the stream may have seen a table dropped and created again.
         self.tables.retain(|name| shared.history.unread().contains(name));
@@ -126,13 +152,21 @@ impl Slice {
         };
         let order = Order::read(&mut connection, &table).await?;
         progress.enter(&name, &order, shared);
+
+        let mut changed = self.changed.remove(&name).unwrap_or_default();
+        if let Some(bound) = progress.bound() {
+            changed.discard_up_to(bound, &table, shared).await?;
+        }
         let query = query(connection, &table, &order, progress)?;
-        Ok(Some(Scan { table, order, query }))
+        Ok(Some(Scan { table, order, query, changed }))
     }
 
     /// Completes the tables up to the next that has a row, so that the last row of the snapshot is recognized.
     async fn skip_empty_tables(&mut self, shared: &mut Shared) -> Result<()> {
         while let Some((name, connection)) = self.tables.front().zip(self.connection.as_mut()) {
+            if self.changed.get(name).is_some_and(ChangedRows::has_images) {
+                break;
+            }
             if !connection.query(&format!("SELECT 1 FROM {} LIMIT 1", quote_table(name))).await?.is_empty() {
                 break;
             }
@@ -142,23 +176,40 @@ impl Slice {
         Ok(())
     }
 
-    fn send(&self, scan: &Scan, page: Page, shared: &Shared, progress: &mut Progress, batch: &mut Batch) -> Result<()> {
-        let Scan { table, order, .. } = scan;
+    async fn send(
+        &self,
+        scan: &mut Scan,
+        page: Page,
+        shared: &mut Shared,
+        progress: &mut Progress,
+        batch: &mut Batch,
+    ) -> Result<()> {
+        let Scan { table, order, changed, .. } = scan;
+        let bound = page.rows.last().and_then(|row| order.bound(row));
+        let replacements = match &bound {
+            _ if page.is_last => changed.take_all(),
+            Some(bound) => changed.take_up_to(bound, table, shared).await?,
+            None => Vec::new(),
+        };
+
         let mut begins = progress.next_edge();
         let ends = if shared.history.unread().is_empty() { Edge::Snapshot } else { Edge::Table };
-        if let Some(row) = page.rows.last() {
-            progress.advance(&table.name, order.bound(row));
+        if !page.rows.is_empty() || !replacements.is_empty() {
+            progress.advance(&table.name, bound);
         }
         if page.is_last {
             progress.leave_table();
         }
 
+        let viewed = page.rows.into_iter().map(|cells| table.row_type.snapshot_row(cells));
+        let unchanged = viewed.filter(|row| !row.as_ref().is_ok_and(|row| changed.replaces(table, row)));
+        let mut rows = unchanged.chain(replacements.into_iter().map(Ok)).peekable();
+
         let mut at = Provenance::of_snapshot(&self.position, "true");
-        let count = page.rows.len();
-        for (index, cells) in page.rows.into_iter().enumerate() {
-            let is_last = page.is_last && index + 1 == count;
+        while let Some(row) = rows.next() {
+            let is_last = page.is_last && rows.peek().is_none();
             at.snapshot = Some(mark(begins.take(), is_last.then_some(ends)));
-            match table.row_type.snapshot_row(cells) {
+            match row {
                 Ok(row) => batch.records.push(table.record("r", [None, Some(row)], &at, Value::Null, &shared.sources)),
                 Err(error) => batch.reject(error)?,
             }

@@ -18,6 +18,7 @@ use crate::binlog::{Binlog, Content, OpenError, Outcome, Stamp, Step};
 use crate::connection::malformed;
 use crate::envelope::Provenance;
 use crate::offset::{Checkpoint, Offset, Position};
+use crate::schema::TableName;
 use crate::shared::Shared;
 use crate::snapshot::Progress;
 
@@ -127,6 +128,9 @@ impl Stream {
         match step {
             Step::Begin(group, stamp) => {
                 let transaction = Transaction::new(group, stamp, &self.binlog.position().file, offset);
+                if let Some(overlay) = &mut shared.overlay {
+                    overlay.handle_begin(transaction.gtid.as_ref(), self.binlog.position());
+                }
                 self.time_us = Some(transaction.time_us);
                 self.transaction = Some(transaction);
                 self.tables.limit_memory();
@@ -224,6 +228,13 @@ impl Stream {
 }
 
 impl Emitter<'_> {
+    /// Notes for the snapshot that a table has changed in a way that no row images describe.
+    fn note_unknown_change(&mut self, table: &TableName) {
+        if let Some(overlay) = &mut self.shared.overlay {
+            overlay.handle_unknown_change(table);
+        }
+    }
+
     /// Reports changes that cannot be read, so that `errors.tolerance` decides about them.
     fn reject(&mut self, mut error: Error) -> Result<()> {
         error.remedy.get_or_insert_with(|| SKIP_REMEDY.to_owned());

@@ -18,6 +18,8 @@ use crate::stream::{Stop, Stream};
 
 /// How long a poll waits for the first record.
 const POLL_WAIT: Duration = Duration::from_secs(1);
+/// How often a table is tried without a lock.
+const UNRESOLVED_SLICES_MAX: u32 = 10;
 
 /// The running task.
 pub struct Capture {
@@ -28,6 +30,8 @@ pub struct Capture {
     /// `None` if there is only a snapshot.
     stream: Option<Stream>,
     slice: Option<Slice>,
+    /// How many slices in a row have ended before their first table.
+    unresolved_slices: u32,
     /// What the stream must reach before the next slice is opened, so that no view is held during a long catch-up.
     backlog_end: Option<Position>,
     chunks: Chunks,
@@ -48,6 +52,7 @@ impl Capture {
             reported: None,
             stream,
             slice: None,
+            unresolved_slices: 0,
             backlog_end: None,
             chunks: Chunks::default(),
             first_records: records,
@@ -106,6 +111,7 @@ impl Capture {
             return Ok(!batch.records.is_empty());
         }
 
+        self.unresolved_slices = if slice.is_unresolved { self.unresolved_slices + 1 } else { 0 };
         self.slice = None;
         if self.shared.history.unread().is_empty() {
             self.offset.snapshot = None;
@@ -115,7 +121,8 @@ impl Capture {
 
     async fn open_slice(&mut self, frontier: &Checkpoint) -> Result<()> {
         let Some(progress) = &self.offset.snapshot else { return Ok(()) };
-        self.slice = Slice::open(&mut self.shared, progress, frontier).await?;
+        let needs_lock = self.unresolved_slices >= UNRESOLVED_SLICES_MAX;
+        self.slice = Slice::open(&mut self.shared, progress, frontier, needs_lock).await?;
         if self.slice.is_none() {
             self.offset.snapshot = None;
         }

@@ -109,7 +109,7 @@ impl Progress {
     }
 }
 
-fn warn_of_repeats(table: &TableName, reason: &str, shared: &Shared) {
+pub fn warn_of_repeats(table: &TableName, reason: &str, shared: &Shared) {
     let message = format_args!("The snapshot of {table} {reason}. Nothing is lost, but rows may be sent twice.");
     shared.context.warnings.raise(WarningKind::WeakDelivery, &table.to_string(), message);
 }

@@ -1,10 +1,12 @@
 //! Starts transactions whose view has a known relation to the binlog.
 //!
-//! MariaDB reports the position of a view. MySQL does not, so writers are locked out while the view is taken.
+//! MariaDB reports the position of a view. MySQL does not, so its view is enclosed by two places in the binlog, and
+//! corrected by an overlay. The last resort is a lock on one table: with two, the session would hold one while it waits
+//! for the other, and could deadlock with the application.
 
 use std::time::Duration;
 
-use highwater_connect_api::{Error, Result};
+use highwater_connect_api::{Error, Result, WarningKind};
 use tokio::time::{Instant, sleep};
 
 use crate::connection::{Connection, DENIED, LOCKED, literal, malformed, quote_table};
@@ -24,24 +26,44 @@ const LOCK_ATTEMPTS_MAX: u32 = 5;
 const LOCK_PAUSE: Duration = Duration::from_secs(1);
 const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(60);
 const VISIBILITY_PAUSE: Duration = Duration::from_millis(5);
+/// How long the server is watched for a moment in which nothing commits.
+const COMMITS_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// Opens a view that includes `frontier`, and in which no DDL can change `tables`. Returns it with its position.
-pub async fn open(shared: &Shared, tables: &[TableName], frontier: &Checkpoint) -> Result<(Connection, Position)> {
+/// What is known about an open view.
+pub struct View<'a> {
+    /// The tables that may be read in it. No DDL can change them.
+    pub tables: &'a [TableName],
+    pub position: Position,
+    /// What it includes for certain, if that may be less than all up to its position.
+    pub committed: Option<Checkpoint>,
+}
+
+/// Opens a view that includes `frontier`, for all of `tables` or for the first.
+pub async fn open<'a>(
+    shared: &Shared,
+    tables: &'a [TableName],
+    frontier: &Checkpoint,
+    needs_lock: bool,
+) -> Result<(Connection, View<'a>)> {
     let mut reader = shared.connect().await?;
     let mut guard = shared.connect().await?;
     reader.query(&format!("{SHORT_WAITS}; {BOUNDED_STALLS}")).await?;
     guard.query(&format!("{SHORT_WAITS}; {SHORT_IDLENESS}")).await?;
 
     for _ in 0..LOCK_ATTEMPTS_MAX {
-        let outcome = attempt(shared, &mut reader, &mut guard, tables, frontier).await;
+        let outcome = if shared.has_exact_views() && !shared.server.dialect.is_mariadb {
+            begin_exact(&shared.server, &mut reader, &mut guard, tables, frontier, needs_lock).await
+        } else {
+            begin_plain(shared, &mut reader, &mut guard, tables, frontier).await
+        };
         if outcome.is_err() && !reader.has_failed_with(LOCKED) && !guard.has_failed_with(LOCKED) {
-            return outcome.map(|position| (reader, position));
+            return outcome.map(|view| (reader, view));
         }
 
         // This also proves that the guard has kept its locks until now.
         guard.query("UNLOCK TABLES; ROLLBACK").await?;
-        if let Ok(position) = outcome {
-            return Ok((reader, position));
+        if let Ok(view) = outcome {
+            return Ok((reader, view));
         }
         reader.query("ROLLBACK").await?;
         sleep(LOCK_PAUSE).await;
@@ -51,7 +73,7 @@ pub async fn open(shared: &Shared, tables: &[TableName], frontier: &Checkpoint) 
 }
 
 /// Starts a transaction once the server shows everything up to `frontier`: it sends a transaction to replicas before
-/// it commits it. Returns a position that the view includes, or `None` if MySQL has no GTIDs to wait for.
+/// it commits it. Returns a position that the view includes, or `None` if MySQL gives no proof of that.
 pub async fn begin_after(
     connection: &mut Connection,
     server: &Server,
@@ -61,47 +83,114 @@ pub async fn begin_after(
         return begin_in_mariadb(connection, &frontier.position).await.map(Some);
     }
 
-    let gtids = frontier.usable_gtids();
-    if let Some(gtids) = gtids {
-        let seconds = VISIBILITY_TIMEOUT.as_secs();
-        let sql = format!("SELECT WAIT_FOR_EXECUTED_GTID_SET({}, {seconds})", literal(&gtids.to_string()));
-        if connection.query_one(&sql).await?.text(0) != "0" {
-            return Err(invisible());
-        }
-    }
+    let is_visible = wait_until_visible(connection, server, frontier).await?;
     connection.query(BEGIN).await?;
-    Ok(gtids.map(|_| frontier.position.clone()))
+    Ok(is_visible.then(|| frontier.position.clone()))
 }
 
-async fn attempt(
+/// Begins a view whose position the server reports, or need not be exact.
+async fn begin_plain<'a>(
     shared: &Shared,
     reader: &mut Connection,
     guard: &mut Connection,
-    tables: &[TableName],
+    tables: &'a [TableName],
     frontier: &Checkpoint,
-) -> Result<Position> {
-    let position = if shared.has_exact_views() && !shared.server.dialect.is_mariadb {
-        lock_out_writers(guard, tables).await?;
-        reader.query(BEGIN).await?;
-        shared.server.end(guard).await?
-    } else {
-        guard.query("START TRANSACTION READ ONLY").await?;
-        lock_out_ddl(guard, tables).await?;
-        begin_after(reader, &shared.server, frontier).await?.unwrap_or_else(|| frontier.position.clone())
-    };
+) -> Result<View<'a>> {
+    guard.query("START TRANSACTION READ ONLY").await?;
+    lock_out_ddl(guard, tables).await?;
+    let position = begin_after(reader, &shared.server, frontier).await?;
     lock_out_ddl(reader, tables).await?;
-    Ok(position)
+
+    if position.is_none() && shared.streams() {
+        let message = "The snapshot may miss a transaction, because the server has no GTIDs and commits without a \
+            pause. Remove snapshot.locking.mode=none, and take an incremental snapshot.";
+        shared.context.warnings.raise(WarningKind::WeakDelivery, "snapshot.locking.mode", message);
+    }
+    Ok(View { tables, position: position.unwrap_or_else(|| frontier.position.clone()), committed: None })
 }
 
-/// Table locks come first, since they disturb least. Steady writes can starve them, but not the locks of a flush.
+/// Begins a view of MySQL from which the rows at one position follow.
+async fn begin_exact<'a>(
+    server: &Server,
+    reader: &mut Connection,
+    guard: &mut Connection,
+    mut tables: &'a [TableName],
+    frontier: &Checkpoint,
+    needs_lock: bool,
+) -> Result<View<'a>> {
+    guard.query("START TRANSACTION READ ONLY").await?;
+    lock_out_ddl(guard, tables).await?;
+
+    let committed = if needs_lock { None } else { find_committed(guard, server, frontier).await? };
+    if committed.is_none() {
+        tables = &tables[..1];
+        guard.query("ROLLBACK").await?;
+        lock_out_writers(guard, &tables[0]).await?;
+    }
+
+    reader.query(BEGIN).await?;
+    let position = server.end(guard).await?;
+    lock_out_ddl(reader, tables).await?;
+    Ok(View { tables, position, committed })
+}
+
+/// A recent checkpoint that includes `frontier` and of which all is visible, if the server gives proof of one.
+async fn find_committed(
+    connection: &mut Connection,
+    server: &Server,
+    frontier: &Checkpoint,
+) -> Result<Option<Checkpoint>> {
+    let checkpoint = server.checkpoint(connection).await?;
+    if !wait_until_visible(connection, server, frontier).await? {
+        return Ok(None);
+    }
+
+    // GTIDs name what has committed by now. A position is visible only if it was read before a pause in the commits.
+    if checkpoint.gtids.is_some() {
+        return server.checkpoint(connection).await.map(Some);
+    }
+    Ok(frontier.usable_gtids().is_none().then_some(checkpoint))
+}
+
+/// Waits until the transactions of `frontier` are visible. Returns whether the server has given proof of that.
+async fn wait_until_visible(connection: &mut Connection, server: &Server, frontier: &Checkpoint) -> Result<bool> {
+    let Some(gtids) = frontier.usable_gtids() else { return wait_for_pause(connection, server).await };
+    let seconds = VISIBILITY_TIMEOUT.as_secs();
+    let sql = format!("SELECT WAIT_FOR_EXECUTED_GTID_SET({}, {seconds})", literal(&gtids.to_string()));
+    if connection.query_one(&sql).await?.text(0) != "0" {
+        return Err(invisible());
+    }
+    Ok(true)
+}
+
+/// Waits for a moment at which all that is in the binlog is visible. Returns whether there was one.
+///
+/// A transaction owns its GTID, or counts as anonymous, from before it is logged until after it has committed.
+async fn wait_for_pause(connection: &mut Connection, server: &Server) -> Result<bool> {
+    let (sql, idle) = match server.variable("gtid_mode") {
+        "ON" => ("SHOW GLOBAL VARIABLES LIKE 'gtid_owned'", ""),
+        "OFF" => ("SHOW GLOBAL STATUS LIKE 'Ongoing_anonymous_transaction_count'", "0"),
+        _ => return Ok(false),
+    };
+
+    let deadline = Instant::now() + COMMITS_TIMEOUT;
+    while Instant::now() < deadline {
+        if connection.query(sql).await?.first().is_some_and(|row| row.text(1) == idle) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// A table lock comes first, since it disturbs least. Steady writes can starve it, but not the lock of a flush.
 /// A flush blocks a table until a long query on it has ended, so only a user without LOCK TABLES flushes all tables.
-async fn lock_out_writers(guard: &mut Connection, tables: &[TableName]) -> Result<()> {
-    let names: Vec<_> = tables.iter().map(quote_table).collect();
-    let lock_tables = format!("LOCK TABLES {} READ", names.join(" READ, "));
+async fn lock_out_writers(guard: &mut Connection, table: &TableName) -> Result<()> {
+    let name = quote_table(table);
+    let lock_tables = format!("LOCK TABLES {name} READ");
 
     let mut outcome = guard.query(&lock_tables).await;
     if guard.has_failed_with(LOCKED) {
-        outcome = guard.query(&format!("FLUSH TABLES {} WITH READ LOCK", names.join(", "))).await;
+        outcome = guard.query(&format!("FLUSH TABLES {name} WITH READ LOCK")).await;
     } else if guard.has_failed_with(DENIED) {
         outcome = guard.query("FLUSH TABLES WITH READ LOCK").await;
     }
@@ -109,7 +198,7 @@ async fn lock_out_writers(guard: &mut Connection, tables: &[TableName]) -> Resul
     if guard.has_failed_with(DENIED) {
         outcome = guard.query(&lock_tables).await;
     }
-    outcome.map(drop).map_err(|error| error.about("cannot lock the tables for the snapshot"))
+    outcome.map(drop).map_err(|error| error.about(format_args!("cannot lock {table} for the snapshot")))
 }
 
 /// A transaction keeps the metadata lock of each table that it has named.

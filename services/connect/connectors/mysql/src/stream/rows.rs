@@ -20,6 +20,7 @@ impl Emitter<'_> {
             Binding::Ignored => return Ok(()),
             Binding::Decoded(table, format) => (table, format),
             Binding::Unreadable(name, error) => {
+                self.note_unknown_change(name);
                 let awaits_snapshot = self.snapshot.as_ref().is_some_and(|progress| progress.awaits(name, self.shared));
                 return if awaits_snapshot { Ok(()) } else { self.reject(error.clone()) };
             }
@@ -35,6 +36,10 @@ impl Emitter<'_> {
             let images = decode(table, format, rows.operation, &mut rest);
             if rest.len() == unread_bytes {
                 return self.reject(images.err().unwrap_or_else(|| malformed("a row is empty")));
+            }
+
+            if let (Some(overlay), Ok(images)) = (&mut self.shared.overlay, &images) {
+                overlay.handle_row(table, images, unread_bytes - rest.len());
             }
 
             let is_new = self.tally.count_row(&table.qualified_name);

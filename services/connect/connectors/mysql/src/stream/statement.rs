@@ -68,6 +68,9 @@ impl Emitter<'_> {
         if tables_of(change).iter().any(|name| self.shared.incremental.holds(&name.to_string())) {
             self.shared.incremental.discard();
         }
+        for name in tables_of(change) {
+            self.note_unknown_change(name);
+        }
         if let Some(progress) = &mut self.snapshot {
             progress.handle_change(change);
         }

@@ -1,0 +1,125 @@
+//! Makes a view of MySQL exact without a lock.
+//!
+//! The view includes all that had committed before it began, and nothing after the binlog's end that is read next.
+//! The transactions in between are *uncertain*. The stream passes them before a row is read, and the last image of each
+//! row that they change replaces whatever the view has. The result is the table at that end of the binlog.
+//!
+//! A table is *unresolved* if that is impossible, as without a key. The slice then ends before that table.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+use highwater_connect_api::Result;
+use highwater_connect_api::model::Value;
+use highwater_connect_capture::snapshot::Bound;
+
+use super::order;
+use super::progress::warn_of_repeats;
+use crate::gtid::Gtid;
+use crate::offset::{Checkpoint, Position};
+use crate::schema::TableName;
+use crate::shared::Shared;
+use crate::table::Table;
+
+/// Bounds the memory and the comparisons of keys. It counts the size of the rows in the binlog.
+const BYTES_MAX: usize = 1 << 20;
+
+/// The effects of the uncertain transactions on the tables of a slice.
+pub struct Overlay {
+    /// What the view is known to include.
+    committed: Checkpoint,
+    has_reached_uncertain: bool,
+    /// An unresolved table is absent.
+    tables: BTreeMap<TableName, ChangedRows>,
+    bytes: usize,
+}
+
+/// The last images of one table's rows, by their ids. A row that is deleted or already taken has none.
+#[derive(Default)]
+pub struct ChangedRows(BTreeMap<String, Option<Vec<Value>>>);
+
+impl Overlay {
+    pub fn new(committed: Checkpoint, tables: &[TableName]) -> Self {
+        let tables = tables.iter().map(|name| (name.clone(), ChangedRows::default())).collect();
+        Self { committed, has_reached_uncertain: false, tables, bytes: 0 }
+    }
+
+    /// Takes the start of a transaction. `position` is after its first event.
+    pub fn handle_begin(&mut self, gtid: Option<&Gtid>, position: &Position) {
+        let is_committed = match self.committed.gtids.as_ref().zip(gtid) {
+            Some((committed, gtid)) => committed.contains(gtid),
+            None => self.committed.position.has_reached(position),
+        };
+        self.has_reached_uncertain |= !is_committed;
+    }
+
+    /// Takes the images before and after a change, which had `bytes` in the binlog.
+    pub fn handle_row(&mut self, table: &Table, [before, after]: &[Option<Vec<Value>>; 2], bytes: usize) {
+        let Some(rows) = self.tables.get_mut(&table.name).filter(|_| self.has_reached_uncertain) else { return };
+        if table.primary_key.is_empty() || self.bytes + bytes > BYTES_MAX {
+            return self.handle_unknown_change(&table.name);
+        }
+
+        self.bytes += bytes;
+        if let Some(row) = before {
+            rows.0.insert(table.row_id(row), None);
+        }
+        if let Some(row) = after {
+            rows.0.insert(table.row_id(row), Some(row.clone()));
+        }
+    }
+
+    /// Takes a change that cannot be attributed to rows.
+    pub fn handle_unknown_change(&mut self, table: &TableName) {
+        if self.has_reached_uncertain {
+            self.tables.remove(table);
+        }
+    }
+
+    /// The changed rows of each table that is not unresolved.
+    pub fn into_tables(self) -> BTreeMap<TableName, ChangedRows> {
+        self.tables
+    }
+}
+
+impl ChangedRows {
+    /// Whether the view's version of a row must be left out.
+    pub fn replaces(&self, table: &Table, row: &[Value]) -> bool {
+        !self.0.is_empty() && self.0.contains_key(&table.row_id(row))
+    }
+
+    pub fn has_images(&self) -> bool {
+        self.0.values().any(Option::is_some)
+    }
+
+    /// Drops the rows that earlier slices have covered, whose changes the stream has sent.
+    pub async fn discard_up_to(&mut self, bound: &Bound, table: &Table, shared: &mut Shared) -> Result<()> {
+        for image in self.0.values_mut() {
+            let Some(row) = image else { continue };
+            if order::compare(table, row, bound, &mut shared.connection).await?.is_some_and(Ordering::is_le) {
+                *image = None;
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the rows that belong to a page which ends at `bound`, and those that may.
+    pub async fn take_up_to(&mut self, bound: &Bound, table: &Table, shared: &mut Shared) -> Result<Vec<Vec<Value>>> {
+        let mut rows = Vec::new();
+        for image in self.0.values_mut() {
+            let Some(row) = image else { continue };
+            let ordering = order::compare(table, row, bound, &mut shared.connection).await?;
+            if ordering.is_none() {
+                warn_of_repeats(&table.name, "cannot determine the place of a changed row", shared);
+            }
+            if ordering.is_none_or(Ordering::is_le) {
+                rows.extend(image.take());
+            }
+        }
+        Ok(rows)
+    }
+
+    pub fn take_all(&mut self) -> Vec<Vec<Value>> {
+        self.0.values_mut().filter_map(Option::take).collect()
+    }
+}
