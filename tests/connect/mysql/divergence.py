@@ -119,8 +119,25 @@ def gtids_that_are_used_again_fail(it):
     it.expect("r1")
 
 
+def an_excluded_column_stays_hidden_in_copies_and_renamed_tables(it):
+    it.fill("items", [1])
+    it.sql("CREATE TABLE _items_gho SELECT * FROM items")
+    it.start({"column.exclude.list": f"{it.name}.items.n"})
+    it.catch_up()
+    it.sql("RENAME TABLE items TO goods", "ALTER TABLE goods RENAME COLUMN n TO m")
+    it.catch_up()
+    with it.stopped():
+        it.sql("CREATE TABLE _goods_new (id int PRIMARY KEY, m int)", "INSERT INTO _goods_new SELECT * FROM goods",
+               "RENAME TABLE goods TO archive, _goods_new TO goods", "UPDATE goods SET m = 1",
+               "UPDATE archive SET m = 1")
+    it.catch_up()
+    for table in ("_items_gho", "_goods_new", "goods", "archive"):
+        assert [event["after"] for event in it.events(table)] == [{"id": 1}], table
+
+
 CHECKS = [a_label_that_the_server_cannot_describe_raises_a_warning,
           a_gap_stays_until_its_table_is_read, a_gap_restarts_a_running_snapshot,
           a_table_that_is_granted_or_included_later_has_a_gap, shared_topics_and_kept_rows_raise_warnings,
           an_excluded_column_stays_hidden_when_renamed, columns_with_one_field_name_fail,
-          a_request_without_a_stream_is_rejected, gtids_that_are_used_again_fail]
+          a_request_without_a_stream_is_rejected, gtids_that_are_used_again_fail,
+          an_excluded_column_stays_hidden_in_copies_and_renamed_tables]

@@ -19,6 +19,7 @@ mod envelope;
 mod gtid;
 mod history;
 mod offset;
+mod online_migration;
 mod schema;
 mod server;
 mod settings;

@@ -20,6 +20,7 @@ use self::alteration::Alteration;
 pub use self::definition::{Base, Column, ColumnType, Index, Literal, TableDefinition, TableName, is_same_name};
 pub use self::session::{Server, Session, SqlMode};
 use crate::ddl::{self, Action, Content, Statement, Understood};
+use crate::online_migration::originals;
 use crate::types::Charset;
 
 /// What to do when a definition cannot be trusted any more.
@@ -68,6 +69,26 @@ impl Catalog {
 
     pub fn tables(&self) -> impl Iterator<Item = (&TableName, &TableDefinition)> {
         self.tables.iter()
+    }
+
+    /// Each `DATABASE.TABLE.COLUMN` that a column's values have had, also in the original of a migration's copy.
+    pub fn column_aliases(&self, name: &TableName, table: &TableDefinition, column: &Column) -> Vec<String> {
+        let mut tables = table.former_names.clone();
+        let mut columns = column.former_names.clone();
+        tables.insert(name.to_string());
+        columns.insert(column.name.clone());
+
+        for original in originals(&name.table) {
+            let original = TableName::new(&name.database, original);
+            tables.insert(original.to_string());
+
+            let Some(definition) = self.table(&original) else { continue };
+            tables.extend(definition.former_names.iter().cloned());
+            if let Some(position) = definition.position(column.original_name.as_ref().unwrap_or(&column.name)) {
+                columns.extend(definition.columns[position].former_names.iter().cloned());
+            }
+        }
+        tables.iter().flat_map(|table| columns.iter().map(move |column| format!("{table}.{column}"))).collect()
     }
 
     /// If the table is known already, its columns keep their ids.
@@ -246,6 +267,10 @@ impl Catalog {
                 continue;
             };
 
+            // A pattern that hides the columns of a migration's copy is not meant for the migrated table.
+            if !originals(&from.table).contains(&to.table.as_str()) {
+                table.former_names.insert(from.to_string());
+            }
             departed.insert(from.clone(), table.clone());
             if let Some(replaced) = departed.get(&to) {
                 table.continue_lineage(replaced);

@@ -36,7 +36,9 @@ impl Table {
         let is_allowed = |index: &usize| {
             let column = &columns[*index];
             let names = column.former_names.iter().chain([&column.name]).map(String::as_str);
+            let aliases = shared.history.catalog().column_aliases(name, definition, column);
             common.columns.allows_column(std::slice::from_ref(&qualified_name), names)
+                && !aliases.iter().any(|alias| common.columns.excludes(alias))
         };
         let value_columns: Vec<_> = (0..columns.len()).filter(is_allowed).collect();
         let is_used = |index| {

@@ -27,6 +27,9 @@ pub struct TableDefinition {
     /// Whether an alteration has converted or computed values. It is reported when the table replaces another.
     #[serde(default, skip_serializing_if = "is_default")]
     pub has_changed_values: bool,
+    /// The earlier names as `DATABASE.TABLE`, under which its columns stay excluded.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub former_names: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -176,6 +179,7 @@ impl TableDefinition {
     /// table id, so that a sink does not take the new numbers for renames.
     pub(super) fn start_lineage(&mut self, name: &TableName) {
         self.has_changed_values = false;
+        self.former_names.clear();
         let mut names = name.to_string();
         for (id, column) in (1..).zip(&mut self.columns) {
             names.extend(["\0", &column.name]);
@@ -191,6 +195,7 @@ impl TableDefinition {
     /// Takes over the ids of the table that this one replaces.
     pub(super) fn continue_lineage(&mut self, replaced: &Self) {
         self.id = replaced.id;
+        self.former_names.extend(replaced.former_names.iter().cloned());
         self.last_column_id = replaced.last_column_id;
 
         // A renamed column takes precedence over a later one with its original name.

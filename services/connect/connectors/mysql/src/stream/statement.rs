@@ -5,6 +5,7 @@ use highwater_connect_api::{Error, Result, WarningKind};
 use super::{Emitter, SKIP_REMEDY};
 use crate::binlog::Statement;
 use crate::history::tables_of;
+use crate::online_migration::{is_ghost, is_migration_leftover};
 use crate::schema::{Change, TableName};
 use crate::server::is_system_database;
 use crate::shared::{Shared, session};
@@ -147,16 +148,6 @@ impl Emitter<'_> {
         }
         Ok(())
     }
-}
-
-/// Whether gh-ost or pt-online-schema-change gives its copies such a name.
-fn is_ghost(table: &str) -> bool {
-    table.starts_with('_') && (table.ends_with("_gho") || table.ends_with("_new"))
-}
-
-/// Whether these tools drop a table of such a name when they end.
-fn is_migration_leftover(table: &str) -> bool {
-    is_ghost(table) || (table.starts_with('_') && ["_del", "_ghc", "_old"].iter().any(|end| table.ends_with(end)))
 }
 
 /// The first word of a statement in lower case, after comments and MariaDB's `SET STATEMENT ... FOR`.
