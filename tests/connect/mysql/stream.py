@@ -114,7 +114,24 @@ def changes_without_row_events_raise_warnings(it):
     it.expect_status("RUNNING", "logged as a statement", "lacks the earlier rows")
 
 
+def a_generated_key_is_read_although_the_server_hides_it(it):
+    if it.is_mariadb:
+        return
+    it.sql("SET GLOBAL show_gipk_in_create_table_and_information_schema = OFF")
+    it.stack.callback(it.sql, "SET GLOBAL show_gipk_in_create_table_and_information_schema = ON")
+    generate = "SET sql_generate_invisible_primary_key = ON"
+    it.sql(generate, "CREATE TABLE earlier (n int)")
+    it.start()
+    it.catch_up()
+    it.sql(generate, "CREATE TABLE later (n int)", "CREATE TABLE twin LIKE later")
+    for table in ("earlier", "later", "twin"):
+        it.sql(f"ALTER TABLE {table} ADD tenant bigint unsigned NOT NULL FIRST", f"INSERT INTO {table} VALUES (7, 8)")
+        it.catch_up()
+        assert [event["after"] for event in it.events(table)] == [{"my_row_id": 1, "tenant": 7, "n": 8}], table
+
+
 CHECKS = [changes_arrive_with_the_older_keys, ddl_while_stopped_applies_at_its_place,
           a_table_from_another_database_is_looked_up, only_committed_rows_of_xa_and_savepoints_arrive,
           compressed_events_are_read, a_large_transaction_resumes_in_its_middle, a_write_in_statement_format_fails,
-          a_partial_row_image_fails, changes_without_row_events_raise_warnings]
+          a_partial_row_image_fails, changes_without_row_events_raise_warnings,
+          a_generated_key_is_read_although_the_server_hides_it]

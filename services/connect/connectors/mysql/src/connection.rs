@@ -18,6 +18,8 @@ use crate::settings::Settings;
 const SETUP: &str = "SET NAMES utf8mb4; SET SESSION time_zone = '+00:00', sql_mode = '', autocommit = 1, \
     sql_quote_show_create = 1, sql_select_limit = 18446744073709551615, lock_wait_timeout = 60, \
     net_write_timeout = 3600, wait_timeout = 2147483; SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ";
+/// A server may hide a generated key from definitions, although its rows in the binlog have it. MariaDB skips this.
+const SHOW_GENERATED_KEYS: &str = "/*!80030 SET SESSION show_gipk_in_create_table_and_information_schema = ON */";
 /// The protocol's limit. An event may exceed the server's `max_allowed_packet`.
 const PACKET_BYTES_MAX: usize = 1 << 30;
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -54,6 +56,7 @@ impl Connection {
 
         let mut connection = Self { driver, error_code: None };
         connection.query(SETUP).await?;
+        connection.query(SHOW_GENERATED_KEYS).await?;
         Ok(connection)
     }
 

@@ -242,6 +242,7 @@ impl Catalog {
             | Action::ChangeColumn { .. }
             | Action::RenameColumn { .. }
             | Action::SetDefault { .. }
+            | Action::SetVisibility { .. }
             | Action::DropColumn { .. }
             | Action::AddIndex { .. }
             | Action::RenameIndex { .. }
@@ -249,6 +250,8 @@ impl Catalog {
             | Action::SetCharset(_)
             | Action::ConvertCharset(_)
             | Action::SetVersioning(_)
+            | Action::SetPartitioning(_)
+            | Action::SetEngine(_)
             | Action::AddPeriod(_)
             | Action::RenameTable(_) => None,
         }

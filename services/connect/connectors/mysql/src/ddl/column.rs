@@ -10,7 +10,6 @@ const FLAGS: &[&str] = &[
     "SIGNED",
     "BINARY",
     "VISIBLE",
-    "INVISIBLE",
     "VIRTUAL",
     "STORED",
     "PERSISTENT",
@@ -48,6 +47,7 @@ pub struct ColumnClause {
     pub is_auto_increment: bool,
     pub is_generated: bool,
     pub is_versioned: bool,
+    pub is_invisible: bool,
     pub has_on_update: bool,
     pub placement: Option<Placement>,
 }
@@ -71,6 +71,7 @@ impl Parser<'_> {
             is_auto_increment: is_serial,
             is_generated: false,
             is_versioned: false,
+            is_invisible: false,
             has_on_update: false,
             placement: None,
         };
@@ -80,6 +81,8 @@ impl Parser<'_> {
                 column.placement = Some(Placement::First);
             } else if self.take("AFTER") {
                 column.placement = Some(Placement::After(self.name()?));
+            } else if self.take("INVISIBLE") {
+                column.is_invisible = true;
             } else if !self.type_attribute(&mut column.ty)? && !self.value_attribute(&mut column)? {
                 self.skip_attribute()?;
             }

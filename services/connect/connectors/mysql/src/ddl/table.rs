@@ -18,7 +18,6 @@ const OPTIONS: &[&str] = &[
     "DATA DIRECTORY",
     "DELAY_KEY_WRITE",
     "ENCRYPTION",
-    "ENGINE",
     "ENGINE_ATTRIBUTE",
     "INDEX DIRECTORY",
     "INSERT_METHOD",
@@ -36,7 +35,6 @@ const OPTIONS: &[&str] = &[
     "STATS_AUTO_RECALC",
     "STATS_PERSISTENT",
     "STATS_SAMPLE_PAGES",
-    "STORAGE ENGINE",
     "STORAGE",
     "TABLESPACE",
     "TABLE_CHECKSUM",
@@ -100,6 +98,10 @@ pub enum Action {
         default: Option<Literal>,
         if_exists: bool,
     },
+    SetVisibility {
+        name: String,
+        is_visible: bool,
+    },
     DropColumn {
         name: String,
         if_exists: bool,
@@ -119,6 +121,8 @@ pub enum Action {
     /// Sets the character set of all columns.
     ConvertCharset(String),
     SetVersioning(bool),
+    SetPartitioning(bool),
+    SetEngine(String),
     /// Makes these columns the bounds of one of MariaDB's periods, which cannot be null.
     AddPeriod(Vec<String>),
     RenameTable(TableName),
@@ -220,7 +224,7 @@ impl Parser<'_> {
             let column = self.column()?;
             Some(Action::ChangeColumn { from: column.name.clone(), column, if_exists })
         } else if self.take("ALTER") {
-            self.default_change()?
+            Some(self.attribute_change()?)
         } else if self.take("CONVERT TO") {
             let mut charset = None;
             while self.charset_option(&mut charset)? {}
@@ -268,17 +272,18 @@ impl Parser<'_> {
         Ok(if is_column { Action::RenameColumn { from, to, if_exists } } else { Action::RenameIndex { from, to } })
     }
 
-    fn default_change(&mut self) -> Understood<Option<Action>> {
+    fn attribute_change(&mut self) -> Understood<Action> {
         let if_exists = self.column_condition();
         let name = self.column_name()?;
-        if self.take_any(&["SET VISIBLE", "SET INVISIBLE"]) {
-            return Ok(None);
+        let is_visible = self.take("SET VISIBLE");
+        if is_visible || self.take("SET INVISIBLE") {
+            return Ok(Action::SetVisibility { name, is_visible });
         }
         if self.take("DROP DEFAULT") {
-            return Ok(Some(Action::SetDefault { name, default: None, if_exists }));
+            return Ok(Action::SetDefault { name, default: None, if_exists });
         }
         self.require("SET DEFAULT")?;
-        Ok(Some(Action::SetDefault { name, default: self.literal()?, if_exists }))
+        Ok(Action::SetDefault { name, default: self.literal()?, if_exists })
     }
 
     fn table_option(&mut self) -> Understood<Option<Action>> {
@@ -289,12 +294,19 @@ impl Parser<'_> {
         if self.take("WITH SYSTEM VERSIONING") {
             return Ok(Some(Action::SetVersioning(true)));
         }
+        if self.take_any(&["ENGINE", "STORAGE ENGINE"]) {
+            self.take("=");
+            return Ok(Some(Action::SetEngine(self.name()?)));
+        }
 
         if self.is_at_partitioning() {
+            let is_partitioned = self.is_at("PARTITION BY");
             while !self.is_done() && !self.is_at("SELECT") {
                 self.skip();
             }
-        } else if !self.take_any(FLAGS) && !self.skip_option(OPTIONS) {
+            return Ok(Some(Action::SetPartitioning(is_partitioned)));
+        }
+        if !self.take_any(FLAGS) && !self.skip_option(OPTIONS) {
             return Err(self.unexpected());
         }
         Ok(None)

@@ -11,6 +11,8 @@ use crate::types;
 
 /// Both servers allow no more columns, and fewer indexes.
 const ELEMENTS_MAX: usize = 4096;
+/// The column of the primary key that MySQL generates for a table without one.
+const ROW_ID: &str = "my_row_id";
 
 /// A table while it is altered.
 pub struct Alteration<'a> {
@@ -38,6 +40,7 @@ impl<'a> Alteration<'a> {
         for action in actions {
             alteration.add_and_place(action)?;
         }
+        alteration.keep_generated_key_first();
 
         for column in &mut alteration.table.columns {
             let is_converted = conversion.is_some() && column.ty.charset.as_deref() != Some("binary");
@@ -65,6 +68,10 @@ impl<'a> Alteration<'a> {
                 default = Some(resolve(name)?);
             } else if let Action::SetVersioning(is_versioned) = action {
                 self.table.is_versioned = *is_versioned;
+            } else if let Action::SetPartitioning(is_partitioned) = action {
+                self.table.is_partitioned = *is_partitioned;
+            } else if let Action::SetEngine(name) = action {
+                self.table.has_other_engine = !is_same_name(name, "InnoDB");
             }
         }
         self.table.charset = default.or_else(|| conversion.clone()).or_else(|| self.old.charset.clone());
@@ -80,6 +87,7 @@ impl<'a> Alteration<'a> {
         } else if let Action::RenameColumn { from, to, if_exists } = action {
             if let Some(position) = expect_column(self.existing(from), from, *if_exists)? {
                 rename(&mut self.table.columns[position], to);
+                self.note_visibility(to, true);
             }
         } else if let Action::ChangeColumn { from, column, .. } = action
             && let Some(position) = self.existing(from)
@@ -104,6 +112,8 @@ impl<'a> Alteration<'a> {
             if let Some(position) = self.existing_or_added(name, *if_exists)? {
                 self.table.columns[position].default.clone_from(default);
             }
+        } else if let Action::SetVisibility { name, is_visible } = action {
+            self.note_visibility(name, *is_visible);
         } else if let Action::AddIndex { index, if_absent } = action {
             self.new_indexes.push((index.clone(), *if_absent));
         } else if let Action::AddPeriod(bounds) = action {
@@ -116,6 +126,33 @@ impl<'a> Alteration<'a> {
             return Err("too many columns or indexes".to_owned());
         }
         Ok(())
+    }
+
+    fn note_visibility(&mut self, column: &str, is_visible: bool) {
+        if is_same_name(column, ROW_ID) {
+            self.table.has_visible_row_id = is_visible;
+        }
+    }
+
+    /// MySQL moves a generated invisible key back before any column that was placed `FIRST`. It recognizes the key
+    /// by its definition, so this also holds for a table that was restored from a dump.
+    fn keep_generated_key_first(&mut self) {
+        let server = self.session.server;
+        let is_unsupported = |table: &TableDefinition| table.is_partitioned || table.has_other_engine;
+        if server.is_mariadb || server.version < 8_00_30 || is_unsupported(self.old) || is_unsupported(&self.table) {
+            return;
+        }
+
+        let Some(first) = self.old.columns.first().filter(|first| is_same_name(&first.name, ROW_ID)) else { return };
+        let is_counter =
+            first.ty.base == Base::BigInt && first.ty.is_unsigned && first.default == Some(Literal::Expression);
+        let is_invisible_key = !self.old.has_visible_row_id && self.old.primary_key() == [0];
+        if is_counter
+            && is_invisible_key
+            && let Some(position) = self.existing(ROW_ID)
+        {
+            self.table.columns[..=position].rotate_right(1);
+        }
     }
 
     /// Where the column is now that had this name before the statement.
@@ -165,6 +202,7 @@ impl<'a> Alteration<'a> {
             add_timestamp_defaults(&mut column, clause, is_first);
         }
         self.table.columns.insert(position, column);
+        self.note_visibility(&clause.name, !clause.is_invisible);
         self.table.is_versioned |= clause.is_versioned;
         self.changes_rows |= clause.is_generated;
 

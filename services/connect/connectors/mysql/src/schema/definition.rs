@@ -27,6 +27,14 @@ pub struct TableDefinition {
     /// Whether an alteration has converted or computed values. It is reported when the table replaces another.
     #[serde(default, skip_serializing_if = "is_default")]
     pub has_changed_values: bool,
+    /// Whether the column `my_row_id` is visible, so that MySQL does not treat it as a generated key.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_visible_row_id: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_partitioned: bool,
+    /// Whether its engine is not `InnoDB`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_other_engine: bool,
     /// The earlier names as `DATABASE.TABLE`, under which its columns stay excluded.
     #[serde(default, skip_serializing_if = "is_default")]
     pub former_names: BTreeSet<String>,

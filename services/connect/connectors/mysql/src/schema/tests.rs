@@ -58,6 +58,24 @@ fn alterations_refer_to_the_table_before_the_statement() {
 }
 
 #[test]
+fn a_generated_invisible_key_stays_first() {
+    let key_first = "1 my_row_id*! BigInt, 2 a Int";
+    let key_last = "2 a Int, 1 my_row_id*! BigInt";
+    for (server, visibility, alteration, expected) in [
+        (MYSQL, "INVISIBLE", "", key_first),
+        (MYSQL, "INVISIBLE", "ALTER my_row_id SET VISIBLE,", key_first),
+        (MYSQL, "INVISIBLE", "ALTER my_row_id SET VISIBLE; ALTER TABLE t", key_last),
+        (MYSQL, "INVISIBLE", "ENGINE = MyISAM,", key_last),
+        (MYSQL, "INVISIBLE", "PARTITION BY KEY (); ALTER TABLE t", key_last),
+        (MYSQL, "", "", key_last),
+        (MARIADB, "INVISIBLE", "", key_last),
+    ] {
+        let creation = format!("CREATE TABLE t (my_row_id BIGINT UNSIGNED AUTO_INCREMENT KEY {visibility}, a INT)");
+        check(&session(server), &format!("{creation}; ALTER TABLE t {alteration} MODIFY a INT FIRST"), expected);
+    }
+}
+
+#[test]
 fn the_session_decides_what_a_statement_means() {
     let versioned = "CREATE TABLE t (a INT /*!80000 , b INT */ /*M!100100 , c JSON */ /*!90000 , d INT */) -- e";
     check(&session(MYSQL), versioned, "1 a Int, 2 b Int");
