@@ -130,8 +130,22 @@ def a_generated_key_is_read_although_the_server_hides_it(it):
         assert [event["after"] for event in it.events(table)] == [{"my_row_id": 1, "tenant": 7, "n": 8}], table
 
 
+def a_statement_that_only_reads_captured_tables_is_passed(it):
+    it.sql("CREATE TABLE sums (tbl varchar(64), chunk int, this_crc int, this_cnt int)",
+           "CREATE TABLE shop.totals (n int)")
+    it.start()
+    it.catch_up()
+    it.sql("SET binlog_format = STATEMENT", "DELETE FROM sums WHERE tbl = 'items'",
+           "REPLACE INTO sums SELECT 'items', 1, 0, count(*) FROM items",
+           "INSERT INTO shop.totals SELECT count(*) FROM items")
+    it.fill("items", [1])
+    it.expect("c1")
+    it.expect_status("RUNNING", "sums was written by pt-table-checksum")
+
+
 CHECKS = [changes_arrive_with_the_older_keys, ddl_while_stopped_applies_at_its_place,
           a_table_from_another_database_is_looked_up, only_committed_rows_of_xa_and_savepoints_arrive,
           compressed_events_are_read, a_large_transaction_resumes_in_its_middle, a_write_in_statement_format_fails,
           a_partial_row_image_fails, changes_without_row_events_raise_warnings,
-          a_generated_key_is_read_although_the_server_hides_it]
+          a_generated_key_is_read_although_the_server_hides_it,
+          a_statement_that_only_reads_captured_tables_is_passed]

@@ -13,10 +13,12 @@ mod column_type;
 mod lexer;
 mod parser;
 mod table;
+mod write;
 
 pub use self::column::{ColumnClause, Placement};
 use self::parser::Parser;
 pub use self::table::Action;
+pub use self::write::written_table;
 use crate::schema::{Session, TableName};
 use crate::types::Charset;
 

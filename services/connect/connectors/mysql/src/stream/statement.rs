@@ -4,6 +4,7 @@ use highwater_connect_api::{Error, Result, WarningKind};
 
 use super::{Emitter, SKIP_REMEDY};
 use crate::binlog::Statement;
+use crate::ddl::written_table;
 use crate::history::tables_of;
 use crate::online_migration::{is_ghost, is_migration_leftover};
 use crate::schema::{Change, TableName};
@@ -26,7 +27,7 @@ impl Emitter<'_> {
         let sql = String::from_utf8_lossy(&statement.sql);
         let lowercase = sql.to_lowercase();
         if changes.is_empty() {
-            self.check_for_writes(&lowercase, &statement.database)?;
+            self.check_for_writes(&lowercase, statement)?;
         }
 
         let is_creation =
@@ -122,16 +123,26 @@ impl Emitter<'_> {
     }
 
     /// Reports a write in statement format. Its text is not shown, since it has users' values.
-    fn check_for_writes(&mut self, sql: &str, database: &str) -> Result<()> {
+    fn check_for_writes(&mut self, sql: &str, statement: &Statement) -> Result<()> {
         if !WRITING_VERBS.contains(&verb(sql)) {
             return Ok(());
         }
 
+        let target = written_table(&statement.sql, &session(&self.shared.server, statement));
+        if let Some(name) = target.as_ref().filter(|name| self.holds_checksums(name)) {
+            if self.shared.settings.captures(name) {
+                self.shared.ask_for_snapshot(name, "was written by pt-table-checksum, which logs no rows");
+            }
+            return Ok(());
+        }
+
+        let database = statement.database.as_str();
         let settings = &self.shared.settings;
         let is_named = |name: &&TableName| {
             (name.database.eq_ignore_ascii_case(database) || mentions(sql, &name.database))
                 && mentions(sql, &name.table)
                 && settings.captures(name)
+                && target.as_ref().is_none_or(|target| target == *name)
         };
         let named = self.shared.history.catalog().tables().map(|(name, _)| name).find(is_named);
         if let Some(name) = named {
@@ -147,6 +158,14 @@ impl Emitter<'_> {
             self.shared.context.warnings.raise(WarningKind::LostInput, database, message);
         }
         Ok(())
+    }
+
+    /// Whether pt-table-checksum keeps its results in a table. It always writes them in statement format.
+    fn holds_checksums(&self, name: &TableName) -> bool {
+        match self.shared.history.catalog().table(name) {
+            Some(table) => ["chunk", "this_crc", "this_cnt"].iter().all(|column| table.position(column).is_some()),
+            None => *name == TableName::new("percona", "checksums"),
+        }
     }
 }
 
