@@ -18,6 +18,7 @@ mod outdated;
 mod queue;
 mod script;
 mod settings;
+mod substitute;
 mod tables;
 mod task;
 #[cfg(test)]

@@ -12,7 +12,8 @@ use highwater_connect_api::{Error, Result};
 use jiff::tz::TimeZone;
 
 use super::datum::{Datum, Logical, MICRO, MILLI};
-use crate::database::Class;
+use super::substitute::{time_of_day, without_nul};
+use crate::database::{Class, Column};
 use crate::dialect::{Dialect, excerpt, hex};
 
 /// Debezium's infinite timestamps are beyond this in any unit, and PostgreSQL's finite ones that fit are below.
@@ -44,13 +45,31 @@ enum Plain {
 
 impl Encoder<'_> {
     pub fn literal(self, datum: Datum<'_>, class: &Class) -> Result<String> {
-        Ok(match (self.plain(datum, class)?, self.dialect) {
+        Ok(self.quote(self.plain(datum, class)?))
+    }
+
+    /// The literal for a column outside the key, and whether it is a substitute for a value that the server rejects.
+    pub fn literal_or_substitute(self, datum: Datum<'_>, column: &Column) -> Result<(String, bool)> {
+        let plain = self.plain(datum, &column.class)?;
+        if let (Plain::Text(text), Dialect::Postgres) = (&plain, self.dialect) {
+            if let Some(text) = without_nul(text, column) {
+                return Ok((self.dialect.text(&text), true));
+            }
+            if let Some(literal) = time_of_day(text, column) {
+                return Ok((literal.to_owned(), true));
+            }
+        }
+        Ok((self.quote(plain), false))
+    }
+
+    fn quote(self, plain: Plain) -> String {
+        match (plain, self.dialect) {
             (Plain::Null, _) => "NULL".to_owned(),
             (Plain::Number(number), Dialect::MySql) => number,
             (Plain::Number(text) | Plain::Text(text), _) => self.dialect.text(&text),
             (Plain::Bytes(bytes), Dialect::Postgres) => format!(r"E'\\x{}'", hex(&bytes)),
             (Plain::Bytes(bytes), Dialect::MySql) => format!("X'{}'", hex(&bytes)),
-        })
+        }
     }
 
     /// The literal for a value that `datum` only approximates, if the column can hold it. `text` is PostgreSQL's.

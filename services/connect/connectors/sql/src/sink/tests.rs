@@ -56,6 +56,13 @@ fn run(pairs: &[(&str, &str)], records: &[Record]) -> Result<Vec<String>> {
 }
 
 #[test]
+fn a_nul_is_replaced_only_for_postgres() {
+    let records = [record(1, r#"{"v":"a\u0000"}"#)];
+    assert_eq!(run(&[], &records).unwrap(), ["INSERT INTO t (v) VALUES ('a\u{fffd}')"]);
+    assert_eq!(run(&[MYSQL], &records).unwrap(), ["INSERT INTO t (v) VALUES (_utf8mb4 X'6100')"]);
+}
+
+#[test]
 fn neighbours_share_a_statement_and_the_order_holds() {
     let values = [(1, r#"{"v":"a"}"#), (2, r#"{"v":"b"}"#), (1, r#"{"v":"c"}"#), (1, "null"), (2, "null"), (1, "{}")];
     let records = values.map(|(id, value)| record(id, value));

@@ -79,12 +79,16 @@ impl Write {
             let text = change.hints.exact.get(*name);
             let exact = text.and_then(|text| encoder.exact(text, *datum, &described.class));
             let loses_exact_value = text.is_some() && exact.is_none();
-            if loses_exact_value || is_rounded(described, *datum) {
+            let encoded = match exact {
+                Some(literal) => Ok((literal, false)),
+                None => encoder.literal_or_substitute(*datum, described),
+            };
+
+            let is_substitute = matches!(encoded, Ok((_, true)));
+            if loses_exact_value || is_substitute || is_rounded(described, *datum) {
                 self.approximated.push(column);
             }
-
-            let literal = exact.map_or_else(|| encoder.literal(*datum, &described.class), Ok);
-            self.push(column, literal)?;
+            self.push(column, encoded.map(|(literal, _)| literal))?;
         }
         Ok(())
     }
