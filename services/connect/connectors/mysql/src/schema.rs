@@ -277,7 +277,8 @@ impl Catalog {
             departed.insert(from.clone(), table.clone());
             if let Some(replaced) = departed.get(&to) {
                 table.continue_lineage(replaced);
-                if std::mem::take(&mut table.has_changed_values) {
+                // The tools copy with INSERT IGNORE, which adjusts values even in a strict mode.
+                if std::mem::take(&mut table.has_changed_values) || table.is_narrower(replaced) {
                     changes.push(Change::RowsChanged(to.clone()));
                 }
             }

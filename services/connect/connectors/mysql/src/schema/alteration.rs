@@ -282,8 +282,7 @@ impl<'a> Alteration<'a> {
 
             if let Some(old) = self.old.columns.iter().find(|old| old.id == column.id) {
                 // In a strict mode the statement would have failed for a value that does not fit.
-                let is_narrower = column.ty.is_narrower(&old.ty) || old.is_nullable && !column.is_nullable;
-                if !column.ty.is_like(&old.ty) || is_narrower && !self.session.has(SqlMode::Strict) {
+                if !column.ty.is_like(&old.ty) || column.is_narrower(old) && !self.session.has(SqlMode::Strict) {
                     column.backfill = None;
                     self.changes_rows = true;
                 }

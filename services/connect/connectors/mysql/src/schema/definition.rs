@@ -181,6 +181,13 @@ impl TableDefinition {
         self.indexes.iter().filter(|index| index.is_unique).map(|index| self.positions(index))
     }
 
+    /// Whether a value of `original`, whose lineage this table continues, may not fit its column here.
+    pub(super) fn is_narrower(&self, original: &Self) -> bool {
+        let narrows =
+            |column: &Column| original.columns.iter().any(|old| old.id == column.id && column.is_narrower(old));
+        self.columns.iter().any(narrows)
+    }
+
     /// Numbers the columns of a new table.
     ///
     /// The server has no such numbers. If they are assigned again after the offsets were lost, other columns give another
@@ -225,6 +232,13 @@ impl TableDefinition {
     }
 }
 
+impl Column {
+    /// Whether a value of `old`, or its null, may not fit.
+    pub(super) fn is_narrower(&self, old: &Self) -> bool {
+        self.ty.is_narrower(&old.ty) || old.is_nullable && !self.is_nullable
+    }
+}
+
 impl ColumnType {
     pub fn new(base: Base) -> Self {
         Self { base, length: 0, scale: 0, is_unsigned: false, charset: None, labels: Vec::new() }
@@ -245,9 +259,16 @@ impl ColumnType {
             (from, to) => {
                 let is_related =
                     from == to || families.iter().any(|bases| bases.contains(&from) && bases.contains(&to));
-                is_related && self.scale >= old.scale
+                is_related && self.scale >= old.scale && !self.relabels(old)
             }
         }
+    }
+
+    /// Whether a value may get another text: labels are matched by collation, and a `SET` lists them in its order.
+    fn relabels(&self, old: &Self) -> bool {
+        let kept: Vec<_> = old.labels.iter().filter(|label| self.labels.contains(label)).collect();
+        let is_replaced = kept.len() < old.labels.len().min(self.labels.len());
+        is_replaced || self.base == Base::Set && self.labels.iter().filter(|label| old.labels.contains(label)).ne(kept)
     }
 
     /// Whether a value of `old`, which this type [is like](Self::is_like), may be out of range.

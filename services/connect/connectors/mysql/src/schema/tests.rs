@@ -138,6 +138,21 @@ fn changes_without_row_events_are_reported() {
 }
 
 #[test]
+fn values_can_change_in_a_strict_mode() {
+    let strict = Session { sql_mode: SqlMode::Strict as u64, ..session(MYSQL) };
+    for (migration, is_reported) in [
+        ("ALTER TABLE t MODIFY a ENUM('X', 'y')", true),
+        ("ALTER TABLE t MODIFY a ENUM('z', 'y', 'x') NOT NULL", false),
+        ("ALTER TABLE t MODIFY b SET('y', 'x')", true),
+        ("CREATE TABLE u (a ENUM('x', 'y') NOT NULL); RENAME TABLE t TO old, u TO t", true),
+    ] {
+        let (_, changes) =
+            run(&strict, &format!("CREATE TABLE t (a ENUM('x', 'y'), b SET('x', 'y')); {migration}")).unwrap();
+        assert_eq!(changes.contains(&Change::RowsChanged(name())), is_reported, "{migration}");
+    }
+}
+
+#[test]
 fn a_truncated_statement_defines_nothing() {
     let statement = r"CREATE TABLE t (`é` FLOAT(7,2) DEFAULT -1.5e-3, /*!50000 b */ SET('\'', x'61'), UNIQUE (b(3)))";
     for (end, _) in statement.char_indices() {
