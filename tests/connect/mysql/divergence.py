@@ -1,5 +1,6 @@
 """A topic never stops mirroring its table in silence."""
 
+from capture import ITEMS
 from servers import consume
 from snapshot import request_snapshot
 
@@ -135,9 +136,32 @@ def an_excluded_column_stays_hidden_in_copies_and_renamed_tables(it):
         assert [event["after"] for event in it.events(table)] == [{"id": 1}], table
 
 
+def a_warning_of_extra_rows_lasts_until_it_is_acknowledged(it):
+    warning = f"Copies of {it.name}.items may keep rows"
+    it.fill("items", [1])
+    it.start()
+    it.catch_up()
+    it.sql("DROP TABLE items", ITEMS, "INSERT INTO items VALUES (2, 0)")
+    it.catch_up()
+    with it.stopped():
+        pass
+    it.expect_status(warning)
+    request_snapshot(it, f"{it.name}.items")
+    it.wait("snapshot", lambda: len(it.events()) == 3)
+    it.expect_status(warning)
+
+    with it.stopped():
+        partition = {"server": it.name, "extra_rows": f"{it.name}.items"}
+        it.worker.call("PATCH", f"{it.path}/offsets", {"offsets": [{"partition": partition, "offset": None}]})
+        it.sql("TRUNCATE marks")
+    it.expect_status(f"Copies of {it.name}.marks may keep rows")
+    assert warning not in it.status()
+
+
 CHECKS = [a_label_that_the_server_cannot_describe_raises_a_warning,
           a_gap_stays_until_its_table_is_read, a_gap_restarts_a_running_snapshot,
           a_table_that_is_granted_or_included_later_has_a_gap, shared_topics_and_kept_rows_raise_warnings,
           an_excluded_column_stays_hidden_when_renamed, columns_with_one_field_name_fail,
           a_request_without_a_stream_is_rejected, gtids_that_are_used_again_fail,
-          an_excluded_column_stays_hidden_in_copies_and_renamed_tables]
+          an_excluded_column_stays_hidden_in_copies_and_renamed_tables,
+          a_warning_of_extra_rows_lasts_until_it_is_acknowledged]

@@ -38,6 +38,7 @@ impl Shared {
         let known = self.history.catalog().tables().map(|(name, _)| name);
         let captured: Vec<_> = known.filter(|name| self.settings.captures(name)).collect();
         self.report_gaps();
+        self.history.extra_rows.report(&captured, &self.context);
         self.report_doubtful_labels();
         self.report_unmatched_patterns(&captured);
 

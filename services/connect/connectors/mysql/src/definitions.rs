@@ -112,7 +112,7 @@ async fn remove_changed(
         for change in Catalog::default().apply(&statement.sql, &session(&shared.server, &statement), &|_| false)? {
             if let Change::Database(name) = &change {
                 databases.remove(name);
-            } else if !matches!(change, Change::Truncated(_) | Change::RowsChanged(_)) {
+            } else if !matches!(change, Change::Truncated(_) | Change::RowsChanged(_) | Change::RowsRemoved(_)) {
                 for name in tables_of(&change) {
                     tables.remove(name);
                 }

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_connect_api::{Object, Result, SourceOffset, SourcePartition};
 use serde_json::{Value, json};
 
+use crate::extra_rows::ExtraRows;
 use crate::offset::nested;
 use crate::schema::{Catalog, Change, Session, TableDefinition, TableName};
 
@@ -16,6 +17,7 @@ pub struct History {
     catalog: Catalog,
     unread: BTreeSet<TableName>,
     gaps: BTreeMap<TableName, String>,
+    pub extra_rows: ExtraRows,
     /// The tables that the filters of the previous task left out.
     excluded: BTreeSet<TableName>,
     /// The tables and databases whose offsets are to be written.
@@ -34,6 +36,7 @@ impl History {
             catalog: Catalog::default(),
             unread: BTreeSet::new(),
             gaps: BTreeMap::new(),
+            extra_rows: ExtraRows::new(prefix),
             excluded: BTreeSet::new(),
             changed_tables: BTreeSet::new(),
             changed_databases: BTreeSet::new(),
@@ -47,7 +50,7 @@ impl History {
         let fields = partition.fields();
         let field = |name| fields.get(name).and_then(Value::as_str);
         let Some(database) = field("database").filter(|_| field("server") == Some(&self.prefix)) else {
-            return Ok(false);
+            return Ok(self.extra_rows.load(partition));
         };
 
         if let Some(table) = field("table") {
@@ -168,7 +171,11 @@ impl History {
                 Change::Database(name) => {
                     self.changed_databases.insert(name.clone());
                 }
-                Change::Defined(_) | Change::Truncated(_) | Change::Unknown(_) | Change::RowsChanged(_) => {}
+                Change::Defined(_)
+                | Change::Truncated(_)
+                | Change::Unknown(_)
+                | Change::RowsChanged(_)
+                | Change::RowsRemoved(_) => {}
             }
         }
         for name in vacated {
@@ -181,7 +188,7 @@ impl History {
     /// The offsets that have changed since the last call.
     pub fn take_offsets(&mut self, is_captured: impl Fn(&TableName) -> bool) -> Vec<SourceOffset> {
         let server = ("server", self.prefix.as_str());
-        let mut offsets = Vec::new();
+        let mut offsets = self.extra_rows.take_offsets();
         for name in std::mem::take(&mut self.changed_databases) {
             let found = self.catalog.databases().find(|(other, _)| *other == name);
             offsets.push(SourceOffset {
@@ -219,7 +226,8 @@ pub fn tables_of(change: &Change) -> Vec<&TableName> {
         | Change::Dropped(name)
         | Change::Truncated(name)
         | Change::Unknown(name)
-        | Change::RowsChanged(name) => vec![name],
+        | Change::RowsChanged(name)
+        | Change::RowsRemoved(name) => vec![name],
         Change::Renamed { from, to } => vec![to, from],
         Change::Database(_) => Vec::new(),
     }

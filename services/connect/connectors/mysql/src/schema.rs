@@ -49,6 +49,8 @@ pub enum Change {
     Unknown(TableName),
     /// Rows were added, changed or removed without row events.
     RowsChanged(TableName),
+    /// Rows may have been removed without row events, which a snapshot does not repair.
+    RowsRemoved(TableName),
     /// The database was created, altered or dropped.
     Database(String),
 }
@@ -171,10 +173,14 @@ impl Catalog {
     }
 
     fn drop_tables(&mut self, names: Vec<TableName>) -> Vec<Change> {
-        for name in &names {
-            self.remove(name);
+        let mut changes = Vec::new();
+        for name in names {
+            if self.remove(&name).is_some() {
+                changes.push(Change::RowsRemoved(name.clone()));
+            }
+            changes.push(Change::Dropped(name));
         }
-        names.into_iter().map(Change::Dropped).collect()
+        changes
     }
 
     fn create_table(&mut self, name: &TableName, content: Content, session: &Session) -> Understood<Vec<Change>> {
@@ -186,7 +192,8 @@ impl Catalog {
                 Some(Alteration::apply(&empty, &actions, empty.charset.as_deref(), session)?.table)
             }
         };
-        Ok(vec![self.define_new(name, table)])
+        let replaced = self.table(name).map(|_| Change::RowsRemoved(name.clone()));
+        Ok(replaced.into_iter().chain([self.define_new(name, table)]).collect())
     }
 
     /// Replaces whatever has this name with a new table, whose definition may be unknown.
@@ -219,6 +226,9 @@ impl Catalog {
                 new_name = to;
             } else if let Some(others) = self.move_rows(name, action) {
                 has_changed_rows = true;
+                if !matches!(action, Action::AttachPartition(_)) {
+                    changes.push(Change::RowsRemoved(name.clone()));
+                }
                 changes.extend(others);
             }
         }
@@ -233,7 +243,9 @@ impl Catalog {
     fn move_rows(&mut self, name: &TableName, action: &Action) -> Option<Vec<Change>> {
         match action {
             Action::ChangeRows => Some(Vec::new()),
-            Action::ExchangePartition(other) => Some(vec![Change::RowsChanged(other.clone())]),
+            Action::ExchangePartition(other) => {
+                Some(vec![Change::RowsRemoved(other.clone()), Change::RowsChanged(other.clone())])
+            }
             Action::AttachPartition(other) => Some(self.drop_tables(vec![other.clone()])),
             Action::DetachPartition(other) => {
                 Some(vec![self.define_new(other, self.table(name).cloned()), Change::RowsChanged(other.clone())])
@@ -280,6 +292,9 @@ impl Catalog {
                 // The tools copy with INSERT IGNORE, which adjusts values even in a strict mode.
                 if std::mem::take(&mut table.has_changed_values) || table.is_narrower(replaced) {
                     changes.push(Change::RowsChanged(to.clone()));
+                }
+                if table.has_stricter_key(replaced) {
+                    changes.push(Change::RowsRemoved(to.clone()));
                 }
             }
             self.insert(to.clone(), table);

@@ -188,6 +188,14 @@ impl TableDefinition {
         self.columns.iter().any(narrows)
     }
 
+    /// Whether rows of `original`, whose lineage this table continues, may be duplicates here.
+    pub(super) fn has_stricter_key(&self, original: &Self) -> bool {
+        self.unique_keys().any(|key| {
+            let is_in_key = |old: &usize| key.iter().any(|new| self.columns[*new].id == original.columns[*old].id);
+            !original.unique_keys().any(|old_key| old_key.iter().all(is_in_key))
+        })
+    }
+
     /// Numbers the columns of a new table.
     ///
     /// The server has no such numbers. If they are assigned again after the offsets were lost, other columns give another

@@ -119,7 +119,7 @@ fn unknown_syntax_is_an_error_only_for_a_captured_table() {
 #[test]
 fn changes_without_row_events_are_reported() {
     let (_, changes) = run(&session(MYSQL), "CREATE TABLE t (a INT); ALTER TABLE t DROP PARTITION p0, p1").unwrap();
-    assert_eq!(changes, [Change::Defined(name()), Change::RowsChanged(name())]);
+    assert_eq!(changes, [Change::Defined(name()), Change::RowsRemoved(name()), Change::RowsChanged(name())]);
 
     for (alteration, is_reported) in [
         ("MODIFY a DECIMAL(9,1)", true),
@@ -149,6 +149,21 @@ fn values_can_change_in_a_strict_mode() {
         let (_, changes) =
             run(&strict, &format!("CREATE TABLE t (a ENUM('x', 'y'), b SET('x', 'y')); {migration}")).unwrap();
         assert_eq!(changes.contains(&Change::RowsChanged(name())), is_reported, "{migration}");
+    }
+}
+
+#[test]
+fn removed_rows_are_reported() {
+    for (script, is_reported) in [
+        ("DROP TABLE t", true),
+        ("DROP TABLE t; DROP TABLE IF EXISTS t", false),
+        ("CREATE OR REPLACE TABLE t (a INT)", true),
+        ("ALTER TABLE t ADD UNIQUE (b)", false),
+        ("CREATE TABLE u (a INT KEY, b INT UNIQUE); RENAME TABLE t TO old, u TO t", true),
+        ("CREATE TABLE u (b INT, a INT KEY, UNIQUE (b, a)); RENAME TABLE t TO old, u TO t", false),
+    ] {
+        let (_, changes) = run(&session(MARIADB), &format!("CREATE TABLE t (a INT KEY, b INT); {script}")).unwrap();
+        assert_eq!(changes.contains(&Change::RowsRemoved(name())), is_reported, "{script}");
     }
 }
 

@@ -76,6 +76,11 @@ impl Emitter<'_> {
         if let Some(progress) = &mut self.snapshot {
             progress.handle_change(change);
         }
+        if let Change::Renamed { from, .. } = change
+            && !is_migrated(from, all)
+        {
+            self.note_removed_rows(from);
+        }
         if !tables_of(change).first().is_some_and(|name| self.shared.settings.captures(name)) {
             return Ok(());
         }
@@ -83,6 +88,7 @@ impl Emitter<'_> {
         match change {
             Change::Truncated(name) => self.truncate(name)?,
             Change::RowsChanged(name) => self.shared.ask_for_snapshot(name, "has had rows changed by DDL"),
+            Change::RowsRemoved(name) => self.note_removed_rows(name),
             Change::Renamed { from, to } => {
                 // An online migration replaces a table with a copy that has the same rows.
                 let is_swap = all.iter().any(|other| matches!(other, Change::Renamed { from, .. } if from == to));
@@ -103,6 +109,7 @@ impl Emitter<'_> {
         if self.shared.settings.common.skip_counted("t", &self.shared.context.warnings) {
             let reason = "was truncated while skipped.operations has t, so its copies keep the old rows: empty them";
             self.shared.ask_for_snapshot(name, reason);
+            self.note_removed_rows(name);
             return Ok(());
         }
         let Some(definition) = self.shared.history.catalog().table(name) else {
@@ -111,7 +118,17 @@ impl Emitter<'_> {
 
         let table = Table::new(name, definition, self.shared)?;
         self.send(&table, "t", [None, None], None);
+        if !self.shared.settings.common.diverts_truncations() {
+            self.shared.history.extra_rows.remove(name);
+        }
         Ok(())
+    }
+
+    fn note_removed_rows(&mut self, name: &TableName) {
+        let awaits_snapshot = self.snapshot.as_ref().is_some_and(|progress| progress.awaits(name, self.shared));
+        if self.shared.settings.captures(name) && !awaits_snapshot && !is_migration_leftover(&name.table) {
+            self.shared.history.extra_rows.insert(name);
+        }
     }
 
     fn warn_of_drop(&self, name: &TableName) {
@@ -167,6 +184,11 @@ impl Emitter<'_> {
             None => *name == TableName::new("percona", "checksums"),
         }
     }
+}
+
+/// Whether the changes of a statement put the copy of an online migration in a table's place.
+fn is_migrated(name: &TableName, changes: &[Change]) -> bool {
+    changes.iter().any(|change| matches!(change, Change::Renamed { from, to } if to == name && is_ghost(&from.table)))
 }
 
 /// The first word of a statement in lower case, after comments and MariaDB's `SET STATEMENT ... FOR`.
