@@ -60,7 +60,7 @@ pub async fn show(connection: &mut Connection, server: &Server, name: &TableName
     parse(&show_text(connection, name).await?, server, name)
 }
 
-async fn show_text(connection: &mut Connection, name: &TableName) -> Result<Vec<u8>> {
+pub async fn show_text(connection: &mut Connection, name: &TableName) -> Result<Vec<u8>> {
     let row = connection.query_one(&format!("SHOW CREATE TABLE {}", quote_table(name))).await?;
     Ok(row.bytes(1).unwrap_or_default().to_vec())
 }

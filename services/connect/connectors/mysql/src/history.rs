@@ -23,6 +23,8 @@ pub struct History {
     /// The tables and databases whose offsets are to be written.
     changed_tables: BTreeSet<TableName>,
     changed_databases: BTreeSet<String>,
+    /// The tables whose foreign keys are to be checked for cascades.
+    pub unchecked: BTreeSet<TableName>,
     /// Whether missing definitions have been looked for since the last DDL.
     pub has_searched: bool,
     /// Whether definitions or gaps have changed since the warnings were updated.
@@ -40,6 +42,7 @@ impl History {
             excluded: BTreeSet::new(),
             changed_tables: BTreeSet::new(),
             changed_databases: BTreeSet::new(),
+            unchecked: BTreeSet::new(),
             has_searched: false,
             needs_report: true,
         }
@@ -65,6 +68,7 @@ impl History {
                 self.gaps.insert(name.clone(), reason.to_owned());
             }
             if let Some(definition) = nested(offset, "definition")? {
+                self.unchecked.insert(name.clone());
                 self.catalog.insert(name, definition);
             }
         } else if let Some(charset) = offset.get("charset").and_then(Value::as_str) {
@@ -118,6 +122,7 @@ impl History {
 
     pub fn define(&mut self, name: &TableName, definition: TableDefinition) {
         self.catalog.insert(name.clone(), definition);
+        self.unchecked.insert(name.clone());
         self.needs_report = true;
         self.changed_tables.insert(name.clone());
     }
@@ -157,6 +162,7 @@ impl History {
             self.has_searched = false;
             self.needs_report = true;
             self.changed_tables.extend(tables_of(change).into_iter().cloned());
+            self.unchecked.extend(tables_of(change).into_iter().cloned());
             match change {
                 Change::Renamed { from, to } => {
                     if self.unread.contains(from) {

@@ -10,6 +10,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod binlog;
+mod cascades;
 mod chunks;
 mod connection;
 mod coverage;
