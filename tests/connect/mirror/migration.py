@@ -176,7 +176,8 @@ def ends(keys):
 
 
 def configurations_topics_and_partitions_follow(kafka, highwater, broker):
-    assert {topic: own_config(highwater, topic) for topic in CONFIGS} == CONFIGS
+    for topic, config in CONFIGS.items():
+        assert own_config(highwater, topic).items() >= ({"retention.ms": "-1"} | config).items()
     change = ConfigEntry("delete.retention.ms", "5000000", incremental_operation=AlterConfigOpType.SET)
     done(kafka.incremental_alter_configs([ConfigResource("topic", "customers", incremental_configs=[change])]))
     done(kafka.create_partitions([NewPartitions("customers", 5)]))
@@ -186,7 +187,7 @@ def configurations_topics_and_partitions_follow(kafka, highwater, broker):
         produce(KAFKA, topic, [(f"new {n}", "v") for n in range(50)])
     wait_for_messages(broker.bootstrap, "orders.late", 50)
     wait_for_messages(broker.bootstrap, "customers", 54)
-    wait_for("changed key", lambda: own_config(highwater, "customers") == own_config(kafka, "customers"))
+    wait_for("changed key", lambda: own_config(highwater, "customers")["delete.retention.ms"] == "5000000")
     assert "unselected" not in highwater.list_topics(timeout=30).topics
 
 
@@ -249,7 +250,7 @@ def the_remedies_under_limits_work(page, kafka, highwater, broker, worker):
     keys = {"topics": "small", "use.defaults.from": "source", "producer.override.batch.size": 50_000, "tasks.max": 1}
     worker.put("small", json.loads(page.blocks["json"][0])["config"] | keys)
     wait_for_messages(broker.bootstrap, "small", 500)
-    assert own_config(highwater, "small")["retention.ms"] == "604800000"
+    assert own_config(highwater, "small")["retention.ms"] == "-1"
 
 
 def migrate(broker, worker):

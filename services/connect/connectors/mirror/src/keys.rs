@@ -47,9 +47,9 @@ pub(crate) const SOURCE: Description = Description {
         Key::new(
             "use.defaults.from",
             KeyType::Choice(&["source", "target"]),
-            "Which cluster's default applies to a key that the source topic does not set.",
-        )
-        .default("target"),
+            "Which cluster's default applies to a key that the source topic does not set. If unset, the source's \
+             applies to retention, compaction, compression and size limits, unless an existing copy would keep less.",
+        ),
         Key::new(
             "consumer.auto.offset.reset",
             KeyType::Choice(&["earliest", "latest", "none"]),

@@ -19,6 +19,7 @@ mod keys;
 mod naming;
 mod replica;
 mod schedule;
+mod settings;
 mod source;
 mod syncs;
 mod topics;

@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::partition_of_key;
-use highwater_connect_api::{AclOperation, Context, Error, Need, Result, TopicPartition};
+use highwater_connect_api::{AclOperation, Context, Error, ErrorKind, Need, Result, TopicPartition, WarningKind};
 use highwater_wire::Uuid;
 
 use crate::cluster::{Cluster, Listing};
 use crate::naming::{Filter, Naming};
 use crate::schedule::Schedule;
-use crate::topics::ConfigRules;
+use crate::settings::{ConfigRules, Settings};
 
 /// The task's view of both clusters.
 pub(crate) struct Replicas {
@@ -155,22 +155,58 @@ impl Replicas {
         let remote = self.naming.remote(topic);
         self.target.permit.require(Need::topic(AclOperation::Write, &remote)).await?;
 
-        let Some(copy) = target.topics.get(&remote) else {
-            let settings = self.rules.settings(self.source.describe(topic).await?);
-            self.configured.insert(topic.to_owned());
-            return self.target.create(&remote, partitions, self.replication_factor, settings).await;
+        match target.topics.get(&remote) {
+            None => {
+                let settings = self.rules.settings(&self.source.describe(topic).await?);
+                self.target.create(&remote, partitions, self.replication_factor, settings).await?;
+            }
+            Some(copy) if copy.leaders.len() < partitions => self.target.grow(&remote, partitions).await?,
+            Some(_) => {}
+        }
+
+        if !self.configured.insert(topic.to_owned()) {
+            return Ok(());
+        }
+        let may_change = self.reconfigure.is_some() && target.topics.contains_key(&remote);
+        let hazards = match self.review(topic, &remote, may_change).await {
+            // Records are copied without the permission to check settings.
+            Err(error) if !may_change && error.kind == ErrorKind::Config => vec![error.to_string()],
+            outcome => outcome?,
         };
 
-        if copy.leaders.len() < partitions {
-            self.target.grow(&remote, partitions).await?;
-        }
-
-        if self.reconfigure.is_some() && !self.configured.contains(topic) {
-            self.configured.insert(topic.to_owned());
-            let settings = self.rules.settings(self.source.describe(topic).await?);
-            self.target.configure(&remote, settings).await?;
+        let subject = format!("settings of topic {remote}");
+        if hazards.is_empty() {
+            self.target.warnings.clear(WarningKind::Other, &subject);
+        } else {
+            self.target.warnings.raise(WarningKind::Other, &subject, format_args!("{subject}: {}", hazards.join(" ")));
         }
         Ok(())
+    }
+
+    /// Updates a copy's settings if `may_change`, and returns the harmful differences that remain.
+    async fn review(&mut self, topic: &str, remote: &str, may_change: bool) -> Result<Vec<String>> {
+        let source = self.source.describe(topic).await?;
+        let copy = self.target.describe(remote).await?;
+        if !may_change {
+            return Ok(self.rules.hazards(&source, &copy, &Settings::new()));
+        }
+
+        let mut applied = self.rules.changes(&source, &copy);
+        self.target.configure(remote, &applied).await?;
+
+        // Asking for a permission that the owner lacks would pause the connector, so a warning has to do.
+        if self.target.permit.is_confined() {
+            return Ok(self.rules.hazards(&source, &copy, &applied));
+        }
+
+        let inherited = self.rules.inherited_changes(&source, &copy);
+        match self.target.configure(remote, &inherited).await {
+            Ok(()) => applied.extend(inherited),
+            // Without AlterConfigs the copy continues, and the differences are reported.
+            Err(error) if error.kind == ErrorKind::Config => {}
+            Err(error) => return Err(error),
+        }
+        Ok(self.rules.hazards(&source, &copy, &applied))
     }
 
     /// The target's listing, once it shows what was created.

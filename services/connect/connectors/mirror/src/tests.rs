@@ -16,7 +16,7 @@ use crate::format::StoredPosition;
 use crate::keys::IDENTITY_POLICY;
 use crate::naming::Naming;
 use crate::replica::{Share, TopicIds};
-use crate::topics::{ConfigRules, Settings};
+use crate::settings::{ConfigRules, Settings};
 
 fn config(mirror: Mirror, pairs: &[(&str, &str)]) -> Config {
     let usual = [("source.cluster.alias", "old"), ("source.cluster.bootstrap.servers", "localhost:1")];
@@ -159,14 +159,47 @@ fn checkpoints_and_heartbeats_have_javas_format() {
     check(format::heartbeat(&"h".into(), "a", "b", 9), b"\0\x01a\0\x01b", b"\0\0\0\0\0\0\0\0\0\x09");
 }
 
-#[test]
-fn only_keys_that_differ_are_changed_and_the_targets_own_are_kept() {
-    let row = |name: &str, value: &str, config_source| DescribeConfigsResourceResult {
+fn row(name: &str, value: &str, config_source: i8) -> DescribeConfigsResourceResult {
+    DescribeConfigsResourceResult {
         name: name.to_owned(),
         value: Some(value.to_owned()),
         config_source,
         ..Default::default()
-    };
+    }
+}
+
+fn rules(pairs: &[(&str, &str)]) -> ConfigRules {
+    ConfigRules::new(&config(Mirror::Source, pairs)).unwrap()
+}
+
+#[test]
+fn a_new_copy_inherits_the_sources_retention_and_the_targets_encryption() {
+    let source = [row("retention.ms", "-1", 4), row("encryption", "off", 5)];
+    assert_eq!(rules(&[]).settings(&source), [("retention.ms".into(), Some("-1".into()))].into());
+    assert_eq!(rules(&[("use.defaults.from", "target")]).settings(&source), Settings::new());
+}
+
+#[test]
+fn an_inherited_value_never_makes_an_existing_copy_keep_less() {
+    for (key, source, copy, changes_and_hazards) in [
+        ("retention.ms", "-1", "5", (1, 0)),
+        ("retention.ms", "5", "10", (0, 0)),
+        ("retention.bytes", "5", "-1", (0, 0)),
+        ("cleanup.policy", "compact", "compact,delete", (1, 0)),
+        ("cleanup.policy", "compact", "delete", (0, 1)),
+        ("message.timestamp.type", "LogAppendTime", "CreateTime", (0, 1)),
+    ] {
+        let rules = rules(&[]);
+        let source = [row(key, source, 4)];
+        let copy = [row(key, copy, 1)];
+        let changes = rules.inherited_changes(&source, &copy);
+        assert_eq!((changes.len(), rules.hazards(&source, &copy, &changes).len()), changes_and_hazards, "{source:?}");
+        assert_eq!(rules.changes(&source, &copy), Settings::new());
+    }
+}
+
+#[test]
+fn only_keys_that_differ_are_changed_and_the_targets_own_are_kept() {
     let source = [
         row("retention.ms", "5", 1),
         row("segment.ms", "6", 1),
@@ -175,9 +208,7 @@ fn only_keys_that_differ_are_changed_and_the_targets_own_are_kept() {
     ];
     let target =
         [row("retention.ms", "5", 1), row("segment.ms", "6", 5), row("flush.ms", "1", 1), row("flush", "sync", 1)];
-    let changes = |pairs| {
-        topics::changes(ConfigRules::new(&config(Mirror::Source, pairs)).unwrap().settings(source.to_vec()), &target)
-    };
+    let changes = |pairs| rules(pairs).changes(&source, &target);
     let expected = |flush: Option<&str>| {
         Settings::from([("flush.ms".into(), flush.map(String::from)), ("segment.ms".into(), Some("6".into()))])
     };

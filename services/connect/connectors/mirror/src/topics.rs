@@ -3,67 +3,22 @@
 //! Several tasks may do the same at once. A key that the target rejects is left out with a warning, because a cluster
 //! of another vendor or version has keys without a meaning here.
 
-use std::collections::BTreeMap;
-
 use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::{Target, admin};
-use highwater_connect_api::{AclOperation, Config, Error, Need, Pattern, Result, WarningKind};
+use highwater_connect_api::{AclOperation, Error, Need, Result, WarningKind};
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_configs::DescribeConfigsResourceResult;
 
 use crate::cluster::{Cluster, check};
-use crate::naming::Filter;
+use crate::settings::Settings;
 
-/// The source of a key that is set on the topic itself.
-const SET_ON_TOPIC: i8 = 1;
 const CREATE_TIMEOUT_MS: i32 = 10_000;
-
-/// The value of each key; `None` for the target's default.
-pub(crate) type Settings = BTreeMap<String, Option<String>>;
 
 /// A broker's result for one topic. The default is success.
 #[derive(Default)]
 struct Verdict {
     code: i16,
     message: Option<String>,
-}
-
-/// Decides which of a topic's keys are copied.
-#[derive(Debug)]
-pub(crate) struct ConfigRules {
-    exclude: Option<Pattern>,
-    copies_defaults: bool,
-}
-
-impl ConfigRules {
-    pub fn new(config: &Config) -> Result<Self> {
-        let exclude = Filter::patterns(config, "config.properties.exclude")?;
-        Ok(Self { exclude, copies_defaults: config.string("use.defaults.from") == "source" })
-    }
-
-    /// What the copy of a topic with this configuration should have.
-    pub fn settings(&self, source: Vec<DescribeConfigsResourceResult>) -> Settings {
-        let mut settings = Settings::new();
-        for row in source {
-            let is_excluded = self.exclude.as_ref().is_some_and(|pattern| pattern.matches(&row.name));
-            if row.read_only || row.is_sensitive || is_excluded {
-                continue;
-            }
-
-            let is_explicit = self.copies_defaults || row.config_source == SET_ON_TOPIC;
-            settings.insert(row.name, if is_explicit { row.value } else { None });
-        }
-        settings
-    }
-}
-
-/// Those of the `wanted` settings that a topic with this configuration lacks.
-pub(crate) fn changes(mut wanted: Settings, current: &[DescribeConfigsResourceResult]) -> Settings {
-    wanted.retain(|name, value| {
-        let own = current.iter().find(|row| row.name == *name && row.config_source == SET_ON_TOPIC);
-        own.and_then(|row| row.value.as_ref()) != value.as_ref()
-    });
-    wanted
 }
 
 impl Cluster {
@@ -133,9 +88,8 @@ impl Cluster {
         self.retry(attempt).await
     }
 
-    /// Changes those of a topic's keys that differ from `wanted`.
-    pub async fn configure(&mut self, topic: &str, wanted: Settings) -> Result<()> {
-        let changes = changes(wanted, &self.describe(topic).await?);
+    /// Changes some of a topic's keys.
+    pub async fn configure(&mut self, topic: &str, changes: &Settings) -> Result<()> {
         if changes.is_empty() {
             return Ok(());
         }
