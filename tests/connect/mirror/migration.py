@@ -237,8 +237,37 @@ def a_group_that_is_behind_skips_nothing(page, kafka, highwater, broker):
     wait_for_translation(page, kafka, "archive")
     due, given = unread(KAFKA, offsets_of(kafka, "archive")), unread(broker.bootstrap, offsets_of(highwater, "archive"))
     assert due and due <= given, f"{len(due - given)} records are skipped"
-    assert len(given) < len(unread(broker.bootstrap, Counter())), "the group starts over"
-    print(f"mirror: a group that is {len(due)} records behind skips none, and sees {len(given - due)} twice")
+    assert given == due, f"{len(given - due)} records are repeated"
+
+
+def commit(admin, group, topic, offset):
+    done(admin.alter_consumer_group_offsets([ConsumerGroupTopicPartitions(group, [TopicPartition(topic, 0, offset)])]))
+
+
+def a_group_waits_for_the_copy_and_is_left_alone_after_its_move(page, kafka, highwater, worker):
+    def translation():
+        rows = page.run("groups/offsets")["offsets"]
+        return next((row["offset"] for row in rows if row["partition"]["group"] == "early"), {})
+
+    worker.call("PUT", "/connectors/topics/pause")
+    worker.wait_for_tasks("topics", "PAUSED", 2)
+    produce(KAFKA, "orders.late", [(f"more {n}", "v") for n in range(50)])
+    end = sum(message.partition() == 0 for message in consume(KAFKA, "orders.late"))
+    commit(kafka, "early", "orders.late", end)
+    wait_for("warning", lambda: "group early may repeat" in json.dumps(worker.status("groups")))
+    assert wait_for("translation", translation)["upstream"] < end
+    worker.call("PUT", "/connectors/topics/resume")
+    wait_for("readiness", lambda: translation()["upstream"] == end)
+
+    commit(highwater, "early", "orders.late", 0)
+    wait_for("move", lambda: translation()["moved"])
+    worker.call("POST", "/connectors/groups/tasks/0/restart")
+    commit(kafka, "early", "orders.late", end - 1)
+    wait_for("warning", lambda: "group early has moved" in json.dumps(worker.status("groups")))
+    assert offsets_of(highwater, "early") == {("orders.late", 0): 0}
+
+    done(highwater.delete_consumer_groups(["early"]))
+    wait_for("return", lambda: translation()["upstream"] == end - 1)
 
 
 def the_remedies_under_limits_work(page, kafka, highwater, broker, worker):
@@ -272,6 +301,7 @@ def migrate(broker, worker):
 
     an_open_transaction_counts_as_lag(page, load)
     a_group_that_is_behind_skips_nothing(page, kafka, highwater, broker)
+    a_group_waits_for_the_copy_and_is_left_alone_after_its_move(page, kafka, highwater, worker)
     page.run("DELETE")
     the_remedies_under_limits_work(page, kafka, highwater, broker, worker)
     topics = [*CONFIGS, "orders.late"]
@@ -286,11 +316,10 @@ def migrate(broker, worker):
     seen = Counter(old.seen + new.seen)
     twice = Counter(value.split()[0].decode(errors="replace") for value, count in seen.items() if count > 1)
     assert set(seen) == expected and len(set(new.seen)) == len(new.seen)
-    assert twice.total() < len(old.seen) / 4, f"the group has gone too far back: {twice}"
+    assert not twice, f"the group has gone too far back: {twice}"
     print(f"mirror: {sum(map(len, copies.values()))} records arrived once and in order, without those of "
           f"{load.rounds // 3} aborted transactions and {uncommitted} that the killed worker left uncommitted")
-    print(f"mirror: the group read {len(old.seen)} records in Kafka and {len(new.seen)} in Highwater, skipped none, "
-          f"and saw {twice.total()} twice {dict(twice)}")
+    print(f"mirror: the group read {len(old.seen)} records in Kafka and {len(new.seen)} in Highwater, each once")
 
 
 if __name__ == "__main__":

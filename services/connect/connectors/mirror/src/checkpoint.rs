@@ -6,7 +6,9 @@
 //!
 //! Invariants:
 //! * A translation goes back only if the group has gone back in the source, although syncs thin out with age.
-//! * An offset in the target goes back only with such a translation, and only if it is the previous translation.
+//! * An offset in the target goes back only with such a translation, and only if the connector has committed it.
+//! * A group is shown as ready only if its offsets are committed in the target, and it repeats nothing there.
+//! * A group that has committed in the target has *moved*. Its offsets there are never overwritten.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,33 +16,37 @@ use std::time::Duration;
 
 use highwater_base::ids::{BrokerId, Offset, PartitionIndex};
 use highwater_client::Session;
-use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position};
+use highwater_client_machine::{Command, Completion, Position};
 use highwater_connect_api::{
-    AclOperation, Context, Error, Need, Object, Pending, Result, Source, SourceBatch, SourceOffset, SourceOffsets,
+    AclOperation, Context, Error, Need, Pending, Result, Source, SourceBatch, SourceOffset, SourceOffsets,
     SourcePartition, TopicPartition, WarningKind, Warnings,
 };
-use highwater_wire::Uuid;
 use serde_json::json;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
-use crate::client_keys::Role;
 use crate::cluster::{Cluster, Listing, Side};
 use crate::format;
 use crate::groups::GroupOffsets;
 use crate::naming::{Filter, Naming};
+use crate::reader::{self, READ_TIMEOUT};
 use crate::schedule::Schedule;
+use crate::search::{Query, Search};
 use crate::syncs::Syncs;
+use crate::translation::Translation;
 
-/// How long the syncs' topic may deliver nothing before its end.
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
-/// The syncs are read to their end, where there is nothing to wait for.
-const FETCH_WAIT_MAX: Duration = Duration::from_millis(1);
+/// How long searches are started for one group in one round.
+const SEARCH_BUDGET: Duration = Duration::from_secs(5);
+
+const HAS_MEMBERS: &str = "has members in the target or is a share group, so its offsets are not committed there";
+const MOVED_EARLY: &str = "has moved, so its latest offsets in the source are not committed in the target. Delete the \
+                           group in the cluster that it should not use.";
 
 /// Translates the offsets of all selected groups, one group for each poll.
 pub(crate) struct CheckpointTask {
     source: Cluster,
     target: Cluster,
     reader: SyncReader,
+    search: Search,
     naming: Naming,
     topics: Filter,
     groups: Filter,
@@ -73,15 +79,6 @@ struct SyncReader {
     syncs: Syncs,
 }
 
-/// A group's offset in a source partition and in its copy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Translation {
-    pub upstream: i64,
-    pub downstream: i64,
-    /// The id of the copy.
-    pub target: Uuid,
-}
-
 /// The translation of one of a group's offsets in this round.
 struct Step {
     partition: TopicPartition,
@@ -89,6 +86,7 @@ struct Step {
     previous: Option<Translation>,
     next: Translation,
     metadata: String,
+    query: Query,
 }
 
 impl CheckpointTask {
@@ -110,6 +108,7 @@ impl CheckpointTask {
             source: Cluster::source(context)?,
             target,
             reader: SyncReader::new(context, &naming)?,
+            search: Search::new(context)?,
             naming,
             topics: Filter::new(config, "topics")?,
             groups: Filter::new(config, "groups")?,
@@ -132,7 +131,7 @@ impl CheckpointTask {
         let steps = self.sync(&group, coordinator).await.map_err(|error| error.about(format_args!("group {group}")))?;
 
         let mut batch = SourceBatch { has_more: !self.round.groups.is_empty(), ..SourceBatch::default() };
-        for Step { partition, key, previous, next, metadata } in steps {
+        for Step { partition, key, previous, next, metadata, .. } in steps {
             if previous == Some(next) {
                 continue;
             }
@@ -186,37 +185,73 @@ impl CheckpointTask {
         let log_starts = self.target.log_starts(&self.round.target, unknown.iter()).await?;
         self.round.log_starts.extend(log_starts);
 
-        let steps: Vec<_> =
+        let mut steps: Vec<_> =
             offsets.into_iter().filter_map(|(source, offset)| self.step(group, &source, offset)).collect();
         if self.commits && !steps.is_empty() {
-            self.commit(group, &steps).await?;
+            let subject = format!("group {group}");
+            match self.update_target(group, &mut steps).await? {
+                Some(problem) => self.warnings.raise(WarningKind::Other, &subject, format_args!("{subject} {problem}")),
+                None => self.warnings.clear(WarningKind::Other, &subject),
+            }
         }
         Ok(steps)
     }
 
-    /// Commits those translations that replace the group's offsets in the target, or warns that it has members there.
-    async fn commit(&mut self, group: &str, steps: &[Step]) -> Result<()> {
+    /// Commits the translations unless the group has moved. Returns a warning about the group, if there is one.
+    async fn update_target(&mut self, group: &str, steps: &mut [Step]) -> Result<Option<String>> {
+        let obstacle = self.refine(steps).await?;
         let committed = self.target.offsets(group, None, &self.round.target).await?;
+        let current = |step: &Step| committed.get(&step.partition).map(|(offset, _)| *offset);
+
+        // A group returns to the source by committing there, once its offsets in the target are deleted.
+        let differs = steps.iter().any(Step::differs_from_handover);
+        let has_returned = differs && committed.is_empty();
+        let is_foreign = |step: &Step| current(step).is_some_and(|offset| step.next.is_foreign(offset));
+        let has_moved = !has_returned && steps.iter().any(|step| step.next.has_moved || is_foreign(step));
+
         let mut due = GroupOffsets::new();
+        for step in steps.iter().filter(|step| step.next.replaces(current(step))) {
+            due.insert(step.partition.clone(), (step.next.downstream, step.metadata.clone()));
+        }
+        let is_accepted = !has_moved && (due.is_empty() || self.target.commit(group, &due, &self.round.target).await?);
+
         for step in steps {
-            let current = committed.get(&step.partition).map(|(offset, _)| *offset);
-            if step.next.replaces(current, step.previous) {
-                due.insert(step.partition.clone(), (step.next.downstream, step.metadata.clone()));
+            step.next.has_moved = has_moved;
+            if has_moved {
+                step.next.reached = step.handover();
+            } else if current(step) == Some(step.next.downstream) || (is_accepted && due.contains_key(&step.partition))
+            {
+                step.next.committed = Some(step.next.downstream);
+            } else {
+                step.next.reached = -1;
             }
         }
 
-        let is_up_to_date = due.is_empty() || self.target.commit(group, &due, &self.round.target).await?;
-
-        let subject = format!("group {group}");
-        if is_up_to_date {
-            self.warnings.clear(WarningKind::Other, &subject);
+        Ok(if has_moved {
+            differs.then(|| MOVED_EARLY.to_owned())
+        } else if is_accepted {
+            obstacle
         } else {
-            let message = format!(
-                "{subject} has members in the target or is a share group, so its offsets are not committed there"
-            );
-            self.warnings.raise(WarningKind::Other, &subject, message);
+            Some(HAS_MEMBERS.to_owned())
+        })
+    }
+
+    /// Makes the translations of offsets that stand still exact. Returns a warning if that fails for one.
+    async fn refine(&mut self, steps: &mut [Step]) -> Result<Option<String>> {
+        let deadline = Instant::now() + SEARCH_BUDGET;
+        let mut obstacle = None;
+
+        for step in steps.iter_mut().filter(|step| step.needs_search() && Instant::now() < deadline) {
+            self.target.permit.require(Need::topic(AclOperation::Read, &step.partition.topic)).await?;
+            match self.search.find(&step.query, &step.partition).await {
+                Ok(offset) => {
+                    step.next.downstream = step.next.downstream.max(offset);
+                    step.next.reached = step.next.upstream;
+                }
+                Err(error) => obstacle = Some(format!("may repeat records of {} if it moves: {error}", step.partition)),
+            }
         }
-        Ok(())
+        Ok(obstacle)
     }
 
     /// Translates a group's offset in one source partition; `None` if the partition has no copy.
@@ -231,8 +266,18 @@ impl CheckpointTask {
         let fields = [("group", json!(group)), ("topic", json!(partition.topic)), ("partition", json!(source.index.0))];
         let key = SourcePartition::new(fields);
         let previous = self.translations.get(&key).copied();
-        let next = Translation { upstream, downstream, target }.following(previous);
-        Some(Step { partition, key, previous, next, metadata })
+
+        let interval = self.reader.syncs.interval(source, upstream, target);
+        // Without commits no group is moved, so there is no readiness to show.
+        let reached = if interval.is_dense || !self.commits { upstream } else { interval.source_start };
+        let mut next = Translation { upstream, downstream, target, reached, ..Default::default() }.following(previous);
+        if next.committed.is_none() && !next.has_moved {
+            next.reached = reached;
+        }
+
+        let is_truncated = log_start > interval.target_start;
+        let query = Query { source: source.clone(), upstream, interval, is_truncated };
+        Some(Step { partition, key, previous, next, metadata, query })
     }
 
     fn copy_of(&self, source: &TopicPartition) -> TopicPartition {
@@ -246,15 +291,26 @@ impl Source for CheckpointTask {
     }
 }
 
+impl Step {
+    /// Whether the translation is inexact, and the group may be waiting to move.
+    fn needs_search(&self) -> bool {
+        let stands_still = self.previous.is_none_or(|previous| previous.upstream == self.next.upstream);
+        stands_still && !self.next.is_exact() && !self.next.has_moved
+    }
+
+    /// The source offset with which the group has moved. If none is known, it is the current one.
+    fn handover(&self) -> i64 {
+        self.previous.map(|previous| previous.reached).filter(|reached| *reached >= 0).unwrap_or(self.next.upstream)
+    }
+
+    fn differs_from_handover(&self) -> bool {
+        self.handover() != self.next.upstream
+    }
+}
+
 impl SyncReader {
     fn new(context: &Context, naming: &Naming) -> Result<Self> {
-        let session = Side::Target.session(context, Role::Consumer, |config| {
-            let consumer = &mut config.consumer;
-            consumer.isolation = Isolation::ReadCommitted;
-            consumer.out_of_range = OutOfRange::Earliest;
-            consumer.fetch_wait_max = FETCH_WAIT_MAX;
-        })?;
-
+        let session = reader::session(context, Side::Target)?;
         let partition = TopicPartition::new(naming.offset_syncs(), PartitionIndex(0));
         Ok(Self { session, partition, position: Position::Earliest, syncs: Syncs::default() })
     }
@@ -285,39 +341,5 @@ impl SyncReader {
         self.position = Position::Offset(end);
         self.session.command(Command::Unassign(self.partition.clone()));
         Ok(())
-    }
-}
-
-impl Translation {
-    /// This translation, with the previous one's offset in the target if that is higher and still safe.
-    pub fn following(self, previous: Option<Self>) -> Self {
-        let safe = previous.filter(|previous| previous.target == self.target && previous.upstream <= self.upstream);
-        Self { downstream: safe.map_or(self.downstream, |previous| previous.downstream.max(self.downstream)), ..self }
-    }
-
-    /// Whether this translation is committed in the place of the group's `current` offset in the target.
-    pub fn replaces(self, current: Option<i64>, previous: Option<Self>) -> bool {
-        let is_untouched = current == previous.map(|previous| previous.downstream);
-        current < Some(self.downstream) || (current > Some(self.downstream) && is_untouched)
-    }
-
-    /// The translation as a source offset of the connector. Java's is always `{"offset": 0}`.
-    pub fn stored(self) -> Object {
-        let fields = [
-            ("offset", json!(0)),
-            ("upstream", json!(self.upstream)),
-            ("downstream", json!(self.downstream)),
-            ("topic_id", json!(format!("{:032x}", self.target.0))),
-        ];
-        fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
-    }
-
-    pub fn parse(stored: &Object) -> Option<Self> {
-        let target = Uuid(u128::from_str_radix(stored.get("topic_id")?.as_str()?, 16).ok()?);
-        Some(Self {
-            upstream: stored.get("upstream")?.as_i64()?,
-            downstream: stored.get("downstream")?.as_i64()?,
-            target,
-        })
     }
 }

@@ -17,12 +17,15 @@ mod groups;
 mod heartbeat;
 mod keys;
 mod naming;
+mod reader;
 mod replica;
 mod schedule;
+mod search;
 mod settings;
 mod source;
 mod syncs;
 mod topics;
+mod translation;
 
 use std::sync::Arc;
 

@@ -85,6 +85,16 @@ fn slot(source_start: i64, source_end: i64) -> u16 {
     (i64::from(level) * SLOTS_PER_LEVEL + turn) as u16
 }
 
+/// The stretch between the two syncs around a source offset. It is empty in the target if no later sync exists.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Interval {
+    pub source_start: i64,
+    pub target_start: i64,
+    pub target_end: i64,
+    /// Whether neither cluster has a gap in it, so that the syncs translate its offsets exactly.
+    pub is_dense: bool,
+}
+
 /// The syncs that have been read, by source partition.
 #[derive(Debug, Default)]
 pub(crate) struct Syncs(BTreeMap<TopicPartition, History>);
@@ -125,6 +135,24 @@ impl Syncs {
     pub fn translate(&self, source: &TopicPartition, offset: i64, target: Uuid) -> Option<i64> {
         let history = self.0.get(source).filter(|history| history.target == target)?;
         history.slots.values().chain(&history.recent).filter_map(|sync| sync.bound(offset)).max()
+    }
+
+    /// The interval of a source offset in the topic `target`.
+    pub fn interval(&self, source: &TopicPartition, offset: i64, target: Uuid) -> Interval {
+        let history = self.0.get(source).filter(|history| history.target == target);
+        let syncs = || history.into_iter().flat_map(|history| history.slots.values().chain(&history.recent));
+
+        let before = syncs().filter(|sync| sync.source_end <= offset).max_by_key(|sync| sync.target_end);
+        let source_start = before.map_or(0, |sync| sync.source_end);
+        let target_start = before.map_or(0, |sync| sync.target_end);
+
+        let after = syncs().filter(|sync| sync.target_end > target_start).min_by_key(|sync| sync.target_end);
+        Interval {
+            source_start,
+            target_start,
+            target_end: after.map_or(target_start, |sync| sync.target_end),
+            is_dense: after.is_some_and(|sync| sync.source_end.saturating_sub(sync.run) == source_start),
+        }
     }
 }
 
@@ -221,6 +249,9 @@ mod tests {
             }
             let syncs = copy.syncs();
             (0..next).for_each(|offset| assert_eq!(copy.errors(&syncs, offset).0, 0, "seed {seed}, offset {offset}"));
+            for offset in (0..next).filter(|offset| syncs.interval(&orders(), *offset, TARGET).is_dense) {
+                assert_eq!(copy.errors(&syncs, offset), (0, 0), "seed {seed}, offset {offset}");
+            }
             assert_eq!([next, next + 1].map(|end| copy.errors(&syncs, end)), [(0, 0); 2], "seed {seed}");
         }
     }

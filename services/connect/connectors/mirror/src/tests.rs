@@ -9,7 +9,6 @@ use highwater_wire::offset_fetch::{OffsetFetchResponse, OffsetFetchResponseParti
 use serde_json::json;
 
 use super::*;
-use crate::checkpoint::Translation;
 use crate::client_keys::Role;
 use crate::cluster::{Listing, Side};
 use crate::format::StoredPosition;
@@ -17,6 +16,7 @@ use crate::keys::IDENTITY_POLICY;
 use crate::naming::Naming;
 use crate::replica::{Share, TopicIds};
 use crate::settings::{ConfigRules, Settings};
+use crate::translation::Translation;
 
 fn config(mirror: Mirror, pairs: &[(&str, &str)]) -> Config {
     let usual = [("source.cluster.alias", "old"), ("source.cluster.bootstrap.servers", "localhost:1")];
@@ -218,13 +218,25 @@ fn only_keys_that_differ_are_changed_and_the_targets_own_are_kept() {
 
 #[test]
 fn an_offset_goes_back_only_with_the_group_and_never_over_a_consumers_own_commit() {
-    let at = |upstream, downstream| Translation { upstream, downstream, target: Uuid(1) };
+    let at = |upstream, downstream| Translation { upstream, downstream, target: Uuid(1), ..Default::default() };
     let previous = Translation::parse(&at(10, 12).stored());
     assert_eq!(at(10, 8).following(previous), at(10, 12), "the syncs have thinned out");
     assert_eq!(at(9, 8).following(previous), at(9, 8), "the group was rewound");
     assert_eq!(Translation { target: Uuid(2), ..at(10, 0) }.following(previous).downstream, 0, "another topic");
-    let replaces = |current| at(9, 8).replaces(current, previous);
-    assert_eq!([None, Some(7), Some(8), Some(12), Some(13)].map(replaces), [true, true, false, true, false]);
+
+    let rewound = Translation { committed: Some(12), ..at(9, 8) };
+    assert_eq!([None, Some(8), Some(12)].map(|current| rewound.replaces(current)), [true, false, true]);
+    assert_eq!([7, 8, 10, 12, 13].map(|current| rewound.is_foreign(current)), [true, false, false, false, true]);
+}
+
+#[test]
+fn a_translation_of_an_earlier_version_is_kept_and_checked_again() {
+    let stored = json!({"offset": 0, "upstream": 10, "downstream": 12, "topic_id": "01"});
+    let parsed = Translation::parse(stored.as_object().unwrap()).unwrap();
+    assert_eq!((parsed.upstream, parsed.committed, parsed.is_exact()), (10, Some(12), false));
+
+    let moved = Translation { has_moved: true, reached: 9, ..parsed };
+    assert_eq!(Translation::parse(&moved.stored()), Some(moved));
 }
 
 #[test]
