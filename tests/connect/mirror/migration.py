@@ -10,6 +10,7 @@ import time
 from collections import Counter
 from pathlib import Path
 
+import requests
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions, NewTopic
 from harness import Broker, wait_for
@@ -26,8 +27,9 @@ PARTITIONS = 3
 class Page:
     """The page's code blocks, in order."""
 
-    def __init__(self, worker):
+    def __init__(self, broker, worker):
         text = PAGE.read_text().replace("kafka.example.com:9092", KAFKA).replace("localhost:8083", worker.id)
+        text = text.replace("localhost:8081", broker.http)
         self.dir = worker.dir
         self.blocks = {}
         for language, block in re.findall(r"```(\w+)\n(.*?)```", text, re.DOTALL):
@@ -191,6 +193,29 @@ def configurations_topics_and_partitions_follow(kafka, highwater, broker):
     assert "unselected" not in highwater.list_topics(timeout=30).topics
 
 
+def register(broker, kind):
+    return requests.post(f"{broker.registry}/subjects/{kind}/versions", json={"schema": f'"{kind}"'}, timeout=60).json()
+
+
+def register_in_kafka(kind, schema_id):
+    version = {"subject": kind, "version": 1}
+    key = {"keytype": "SCHEMA"} | version | {"magic": 1}
+    produce(KAFKA, "_schemas", [(json.dumps(key), json.dumps(version | {"id": schema_id, "schema": f'"{kind}"'}))])
+
+
+def only_one_registry_gives_out_ids(kafka, broker, worker):
+    assert register(broker, "bytes")["id"] == 1
+    done(kafka.create_topics([NewTopic("_schemas", 1, config={"cleanup.policy": "compact"})]))
+    register_in_kafka("int", 1)
+    wait_for("warning", lambda: "has given out the id 1" in json.dumps(worker.status("topics")))
+
+    for query in ("", "?permanent=true"):
+        requests.delete(f"{broker.registry}/subjects/bytes{query}", timeout=60).raise_for_status()
+    wait_for("schema", lambda: requests.get(f"{broker.registry}/subjects/int/versions/1", timeout=60).ok)
+    assert register(broker, "int")["id"] == 1
+    assert register(broker, "long")["error_code"] == 42205
+
+
 def offsets_of(admin, group):
     (found,) = done(admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)]))
     return {(it.topic, it.partition): it.offset for it in found.topic_partitions}
@@ -283,7 +308,7 @@ def the_remedies_under_limits_work(page, kafka, highwater, broker, worker):
 
 
 def migrate(broker, worker):
-    page = Page(worker)
+    page = Page(broker, worker)
     kafka, highwater = (AdminClient({"bootstrap.servers": it}) for it in (KAFKA, broker.bootstrap))
     large, load = fill(kafka), Load()
     old = Group(KAFKA, {"auto.offset.reset": "earliest"})
@@ -293,6 +318,7 @@ def migrate(broker, worker):
     wait_for(lambda: f"copy in {worker.status('topics')}", lambda: copied(worker) > 3000)
     uncommitted = kill_during_a_transaction(worker, broker)
     configurations_topics_and_partitions_follow(kafka, highwater, broker)
+    only_one_registry_gives_out_ids(kafka, broker, worker)
 
     old.stop()
     wait_for_translation(page, kafka, "billing")
@@ -302,7 +328,9 @@ def migrate(broker, worker):
     an_open_transaction_counts_as_lag(page, load)
     a_group_that_is_behind_skips_nothing(page, kafka, highwater, broker)
     a_group_waits_for_the_copy_and_is_left_alone_after_its_move(page, kafka, highwater, worker)
-    page.run("DELETE")
+    page.run(f"DELETE {worker.id}")
+    page.run("/mode/")
+    assert register(broker, "long")["id"] == 2
     the_remedies_under_limits_work(page, kafka, highwater, broker, worker)
     topics = [*CONFIGS, "orders.late"]
     copies = {topic: contents(broker.bootstrap, topic) for topic in topics}

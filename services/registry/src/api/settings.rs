@@ -11,6 +11,9 @@ use super::limits::{NAMES_MAX, SUBJECT_BYTES_MAX};
 use super::{Changes, Failure, Handler, Outcome};
 use crate::state::{Config, Key, Mode, Record, Subject};
 
+/// The outermost scope, which the mirror connector makes read-only when it copies the registry's topic.
+const MIRROR_SCOPE: &str = ":.__GLOBAL:";
+
 impl Handler<'_> {
     pub(super) fn config(self) -> Outcome {
         let scope = self.named_subject();
@@ -98,6 +101,14 @@ impl Handler<'_> {
     pub(super) fn check_writable(self, scope: &Subject) -> Result<(), Failure> {
         match self.state.mode_in_effect(scope) {
             Mode::ReadWrite | Mode::Import => Ok(()),
+            Mode::ReadOnlyOverride
+                if self.state.mode(&Subject::parse(MIRROR_SCOPE)) == Some(Mode::ReadOnlyOverride) =>
+            {
+                Err(Failure::not_permitted(format_args!(
+                    "The registry is in read-only mode. If it is a copy of another one, make the change there, or \
+                     delete the mirror connector and then send DELETE /mode/{MIRROR_SCOPE}"
+                )))
+            }
             Mode::ReadOnly | Mode::ReadOnlyOverride | Mode::Forward => {
                 let what = if scope.is_global() { "The registry".to_owned() } else { format!("Subject {scope}") };
                 Err(Failure::not_permitted(format_args!("{what} is in read-only mode")))

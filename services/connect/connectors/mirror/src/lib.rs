@@ -20,6 +20,7 @@ mod naming;
 mod reader;
 mod replica;
 mod schedule;
+mod schemas;
 mod search;
 mod settings;
 mod source;

@@ -13,6 +13,7 @@ use highwater_wire::Uuid;
 use crate::cluster::{Cluster, Listing};
 use crate::naming::{Filter, Naming};
 use crate::schedule::Schedule;
+use crate::schemas::SCHEMAS_TOPIC;
 use crate::settings::{ConfigRules, Settings};
 
 /// The task's view of both clusters.
@@ -175,7 +176,8 @@ impl Replicas {
         };
 
         let subject = format!("settings of topic {remote}");
-        if hazards.is_empty() {
+        // The target's registry may have created its topic, with settings of its own.
+        if hazards.is_empty() || remote == SCHEMAS_TOPIC {
             self.target.warnings.clear(WarningKind::Other, &subject);
         } else {
             self.target.warnings.raise(WarningKind::Other, &subject, format_args!("{subject}: {}", hazards.join(" ")));

@@ -21,8 +21,8 @@ use highwater_client_machine::{
     Command, Completion, ConsumeError, Isolation, Operation, OutOfRange, OutgoingRecord, Position,
 };
 use highwater_connect_api::{
-    Committed, Context, Error, Header, Lag, Pending, Record, Result, Source, SourceBatch, SourceOffsets,
-    SourcePartition, TopicPartition, WarningKind, Warnings,
+    AclOperation, Committed, Context, Error, Header, Lag, Need, Pending, Record, Result, Source, SourceBatch,
+    SourceOffsets, SourcePartition, TopicPartition, WarningKind, Warnings,
 };
 use highwater_wire::{ErrorCode, Uuid, records};
 use tokio::time::{Instant, timeout_at};
@@ -30,8 +30,10 @@ use tokio::time::{Instant, timeout_at};
 use crate::client_keys::Role;
 use crate::cluster::{Side, check};
 use crate::format::{self, StoredPosition};
+use crate::reader::Reader;
 use crate::replica::{Replicas, Survey, TopicIds};
 use crate::schedule::POLL_WAIT_MAX;
+use crate::schemas::{self, SCHEMAS_TOPIC, Schemas};
 use crate::syncs::OffsetSync;
 
 const BATCH_RECORDS_MAX: usize = 4096;
@@ -43,6 +45,7 @@ const UNREACHABLE_LINGER: Duration = Duration::from_secs(30);
 
 /// Copies one task's share of the source partitions.
 pub(crate) struct SourceTask {
+    context: Context,
     replicas: Replicas,
     consumer: Session,
     /// Where to go without a valid offset; `None` to fail.
@@ -58,6 +61,8 @@ pub(crate) struct SourceTask {
     warnings: Warnings,
     /// When a connection to the source last failed.
     unreachable_at: Option<Instant>,
+    /// Whether this run has made the target's registry read-only.
+    has_locked_registry: bool,
 }
 
 /// The progress of copying one source partition.
@@ -107,6 +112,7 @@ impl SourceTask {
             .collect();
 
         let mut task = Self {
+            context: context.clone(),
             stored,
             replicas,
             consumer: consumer(context)?,
@@ -121,6 +127,7 @@ impl SourceTask {
             has_more: false,
             warnings: context.warnings.clone(),
             unreachable_at: None,
+            has_locked_registry: false,
         };
         task.refresh().await?;
         Ok(task)
@@ -165,7 +172,17 @@ impl SourceTask {
 
     /// Starts reading new partitions, and stops reading those that are gone.
     async fn refresh(&mut self) -> Result<()> {
-        let Survey { partitions: found, stalls } = self.replicas.survey().await?;
+        let Survey { partitions: mut found, mut stalls } = self.replicas.survey().await?;
+        if found.contains_key(&schemas::partition())
+            && let Some(id) = self.own_schema_id().await?
+        {
+            found.remove(&schemas::partition());
+            let message = format!(
+                "{SCHEMAS_TOPIC} is not copied, because the target's registry has given out the id {id} itself. Delete \
+                 its subjects permanently if no record uses them, or exclude the topic."
+            );
+            stalls.insert(SCHEMAS_TOPIC.to_owned(), message);
+        }
         self.report_stalls(&found, stalls);
 
         for (partition, copied) in &mut self.partitions {
@@ -193,6 +210,20 @@ impl SourceTask {
         }
         self.consumer.operate(operations);
         Ok(())
+    }
+
+    /// An id of the target's registry whose meaning could change if the copy of its topic began now.
+    async fn own_schema_id(&self) -> Result<Option<i64>> {
+        let partition = schemas::partition();
+        let has_begun = self.stored.contains_key(&partition) || self.partitions.contains_key(&partition);
+        if has_begun || self.context.is_trial || self.replicas.naming.remote(SCHEMAS_TOPIC) != SCHEMAS_TOPIC {
+            return Ok(None);
+        }
+
+        self.replicas.target.permit.require(Need::topic(AclOperation::Read, SCHEMAS_TOPIC)).await?;
+        let source = Schemas::read(&mut Reader::new(&self.context, Side::Source)?).await?;
+        let target = Schemas::read(&mut Reader::new(&self.context, Side::Target)?).await?;
+        Ok(target.own_id(&source))
     }
 
     /// Replaces the warnings about stalled input with `stalls` and with those about topics that are gone.
@@ -225,13 +256,15 @@ impl SourceTask {
 
         let position = stored.map(|stored| Position::Offset(Offset(stored.next)));
         let position = position.or(self.reset).unwrap_or(Position::Earliest);
+        // The registry becomes read-only with a commit, which must not wait for a new schema.
+        let is_dirty = stored_ids != ids || position == Position::Latest || remote == SCHEMAS_TOPIC;
         Copied {
             key: format::source_partition(&naming.source, partition),
             remote: remote.into(),
             ids: TopicIds { source: stored_ids.source, ..ids },
             position,
             epoch: stored.and_then(|stored| stored.epoch),
-            is_dirty: stored_ids != ids || position == Position::Latest,
+            is_dirty,
             is_assigned: false,
             is_behind: false,
             open: None,
@@ -396,7 +429,13 @@ impl Source for SourceTask {
     }
 
     fn annotate(&mut self, written: &Committed) -> Vec<OutgoingRecord> {
-        let mut syncs = Vec::new();
+        let mut annotations = Vec::new();
+        let registry = self.partitions.get(&schemas::partition()).filter(|copied| &*copied.remote == SCHEMAS_TOPIC);
+        if registry.is_some_and(|copied| copied.open.is_some() || !self.has_locked_registry) {
+            self.has_locked_registry = true;
+            annotations.push(schemas::read_only_mode());
+        }
+
         for (partition, copied) in &mut self.partitions {
             // The span ends with the transaction, even if it gets no offset sync.
             let Some(span) = copied.open.take() else { continue };
@@ -406,9 +445,9 @@ impl Source for SourceTask {
 
             let sync = OffsetSync::after(copied.last_sync, span.end, target_end, span.count);
             copied.last_sync = Some(sync);
-            syncs.push(sync.record(topic, partition, span.start, copied.ids.target));
+            annotations.push(sync.record(topic, partition, span.start, copied.ids.target));
         }
-        syncs
+        annotations
     }
 }
 
