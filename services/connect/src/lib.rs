@@ -12,6 +12,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod commands;
+mod compare;
 mod config;
 mod files;
 mod host;
@@ -41,6 +42,8 @@ enum Command {
     Run(run::Args),
     /// Show a connector's first records before and after its transforms, without writing anything.
     Try(trial::Args),
+    /// Compare a mirror's source with this cluster. Exits 1 unless the source can be switched off.
+    Compare(compare::Args),
     #[command(flatten)]
     Client(Box<commands::Command>),
     #[command(flatten)]
@@ -54,6 +57,7 @@ pub fn main_with(plugins: Plugins) -> ExitCode {
     let outcome = match Command::try_parse().unwrap_or_else(|error| failure::exit_with_usage(&error)) {
         Command::Run(args) => run::run(&args, plugins),
         Command::Try(args) => trial::run(&args, plugins),
+        Command::Compare(args) => compare::run(&args),
         Command::Client(command) => commands::run(&command),
         Command::Usage(command) => command.run::<Command>().map_err(failure::Failure::failed),
     };

@@ -29,7 +29,8 @@ class Page:
 
     def __init__(self, broker, worker):
         text = PAGE.read_text().replace("kafka.example.com:9092", KAFKA).replace("localhost:8083", worker.id)
-        text = text.replace("localhost:8081", broker.http)
+        text = text.replace("localhost:8081", broker.http).replace("localhost:9092", broker.bootstrap)
+        text = text.replace("highwater connect", os.environ["HIGHWATER"] + " connect")
         self.dir = worker.dir
         self.blocks = {}
         for language, block in re.findall(r"```(\w+)\n(.*?)```", text, re.DOTALL):
@@ -307,6 +308,38 @@ def the_remedies_under_limits_work(page, kafka, highwater, broker, worker):
     assert own_config(highwater, "small")["retention.ms"] == "-1"
 
 
+def differences(page):
+    try:
+        report = page.run("connect compare")
+        assert report["can_switch_off"] and report["records_read"] > 6000, report
+    except subprocess.CalledProcessError as failure:
+        report = json.loads(failure.output)
+        assert failure.returncode == 1 and report["differences"], report
+    return {(found["area"], found["subject"]) for found in report["differences"]}
+
+
+def the_comparison_notices_each_difference(page, kafka, highwater, broker):
+    assert not (found := differences(page)), f"producers that have moved are no difference: {found}"
+
+    for bootstrap, values in [(KAFKA, "abc"), (broker.bootstrap, "ac")]:
+        producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True})
+        for value in values:
+            for topic in ("orders.plain", "customers"):
+                producer.produce(topic, value, value, partition=1, timestamp=1_700_000_000_000)
+        assert producer.flush(60) == 0
+    change = ConfigEntry("retention.ms", "86400000", incremental_operation=AlterConfigOpType.SET)
+    done(highwater.incremental_alter_configs([ConfigResource("topic", "orders", incremental_configs=[change])]))
+    commit(highwater, "archive", "orders", 0)
+    commit(kafka, "forgotten", "orders", 1)
+    register_in_kafka("double", 2)
+
+    expected = {("records", "orders.plain-1"), ("records", "customers-1"), ("records", "_schemas-0"),
+                ("settings", "orders"), ("groups", "archive"), ("groups", "forgotten"),
+                ("schemas", "double"), ("schemas", "id 2")}
+    assert (found := differences(page)) == expected, found
+    print("mirror: the comparison passes, and notices a missing record, a retention, two groups and a schema id")
+
+
 def migrate(broker, worker):
     page = Page(broker, worker)
     kafka, highwater = (AdminClient({"bootstrap.servers": it}) for it in (KAFKA, broker.bootstrap))
@@ -319,6 +352,7 @@ def migrate(broker, worker):
     uncommitted = kill_during_a_transaction(worker, broker)
     configurations_topics_and_partitions_follow(kafka, highwater, broker)
     only_one_registry_gives_out_ids(kafka, broker, worker)
+    assert ("groups", "billing") in differences(page)
 
     old.stop()
     wait_for_translation(page, kafka, "billing")
@@ -328,6 +362,7 @@ def migrate(broker, worker):
     an_open_transaction_counts_as_lag(page, load)
     a_group_that_is_behind_skips_nothing(page, kafka, highwater, broker)
     a_group_waits_for_the_copy_and_is_left_alone_after_its_move(page, kafka, highwater, worker)
+    assert not (found := differences(page)), found
     page.run(f"DELETE {worker.id}")
     page.run("/mode/")
     assert register(broker, "long")["id"] == 2
@@ -348,6 +383,7 @@ def migrate(broker, worker):
     print(f"mirror: {sum(map(len, copies.values()))} records arrived once and in order, without those of "
           f"{load.rounds // 3} aborted transactions and {uncommitted} that the killed worker left uncommitted")
     print(f"mirror: the group read {len(old.seen)} records in Kafka and {len(new.seen)} in Highwater, each once")
+    the_comparison_notices_each_difference(page, kafka, highwater, broker)
 
 
 if __name__ == "__main__":

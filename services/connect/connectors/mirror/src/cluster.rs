@@ -170,20 +170,30 @@ impl Cluster {
         listing: &Listing,
         partitions: impl Iterator<Item = &TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, i64>> {
+        self.offsets_by_time(listing, partitions, EARLIEST).await
+    }
+
+    /// The offsets that ListOffsets gives for `timestamp`, in those partitions whose leaders report them.
+    pub async fn offsets_by_time(
+        &mut self,
+        listing: &Listing,
+        partitions: impl Iterator<Item = &TopicPartition>,
+        timestamp: i64,
+    ) -> Result<BTreeMap<TopicPartition, i64>> {
         let queries = partitions.filter_map(|partition| {
             let leader = listing.leader(partition)?;
-            Some((leader, partition.topic.as_str(), admin::offsets::at(partition.index.0, EARLIEST)))
+            Some((leader, partition.topic.as_str(), admin::offsets::at(partition.index.0, timestamp)))
         });
 
-        let mut starts = BTreeMap::new();
+        let mut offsets = BTreeMap::new();
         for (leader, request) in admin::offsets::list_by_leader(queries, Isolation::ReadUncommitted) {
             let response =
                 self.retry(async |cluster| cluster.call(Target::Broker(leader), request.clone()).await).await?;
             for (topic, row) in admin::offsets::rows(&response).filter(|(_, row)| row.error_code == 0) {
-                starts.insert(TopicPartition::new(topic, PartitionIndex(row.partition_index)), row.offset);
+                offsets.insert(TopicPartition::new(topic, PartitionIndex(row.partition_index)), row.offset);
             }
         }
-        Ok(starts)
+        Ok(offsets)
     }
 
     async fn id(&mut self) -> Result<Option<String>> {

@@ -7,6 +7,7 @@ use highwater_client::SessionError;
 use highwater_client_machine::{CallError, Target, admin};
 use highwater_connect_api::{AclOperation, Need, Result, TopicPartition};
 use highwater_wire::ErrorCode;
+use highwater_wire::list_groups::ListedGroup;
 use highwater_wire::offset_fetch::OffsetFetchResponse;
 
 use crate::cluster::{Cluster, Listing, check};
@@ -18,13 +19,19 @@ pub(crate) type GroupOffsets = BTreeMap<TopicPartition, (i64, String)>;
 impl Cluster {
     /// The groups that may have committed offsets, with their coordinators. A share group has none.
     pub async fn groups(&mut self) -> Result<BTreeMap<String, BrokerId>> {
+        let mut groups = self.list_groups().await?;
+        groups.retain(|(group, _)| group.protocol_type != admin::share_groups::PROTOCOL);
+        Ok(groups.into_iter().map(|(group, broker)| (group.group_id, broker)).collect())
+    }
+
+    /// The groups of all kinds, with their coordinators.
+    pub async fn list_groups(&mut self) -> Result<Vec<(ListedGroup, BrokerId)>> {
         let attempt = async |cluster: &mut Self| {
-            let mut groups = BTreeMap::new();
+            let mut groups = Vec::new();
             for broker in cluster.list_once().await?.brokers {
-                let mut response = cluster.call(Target::Broker(broker), admin::groups::list()).await?;
+                let response = cluster.call(Target::Broker(broker), admin::groups::list()).await?;
                 check(response.error_code, None)?;
-                response.groups.retain(|group| group.protocol_type != admin::share_groups::PROTOCOL);
-                groups.extend(response.groups.into_iter().map(|group| (group.group_id, broker)));
+                groups.extend(response.groups.into_iter().map(|group| (group, broker)));
             }
             Ok(groups)
         };

@@ -12,6 +12,7 @@
 mod checkpoint;
 mod client_keys;
 mod cluster;
+mod compare;
 mod format;
 mod groups;
 mod heartbeat;
@@ -36,6 +37,7 @@ use highwater_connect_api::{
 };
 
 use self::checkpoint::CheckpointTask;
+pub use self::compare::{Finding, Progress, Report, compare};
 use self::heartbeat::HeartbeatTask;
 use self::naming::Filter;
 use self::source::SourceTask;
