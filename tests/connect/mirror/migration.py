@@ -364,7 +364,6 @@ def migrate(broker, worker):
     a_group_waits_for_the_copy_and_is_left_alone_after_its_move(page, kafka, highwater, worker)
     assert not (found := differences(page)), found
     page.run(f"DELETE {worker.id}")
-    page.run("/mode/")
     assert register(broker, "long")["id"] == 2
     the_remedies_under_limits_work(page, kafka, highwater, broker, worker)
     topics = [*CONFIGS, "orders.late"]

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use highwater_client_machine::TopicPartition;
+use highwater_client_machine::{OutgoingRecord, TopicPartition};
 
 use crate::{
     Access, Config, Description, Pending, Permit, Problem, Properties, Result, Sink, Source, SourceOffset,
@@ -46,6 +46,11 @@ pub trait Connector: Send + Sync {
     /// runs meanwhile. It may be repeated.
     fn alter_offsets<'a>(&'a self, _context: &'a Context, _change: &'a OffsetChange) -> Pending<'a, Result<()>> {
         Box::pin(async { Ok(()) })
+    }
+
+    /// The record to write, when the connector is deleted, to a topic that it has used. It is tried once.
+    fn final_record(&self, _topic: &str) -> Option<OutgoingRecord> {
+        None
     }
 }
 

@@ -11,6 +11,7 @@ use highwater_connect_api::{Delivery, Direction, Error, Plugins, Problem, Proper
 pub use self::owners::{Basis, Review};
 use crate::job::Job;
 use crate::node::{Node, ROOT_LOGGER, Shared};
+use crate::recipe::Order;
 use crate::store::{self, Entry, RestartRequest, Stored, Stores};
 use crate::waiting::{sleep, timeout};
 use crate::{ConnectorInfo, ConnectorStatus, Host, Level, Rejection, Settings, State, Status, Target};
@@ -225,12 +226,31 @@ impl Worker {
 
     /// Deletes a connector. Its offsets stay, as in Java.
     pub async fn delete(&self, name: &str) -> Result<(), Rejection> {
+        let order = self.order(name);
+        let topics = self.topics(name);
         self.update(name, |stored| Ok(Entry::deletion(name, stored.tasks.len()))).await?;
+        if let Ok(order) = order
+            && let Err(error) = self.write_final_records(&order, &topics).await
+        {
+            self.0.log(Level::Warn, None, format_args!("the final records of {name} were not written: {error}"));
+        }
+
         // The worker that has written a status may be gone, and would otherwise never delete it.
         let jobs: Vec<_> =
             self.0.read().stores.statuses.jobs.keys().filter(|job| job.connector == name).cloned().collect();
         self.in_time(store::append(&self.0, jobs.iter().map(|job| Entry::status(job, None)).collect())).await?;
         self.reset_topics(name).await
+    }
+
+    async fn write_final_records(&self, order: &Order, topics: &BTreeSet<String>) -> Result<(), Error> {
+        let class = order.config.get("connector.class");
+        let Some(connector) = class.and_then(|class| order.plugins.connector(class)) else { return Ok(()) };
+
+        let records: Vec<_> = topics.iter().filter_map(|topic| connector.final_record(topic)).collect();
+        if !records.is_empty() {
+            self.in_time(self.0.producer.produce(records)).await?;
+        }
+        Ok(())
     }
 
     /// Resumes, pauses or stops a connector. The tasks follow in the background.

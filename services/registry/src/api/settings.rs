@@ -106,7 +106,7 @@ impl Handler<'_> {
             {
                 Err(Failure::not_permitted(format_args!(
                     "The registry is in read-only mode. If it is a copy of another one, make the change there, or \
-                     delete the mirror connector and then send DELETE /mode/{MIRROR_SCOPE}"
+                     delete the mirror connector. If that is gone, send DELETE /mode/{MIRROR_SCOPE}"
                 )))
             }
             Mode::ReadOnly | Mode::ReadOnlyOverride | Mode::Forward => {

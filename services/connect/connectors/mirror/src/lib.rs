@@ -31,6 +31,7 @@ mod translation;
 
 use std::sync::Arc;
 
+use highwater_client_machine::OutgoingRecord;
 use highwater_connect_api::{
     Access, Config, Connector, Context, Delivery, Description, Direction, Error, OffsetChange, Pending, Problem,
     Properties, Result, SourceOffset, SourceOffsets, Task, WarningKind,
@@ -132,6 +133,12 @@ impl Connector for Mirror {
                 Self::Heartbeat => Box::new(HeartbeatTask::start(&context).await?),
             }))
         })
+    }
+
+    /// The registry's topic is no live copy any more, so its read-only mode ends.
+    fn final_record(&self, topic: &str) -> Option<OutgoingRecord> {
+        let has_copied_schemas = *self == Self::Source && topic == schemas::SCHEMAS_TOPIC;
+        has_copied_schemas.then(|| OutgoingRecord { value: None, ..schemas::read_only_mode() })
     }
 
     fn alter_offsets<'a>(&'a self, _: &'a Context, change: &'a OffsetChange) -> Pending<'a, Result<()>> {

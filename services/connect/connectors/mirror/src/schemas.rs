@@ -1,8 +1,8 @@
 //! Keeps a schema id from getting two meanings when the registry's topic is copied.
 //!
 //! Invariants:
-//! * Every transaction that copies to `_schemas` leaves the target's registry read-only. Only an operator ends that,
-//!   because a connector that is paused or has failed may continue.
+//! * Every transaction that copies to `_schemas` leaves the target's registry read-only. That lasts until the
+//!   connector is deleted, because one that is paused or has failed may continue.
 //! * A copy does not begin in a registry that has ids of its own.
 
 use std::collections::BTreeMap;
