@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use highwater_client_options::PropertiesOption;
+use highwater_connect_api::WarningKind;
 use highwater_http::Method::{self, Delete, Get, Patch, Post, Put};
 use highwater_http::percent::encode;
 use highwater_http_client::Endpoint;
@@ -29,6 +30,8 @@ pub(crate) enum Command {
     Create(Connected<CreateArgs>),
     /// Show a connector's tasks with their lag, warnings and failures. Exits 1 if it or a task has failed.
     Status(Connected<Named>),
+    /// End the warnings about data that a connector has lost or changed. They return if that happens again.
+    Acknowledge(Connected<AcknowledgeArgs>),
     /// Pause a connector. Its tasks stay assigned, and close their connections.
     Pause(Connected<Named>),
     /// Resume a paused or stopped connector.
@@ -94,6 +97,18 @@ pub(crate) struct CreateArgs {
 }
 
 #[derive(clap::Args)]
+pub(crate) struct AcknowledgeArgs {
+    #[command(flatten)]
+    connector: Named,
+    /// Only the warnings of this kind.
+    #[arg(long, value_parser = WarningKind::ALL.map(WarningKind::name))]
+    kind: Option<String>,
+    /// Only the warnings with this subject, as `status --json` shows it.
+    #[arg(long)]
+    subject: Option<String>,
+}
+
+#[derive(clap::Args)]
 pub(crate) struct RestartArgs {
     #[command(flatten)]
     connector: Named,
@@ -137,6 +152,7 @@ pub(crate) fn run(command: &Command) -> Result<(), Failure> {
         Command::List(options) => list(options),
         Command::Create(Connected { options, args }) => create(options, args),
         Command::Status(Connected { options, args }) => status(options, args),
+        Command::Acknowledge(Connected { options, args }) => acknowledge(options, args),
         Command::Pause(Connected { options, args }) => act(options, args, Put, "/pause", "paused"),
         Command::Resume(Connected { options, args }) => act(options, args, Put, "/resume", "resumed"),
         Command::Stop(Connected { options, args }) => act(options, args, Put, "/stop", "stopped"),
@@ -309,9 +325,25 @@ fn print_warnings(status: &Value) {
     for (label, job) in [(format!("connector {name}"), &status["connector"])].into_iter().chain(tasks) {
         for warning in items(&job["warnings"]) {
             let kind = cell(&warning["kind"]);
-            _ = writeln!(io::stderr(), "highwater connect: warning: {label}: {kind}: {}", cell(&warning["message"]));
+            let message = cell(&warning["message"]);
+            let hint =
+                if warning["until"] == "acknowledged" { " (lasting: see `highwater connect acknowledge`)" } else { "" };
+            _ = writeln!(io::stderr(), "highwater connect: warning: {label}: {kind}: {message}{hint}");
         }
     }
+}
+
+fn acknowledge(options: &Options, args: &AcknowledgeArgs) -> Result<(), Failure> {
+    let filters = [("kind", &args.kind), ("subject", &args.subject)];
+    let query: Vec<_> =
+        filters.iter().filter_map(|(name, value)| Some(format!("{name}={}", encode(value.as_ref()?)))).collect();
+    let body = options.call(Delete, &args.connector.path(&format!("/warnings?{}", query.join("&"))), None)?;
+    if options.json {
+        return Ok(json::print(&body)?);
+    }
+
+    let name = one_line(&args.connector.name);
+    Ok(print_line(&format!("acknowledged lasting warnings of connector {name}: {}", cell(&body["acknowledged"])))?)
 }
 
 fn offsets(options: &Options, args: &OffsetsArgs) -> Result<(), Failure> {

@@ -46,15 +46,29 @@ def wait_for_readiness(worker: Worker, text: str) -> None:
     wait_for(f"'{text}' from /ready", lambda: text in worker.request("GET", "/ready").text)
 
 
-def a_skipped_record_is_shown_until_a_restart(broker: Broker, worker: Worker) -> None:
+def a_skipped_record_is_shown_until_it_is_acknowledged(broker: Broker, worker: Worker) -> None:
     write(broker, "numbers", "1 { 3")
     keys = {"value.converter": "JsonConverter", "value.converter.schemas.enable": "false", "errors.tolerance": "all"}
     start_sink(worker, "numbers", keys)
     wait_for_file(worker, "numbers", "1 3")
     wait_for_warning(worker, "numbers", "skipped_record", "offset 1 of numbers-0")
 
-    worker.call("POST", "/connectors/numbers/tasks/0/restart")
-    wait_for("end of the warning", lambda: "warnings" not in worker.status("numbers")["tasks"][0])
+    worker.call("PUT", "/connectors/numbers/stop")
+    wait_for("warning without its task", lambda: worker.status("numbers")["connector"].get("warnings"))
+    worker.kill()
+    worker.start()
+    start_sink(worker, "numbers", keys | {"errors.log.enable": "true"})
+    worker.call("PUT", "/connectors/numbers/resume")
+    worker.wait_for_tasks("numbers", "RUNNING")
+    (warning,) = worker.status("numbers")["tasks"][0]["warnings"]
+    assert warning["until"] == "acknowledged", warning
+
+    assert worker.call("DELETE", "/connectors/numbers/warnings?kind=lost_input") == {"acknowledged": 0}
+    subprocess.check_call([os.environ["HIGHWATER"], "connect", "acknowledge", "numbers", "--url", worker.url])
+    assert "warnings" not in worker.status("numbers")["tasks"][0]
+
+    write(broker, "numbers", "{")
+    wait_for_warning(worker, "numbers", "skipped_record", "offset 3 of numbers-0")
 
 
 def a_source_skips_a_record_that_is_too_large(broker: Broker, worker: Worker) -> None:
@@ -209,7 +223,7 @@ def main() -> None:
         admin = AdminClient({"bootstrap.servers": broker.bootstrap})
         keys_turn_routes_off(broker)
         an_unknown_filter_is_rejected(worker)
-        a_skipped_record_is_shown_until_a_restart(broker, worker)
+        a_skipped_record_is_shown_until_it_is_acknowledged(broker, worker)
         a_source_skips_a_record_that_is_too_large(broker, worker)
         a_sink_reports_deleted_records(broker, admin, worker)
         a_running_sink_reads_all_of_a_recreated_topic(broker, admin, worker)

@@ -41,7 +41,7 @@ pub use self::record::{Data, Header, Origin, Record};
 pub use self::redaction::replace_secrets;
 pub use self::sink::{Backlog, Flush, LeaderEpochs, Rejections, Sink, SinkBatch, SinkOffsets, TopicIds};
 pub use self::source::{Committed, Lag, Source, SourceBatch, SourceOffset, SourceOffsets, SourcePartition};
-pub use self::warning::{Warning, WarningKind, Warnings};
+pub use self::warning::{Warning, WarningChanges, WarningKind, Warnings};
 
 /// A future that stays on its task's thread.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;

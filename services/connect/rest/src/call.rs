@@ -69,6 +69,7 @@ impl Call<'_> {
             Operation::SetOwner => edits::transfer(self).await,
             Operation::ListTasks => connectors::tasks(self),
             Operation::ListTopics => connectors::topics(self),
+            Operation::AcknowledgeWarnings => status::acknowledge(self).await,
             Operation::ResetTopics => connectors::reset_topics(self).await,
             Operation::ReadStatus => status::of_connector(self),
             Operation::ReadTaskStatus => status::of_task(self),

@@ -41,6 +41,7 @@ pub(crate) enum Operation {
     ListTasks,
     ReadTaskStatus,
     RestartTask,
+    AcknowledgeWarnings,
     ListTopics,
     ResetTopics,
     ReadOffsets,
@@ -77,6 +78,7 @@ impl Operation {
             | Self::Stop
             | Self::Restart
             | Self::RestartTask
+            | Self::AcknowledgeWarnings
             | Self::ResetTopics
             | Self::AlterOffsets
             | Self::ResetOffsets => (Action::Manage, Subject::Named),
@@ -109,6 +111,8 @@ const INCLUDE_TASKS: Parameter = Parameter::new("includeTasks", Boolean, "Whethe
 const ONLY_FAILED: Parameter = Parameter::new("onlyFailed", Boolean, "Whether only what has failed is restarted.");
 const CONNECTORS_ONLY: Parameter =
     Parameter::new("connectorsOnly", Boolean, "With `false`, also converters, transforms and predicates.");
+const KIND: Parameter = Parameter::new("kind", Text, "Only the warnings of this kind.");
+const SUBJECT: Parameter = Parameter::new("subject", Text, "Only the warnings with this subject.");
 const SCOPE: Parameter = Parameter::new("scope", Text, "With `cluster`, the level is set on all workers.");
 
 const INFO: Reply = ok("The connector.", "Info");
@@ -209,6 +213,14 @@ const ROUTES: &[Route<Operation>] = &[
     Route::new(Post, "/connectors/{connector}/tasks/{task}/restart", Operation::RestartTask, "Restarts a task.")
         .parameters(&[CONNECTOR, TASK])
         .replies(&[DONE]),
+    Route::new(
+        Delete,
+        "/connectors/{connector}/warnings",
+        Operation::AcknowledgeWarnings,
+        "Acknowledges lasting warnings.",
+    )
+    .parameters(&[CONNECTOR, KIND, SUBJECT])
+    .replies(&[ok("Their number, as `acknowledged`.", "Object")]),
     Route::new(
         Get,
         "/connectors/{connector}/topics",

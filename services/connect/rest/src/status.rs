@@ -40,6 +40,13 @@ pub(crate) async fn restart_task(call: &Call<'_>) -> Outcome {
     Ok(Response::empty(204))
 }
 
+pub(crate) async fn acknowledge(call: &Call<'_>) -> Outcome {
+    let kind = call.arguments.text("kind");
+    let subject = call.arguments.text("subject");
+    let count = call.worker.acknowledge(call.connector(), kind, subject).await?;
+    ok(&json!({ "acknowledged": count }))
+}
+
 pub(crate) fn status_json(worker: &Worker, name: &str, status: &ConnectorStatus) -> Result<Value, Failure> {
     let info = worker.info(name)?;
     let redact = |message: &str| secrets::redact(worker.plugins(), &info.config, message);
@@ -88,8 +95,9 @@ fn job_json(status: &Status, redact: impl Fn(&str) -> String) -> Value {
     }
     if !status.warnings.is_empty() {
         let shown = |warning: &StatusWarning| {
-            let StatusWarning { kind, subject, message } = warning;
-            json!({ "kind": kind, "subject": redact(subject), "message": redact(message) })
+            let StatusWarning { kind, subject, message, is_lasting } = warning;
+            let until = if *is_lasting { "acknowledged" } else { "resolved" };
+            json!({ "kind": kind, "subject": redact(subject), "message": redact(message), "until": until })
         };
         job["warnings"] = status.warnings.iter().map(shown).collect();
     }

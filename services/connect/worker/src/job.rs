@@ -209,7 +209,7 @@ impl Supervisor {
             outcome = run => outcome,
             never = publisher.keep_publishing() => match never {},
         };
-        publisher.finish();
+        publisher.finish().await;
         outcome
     }
 

@@ -17,6 +17,7 @@ mod configs;
 mod offsets;
 mod statuses;
 mod topics;
+mod warnings;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -34,6 +35,7 @@ pub(crate) use self::offsets::{ConnectorOffsets, OffsetStore};
 pub(crate) use self::statuses::Statuses;
 use self::topics::Damage;
 pub(crate) use self::topics::check;
+pub(crate) use self::warnings::{StoredWarning, WarningKey, WarningStore};
 use crate::admin::{Admin, Layout};
 use crate::node::Node;
 use crate::session::{Producer, Session};
@@ -72,6 +74,7 @@ pub(crate) struct Stores {
     pub configs: Configs,
     pub offsets: OffsetStore,
     pub statuses: Statuses,
+    pub warnings: WarningStore,
     /// The partitions whose last fetch has failed, and why.
     pub unreadable: BTreeMap<TopicPartition, String>,
     /// The next offset to read in each partition.
@@ -164,6 +167,7 @@ impl Stores {
         let key = String::from_utf8_lossy(&entry.key);
         match entry.store {
             Store::Configs => self.configs.apply(offset, wall_ms, &key, entry.value.as_deref()),
+            Store::Offsets if WarningStore::is_key(&key) => self.warnings.apply(&entry.key, entry.value.as_deref()),
             Store::Offsets => self.offsets.apply(&entry.key, entry.value.as_deref()),
             Store::Statuses => self.statuses.apply(&key, entry.value.as_deref()),
         }
@@ -344,6 +348,24 @@ async fn write_barriers(node: &Node, stores: &[Store]) -> Result<BTreeMap<TopicP
 pub(crate) async fn append(node: &Node, entries: Vec<Entry>) -> Result<()> {
     let ends = node.producer.produce(keep_in_memory(node, entries)).await?;
     node.until(|shared| shared.stores.has_reached(&ends)).await;
+    Ok(())
+}
+
+/// Writes entries of lasting warnings. The copy gets them without a read, which an open transaction could delay.
+pub(crate) async fn append_warnings(node: &Node, entries: Vec<Entry>) -> Result<()> {
+    if entries.is_empty() {
+        return Ok(());
+    }
+    if let Some(error) = node.read().stores.loss(Store::Offsets) {
+        return Err(error);
+    }
+
+    node.producer.produce(entries.iter().map(|entry| entry.clone().into_record(&node.settings)).collect()).await?;
+    node.change(|shared| {
+        for entry in entries {
+            shared.stores.warnings.apply(&entry.key, entry.value.as_deref()).expect("a worker reads what it writes");
+        }
+    });
     Ok(())
 }
 

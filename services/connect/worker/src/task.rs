@@ -119,6 +119,7 @@ impl Run {
         let line = format!("skipped {}", fault.clone().into_error(place).cause);
         self.note(|progress| progress.skipped += 1);
         self.recipe.context.warnings.raise(WarningKind::SkippedRecord, fault.stage, &line);
+        self.recipe.context.warnings.stored().await;
         if self.recipe.common.boolean("errors.log.enable") {
             self.request(Request::Log(Level::Error, line)).await;
         }

@@ -68,6 +68,9 @@ pub struct StatusWarning {
     pub subject: String,
     /// What has happened, and what to do.
     pub message: String,
+    /// Whether it stays until it is repaired or acknowledged. Such a warning is not in the status topic.
+    #[serde(skip)]
+    pub is_lasting: bool,
 }
 
 /// What a job does.

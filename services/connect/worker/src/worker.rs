@@ -12,9 +12,9 @@ pub use self::owners::{Basis, Review};
 use crate::job::Job;
 use crate::node::{Node, ROOT_LOGGER, Shared};
 use crate::recipe::Order;
-use crate::store::{self, Entry, RestartRequest, Stored, Stores};
+use crate::store::{self, Entry, RestartRequest, Store, Stored, Stores};
 use crate::waiting::{sleep, timeout};
-use crate::{ConnectorInfo, ConnectorStatus, Host, Level, Rejection, Settings, State, Status, Target};
+use crate::{ConnectorInfo, ConnectorStatus, Host, Level, Rejection, Settings, State, Status, StatusWarning, Target};
 use crate::{membership, reporter};
 
 /// The most connectors of a group.
@@ -188,7 +188,8 @@ impl Worker {
 
     /// The jobs of this worker: the connector's name, the number if it is a task, and the status.
     pub fn own_jobs(&self) -> Vec<(String, Option<u32>, Status)> {
-        self.0.read().owned.iter().map(|(job, owned)| (job.connector.clone(), job.task, owned.status())).collect()
+        let shared = self.0.read();
+        shared.owned.keys().map(|job| (job.connector.clone(), job.task, status_of(&shared, job))).collect()
     }
 
     /// What is wrong with a configuration, as far as it shows without connecting to the connector's system.
@@ -224,7 +225,7 @@ impl Worker {
         store::update(&self.0, decide).await
     }
 
-    /// Deletes a connector. Its offsets stay, as in Java.
+    /// Deletes a connector. Its offsets stay, as in Java, and so do its lasting warnings.
     pub async fn delete(&self, name: &str) -> Result<(), Rejection> {
         let order = self.order(name);
         let topics = self.topics(name);
@@ -299,6 +300,23 @@ impl Worker {
         Ok(status)
     }
 
+    /// Ends the lasting warnings of a connector that have this kind and subject, where given. Returns their number.
+    pub async fn acknowledge(&self, name: &str, kind: Option<&str>, subject: Option<&str>) -> Result<usize, Rejection> {
+        existing(&self.0.read().stores, name)?;
+        self.in_time(store::catch_up(&self.0, &[Store::Offsets])).await?;
+
+        let mut entries = Vec::new();
+        for (key, _) in self.0.read().stores.warnings.of(name) {
+            if kind.is_none_or(|kind| key.kind == kind) && subject.is_none_or(|subject| key.subject == subject) {
+                entries.push(Entry::warning(key, None));
+            }
+        }
+
+        let count = entries.len();
+        self.in_time(store::append_warnings(&self.0, entries)).await?;
+        Ok(count)
+    }
+
     /// The topics that a connector has used since they were last reset (KIP-558).
     pub fn topics(&self, name: &str) -> BTreeSet<String> {
         self.0.read().stores.statuses.topics.get(name).cloned().unwrap_or_default()
@@ -371,5 +389,21 @@ fn existing<'a>(stores: &'a Stores, name: &str) -> Result<&'a Stored, Rejection>
 
 fn status_of(shared: &Shared, job: &Job) -> Status {
     let own = shared.owned.get(job).map(|owned| owned.status());
-    own.or_else(|| shared.stores.statuses.jobs.get(job).cloned()).unwrap_or_default()
+    let mut status = own.or_else(|| shared.stores.statuses.jobs.get(job).cloned()).unwrap_or_default();
+
+    for (key, stored) in shared.stores.warnings.of(&job.connector) {
+        // The connector shows the warnings of a task that no longer exists.
+        let task = stored.task.filter(|task| shared.stores.configs.has(&Job::task(&job.connector, *task)));
+        if task != job.task {
+            continue;
+        }
+        status.warnings.retain(|unstored| unstored.kind != key.kind || unstored.subject != key.subject);
+        status.warnings.push(StatusWarning {
+            kind: key.kind.clone(),
+            subject: key.subject.clone(),
+            message: stored.message.clone(),
+            is_lasting: true,
+        });
+    }
+    status
 }

@@ -57,6 +57,6 @@ impl ReportedWarning {
 
     /// A program may know kinds that this worker does not.
     fn kind(&self) -> WarningKind {
-        WarningKind::ALL.into_iter().find(|kind| kind.name() == self.kind).unwrap_or(WarningKind::Other)
+        WarningKind::named(&self.kind).unwrap_or(WarningKind::Other)
     }
 }

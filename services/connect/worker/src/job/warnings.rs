@@ -1,17 +1,20 @@
-//! Carries a job's warnings from its thread to the log and the status.
+//! Carries a job's warnings from its thread to the log, the status and the store.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
-use highwater_connect_api::{Warning, WarningKind, Warnings};
+use highwater_connect_api::{Result, Warning, WarningChanges, WarningKind, Warnings};
 
 use super::{Job, change_status};
 use crate::node::Node;
 use crate::recipe::Secrets;
-use crate::waiting::sleep;
+use crate::store::{self, Entry, Store, StoredWarning, WarningKey};
+use crate::waiting::{sleep, timeout};
 use crate::{Level, StatusWarning};
 
 const PUBLISH_INTERVAL: Duration = Duration::from_millis(500);
+/// How long the end of a run waits for its lasting warnings to be stored.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
 /// The least time between two lines that count skipped records.
 const SUMMARY_INTERVAL: Duration = Duration::from_secs(10);
 /// The longest subject in a status, which has to fit one record with all its warnings.
@@ -29,7 +32,9 @@ pub(super) struct Publisher<'a> {
 
 impl<'a> Publisher<'a> {
     pub fn new(node: &'a Node, job: &'a Job, secrets: Secrets) -> Self {
-        Self { node, job, secrets, skipped_logged: skipped(node, job) }
+        let publisher = Self { node, job, secrets, skipped_logged: skipped(node, job) };
+        publisher.note_stored(&WarningChanges::new());
+        publisher
     }
 
     pub async fn keep_publishing(&mut self) -> Infallible {
@@ -37,6 +42,7 @@ impl<'a> Publisher<'a> {
         loop {
             let summary_at = host.now().mono + SUMMARY_INTERVAL;
             while host.now().mono < summary_at {
+                self.store().await;
                 self.publish();
                 sleep(host, PUBLISH_INTERVAL).await;
             }
@@ -44,13 +50,52 @@ impl<'a> Publisher<'a> {
         }
     }
 
-    /// Ends the run. Only the warnings about what has happened stay: the next run raises what still holds.
-    pub fn finish(mut self) {
-        for kind in WarningKind::ALL.into_iter().filter(|kind| !is_lasting(*kind)) {
+    /// Ends the run. The next one raises what still holds, but may not find out again that a snapshot is needed.
+    pub async fn finish(mut self) {
+        timeout(&*self.node.host, FINISH_TIMEOUT, self.store()).await;
+        for kind in WarningKind::ALL.into_iter().filter(|kind| *kind != WarningKind::SnapshotNeeded) {
             self.warnings().retain(kind, |_| false);
         }
         self.publish();
         self.log_skipped();
+    }
+
+    /// Stores the changes of lasting warnings. After a failure they stay in the status, and the next call retries.
+    async fn store(&self) {
+        let mut changes = self.warnings().unstored();
+        if self.write(&changes).await.is_err() {
+            changes.clear();
+        }
+        self.note_stored(&changes);
+    }
+
+    async fn write(&self, changes: &WarningChanges) -> Result<()> {
+        let mut entries = Vec::new();
+        for ((kind, subject), message) in changes {
+            let key = WarningKey {
+                connector: self.job.connector.clone(),
+                kind: kind.name().to_owned(),
+                subject: self.sanitized(subject, SUBJECT_BYTES_MAX),
+            };
+            let message = message.as_ref().map(|message| self.sanitized(message, MESSAGE_BYTES_MAX));
+            let warning = message.map(|message| StoredWarning { task: self.job.task, message });
+            if self.node.read().stores.warnings.get(&key) != warning.as_ref() {
+                entries.push(Entry::warning(&key, warning.as_ref()));
+            }
+        }
+        store::append_warnings(self.node, entries).await
+    }
+
+    fn note_stored(&self, changes: &WarningChanges) {
+        let stores = &self.node.read().stores;
+        let stored = stores.warnings.of(&self.job.connector);
+        let stored = stored.filter_map(|(key, _)| Some((WarningKind::named(&key.kind)?, key.subject.clone())));
+        // The store has a subject in its sanitized form, which the task would not recognize.
+        let raised = changes.iter().filter(|(_, message)| message.is_some()).map(|(key, _)| key.clone());
+
+        // A sink keeps running if the offsets topic is deleted.
+        let has_store = stores.loss(Store::Offsets).is_none();
+        self.warnings().note_stored(changes, has_store.then(|| stored.chain(raised).collect()));
     }
 
     fn publish(&self) {
@@ -66,16 +111,18 @@ impl<'a> Publisher<'a> {
     }
 
     fn shown(&self, warning: &Warning) -> StatusWarning {
-        let bounded = |text: &str, bytes_max| {
-            let mut text = self.secrets.redact(text).replace(char::is_control, " ");
-            text.truncate(text.floor_char_boundary(bytes_max));
-            text
-        };
         StatusWarning {
             kind: warning.kind.name().to_owned(),
-            subject: bounded(&warning.subject, SUBJECT_BYTES_MAX),
-            message: bounded(&warning.message, MESSAGE_BYTES_MAX),
+            subject: self.sanitized(&warning.subject, SUBJECT_BYTES_MAX),
+            message: self.sanitized(&warning.message, MESSAGE_BYTES_MAX),
+            is_lasting: false,
         }
+    }
+
+    fn sanitized(&self, text: &str, bytes_max: usize) -> String {
+        let mut text = self.secrets.redact(text).replace(char::is_control, " ");
+        text.truncate(text.floor_char_boundary(bytes_max));
+        text
     }
 
     fn log_skipped(&mut self) {
@@ -95,7 +142,7 @@ impl<'a> Publisher<'a> {
     }
 }
 
-/// Clears all warnings of a job that a user has restarted or reconfigured.
+/// Clears the ordinary warnings of a job that a user has restarted or reconfigured.
 pub(super) fn dismiss(node: &Node, job: &Job) {
     for kind in WarningKind::ALL {
         node.read().owned[job].warnings.retain(kind, |_| false);
@@ -105,17 +152,4 @@ pub(super) fn dismiss(node: &Node, job: &Job) {
 
 fn skipped(node: &Node, job: &Job) -> u64 {
     node.read().owned[job].report.borrow().progress.skipped
-}
-
-/// Whether a warning of this kind reports a past event, and so outlasts the run that has raised it.
-fn is_lasting(kind: WarningKind) -> bool {
-    match kind {
-        WarningKind::SnapshotNeeded | WarningKind::LostInput | WarningKind::SkippedRecord => true,
-        WarningKind::UncapturedTable
-        | WarningKind::OmittedColumn
-        | WarningKind::StalledInput
-        | WarningKind::WeakDelivery
-        | WarningKind::MissingPermission
-        | WarningKind::Other => false,
-    }
 }

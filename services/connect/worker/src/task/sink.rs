@@ -409,6 +409,7 @@ impl Reader<'_> {
 
         // The sink may make its offsets durable in this call, and the skipped records are below them.
         self.dead_letters.flush().await?;
+        self.run.recipe.context.warnings.stored().await;
         self.sink.put(batch, &mut self.dead_letters).await?;
         self.note_backlogs();
         self.run.note(|progress| progress.records += count);
@@ -424,6 +425,7 @@ impl Reader<'_> {
         self.note_durable(durable);
         self.run.note(|progress| progress.set_lag(self.lag()));
         self.check_epochs()?;
+        self.run.recipe.context.warnings.stored().await;
         self.commit_durable().await;
         Ok(())
     }

@@ -423,6 +423,9 @@ impl Writer<'_> {
     /// Offsets are written last. Without a transaction they must follow the records, and with one, readers of the
     /// offsets topic wait only for a moment.
     async fn commit(&mut self, source: &mut dyn Source) -> Result<Committed> {
+        // No later run reads again what this one has warned of.
+        self.run.recipe.context.warnings.stored().await;
+
         self.wait_for_acknowledgements(0).await?;
         if self.run.host.is_planted(Bug::OffsetsAfterRecords) {
             self.transact(TransactionStep::Commit(None)).await?;
