@@ -81,7 +81,11 @@ impl Extent {
         while position + block_bytes <= bytes_max
             && let Some(bytes) = source.next_batches(block_bytes)?
         {
-            footer.blocks.push(Block { span: span_of(&bytes, now_ms)?, position, checksum: crc32c(&[&bytes]) });
+            let mut span = span_of(&bytes, now_ms)?;
+            if source.ages_from_append {
+                span.newest_ms = span.newest_ms.max(now_ms);
+            }
+            footer.blocks.push(Block { span, position, checksum: crc32c(&[&bytes]) });
             position += bytes.len() as u64;
             blocks.push(bytes);
         }

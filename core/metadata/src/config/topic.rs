@@ -229,6 +229,8 @@ impl TopicConfig {
             segment_ms: millis(self.segment_ms),
             index_interval_bytes: self.index_interval_bytes,
             retention_ms: self.retention_ms.map(millis),
+            // A dead letter has the timestamp of its record.
+            ages_from_append: self.takes_dead_letters,
             retention_bytes: self.retention_bytes,
             delete: self.cleanup_policy.delete,
             compact: self.cleanup_policy.compact,

@@ -28,6 +28,8 @@ pub struct Export {
     offsets: Range<Offset>,
     aborted: Vec<AbortedRange>,
     epochs: LeaderEpochs,
+    /// As in the log's [configuration](super::LogConfig::ages_from_append).
+    pub ages_from_append: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -78,7 +80,13 @@ impl Log {
         }
 
         let aborted = self.ended.aborted_ranges(offsets.clone());
-        Ok(Export { segments, offsets, aborted, epochs: self.epochs.clone() })
+        Ok(Export {
+            segments,
+            offsets,
+            aborted,
+            epochs: self.epochs.clone(),
+            ages_from_append: self.config.ages_from_append,
+        })
     }
 }
 

@@ -13,7 +13,7 @@ use highwater_base::time::Now;
 
 use super::scan::Headers;
 use super::small_file::{self, SmallFileError};
-use super::{Log, Segment, names};
+use super::{Log, LogConfig, Segment, names};
 use crate::disk::{Disk, is_resource_exhausted};
 
 const TAG: [u8; 4] = *b"HWst";
@@ -62,11 +62,11 @@ impl Removing {
 }
 
 impl Log {
-    /// Records the current time for segments without timestamps, whose age counts from then. Kafka uses the file's
-    /// modification time, which a copied file does not preserve.
+    /// Records the current time for segments whose timestamps do not give their age, which counts from then. Kafka uses
+    /// the file's modification time, which a copied file does not preserve.
     pub fn note_time(&mut self, now: Now) {
         let is_new =
-            |segment: &Segment| !segment.is_empty() && !segment.is_emptied() && segment.newest_time().is_none();
+            |segment: &Segment| !segment.is_empty() && !segment.is_emptied() && !has_age(segment, &self.config);
         let undated: Vec<_> = self.segments.values_mut().filter(|segment| is_new(segment)).collect();
         if !undated.is_empty() {
             undated.into_iter().for_each(|segment| segment.undated_since = Some(now.wall.0));
@@ -141,7 +141,7 @@ impl Log {
     fn is_too_old(&self, segment: &Segment, now: Now) -> bool {
         let Some(limit) = self.config.retention_ms.filter(|_| self.config.delete) else { return false };
         let is_over = |time: i64| now.wall.0.saturating_sub(time) > limit;
-        segment.newest_time().is_some_and(is_over)
+        has_age(segment, &self.config) && segment.newest_time().is_some_and(is_over)
             || segment.first_timestamp.is_some_and(is_over) && planted::is(Bug::AgeOfFirstRecord)
     }
 
@@ -291,4 +291,8 @@ pub(super) fn start_from_bytes(bytes: &[u8]) -> Result<Offset, SmallFileError> {
     let start = Offset(contents.i64()?);
     contents.end()?;
     Ok(start)
+}
+
+fn has_age(segment: &Segment, config: &LogConfig) -> bool {
+    if config.ages_from_append { segment.undated_since.is_some() } else { segment.newest_time().is_some() }
 }

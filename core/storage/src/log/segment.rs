@@ -28,7 +28,7 @@ pub(super) struct Segment {
     pub max_timestamp: i64,
     /// The largest timestamp of the first batch: `segment.ms` counts from it.
     pub first_timestamp: Option<i64>,
-    /// Where no record has a timestamp: since when it has been seen as it is.
+    /// Since when it has had no append. It is set only if the timestamps of its records do not give its age.
     pub undated_since: Option<i64>,
     /// The number of its encrypted batches, known after the first append.
     pub encrypted_count: Option<u32>,
@@ -99,7 +99,7 @@ impl Segment {
 
     /// The time by which its age is known, if it is.
     pub fn newest_time(&self) -> Option<i64> {
-        Some(self.max_timestamp).filter(|newest| *newest >= 0).or(self.undated_since)
+        Some(self.max_timestamp).filter(|newest| *newest >= 0).max(self.undated_since)
     }
 
     /// Appends the batches with these headers, whose bytes are `parts`. A full disk leaves the segment as it was.

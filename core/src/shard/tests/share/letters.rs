@@ -92,3 +92,21 @@ fn a_redriven_record_is_delivered_again_with_a_new_count_also_after_a_crash() {
     let mut group = group.restart();
     assert_eq!([group.fetch("a", 9), group.fetch("a", 9)].concat(), [(1, 1), (3, 1)]);
 }
+
+/// The letters of a backlog that was eight days old expired at once.
+#[test]
+fn the_retention_of_a_letter_counts_from_when_it_was_written() {
+    const HOUR_MS: u32 = 3_600_000;
+    let mut group = Group::new(&SETTINGS);
+    let configs = [("errors.deadletterqueue.group.enable", "true"), ("retention.ms", "7200000")];
+    group.world.create_configured_topic("dlq.t", 1, &configs);
+    group.produce("-");
+    group.wait(3 * HOUR_MS);
+    group.fetch("a", 1);
+    group.acknowledge("a", &[(0, 0, Reject)]);
+
+    for (hours, letters) in [(1, 1), (1, 1), (2, 0)] {
+        group.wait(hours * HOUR_MS);
+        assert_eq!(group.letters().len(), letters);
+    }
+}
