@@ -87,7 +87,7 @@ pub struct ShareGroupStatePartitionMetadataValue {
     pub initializing_topics: Vec<TopicPartitionsInfo>,
     /// The topics, with the partitions that they had when the group began to read them.
     pub initialized_topics: Vec<TopicPartitionsInfo>,
-    /// Topics whose state is being deleted; none here.
+    /// In Kafka, topics whose state is being deleted. Here, deleted topics that the group has read, the latest last.
     pub deleting_topics: Vec<TopicInfo>,
 }
 

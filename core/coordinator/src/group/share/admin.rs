@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_base::ids::{PartitionId, TopicId};
 use highwater_metadata::Topic;
-use highwater_wire::group_records::{ShareGroupMetadataKey, SharePageKey, SharePartitionValue};
+use highwater_wire::group_records::{ShareGroupMetadataKey, SharePageKey, SharePartitionValue, TopicInfo};
 use highwater_wire::update_share_state::StateRange;
 use highwater_wire::{ErrorCode, GroupRecord};
 
@@ -89,7 +89,11 @@ pub(super) fn decide_delete(
 
 /// Removes a share group that has no members.
 pub(in crate::group) fn remove_group(draft: &mut Draft<'_>, id: &str) {
-    GroupDraft::existing(draft, id).expect("the caller has found it").remove_topics(|_| true);
+    let mut share = GroupDraft::existing(draft, id).expect("the caller has found it");
+    share.remove_topics(|_| true);
+    if !share.group.deleted_topics.is_empty() {
+        share.record_topics(Vec::new(), Vec::new());
+    }
     draft.record(GroupRecord::ShareGroupMetadata(ShareGroupMetadataKey { group_id: id.to_owned() }, None));
 }
 
@@ -137,8 +141,17 @@ impl GroupDraft<'_, '_> {
         for &partition in before.positions.keys().filter(|partition| removed.contains(&partition.topic)) {
             self.record(position_record(&self.id, partition, None));
         }
-        let kept = before.topics.iter().filter(|(id, _)| !removed.contains(id));
-        self.record_topics(kept.map(|(_, topic)| topic.clone()).collect());
+
+        let mut kept = Vec::new();
+        let mut deleted = before.deleted_topics.to_vec();
+        for (id, topic) in before.topics.iter() {
+            if !removed.contains(id) {
+                kept.push(topic.clone());
+            } else if self.draft.coordinator.image().topic_by_id(*id).is_none() {
+                deleted.push(TopicInfo { topic_id: topic.topic_id, topic_name: topic.topic_name.clone() });
+            }
+        }
+        self.record_topics(kept, deleted);
         schedule_sweep(self.draft);
         removed
     }

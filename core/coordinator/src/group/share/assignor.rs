@@ -1,8 +1,9 @@
 //! Assigns the partitions of a share group.
 //!
-//! Each subscriber of a topic gets at least one of its partitions, and all its partitions get the same number of
-//! members. That target is a function of the members and the metadata, so it is not stored. Members learn of a change
-//! at different times, so a member keeps a partition until one of its new members has it.
+//! Every subscriber of a topic gets all its partitions, so that none is idle while records wait. A fetch visits each
+//! partition of its member, so those of a large topic are divided instead, and each gets several members. That target is
+//! a function of the members and the metadata, so it is not stored. Members learn of a change at different times, so a
+//! member keeps a partition until one of its new members has it.
 
 use highwater_metadata::{Image, Topic};
 use highwater_wire::Uuid;
@@ -12,6 +13,12 @@ use super::{Member, ShareGroup};
 
 /// The name of Kafka's only assignor for share groups.
 pub(super) const NAME: &str = "simple";
+
+/// The partitions of one topic for each subscriber, unless [`MEMBERS_MIN`] needs more.
+const PARTITIONS_MAX: usize = 64;
+
+/// The members of each partition, if there are as many. The others serve it while one hangs.
+const MEMBERS_MIN: usize = 3;
 
 /// A member's next assignment, sorted.
 pub(super) fn assign(group: &ShareGroup, member: &str, image: &Image) -> Vec<TopicPartitions> {
@@ -37,7 +44,8 @@ fn assign_topic(group: &ShareGroup, member: &str, topic: &Topic) -> Vec<i32> {
 
 /// The subscribers that should read a partition, by their rank in the order of member ids.
 fn target_ranks(index: usize, partitions: usize, subscribers: usize) -> impl Iterator<Item = usize> {
-    (0..subscribers.div_ceil(partitions)).map(move |round| (round * partitions + index) % subscribers)
+    let members = (subscribers * PARTITIONS_MAX / partitions).max(MEMBERS_MIN).min(subscribers);
+    (0..members).map(move |place| (index * members + place) % subscribers)
 }
 
 impl Member {
@@ -58,13 +66,16 @@ mod tests {
 
     #[test]
     fn every_subscriber_gets_partitions_and_their_numbers_differ_by_one_at_most() {
-        for (partitions, subscribers) in [(1, 100), (6, 1), (6, 4), (6, 6), (6, 10), (100, 7)] {
+        for (partitions, subscribers) in [(1, 100), (6, 1), (6, 4), (6, 6), (6, 10), (100, 7), (1000, 200), (1000, 4)] {
             let mut counts = vec![0; subscribers];
             for rank in (0..partitions).flat_map(|index| target_ranks(index, partitions, subscribers)) {
                 counts[rank] += 1;
             }
             counts.sort_unstable();
-            assert!(counts[0] >= 1 && counts[subscribers - 1] - counts[0] <= 1, "{counts:?}");
+            assert!(
+                counts[0] >= partitions.min(PARTITIONS_MAX / 2) && counts[subscribers - 1] - counts[0] <= 1,
+                "{counts:?}"
+            );
         }
     }
 }

@@ -25,7 +25,7 @@ use highwater_metadata::Topic;
 use highwater_wire::group_records::{
     ShareGroupCurrentMemberAssignmentValue, ShareGroupMemberMetadataValue, ShareGroupMetadataKey,
     ShareGroupMetadataValue, ShareGroupStatePartitionMetadataKey, ShareGroupStatePartitionMetadataValue,
-    SharePartitionKey, SharePartitionValue, TopicPartitionsInfo,
+    SharePartitionKey, SharePartitionValue, TopicInfo, TopicPartitionsInfo,
 };
 use highwater_wire::{ErrorCode, GroupRecord, Uuid};
 use rpds::RedBlackTreeMapSync as Map;
@@ -42,6 +42,9 @@ use super::{GroupId, KnownGroups, MemberId, Standing};
 /// The type of a share group, and its protocol type.
 pub const SHARE_PROTOCOL: &str = "share";
 
+/// The deleted topics whose names a group remembers.
+const DELETED_TOPICS_MAX: usize = 1000;
+
 /// One share group.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct ShareGroup {
@@ -49,6 +52,8 @@ pub(super) struct ShareGroup {
     members: Map<MemberId, Member>,
     /// Each topic, with the partitions that it had when the group began to read it.
     topics: Arc<BTreeMap<TopicId, TopicPartitionsInfo>>,
+    /// Topics that the group has read until they were deleted, the latest last.
+    deleted_topics: Arc<[TopicInfo]>,
     /// Only the partitions that a leader has loaded, or that were reset.
     positions: Map<PartitionId, SharePartitionValue>,
 }
@@ -89,6 +94,7 @@ impl ShareGroup {
             GroupRecord::ShareGroupStatePartitionMetadata(_, value) => {
                 let topics = value.iter().flat_map(|value| &value.initialized_topics);
                 self.topics = Arc::new(topics.map(|topic| (TopicId(topic.topic_id.0), topic.clone())).collect());
+                self.deleted_topics = value.iter().flat_map(|value| &value.deleting_topics).cloned().collect();
             }
             GroupRecord::SharePartition(key, Some(value)) => {
                 self.positions.insert_mut(partition_id(key.topic_id, key.partition_index), value.clone());
@@ -117,6 +123,13 @@ impl ShareGroup {
         // All records of a partition that was added later are new to the group, whatever `share.auto.offset.reset` says.
         let was_added = self.topics.get(&id.topic)?.partitions.last() < Some(&id.index.0);
         Some(SharePartitionValue { end_offset: if was_added { 0 } else { -1 }, end_epoch: -1, ..Default::default() })
+    }
+
+    /// Whether the group has waited for a topic that it does not list, or has read an earlier one of its name.
+    fn expects(&self, topic: &Topic) -> bool {
+        let listed = self.topics.values().map(|listed| &listed.topic_name);
+        let mut known = listed.chain(self.deleted_topics.iter().map(|deleted| &deleted.topic_name));
+        known.any(|name| **name == *topic.name) || self.members.values().any(|member| member.subscribes_to(topic))
     }
 
     fn member_entry(&mut self, id: &str) -> &mut Member {
@@ -164,23 +177,32 @@ impl<'d, 'c> GroupDraft<'d, 'c> {
     /// Lists those of the topics that are new to the group.
     fn add_topics<'t>(&mut self, topics: impl IntoIterator<Item = &'t Topic>) {
         let is_new = |topic: &&Topic| !self.group.topics.contains_key(&topic.id);
-        // A topic that was created while the group waited for it has only added partitions.
-        let was_awaited = |topic: &Topic| self.group.members.values().any(|member| member.subscribes_to(topic));
+        // An expected topic has only added partitions, which are read from their start.
         let describe = |topic: &Topic| TopicPartitionsInfo {
             topic_id: Uuid(topic.id.0),
             topic_name: topic.name.to_string(),
-            partitions: if was_awaited(topic) { Vec::new() } else { (0..topic.partition_count() as i32).collect() },
+            partitions: if self.group.expects(topic) {
+                Vec::new()
+            } else {
+                (0..topic.partition_count() as i32).collect()
+            },
         };
         let added: Vec<_> = topics.into_iter().filter(is_new).map(describe).collect();
         if !added.is_empty() {
-            self.record_topics(self.group.topics.values().cloned().chain(added).collect());
+            self.record_topics(
+                self.group.topics.values().cloned().chain(added).collect(),
+                self.group.deleted_topics.to_vec(),
+            );
         }
     }
 
-    fn record_topics(&mut self, initialized_topics: Vec<TopicPartitionsInfo>) {
+    fn record_topics(&mut self, initialized_topics: Vec<TopicPartitionsInfo>, mut deleting_topics: Vec<TopicInfo>) {
+        deleting_topics.retain(|deleted| initialized_topics.iter().all(|topic| topic.topic_name != deleted.topic_name));
+        deleting_topics.drain(..deleting_topics.len().saturating_sub(DELETED_TOPICS_MAX));
+
         let key = ShareGroupStatePartitionMetadataKey { group_id: self.id.to_string() };
-        let value = (!initialized_topics.is_empty())
-            .then(|| ShareGroupStatePartitionMetadataValue { initialized_topics, ..Default::default() });
+        let value = ShareGroupStatePartitionMetadataValue { initialized_topics, deleting_topics, ..Default::default() };
+        let value = Some(value).filter(|value| *value != ShareGroupStatePartitionMetadataValue::default());
         self.record(GroupRecord::ShareGroupStatePartitionMetadata(key, value));
     }
 }

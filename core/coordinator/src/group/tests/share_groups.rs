@@ -46,17 +46,29 @@ fn world() -> (World, StateUpdate) {
     (world, StateUpdate { topic_id: Uuid(topic.0), leader_epoch: 3, ..Default::default() })
 }
 
+/// The partition of a worker that hung had no other member.
 #[test]
-fn a_member_keeps_a_partition_until_another_has_it() {
+fn every_member_gets_all_partitions_of_a_small_topic() {
     let (mut world, _) = world();
-    assert_eq!(heartbeat(&mut world, "c", 0), Ok(vec![1]));
-    assert_eq!(heartbeat(&mut world, "a", 0), Ok(vec![0]));
-    assert_eq!(heartbeat(&mut world, "d", 0), Ok(vec![0]));
-    heartbeat(&mut world, "a", -1).unwrap();
+    for member in ["b", "c", "d", "a"] {
+        assert_eq!(heartbeat(&mut world, member, 0), Ok(vec![0, 1]));
+    }
+}
 
-    assert_eq!(heartbeat(&mut world, "c", 0), Ok(vec![0, 1]));
-    assert_eq!(heartbeat(&mut world, "d", 0), Ok(vec![1]));
-    assert_eq!(heartbeat(&mut world, "c", 0), Ok(vec![0]));
+#[test]
+fn every_partition_of_a_large_topic_has_a_member_throughout_a_rebalance() {
+    let mut world = World::new(GroupConfig::default());
+    world.create_topic("t", 200);
+    let mut assignments = BTreeMap::new();
+    let mut fewest = 0;
+    for member in "ihgfedcbaihgfedcbaihgfedcba".chars() {
+        assignments.insert(member, heartbeat(&mut world, &member.to_string(), 0).unwrap());
+        let members_of = |index| assignments.values().filter(|assigned| assigned.contains(&index)).count();
+        fewest = (0..200).map(members_of).min().unwrap();
+        assert!(fewest > 0);
+    }
+    assert_eq!(fewest, 3);
+    assert!(assignments.values().all(|assigned| assigned.len() <= 67));
 }
 
 #[test]
@@ -124,4 +136,20 @@ fn a_topic_that_is_created_again_under_a_member_is_read_from_its_beginning() {
     let topic = world.create_topic("t", 1);
     assert_eq!(heartbeat(&mut world, "a", 2), Ok(vec![0]));
     assert_eq!(update(&mut world, 1, StateUpdate { topic_id: Uuid(topic.0), ..load }).end_offset, 0);
+}
+
+/// A queue was purged while its workers were stopped, and they skipped the jobs that came before their start.
+#[test]
+fn a_topic_that_is_created_again_without_members_is_read_from_its_beginning() {
+    for pause_s in [0, 3600] {
+        let (mut world, load) = world();
+        heartbeat(&mut world, "a", -1).unwrap();
+        world.delete_topic("t");
+        world.wait(Duration::from_secs(pause_s));
+        world.fail_over();
+
+        let topic = world.create_topic("t", 1);
+        assert_eq!(heartbeat(&mut world, "b", 0), Ok(vec![0]));
+        assert_eq!(update(&mut world, 1, StateUpdate { topic_id: Uuid(topic.0), ..load }).end_offset, 0);
+    }
 }
