@@ -50,12 +50,19 @@ pub(crate) async fn require_group(driver: &mut impl Driver, group: &str) -> Resu
 }
 
 pub(crate) async fn dead_letter_topic(driver: &mut impl Driver, group: &str) -> Result<String, Cause> {
-    let request = configs::describe([Resource::Group(group)], Some(&[TOPIC_KEY]));
-    let result = only(driver.call(Target::Any, request).await?.results)?;
-    check(result.error_code)?;
-
-    let name = result.configs.into_iter().find(|config| config.name == TOPIC_KEY).and_then(|config| config.value);
+    let name = config(driver, Resource::Group(group), TOPIC_KEY).await?;
     name.filter(|name| !name.is_empty()).ok_or_else(|| Cause::Other(format!("{TOPIC_KEY} is not set")))
+}
+
+pub(crate) async fn is_compacted(driver: &mut impl Driver, topic: &str) -> Result<bool, Cause> {
+    let policy = config(driver, Resource::Topic(topic), "cleanup.policy").await?;
+    Ok(policy.is_some_and(|policy| policy.contains("compact")))
+}
+
+async fn config(driver: &mut impl Driver, resource: Resource<'_>, key: &str) -> Result<Option<String>, Cause> {
+    let result = only(driver.call(Target::Any, configs::describe([resource], Some(&[key]))).await?.results)?;
+    check(result.error_code)?;
+    Ok(result.configs.into_iter().find(|config| config.name == key).and_then(|config| config.value))
 }
 
 pub(crate) async fn start_offsets(driver: &mut impl Driver, group: &str) -> Result<Offsets, Cause> {
@@ -123,16 +130,16 @@ async fn coordinator(driver: &mut impl Driver, group: &str) -> Result<Target, Ca
     }
 }
 
-fn leader(topic: &MetadataResponseTopic, index: i32) -> Result<Target, Cause> {
+pub(crate) fn leader(topic: &MetadataResponseTopic, index: i32) -> Result<Target, Cause> {
     let led = topic.partitions.iter().find(|row| row.partition_index == index && row.leader_id >= 0);
     led.map(|row| Target::Broker(BrokerId(row.leader_id))).ok_or(Cause::Rejected(ErrorCode::LeaderNotAvailable))
 }
 
-fn check(code: i16) -> Result<(), Cause> {
+pub(crate) fn check(code: i16) -> Result<(), Cause> {
     error_of(code).map_or(Ok(()), |code| Err(Cause::Rejected(code)))
 }
 
-fn only<T>(results: Vec<T>) -> Result<T, Cause> {
+pub(crate) fn only<T>(results: Vec<T>) -> Result<T, Cause> {
     results.into_iter().next().ok_or_else(incomplete)
 }
 

@@ -13,6 +13,8 @@ use crate::Cause;
 /// The most records of one scan. It bounds the letters in memory, and those that a crash makes the next run repeat.
 const RECORDS_MAX: usize = 5000;
 
+const HEADER_PREFIX: &str = "__dlq.errors.";
+
 /// Collects the next letters of one group from one partition.
 #[derive(Debug)]
 pub struct Scan<'a> {
@@ -37,6 +39,8 @@ pub(crate) struct Origin {
     /// Kafka's letters have none.
     pub topic_id: Option<Uuid>,
     pub offset: i64,
+    /// Whether the letter has the record's contents.
+    pub has_copy: bool,
 }
 
 impl<'a> Scan<'a> {
@@ -116,12 +120,20 @@ impl Origin {
             partition: TopicPartition::new(topic, PartitionIndex(index)),
             topic_id: header(record, "topic.id").map(str::parse).transpose().ok()?,
             offset: header(record, "offset")?.parse().ok().filter(|offset| *offset >= 0)?,
+            has_copy: record.key.is_some()
+                || record.value.is_some()
+                || !record.headers.iter().all(|(name, _)| is_context(name)),
         })
     }
 }
 
+/// Whether the broker has added the header of this name.
+pub(crate) fn is_context(name: &str) -> bool {
+    name.starts_with(HEADER_PREFIX)
+}
+
 /// The last header of a name, since a copy keeps those of its record before the broker's. It is empty if it is no text.
 fn header<'r>(record: &'r Record, name: &str) -> Option<&'r str> {
-    let (_, value) = record.headers.iter().rfind(|(key, _)| key.strip_prefix("__dlq.errors.") == Some(name))?;
+    let (_, value) = record.headers.iter().rfind(|(key, _)| key.strip_prefix(HEADER_PREFIX) == Some(name))?;
     Some(str::from_utf8(value.as_deref().unwrap_or_default()).unwrap_or_default())
 }

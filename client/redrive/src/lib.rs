@@ -5,6 +5,7 @@
 //!
 //! Invariants:
 //! * The stored position never passes a letter whose record has no outcome.
+//! * A letter whose record is gone has an outcome only if its copy was produced, or the caller has given it up.
 //! * Letters are sent in their order, so the position also describes a run that has failed or was stopped.
 //! * A run ends at the offsets that it found at its start, even if its records fail again meanwhile.
 //! * Memory does not grow with the number of letters.
@@ -15,11 +16,12 @@
 
 mod cluster;
 mod letters;
+mod log;
 mod run;
 
 use std::time::Duration;
 
-use highwater_base::time::Instant;
+use highwater_base::time::{Instant, WallMs};
 use highwater_client_machine::{CallError, Target, TopicPartition};
 use highwater_wire::{AnyRequest, ErrorCode, RequestMessage};
 use serde::Serialize;
@@ -39,6 +41,10 @@ pub struct Options<'a> {
     pub is_dry_run: bool,
     /// Ignores the stored position.
     pub from_beginning: bool,
+    /// If set, the copy of a deleted record is produced to its topic again, with this timestamp.
+    pub copies_at: Option<WallMs>,
+    /// Passes over the letters of deleted records that cannot be delivered, instead of failing.
+    pub skips_deleted: bool,
     /// How long requests are retried without progress.
     pub timeout: Duration,
 }
@@ -46,7 +52,7 @@ pub struct Options<'a> {
 /// The group's letters so far, by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Report {
-    /// The record is available again.
+    /// The record, or its copy, is available again.
     pub redriven: u64,
     /// The group has not finished the record, so nothing has changed.
     pub unfinished: u64,
@@ -104,6 +110,15 @@ pub enum Cause {
          its consumers catch up, and redrive again"
     )]
     Busy,
+    /// The record is gone, and the run may not produce its copy.
+    #[error(
+        "its record has been deleted. `highwater group redrive` with --from-copies produces the letter's copy to the \
+         topic again, for all its readers, and with --skip-deleted gives the letter up"
+    )]
+    Deleted,
+    /// The record is gone, and its copy cannot take its place.
+    #[error("its record has been deleted, and {0}. The letter stays unread, unless --skip-deleted gives it up")]
+    NoCopy(&'static str),
     /// The driver has asked to stop.
     #[error("the redrive was interrupted")]
     Stopped,
@@ -118,7 +133,7 @@ impl Cause {
             Self::Rejected(code) => code.retriable(),
             Self::Call(error) => matches!(error, CallError::NotSent(_) | CallError::Unanswered(_)),
             Self::Busy => true,
-            Self::Stopped | Self::Other(_) => false,
+            Self::Deleted | Self::NoCopy(_) | Self::Stopped | Self::Other(_) => false,
         }
     }
 

@@ -13,6 +13,7 @@ use highwater_wire::redrive_records::{OFFSETS_MAX, RedriveOutcome};
 
 use crate::cluster::{self, Backoff, Offsets};
 use crate::letters::{Letter, Origin, Scan};
+use crate::log::Log;
 use crate::{Cause, Driver, Options, RedriveError, Report};
 
 /// A second letter for a record is recognized if it follows within at least so many letters.
@@ -54,6 +55,9 @@ struct Run<'a, D> {
 
 /// The offsets to read in each partition of the dead-letter topic.
 type Plan = Vec<(TopicPartition, Range<i64>)>;
+
+/// Letters without an outcome whose records are in one partition, each with its offset in the dead-letter topic.
+type Pending<'a> = Vec<(i64, &'a Origin)>;
 
 /// A topic's id, a partition's index and an offset.
 type RecordId = (Uuid, i32, i64);
@@ -103,7 +107,7 @@ impl<D: Driver> Run<'_, D> {
             self.driver.read(partition, &mut scan).await.map_err(unreadable)?;
             assert!(scan.is_complete(), "a driver reads until the scan is complete");
 
-            let outcome = self.redrive_letters(&scan.letters).await;
+            let outcome = self.redrive_letters(partition, &scan.letters).await;
             unread.start = outcome.as_ref().err().map_or(scan.position().0, |(offset, _)| *offset);
             self.store([(key(partition), unread.start)].into()).await?;
             outcome
@@ -114,25 +118,25 @@ impl<D: Driver> Run<'_, D> {
 
     /// Sends consecutive letters of one partition together. An error has the offset of the first letter without an
     /// outcome.
-    async fn redrive_letters(&mut self, letters: &[Letter]) -> Result<(), (i64, Cause)> {
+    async fn redrive_letters(&mut self, source: &TopicPartition, letters: &[Letter]) -> Result<(), (i64, Cause)> {
         self.topics.clear();
         let sequences = letters.chunk_by(|left, right| left.partition() == right.partition());
         for batch in sequences.flat_map(|sequence| sequence.chunks(OFFSETS_MAX)) {
             let valid = batch.iter().filter_map(|letter| Some((letter.offset, letter.origin.as_ref()?)));
             let mut pending: Vec<_> = valid.collect();
             self.report.invalid += (batch.len() - pending.len()) as u64;
-            self.redrive_batch(&mut pending).await.map_err(|cause| (pending[0].0, cause))?;
+            self.redrive_batch(source, &mut pending).await.map_err(|cause| (pending[0].0, cause))?;
         }
         Ok(())
     }
 
     /// Retries while there is progress. After an error, `pending` has the letters without an outcome.
-    async fn redrive_batch(&mut self, pending: &mut Vec<(i64, &Origin)>) -> Result<(), Cause> {
+    async fn redrive_batch(&mut self, source: &TopicPartition, pending: &mut Pending<'_>) -> Result<(), Cause> {
         let mut backoff = Backoff::new(self.options.timeout);
         while !pending.is_empty() {
             self.show_progress().await?;
             let count_before = pending.len();
-            let Err(cause) = self.attempt(pending).await else { break };
+            let Err(cause) = self.attempt(source, pending).await else { break };
 
             if pending.len() < count_before {
                 backoff = Backoff::new(self.options.timeout);
@@ -145,43 +149,39 @@ impl<D: Driver> Run<'_, D> {
     }
 
     /// Counts and removes the letters that get an outcome. It fails if any is left.
-    async fn attempt(&mut self, pending: &mut Vec<(i64, &Origin)>) -> Result<(), Cause> {
+    async fn attempt(&mut self, source: &TopicPartition, pending: &mut Pending<'_>) -> Result<(), Cause> {
         let partition = &pending[0].1.partition;
         let Some(topic) = self.topic(&partition.topic).await? else {
-            self.report.deleted += pending.drain(..).count() as u64;
-            return Ok(());
+            return self.give_up(pending, pending.len(), Cause::NoCopy("so has its topic"));
         };
+        let log = Log { topic: &topic, index: partition.index.0 };
         self.remove_unsendable(topic.topic_id, partition, pending);
-        if pending.is_empty() {
-            return Ok(());
-        }
 
-        let offsets = pending.iter().map(|(_, origin)| origin.offset).collect();
-        let outcomes = self.send(&topic, partition.index.0, offsets).await?;
-        for ((offset, origin), outcome) in std::mem::take(pending).into_iter().zip(outcomes) {
-            match outcome {
-                RedriveOutcome::Redriven => self.report.redriven += 1,
-                RedriveOutcome::Unfinished => self.report.unfinished += 1,
-                RedriveOutcome::Deleted => self.report.deleted += 1,
-                RedriveOutcome::Busy => {
-                    pending.push((offset, origin));
-                    continue;
-                }
+        let is_current = |origin: &Origin| origin.topic_id.is_none_or(|id| id == topic.topic_id);
+        let offsets: BTreeSet<_> =
+            pending.iter().filter(|(_, origin)| is_current(origin)).map(|(_, origin)| origin.offset).collect();
+        let missing = if offsets.is_empty() { offsets } else { log.missing(self.driver, offsets).await? };
+        let exists = |origin: &Origin| is_current(origin) && !missing.contains(&origin.offset);
+
+        while let Some(&(_, first)) = pending.first() {
+            let is_alike = |origin: &Origin| exists(origin) == exists(first) && origin.has_copy == first.has_copy;
+            let count = pending.iter().take_while(|(_, origin)| is_alike(origin)).count();
+            if exists(first) {
+                self.redrive_records(log, pending, count).await?;
+            } else {
+                self.redrive_copies(source, &topic, pending, count).await?;
             }
-            self.recent.insert((topic.topic_id, partition.index.0, origin.offset));
         }
-        if pending.is_empty() { Ok(()) } else { Err(Cause::Busy) }
+        Ok(())
     }
 
     /// Counts and removes the letters whose outcome needs no leader.
-    fn remove_unsendable(&mut self, topic_id: Uuid, partition: &TopicPartition, pending: &mut Vec<(i64, &Origin)>) {
+    fn remove_unsendable(&mut self, topic_id: Uuid, partition: &TopicPartition, pending: &mut Pending<'_>) {
         let is_started = self.started.contains_key(&key(partition));
         let mut in_batch = BTreeSet::new();
         for (offset, origin) in std::mem::take(pending) {
-            let record = (topic_id, partition.index.0, origin.offset);
-            if origin.topic_id.is_some_and(|id| id != topic_id) {
-                self.report.deleted += 1;
-            } else if !is_started {
+            let record = record_id(origin, topic_id);
+            if record.0 == topic_id && !is_started {
                 self.report.invalid += 1;
             } else if self.recent.contains(&record) || !in_batch.insert(record) {
                 self.report.duplicates += 1;
@@ -191,18 +191,88 @@ impl<D: Driver> Run<'_, D> {
         }
     }
 
-    async fn send(
-        &mut self,
-        topic: &MetadataResponseTopic,
-        index: i32,
-        offsets: Vec<i64>,
-    ) -> Result<Vec<RedriveOutcome>, Cause> {
-        if !self.options.is_dry_run {
-            return cluster::redrive(self.driver, self.options.group, topic, index, offsets).await;
+    /// Makes the records of the first `count` letters available again.
+    async fn redrive_records(&mut self, log: Log<'_>, pending: &mut Pending<'_>, count: usize) -> Result<(), Cause> {
+        let outcomes = if self.options.is_dry_run {
+            vec![RedriveOutcome::Redriven; count]
+        } else {
+            let offsets = pending[..count].iter().map(|(_, origin)| origin.offset).collect();
+            cluster::redrive(self.driver, self.options.group, log.topic, log.index, offsets).await?
+        };
+
+        let mut left = Pending::new();
+        for ((offset, origin), outcome) in pending.drain(..count).zip(outcomes) {
+            match outcome {
+                RedriveOutcome::Redriven => self.report.redriven += 1,
+                RedriveOutcome::Unfinished => self.report.unfinished += 1,
+                // The next attempt finds that a record is missing.
+                RedriveOutcome::Busy | RedriveOutcome::Deleted => {
+                    left.push((offset, origin));
+                    continue;
+                }
+            }
+            self.recent.insert(record_id(origin, log.topic.topic_id));
         }
-        let log_start = cluster::offset(self.driver, topic, index, EARLIEST).await?;
-        let predict = |offset| if offset < log_start { RedriveOutcome::Deleted } else { RedriveOutcome::Redriven };
-        Ok(offsets.into_iter().map(predict).collect())
+
+        let outcome = if left.is_empty() { Ok(()) } else { Err(Cause::Busy) };
+        pending.splice(..0, left);
+        outcome
+    }
+
+    /// Produces the copies in some of the first `count` letters, whose records are gone.
+    async fn redrive_copies(
+        &mut self,
+        source: &TopicPartition,
+        topic: &MetadataResponseTopic,
+        pending: &mut Pending<'_>,
+        mut count: usize,
+    ) -> Result<(), Cause> {
+        let Origin { partition, has_copy, .. } = pending[0].1;
+        if !has_copy {
+            return self.give_up(pending, count, Cause::NoCopy("the letter has no copy"));
+        }
+        let Some(timestamp) = self.options.copies_at else { return self.give_up(pending, count, Cause::Deleted) };
+
+        // A topic that was created again may have fewer partitions.
+        let index = partition.index.0 % topic.partitions.len().max(1) as i32;
+        // Otherwise a forged letter could make the caller write to any topic.
+        if !self.started.contains_key(&(partition.topic.clone(), index)) {
+            return self.give_up(
+                pending,
+                count,
+                Cause::NoCopy("the group has not read the new topic of that name yet"),
+            );
+        }
+        if cluster::is_compacted(self.driver, &partition.topic).await? {
+            return self.give_up(
+                pending,
+                count,
+                Cause::NoCopy("its copy would replace the newer value of its key in a compacted topic"),
+            );
+        }
+
+        if !self.options.is_dry_run {
+            let letters = self.topic(&source.topic).await?.ok_or(Cause::NoCopy("so has the dead-letter topic"))?;
+            let offsets: Vec<_> = pending[..count].iter().map(|(offset, _)| *offset).collect();
+            let copies =
+                Log { topic: &letters, index: source.index.0 }.copies(self.driver, &offsets, timestamp).await?;
+            Log { topic, index }.produce(self.driver, &copies).await?;
+            count = copies.len();
+        }
+        for (_, origin) in pending.drain(..count) {
+            self.report.redriven += 1;
+            self.recent.insert(record_id(origin, topic.topic_id));
+        }
+        Ok(())
+    }
+
+    /// Counts the first `count` letters as deleted if the caller allows that, and otherwise fails.
+    fn give_up(&mut self, pending: &mut Pending<'_>, count: usize, cause: Cause) -> Result<(), Cause> {
+        if !self.options.skips_deleted && !self.options.is_dry_run {
+            return Err(cause);
+        }
+        self.report.deleted += pending.drain(..count).count() as u64;
+        Ok(())
     }
 
     async fn topic(&mut self, name: &str) -> Result<Option<Rc<MetadataResponseTopic>>, Cause> {
@@ -270,6 +340,10 @@ async fn plan(driver: &mut impl Driver, name: &str, stored: &Offsets) -> Result<
         plan.push((partition, start.min(end)..end));
     }
     Ok(plan)
+}
+
+fn record_id(origin: &Origin, current_topic: Uuid) -> RecordId {
+    (origin.topic_id.unwrap_or(current_topic), origin.partition.index.0, origin.offset)
 }
 
 fn key(partition: &TopicPartition) -> (String, i32) {

@@ -5,7 +5,7 @@ use std::task::{Context, Poll, Waker};
 
 use highwater_base::ids::BrokerId;
 use highwater_client_machine::admin::offsets::LATEST;
-use highwater_wire::records::Record;
+use highwater_wire::records::{BatchBuilder, Compression, Record};
 use highwater_wire::redrive_records::{OFFSETS_MAX, RedriveOutcome};
 use highwater_wire::{self as wire, Uuid};
 
@@ -18,6 +18,9 @@ struct Cluster {
     letters: Vec<Record>,
     position: i64,
     denies_position: bool,
+    keeps_deleted: bool,
+    /// The offset of `jobs` that compaction has removed.
+    compacted: Option<i64>,
     redriven: Vec<(i32, i64)>,
     /// How many records the leaders take in all before they are busy.
     capacity: usize,
@@ -36,7 +39,14 @@ impl Cluster {
     }
 
     fn run(&mut self) -> (Report, Option<Cause>) {
-        let options = Options { group: "g", is_dry_run: false, from_beginning: false, timeout: Duration::from_secs(1) };
+        let options = Options {
+            group: "g",
+            is_dry_run: false,
+            from_beginning: false,
+            copies_at: None,
+            skips_deleted: !self.keeps_deleted,
+            timeout: Duration::from_secs(1),
+        };
         let mut report = Report::default();
         let polled = pin!(run(self, options, &mut report)).poll(&mut Context::from_waker(Waker::noop()));
         let Poll::Ready(outcome) = polled else { panic!("the model never waits") };
@@ -62,7 +72,15 @@ impl Cluster {
             AnyRequest::ListOffsets(request) => encode(|response: &mut wire::ListOffsetsResponse| {
                 let row = add(&mut add(&mut response.topics).partitions);
                 let is_latest = request.topics[0].partitions[0].timestamp == LATEST;
-                row.offset = if is_latest { self.letters.len() as i64 } else { 0 };
+                let end = if request.topics[0].name == "dlq" { self.letters.len() as i64 } else { i64::MAX };
+                row.offset = if is_latest { end } else { 0 };
+            }),
+            AnyRequest::Fetch(request) => encode(|response: &mut wire::FetchResponse| {
+                let wanted = request.topics[0].partitions[0].fetch_offset;
+                let offset = wanted + i64::from(self.compacted == Some(wanted));
+                let mut batch = BatchBuilder::new(Compression::None).base_offset(offset);
+                batch.push(&Record::default());
+                add(&mut add(&mut response.responses).partitions).records = batch.build().into();
             }),
             AnyRequest::DescribeShareGroupOffsets(request) => {
                 encode(|response: &mut wire::DescribeShareGroupOffsetsResponse| {
@@ -240,4 +258,17 @@ fn nothing_is_redriven_if_the_position_cannot_be_stored() {
     let mut cluster = Cluster { denies_position: true, ..Cluster::new([letter(0, 0)]) };
     assert_eq!(cluster.run().1, Some(Cause::Rejected(ErrorCode::GroupAuthorizationFailed)));
     assert_eq!(cluster.redriven, []);
+}
+
+/// The run succeeded and marked the letters as read, although nothing was delivered.
+#[test]
+fn a_run_stops_at_the_letter_of_a_compacted_record() {
+    let letters = (0..3).map(|offset| Record { value: Some("copy".into()), ..letter(0, offset) });
+    let mut cluster = Cluster { compacted: Some(1), keeps_deleted: true, ..Cluster::new(letters) };
+    assert_eq!(cluster.run(), (Report { redriven: 1, ..Report::default() }, Some(Cause::Deleted)));
+    assert_eq!(cluster.position, 1);
+
+    cluster.keeps_deleted = false;
+    assert_eq!(cluster.run(), (Report { redriven: 1, deleted: 1, ..Report::default() }, None));
+    assert_eq!(cluster.redriven, [(0, 0), (0, 2)]);
 }

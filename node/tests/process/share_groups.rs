@@ -62,14 +62,14 @@ impl Queue {
             acknowledge_types: vec![*outcome as i8],
         });
         let partitions = vec![AcknowledgePartition { partition_index: 0, acknowledgement_batches: batches.collect() }];
-        let close = ShareAcknowledgeRequest {
+        let acknowledge = ShareAcknowledgeRequest {
             group_id: fetch.group_id,
             member_id: fetch.member_id,
-            share_session_epoch: -1,
+            share_session_epoch: 1,
             topics: vec![AcknowledgeTopic { topic_id, partitions }],
             ..Default::default()
         };
-        assert_eq!(client.ask(&close, 2).unwrap().responses[0].partitions[0].error_code, 0);
+        assert_eq!(client.ask(&acknowledge, 2).unwrap().responses[0].partitions[0].error_code, 0);
         offsets
     }
 
@@ -165,13 +165,14 @@ fn each_dead_letter_is_redriven_once_unless_the_run_starts_over() {
 
     assert_eq!(queue.redrive("--dry-run"), [2, 0, 1, 0]);
     assert_eq!(queue.partition()["lag"], 0);
-    assert_eq!(queue.redrive(""), [2, 0, 1, 0]);
+    queue.fails("group redrive workers --from-copies", FAILED, "has no copy");
+    assert_eq!(queue.redrive("--skip-deleted"), [2, 0, 1, 0]);
     assert_eq!(queue.work(&[Accept, Reject]), [2, 3]);
     queue.wait_for_letters();
 
     assert_eq!(queue.redrive(""), [1, 0, 0, 0]);
     assert_eq!(queue.redrive(""), [0, 0, 0, 0]);
-    assert_eq!(queue.redrive("--from-beginning"), [1, 1, 1, 1]);
+    assert_eq!(queue.redrive("--from-beginning --skip-deleted"), [1, 1, 1, 1]);
     assert_eq!(queue.metric("redriven_records_total"), Some(4.0));
 
     // The position in the old topic does not apply to a new one of its name.
@@ -183,14 +184,18 @@ fn each_dead_letter_is_redriven_once_unless_the_run_starts_over() {
 }
 
 #[test]
-fn a_letter_does_not_redrive_a_record_of_a_recreated_topic() {
+fn the_letters_of_a_recreated_topic_are_redriven_only_from_their_copies() {
     let queue = Queue::new();
-    queue.work(&[Reject, Accept, Accept, Accept]);
+    queue.json("group alter workers -c errors.deadletterqueue.copy.record.enable=true");
+    queue.work(&[Reject, Accept, Reject, Accept]);
     queue.wait_for_letters();
 
     queue.json("topic delete jobs");
     queue.json("topic create jobs -p 1");
     queue.0.produce("new\n", &["jobs"]);
     queue.json("group reset-offsets workers -t jobs --to latest");
-    assert_eq!(queue.redrive(""), [0, 0, 1, 0]);
+    queue.fails("group redrive workers", FAILED, "--from-copies");
+    assert_eq!(queue.redrive("--from-copies"), [2, 0, 0, 0]);
+    assert_eq!(queue.work(&[Accept, Accept]), [1, 2]);
+    assert_eq!(queue.json("consume jobs --from 2 --count 1")["value"], "c");
 }

@@ -52,7 +52,8 @@ async fn respond(call: &Call, stream: &mut dyn Stream, is_dry_run: bool) -> Resu
     // Otherwise even a preview could create the offsets topic.
     groups::locate(call, &group).await?;
 
-    let options = Options { group: &group, is_dry_run, from_beginning, timeout: TIMEOUT };
+    let options =
+        Options { group: &group, is_dry_run, from_beginning, copies_at: None, skips_deleted: false, timeout: TIMEOUT };
     let mut driver = ConsoleDriver { call, session: call.session()?, stream, written_at: None };
     let mut report = Report::default();
     let outcome = highwater_redrive::run(&mut driver, options, &mut report).await.map_err(failure_of);
@@ -129,7 +130,7 @@ fn failure_of(RedriveError { action, cause }: RedriveError) -> Failure {
     let error_code = match &cause {
         Cause::Rejected(code) => Failure::of_kafka(*code, None).error_code,
         Cause::Call(_) | Cause::Busy | Cause::Stopped => 503,
-        Cause::Other(_) => 422,
+        Cause::Deleted | Cause::NoCopy(_) | Cause::Other(_) => 422,
     };
     Failure::new(error_code, format_args!("Cannot {action}: {cause}"))
 }

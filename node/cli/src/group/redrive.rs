@@ -32,6 +32,12 @@ pub struct Args {
     /// Include the dead letters that earlier runs have redriven.
     #[arg(long)]
     from_beginning: bool,
+    /// Where a record has been deleted, produce its letter's copy to the topic again. All readers of the topic get it.
+    #[arg(long)]
+    from_copies: bool,
+    /// Give up the letters of deleted records that cannot be delivered, instead of failing at the first.
+    #[arg(long)]
+    skip_deleted: bool,
     #[command(flatten)]
     client: ClientOptions,
 }
@@ -67,6 +73,8 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
         group: &args.group,
         is_dry_run: args.dry_run,
         from_beginning: args.from_beginning,
+        copies_at: args.from_copies.then(|| driver.clock.now().wall),
+        skips_deleted: args.skip_deleted,
         timeout: Duration::from_secs(args.client.timeout),
     };
 
