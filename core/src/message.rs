@@ -14,7 +14,9 @@ use highwater_wire::describe_producers::ProducerState;
 use highwater_wire::fetch::{AbortedTransaction, FetchRequest};
 use highwater_wire::{AnyResponse, ErrorCode, Isolation, JoinQuorumRequest, ProbeNodeRequest, RaftMessagesRequest};
 
-pub use self::share::{Acquired, ShareBudget, ShareFetch, ShareMember, ShareRequest, ShareResponse, ShareSessionId};
+pub use self::share::{
+    Acquired, ShareAcknowledgements, ShareBudget, ShareFetch, ShareMember, ShareRequest, ShareResponse, ShareSessionId,
+};
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::disk::space::{SpaceLevel, SpaceReport};
 use crate::disk::{FileSlice, Unreadable};

@@ -43,7 +43,7 @@ def main(bootstrap: str, group: str, topic: str, url: str) -> None:
         "bootstrap.servers": bootstrap,
         "group.id": group,
         "share.acknowledgement.mode": "explicit",
-        # All records of a poll must be done within share.record.lock.duration.ms. A producer's batch may exceed this.
+        # All records of a poll must be done within share.record.lock.duration.ms.
         "max.poll.records": 5,
         # The client fetches from one broker at a time, so an idle broker delays the others by this much.
         "fetch.wait.max.ms": 50,

@@ -21,7 +21,7 @@ pub struct ShareEvent {
 pub enum ShareWarning {
     /// A lock has expired.
     #[error(
-        "the lock on offset {0} expired without an acknowledgement; slow consumers need a higher share.record.lock.duration.ms"
+        "the lock on offset {0} expired without an acknowledgement; slow consumers need a lower max.poll.records or a higher share.record.lock.duration.ms"
     )]
     LockExpired(i64),
     /// A record has used up its deliveries, and the group has no dead-letter topic.
@@ -46,6 +46,16 @@ pub enum ShareWarning {
         "later records are not delivered, because {0} wait for their key, their time or their dead letter; see share.partition.max.unfinished.records"
     )]
     Full(i64),
+    /// The group tracks its share of all that the shard can.
+    #[error(
+        "later records are not delivered, because {0} wait for their key, their time or their dead letter, and the partition has used its share of the shard's memory for share groups; add brokers or raise num.shards"
+    )]
+    ShardFull(i64),
+    /// The group's dead-letter topic was unset while records waited for it.
+    #[error(
+        "{0} records that waited for their dead letters are archived without, because errors.deadletterqueue.topic.name was removed"
+    )]
+    DeadLettersDiscarded(i64),
     /// Dead letters cannot be written.
     #[error("records are kept until their dead letters can be written to {topic}: {reason}")]
     DeadLettersBlocked {

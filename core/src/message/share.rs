@@ -34,13 +34,25 @@ pub enum ShareRequest {
     /// Undo acquisitions that the member will not learn of. Not answered.
     GiveBack(ShareMember, PartitionId, Vec<AcquiredRecords>),
     /// Apply acknowledgements that are well-formed, and respond once they are durable.
-    Acknowledge(ShareMember, Vec<(PartitionId, Vec<AcknowledgementBatch>)>),
-    /// Release the member's locks, unless it has fetched in another session than the given one since. Not answered.
+    Acknowledge(ShareAcknowledgements),
+    /// Release the member's locks: at its request, or because the given session has lost its connection and the member
+    /// has not fetched in another since. Not answered.
     Release(ShareMember, Option<ShareSessionId>),
     /// Make the finished records at these offsets available again.
     Redrive(GroupId, PartitionId, Vec<i64>),
     /// Describe the records from these offsets on.
     DescribeBacklog(Vec<(PartitionId, Offset)>),
+}
+
+/// The acknowledgements of one request.
+#[derive(Debug)]
+pub struct ShareAcknowledgements {
+    /// Who has the locks.
+    pub member: ShareMember,
+    /// Whether the request closes the session. What it releases has then not failed.
+    pub is_closing: bool,
+    /// The acknowledgements for each partition.
+    pub partitions: Vec<(PartitionId, Vec<AcknowledgementBatch>)>,
 }
 
 /// A request for records.
@@ -65,7 +77,7 @@ pub struct ShareFetch {
 pub struct ShareBudget {
     /// The number of records.
     pub records: i64,
-    /// Whether that number holds even within a batch (KIP-1206).
+    /// Whether the client prefers that exact number to whole batches (KIP-1206).
     pub is_strict: bool,
     /// Their size, which the first batch may exceed.
     pub bytes: i64,
@@ -82,6 +94,8 @@ pub struct Acquired {
     pub batches: Vec<Bytes>,
     /// Whether they have failed so often that no other records may be delivered with them.
     pub is_suspect: bool,
+    /// Whether the fetch takes nothing after them.
+    pub is_last: bool,
 }
 
 /// The response to the [`ShareRequest`] of the same name.
@@ -104,8 +118,8 @@ impl ShareRequest {
             Self::Fetch(fetch) => {
                 ShareResponse::Fetch(fetch.partitions.into_iter().map(|id| (id, Err(error))).collect())
             }
-            Self::Acknowledge(_, rows) => {
-                ShareResponse::Acknowledge(rows.into_iter().map(|(id, _)| (id, error)).collect())
+            Self::Acknowledge(request) => {
+                ShareResponse::Acknowledge(request.partitions.into_iter().map(|(id, _)| (id, error)).collect())
             }
             Self::Redrive(..) => ShareResponse::Redrive(Err(error)),
             Self::DescribeBacklog(rows) => {
@@ -138,7 +152,7 @@ impl ShareBudget {
 
     /// Deducts records that were acquired with a copy of this budget.
     pub fn spend_on(&mut self, acquired: &Acquired) {
-        self.spend(if acquired.is_suspect { self.records } else { acquired.records() }, acquired.bytes());
+        self.spend(if acquired.is_last { self.records } else { acquired.records() }, acquired.bytes());
     }
 
     /// Deducts records and their bytes.

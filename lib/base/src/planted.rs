@@ -62,6 +62,16 @@ bugs! {
     ShareDeposedDelivers = "share-deposed-delivers",
     /// A failed write of a share group's state is not retried.
     ShareWriteNotRetried = "share-write-not-retried",
+    /// A clean close of a share consumer spends a delivery of its unfinished records.
+    ShareCloseSpendsDelivery = "share-close-spends-delivery",
+    /// A share fetch exceeds its limit of records to finish a batch.
+    ShareFetchOvershoots = "share-fetch-overshoots",
+    /// A change of a share group's settings frees the keys of locked records.
+    ShareSettingsFreeKeys = "share-settings-free-keys",
+    /// A new leader epoch of the same leader ends all locks.
+    ShareEpochEndsLocks = "share-epoch-ends-locks",
+    /// A share group keeps its position although an unclean election has truncated the log below it.
+    ShareTruncationIgnored = "share-truncation-ignored",
     /// Size retention counts uploaded records that are still on the disk twice.
     TierBytesCountedTwice = "tier-bytes-counted-twice",
     /// Size retention counts the bytes of uploads that have failed.

@@ -122,8 +122,15 @@ pub fn variation_of(bug: Bug) -> Variation {
         | Bug::ShareForeignAck
         | Bug::ShareGapFinished
         | Bug::ShareAbortedDelivered
+        | Bug::ShareCloseSpendsDelivery
+        | Bug::ShareFetchOvershoots
+        | Bug::ShareSettingsFreeKeys
         | Bug::ShareRenewalIgnored => return with_share_groups(1),
-        Bug::ShareLetterDropped | Bug::ShareDeposedDelivers | Bug::ShareWriteNotRetried => {
+        Bug::ShareLetterDropped
+        | Bug::ShareDeposedDelivers
+        | Bug::ShareWriteNotRetried
+        | Bug::ShareEpochEndsLocks
+        | Bug::ShareTruncationIgnored => {
             return with_share_groups(3);
         }
         Bug::ProduceUnverified

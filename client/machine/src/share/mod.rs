@@ -335,10 +335,10 @@ impl ShareConsumer {
         }
     }
 
-    /// A fetch that still waits is not awaited: its session ends with its connection.
+    /// A fetch that still waits is awaited, since a session that ends with its connection spends its deliveries.
     fn is_closed(&self, now: Instant) -> bool {
         let Some(deadline) = self.close_deadline else { return false };
-        let has_session = self.sessions.values().any(|session| session.is_open() && !session.is_fetching());
+        let has_session = self.sessions.values().any(|session| session.is_open() || session.is_fetching());
         deadline <= now || self.membership.has_left() && !has_session
     }
 }

@@ -76,6 +76,8 @@ pub struct ShareSettings {
     pub members_max: usize,
     /// `group.share.max.share.sessions`.
     pub sessions_max: usize,
+    /// `internal.group.share.max.runs`.
+    pub runs_max: usize,
     /// `errors.deadletterqueue.topic.name.prefix`.
     pub dead_letter_prefix: String,
     /// `errors.deadletterqueue.auto.create.topics.enable`.
@@ -158,6 +160,7 @@ impl ShareSettings {
             defaults: Arc::new(ShareGroupConfig::resolve(&Configs::new(), broker)),
             members_max: read.integer("group.share.max.size"),
             sessions_max: read.integer("group.share.max.share.sessions"),
+            runs_max: read.integer("internal.group.share.max.runs"),
             dead_letter_prefix: read.text("errors.deadletterqueue.topic.name.prefix"),
             creates_dead_letter_topics: read.boolean("errors.deadletterqueue.auto.create.topics.enable"),
         }

@@ -21,7 +21,9 @@ use crate::gateway::throttle::fetch_rate;
 use crate::gateway::topics::TopicRef;
 use crate::ids::{PartitionId, ShardId, Ticket};
 use crate::limits::FETCH_WAIT_MAX;
-use crate::message::{Acquired, ShardMessage, ShareBudget, ShareFetch, ShareMember, ShareRequest, ShareResponse};
+use crate::message::{
+    Acquired, ShardMessage, ShareAcknowledgements, ShareBudget, ShareFetch, ShareMember, ShareRequest, ShareResponse,
+};
 use crate::outbox::Flow;
 
 /// The acquire mode in which `max_records` is exact.
@@ -217,8 +219,10 @@ impl Serving {
                 error => self.rows.entry(id).or_default().acknowledge_error = error,
             }
         }
-        for (shard, rows) in by_shard {
-            context.ask(shard, ShareRequest::Acknowledge(self.fetch.member.clone(), rows).into());
+        let is_closing = request.share_session_epoch == CLOSING;
+        for (shard, partitions) in by_shard {
+            let acknowledgements = ShareAcknowledgements { member: self.fetch.member.clone(), is_closing, partitions };
+            context.ask(shard, ShareRequest::Acknowledge(acknowledgements).into());
             self.acknowledging += 1;
         }
     }

@@ -107,7 +107,10 @@ impl Partitions {
         if *self.replicas.state_of(id) == state {
             return;
         }
-        if !leads || self.replicas.state_of(id).leader_epoch != state.leader_epoch {
+
+        // A reassignment starts a new epoch with the same leader. After a larger step, another may have led in between.
+        let epoch_step = state.leader_epoch.0 - self.replicas.state_of(id).leader_epoch.0;
+        if !leads || epoch_step > 1 || epoch_step == 1 && planted::is(Bug::ShareEpochEndsLocks) {
             self.end_shares(now, id, out);
         }
         match (is_led, leads) {

@@ -33,7 +33,7 @@ impl Partitions {
         }
     }
 
-    /// Ends the share partitions of a leader epoch.
+    /// Ends the share partitions of a partition whose leadership has ended.
     pub(super) fn end_shares(&mut self, now: Now, id: PartitionId, out: &mut Outbox) {
         if !self.shares.is_empty() {
             self.with_shares(now, out, |shares, host| shares.end_partition(host, id));

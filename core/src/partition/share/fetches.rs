@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use highwater_wire::ErrorCode;
 
-use super::{Host, QueueId, RequestId, Shares, Timer, respond};
+use super::{Host, Queue, QueueId, RequestId, Shares, Timer, respond};
 use crate::ids::{Offset, PartitionId};
 use crate::message::{Acquired, ShareFetch, ShareMember, ShareResponse, ShareSessionId};
 use crate::partition::leader::LeadershipCheck;
@@ -134,8 +134,8 @@ impl Shares {
         for &id in &fetch.queues {
             let hosted = self.queues.get_mut(&id).expect("a queue ends the fetches that wait for it");
             let leader = &host.replicas.leaders[&id.0];
-            let before = hosted.queue.runs.counts();
-            let journal_end = hosted.queue.journal.end();
+            let state_of = |queue: &Queue| (queue.runs.counts(), queue.journal.end(), queue.poll_timeout());
+            let before = state_of(&hosted.queue);
             hosted.queue.attach(host.now.mono, &member.id, *session, budget.is_strict);
             hosted.queue.skip_deleted(host.now.mono, leader.replica.start_offset().0);
 
@@ -150,7 +150,7 @@ impl Shares {
 
             // Only a change makes a queue dirty, or two queues could wake each other forever.
             let has_new_demand = needs_read && !std::mem::replace(&mut hosted.has_demand, true);
-            if has_new_demand || hosted.queue.runs.counts() != before || hosted.queue.journal.end() != journal_end {
+            if has_new_demand || state_of(&hosted.queue) != before {
                 self.dirty.insert(id);
             }
             if !acquired.ranges.is_empty() {

@@ -1,12 +1,13 @@
 //! The share partitions that a shard leads: one queue for each share group and partition.
 //!
-//! The first request loads a queue from the group's coordinator, and it ends with the leader epoch, at a reset, or when
+//! The first request loads a queue from the group's coordinator, and it ends with the leadership, at a reset, or when
 //! it has been idle for a while. An input only marks the queues that it concerns as dirty. The timeout that follows a
 //! batch of inputs then serves their fetches and starts their reads and writes, so these are shared.
 //!
 //! | module | responsibility |
 //! |---|---|
 //! | `queue` | the decisions for one share partition, over its `runs`, `journal` and `chunk`s |
+//! | `pace`, `suspicion` | how many records a fetch gets, by the speed of the members and by the past of the records |
 //! | `fetches` | fetches that wait for records or for a leadership check |
 //! | `updates` | acknowledgements and redrives that wait to be stored |
 //! | `writer` | requests to the coordinators |
@@ -22,9 +23,11 @@ mod chunk;
 mod fetches;
 mod journal;
 mod letters;
+mod pace;
 mod queue;
 mod reader;
 mod runs;
+mod suspicion;
 mod updates;
 mod warnings;
 mod writer;
@@ -61,9 +64,8 @@ const CLOCK_SKEW_MS_MAX: i64 = 10_000;
 /// The queues of one shard.
 const QUEUES_MAX: usize = 50_000;
 
-/// While a shard has so many runs, only queues with fewer than [`RUNS_GUARANTEED`] track more records.
-const RUNS_MAX: usize = 1_000_000;
-const RUNS_GUARANTEED: usize = 100;
+/// Each queue may have this fraction of the shard's limit of runs, whatever the others have.
+const RUNS_GUARANTEED_DIVISOR: usize = 10_000;
 
 /// How often a queue checks that its state has not been reset, and frees what it does not use.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
@@ -127,6 +129,8 @@ struct Hosted {
     /// Whether a fetch has come by since the last read.
     has_demand: bool,
     letters: Letters,
+    /// The members that the next request asks the coordinator about.
+    silent_members: Vec<String>,
     used_at: Instant,
     review_at: Instant,
     /// Its timer and its runs, as the shard has them on record.
@@ -158,7 +162,7 @@ impl Shares {
                     self.touch(id).queue.give_back(host.now.mono, &member.id, &ranges);
                 }
             }
-            ShareRequest::Acknowledge(member, rows) => self.acknowledge(host, caller, &member, &rows),
+            ShareRequest::Acknowledge(request) => self.acknowledge(host, caller, &request),
             ShareRequest::Release(member, session) => self.release(host, &member, session),
             ShareRequest::Redrive(group, partition, offsets) => self.redrive(host, caller, &group, partition, &offsets),
             ShareRequest::DescribeBacklog(starts) => {
@@ -202,7 +206,7 @@ impl Shares {
         }
     }
 
-    /// Ends the queues of a partition whose leader epoch has ended.
+    /// Ends the queues of a partition whose leadership has ended.
     pub fn end_partition(&mut self, host: &mut Host<'_>, partition: PartitionId) {
         while let Some((&id, _)) = self.queues.range(QueueId::all_of(partition)).next() {
             self.close(host, id, Some(ErrorCode::NotLeaderOrFollower));
@@ -295,7 +299,7 @@ impl Shares {
         }
 
         let id = QueueId(partition, self.next_number());
-        self.queues.insert(id, Box::new(Hosted::new(host, group)));
+        self.queues.insert(id, Box::new(Hosted::new(host, group, partition)));
         self.groups.entry(group.clone()).or_default().queues.insert(partition, id);
         self.dirty.insert(id);
         Ok(id)
@@ -328,12 +332,12 @@ impl Shares {
 
     /// Does everything that a queue can do now.
     fn advance(&mut self, host: &mut Host<'_>, id: QueueId) {
-        let is_crowded = self.runs >= RUNS_MAX;
+        let runs_max = self.runs_max(host, id);
         let hosted = self.hosted(id);
         if hosted.review_at <= host.now.mono && !hosted.review(host, id) {
             return self.close(host, id, None);
         }
-        hosted.queue.is_over_quota = is_crowded && hosted.runs >= RUNS_GUARANTEED;
+        hosted.queue.runs_max = runs_max;
         hosted.queue.handle_timeout(host.now);
         hosted.queue.skip_deleted(host.now.mono, host.replicas.leaders[&id.0].replica.start_offset().0);
 
@@ -349,10 +353,22 @@ impl Shares {
         self.account_for(host, id);
     }
 
+    /// The runs that a queue may have: all that the shard has left, or an equal part of its group's equal share.
+    fn runs_max(&self, host: &Host<'_>, id: QueueId) -> usize {
+        let limit = host.image.share_settings().runs_max;
+        let hosted = &self.queues[&id];
+        let of_others = self.runs - hosted.runs;
+
+        // Groups that came first give up their surplus only as they finish records, so shares may double the total.
+        let share = limit / self.groups.len() / self.groups[&hosted.group].queues.len();
+        let share = share.min((2 * limit).saturating_sub(of_others));
+        share.max(limit.saturating_sub(of_others)).max(limit.div_ceil(RUNS_GUARANTEED_DIVISOR))
+    }
+
     /// Updates the shard's records of a queue's timer and memory, and reports its warnings.
     fn account_for(&mut self, host: &mut Host<'_>, id: QueueId) {
         let hosted = self.queues.get_mut(&id).expect("it has just advanced");
-        let others = [hosted.queue.runs.next_due(), hosted.letters.retry_at];
+        let others = [hosted.queue.poll_timeout(), hosted.letters.retry_at];
         self.timers.remove(&(hosted.timer, Timer::Queue(id)));
         hosted.timer = others.into_iter().flatten().fold(hosted.review_at, Instant::min);
         self.timers.insert((hosted.timer, Timer::Queue(id)));
@@ -371,11 +387,11 @@ impl Shares {
 }
 
 impl Hosted {
-    fn new(host: &Host<'_>, group: &GroupId) -> Self {
+    fn new(host: &Host<'_>, group: &GroupId, partition: PartitionId) -> Self {
         let now = host.now.mono;
         Self {
             group: group.clone(),
-            queue: Checked::new(Queue::new(Arc::clone(host.image.share_config(group)))),
+            queue: Checked::new(Queue::new(Arc::clone(host.image.share_config(group)), partition)),
             state_id: 0,
             waiting: BTreeSet::new(),
             unconfirmed: BTreeSet::new(),
@@ -384,6 +400,7 @@ impl Hosted {
             cache_misses: 0,
             has_demand: false,
             letters: Letters::default(),
+            silent_members: Vec::new(),
             used_at: now,
             review_at: now + REVIEW_INTERVAL,
             timer: now,
@@ -401,9 +418,13 @@ impl Hosted {
         }
         if self.is_stalled(host.replicas, id) {
             let unfinished = self.queue.runs.counts().all;
-            self.queue.warnings.raise(now, ShareWarning::Full(unfinished));
+            let is_own_limit = unfinished >= self.queue.config.unfinished_max;
+            let warning =
+                if is_own_limit { ShareWarning::Full(unfinished) } else { ShareWarning::ShardFull(unfinished) };
+            self.queue.warnings.raise(now, warning);
         }
 
+        self.silent_members = self.queue.silent_members(now);
         self.queue.journal.push(Entry::Probe);
         let has_members = self.queue.expire_members(now) || !self.waiting.is_empty();
         let has_work = self.queue.runs.counts().storing > 0 || self.queue.dead_runs().next().is_some();

@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use super::suspicion::Suspicion;
 use crate::time::Instant;
 
 /// A member's number within a share partition.
@@ -26,6 +27,7 @@ pub(super) struct Run {
     pub state: State,
     pub key: Key,
     pub deliveries: i16,
+    pub suspicion: Suspicion,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,7 +89,14 @@ impl Run {
 
     /// Records of which nothing is known yet.
     pub fn unscanned(end: i64) -> Self {
-        Self { end, due: Self::NO_DUE, state: State::Unscanned, key: Key::Unknown, deliveries: 0 }
+        Self {
+            end,
+            due: Self::NO_DUE,
+            state: State::Unscanned,
+            key: Key::Unknown,
+            deliveries: 0,
+            suspicion: Suspicion::default(),
+        }
     }
 
     /// Whether it waits for a delivery.
@@ -212,10 +221,14 @@ impl Runs {
         }
     }
 
-    /// Forgets keys and delays, so that each record is scanned again before its next delivery.
-    pub fn forget_scans(&mut self) {
+    /// Has each available record scanned again before its next delivery. With `keeps_order`, the records in progress
+    /// still hold back their keys.
+    pub fn forget_scans(&mut self, keeps_order: bool) {
         for (first, mut run) in std::mem::take(self).by_offset {
-            run.key = Key::Unknown;
+            match run.key {
+                Key::Hash(hash) if keeps_order && !run.is_available() => _ = self.by_key.insert((hash, first)),
+                Key::Hash(_) | Key::Unordered | Key::Unknown => run.key = Key::Unknown,
+            }
             if run.is_available() {
                 run.state = State::Unscanned;
                 run.due = if run.deliveries == 0 { Run::NO_DUE } else { run.due };

@@ -12,7 +12,7 @@ use super::journal::{Entry, Mark};
 use super::{Host, QueueId, RequestId, Shares, Timer, respond};
 use crate::group::GroupId;
 use crate::ids::PartitionId;
-use crate::message::{ShareMember, ShareResponse};
+use crate::message::{ShareAcknowledgements, ShareResponse};
 use crate::partition::requests::Caller;
 use crate::time::Instant;
 
@@ -34,17 +34,12 @@ pub(super) struct Update {
 type Row = (PartitionId, Result<(QueueId, Mark), ErrorCode>);
 
 impl Shares {
-    pub(super) fn acknowledge(
-        &mut self,
-        host: &mut Host<'_>,
-        caller: Caller,
-        member: &ShareMember,
-        partitions: &[(PartitionId, Vec<AcknowledgementBatch>)],
-    ) {
+    pub(super) fn acknowledge(&mut self, host: &mut Host<'_>, caller: Caller, request: &ShareAcknowledgements) {
+        let ShareAcknowledgements { member, is_closing, partitions } = request;
         let mut apply = |partition, batches: &[AcknowledgementBatch]| {
             host.replicas.leader(partition)?;
             let id = self.find(&member.group, partition).ok_or(ErrorCode::InvalidRecordState)?;
-            Ok((id, self.touch(id).queue.acknowledge(host.now, &member.id, batches)?))
+            Ok((id, self.touch(id).queue.acknowledge(host.now, &member.id, batches, *is_closing)?))
         };
         let rows = partitions.iter().map(|(partition, batches)| (*partition, apply(*partition, batches))).collect();
         self.begin_update(host, caller, rows, None);

@@ -101,7 +101,11 @@ impl Shares {
             match code.unwrap_or(ErrorCode::CoordinatorNotAvailable) {
                 _ if !self.queues.contains_key(&id) => {}
                 ErrorCode::None if self.queues[&id].state_id == 0 => self.handle_loaded(host, id, &results[row]),
-                ErrorCode::None => self.touch(id).queue.handle_stored(host.now.mono),
+                ErrorCode::None => {
+                    let queue = &mut self.touch(id).queue;
+                    queue.handle_stored(host.now.mono);
+                    queue.handle_removed(host.now, &results[row].removed_members);
+                }
                 ErrorCode::FencedStateEpoch => self.close(host, id, None),
                 ErrorCode::FencedLeaderEpoch => self.close(host, id, Some(ErrorCode::NotLeaderOrFollower)),
                 ErrorCode::GroupIdNotFound | ErrorCode::UnknownTopicOrPartition => {
@@ -139,6 +143,7 @@ impl Shares {
                 leader_epoch: host.replicas.state_of(id.0).leader_epoch.0,
                 state_id: hosted.state_id,
                 changes,
+                silent_members: std::mem::take(&mut hosted.silent_members),
             });
         }
         (ids, updates)
@@ -166,7 +171,8 @@ impl Shares {
 
         // After an unclean election or a restore, offsets that the group has finished are given to other records.
         let replica = &host.replicas.leaders[&id.0].replica;
-        let epoch = Some(LeaderEpoch(state.end_epoch)).filter(|epoch| epoch.0 >= 0);
+        let epoch = Some(LeaderEpoch(state.end_epoch))
+            .filter(|epoch| epoch.0 >= 0 && !planted::is(Bug::ShareTruncationIgnored));
         let epoch_end = epoch.and_then(|epoch| replica.end_offset_for_epoch(epoch)).map(|(_, end)| end);
         let end = state.end_offset.min(epoch_end.unwrap_or(replica.log.end_offset()).max(replica.start_offset()).0);
         hosted.queue.load(host.now, end, &state.unfinished);

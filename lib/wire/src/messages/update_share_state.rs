@@ -27,6 +27,9 @@ pub struct StateUpdate {
     pub state_id: i64,
     /// The changes, in the order in which they apply.
     pub changes: Vec<StateRange>,
+    /// Members that have locks, and have not been heard from for a while.
+    #[field(tag = 0)]
+    pub silent_members: Vec<String>,
 }
 
 /// The state of consecutive offsets.
@@ -42,12 +45,15 @@ pub struct StateRange {
     pub delivery_count: i16,
     /// The earliest time of the next delivery, in milliseconds since the Unix epoch; 0 for any time.
     pub due_ms: i64,
+    /// Grows when a delivery ends without a result. The higher it is, the fewer records are delivered together.
+    #[field(tag = 0)]
+    pub suspicion: i8,
 }
 
 impl StateRange {
     /// Offsets without deliveries or a due time.
     pub fn new(offsets: std::ops::Range<i64>, status: Status) -> Self {
-        Self { first: offsets.start, end: offsets.end, status: status as i8, delivery_count: 0, due_ms: 0 }
+        Self { first: offsets.start, end: offsets.end, status: status as i8, ..Self::default() }
     }
 
     /// Whether `next` follows without a gap, and has the same state.
@@ -64,7 +70,7 @@ pub struct UpdateShareStateResponse {
     pub partitions: Vec<StateResult>,
 }
 
-/// The result for one partition. Only a load returns more than the error code.
+/// The result for one partition. Only a load returns the state.
 #[derive(Part, Clone, Debug, PartialEq)]
 pub struct StateResult {
     /// The error code, 0 on success.
@@ -79,6 +85,9 @@ pub struct StateResult {
     pub end_epoch: i32,
     /// The unfinished records below that offset, in order.
     pub unfinished: Vec<StateRange>,
+    /// Those of the silent members that are no longer in the group.
+    #[field(tag = 0)]
+    pub removed_members: Vec<String>,
 }
 
 /// The durable status of a record. Locks are not durable.

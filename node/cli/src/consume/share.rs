@@ -55,7 +55,7 @@ impl Member<'_> {
         let mut progress = Progress::beside_output();
         let count = self.printer.args.count.unwrap_or(u64::MAX);
         while self.printed < count {
-            // A record that is acquired in vain uses up one of its deliveries.
+            // A record that is acquired in vain is kept from other members.
             let left = count - self.printed;
             let mut records = self.poll(left.min(POLL_RECORDS_MAX) as usize).await?;
             records.truncate(usize::try_from(left).unwrap_or(usize::MAX));

@@ -44,7 +44,11 @@ pub(super) fn decide_update(
             draft.record(position_record(&request.group_id, id, Some(position)));
             Ok(result)
         });
-        partitions.push(result.unwrap_or_else(|error| StateResult { error_code: error.code(), ..Default::default() }));
+        let mut result = result.unwrap_or_else(|error| StateResult { error_code: error.code(), ..Default::default() });
+
+        let removed = update.silent_members.iter().filter(|member| !group.members.contains_key(member.as_str()));
+        result.removed_members = removed.cloned().collect();
+        partitions.push(result);
     }
     Ok(UpdateShareStateResponse { partitions })
 }
@@ -73,7 +77,7 @@ fn load(draft: &Draft<'_>, position: &mut SharePartitionValue, new_state_id: i64
     let SharePartitionValue { state_id, sequence, end_offset, end_epoch, .. } = *position;
     let pages = draft.coordinator.known().share_pages.get(&state_id);
     let unfinished = pages.into_iter().flat_map(Pages::ranges).copied().collect();
-    StateResult { error_code: 0, state_id, sequence, end_offset, end_epoch, unfinished }
+    StateResult { state_id, sequence, end_offset, end_epoch, unfinished, ..Default::default() }
 }
 
 fn change(draft: &mut Draft<'_>, position: &mut SharePartitionValue, changes: &[StateRange]) -> Result<(), ErrorCode> {

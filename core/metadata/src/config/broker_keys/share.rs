@@ -156,4 +156,12 @@ pub(super) const KEYS: &[Key] = &[
         "The default of the group key share.session.timeout.ms.",
     )
     .read_only(),
+    Key::new(
+        "internal.group.share.max.runs",
+        Kind::Int,
+        Some("1000000"),
+        Check::AtLeast(1),
+        "For tests: the ranges of unfinished records that the share groups of one shard divide among them.",
+    )
+    .internal(),
 ];

@@ -1,6 +1,7 @@
 //! The ways in which a lock ends or is renewed.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use highwater_wire::ErrorCode;
 use highwater_wire::share_acknowledge::{AcknowledgeType, AcknowledgementBatch};
@@ -18,7 +19,16 @@ use crate::time::{Instant, Now};
 impl Queue {
     /// Applies all of a member's well-formed acknowledgements, or none. They are durable once the returned mark is
     /// confirmed.
-    pub fn acknowledge(&mut self, now: Now, member: &str, batches: &[AcknowledgementBatch]) -> Result<Mark, ErrorCode> {
+    pub fn acknowledge(
+        &mut self,
+        now: Now,
+        member: &str,
+        batches: &[AcknowledgementBatch],
+        is_closing: bool,
+    ) -> Result<Mark, ErrorCode> {
+        if let Some(member) = self.members.get_mut(member) {
+            member.heard_at = now.mono;
+        }
         let end = self.end.ok_or(ErrorCode::InvalidRecordState)?;
         let start = self.runs.first_offset().unwrap_or(end);
 
@@ -34,11 +44,7 @@ impl Queue {
             }
         }
 
-        for (offsets, kind) in ranges {
-            for (first, run) in self.runs.take(offsets) {
-                self.apply_acknowledgement(now, first, run, kind);
-            }
-        }
+        self.apply_acknowledgements(now, ranges, is_closing);
 
         // Ignored offsets wait too, since the change that has skipped them may not be stored yet.
         let only_renews = batches.iter().flat_map(by_type).all(|(_, kind)| kind == AcknowledgeType::Renew);
@@ -46,14 +52,18 @@ impl Queue {
         Ok(if must_wait { self.journal.end() } else { 0 })
     }
 
-    /// Releases all locks of a member whose session has ended, unless it has fetched in another since.
-    pub fn release_member(&mut self, now: Now, id: &str, session: Option<ShareSessionId>) {
-        let member = self.members.get(id).filter(|member| session.is_none_or(|session| session == member.session));
+    /// Releases all locks of a member that has closed, or that has lost a session and has not fetched in another since.
+    pub fn release_member(&mut self, now: Now, id: &str, lost: Option<ShareSessionId>) {
+        let member = self.members.get(id).filter(|member| lost.is_none_or(|session| session == member.session));
         let Some(lock) = member.map(|member| State::Locked(member.owner)) else { return };
         self.members.remove(id);
         while let Some((first, run)) = self.runs.first_in(lock) {
             self.runs.take(first..run.end);
-            self.apply_acknowledgement(now, first, run, AcknowledgeType::Release);
+            self.counters.released += run.end - first;
+            match lost {
+                Some(_) => self.lose_delivery(now, first, run),
+                None => self.cancel_delivery(now, first, run),
+            }
         }
     }
 
@@ -71,8 +81,25 @@ impl Queue {
         }
     }
 
+    /// Ends the delivery of a run whose member has crashed or hangs.
+    pub(super) fn lose_delivery(&mut self, now: Now, first: i64, run: Run) {
+        self.fail_delivery(now, first, Run { suspicion: run.suspicion.after_loss(), ..run });
+    }
+
+    /// Ends the delivery of a run whose member closes, and may never have looked at it.
+    fn cancel_delivery(&mut self, now: Now, first: i64, mut run: Run) {
+        if run.suspicion.is_alone() || planted::is(Bug::ShareCloseSpendsDelivery) {
+            return self.fail_delivery(now, first, run);
+        }
+        run.deliveries -= 1;
+        run.suspicion = run.suspicion.after_close();
+        run.due = now.mono;
+        // With a due time, a new leader does not apply the group's delay again.
+        self.store(first, run, Status::Available, now.wall.0);
+    }
+
     /// Schedules the next delivery of a run that was taken from its lock, or gives up on it.
-    pub(super) fn fail_delivery(&mut self, now: Now, first: i64, run: Run) {
+    fn fail_delivery(&mut self, now: Now, first: i64, run: Run) {
         if run.deliveries < self.config.deliveries_max {
             let backoff = self.config.backoff_after(run.deliveries);
             let due_ms = if backoff.is_zero() { 0 } else { wall_ms_after(now, backoff) };
@@ -111,7 +138,30 @@ impl Queue {
         is_complete && (kind != AcknowledgeType::Renew || self.config.allows_renewal)
     }
 
-    fn apply_acknowledgement(&mut self, now: Now, first: i64, mut run: Run, kind: AcknowledgeType) {
+    fn apply_acknowledgements(&mut self, now: Now, ranges: Vec<(Range<i64>, AcknowledgeType)>, is_closing: bool) {
+        let mut finished = 0;
+        let mut age = Duration::ZERO;
+        for (offsets, kind) in ranges {
+            for (first, run) in self.runs.take(offsets) {
+                if kind != AcknowledgeType::Renew {
+                    finished += run.end - first;
+                    age = age.max(self.age_of_lock(now.mono, &run));
+                }
+                self.apply_acknowledgement(now, first, run, kind, is_closing);
+            }
+        }
+
+        if finished > 0 && !is_closing {
+            self.pace.note_finished(finished, age, self.config.lock_duration);
+        }
+    }
+
+    /// The time since a lock was taken or renewed.
+    pub(super) fn age_of_lock(&self, now: Instant, run: &Run) -> Duration {
+        self.config.lock_duration.saturating_sub(run.due.since(now))
+    }
+
+    fn apply_acknowledgement(&mut self, now: Now, first: i64, mut run: Run, kind: AcknowledgeType, is_closing: bool) {
         let records = run.end - first;
         match kind {
             AcknowledgeType::Accept | AcknowledgeType::Gap => {
@@ -123,7 +173,7 @@ impl Queue {
             }
             AcknowledgeType::Release => {
                 self.counters.released += records;
-                self.fail_delivery(now, first, run);
+                if is_closing { self.cancel_delivery(now, first, run) } else { self.fail_delivery(now, first, run) }
             }
             AcknowledgeType::Reject => {
                 self.counters.rejected += records;

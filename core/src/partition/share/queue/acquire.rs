@@ -11,11 +11,9 @@ use crate::message::{Acquired, ShareBudget, ShareSessionId};
 use crate::partition::share::chunk::Batch;
 use crate::partition::share::journal::Entry;
 use crate::partition::share::runs::{Owner, Run, State};
+use crate::partition::share::suspicion::stagger;
+use crate::planted::{self, Bug};
 use crate::time::{Instant, Now};
-
-/// A fetch exceeds its limit to finish a batch, but not by more. A slow worker could not finish a large batch before
-/// its locks expire, while the others would be idle.
-const OVERSHOOT_RECORDS_MAX: i64 = 200;
 
 /// The shortest wait of a fetch that is cut short.
 const SHORT_WAIT_MIN: Duration = Duration::from_millis(2);
@@ -23,6 +21,7 @@ const SHORT_WAIT_MIN: Duration = Duration::from_millis(2);
 /// The records that a fetch has locked so far.
 #[derive(Default)]
 struct Selection {
+    records: i64,
     ranges: Vec<AcquiredRecords>,
     batches: Vec<(Batch, Vec<Range<i64>>)>,
 }
@@ -46,12 +45,12 @@ impl Queue {
     /// The wait grows with the age of the lock, so a long job causes few empty responses.
     pub fn wait_max(&self, now: Instant, member: &str) -> Option<Duration> {
         let counts = self.runs.counts();
-        if counts.blocked == 0 && counts.locked < self.config.locks_max {
+        let is_next_alone = || self.runs.first_in(State::Ready).is_some_and(|(_, run)| run.suspicion.is_alone());
+        if counts.blocked == 0 && counts.locked < self.config.locks_max && !is_next_alone() {
             return None;
         }
         let (_, lock) = self.runs.first_in(self.lock_of(member)?)?;
-        let age = self.config.lock_duration.saturating_sub(lock.due.since(now));
-        Some((age / 4).max(SHORT_WAIT_MIN))
+        Some((self.age_of_lock(now, &lock) / 4).max(SHORT_WAIT_MIN))
     }
 
     /// Notes a member's fetch.
@@ -59,13 +58,16 @@ impl Queue {
         self.splits_batches |= is_strict;
         if let Some(member) = self.members.get_mut(id) {
             member.session = session;
-            member.fetched_at = now;
+            member.heard_at = now;
             return;
         }
 
         self.next_owner = self.next_owner.wrapping_add(1);
         let held_until = self.journal.push(Entry::Probe);
-        self.members.insert(id.clone(), Member { owner: self.next_owner, session, fetched_at: now, held_until });
+        self.members.insert(
+            id.clone(),
+            Member { owner: self.next_owner, session, attached_at: now, heard_at: now, held_until },
+        );
     }
 
     /// Locks records that are in memory for an attached member, and deducts them from its budget.
@@ -75,35 +77,42 @@ impl Queue {
         }
         let owner = self.members[member].owner;
         let mut selection = Selection::default();
-        let mut allowed = budget.records.min(self.fair_share(owner));
-        let mut suspicion = None;
+        let mut allowed = budget.records.min(self.fair_share(owner)).min(self.pace.limit);
+        let mut first_halvings = None;
+        let mut is_last = false;
 
-        while allowed > 0
+        while selection.records < allowed
             && self.is_delivering()
             && let Some((first, run)) = self.runs.first_in(State::Ready)
         {
             // A suspect is delivered only with others of its partition that have failed as often.
             let halvings = self.halvings(&run);
-            if suspicion.map_or(halvings > 0 && budget.is_used, |before| before != halvings) {
+            let is_mixed = first_halvings.map_or(halvings > 0 && budget.is_used, |before| before != halvings);
+            if is_mixed || run.suspicion.is_alone() && !self.admit_alone(now.mono, member, &run) {
                 break;
             }
-            if suspicion.replace(halvings).is_none() {
+            if first_halvings.replace(halvings).is_none() {
                 allowed = (allowed >> halvings).max(1);
             }
+            allowed = allowed.min(run.suspicion.records_max());
 
-            let is_exact = budget.is_strict || self.config.orders_by_key || halvings > 0;
-            let limit = run.end.min(first + allowed);
-            let end = if is_exact { limit } else { self.align_to_batch(first..run.end, limit) };
-            let Some(locked) = self.lock_front(now.mono, owner, first..end, budget, &mut selection) else { break };
-            allowed -= locked;
+            let Some(wanted) = self.next_offsets(first..run.end, allowed, budget, &selection) else {
+                is_last = selection.records >= budget.records;
+                break;
+            };
+            if self.lock_front(now.mono, owner, wanted, budget, &mut selection).is_none() {
+                break;
+            }
         }
 
-        let is_suspect = suspicion > Some(0) && !selection.ranges.is_empty();
-        if is_suspect {
+        let is_suspect = first_halvings > Some(0) && selection.records > 0;
+        is_last |= is_suspect;
+        if is_last {
             budget.records = 0;
         }
+        self.pace.note_fetch(now.mono, selection.records, self.config.lock_duration);
         let batches = selection.batches.into_iter().map(|(batch, ranges)| batch.select(&ranges)).collect();
-        Acquired { ranges: selection.ranges, batches, is_suspect }
+        Acquired { ranges: selection.ranges, batches, is_suspect, is_last }
     }
 
     /// Whether nothing but a lack of records keeps fetches waiting.
@@ -111,17 +120,43 @@ impl Queue {
         self.journal.is_confirmed(self.held_until) && self.runs.counts().locked < self.config.locks_max
     }
 
-    /// The end of the first batch among the `ready` offsets, or `limit` if that is much lower.
-    fn align_to_batch(&mut self, ready: Range<i64>, limit: i64) -> i64 {
-        let Some(chunk) = self.chunks.at(ready.start) else { return limit };
-        let (front, _) = chunk.front_of(ready);
-        let must_split = front.end > limit + OVERSHOOT_RECORDS_MAX;
-        self.splits_batches |= must_split;
-        if must_split { limit } else { front.end }
+    /// Whether a member may now get a record that is delivered alone.
+    fn admit_alone(&mut self, now: Instant, member: &str, run: &Run) -> bool {
+        let Member { owner, attached_at, .. } = self.members[member];
+        if self.runs.in_state(State::Locked(owner)).any(|(_, held)| held.suspicion.is_alone()) {
+            return false;
+        }
+
+        let due = run.due.max(attached_at) + stagger(self.partition, run.deliveries);
+        if now < due {
+            self.staggered_until = Some(self.staggered_until.map_or(due, |earlier| earlier.min(due)));
+        }
+        due <= now
     }
 
-    /// Locks the first of these ready offsets that are in one batch, and returns their number. `None` if the fetch must
-    /// stop here.
+    /// The first of the `ready` offsets, up to `allowed` records in the whole selection. `None` if it should end here.
+    fn next_offsets(
+        &mut self,
+        ready: Range<i64>,
+        allowed: i64,
+        budget: &ShareBudget,
+        selection: &Selection,
+    ) -> Option<Range<i64>> {
+        let limit = ready.start + allowed - selection.records;
+        let (in_batch, _) = self.chunks.at(ready.start)?.front_of(ready);
+        if in_batch.end <= limit || !budget.is_strict && planted::is(Bug::ShareFetchOvershoots) {
+            return Some(in_batch);
+        }
+
+        // A part of a batch has to be copied, which does not pay once the fetch is half full.
+        if limit <= in_batch.start || !budget.is_strict && 2 * selection.records >= allowed {
+            return None;
+        }
+        self.splits_batches = true;
+        Some(in_batch.start..limit)
+    }
+
+    /// Locks the first of these ready offsets that are in one batch. `None` if the fetch must stop here.
     fn lock_front(
         &mut self,
         now: Instant,
@@ -129,11 +164,11 @@ impl Queue {
         wanted: Range<i64>,
         budget: &mut ShareBudget,
         selection: &mut Selection,
-    ) -> Option<i64> {
+    ) -> Option<()> {
         let (offsets, batch) = self.chunks.at(wanted.start)?.front_of(wanted);
         let Some(batch) = batch else {
             self.skip_missing(now, offsets);
-            return Some(0);
+            return Some(());
         };
 
         let records = offsets.end - offsets.start;
@@ -151,19 +186,19 @@ impl Queue {
                 Run { state: State::Locked(owner), due: now + self.config.lock_duration, deliveries, ..run },
             );
         }
-        Some(records)
+        Some(())
     }
 
-    /// The most records for one fetch. With order by key, a member that took all keys would leave the others idle.
+    /// The most records for one fetch. A member that took them all would leave the others idle.
     fn fair_share(&self, owner: Owner) -> i64 {
         let counts = self.runs.counts();
         let free_locks = self.config.locks_max - counts.locked;
-        if !self.config.orders_by_key {
-            return free_locks;
-        }
-        let keys = (counts.ready + counts.locked + counts.storing).min(self.config.locks_max);
+        let in_play = (counts.ready + counts.locked + counts.storing).min(self.config.locks_max);
         let held: i64 = self.runs.in_state(State::Locked(owner)).map(|(first, run)| run.end - first).sum();
-        (keys / self.members.len() as i64 - held).max(1).min(free_locks)
+
+        // Dividing a second of work would only cost round trips, unless each record holds back a key.
+        let least = if self.config.orders_by_key { 1 } else { self.pace.records_per_second.max(1) };
+        (in_play / self.members.len() as i64 - held).max(least).min(free_locks)
     }
 
     /// How often a fetch is halved for records that keep failing. That singles out a record that crashes its consumer:
@@ -172,6 +207,7 @@ impl Queue {
         let limit = self.config.deliveries_max;
         let threshold = (limit + 1) / 2;
         match run.deliveries - threshold {
+            _ if run.suspicion.is_alone() => u32::BITS,
             ..0 => 0,
             _ if run.deliveries + 1 >= limit => u32::BITS,
             beyond => (beyond as u32 + 1).min(u32::BITS),
@@ -188,6 +224,7 @@ impl Selection {
     }
 
     fn push(&mut self, batch: &Batch, offsets: Range<i64>, delivery_count: i16) {
+        self.records += offsets.end - offsets.start;
         let last_offset = offsets.end - 1;
         match self.ranges.last_mut() {
             Some(last) if last.last_offset + 1 == offsets.start && last.delivery_count == delivery_count => {

@@ -24,18 +24,25 @@ use highwater_wire::update_share_state::{StateRange, Status};
 
 use super::chunk::Chunks;
 use super::journal::{Entry, Journal, Mark};
+use super::pace::Pace;
 use super::runs::{Cause, Key, Owner, Run, Runs, State};
+use super::suspicion::Suspicion;
 use super::warnings::Warnings;
 use crate::config::ShareGroupConfig;
 use crate::event::ShareWarning;
 use crate::group::MemberId;
+use crate::ids::PartitionId;
 use crate::measure::ShareCounters;
 use crate::message::ShareSessionId;
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now};
 
-/// A member without locks is forgotten when it has not fetched for so long.
+/// A member without locks is forgotten when it has sent nothing for so long.
 const MEMBER_IDLE_MAX: Duration = Duration::from_secs(10);
+
+/// A member that is no longer in its group loses its locks when it has sent nothing for so long. One that has only
+/// lost its coordinator keeps them.
+const MEMBER_SILENCE_MAX: Duration = Duration::from_secs(5);
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -46,8 +53,12 @@ pub(super) struct Queue {
     pub chunks: Chunks,
     pub counters: ShareCounters,
     pub warnings: Warnings,
-    /// Whether the shard's memory limit keeps this queue from tracking more records.
-    pub is_over_quota: bool,
+    /// This queue's part of the shard's limit.
+    pub runs_max: usize,
+    partition: PartitionId,
+    pace: Pace,
+    /// When a record is due that a fetch has been denied because of its stagger.
+    staggered_until: Option<Instant>,
     /// The first offset that has not been looked at; `None` until the group's position is known.
     end: Option<i64>,
     /// Nothing is delivered until this is confirmed.
@@ -64,13 +75,15 @@ pub(super) struct Queue {
 struct Member {
     owner: Owner,
     session: ShareSessionId,
-    fetched_at: Instant,
+    attached_at: Instant,
+    /// The time of its last fetch or acknowledgement.
+    heard_at: Instant,
     /// The group's offsets may have been reset before the member joined, so it gets nothing until this is confirmed.
     held_until: Mark,
 }
 
 impl Queue {
-    pub fn new(config: Arc<ShareGroupConfig>) -> Self {
+    pub fn new(config: Arc<ShareGroupConfig>, partition: PartitionId) -> Self {
         Self {
             config,
             runs: Runs::default(),
@@ -78,7 +91,10 @@ impl Queue {
             chunks: Chunks::default(),
             counters: ShareCounters::default(),
             warnings: Warnings::default(),
-            is_over_quota: false,
+            runs_max: usize::MAX,
+            partition,
+            pace: Pace::new(),
+            staggered_until: None,
             end: None,
             held_until: 0,
             skipped_below: 0,
@@ -98,7 +114,11 @@ impl Queue {
         // The bound limits the effect of a wrong clock on the previous leader.
         let wait_max = self.config.backoff_max.max(self.config.delay);
         for range in unfinished.iter().take_while(|range| range.first < end) {
-            let mut run = Run { deliveries: range.delivery_count, ..Run::unscanned(range.end.min(end)) };
+            let mut run = Run {
+                deliveries: range.delivery_count,
+                suspicion: Suspicion::from_code(range.suspicion),
+                ..Run::unscanned(range.end.min(end))
+            };
             if range.due_ms != 0 && !planted::is(Bug::ShareBackoffForgotten) {
                 run.due = instant_of(now, range.due_ms).min(now.mono + wait_max);
             }
@@ -123,7 +143,7 @@ impl Queue {
         let must_rescan = scan_settings(config) != scan_settings(&self.config);
         self.config = Arc::clone(config);
         if must_rescan {
-            self.runs.forget_scans();
+            self.runs.forget_scans(config.orders_by_key && !planted::is(Bug::ShareSettingsFreeKeys));
             self.chunks.truncate(0);
         }
         must_rescan
@@ -143,15 +163,21 @@ impl Queue {
         self.chunks.retain(|offsets| offsets.end > end || self.runs.within(offsets.clone()).next().is_some());
     }
 
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        self.runs.next_due().into_iter().chain(self.staggered_until).min()
+    }
+
     /// Ends the locks, delays and backoffs that are due.
     pub fn handle_timeout(&mut self, now: Now) {
+        self.staggered_until.take_if(|due| *due <= now.mono);
         while let Some((first, run)) = self.runs.take_due(now.mono) {
             if run.state == State::Waiting {
                 self.runs.put_available(now.mono, first, run);
             } else {
                 self.counters.expired += run.end - first;
                 self.warnings.raise(now.mono, ShareWarning::LockExpired(first));
-                self.fail_delivery(now, first, run);
+                self.pace.note_expiry(now.mono, self.config.lock_duration);
+                self.lose_delivery(now, first, run);
             }
         }
     }
@@ -159,9 +185,25 @@ impl Queue {
     /// Forgets the members that neither fetch nor have locks. Returns whether any are left.
     pub fn expire_members(&mut self, now: Instant) -> bool {
         self.members.retain(|_, member| {
-            now.since(member.fetched_at) < MEMBER_IDLE_MAX || self.runs.first_in(State::Locked(member.owner)).is_some()
+            now.since(member.heard_at) < MEMBER_IDLE_MAX || self.runs.first_in(State::Locked(member.owner)).is_some()
         });
         !self.members.is_empty()
+    }
+
+    /// The members that lose their locks if they are no longer in the group.
+    pub fn silent_members(&self, now: Instant) -> Vec<String> {
+        let has_locks = |member: &Member| self.runs.first_in(State::Locked(member.owner)).is_some();
+        let silent = self.members.iter().filter(|(_, member)| member.is_silent(now) && has_locks(member));
+        silent.map(|(id, _)| id.to_string()).collect()
+    }
+
+    /// Ends the locks of members that the coordinator has removed, unless they have been heard from since.
+    pub fn handle_removed(&mut self, now: Now, ids: &[String]) {
+        for id in ids {
+            if let Some(member) = self.members.get(id.as_str()).filter(|member| member.is_silent(now.mono)) {
+                self.release_member(now, id, Some(member.session));
+            }
+        }
     }
 
     /// Skips the available records that the log no longer has. Locked ones may still be acknowledged, and dead ones
@@ -245,12 +287,12 @@ impl Queue {
 
     /// Puts back a run that was taken, until the coordinator has stored its new status.
     fn store(&mut self, first: i64, run: Run, status: Status, due_ms: i64) {
-        let delivery_count = if status == Status::Finished { 0 } else { run.deliveries };
-        self.journal.push(Entry::Pending(StateRange {
-            delivery_count,
-            due_ms,
-            ..StateRange::new(first..run.end, status)
-        }));
+        let mut change = StateRange { due_ms, ..StateRange::new(first..run.end, status) };
+        if status != Status::Finished {
+            change.delivery_count = run.deliveries;
+            change.suspicion = run.suspicion.code();
+        }
+        self.journal.push(Entry::Pending(change));
         self.runs.put(first, Run { state: State::Storing, ..run });
     }
 
@@ -272,7 +314,16 @@ impl Queue {
 
     /// How many more records may be tracked.
     fn free_capacity(&self) -> i64 {
-        if self.is_over_quota { 0 } else { (self.config.unfinished_max - self.runs.counts().all).max(0) }
+        let records = (self.config.unfinished_max - self.runs.counts().all).max(0);
+        let runs = i64::try_from(self.runs_max.saturating_sub(self.runs.len())).unwrap_or(i64::MAX);
+        // Records that are not scanned one by one share a run.
+        if runs == 0 || self.scans_records() { records.min(runs) } else { records }
+    }
+}
+
+impl Member {
+    fn is_silent(&self, now: Instant) -> bool {
+        now.since(self.heard_at) >= MEMBER_SILENCE_MAX
     }
 }
 

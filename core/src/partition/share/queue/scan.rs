@@ -108,7 +108,7 @@ impl Queue {
         self.skip(now, offsets);
     }
 
-    fn scans_records(&self) -> bool {
+    pub(super) fn scans_records(&self) -> bool {
         self.config.orders_by_key || !self.config.delay.is_zero()
     }
 

@@ -43,11 +43,11 @@ fn a_lock_of_hours_expires_unless_it_is_renewed() {
     group.produce("--");
     group.fetch("a", 2);
     assert!(group.world.flow.contains(&Flow::AllowIdle(Duration::from_secs(7200))));
-    group.wait(7_000_000);
+    group.wait_with_heartbeats(175);
     assert_eq!(group.acknowledge("a", &[(1, 1, Renew)]), ErrorCode::None);
     assert_eq!(group.fetch("b", 9), NOTHING);
 
-    group.wait(200_000);
+    group.wait_with_heartbeats(5);
     assert_eq!(group.fetch("b", 9), [(0, 2)]);
     assert_eq!(group.acknowledge("a", &[(0, 0, Accept)]), ErrorCode::InvalidRecordState);
     assert_eq!(group.acknowledge("a", &[(1, 1, Accept)]), ErrorCode::None);
@@ -65,7 +65,7 @@ fn a_session_rejects_stale_epochs_and_releases_its_locks_when_it_ends() {
         let request = ShareFetchRequest { share_session_epoch, ..group.request("a", &[]) };
         assert_eq!(ask!(group.world, ShareFetch, request, 2).error_code, expected.code());
     }
-    assert_eq!(group.fetch("b", 1), [(0, 2)]);
+    assert_eq!(group.fetch("b", 1), [(0, 1)]);
 }
 
 #[test]
@@ -132,12 +132,14 @@ fn the_second_of_two_deliveries_is_of_one_record() {
     assert_eq!(group.fetch("a", 9), [(0, 2)]);
 }
 
-/// One worker got all 6,000 records of a batch, and its locks expired again and again.
+/// A worker that asked for 5 records got a batch of 160, and its locks expired again and again.
 #[test]
-fn a_fetch_finishes_a_small_batch_and_splits_a_large_one() {
-    for (records, last_offset) in [(100, 99), (6000, 9)] {
+fn a_fetch_gets_no_more_than_it_asks_for_and_prefers_whole_batches() {
+    for (batches, last_offset) in [([100, 1], 9), ([4, 100], 9), ([6, 6], 5)] {
         let mut group = Group::new(&[]);
-        group.produce(&"-".repeat(records));
+        for records in batches {
+            group.produce(&"-".repeat(records));
+        }
         let request = ShareFetchRequest { max_records: 10, max_bytes: 1 << 20, ..group.request("a", &[]) };
         group.world.send(request, 2);
         group.world.sync_all();

@@ -3,6 +3,7 @@
 mod delivery;
 mod letters;
 mod waiting;
+mod workers;
 
 use highwater_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use highwater_wire::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
@@ -18,9 +19,12 @@ use super::*;
 use crate::event::ShareWarning;
 
 const NOTHING: [(i64, i16); 0] = [];
+const BROKER_RESOURCE: i8 = 4;
+const GROUP_RESOURCE: i8 = 32;
 
 struct Group {
     world: World,
+    name: &'static str,
     /// The next epoch of each member's session.
     epochs: BTreeMap<&'static str, i32>,
 }
@@ -28,7 +32,11 @@ struct Group {
 impl Group {
     /// A group with the member `a`, which starts at the earliest offset.
     fn new(settings: &[&str]) -> Self {
-        let mut group = Self { world: groups::world(), epochs: BTreeMap::new() };
+        Self::join(groups::world(), "g", settings)
+    }
+
+    fn join(world: World, name: &'static str, settings: &[&str]) -> Self {
+        let mut group = Self { world, name, epochs: BTreeMap::new() };
         group.configure(&["share.auto.offset.reset=earliest"]);
         group.configure(settings);
         group.heartbeat(0);
@@ -36,19 +44,22 @@ impl Group {
     }
 
     fn configure(&mut self, settings: &[&str]) {
+        self.alter_configs(GROUP_RESOURCE, self.name, settings);
+    }
+
+    fn alter_configs(&mut self, resource_type: i8, name: &str, settings: &[&str]) {
         let configs = settings.iter().map(|setting| {
             let (name, value) = setting.split_once('=').unwrap();
             AlterableConfig { name: name.to_owned(), config_operation: 0, value: Some(value.to_owned()) }
         });
-        let resource =
-            AlterConfigsResource { resource_type: 32, resource_name: "g".into(), configs: configs.collect() };
+        let resource = AlterConfigsResource { resource_type, resource_name: name.into(), configs: configs.collect() };
         let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
         assert_eq!(ask!(self.world, IncrementalAlterConfigs, request, 1).responses[0].error_code, 0);
     }
 
     fn heartbeat(&mut self, member_epoch: i32) {
         let request = ShareGroupHeartbeatRequest {
-            group_id: "g".into(),
+            group_id: self.name.into(),
             member_id: "a".into(),
             member_epoch,
             rack_id: None,
@@ -97,7 +108,7 @@ impl Group {
         let next_epoch = self.epochs.entry(member).or_default();
         *next_epoch += 1;
         ShareFetchRequest {
-            group_id: Some("g".into()),
+            group_id: Some(self.name.into()),
             member_id: Some(member.into()),
             share_session_epoch: *next_epoch - 1,
             max_bytes: 0,
@@ -135,6 +146,22 @@ impl Group {
         self.last_row().acknowledge_error_code.try_into().unwrap()
     }
 
+    /// Closes a member's session with these acknowledgements.
+    fn close(&mut self, member: &'static str, ranges: &[(i64, i64, AcknowledgeType)]) {
+        let request = ShareFetchRequest { share_session_epoch: -1, ..self.request(member, ranges) };
+        assert_eq!(ask!(self.world, ShareFetch, request, 2).error_code, 0);
+        self.world.sync_all();
+        self.epochs.remove(member);
+    }
+
+    /// Lets so many times 40 s pass, while the member `a` stays in the group.
+    fn wait_with_heartbeats(&mut self, intervals: u32) {
+        for _ in 0..intervals {
+            self.heartbeat(0);
+            self.wait(40_000);
+        }
+    }
+
     fn last_row(&mut self) -> share_fetch::PartitionData {
         let Some(AnyResponse::ShareFetch(mut response)) = self.world.answers.pop() else { panic!("no response") };
         assert_eq!(response.error_code, 0);
@@ -143,7 +170,7 @@ impl Group {
 
     /// The start offset and the lag.
     fn position(&mut self) -> (i64, i64) {
-        let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: "g".into(), topics: None }];
+        let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: self.name.into(), topics: None }];
         let response = ask!(self.world, DescribeShareGroupOffsets, DescribeShareGroupOffsetsRequest { groups }, 1);
         let row = &response.groups[0].topics[0].partitions[0];
         (row.start_offset, row.lag)
@@ -157,7 +184,7 @@ impl Group {
 
     fn restart(self) -> Self {
         let passed = self.world.now.mono.since(Instant(1));
-        let mut group = Self { world: self.world.restart(), epochs: BTreeMap::new() };
+        let mut group = Self { world: self.world.restart(), name: self.name, epochs: BTreeMap::new() };
         group.wait(passed.as_millis() as u32);
         group
     }

@@ -125,3 +125,36 @@ fn a_fetch_waits_only_briefly_for_a_key_that_its_own_member_has_locked() {
     group.wait(2);
     assert_eq!(group.last_row().acquired_records, []);
 }
+
+/// A change of the delay gave each key's later records to another worker.
+#[test]
+fn a_locked_record_holds_back_its_key_across_a_change_of_settings() {
+    for change in ["share.delivery.delay.ms=1", "share.isolation.level=read_committed"] {
+        let mut group = Group::new(&["share.ordering=key"]);
+        group.produce("xxy");
+        assert_eq!(group.fetch("a", 1), [(0, 1)]);
+        group.configure(&[change]);
+        group.wait(10);
+        assert_eq!(group.fetch("a", 9), [(2, 1)]);
+        group.acknowledge("a", &[(0, 0, Accept)]);
+        assert_eq!(group.fetch("a", 9), [(1, 1)]);
+    }
+}
+
+/// One group's backlog stopped another group, whose warning named a limit that it had not reached.
+#[test]
+fn a_group_gets_its_share_of_a_shard_that_another_has_filled() {
+    let mut group = Group::new(&["share.ordering=key"]);
+    group.alter_configs(BROKER_RESOURCE, "", &["internal.group.share.max.runs=8"]);
+    group.produce("wxyzzzzzzzzz");
+    assert_eq!(group.fetch("a", 9).len(), 4);
+    let request = ShareFetchRequest { max_records: 9, max_bytes: 999, max_wait_ms: 9000, ..group.request("b", &[]) };
+    group.world.send(request, 2);
+    group.wait(6000);
+    assert_eq!(group.warnings(), [ShareWarning::ShardFull(8)]);
+    group.wait(3000);
+    group.last_row();
+
+    let mut other = Group::join(group.world, "other", &["share.ordering=key"]);
+    assert_eq!(other.fetch("a", 9).len(), 4);
+}

@@ -1,0 +1,69 @@
+//! How fast the members of a share partition work, which decides how many records a fetch gets.
+//!
+//! Clients ask each broker for 500 records by default, and some prefetch as many. With jobs of 50 ms, those records would
+//! wait in one client until their locks expire, while other clients are idle.
+
+use std::time::Duration;
+
+use crate::time::Instant;
+
+/// The assumed speed before the first acknowledgement.
+const INITIAL_RECORDS_PER_SECOND: i64 = 32;
+
+/// An expired lock divides the size of fetches by this, and timely acknowledgements add that fraction of their records.
+const STEP: i64 = 4;
+const LIMIT_MIN: i64 = 4;
+
+/// The limit also doubles in so many lock durations, since jobs that run in parallel never get quicker by it.
+const RECOVERY_LOCKS: u32 = 10;
+
+#[derive(Debug)]
+pub(super) struct Pace {
+    /// What one member finishes, by the latest acknowledgement.
+    pub records_per_second: i64,
+    /// The most records of one fetch.
+    pub limit: i64,
+    lowered_at: Option<Instant>,
+    recovers_at: Instant,
+    /// The largest fetch since the limit was lowered.
+    largest_fetch: i64,
+}
+
+impl Pace {
+    pub fn new() -> Self {
+        Self {
+            records_per_second: INITIAL_RECORDS_PER_SECOND,
+            limit: i64::MAX,
+            lowered_at: None,
+            recovers_at: Instant(0),
+            largest_fetch: 0,
+        }
+    }
+
+    pub fn note_fetch(&mut self, now: Instant, records: i64, lock_duration: Duration) {
+        self.largest_fetch = self.largest_fetch.max(records);
+        if self.recovers_at <= now {
+            self.limit = self.limit.saturating_mul(2);
+            self.recovers_at = now + lock_duration * RECOVERY_LOCKS;
+        }
+    }
+
+    /// Notes that a member has finished records, the oldest of which it has held for `age`.
+    pub fn note_finished(&mut self, records: i64, age: Duration, lock_duration: Duration) {
+        self.records_per_second = records.saturating_mul(1000) / (age.as_millis() as i64 + 1);
+        // A client that prefetches from several brokers holds a record for the time of several fetches.
+        if age < lock_duration / 4 {
+            self.limit = self.limit.saturating_add((records / STEP).max(1));
+        }
+    }
+
+    pub fn note_expiry(&mut self, now: Instant, lock_duration: Duration) {
+        // A lock from before the last step says nothing about the current limit.
+        if self.lowered_at.is_some_and(|at| now.since(at) < lock_duration) {
+            return;
+        }
+        self.limit = (std::mem::take(&mut self.largest_fetch) / STEP).max(LIMIT_MIN);
+        self.lowered_at = Some(now);
+        self.recovers_at = now + lock_duration * RECOVERY_LOCKS;
+    }
+}

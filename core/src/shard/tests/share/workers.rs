@@ -1,0 +1,84 @@
+//! Members that close, hang or are slow.
+
+use super::*;
+
+impl Group {
+    /// What a member gets within a second, which is longer than any stagger.
+    fn fetch_patiently(&mut self, member: &'static str) -> Vec<(i64, i16)> {
+        for _ in 0..5 {
+            let records = self.fetch(member, 500);
+            if !records.is_empty() {
+                return records;
+            }
+            self.wait(200);
+        }
+        Vec::new()
+    }
+}
+
+/// Clean restarts of a worker discarded jobs that it had only prefetched.
+#[test]
+fn a_close_spends_no_delivery_and_starts_no_backoff() {
+    let mut group = Group::new(&["share.delivery.count.limit=1", "share.retry.backoff.ms=60000"]);
+    group.produce("---");
+    group.fetch("a", 9);
+    group.close("a", &[(0, 0, Accept), (1, 1, Release)]);
+    assert_eq!(group.fetch("b", 9), [(1, 1), (2, 1)]);
+}
+
+#[test]
+fn a_record_that_makes_its_workers_close_is_given_up_alone_also_across_crashes() {
+    let mut group = Group::new(&["share.delivery.count.limit=2"]);
+    group.produce(&"-".repeat(100));
+    for (records, count) in [(100, 1), (100, 1), (64, 1), (8, 1), (1, 1), (1, 2)] {
+        let fetched = group.fetch_patiently("a");
+        assert_eq!((fetched.len(), fetched[0]), (records, (0, count)));
+        if records == 1 {
+            assert_eq!(group.fetch_patiently("a"), NOTHING, "a prefetch gets no second suspect");
+        }
+        group.close("a", &[]);
+        group = group.restart();
+    }
+    assert_eq!(group.position(), (1, 99));
+    assert_eq!(group.fetch_patiently("a"), [(1, 1)]);
+}
+
+/// The job of a frozen worker waited an hour for its lock, although the group had removed the member.
+#[test]
+fn a_member_keeps_its_locks_only_while_it_is_in_the_group() {
+    let mut group = Group::new(&["share.record.lock.duration.ms=3600000"]);
+    group.produce("-");
+    group.fetch("a", 1);
+    group.wait_with_heartbeats(3);
+    assert_eq!(group.fetch("b", 1), NOTHING);
+
+    group.wait(10_000);
+    group.wait(10_000);
+    assert_eq!(group.fetch("b", 1), [(0, 2)]);
+}
+
+#[test]
+fn slow_members_divide_a_burst_and_quick_ones_get_all_that_they_ask_for() {
+    for (job_ms, expected) in [(200, 100), (0, 200)] {
+        let mut group = Group::new(&[]);
+        group.fetch("b", 1);
+        group.produce("-");
+        group.fetch("a", 1);
+        group.wait(job_ms);
+        group.acknowledge("a", &[(0, 0, Accept)]);
+
+        group.produce(&"-".repeat(200));
+        assert_eq!(group.fetch("a", 500).len(), expected);
+    }
+}
+
+#[test]
+fn fetches_shrink_after_an_expired_lock_and_grow_with_timely_acknowledgements() {
+    let mut group = Group::new(&[]);
+    group.produce(&"-".repeat(500));
+    assert_eq!(group.fetch("a", 80).len(), 80);
+    group.wait(30_000);
+    assert_eq!(group.fetch("a", 80).len(), 20);
+    group.acknowledge("a", &[(0, 19, Accept)]);
+    assert_eq!(group.fetch("a", 80).len(), 25);
+}
