@@ -233,6 +233,7 @@ const EXPECTED: &[&str] = &[
     "share: acknowledgement outcome unknown",
     "share: acknowledgement refused",
     "share: dead letter written",
+    "share: group reset",
     "share: malformed acknowledgement refused",
     "share: record redriven",
     "tier: cluster restored",

@@ -7,10 +7,14 @@ use std::time::Duration;
 use highwater_wire::records::Compression;
 
 use super::{FaultClass, Kind, Options, Range, Stress, Variation};
+use crate::clock::SimTime;
 use crate::rng::{Concern, Stream};
 
 /// Runs per mille.
 const PER_MILLE: u32 = 170;
+
+/// Beyond the streams of the clients.
+const ADMINISTRATION_STREAM: u64 = 1_000;
 
 /// The share groups of a run, their topic and their clients.
 #[derive(Clone, Debug)]
@@ -29,6 +33,14 @@ pub struct ShareOptions {
     pub letter_topic_after: Duration,
     /// Whether an operator redrives records.
     pub redrives: bool,
+    /// Whether an operator changes the groups' settings.
+    pub changes_settings: bool,
+    /// Whether an operator reassigns partitions of their topic.
+    pub reassigns: bool,
+    /// When an operator stops the first group's consumers, and resets it to the beginning.
+    pub reset_at: Option<SimTime>,
+    /// Whether their topic has two replicas, needs only one in sync, and allows unclean elections.
+    pub is_unclean: bool,
 }
 
 /// What removes records, whether or not the groups have finished them.
@@ -84,7 +96,7 @@ pub struct WorkerOptions {
     pub version: i16,
     /// The records of one fetch.
     pub records_max: i32,
-    /// Whether that limit is exact (KIP-1206).
+    /// Whether it uses the acquire mode `record_limit` (KIP-1206).
     pub is_strict: bool,
     /// The bytes of one fetch.
     pub bytes_max: i32,
@@ -117,6 +129,8 @@ pub enum Habit {
     Flooding,
     /// It fetches nothing, and acknowledges the records of others.
     Foreign,
+    /// It prefetches, finishes a few records, releases the others in a clean close, and starts again.
+    Restarting,
 }
 
 /// A producer for share groups.
@@ -150,7 +164,7 @@ impl Options {
             return self;
         }
 
-        self.shares = Some(ShareOptions::draw(rng));
+        let mut shares = ShareOptions::draw(rng);
         self.configure_brokers(&[
             ("group.share.min.record.lock.duration.ms", 1),
             ("group.share.min.delivery.count.limit", 1),
@@ -168,8 +182,14 @@ impl Options {
             self.lighten_other_load();
         }
 
-        if variation.only_share_groups && variation.with.is_empty() && self.kind == Kind::Plain && rng.chance(600) {
+        let is_aimed =
+            variation.only_share_groups && variation.with.is_empty() && self.kind == Kind::Plain && rng.chance(600);
+        if is_aimed {
             self.aim_faults_at_shares(rng);
+        }
+        self.draw_administration(&mut shares, is_aimed, &mut Stream::new(seed, Concern::Shares, ADMINISTRATION_STREAM));
+        self.shares = Some(shares);
+        if is_aimed {
             self.faults.retain(|scheduled| variation.allows(scheduled.class()));
         }
 
@@ -180,6 +200,31 @@ impl Options {
             }
         }
         self
+    }
+
+    /// Draws what operators and deployments do to the groups.
+    fn draw_administration(&mut self, shares: &mut ShareOptions, is_aimed: bool, rng: &mut Stream) {
+        shares.changes_settings = rng.chance(300);
+        if rng.chance(150) {
+            shares.groups.push(ShareGroupOptions::draw(shares.groups.len(), rng));
+            self.configure_brokers(&[("internal.group.share.max.runs", rng.between(10, 60))]);
+        }
+        for group in &mut shares.groups {
+            if rng.chance(400) {
+                group.workers.push(WorkerOptions::draw(Habit::Restarting, rng));
+            }
+        }
+
+        let has_spare_broker = self.brokers.len() > 2 && self.kind == Kind::Plain && self.stress == Stress::None;
+        if is_aimed && has_spare_broker && rng.chance(250) {
+            shares.make_unclean();
+            return self.aim_unclean_elections(rng);
+        }
+        shares.reassigns = has_spare_broker && rng.chance(400);
+        // The oracle allows one new beginning for each record.
+        if !shares.redrives && rng.chance(250) {
+            shares.reset_at = Some(SimTime(rng.between(self.heal_at.0 / 3, self.heal_at.0 * 2 / 3)));
+        }
     }
 
     /// The share groups' clients then take the low numbers, which network partitions name.
@@ -219,6 +264,20 @@ impl ShareOptions {
             cleanup: *rng.pick(&[Never, Never, Never, Compaction, Retention, DeleteRecords]),
             letter_topic_after: maybe_millis(400, 4_000, rng),
             redrives: rng.chance(300),
+            changes_settings: false,
+            reassigns: false,
+            reset_at: None,
+            is_unclean: false,
+        }
+    }
+
+    /// Only the elections remove records then. They could also remove a marker, whose transaction would hang.
+    fn make_unclean(&mut self) {
+        self.is_unclean = true;
+        self.partitions = 3;
+        self.cleanup = Cleanup::Never;
+        for feeder in &mut self.feeders {
+            feeder.is_transactional = false;
         }
     }
 }

@@ -265,7 +265,8 @@ impl Options {
 
     /// The switches of the topics that transactional clients and share groups create.
     fn tier_topics_of_clients(&self, rng: &mut Stream) -> Vec<TierSwitch> {
-        let has_jobs = self.shares.as_ref().is_some_and(|shares| shares.cleanup != Cleanup::Compaction);
+        let has_jobs =
+            self.shares.as_ref().is_some_and(|shares| shares.cleanup != Cleanup::Compaction && !shares.is_unclean);
         let topics = self.transactions.iter().flat_map(|_| [LEDGER, COPIES]).chain(has_jobs.then_some(JOBS));
         let switch = |topic: &str| TierSwitch {
             topic: topic.to_owned(),

@@ -9,25 +9,29 @@
 //! * **ShareContents**: an acquired record is the produced one, and is committed if the group has `read_committed`.
 //! * **ShareKeyOrder**: with order by key, a record is delivered after the earlier ones of its key have ended, and never
 //!   after a later one. Redriven records are exempt.
-//! * **ShareStartDurable**: a start offset moves back only for a redrive.
-//! * Those of [`history`] and [`letters`].
+//! * **ShareStartDurable**: a start offset moves back only for a redrive or a reset.
+//! * Those of [`history`], [`letters`] and [`rewinds`].
 //!
 //! `Liveness` requires every group to reach a lag of 0 after the heal.
 
 mod history;
 mod letters;
 mod log;
+mod rewinds;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::ops::Range;
 use std::time::Duration;
 
+use bytes::Bytes;
 use highwater_core::Now;
 use highwater_wire::records::Record;
 
 pub use self::history::{Acknowledgement, Delivery, Outcome};
 use self::history::{History, Rules};
 use self::log::{Fate, Log};
+pub use self::rewinds::RESET_GROUP;
 use super::Violation;
 use crate::clock::SimTime;
 use crate::options::{Cleanup, ShareGroupOptions, ShareOptions};
@@ -53,6 +57,16 @@ pub struct Shares {
     queues: BTreeMap<(usize, i32), Queue>,
     /// For each share session, the latest time at which it is known to have been open.
     sessions: Vec<SimTime>,
+    /// The members that have sent a clean close.
+    closed: BTreeSet<u32>,
+    /// When [`RESET_GROUP`] may have been reset.
+    reset: Option<Range<SimTime>>,
+    /// Whether any group may have `read_committed` for a while.
+    changes_settings: bool,
+    /// The group whose consumers must stop for a reset.
+    pub stopped_group: Option<usize>,
+    /// The names of those that have stopped.
+    pub stopped_workers: BTreeSet<String>,
     /// The most that any broker's wall clock has been behind, and ahead.
     behind_ms: i64,
     ahead_ms: i64,
@@ -76,8 +90,11 @@ pub struct Job {
 struct Queue {
     /// The highest start offset that was described.
     start: i64,
-    /// The fetches that may have used up a delivery without showing it: they have no response, or outlasted a lock.
-    blind_fetches: i64,
+    /// When the fetches were sent that may have used up a delivery without showing it: they have no response, or
+    /// outlasted a lock.
+    blind_fetches: Vec<SimTime>,
+    /// The values of all delivered records, which are unique.
+    delivered: BTreeSet<Bytes>,
     last_delivered: Option<Job>,
 }
 
@@ -90,6 +107,7 @@ impl Shares {
         let of_group = |group| (0..options.partitions).map(move |partition| ((group, partition), Queue::default()));
         Self {
             groups: options.groups.clone(),
+            changes_settings: options.changes_settings,
             logs: (0..options.partitions).map(|_| Log::new(is_compacted)).collect(),
             queues: (0..options.groups.len()).flat_map(of_group).collect(),
             ..Self::default()
@@ -121,15 +139,21 @@ impl Shares {
         self.sessions[session] = sent_at.max(self.sessions[session]);
     }
 
+    /// A member sends the request that closes a session.
+    pub fn begin_close(&mut self, member: u32) {
+        self.closed.insert(member);
+    }
+
     /// A fetch for this partition is sent.
-    pub fn begin_fetch(&mut self, group: usize, partition: i32) {
-        self.queue(group, partition).blind_fetches += 1;
+    pub fn begin_fetch(&mut self, group: usize, partition: i32, now: SimTime) {
+        self.queue(group, partition).blind_fetches.push(now);
     }
 
     /// The deliveries of that fetch have been reported.
-    pub fn end_fetch(&mut self, group: usize, partition: i32, took: Duration) {
-        if took < history::without_drift(self.groups[group].lock) {
-            self.queue(group, partition).blind_fetches -= 1;
+    pub fn end_fetch(&mut self, group: usize, partition: i32, time: Range<SimTime>) {
+        if time.end.since(time.start) < history::without_drift(self.groups[group].lock) {
+            let fetches = &mut self.queue(group, partition).blind_fetches;
+            fetches.remove(fetches.binary_search(&time.start).expect("a fetch ends once"));
         }
     }
 
@@ -139,8 +163,14 @@ impl Shares {
     /// The first violated property.
     pub fn deliver(&mut self, job: Job, mut delivery: Delivery, record: Option<&Record>) -> Result<(), Violation> {
         delivery.term = self.log(job).term_since(delivery.broker, delivery.asked_at);
+        self.note_open_reset(job);
         self.histories.entry(job).or_default().deliveries.push(delivery);
-        self.queue(job.group, job.partition).last_delivered = Some(job);
+        let queue = self.queue(job.group, job.partition);
+        queue.last_delivered = Some(job);
+        queue.delivered.extend(record.and_then(|record| record.value.clone()));
+        if self.log(job).has_diverged() {
+            return Ok(());
+        }
 
         let judged = self
             .judge_contents(job, &delivery, record)
@@ -190,6 +220,10 @@ impl Shares {
     /// # Errors
     /// The first violated property.
     pub fn judge_start(&mut self, start: Job) -> Result<(), Violation> {
+        if self.log(start).has_diverged() {
+            return Ok(());
+        }
+        self.note_open_reset(start);
         let queue = self.queue(start.group, start.partition);
         queue.start = queue.start.max(start.offset);
         let highest = queue.start;
@@ -258,8 +292,9 @@ impl Shares {
     /// Whether a group may pass a record without delivering it.
     fn may_be_skipped(&self, job: Job) -> bool {
         let log = self.log(job);
-        let is_hidden = self.groups[job.group].reads_committed && log.entries[&job.offset].fate == Fate::Aborted;
-        is_hidden || log.may_be_removed(job.offset)
+        let is_aborted = log.entries.get(&job.offset).is_some_and(|entry| entry.fate == Fate::Aborted);
+        is_aborted && (self.groups[job.group].reads_committed || self.changes_settings)
+            || log.may_be_removed(job.offset)
     }
 
     fn rules(&self, job: Job) -> Rules<'_> {
@@ -269,7 +304,8 @@ impl Shares {
             group: &self.groups[job.group],
             sessions: &self.sessions,
             skew: Duration::from_millis((self.behind_ms + self.ahead_ms + ROUNDING_MS).unsigned_abs()),
-            blind_fetches: self.queues[&(job.group, job.partition)].blind_fetches,
+            closed: &self.closed,
+            blind_fetches: &self.queues[&(job.group, job.partition)].blind_fetches,
         }
     }
 

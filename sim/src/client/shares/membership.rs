@@ -91,6 +91,8 @@ impl Membership {
                 }
             }
             Ok(ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch) => self.epoch = JOINING,
+            // A member may leave before it has joined.
+            Ok(ErrorCode::GroupIdNotFound) if self.epoch == JOINING => {}
             error => {
                 let is_retriable = error.is_ok_and(|error| error.retriable());
                 context.oracle.require(is_retriable, "Answers", || format!("a heartbeat failed: {response:?}"));

@@ -1,13 +1,15 @@
-//! Configures the share groups and creates their topics. Then it redrives and deletes records, and watches the lag.
+//! Configures the share groups and creates their topics. Then it changes settings, reassigns partitions, resets a
+//! group, redrives and deletes records, and watches the lag.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use highwater_core::client::admin::share_groups;
 use highwater_core::metadata::{Image, OFFSETS_TOPIC};
 use highwater_wire::redrive_records::RedriveOutcome;
 use highwater_wire::{
-    AnyRequest, AnyResponse, DescribeShareGroupOffsetsResponse, FindCoordinatorRequest, RedriveRecordsRequest,
-    RequestMessage, Uuid,
+    AnyRequest, AnyResponse, DescribeShareGroupOffsetsResponse, ErrorCode, FindCoordinatorRequest,
+    RedriveRecordsRequest, RequestMessage, Uuid,
 };
 
 use super::{Stage, coordinator_of, leader_of, requests};
@@ -15,7 +17,7 @@ use crate::client::links::Links;
 use crate::client::{Client, ClientEvent, Context};
 use crate::clock::SimTime;
 use crate::options::{Cleanup, ShareOptions};
-use crate::oracle::shares::{JOBS, Job, LETTERS, Outcome};
+use crate::oracle::shares::{JOBS, Job, LETTERS, Outcome, RESET_GROUP};
 use crate::rng::Stream;
 
 /// The request timeout before and after the heal.
@@ -46,6 +48,7 @@ enum About {
     /// A group's offsets, with the stage in which they were requested.
     Offsets(usize, Stage),
     Redrive(Job),
+    Reset,
     /// A request whose effect shows in the metadata or in the log.
     Anything,
 }
@@ -72,7 +75,19 @@ impl Operator {
             return;
         }
 
+        let is_reset_due = is_chaos && self.options.reset_at.is_some_and(|at| at <= context.now);
+        context.oracle.shares.stopped_group = is_reset_due.then_some(RESET_GROUP);
+        if is_reset_due {
+            return self.reset(&image, context);
+        }
+
         let partition = self.rng.below(self.options.partitions as u64) as i32;
+        if is_chaos && self.options.changes_settings && self.rng.chance(200) {
+            return self.change_setting(context);
+        }
+        if is_chaos && self.options.reassigns && self.rng.chance(300) {
+            return self.reassign(&image, partition, context);
+        }
         match self.rng.below(6) {
             0 if is_chaos && self.options.cleanup == Cleanup::DeleteRecords => self.delete(&image, partition, context),
             1..=3 if is_chaos && self.options.redrives => self.redrive(&image, partition, context),
@@ -103,6 +118,41 @@ impl Operator {
     fn is_letter_topic_due(&mut self, now: SimTime) -> bool {
         let due = *self.letter_topic_at.get_or_insert(now + self.options.letter_topic_after);
         (due <= now || self.stage > Stage::Chaos) && self.options.groups.iter().any(|group| group.has_letters)
+    }
+
+    fn change_setting(&mut self, context: &mut Context<'_>) {
+        let broker = self.rng.index(self.brokers);
+        let request = requests::change_setting(self.rng.pick(&self.options.groups), &mut self.rng);
+        self.ask(broker, request, 1, About::Anything, context);
+    }
+
+    /// Gives a partition other followers, which starts a new epoch of the same leader.
+    fn reassign(&mut self, image: &Image, partition: i32, context: &mut Context<'_>) {
+        let Some((leader, (id, _))) = leader_of(image, partition).zip(image.partition_named((JOBS, partition))) else {
+            return;
+        };
+        let mut others: Vec<_> = (0..self.brokers).filter(|broker| *broker != leader).collect();
+        let followers = (0..self.rng.between(1, 2)).map(|_| others.swap_remove(self.rng.index(others.len())));
+        let replicas = [leader].into_iter().chain(followers).map(|broker| broker as i32 + 1).collect();
+
+        context.oracle.reassignment_asked(id);
+        context.oracle.reassignment_unclear(id);
+        self.ask(leader, requests::reassign(partition, replicas), 1, About::Anything, context);
+    }
+
+    /// Requests the reset once the group's consumers have stopped. It is repeated only if it has certainly failed.
+    fn reset(&mut self, image: &Image, context: &mut Context<'_>) {
+        let group = &self.options.groups[RESET_GROUP];
+        let have_stopped = context.oracle.shares.stopped_workers.len() == group.workers.len();
+        let Some(coordinator) = coordinator_of(image, &group.name).filter(|_| have_stopped) else { return };
+        if !self.links.to(coordinator).is_connected() {
+            return self.links.to(coordinator).dial(coordinator, context);
+        }
+
+        let request = requests::reset_to_beginning(&group.name, self.options.partitions);
+        self.options.reset_at = None;
+        context.oracle.shares.begin_reset(context.now);
+        self.ask(coordinator, request, 0, About::Reset, context);
     }
 
     fn delete(&mut self, image: &Image, partition: i32, context: &mut Context<'_>) {
@@ -165,6 +215,18 @@ impl Operator {
                     context.oracle.shares.end_redrive(job, Outcome::Refused);
                 }
             }
+            (About::Reset, AnyResponse::AlterShareGroupOffsets(response)) => match share_groups::alter_error(&response)
+            {
+                None => {
+                    context.oracle.count("share: group reset");
+                    context.oracle.shares.end_reset(Outcome::Confirmed(context.now));
+                }
+                Some(ErrorCode::NonEmptyGroup) => {
+                    context.oracle.shares.end_reset(Outcome::Refused);
+                    self.options.reset_at = Some(context.now);
+                }
+                Some(_) => {}
+            },
             _ => {}
         }
     }
@@ -185,6 +247,10 @@ impl Operator {
 
             let is_drained = [row.lag, row.retrying, row.pending_dead_letters] == [0; 3]
                 && start.offset == context.oracle.committed_end((JOBS, start.partition));
+            if asked_in == Stage::Quiet && is_drained {
+                let judged = context.oracle.shares.judge_drained(start);
+                context.oracle.note(judged);
+            }
             final_rows += i32::from(asked_in == Stage::Audit || asked_in == Stage::Quiet && is_drained);
         }
 

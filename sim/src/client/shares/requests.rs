@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use highwater_core::client::admin::share_groups;
+use highwater_wire::alter_partition_reassignments::{ReassignablePartition, ReassignableTopic};
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig};
 use highwater_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use highwater_wire::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
@@ -11,8 +13,8 @@ use highwater_wire::share_acknowledge::{
 };
 use highwater_wire::share_fetch::FetchTopic;
 use highwater_wire::{
-    CreateTopicsRequest, DeleteRecordsRequest, DescribeShareGroupOffsetsRequest, IncrementalAlterConfigsRequest,
-    ShareAcknowledgeRequest, ShareFetchRequest,
+    AlterPartitionReassignmentsRequest, AlterShareGroupOffsetsRequest, CreateTopicsRequest, DeleteRecordsRequest,
+    DescribeShareGroupOffsetsRequest, IncrementalAlterConfigsRequest, ShareAcknowledgeRequest, ShareFetchRequest,
 };
 
 use crate::options::{Cleanup, ShareGroupOptions, ShareOptions};
@@ -21,6 +23,8 @@ use crate::rng::Stream;
 
 /// The type of a group among the resources that can be configured.
 const GROUP_RESOURCE: i8 = 32;
+
+const MIN_ISR: &str = "min.insync.replicas";
 
 /// Acknowledgements by partition.
 pub type Batches = BTreeMap<i32, Vec<AcknowledgementBatch>>;
@@ -44,7 +48,37 @@ fn settings_of(group: &ShareGroupOptions) -> AlterConfigsResource {
     configs.extend(group.orders_by_key.then(|| ("share.ordering", "key".to_owned())));
     configs.extend(group.reads_committed.then(|| ("share.isolation.level", "read_committed".to_owned())));
     configs.extend(group.has_letters.then(|| ("errors.deadletterqueue.topic.name", LETTERS.to_owned())));
+    alteration(group, configs)
+}
 
+/// Changes one setting, but never so that the group promises less than with its drawn settings.
+pub fn change_setting(group: &ShareGroupOptions, rng: &mut Stream) -> IncrementalAlterConfigsRequest {
+    let extra_ms = u128::from(rng.below(200));
+    let setting = match rng.below(8) {
+        0 => ("share.record.lock.duration.ms", (group.lock.as_millis() + extra_ms).to_string()),
+        1 => ("share.retry.backoff.ms", (group.backoff.as_millis() + extra_ms).to_string()),
+        2 => ("share.partition.max.record.locks", rng.skewed(1, 2_000).to_string()),
+        3 => ("share.partition.max.unfinished.records", rng.skewed(3, 2_000).to_string()),
+        4 if !group.orders_by_key => ("share.ordering", (*rng.pick(&["key", "none"])).to_owned()),
+        5 if !group.reads_committed => {
+            ("share.isolation.level", (*rng.pick(&["read_committed", "read_uncommitted"])).to_owned())
+        }
+        _ => ("share.delivery.delay.ms", (group.delay.as_millis() + extra_ms).to_string()),
+    };
+    IncrementalAlterConfigsRequest { resources: vec![alteration(group, vec![setting])], validate_only: false }
+}
+
+pub fn reassign(partition_index: i32, replicas: Vec<i32>) -> AlterPartitionReassignmentsRequest {
+    let partitions = vec![ReassignablePartition { partition_index, replicas: Some(replicas) }];
+    let topics = vec![ReassignableTopic { name: JOBS.to_owned(), partitions }];
+    AlterPartitionReassignmentsRequest { topics, ..Default::default() }
+}
+
+pub fn reset_to_beginning(group: &str, partitions: i32) -> AlterShareGroupOffsetsRequest {
+    share_groups::alter_offsets(group, &(0..partitions).map(|index| ((JOBS.to_owned(), index), 0)).collect())
+}
+
+fn alteration(group: &ShareGroupOptions, configs: Vec<(&str, String)>) -> AlterConfigsResource {
     let set = |(name, value): (&str, _)| AlterableConfig { name: name.into(), config_operation: 0, value: Some(value) };
     let configs = configs.into_iter().map(set).collect();
     AlterConfigsResource { resource_type: GROUP_RESOURCE, resource_name: group.name.clone(), configs }
@@ -58,6 +92,10 @@ pub fn create_jobs(options: &ShareOptions, brokers: usize) -> CreateTopicsReques
         Cleanup::Compaction => configs.extend([("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0")]),
         Cleanup::Retention => configs.push(("retention.bytes", "1024")),
     }
+    if options.is_unclean {
+        configs.extend([("unclean.leader.election.enable", "true"), (MIN_ISR, "1")]);
+        return create(JOBS, options.partitions, 2, &configs);
+    }
     create(JOBS, options.partitions, brokers, &configs)
 }
 
@@ -67,7 +105,8 @@ pub fn create_letters(options: &ShareOptions, brokers: usize) -> CreateTopicsReq
 
 /// With two or more brokers every committed record is on two disks, as the fault budget requires.
 fn create(name: &str, partitions: i32, brokers: usize, configs: &[(&str, &str)]) -> CreateTopicsRequest {
-    let common = [("min.insync.replicas", if brokers > 1 { "2" } else { "1" }), ("retention.ms", "-1")];
+    let mut common = vec![(MIN_ISR, if brokers > 1 { "2" } else { "1" }), ("retention.ms", "-1")];
+    common.retain(|(key, _)| configs.iter().all(|(own, _)| own != key));
     let config = |&(name, value): &(&str, &str)| CreatableTopicConfig { name: name.into(), value: Some(value.into()) };
     let topic = CreatableTopic {
         name: name.to_owned(),

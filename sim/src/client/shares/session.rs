@@ -101,10 +101,19 @@ impl Session {
         }
     }
 
-    /// Closes the session with the acknowledgements that are due.
+    pub fn is_idle(&self) -> bool {
+        self.first.in_flight() == 0
+    }
+
+    pub fn has_records(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// Closes the session with the acknowledgements that are due. A consumer that prefetches releases the rest.
     pub fn close(&mut self, profile: &mut Profile, context: &mut Context<'_>) {
         if self.first.is_connected() && self.epoch != OPENING {
             self.epoch = CLOSING;
+            context.oracle.shares.begin_close(profile.member);
             let due = self.take_due(profile, &BTreeSet::new(), context);
             self.acknowledge(profile, &due, context);
         }
@@ -183,6 +192,8 @@ impl Session {
             let is_processed = held.processed_at <= context.now || profile.is_healed;
             if is_processed {
                 due.push((job, draw_result(profile), Some(held.delivery)));
+            } else if self.epoch == CLOSING && profile.options.habit == Habit::Restarting {
+                due.push((job, Release, Some(held.delivery)));
             } else if held.renews_at <= context.now {
                 held.renews_at = context.now + profile.lock / 2;
                 due.push((job, Renew, Some(held.delivery)));
@@ -205,6 +216,7 @@ impl Session {
                 term: None,
                 delivery,
                 kind,
+                closes: (self.epoch == CLOSING).then_some(self.number),
                 sent_at: context.now,
                 outcome: Outcome::Unknown,
             };
@@ -269,7 +281,7 @@ impl Session {
             asked.fetched.clone_from(wanted);
         }
         for &partition in &asked.fetched {
-            context.oracle.shares.begin_fetch(profile.group, partition);
+            context.oracle.shares.begin_fetch(profile.group, partition, asked.at);
         }
         self.first.ask(request, options.version, asked, context);
     }
@@ -336,12 +348,12 @@ impl Session {
             self.take_records(profile, asked, row, context);
         }
         for &partition in &asked.fetched {
-            context.oracle.shares.end_fetch(profile.group, partition, context.now.since(asked.at));
+            context.oracle.shares.end_fetch(profile.group, partition, asked.at..context.now);
         }
 
         let limit = i64::from(profile.options.records_max);
-        context.oracle.require(acquired <= limit || !profile.options.is_strict, "Answers", || {
-            format!("{} acquired {acquired} records with a strict limit of {limit}", profile.name)
+        context.oracle.require(acquired <= limit, "Answers", || {
+            format!("{} acquired {acquired} records with a limit of {limit}", profile.name)
         });
     }
 
@@ -389,7 +401,8 @@ impl Session {
 
 impl Held {
     fn draw(delivery: Delivery, profile: &mut Profile) -> Self {
-        let is_slow = profile.rng.chance(if profile.options.habit == Habit::Slow { 400 } else { 30 });
+        let is_slow =
+            profile.rng.chance(if matches!(profile.options.habit, Habit::Slow | Habit::Restarting) { 400 } else { 30 });
         let takes = if is_slow { profile.lock * profile.rng.between(1, 20) as u32 / 10 } else { Duration::ZERO };
         let renews = profile.options.version > 1 && profile.rng.chance(700);
         Self {

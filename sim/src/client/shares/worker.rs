@@ -28,6 +28,8 @@ pub struct Worker {
     /// By broker.
     sessions: BTreeMap<usize, Session>,
     steps_at: SimTime,
+    /// When it stops waiting for the responses to its clean close.
+    closes_by: Option<SimTime>,
 }
 
 /// What the parts of a consumer share.
@@ -61,12 +63,16 @@ impl Worker {
             is_healed: false,
         };
         let membership = Membership::new(profile.name.clone());
-        Self { profile, membership, sessions: BTreeMap::new(), steps_at: SimTime(0) }
+        Self { profile, membership, sessions: BTreeMap::new(), steps_at: SimTime(0), closes_by: None }
     }
 
     fn step(&mut self, context: &mut Context<'_>) {
+        self.steps_at = context.now + self.profile.options.think.pick(&mut self.profile.rng);
+        if self.maybe_restart(context) {
+            return;
+        }
+
         let profile = &mut self.profile;
-        self.steps_at = context.now + profile.options.think.pick(&mut profile.rng);
         let Some(image) = context.oracle.newest_image() else { return };
         if !self.sessions.is_empty() && profile.has_mishap() {
             return self.suffer_mishap(context);
@@ -92,6 +98,36 @@ impl Worker {
         }
     }
 
+    /// Closes cleanly by habit or for a reset. Returns whether the consumer is closing or stopped.
+    fn maybe_restart(&mut self, context: &mut Context<'_>) -> bool {
+        let must_stop = context.oracle.shares.stopped_group == Some(self.profile.group);
+        if let Some(deadline) = self.closes_by {
+            if deadline <= context.now || self.sessions.values().all(Session::is_idle) {
+                self.end(None, context);
+                context.oracle.shares.stopped_workers.extend(must_stop.then(|| self.profile.name.clone()));
+            }
+            return true;
+        }
+        if must_stop && context.oracle.shares.stopped_workers.contains(&self.profile.name) {
+            return true;
+        }
+
+        let has_prefetched =
+            self.profile.options.habit == Habit::Restarting && self.sessions.values().any(Session::has_records);
+        if must_stop || has_prefetched && self.profile.rng.chance(500) {
+            self.close(context);
+            self.closes_by = Some(context.now + self.profile.patience());
+        }
+        self.closes_by.is_some()
+    }
+
+    fn close(&mut self, context: &mut Context<'_>) {
+        for session in self.sessions.values_mut() {
+            session.close(&mut self.profile, context);
+        }
+        self.membership.leave(&self.profile, context);
+    }
+
     fn suffer_mishap(&mut self, context: &mut Context<'_>) {
         let pause = Duration::from_millis(self.profile.rng.skewed(20, 3_000));
         let what = match self.profile.rng.below(4) {
@@ -104,10 +140,7 @@ impl Worker {
                 "share: consumer crashed silently"
             }
             2 => {
-                for session in self.sessions.values_mut() {
-                    session.close(&mut self.profile, context);
-                }
-                self.membership.leave(&self.profile, context);
+                self.close(context);
                 self.end(Some(pause), context);
                 "share: consumer left"
             }
@@ -128,6 +161,7 @@ impl Worker {
         self.membership.link.hang_up(linger, context);
         self.membership = Membership::new(self.profile.name.clone());
         self.profile.member += 1;
+        self.closes_by = None;
         self.profile.leaders.clear();
     }
 }

@@ -45,4 +45,21 @@ impl Options {
             at = at + Duration::from_millis(rng.between(200, 800));
         }
     }
+
+    /// Replaces the schedule with outages of two brokers in a row. The first returns without the records that only the
+    /// second has.
+    pub(super) fn aim_unclean_elections(&mut self, rng: &mut Stream) {
+        let brokers = self.brokers.len();
+        let first = rng.index(brokers);
+        let second = (first + 1 + rng.index(brokers - 1)) % brokers;
+        self.faults.clear();
+
+        let mut at = FIRST_FAULT_AT;
+        for broker in [first, second] {
+            let down = Duration::from_millis(rng.between(1_500, 2_300));
+            let fault = Fault::Death { death: Death::Kill, down, again: 0, is_silent: false };
+            self.faults.push(ScheduledFault { at, target: Target::Broker(broker), fault });
+            at = at + down;
+        }
+    }
 }

@@ -3,11 +3,12 @@
 //! Properties:
 //! * **ShareAckDurable**: a fetch that is sent after a record's acceptance or rejection was confirmed, or after its letter
 //!   was committed, does not get it.
-//! * **ShareOneLock**: within a leader epoch, a locked record is neither delivered again nor acknowledged by another member.
+//! * **ShareOneLock**: while a leader stays, a locked record is neither delivered again nor acknowledged by another member.
 //! * **ShareNeverEarly**: no record is delivered before its delay or backoff is over, but for the skew of the clocks.
-//! * **ShareDeliveryCount**: the delivery count stays within its limit. It grows with each delivery of a leader epoch, and
-//!   with each confirmed release.
+//! * **ShareDeliveryCount**: the delivery count stays within its limit. It grows with each delivery of one leader, and
+//!   with each confirmed release, unless the member closes. A record's first clean close leaves the count unchanged.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
@@ -41,7 +42,7 @@ pub struct Delivery {
     pub session: usize,
     /// The broker's index.
     pub broker: usize,
-    /// The oracle's number for the leader epoch, if one lasted from the request to the response.
+    /// The oracle's number for the leadership, if one lasted from the request to the response.
     pub term: Option<u32>,
     /// When the fetch was sent.
     pub asked_at: SimTime,
@@ -64,6 +65,8 @@ pub struct Acknowledgement {
     pub delivery: Option<Delivery>,
     /// Its type.
     pub kind: AcknowledgeType,
+    /// The session that its request closes, if any.
+    pub closes: Option<usize>,
     /// When it was sent.
     pub sent_at: SimTime,
     /// Its result so far.
@@ -87,7 +90,8 @@ pub(super) struct Rules<'a> {
     pub sessions: &'a [SimTime],
     /// How far any two wall clocks may differ.
     pub skew: Duration,
-    pub blind_fetches: i64,
+    pub closed: &'a BTreeSet<u32>,
+    pub blind_fetches: &'a [SimTime],
 }
 
 impl History {
@@ -105,7 +109,7 @@ impl History {
                 self.judge_redelivery(acknowledgement, delivery, rules)?;
             }
         }
-        Ok(())
+        self.judge_first_close(rules)
     }
 
     /// Whether the group's start offset may have passed the record. After a confirmed redrive, it must end again.
@@ -131,7 +135,26 @@ impl History {
 
     pub fn may_be_exhausted(&self, rules: &Rules<'_>, since: SimTime) -> bool {
         let seen = self.deliveries.iter().filter(|delivery| delivery.received_at >= since).count();
-        seen as i64 + rules.blind_fetches >= i64::from(rules.group.deliveries_max)
+        seen + rules.blind_fetches.len() >= rules.group.deliveries_max as usize
+    }
+
+    /// Checks a record whose first delivery has ended in a clean close.
+    fn judge_first_close(&self, rules: &Rules<'_>) -> Result<(), Failure> {
+        let Some((first, later)) = self.deliveries.split_first() else { return Ok(()) };
+        let Some(ack) = self.acknowledgements.iter().find(|ack| ack.member == first.member) else { return Ok(()) };
+        let was_locked = first.term.is_some()
+            && ack.term == first.term
+            && ack.confirmed_at() < first.asked_at + without_drift(rules.group.lock);
+        if !was_locked || first.count != 1 || ack.kind != Release || ack.closes != Some(first.session) {
+            return Ok(());
+        }
+
+        // A fetch without a response may have had the delivery that is missing.
+        let is_certain = |next: &&Delivery| rules.blind_fetches.first().is_none_or(|sent| next.received_at < *sent);
+        let Some(next) = later.iter().find(is_certain) else { return Ok(()) };
+        require(later.iter().any(|other| other.count == 1), "ShareDeliveryCount", || {
+            format!("{next} follows {ack}, which closed its session")
+        })
     }
 
     /// Checks a delivery that was requested after an acknowledgement had been confirmed.
@@ -144,6 +167,7 @@ impl History {
             (Renew, _) => Ok(()),
             (Accept | Gap | Reject, _) => Err(("ShareAckDurable", witness())),
             (Release, None) => Err(("ShareOneLock", witness())),
+            (Release, Some(released)) if ack.closes.is_some() && next.count == released.count => Ok(()),
             (Release, Some(released)) => {
                 require(next.count > released.count, "ShareDeliveryCount", witness)?;
                 let due = ack.sent_at + rules.backoff_after(released.count);
@@ -152,7 +176,7 @@ impl History {
         }
     }
 
-    /// Checks the lock of one delivery against the rest of its leader epoch, in which counts order the deliveries.
+    /// Checks the lock of one delivery against the rest of its leadership, in which counts order the deliveries.
     fn judge_lock(&self, index: usize, rules: &Rules<'_>) -> Result<(), Failure> {
         let held = &self.deliveries[index];
         if held.term.is_none() {
@@ -164,11 +188,16 @@ impl History {
             let is_apart = other == index
                 || next.term != held.term
                 || self.may_be_redriven(held.asked_at.min(next.asked_at), held.received_at.max(next.received_at));
-            if is_apart || next.count < held.count && next.asked_at < held.received_at {
+            let may_precede =
+                next.count < held.count || next.count == held.count && rules.closed.contains(&next.member);
+            if is_apart || may_precede && next.asked_at < held.received_at {
                 continue;
             }
             let witness = || format!("{next} follows {held}, which was locked until {}", seconds(locked_until));
             require(next.received_at >= locked_until, "ShareOneLock", witness)?;
+            if next.count == held.count && rules.closed.contains(&held.member) {
+                continue;
+            }
             require(next.count > held.count, "ShareDeliveryCount", witness)?;
             require(next.received_at >= locked_until + rules.backoff_after(held.count), "ShareNeverEarly", witness)?;
         }

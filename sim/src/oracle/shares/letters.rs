@@ -32,6 +32,10 @@ impl Shares {
         let Some(job) = self.subject_of(&headers) else {
             return Err(Violation { property: "ShareLetter", witness: format!("{headers:?} names no record") });
         };
+        if self.log(job).has_diverged() {
+            return Ok(());
+        }
+        self.note_open_reset(job);
         self.histories.entry(job).or_default().letters.push(at);
 
         let what = if !self.has_cause(job, &headers) {
@@ -52,7 +56,7 @@ impl Shares {
             offset: headers.get("offset")?.parse().ok()?,
         };
         let log = self.logs.get(job.partition as usize)?;
-        let exists = log.entries.contains_key(&job.offset) || job.offset < log.unseen_below;
+        let exists = log.entries.contains_key(&job.offset) || job.offset < log.unseen_below || log.has_diverged();
         (exists && headers.get("topic")? == JOBS).then_some(job)
     }
 
@@ -81,7 +85,7 @@ impl Shares {
             return is_bare;
         }
         if headers.contains_key("omitted") {
-            return is_bare && self.log(job).may_be_removed(job.offset);
+            return is_bare && self.may_be_skipped(job);
         }
 
         let moved = headers.get("timestamp").filter(|_| rules.skew > HARMLESS_SKEW);

@@ -22,7 +22,11 @@ pub(super) struct Log {
     pub start: i64,
     /// Records below this offset may have been committed and deleted in one turn.
     pub unseen_below: i64,
-    end: i64,
+    pub end: i64,
+    /// The epoch of the latest unclean election.
+    unclean_epoch: Option<LeaderEpoch>,
+    /// Below this offset, a second unclean election may have brought back records that the first one lost.
+    pub revived_below: i64,
     is_compacted: bool,
     by_key: BTreeMap<Bytes, Vec<i64>>,
     /// The offsets of each producer's open transaction.
@@ -49,7 +53,7 @@ pub(super) enum Fate {
     Unknown,
 }
 
-/// A leader epoch within one incarnation of a broker.
+/// Consecutive leader epochs within one incarnation of a broker.
 #[derive(Debug)]
 struct Term {
     number: u32,
@@ -78,6 +82,17 @@ impl Oracle {
         for view in partitions.copies_within(scope).filter(|view| view.leads) {
             if *view.state.topic == *JOBS {
                 let log = &mut self.shares.logs[view.partition.index.0 as usize];
+                let epoch = Some(view.state.leader_epoch);
+                if epoch < log.unclean_epoch {
+                    continue;
+                }
+                if view.state.is_recovering && epoch > log.unclean_epoch && self.unclean.contains(&view.partition.topic)
+                {
+                    let revived_below = if log.has_diverged() { view.log.end_offset().0 } else { 0 };
+                    *log = Log { unclean_epoch: epoch, revived_below, ..Log::default() };
+                    *self.counts.entry("share: unclean leader elected").or_default() += 1;
+                }
+
                 log.note_leader(broker, (incarnation, view.state.leader_epoch), at);
                 let pointer = partitions.adopted().and_then(|image| image.remote_log(view.partition));
                 log.note_start(pointer.map_or(view.log.start_offset().0, |pointer| pointer.start));
@@ -133,6 +148,11 @@ impl Log {
         Self { is_compacted, ..Self::default() }
     }
 
+    /// Whether it has had an unclean election.
+    pub fn has_diverged(&self) -> bool {
+        self.unclean_epoch.is_some()
+    }
+
     /// The number of a broker's latest term, unless that began after a time.
     pub fn term_since(&self, broker: usize, time: SimTime) -> Option<u32> {
         self.terms.get(&broker).filter(|term| term.since <= time).map(|term| term.number)
@@ -153,10 +173,14 @@ impl Log {
     }
 
     fn note_leader(&mut self, broker: usize, identity: (u64, LeaderEpoch), at: SimTime) {
-        if self.terms.get(&broker).is_none_or(|term| term.identity != identity) {
-            self.terms_begun += 1;
-            self.terms.insert(broker, Term { number: self.terms_begun, identity, since: at });
+        let (incarnation, epoch) = identity;
+        let continued = [identity, (incarnation, LeaderEpoch(epoch.0 - 1))];
+        if let Some(term) = self.terms.get_mut(&broker).filter(|term| continued.contains(&term.identity)) {
+            term.identity = identity;
+            return;
         }
+        self.terms_begun += 1;
+        self.terms.insert(broker, Term { number: self.terms_begun, identity, since: at });
     }
 
     fn note_start(&mut self, start: i64) {
