@@ -13,6 +13,8 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 /** Members of a share group, with the Java client. members.py describes the arguments and the output. */
 public class Members implements Runnable {
     static final int WORK_MS = 10;
+    static final int JOB_MS = 50;
+    static final long RESTART_STEP_US = 2_000_000;
     static final int RECORD_LIMIT = 7;
     static final long RENEW_US = 10_000_000;
     static volatile boolean stopping;
@@ -20,6 +22,8 @@ public class Members implements Runnable {
     final int member;
     final boolean explicit;
     final boolean commits;
+    final boolean restarts;
+    final long deadlineUs;
     final KafkaShareConsumer<String, String> consumer;
     /** When each record that is being renewed was first received, by its value. */
     final Map<String, Long> renewingSinceUs = new HashMap<>();
@@ -29,17 +33,25 @@ public class Members implements Runnable {
             failure.printStackTrace();
             System.exit(1);
         });
-        for (int member = 0; member < Integer.parseInt(arguments[3]); member++) {
-            new Thread(new Members(member, arguments[0], arguments[1], arguments[2])).start();
+        int count = Integer.parseInt(arguments[3]);
+        for (int index = 0; index < count; index++) {
+            int member = index;
+            new Thread(() -> {
+                for (int steps = member + 1; !stopping; steps = count) {
+                    new Members(member, arguments[0], arguments[1], arguments[2], steps).run();
+                }
+            }).start();
         }
         System.in.readAllBytes();
         stopping = true;
     }
 
-    Members(int member, String bootstrap, String queue, String mode) {
+    Members(int member, String bootstrap, String queue, String mode, int restartSteps) {
         this.member = member;
         explicit = !mode.equals("implicit");
         commits = mode.equals("explicit");
+        restarts = mode.equals("restarting");
+        deadlineUs = restarts ? nowUs() + restartSteps * RESTART_STEP_US : Long.MAX_VALUE;
 
         Map<String, Object> config = new HashMap<>();
         config.put("bootstrap.servers", bootstrap);
@@ -62,11 +74,17 @@ public class Members implements Runnable {
     @Override
     public void run() {
         try (consumer) {
-            while (!stopping) {
+            while (!stopping && nowUs() < deadlineUs) {
                 var records = consumer.poll(Duration.ofMillis(200));
                 long receivedUs = nowUs();
                 Thread.sleep(renewingSinceUs.isEmpty() ? WORK_MS : 200);
                 for (var record : records) {
+                    if (nowUs() >= deadlineUs) {
+                        return;
+                    }
+                    if (restarts) {
+                        Thread.sleep(JOB_MS);
+                    }
                     process(record, receivedUs);
                 }
                 // In the other modes, the next fetch carries the acknowledgements.

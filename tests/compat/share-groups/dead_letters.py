@@ -4,7 +4,19 @@ import time
 
 from confluent_kafka import Message
 from confluent_kafka.admin import ConfigResource, ResourceType
-from queues import HEADERS, Config, Members, Queue, Record, check_deliveries, check_same, drain, numbered_keys
+from harness import wait_for
+from queues import (
+    HEADERS,
+    PARTITIONS,
+    Config,
+    Members,
+    Queue,
+    Record,
+    check_deliveries,
+    check_same,
+    drain,
+    numbered_keys,
+)
 
 SCRIPTS = ["a", "x", "ra", "rx", "r"] * 3
 ENABLE = "errors.deadletterqueue.group.enable"
@@ -12,6 +24,8 @@ PREFIX = "__dlq.errors."
 MESSAGES = {"x": "Offset rejected by client.", "r": "Offset delivery count exceeded the threshold."}
 # Fewer than the source has.
 LETTER_PARTITIONS = 2
+# Its jobs take 50 s if no worker is ever idle.
+ROLLING_RESTARTS_S = 300
 
 
 def letters_without_copies(queue: Queue) -> None:
@@ -75,6 +89,23 @@ def letters_of_large_records(queue: Queue) -> None:
             assert letter.value() is None and dict(letter.headers())[f"{PREFIX}omitted"], letter.headers()
         else:
             check_copy(record, letter)
+
+
+def rolling_restarts(queue: Queue, client: str) -> None:
+    """Ten workers with default settings are restarted in turn. Only the jobs that always fail become dead letters."""
+    create_source(queue)
+    create_letter_topic(queue)
+    records = queue.produce(["a"] * 1665)
+    queue.partitions = 1
+    records += queue.produce(["r"] * 10)
+    queue.partitions = PARTITIONS
+    records += queue.produce(["a"] * 1665)
+
+    with Members(queue, client, "restarting", count=10) as members:
+        wait_for("all jobs are finished", lambda: queue.lag() == 0, ROLLING_RESTARTS_S, interval=1)
+    check_same({delivery.value for delivery in members.deliveries}, (record.value for record in records))
+    read_letters(queue, records)
+    print(f"{queue.name}: {len(records)} jobs ran {len(members.deliveries)} times", flush=True)
 
 
 def letter_topic(queue: Queue) -> str:

@@ -20,6 +20,7 @@ from harness import AUTHORIZER, Cluster
 from queues import Queue
 
 Scenarios = dict[str, Callable[[Queue], None]]
+CLIENTS = ("python", "java", "franz")
 # The scenarios mostly wait.
 CONCURRENCY = 5
 SETTINGS = [
@@ -56,11 +57,13 @@ def clusters() -> list[tuple[list[str], Scenarios]]:
         **named(dead_letters.letters_without_copies, dead_letters.letters_with_copies),
         **named(dead_letters.letters_wait_for_their_topic, dead_letters.letters_of_large_records),
     }
+    restarts = {f"{name}-rolling_restarts": partial(dead_letters.rolling_restarts, client=name) for name in CLIENTS}
     return [
         ([], ordinary),
+        ([], restarts),
         (["errors.deadletterqueue.auto.create.topics.enable=true"], named(dead_letters.letters_create_their_topic)),
         ([AUTHORIZER, "allow.everyone.if.no.acl.found=true"], named(topics.acls)),
-        *(([], named(topics.killed_leader, prefix=f"{name}-", client=name)) for name in ("python", "java", "franz")),
+        *(([], named(topics.killed_leader, prefix=f"{name}-", client=name)) for name in CLIENTS),
     ]
 
 

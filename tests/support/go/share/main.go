@@ -20,6 +20,8 @@ import (
 const (
 	workTime    = 10 * time.Millisecond
 	recordLimit = 7
+	jobTime     = 50 * time.Millisecond
+	restartStep = 2 * time.Second
 )
 
 var statuses = map[byte]kgo.AckStatus{'a': kgo.AckAccept, 'r': kgo.AckRelease, 'x': kgo.AckReject}
@@ -42,12 +44,24 @@ func main() {
 	ctx, stop := context.WithCancel(context.Background())
 	var members sync.WaitGroup
 	for member := range count {
-		members.Go(func() { consume(ctx, member, mode, options) })
+		members.Go(func() { run(ctx, member, count, mode, options) })
 	}
 	_, err = io.ReadAll(os.Stdin)
 	Must(err)
 	stop()
 	members.Wait()
+}
+
+func run(ctx context.Context, member, count int, mode string, options []kgo.Opt) {
+	if mode != "restarting" {
+		consume(ctx, member, mode, options)
+		return
+	}
+	for steps := member + 1; ctx.Err() == nil; steps = count {
+		untilRestart, cancel := context.WithTimeout(ctx, time.Duration(steps)*restartStep)
+		consume(untilRestart, member, mode, options)
+		cancel()
+	}
 }
 
 func consume(ctx context.Context, member int, mode string, options []kgo.Opt) {
@@ -62,6 +76,12 @@ func consume(ctx context.Context, member int, mode string, options []kgo.Opt) {
 		time.Sleep(workTime)
 
 		for _, record := range fetches.Records() {
+			if mode == "restarting" {
+				if ctx.Err() != nil {
+					return
+				}
+				time.Sleep(jobTime)
+			}
 			count := int(record.DeliveryCount())
 			fmt.Println(member, record.Partition, record.Offset, count, received, time.Now().UnixMicro(),
 				string(record.Key), string(record.Value))
@@ -77,7 +97,7 @@ func consume(ctx context.Context, member int, mode string, options []kgo.Opt) {
 }
 
 func report(err error) {
-	if err != nil && !errors.Is(err, context.Canceled) {
+	if err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) {
 		fmt.Println("error", err)
 	}
 }
