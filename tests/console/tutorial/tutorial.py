@@ -104,7 +104,7 @@ def main():
         assert process.wait() == 0 and are_gone(children), "Ctrl-C stops everything"
 
         process, children = start()
-        run_block(*blocks[-1])
+        run_block(*next(block for block in blocks if "FROM sales" in block[0]))
         os.kill(children[1], signal.SIGKILL)
         assert process.wait() == 1 and are_gone(children), "the others stop when one program ends"
 

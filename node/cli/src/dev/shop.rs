@@ -23,14 +23,22 @@ pub(super) const GUEST: &str = "alice";
 const TIMEOUT: Duration = Duration::from_secs(30);
 const JSON: &str = "application/json";
 /// Each topic with its cleanup policy.
-const TOPICS: [(&str, &str); 4] =
-    [("orders", "delete"), ("customers", "compact"), ("clicks", "delete"), ("payments", "delete")];
-const COMMANDS: [&str; 5] = [
+const TOPICS: [(&str, &str); 5] = [
+    ("orders", "delete"),
+    ("customers", "compact"),
+    ("clicks", "delete"),
+    ("payments", "delete"),
+    ("dlq.orders", "delete"),
+];
+const COMMANDS: [&str; 7] = [
     "user create alice --replace --password-file alice.password",
     "acl create --principal alice --operation Read,DescribeConfigs --topic orders",
     "acl create --principal alice --operation Read --group billing",
     "acl create --principal alice --operation Read --topic payments --deny",
     "quota set consumer_byte_rate=5000000 --user alice",
+    "topic alter dlq.orders -c errors.deadletterqueue.group.enable=true",
+    "group alter packing -c share.auto.offset.reset=earliest -c share.retry.backoff.ms=5000 \
+     -c errors.deadletterqueue.topic.name=dlq.orders -c errors.deadletterqueue.copy.record.enable=true",
 ];
 
 /// A client of one program's REST API.
@@ -67,6 +75,7 @@ pub(super) async fn open(platform: &Platform) -> Result<String, CliError> {
 
     std::thread::Builder::new().name("shop".to_owned()).spawn(|| traffic.run()).map_err(failed("start the demo"))?;
     tokio::spawn(traffic::pay(platform.client.clone().into_iter().collect()));
+    tokio::spawn(traffic::pack(platform.client.clone().into_iter().collect()));
     Ok(password)
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use highwater_client::{Config, Producer, Topic};
+use highwater_client::{Config, Producer, ShareConsumer, Topic};
 use highwater_http::Method;
 use serde_json::{Value, json};
 
@@ -22,6 +22,9 @@ const FILE_BYTES_MAX: u64 = 16 << 20;
 const TICK: Duration = Duration::from_millis(500);
 /// The payments of one transaction, one a second.
 const PAYMENTS_PER_COMMIT: u64 = 20;
+/// One in so many orders fails at its first delivery to the queue, and one in so many for good.
+const RETRIED_EVERY: i64 = 10;
+const REJECTED_EVERY: i64 = 97;
 const CUSTOMERS: [(&str, &str); 8] = [
     ("Ada", "GB"),
     ("Bruno", "BR"),
@@ -171,4 +174,20 @@ pub(super) async fn pay(config: Config) -> Result<(), highwater_client::Error> {
         }
     }
     Ok(())
+}
+
+/// Works on the orders as a queue, with some retries and dead letters. Ends only with an error.
+pub(super) async fn pack(config: Config) -> Result<(), highwater_client::Error> {
+    let mut consumer = ShareConsumer::new(&config.set("group.id", "packing"))?;
+    consumer.subscribe(&["orders"])?;
+    loop {
+        // The next poll accepts the other orders.
+        for order in consumer.poll().await? {
+            if order.offset % REJECTED_EVERY == 0 {
+                consumer.reject(&order);
+            } else if order.offset % RETRIED_EVERY == 0 && order.delivery_count == 1 {
+                consumer.release(&order);
+            }
+        }
+    }
 }
