@@ -1,6 +1,9 @@
 """A topic never stops mirroring its table in silence."""
 
-from capture import ITEMS
+import os
+import subprocess
+
+from capture import ITEMS, Capture
 from servers import consume
 from snapshot import request_snapshot
 
@@ -12,6 +15,11 @@ def expect_gaps(it, *tables):
 
     it.catch_up()
     it.wait(f"gaps in {tables}", lambda: gaps() == [f"{it.name}.{table}" for table in tables])
+
+
+def acknowledge(it: Capture) -> None:
+    subprocess.run([os.environ["HIGHWATER"] + "-connect", "acknowledge", "--url", it.worker.url, it.name],
+                   check=True, stdout=subprocess.DEVNULL)
 
 
 def a_gap_stays_until_its_table_is_read(it):
@@ -150,12 +158,17 @@ def a_warning_of_extra_rows_lasts_until_it_is_acknowledged(it):
     it.wait("snapshot", lambda: len(it.events()) == 3)
     it.expect_status(warning)
 
+    acknowledge(it)
     with it.stopped():
-        partition = {"server": it.name, "extra_rows": f"{it.name}.items"}
-        it.worker.call("PATCH", f"{it.path}/offsets", {"offsets": [{"partition": partition, "offset": None}]})
         it.sql("TRUNCATE marks")
     it.expect_status(f"Copies of {it.name}.marks may keep rows")
     assert warning not in it.status()
+
+    it.expect_status("snapshot_needed")
+    acknowledge(it)
+    with it.stopped():
+        it.sql("TRUNCATE items")
+    expect_gaps(it, "items")
 
 
 def a_cascade_is_captured_or_named(it):
@@ -170,6 +183,7 @@ def a_cascade_is_captured_or_named(it):
     else:
         it.expect_status(f"foreign keys change in {it.name}.items.")
         it.sql("ALTER TABLE items DROP FOREIGN KEY parent")
+        it.expect_status(f"{it.name}.items --replace")
     it.wait("no warning", lambda: "foreign keys" not in it.status())
 
 

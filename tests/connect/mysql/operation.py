@@ -94,6 +94,7 @@ def a_purged_binlog_fails_until_a_snapshot_is_allowed(it):
     it.put({"snapshot.mode": "when_needed"})
     it.wait("rows", it.events)
     it.expect("r1")
+    it.expect_status(f"{it.name}.items --replace")
 
 
 def replicate(it, primary, replica):

@@ -26,6 +26,9 @@ pub(crate) struct Args {
     #[arg(long = "where", value_name = "CONDITION", conflicts_with = "action")]
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     condition: Option<String>,
+    /// Empty the tables' copies first, so that they lose the rows that the tables no longer have.
+    #[arg(long, conflicts_with_all = ["action", "condition"])]
+    replace: bool,
     /// Cancel the snapshots of these tables, or of all.
     #[arg(long, group = "action")]
     stop: bool,
@@ -45,6 +48,9 @@ pub(super) fn run(options: &Options, args: &Args) -> Result<(), Failure> {
     let mut signal = json!({ "type": kind, "data": { "data-collections": args.tables } });
     if let Some(condition) = &args.condition {
         signal["data"]["additional-condition"] = json!(condition);
+    }
+    if args.replace {
+        signal["data"]["replace"] = json!(true);
     }
 
     let id = u64::from_le_bytes(highwater_entropy::seed().map_err(Failure::failed)?);

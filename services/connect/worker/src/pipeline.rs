@@ -11,7 +11,7 @@ use highwater_client_machine::OutgoingRecord;
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{
     Config, Converter, Data, Error, ErrorKind, Header, HeaderConverter, Key, Origin, Permit, Plugin, Predicate,
-    Problem, Properties, Record, Setup, Side, Transform, find_plugin, with_prefix,
+    Problem, Properties, Record, Setup, Side, Transform, WarningKind, Warnings, find_plugin, with_prefix,
 };
 use highwater_wire::records;
 
@@ -29,6 +29,8 @@ const DEFAULT_HEADER_CONVERTER: &str = "org.apache.kafka.connect.storage.SimpleH
 const REGISTRY_PREFIXES: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
 /// Headers with this prefix carry text from a source to a sink, which no header converter may change.
 const VERBATIM_PREFIX: &str = "__highwater.";
+/// The header of the truncations of `highwater connect snapshot --replace`.
+const REPLACEMENT_HEADER: &str = "__highwater.replace";
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(300);
 
 /// See the [module](self).
@@ -38,6 +40,7 @@ pub(crate) struct Pipeline {
     value: Instance<dyn Converter>,
     header: Instance<dyn HeaderConverter>,
     retries: Retries,
+    warnings: Warnings,
 }
 
 struct Step {
@@ -83,7 +86,9 @@ impl Pipeline {
         };
 
         match (steps(recipe), key, value, header) {
-            (Ok(steps), Ok(key), Ok(value), Ok(header)) => Ok(Self { steps, key, value, header, retries }),
+            (Ok(steps), Ok(key), Ok(value), Ok(header)) => {
+                Ok(Self { steps, key, value, header, retries, warnings: recipe.context.warnings.clone() })
+            }
             (steps, key, value, header) => {
                 let problems = [steps.err(), key.err(), value.err(), header.err()];
                 Err(problems.into_iter().flatten().flatten().collect())
@@ -92,7 +97,25 @@ impl Pipeline {
     }
 
     /// Applies the transforms. `None` means that one has dropped the record.
-    pub fn transform(&mut self, mut record: Record) -> Result<Option<Record>, Fault> {
+    pub fn transform(&mut self, record: Record) -> Result<Option<Record>, Fault> {
+        if !record.headers.iter().any(|header| header.key == REPLACEMENT_HEADER) {
+            return self.apply_steps(record);
+        }
+
+        // The source takes its copies for repaired, and only this task knows that one is not.
+        let topic = Arc::clone(&record.topic);
+        let transformed = self.apply_steps(record)?;
+        if transformed.is_none() {
+            let message = format_args!(
+                "A transform has dropped the truncation with which the rows of {topic} are replaced, so copies may \
+                 keep extra rows. Empty them, take a snapshot without --replace, and acknowledge this warning."
+            );
+            self.warnings.raise_lasting(WarningKind::Other, &format!("replacement of {topic}"), message);
+        }
+        Ok(transformed)
+    }
+
+    fn apply_steps(&mut self, mut record: Record) -> Result<Option<Record>, Fault> {
         for Step { transform, condition } in &mut self.steps {
             let class = transform.class;
             let fault = |error| Fault { stage: "TRANSFORMATION", class, error };

@@ -39,6 +39,16 @@ pub fn value_headers(unchanged: &[&str], exact: Object) -> Vec<Header> {
     unchanged.into_iter().chain(exact).collect()
 }
 
+/// The header of the truncations with which a replacement begins, one in each of a topic's partitions.
+pub fn replacement_header(id: i64, partitions: i32) -> Header {
+    header("replace", &json!({"id": id.to_string(), "partitions": partitions}))
+}
+
+/// The header of an update during a replacement. If a copy lacks the row, a later record has all of it.
+pub fn refilling_header() -> Header {
+    header("refilling", &json!(true))
+}
+
 fn header(name: &str, content: &serde_json::Value) -> Header {
     Header { key: format!("__highwater.{name}"), data: Data::schemaless(Value::String(content.to_string())) }
 }

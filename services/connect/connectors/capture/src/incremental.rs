@@ -14,6 +14,7 @@
 //! Deliberately absent: watermarks that are written to a table, and blocking snapshots.
 
 pub mod condition;
+mod replacement;
 mod signal;
 mod state;
 #[cfg(test)]
@@ -23,16 +24,20 @@ mod topic;
 use std::collections::BTreeSet;
 
 use highwater_connect_api::{
-    Context, Error, Object, Record, Result, SourceOffset, SourceOffsets, SourcePartition, WarningKind, Warnings,
-    with_prefix,
+    Context, Error, Object, Record, Result, SourceOffset, SourceOffsets, SourcePartition, WarningKind, with_prefix,
 };
 use serde::{Deserialize, Serialize};
 
+pub use self::replacement::Replacement;
 use self::signal::Signal;
 use self::state::State;
 use self::topic::SignalTopic;
 use crate::snapshot::Bound;
 use crate::{Batch, Common};
+
+/// What to do if a part of the source's log is lost, and the tables are not known.
+pub const LOST_LOG_REMEDY: &str = "Copies keep the rows that were deleted meanwhile. Run `highwater connect snapshot \
+    CONNECTOR '.*' --replace`, and acknowledge this warning.";
 
 /// The rows of a table's first chunk. Chunks grow from there, since the size of the rows is unknown.
 const CHUNK_ROWS_FIRST: usize = 256;
@@ -49,7 +54,9 @@ pub struct Incremental<W> {
     reported: State,
     held: Option<Held<W>>,
     topic: Option<SignalTopic>,
-    warnings: Warnings,
+    context: Context,
+    /// Whether the configuration lets a replacement's truncations through.
+    can_replace: bool,
     chunk_rows: usize,
     chunk_rows_max: usize,
 }
@@ -69,6 +76,9 @@ pub struct Request {
     pub order: String,
     /// How many rows are sent.
     pub rows_sent: u64,
+    /// Present if the table's copies are to be emptied first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replacement: Option<Replacement>,
     /// The most rows of the next chunk.
     #[serde(skip)]
     pub rows_max: usize,
@@ -83,6 +93,8 @@ pub struct Chunk {
     pub last: Option<Bound>,
     /// Identifies what the bounds depend on, such as the key's types. If that changes, the connector starts over.
     pub order: String,
+    /// What is sent in place of the rows if a replacement [is due](Replacement::Due).
+    pub truncations: Vec<Record>,
     rows: Vec<(String, Result<Record>)>,
     bytes: usize,
 }
@@ -122,7 +134,8 @@ impl<W> Incremental<W> {
             reported: stored,
             held: None,
             topic,
-            warnings: context.warnings.clone(),
+            context: context.clone(),
+            can_replace: replacement::is_possible(common),
             chunk_rows: CHUNK_ROWS_FIRST,
             chunk_rows_max: CHUNK_ROWS_MAX.min(common.config.integer("incremental.snapshot.chunk.size")),
         };
@@ -217,6 +230,15 @@ impl<W> Incremental<W> {
         let Some(Held { chunk, current, .. }) = self.held.take() else { return Ok(None) };
         let request = self.state.queue.front_mut().expect("a held chunk belongs to the first request");
 
+        if request.replacement == Some(Replacement::Due) {
+            assert!(!chunk.truncations.is_empty(), "a replacement cannot begin without its truncations");
+            batch.records.extend(chunk.truncations);
+            request.replacement = Some(Replacement::Refilling);
+            let table = request.table.clone();
+            self.warn_of_emptied_copies(&table);
+            return Ok(None);
+        }
+
         batch.bytes += chunk.bytes;
         for (_, row) in chunk.rows.into_iter().filter(|(id, _)| current.contains(id)) {
             match row {
@@ -229,7 +251,12 @@ impl<W> Incremental<W> {
         }
 
         if chunk.next.is_none() {
-            return Ok(self.end_table().filter(|ended| ended.condition.is_none()).map(|ended| ended.table));
+            let Some(ended) = self.end_table().filter(|ended| ended.condition.is_none()) else { return Ok(None) };
+            // If this batch is not committed, the next task reads the chunk again.
+            if ended.replacement.is_some() {
+                self.note_repaired(&ended.table);
+            }
+            return Ok(Some(ended.table));
         }
         request.after = chunk.next;
         request.last = chunk.last;
@@ -258,10 +285,10 @@ impl<W> Incremental<W> {
         let problems = &self.state.problems;
         let still_holds =
             |subject: &str| subject.strip_prefix(SUBJECT_PREFIX).is_none_or(|own| problems.contains_key(own));
-        self.warnings.retain(WarningKind::Other, still_holds);
+        self.context.warnings.retain(WarningKind::Other, still_holds);
 
         for (subject, message) in problems {
-            self.warnings.raise(WarningKind::Other, &format!("{SUBJECT_PREFIX}{subject}"), message);
+            self.context.warnings.raise(WarningKind::Other, &format!("{SUBJECT_PREFIX}{subject}"), message);
         }
     }
 }
@@ -289,7 +316,11 @@ pub fn check_offset(common: &Common, partition: &SourcePartition, offset: &Objec
 
 /// The sentence that says how to read a table's existing rows.
 pub fn remedy(connector: &str, table: &str) -> String {
-    format!("Run `highwater connect snapshot {} {}`.", shell_word(connector), shell_word(table))
+    format!("Run `{}`.", command(connector, table))
+}
+
+fn command(connector: &str, table: &str) -> String {
+    format!("highwater connect snapshot {} {}", shell_word(connector), shell_word(table))
 }
 
 fn shell_word(name: &str) -> String {

@@ -2,12 +2,11 @@
 //!
 //! The keys come from `SHOW CREATE TABLE`, which needs no privilege beyond those that capture has.
 
-use std::collections::BTreeSet;
-
 use highwater_connect_api::{Result, WarningKind};
 
 use crate::connection::{DENIED, MISSING};
 use crate::definitions::show_text;
+use crate::online_migration::is_migration_leftover;
 use crate::schema::TableName;
 use crate::shared::Shared;
 
@@ -16,50 +15,50 @@ const SUBJECT: &str = "cascading foreign keys";
 const CHECKS_MAX: usize = 64;
 const NAMES_MAX: usize = 8;
 
-/// The captured tables that have such a key.
-#[derive(Default)]
-pub struct Cascades(BTreeSet<TableName>);
-
-impl Cascades {
-    /// Checks some of the tables that are new to the task or have changed, and updates the warning.
-    pub async fn maybe_check(&mut self, shared: &mut Shared) -> Result<()> {
-        // MySQL 9.6 logs the actions, unless this variable leaves them to the engine.
-        if !shared.streams() || shared.server.variable("innodb_native_foreign_keys") == "OFF" {
-            shared.history.unchecked.clear();
-        }
-        if shared.history.unchecked.is_empty() {
-            return Ok(());
-        }
-
-        for _ in 0..CHECKS_MAX {
-            let Some(name) = shared.history.unchecked.pop_first() else { break };
-            if shared.settings.captures(&name) && has_cascade(&name, shared).await? {
-                self.0.insert(name);
-            } else {
-                self.0.remove(&name);
-            }
-        }
-        self.report(shared);
-        Ok(())
+/// Checks some of the tables that are new to the task or have changed, and updates the warning.
+pub async fn maybe_check(shared: &mut Shared) -> Result<()> {
+    if !shared.streams() {
+        shared.history.unchecked.clear();
+    }
+    if shared.history.unchecked.is_empty() {
+        return Ok(());
     }
 
-    fn report(&self, shared: &Shared) {
-        let warnings = &shared.context.warnings;
-        if self.0.is_empty() {
-            return warnings.clear(WarningKind::Other, SUBJECT);
-        }
+    // MySQL 9.6 logs the actions, unless this variable leaves them to the engine.
+    let is_logged = shared.server.variable("innodb_native_foreign_keys") == "OFF";
+    for _ in 0..CHECKS_MAX {
+        let Some(name) = shared.history.unchecked.pop_first() else { break };
+        let is_captured = shared.settings.captures(&name);
+        let is_cascading = is_captured && !is_logged && has_cascade(&name, shared).await?;
+        let has_ended = shared.history.set_cascading(&name, is_cascading) && !is_cascading;
 
-        let mut names: Vec<_> = self.0.iter().take(NAMES_MAX).map(ToString::to_string).collect();
-        if self.0.len() > NAMES_MAX {
-            names.push(format!("and {} more", self.0.len() - NAMES_MAX));
+        // The copies stay wrong when the cause is gone.
+        if has_ended && is_captured && !is_migration_leftover(&name.table) {
+            shared.incremental.note_extra_rows(&name.to_string(), "it had a foreign key whose actions were not logged");
         }
-        let message = format!(
-            "The server does not log what CASCADE and SET NULL of foreign keys change in {}. Give the copies the same \
-             foreign keys, or let the application change these rows itself.",
-            names.join(", ")
-        );
-        warnings.raise(WarningKind::Other, SUBJECT, message);
     }
+    report(shared);
+    Ok(())
+}
+
+fn report(shared: &Shared) {
+    let warnings = &shared.context.warnings;
+    let tables = shared.history.cascading();
+    if tables.is_empty() {
+        return warnings.clear(WarningKind::Other, SUBJECT);
+    }
+
+    let mut names: Vec<_> = tables.iter().take(NAMES_MAX).map(ToString::to_string).collect();
+    if tables.len() > NAMES_MAX {
+        names.push(format!("and {} more", tables.len() - NAMES_MAX));
+    }
+    let message = format!(
+        "The server does not log what CASCADE and SET NULL of foreign keys change in {}. Give the copies the same \
+         foreign keys, or let the application change these rows itself. To repair a copy, run `highwater connect \
+         snapshot SOURCE TABLE --replace`.",
+        names.join(", ")
+    );
+    warnings.raise(WarningKind::Other, SUBJECT, message);
 }
 
 async fn has_cascade(name: &TableName, shared: &mut Shared) -> Result<bool> {

@@ -4,7 +4,7 @@
 
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{Error, ErrorKind, Result, WarningKind};
-use highwater_connect_capture::incremental::{Chunk, Request, condition};
+use highwater_connect_capture::incremental::{Chunk, Replacement, Request, condition};
 use tokio::time::timeout;
 
 use crate::connection::{Connection, RESPONSE_TIMEOUT, quote, quote_table, timed_out};
@@ -92,6 +92,11 @@ impl Chunks {
         let at = Provenance::of_snapshot(&frontier.position, "incremental");
         let mut connection = Collector { table, order: &order, at, shared }.fill(&mut chunk, query).await?;
         connection.query("COMMIT").await?;
+
+        if request.replacement == Some(Replacement::Due) {
+            let truncation = table.record("t", [None, None], &at, Value::Null, &shared.sources);
+            chunk.truncations = shared.incremental.truncations(truncation).await?;
+        }
         self.connection = chunk.next.is_some().then_some(connection);
         Ok(chunk)
     }

@@ -1,11 +1,12 @@
 //! Warnings about topics that do not mirror their tables.
 //!
-//! A *gap* is the reason why a table needs a snapshot. The history stores it until one has read the whole table.
+//! A *gap* is the reason why a table needs a snapshot. The history stores it until one has read the whole table. Its
+//! warning is raised when it opens, so that an operator can acknowledge it.
 
 use std::collections::BTreeMap;
 
-use highwater_connect_api::{Pattern, WarningKind};
-use highwater_connect_capture::incremental;
+use highwater_connect_api::{Error, Pattern, WarningKind};
+use highwater_connect_capture::incremental::LOST_LOG_REMEDY;
 
 use crate::schema::TableName;
 use crate::settings::SnapshotMode;
@@ -24,8 +25,22 @@ impl Shared {
     /// Asks for the existing rows of a table that is captured from now on.
     pub fn note_late_table(&mut self, table: &TableName) {
         let wants_rows = self.settings.snapshot_mode != SnapshotMode::NoData && self.settings.snapshots(table);
-        if wants_rows && !self.history.unread().contains(table) && !self.history.gaps().contains_key(table) {
+        if wants_rows && !self.history.unread().contains(table) {
             self.ask_for_snapshot(table, "was excluded or unknown before, so its topic may lack the earlier rows");
+        }
+    }
+
+    /// Warns that a part of the binlog is lost, and with it any deletes.
+    pub fn note_lost_binlog(&mut self, lost: Error) {
+        let known = self.history.catalog().tables().map(|(name, _)| name);
+        let captured: Vec<_> = known.filter(|name| self.settings.captures(name)).collect();
+        for name in &captured {
+            self.incremental.note_extra_rows(&name.to_string(), &lost.cause);
+        }
+
+        // Debezium's offsets name no tables.
+        if captured.is_empty() {
+            self.context.warnings.raise(WarningKind::LostInput, "binlog", lost.with_remedy(LOST_LOG_REMEDY));
         }
     }
 
@@ -35,10 +50,10 @@ impl Shared {
             return;
         }
 
+        self.report_gaps();
+
         let known = self.history.catalog().tables().map(|(name, _)| name);
         let captured: Vec<_> = known.filter(|name| self.settings.captures(name)).collect();
-        self.report_gaps();
-        self.history.extra_rows.report(&captured, &self.context);
         self.report_doubtful_labels();
         self.report_unmatched_patterns(&captured);
 
@@ -46,15 +61,16 @@ impl Shared {
         self.settings.common.report_shared_topics(names, &self.context.warnings);
     }
 
-    fn report_gaps(&self) {
-        let warnings = &self.context.warnings;
+    fn report_gaps(&mut self) {
+        let changed = std::mem::take(&mut self.history.changed_gaps);
         let gaps = self.history.gaps().iter().filter(|(name, _)| self.settings.captures(name));
         let reasons: BTreeMap<_, _> = gaps.map(|(name, reason)| (name.to_string(), reason)).collect();
-        warnings.retain(WarningKind::SnapshotNeeded, |table| reasons.contains_key(table));
 
-        for (table, reason) in &reasons {
-            let remedy = incremental::remedy(&self.context.connector, table);
-            warnings.raise(WarningKind::SnapshotNeeded, table, format_args!("Table {table} {reason}. {remedy}"));
+        for table in &changed {
+            match reasons.get(table) {
+                Some(reason) => self.incremental.note_missing_rows(table, &format!("Table {table} {reason}.")),
+                None => self.context.warnings.resolve(WarningKind::SnapshotNeeded, table),
+            }
         }
     }
 

@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_connect_api::{Object, Result, SourceOffset, SourcePartition};
 use serde_json::{Value, json};
 
-use crate::extra_rows::ExtraRows;
 use crate::offset::nested;
 use crate::schema::{Catalog, Change, Session, TableDefinition, TableName};
 
@@ -17,7 +16,10 @@ pub struct History {
     catalog: Catalog,
     unread: BTreeSet<TableName>,
     gaps: BTreeMap<TableName, String>,
-    pub extra_rows: ExtraRows,
+    /// The qualified names of the tables whose gaps have opened or closed since the warnings were updated.
+    pub changed_gaps: BTreeSet<String>,
+    /// The captured tables that foreign keys change without an event in the binlog.
+    cascading: BTreeSet<TableName>,
     /// The tables that the filters of the previous task left out.
     excluded: BTreeSet<TableName>,
     /// The tables and databases whose offsets are to be written.
@@ -38,7 +40,8 @@ impl History {
             catalog: Catalog::default(),
             unread: BTreeSet::new(),
             gaps: BTreeMap::new(),
-            extra_rows: ExtraRows::new(prefix),
+            changed_gaps: BTreeSet::new(),
+            cascading: BTreeSet::new(),
             excluded: BTreeSet::new(),
             changed_tables: BTreeSet::new(),
             changed_databases: BTreeSet::new(),
@@ -53,7 +56,7 @@ impl History {
         let fields = partition.fields();
         let field = |name| fields.get(name).and_then(Value::as_str);
         let Some(database) = field("database").filter(|_| field("server") == Some(&self.prefix)) else {
-            return Ok(self.extra_rows.load(partition));
+            return Ok(false);
         };
 
         if let Some(table) = field("table") {
@@ -65,7 +68,15 @@ impl History {
                 self.excluded.insert(name.clone());
             }
             if let Some(reason) = offset.get("snapshot_needed").and_then(Value::as_str) {
-                self.gaps.insert(name.clone(), reason.to_owned());
+                if offset.contains_key("warned") {
+                    self.gaps.insert(name.clone(), reason.to_owned());
+                } else {
+                    // The release that wrote this offset stored no warnings.
+                    self.open_gap(&name, reason);
+                }
+            }
+            if offset.contains_key("cascading") {
+                self.cascading.insert(name.clone());
             }
             if let Some(definition) = nested(offset, "definition")? {
                 self.unchecked.insert(name.clone());
@@ -92,6 +103,7 @@ impl History {
     }
 
     pub fn open_gap(&mut self, name: &TableName, reason: &str) {
+        self.changed_gaps.insert(name.to_string());
         self.gaps.insert(name.clone(), reason.to_owned());
         self.changed_tables.insert(name.clone());
         self.needs_report = true;
@@ -101,8 +113,24 @@ impl History {
         if let Some(name) = self.gaps.keys().find(|name| name.to_string() == qualified_name).cloned() {
             self.gaps.remove(&name);
             self.changed_tables.insert(name);
-            self.needs_report = true;
         }
+
+        // A warning outlives its gap if the offsets are reset.
+        self.changed_gaps.insert(qualified_name.to_owned());
+        self.needs_report = true;
+    }
+
+    pub fn cascading(&self) -> &BTreeSet<TableName> {
+        &self.cascading
+    }
+
+    /// Returns whether that is a change.
+    pub fn set_cascading(&mut self, name: &TableName, is_cascading: bool) -> bool {
+        let is_changed = if is_cascading { self.cascading.insert(name.clone()) } else { self.cascading.remove(name) };
+        if is_changed {
+            self.changed_tables.insert(name.clone());
+        }
+        is_changed
     }
 
     /// Compares the filters with those of the previous task. Returns the tables that they have gained.
@@ -186,7 +214,7 @@ impl History {
         }
         for name in vacated {
             self.mark_read(name);
-            self.gaps.remove(name);
+            self.close_gap(&name.to_string());
         }
         Ok(changes)
     }
@@ -194,7 +222,7 @@ impl History {
     /// The offsets that have changed since the last call.
     pub fn take_offsets(&mut self, is_captured: impl Fn(&TableName) -> bool) -> Vec<SourceOffset> {
         let server = ("server", self.prefix.as_str());
-        let mut offsets = self.extra_rows.take_offsets();
+        let mut offsets = Vec::new();
         for name in std::mem::take(&mut self.changed_databases) {
             let found = self.catalog.databases().find(|(other, _)| *other == name);
             offsets.push(SourceOffset {
@@ -213,6 +241,10 @@ impl History {
             }
             if let Some(reason) = self.gaps.get(&name) {
                 offset.insert("snapshot_needed".into(), reason.as_str().into());
+                offset.insert("warned".into(), true.into());
+            }
+            if self.cascading.contains(&name) {
+                offset.insert("cascading".into(), true.into());
             }
             if self.unread.contains(&name) {
                 offset.insert("unread".into(), true.into());

@@ -17,7 +17,6 @@ mod coverage;
 mod ddl;
 mod definitions;
 mod envelope;
-mod extra_rows;
 mod gtid;
 mod history;
 mod offset;

@@ -33,8 +33,7 @@ impl Start {
         let may_start_over = matches!(shared.settings.snapshot_mode, SnapshotMode::WhenNeeded | SnapshotMode::Always);
         match Self::resume(shared, stored).await {
             Err(OpenError::Lost(lost)) if may_start_over => {
-                let remedy = "A new snapshot is taken, which has no records for rows that were deleted meanwhile.";
-                shared.context.warnings.raise(WarningKind::LostInput, "binlog", lost.with_remedy(remedy));
+                shared.note_lost_binlog(lost);
                 Self::afresh(shared, true).await
             }
             outcome => Ok(outcome?),

@@ -8,7 +8,7 @@ use highwater_connect_api::{
 use highwater_connect_capture::{Batch, Heartbeats};
 use tokio::time::{Instant, sleep};
 
-use crate::cascades::Cascades;
+use crate::cascades;
 use crate::chunks::Chunks;
 use crate::definitions;
 use crate::offset::{Checkpoint, Offset, Position};
@@ -36,7 +36,6 @@ pub struct Capture {
     /// What the stream must reach before the next slice is opened, so that no view is held during a long catch-up.
     backlog_end: Option<Position>,
     chunks: Chunks,
-    cascades: Cascades,
     /// Records for the first batch.
     first_records: Vec<Record>,
     heartbeats: Heartbeats,
@@ -57,7 +56,6 @@ impl Capture {
             unresolved_slices: 0,
             backlog_end: None,
             chunks: Chunks::default(),
-            cascades: Cascades::default(),
             first_records: records,
         };
 
@@ -78,7 +76,7 @@ impl Capture {
             self.read_changes(&mut batch).await?
         };
         self.maybe_add_heartbeat(&mut batch).await?;
-        self.cascades.maybe_check(&mut self.shared).await?;
+        cascades::maybe_check(&mut self.shared).await?;
         self.shared.maybe_report_coverage();
 
         let mut offsets = self.shared.history.take_offsets(|name| self.shared.settings.captures(name));

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{Data, Header, Record, Result};
 use highwater_connect_capture::envelope::{Counts, new_key_header, now_ns, old_key_header, tombstone};
+use highwater_connect_capture::hints::refilling_header;
 use highwater_connect_net::postgres::quote;
 use postgres_protocol::escape::escape_literal;
 
@@ -186,14 +187,23 @@ impl<'w> Writer<'w> {
     }
 
     fn truncate(&mut self, oid: u32, tables: &mut Tables) -> Result<()> {
-        let Some(table) = find(tables, oid)?.filter(|_| !self.skips("t")) else { return Ok(()) };
+        let Some(table) = find(tables, oid)? else { return Ok(()) };
+        let is_skipped = self.skips("t");
         let is_sent = self.snapshot_of(table).is_none_or(|(progress, begin)| {
             let (bounded, rest) = progress.verdicts(oid, &begin);
             bounded.first().map_or(rest, |(_, is_sent)| *is_sent)
         });
-        if is_sent {
-            self.push(table, "t", Data::NULL, [Value::Null, Value::Null]);
+        if !is_sent {
+            return Ok(());
         }
+
+        let obstacle = if is_skipped {
+            Some("it was truncated while skipped.operations has t")
+        } else {
+            self.push(table, "t", Data::NULL, [Value::Null, Value::Null]);
+            self.shared.settings.common.diverts_truncations().then_some("a transform drops or reroutes its truncation")
+        };
+        self.shared.history.note_emptied(table.name(), obstacle);
         Ok(())
     }
 
@@ -216,7 +226,11 @@ impl<'w> Writer<'w> {
 
     fn push(&mut self, table: &Table, op: &str, key: Data, rows: [Value; 2]) -> &mut Record {
         let block = self.count(|| table.name());
-        self.out.push(self.shared.envelopes.change(table, op, key, rows, &self.provenance(), block));
+        let mut record = self.shared.envelopes.change(table, op, key, rows, &self.provenance(), block);
+        if op == "u" && self.shared.incremental.refilling_table().is_some_and(|name| name == table.name()) {
+            record.headers.push(refilling_header());
+        }
+        self.out.push(record);
         self.out.last_mut().expect("it was pushed")
     }
 

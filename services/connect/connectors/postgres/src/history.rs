@@ -10,9 +10,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_connect_api::{
-    Context, Error, Object, Result, SourceOffset, SourceOffsets, SourcePartition, WarningKind,
+    Error, Object, Result, SourceOffset, SourceOffsets, SourcePartition, WarningKind, Warnings,
 };
-use highwater_connect_capture::{Filter, incremental};
+use highwater_connect_capture::Filter;
+use highwater_connect_capture::incremental::Incremental;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -30,6 +31,10 @@ pub struct History {
     entries: BTreeMap<u32, Entry>,
     /// The tables whose offsets are not yet in a batch.
     changed: BTreeSet<u32>,
+    /// The names whose gaps may have opened or closed since the last report.
+    changed_gaps: BTreeSet<String>,
+    /// Since the last report, by name: why a table's copies may have extra rows, or `None` if they were emptied.
+    extra_rows: BTreeMap<String, Option<&'static str>>,
 }
 
 /// The state of one table, as its offset stores it.
@@ -72,6 +77,9 @@ struct Gap {
     /// Whether an incremental snapshot has begun since the table last changed without records.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_in_repair: bool,
+    /// Whether the last change without records has raised its warning. Raising it again would undo an acknowledgement.
+    #[serde(default)]
+    is_reported: bool,
 }
 
 /// What the event trigger knows about a statement that has changed a table.
@@ -95,7 +103,17 @@ impl History {
             let entry = Entry::parse(offset)?;
             entries.insert(entry.shape.oid, entry);
         }
-        Ok(Self { prefix: prefix.to_owned(), publications, entries, changed: BTreeSet::new() })
+
+        let with_gaps = entries.values().filter(|entry| entry.gap.is_some());
+        let changed_gaps = with_gaps.map(|entry| entry.shape.qualified_name()).collect();
+        Ok(Self {
+            prefix: prefix.to_owned(),
+            publications,
+            entries,
+            changed: BTreeSet::new(),
+            changed_gaps,
+            extra_rows: BTreeMap::new(),
+        })
     }
 
     /// Whether a source partition is that of a table.
@@ -130,9 +148,14 @@ impl History {
         }
 
         let is_namesake = |entry: &Entry| entry.shape.name == shape.name && entry.shape.schema == shape.schema;
+        let is_successor = known.is_none() && self.entries.values().any(is_namesake);
+        let removal = match known {
+            Some(entry) => entry.unlogged_removal(&shape, migration),
+            None => is_successor.then_some("it has replaced another table"),
+        };
         let reason = match known {
             Some(entry) => entry.unlogged_change(&shape, migration, columns),
-            None if self.entries.values().any(is_namesake) => Some("it has replaced another table".to_owned()),
+            None if is_successor => Some("it has replaced another table".to_owned()),
             None => migration
                 .filter(|migration| migration.has_rows && !migration.is_complete)
                 .map(|_| "it had rows before it was captured".to_owned()),
@@ -145,6 +168,9 @@ impl History {
         }
         if let Some(reason) = reason {
             self.note_gap(oid, &reason, false);
+        }
+        if let Some(reason) = removal {
+            self.note_extra_rows(oid, reason);
         }
     }
 
@@ -163,7 +189,9 @@ impl History {
             |number: &i16| entry.shape.column(*number).is_some() && !selection.excluded_columns.contains(number);
         if earlier.excluded_columns.iter().any(is_captured) {
             self.note_gap(oid, "a column is no longer excluded", false);
-        } else if earlier.memberships != selection.memberships {
+        }
+        if earlier.memberships != selection.memberships {
+            self.note_extra_rows(oid, "its entry in the publication has changed");
             self.note_gap(oid, "its entry in the publication has changed", false);
         }
     }
@@ -172,6 +200,7 @@ impl History {
     pub fn begin_snapshot(&mut self, oid: u32, lsn: Lsn) -> bool {
         let Some(entry) = self.entries.get_mut(&oid) else { return false };
         self.changed.insert(oid);
+        self.changed_gaps.insert(entry.shape.qualified_name());
         entry.since = entry.since.max(lsn);
         entry.gap.take().is_some_and(|gap| !gap.is_initial)
     }
@@ -179,12 +208,28 @@ impl History {
     /// Notes that a table needs a new snapshot. The first reason is kept.
     pub fn note_gap(&mut self, oid: u32, reason: &str, is_initial: bool) {
         let Some(entry) = self.entries.get_mut(&oid) else { return };
-        match &mut entry.gap {
-            None => entry.gap = Some(Gap { reason: reason.to_owned(), is_initial, is_in_repair: false }),
-            Some(gap) if gap.is_in_repair => gap.is_in_repair = false,
-            Some(_) => return,
-        }
+        let (reason, is_initial) =
+            entry.gap.take().map_or((reason.to_owned(), is_initial), |gap| (gap.reason, gap.is_initial));
+        entry.gap = Some(Gap { reason, is_initial, is_in_repair: false, is_reported: false });
         self.changed.insert(oid);
+        self.changed_gaps.insert(entry.shape.qualified_name());
+    }
+
+    /// Notes that a table may have lost rows without records.
+    pub fn note_extra_rows(&mut self, oid: u32, reason: &'static str) {
+        if let Some(entry) = self.entries.get(&oid) {
+            self.extra_rows.insert(entry.shape.qualified_name(), Some(reason));
+        }
+    }
+
+    /// Notes that a truncation is sent to a table's copies, or else why they keep their rows.
+    pub fn note_emptied(&mut self, name: String, obstacle: Option<&'static str>) {
+        self.extra_rows.insert(name, obstacle);
+    }
+
+    /// The qualified names of all tables.
+    pub fn names(&self) -> Vec<String> {
+        self.entries.values().map(|entry| entry.shape.qualified_name()).collect()
     }
 
     /// Notes that an incremental snapshot reads the whole table from its first row.
@@ -197,6 +242,7 @@ impl History {
 
     /// Closes a table's gap, unless it is newer than the incremental snapshot that has ended.
     pub fn end_repair(&mut self, name: &str) {
+        self.changed_gaps.insert(name.to_owned());
         for (oid, entry) in self.entries.iter_mut().filter(|(_, entry)| entry.shape.qualified_name() == name) {
             if entry.gap.take_if(|gap| gap.is_in_repair).is_some() {
                 self.changed.insert(*oid);
@@ -214,11 +260,23 @@ impl History {
         }
     }
 
-    /// Removes the tables that were no longer captured at `lsn`.
-    pub fn retain(&mut self, captured: &BTreeSet<u32>, lsn: Lsn) {
+    /// Removes the tables that were no longer captured at `lsn`. `is_wanted` says whether the filters allow one.
+    pub fn retain(&mut self, captured: &BTreeSet<u32>, lsn: Lsn, is_wanted: impl Fn(&Shape) -> bool) {
         let is_gone = |oid: &u32, entry: &mut Entry| entry.since < lsn && !captured.contains(oid);
-        for (oid, _) in self.entries.extract_if(.., is_gone) {
+        let gone: Vec<_> = self.entries.extract_if(.., is_gone).collect();
+        for (oid, Entry { shape, .. }) in gone {
             self.changed.insert(oid);
+            self.changed_gaps.insert(shape.qualified_name());
+
+            // A successor was reported when it appeared, and its copies may be repaired by now.
+            let is_successor = |entry: &Entry| {
+                entry.shape.name == shape.name
+                    && entry.shape.schema == shape.schema
+                    && entry.former_table_names.is_empty()
+            };
+            if is_wanted(&shape) && !self.entries.values().any(is_successor) {
+                self.extra_rows.insert(shape.qualified_name(), Some("it was dropped, renamed or unpublished"));
+            }
         }
     }
 
@@ -239,19 +297,32 @@ impl History {
         self.entries.values().filter(is_due).map(|entry| &entry.shape)
     }
 
-    /// Shows exactly the tables that need a new snapshot.
-    pub fn report(&self, context: &Context) {
-        let warnings = &context.warnings;
-        let gaps = self.entries.values().filter_map(|entry| Some((entry.gap.as_ref()?, entry.shape.qualified_name())));
-        let reasons: BTreeMap<_, _> = gaps.map(|(gap, name)| (name, &gap.reason)).collect();
-        warnings.retain(WarningKind::SnapshotNeeded, |name| reasons.contains_key(name));
+    /// Raises and ends the lasting warnings. It must precede [`Self::take_offsets`].
+    pub fn report<W>(&mut self, incremental: &mut Incremental<W>, warnings: &Warnings) {
+        for (name, reason) in std::mem::take(&mut self.extra_rows) {
+            match reason {
+                Some(reason) => incremental.note_extra_rows(&name, reason),
+                None => incremental.note_repaired(&name),
+            }
+        }
+        if self.changed_gaps.is_empty() {
+            return;
+        }
 
-        for (name, reason) in &reasons {
-            let remedy = incremental::remedy(&context.connector, name);
-            let alternative = "Or set snapshot.mode=when_needed, which reads only such tables again, if \
-                               snapshot.include.collection.list allows them.";
-            let message = format!("Table {name} needs a new snapshot, since {reason}. {remedy} {alternative}");
-            warnings.raise(WarningKind::SnapshotNeeded, name, message);
+        let mut closed = std::mem::take(&mut self.changed_gaps);
+        for (oid, entry) in &mut self.entries {
+            let Some(gap) = &mut entry.gap else { continue };
+            let name = entry.shape.qualified_name();
+            closed.remove(&name);
+            if !gap.is_reported {
+                let problem = format!("Table {name} needs a new snapshot, since {}.", gap.reason);
+                incremental.note_missing_rows(&name, &problem);
+                gap.is_reported = true;
+                self.changed.insert(*oid);
+            }
+        }
+        for name in &closed {
+            warnings.resolve(WarningKind::SnapshotNeeded, name);
         }
     }
 
@@ -271,6 +342,13 @@ impl History {
         let entry = self.entries.entry(shape.oid).or_insert_with(|| Entry { shape: shape.clone(), ..Entry::default() });
 
         let old_name = entry.shape.qualified_name();
+        if old_name != shape.qualified_name() {
+            self.extra_rows.insert(old_name.clone(), Some("it was renamed"));
+            self.changed_gaps.insert(old_name.clone());
+            if let Some(gap) = &mut entry.gap {
+                gap.is_reported = false;
+            }
+        }
         if old_name != shape.qualified_name() && !entry.former_table_names.contains(&old_name) {
             entry.former_table_names.push(old_name);
             entry.former_table_names.truncate(FORMER_NAMES_MAX);
@@ -332,13 +410,11 @@ impl Entry {
 
     /// How the way to `next` has changed rows without a trace in the stream, if it has.
     fn unlogged_change(&self, next: &Shape, migration: Option<&Migration>, columns: &Filter) -> Option<String> {
-        let writes = migration.and_then(|migration| migration.writes.as_ref());
-        let is_untouched = writes.is_some() && writes == self.writes.as_ref();
         let reason = match migration {
             _ if self.shape.is_relisted(next) => "its entry in the publication has changed",
             Some(Migration { has_rows: false, .. }) => return None,
             Some(Migration { is_recomputed: true, .. }) => "a column was converted with USING",
-            _ if !self.shape.has_identity && next.has_identity && !is_untouched => {
+            _ if self.has_unlogged_writes(next, migration) => {
                 "its updates and deletes were not logged while it had no replica identity"
             }
             None if next.columns.iter().any(|column| self.replaces_column(column)) => {
@@ -350,20 +426,46 @@ impl Entry {
                 // The trigger reports a recomputation itself, and can tell it from a plain widening.
                 let recomputation = || self.shape.recomputation(next, is_captured).filter(|_| migration.is_none());
                 let change = self.shape.unlogged_change(next, is_captured).or_else(recomputation);
-                return change.or_else(|| self.partition_change(next, migration));
+                let of_partition =
+                    || self.partition_change(next, migration).map(|change| format!("a partition was {change}"));
+                return change.or_else(of_partition);
             }
         };
         Some(reason.to_owned())
     }
 
-    fn partition_change(&self, next: &Shape, migration: Option<&Migration>) -> Option<String> {
+    /// How the way to `next` may have removed rows without a trace in the stream.
+    fn unlogged_removal(&self, next: &Shape, migration: Option<&Migration>) -> Option<&'static str> {
+        if self.shape.is_relisted(next) {
+            return Some("its entry in the publication has changed");
+        }
+        if migration.is_none_or(|migration| migration.has_rows) && self.has_unlogged_writes(next, migration) {
+            return Some("its deletes were not logged while it had no replica identity");
+        }
+
+        // A new partition removes no rows.
+        let mut remaining = next.clone();
+        let earlier: BTreeSet<_> = self.shape.partitions.iter().map(|partition| partition.oid).collect();
+        remaining.partitions.retain(|partition| earlier.contains(&partition.oid));
+        self.partition_change(&remaining, migration)
+            .map(|_| "a partition was detached, dropped, truncated or rewritten")
+    }
+
+    /// Whether `next` ends a time without a replica identity in which rows may have been updated or deleted.
+    fn has_unlogged_writes(&self, next: &Shape, migration: Option<&Migration>) -> bool {
+        let writes = migration.and_then(|migration| migration.writes.as_ref());
+        let is_untouched = writes.is_some() && writes == self.writes.as_ref();
+        !self.shape.has_identity && next.has_identity && !is_untouched
+    }
+
+    fn partition_change(&self, next: &Shape, migration: Option<&Migration>) -> Option<&'static str> {
         let rewritten = migration.map_or(&[][..], |migration| &migration.rewritten);
         let is_explained = |old: &Partition, new: &Partition| {
             let is_truncation = |writers: &[u32]| self.truncated_by.is_some_and(|xid| writers.contains(&xid));
             let copied = rewritten.iter().find(|copied| copied.oid == old.oid).unwrap_or(new);
             copied.file == old.file || is_truncation(&copied.writers)
         };
-        self.shape.partition_change(next, is_explained).map(|change| format!("a partition was {change}"))
+        self.shape.partition_change(next, is_explained)
     }
 
     fn replaces_column(&self, new: &Column) -> bool {

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_connect_api::model::Value;
-use highwater_connect_api::{Data, Error, ErrorKind, Result, WarningKind};
+use highwater_connect_api::{Data, Error, ErrorKind, Result};
 use highwater_connect_capture::snapshot::{Bound, Edge, SliceTimer, mark};
 use highwater_connect_capture::{Batch, now_ns};
 use highwater_connect_net::postgres::quote;
@@ -190,17 +190,14 @@ impl Slice {
         Ok((table, restriction.rows))
     }
 
-    fn truncate(&self, table: &Table, shared: &Shared, batch: &mut Batch) {
+    fn truncate(&self, table: &Table, shared: &mut Shared, batch: &mut Batch) {
         if shared.settings.common.diverts_truncations() {
-            let name = table.name();
-            let message = format_args!(
-                "Table {name} is read again without a truncation, which a transform would drop or reroute. A copy \
-                 keeps any rows that the migration has removed."
-            );
-            shared.context.warnings.raise(WarningKind::LostInput, &name, message);
+            let obstacle = "it is read again without a truncation, which a transform would drop or reroute";
+            shared.history.note_emptied(table.name(), Some(obstacle));
             return;
         }
 
+        shared.history.note_emptied(table.name(), None);
         let provenance = self.provenance("true");
         let rows = [Value::Null, Value::Null];
         batch.records.push(shared.envelopes.change(table, "t", Data::NULL, rows, &provenance, Value::Null));

@@ -111,8 +111,11 @@ impl Survey {
                 let is_initial = is_ours && is_new && settings.snapshot_mode != SnapshotMode::NoData;
                 history.note_gap(oid, "it may have changed before it was published", is_initial);
             }
+            if is_ours && !is_new {
+                history.note_extra_rows(oid, "its deletes were not published for a time");
+            }
         }
-        history.retain(&captured, self.start);
+        history.retain(&captured, self.start, |shape| settings.common.captures(&shape.schema, &shape.name));
     }
 }
 

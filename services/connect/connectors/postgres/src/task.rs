@@ -11,7 +11,7 @@ use highwater_connect_api::{
     Committed, Context, Error, ErrorKind, Lag, Pending, Result, Source, SourceBatch, SourceOffset, SourceOffsets,
     WarningKind,
 };
-use highwater_connect_capture::incremental::Incremental;
+use highwater_connect_capture::incremental::{Incremental, LOST_LOG_REMEDY};
 use highwater_connect_capture::{Batch, Heartbeats, now_ns};
 use highwater_connect_net::warn_while_stalled;
 use tokio::time::{Instant, sleep};
@@ -96,7 +96,6 @@ impl Capture {
             shared.check_included().await?;
             (Offset { snapshot: Some(Progress::default()), ..Offset::default() }, None, None)
         };
-        shared.history.report(&shared.context);
 
         let now = Instant::now();
         let mut capture = Self {
@@ -201,9 +200,9 @@ impl Capture {
         let is_due = self.maybe_update_status(now).await?;
 
         self.maybe_survey(now).await;
+        self.shared.history.report(&mut self.shared.incremental, &self.shared.context.warnings);
         let mut offsets = self.shared.history.take_offsets();
         if !offsets.is_empty() {
-            self.shared.history.report(&self.shared.context);
             self.has_gaps_to_check = true;
         }
         self.maybe_repeat_snapshot();
@@ -432,9 +431,23 @@ impl Shared {
         Ok((offset, stream, problems))
     }
 
+    /// Warns that changes are lost, since a new snapshot has no records for the deletes among them.
+    fn note_lost_slot(&mut self, lost: &Error) {
+        let tables = self.history.names();
+        for table in &tables {
+            self.incremental.note_extra_rows(table, &lost.cause);
+        }
+
+        // The offsets of Debezium and of version 0.1.0 name no tables.
+        if tables.is_empty() {
+            let problem = lost.clone().with_remedy(LOST_LOG_REMEDY);
+            self.context.warnings.raise(WarningKind::LostInput, &self.settings.slot, problem);
+        }
+    }
+
     /// The stored offset, with a new snapshot if `snapshot.mode` and the state of the slot call for one.
     async fn starting_offset(&mut self, stored: Option<&Offset>, slot: Slot) -> Result<Offset> {
-        let Self { context, settings, connection, .. } = self;
+        let Self { settings, connection, .. } = self;
         let mode = settings.snapshot_mode;
         let Some(mut offset) = stored.cloned() else {
             let snapshot = (mode != SnapshotMode::NoData).then(Progress::default);
@@ -442,12 +455,15 @@ impl Shared {
         };
 
         if let Err(lost) = slot.check_reaches(offset.resume, connection, settings).await {
-            let may_start_over = matches!(mode, SnapshotMode::WhenNeeded | SnapshotMode::Always);
-            if !may_start_over || lost.kind != ErrorKind::Config {
+            if lost.kind != ErrorKind::Config {
                 return Err(lost);
             }
-            let remedy = "A new snapshot is taken, which has no records for rows that were deleted meanwhile.";
-            context.warnings.raise(WarningKind::LostInput, &settings.slot, lost.with_remedy(remedy));
+
+            // The warnings outlive the reset of the offsets that the error asks for.
+            self.note_lost_slot(&lost);
+            if !matches!(mode, SnapshotMode::WhenNeeded | SnapshotMode::Always) {
+                return Err(lost);
+            }
             return Ok(Offset { snapshot: Some(Progress::repeating()), ..Offset::default() });
         }
 

@@ -4,7 +4,7 @@ use highwater_connect_api::{Error, Pattern, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Request, condition};
+use super::{Replacement, Request, condition};
 
 const SIGNAL_BYTES_MAX: usize = 32 << 10;
 
@@ -29,6 +29,9 @@ pub struct Selection {
     additional_condition: Option<String>,
     /// It has no effect, since rows are always read in the order of a unique key.
     surrogate_key: Option<String>,
+    /// Whether the tables' copies are emptied first. Debezium has no such field.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    replace: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -77,12 +80,16 @@ impl Selection {
     /// A request for each of `tables` that is selected. Every pattern must match one.
     pub fn requests(&self, tables: &[String]) -> Result<Vec<Request>> {
         let selected = self.select(tables)?;
-        let request = |table: &String| Request { table: table.clone(), ..Request::default() };
+        let replacement = self.replace.then_some(Replacement::Due);
+        let request = |table: &String| Request { table: table.clone(), replacement, ..Request::default() };
         let mut requests: Vec<_> = selected.iter().map(request).collect();
 
         let for_all = self.additional_condition.iter().map(|filter| ("(?s).*", filter));
         let specific = self.additional_conditions.iter().map(|own| (own.data_collection.as_str(), &own.filter));
         for (pattern, filter) in for_all.chain(specific).filter(|(_, filter)| !filter.trim().is_empty()) {
+            if self.replace {
+                return Err(Error::config("a replacement reads all rows, so it takes no condition"));
+            }
             condition::check(filter)?;
             let matched = matching(pattern, &selected)?;
             if matched.is_empty() {

@@ -1,4 +1,4 @@
-use highwater_connect_api::{Access, Config, Data, Key, KeyType, Permit};
+use highwater_connect_api::{Access, Config, Data, Key, KeyType, Permit, Warnings};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -85,6 +85,30 @@ async fn a_stop_drops_the_held_chunk_and_leaves_other_tables() {
 }
 
 #[tokio::test]
+async fn a_replacement_truncates_once_for_each_loss_and_warns_until_its_end() {
+    let probe = || Chunk { truncations: vec![Record::new("t".into(), Data::NULL, Data::NULL)], ..chunk(["1", "2"]) };
+    let mut first = start(None).await;
+    signal(&mut first, "stop-snapshot", &json!({}));
+    signal(&mut first, "execute-snapshot", &json!({"data-collections": ["s.b"], "replace": true}));
+    first.hold(probe(), ());
+    assert_eq!(release(&mut first), ["t"]);
+    assert_eq!(first.context.warnings.active()[0].subject, "s.b");
+
+    let mut second = start(first.take_offset()).await;
+    second.hold(chunk(["1", "2"]), ());
+    assert_eq!(release(&mut second), ["1", "2"]);
+
+    second.note_extra_rows("s.b", "it was truncated");
+    second.hold(probe(), ());
+    assert_eq!(release(&mut second), ["t"]);
+    assert_eq!(second.next_chunk().unwrap().after, None);
+
+    second.hold(Chunk::default(), ());
+    release(&mut second);
+    assert_eq!(second.context.warnings.active(), []);
+}
+
+#[tokio::test]
 async fn an_invalid_signal_has_no_effect_and_its_warning_survives_a_restart() {
     for (field, value, phrase) in [
         ("type", json!("blocking"), "only incremental"),
@@ -100,6 +124,6 @@ async fn an_invalid_signal_has_no_effect_and_its_warning_survives_a_restart() {
 
         let second = start(first.take_offset()).await;
         assert!(!second.is_queued("s.b"), "{data}");
-        assert!(second.warnings.active()[0].message.contains(phrase), "{data}");
+        assert!(second.context.warnings.active()[0].message.contains(phrase), "{data}");
     }
 }

@@ -79,7 +79,7 @@ impl Emitter<'_> {
         if let Change::Renamed { from, .. } = change
             && !is_migrated(from, all)
         {
-            self.note_removed_rows(from);
+            self.note_removed_rows(from, "it was renamed");
         }
         if !tables_of(change).first().is_some_and(|name| self.shared.settings.captures(name)) {
             return Ok(());
@@ -88,7 +88,7 @@ impl Emitter<'_> {
         match change {
             Change::Truncated(name) => self.truncate(name)?,
             Change::RowsChanged(name) => self.shared.ask_for_snapshot(name, "has had rows changed by DDL"),
-            Change::RowsRemoved(name) => self.note_removed_rows(name),
+            Change::RowsRemoved(name) => self.note_removed_rows(name, "DDL has removed rows"),
             Change::Renamed { from, to } => {
                 // An online migration replaces a table with a copy that has the same rows.
                 let is_swap = all.iter().any(|other| matches!(other, Change::Renamed { from, .. } if from == to));
@@ -99,7 +99,10 @@ impl Emitter<'_> {
                     self.shared.ask_for_snapshot(to, &format!("was {from}, so its topic lacks the earlier rows"));
                 }
             }
-            Change::Dropped(name) if !is_migration_leftover(&name.table) => self.warn_of_drop(name),
+            // `DROP TABLE IF EXISTS` is logged for a missing table too.
+            Change::Dropped(name) if all.contains(&Change::RowsRemoved(name.clone())) => {
+                self.note_removed_rows(name, &format!("{name} was dropped"));
+            }
             Change::Dropped(_) | Change::Defined(_) | Change::Unknown(_) | Change::Database(_) => {}
         }
         Ok(())
@@ -107,9 +110,8 @@ impl Emitter<'_> {
 
     fn truncate(&mut self, name: &TableName) -> Result<()> {
         if self.shared.settings.common.skip_counted("t", &self.shared.context.warnings) {
-            let reason = "was truncated while skipped.operations has t, so its copies keep the old rows: empty them";
-            self.shared.ask_for_snapshot(name, reason);
-            self.note_removed_rows(name);
+            self.shared.ask_for_snapshot(name, "was truncated while skipped.operations has t");
+            self.note_removed_rows(name, "it was truncated while skipped.operations has t");
             return Ok(());
         }
         let Some(definition) = self.shared.history.catalog().table(name) else {
@@ -118,25 +120,19 @@ impl Emitter<'_> {
 
         let table = Table::new(name, definition, self.shared)?;
         self.send(&table, "t", [None, None], None);
-        if !self.shared.settings.common.diverts_truncations() {
-            self.shared.history.extra_rows.remove(name);
+        if self.shared.settings.common.diverts_truncations() {
+            self.note_removed_rows(name, "a transform drops or reroutes its truncation");
+        } else {
+            self.shared.incremental.note_repaired(&name.to_string());
         }
         Ok(())
     }
 
-    fn note_removed_rows(&mut self, name: &TableName) {
+    fn note_removed_rows(&mut self, name: &TableName, reason: &str) {
         let awaits_snapshot = self.snapshot.as_ref().is_some_and(|progress| progress.awaits(name, self.shared));
         if self.shared.settings.captures(name) && !awaits_snapshot && !is_migration_leftover(&name.table) {
-            self.shared.history.extra_rows.insert(name);
+            self.shared.incremental.note_extra_rows(&name.to_string(), reason);
         }
-    }
-
-    fn warn_of_drop(&self, name: &TableName) {
-        let message = format!(
-            "Table {name} was dropped. No record deletes the rows that it had. Empty its copies, and take a snapshot \
-             if it has new rows."
-        );
-        self.shared.context.warnings.raise(WarningKind::Other, &name.to_string(), message);
     }
 
     /// Reports a write in statement format. Its text is not shown, since it has users' values.

@@ -10,9 +10,9 @@
 use std::time::Duration;
 
 use highwater_connect_api::model::Value;
-use highwater_connect_api::{Error, ErrorKind, Record, Result, WarningKind};
+use highwater_connect_api::{Data, Error, ErrorKind, Record, Result, WarningKind};
 use highwater_connect_capture::incremental::condition;
-use highwater_connect_capture::incremental::{Chunk, Request};
+use highwater_connect_capture::incremental::{Chunk, Replacement, Request};
 use highwater_connect_capture::now_ns;
 use highwater_connect_capture::snapshot::Bound;
 use tokio::time::{Instant, sleep, timeout};
@@ -115,11 +115,17 @@ impl Chunks {
         }
 
         let mut scan = target.begin(shared).await?;
-        let chunk = timeout(CHUNK_TIMEOUT, target.read(&mut scan, request, shared)).await.map_err(|_| {
+        let mut chunk = timeout(CHUNK_TIMEOUT, target.read(&mut scan, request, shared)).await.map_err(|_| {
             Error::failed(format_args!("a chunk took more than {} s", CHUNK_TIMEOUT.as_secs()))
                 .with_remedy("Add an index for the condition, or lower incremental.snapshot.chunk.size.")
         })??;
 
+        if request.replacement == Some(Replacement::Due) {
+            let rows = [Value::Null, Value::Null];
+            let truncation =
+                shared.envelopes.change(&scan.table, "t", Data::NULL, rows, &scan.provenance(), Value::Null);
+            chunk.truncations = shared.incremental.truncations(truncation).await?;
+        }
         if chunk.order != request.order && request.condition.is_none() {
             shared.history.begin_repair(target.listed.oid);
         }
@@ -268,17 +274,21 @@ impl Scan {
         self.table.check_width(cells)?;
         let (key, after) = self.table.new_row(cells)?;
 
-        let at = Provenance {
+        let at = self.provenance();
+        let mut record = shared.envelopes.change(&self.table, "r", key, [Value::Null, after], &at, Value::Null);
+        record.headers.extend(self.table.row_headers(cells));
+        Ok(record)
+    }
+
+    fn provenance(&self) -> Provenance<'static> {
+        Provenance {
             lsn: self.view.lsn,
             last_commit: None,
             xid: None,
             time_us: self.time_us,
             snapshot: Some("incremental"),
             origin: None,
-        };
-        let mut record = shared.envelopes.change(&self.table, "r", key, [Value::Null, after], &at, Value::Null);
-        record.headers.extend(self.table.row_headers(cells));
-        Ok(record)
+        }
     }
 }
 
