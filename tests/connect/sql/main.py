@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import capture
 import failures
+import repairs
 import replicas
 import round_trip
 import sink
@@ -39,7 +40,7 @@ def run(server, checks):
 
 def main():
     checks = [*source.CHECKS, *sink.CHECKS, *round_trip.CHECKS, *capture.CHECKS, *surroundings.CHECKS,
-              *replicas.CHECKS, *failures.CHECKS]
+              *replicas.CHECKS, *repairs.CHECKS, *failures.CHECKS]
     checks = [check for check in checks if any(word in check.__name__ for word in sys.argv[1:] or [""])]
     assert checks, "no check has such a name"
     on_postgres = [check for check in checks if check not in replicas.MARIADB_ONLY]

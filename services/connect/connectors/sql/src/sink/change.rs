@@ -58,7 +58,10 @@ impl<'a> Change<'a> {
     pub fn new(record: &'a Record, extras: &'a Extras, settings: &'a Settings) -> Result<Option<Self>> {
         let Some(event) = Event::new(record, settings) else { return Ok(None) };
         let table = settings.table(&record.topic, event.source)?;
-        let action = event.action;
+
+        // An insert without the unchanged values could violate NOT NULL.
+        let is_partial = extras.hints.is_refilling && !extras.hints.unchanged.is_empty();
+        let action = if is_partial && event.action == Action::Upsert { Action::Update } else { event.action };
         let is_envelope = event.source.is_some();
         let lsn = event.source.and_then(|source| source.field("lsn")?.integer()).map_or(0, i64::cast_unsigned);
         let lineage = extras.hints.lineage.as_ref().filter(|_| settings.evolves);
@@ -93,6 +96,15 @@ impl<'a> Change<'a> {
         change.values.retain(|(name, _)| settings.includes(&record.topic, name));
         change.other_key = extras.other_key.as_ref().and_then(|other| with_values_of(&change.key, Datum::of(other)));
         Ok(Some(change))
+    }
+
+    /// For a record without an effect: its table, if it is a truncation that a copy of the source would need.
+    pub fn skipped_truncation(record: &Record, extras: &Extras, settings: &Settings) -> Option<TableName> {
+        let value = Datum::of(&record.value).branch();
+        let is_truncation = value.field("op").and_then(Datum::text) == Some("t");
+        // A sink that skips deletes keeps old rows on purpose.
+        let is_needed = extras.hints.replacement.is_some() || (is_truncation && settings.deletes);
+        is_needed.then(|| settings.table(&record.topic, value.field("source")).ok()).flatten()
     }
 
     /// Whether its key has to find existing rows.

@@ -14,6 +14,15 @@ pub struct Hints {
     /// PostgreSQL's text of the values that their fields only approximate.
     pub exact: BTreeMap<String, String>,
     pub lineage: Option<Lineage>,
+    pub replacement: Option<Replacement>,
+    /// Whether a replacement will send the whole row if the table lacks it.
+    pub is_refilling: bool,
+}
+
+/// Identifies the truncations, one in each partition, after which a source sends all rows again.
+pub struct Replacement {
+    pub id: String,
+    pub partitions: usize,
 }
 
 /// Identifies the source's columns across renames.
@@ -52,6 +61,12 @@ impl Hints {
                 let types = serde_json::from_value::<Option<_>>(columns["types"].take()).ok()?.unwrap_or_default();
                 let missing = serde_json::from_value::<Option<_>>(columns["missing"].take()).ok()?.unwrap_or_default();
                 self.lineage = Some(Lineage { table: columns["table"].as_u64()?, ids, types, missing });
+            }
+            "refilling" => self.is_refilling = true,
+            "replace" => {
+                let content: Json = serde_json::from_str(json).ok()?;
+                let partitions = content["partitions"].as_u64()?.try_into().ok()?;
+                self.replacement = Some(Replacement { id: content["id"].as_str()?.to_owned(), partitions });
             }
             _ => {}
         }

@@ -162,6 +162,22 @@ impl OffsetTable {
         self.end(connection, "ROLLBACK").await
     }
 
+    /// A query for `partition_id` and `next_offset` of a topic's partitions, whichever tasks have them.
+    pub fn query_of_topic(&self, topic: &str) -> String {
+        let topic = self.dialect.text(topic);
+        format!("SELECT partition_id, next_offset FROM {} WHERE {} AND topic = {topic}", self.table, self.is_own())
+    }
+
+    pub async fn has_several_partitions(&self, connection: &mut Connection, topic: &str) -> Result<bool> {
+        connection.exists(&format!("{} AND partition_id > 0", self.query_of_topic(topic))).await
+    }
+
+    /// The topics of which any task has committed records.
+    pub async fn written_topics(&self, connection: &mut Connection) -> Result<Vec<String>> {
+        let query = format!("SELECT DISTINCT topic FROM {} WHERE {} AND next_offset > 0", self.table, self.is_own());
+        Ok(connection.query(&query).await?.iter().filter_map(|row| row.text(0).map(str::to_owned)).collect())
+    }
+
     /// Applies a user's change, and fences any task that still runs.
     pub async fn alter(&self, connection: &mut Connection, change: &OffsetChange) -> Result<()> {
         let mut statements = match change {

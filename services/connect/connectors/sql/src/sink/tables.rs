@@ -55,6 +55,8 @@ pub struct Table {
 pub enum Target {
     /// It has a column for each field.
     Ready(Rc<Table>),
+    /// It is ready after a migration that older records in other partitions would undo.
+    Reshaped(Rc<Table>),
     /// It does not exist, and only rows would be deleted.
     Missing,
     /// It has to be altered, after the earlier writes to it are committed.
@@ -111,7 +113,10 @@ impl Tables {
         match (Migration { settings, table: &table, change }).next_step()? {
             None => Ok(Target::Ready(table)),
             Some(_) if is_in_use => Ok(Target::InUse),
-            Some(_) => self.migrate(connection, settings, change).await,
+            Some(_) => match self.migrate(connection, settings, change).await? {
+                Target::Ready(altered) if table.is_reshaped(&altered, change) => Ok(Target::Reshaped(altered)),
+                other => Ok(other),
+            },
         }
     }
 
@@ -166,10 +171,11 @@ impl Tables {
         let Some(old) = (0..table.columns.len()).find(is_abandoned).filter(|_| change.is_envelope) else { return };
 
         let message = format!(
-            "{} gets a new column, and its records lack {}. If the source has renamed that, copy its values.",
+            "{} gets a new column, and its records lack {}. If the source has renamed that, copy its values. \
+             Then acknowledge this warning.",
             table.name, table.quoted[old]
         );
-        self.warnings.raise(WarningKind::Other, &table.name, message);
+        self.warnings.raise_lasting(WarningKind::Other, &format!("columns of {}", table.name), message);
     }
 
     async fn create(&mut self, connection: &mut Connection, name: &TableName, statement: &str) -> Result<Rc<Table>> {
@@ -229,6 +235,12 @@ impl Table {
             marks,
             columns,
         }
+    }
+
+    /// Whether `altered` has another key, or has renamed a column for a change that has no position to order it by.
+    fn is_reshaped(&self, altered: &Self, change: &Change<'_>) -> bool {
+        let mut pairs = self.columns.iter().zip(&altered.columns);
+        pairs.any(|(old, new)| old.is_primary != new.is_primary || (change.lsn == 0 && old.name != new.name))
     }
 
     /// The column with a field's name.

@@ -5,6 +5,7 @@
 //! commit that passes them.
 
 use std::collections::BTreeSet;
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use highwater_connect_api::{
@@ -14,13 +15,15 @@ use highwater_connect_api::{
 
 use super::change::{Change, Extras};
 use super::constraints;
+use super::divergence::{self, Hazard, warn_of_kept_rows, warn_of_losses};
 use super::isolation::{self, Entry, Failures};
 use super::moved;
 use super::offsets::OffsetTable;
 use super::outdated::OutdatedTables;
 use super::queue::{Queue, origin};
+use super::replacement::{Barrier, Verdict};
 use super::script::SCRIPT_BYTES;
-use super::settings::Settings;
+use super::settings::{Action, Settings};
 use super::tables::{Tables, Target};
 use super::write::Write;
 use crate::database::Connection;
@@ -48,7 +51,7 @@ pub struct SinkTask {
 /// Turns records into writes, and prepares their tables.
 struct Writer {
     connection: Connection,
-    settings: Settings,
+    settings: Rc<Settings>,
     tables: Tables,
     has_moved_table: bool,
     warnings: Warnings,
@@ -63,17 +66,19 @@ struct Prepared {
     tables: BTreeSet<TableName>,
     rejected: Vec<(Origin, Error)>,
     skipped: Vec<Origin>,
-    /// Whether a partition ends early, at a record that alters one of the tables.
+    /// Whether a partition ends early, at a record that alters one of the tables or waits for other partitions.
     precedes_migration: bool,
     /// The partitions that end at a migration which the rows of a table prevent.
     outdated: Vec<(TopicPartition, TableName, Error)>,
+    /// With the topic and the quoted table.
+    hazards: BTreeSet<(Hazard, String, String)>,
 }
 
 impl SinkTask {
     pub fn new(connection: Connection, settings: Settings, offsets: OffsetTable, warnings: Warnings) -> Self {
         let tables = Tables::new(warnings.clone());
         Self {
-            writer: Writer { connection, settings, tables, has_moved_table: false, warnings },
+            writer: Writer { connection, settings: Rc::new(settings), tables, has_moved_table: false, warnings },
             offsets,
             queue: Queue::default(),
             outdated: OutdatedTables::default(),
@@ -94,12 +99,15 @@ impl SinkTask {
                 return Ok(());
             }
 
-            let mut prepared = self.writer.prepare(&self.queue, &ends).await?;
+            let mut prepared = self.writer.prepare(&self.queue, &self.offsets, &ends).await?;
             if !prepared.rejected.is_empty() {
                 // Someone may have altered a table to take these records.
                 self.writer.tables.clear();
-                prepared = self.writer.prepare(&self.queue, &ends).await?;
+                prepared = self.writer.prepare(&self.queue, &self.offsets, &ends).await?;
             }
+
+            // No later run reads again what this one has warned of.
+            self.writer.warnings.stored().await;
             self.commit(&mut prepared, rejections).await?;
             constraints::restore(&mut self.writer.connection, &self.writer.settings).await?;
 
@@ -214,11 +222,11 @@ impl SinkTask {
 }
 
 impl Writer {
-    async fn prepare(&mut self, queue: &Queue, ends: &SinkOffsets) -> Result<Prepared> {
+    async fn prepare(&mut self, queue: &Queue, offsets: &OffsetTable, ends: &SinkOffsets) -> Result<Prepared> {
         let mut prepared = Prepared { ends: ends.clone(), ..Prepared::default() };
         for partition in ends.keys() {
             for record in queue.records(partition) {
-                match self.prepare_record(record, &mut prepared).await {
+                match self.prepare_record(record, queue, offsets, &mut prepared).await {
                     Ok(true) => {}
                     Ok(false) => {
                         prepared.ends.insert(partition.clone(), origin(record).offset);
@@ -232,21 +240,76 @@ impl Writer {
                 }
             }
         }
+
+        for (hazard, topic, table) in &prepared.hazards {
+            if offsets.has_several_partitions(&mut self.connection, topic).await? {
+                hazard.warn(table, &self.warnings);
+            }
+        }
         Ok(prepared)
     }
 
     /// Adds a record's write to `prepared`. Returns false if the record has to wait for the next transaction.
-    async fn prepare_record(&mut self, record: &Record, prepared: &mut Prepared) -> Result<bool> {
-        let Self { connection, settings, tables, .. } = self;
+    async fn prepare_record(
+        &mut self,
+        record: &Record,
+        queue: &Queue,
+        offsets: &OffsetTable,
+        prepared: &mut Prepared,
+    ) -> Result<bool> {
+        let settings = &*Rc::clone(&self.settings);
+        let origin = origin(record);
         let extras = Extras::new(record, settings)?;
-        let Some(mut change) = Change::new(record, &extras, settings)? else {
-            prepared.skipped.push(origin(record).clone());
+        let Some(change) = Change::new(record, &extras, settings)? else {
+            if let Some(table) = Change::skipped_truncation(record, &extras, settings) {
+                let obstacle = "the sink has skipped a truncation. Set truncate.enabled=true";
+                warn_of_kept_rows(&settings.dialect.table(&table), obstacle, &self.warnings);
+            }
+            prepared.skipped.push(origin.clone());
             return Ok(true);
         };
+        let Some(replacement) = change.hints.replacement.as_ref().filter(|_| change.action == Action::Truncate) else {
+            return self.prepare_change(record, change, prepared).await;
+        };
 
+        let barrier = Barrier { settings, offsets, replacement, origin, table: &change.table, age: queue.age(origin) };
+        match barrier.decide(&mut self.connection).await? {
+            Verdict::Truncate => {
+                // Another task may have created the table a moment ago.
+                self.tables.forget_volatile(settings);
+                self.prepare_change(record, change, prepared).await
+            }
+            Verdict::Wait => {
+                if barrier.age >= WAIT_WARNING {
+                    let partition = origin.partition.to_string();
+                    let message = format!("{partition} waits until all partitions have reached a truncation");
+                    self.warnings.raise(WarningKind::StalledInput, &partition, message);
+                }
+                Ok(false)
+            }
+            Verdict::Skip => Ok(true),
+            Verdict::Reject(obstacle) => {
+                warn_of_kept_rows(&settings.dialect.table(&change.table), obstacle, &self.warnings);
+                Ok(true)
+            }
+        }
+    }
+
+    /// [`Self::prepare_record`] for a change that is to be applied.
+    async fn prepare_change<'a>(
+        &mut self,
+        record: &'a Record,
+        mut change: Change<'a>,
+        prepared: &mut Prepared,
+    ) -> Result<bool> {
+        let Self { connection, settings, tables, .. } = self;
         let is_in_use = prepared.tables.contains(&change.table);
         let write = match tables.prepare(connection, settings, &mut change, is_in_use).await? {
             Target::Ready(table) => Write::new(table, &change, settings)?,
+            Target::Reshaped(table) => {
+                prepared.note_hazard(Hazard::Migration, record, &table.name);
+                Write::new(table, &change, settings)?
+            }
             Target::Missing => return Ok(true),
             Target::InUse => return Ok(false),
             Target::Outdated(error) if settings.truncates && change.is_envelope => {
@@ -265,11 +328,27 @@ impl Writer {
             moved::prepare(connection, settings).await?;
             self.has_moved_table = true;
         }
+
+        let table = &write.table.name;
+        if change.action == Action::Truncate && change.hints.replacement.is_some() {
+            prepared.hazards.retain(|(_, _, endangered)| endangered != table);
+            divergence::resolve(&write.table, &self.warnings).await;
+        } else if change.action == Action::Truncate {
+            prepared.note_hazard(Hazard::Truncation, record, table);
+        } else if write.reads && change.other_key.is_some() {
+            prepared.note_hazard(Hazard::MovedValue, record, table);
+        }
         warn_of_losses(record, &change, &write, &self.warnings);
 
         prepared.tables.insert(change.table);
         prepared.entries.push(Entry { write, origin: origin(record).clone() });
         Ok(true)
+    }
+}
+
+impl Prepared {
+    fn note_hazard(&mut self, hazard: Hazard, record: &Record, table: &str) {
+        self.hazards.insert((hazard, origin(record).partition.topic.clone(), table.to_owned()));
     }
 }
 
@@ -335,20 +414,5 @@ impl Sink for SinkTask {
         self.outdated.close(partitions);
         self.clear_ended_waits();
         self.committed.retain(|partition, _| !partitions.contains(partition));
-    }
-}
-
-/// Reports what the table or the settings lose of a record, although the server accepts it.
-fn warn_of_losses<'a>(record: &'a Record, change: &Change<'a>, write: &Write, warnings: &Warnings) {
-    let table = &write.table.name;
-    for column in &write.approximated {
-        let subject = format!("{table}.{}", write.table.quoted[*column]);
-        let message = format!("the type of {subject} cannot hold a value of its source exactly");
-        warnings.raise(WarningKind::Other, &subject, message);
-    }
-
-    if let Some(field) = change.omitted_key_field(record) {
-        let message = format!("rows of {table} that differ only in {field} overwrite each other. Add it to pk.fields.");
-        warnings.raise(WarningKind::Other, &format!("key of {table}"), message);
     }
 }

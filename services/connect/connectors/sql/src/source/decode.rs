@@ -56,9 +56,9 @@ impl Decoder {
                 let subject = format!("{}.{}", self.name, column.name);
                 let message = format!(
                     "a value of {subject} does not fit its field and is sent as null. Cast the column to text in a \
-                     view or a query."
+                     view or a query, read the rows again, and acknowledge this warning."
                 );
-                warnings.raise(WarningKind::OmittedColumn, &subject, message);
+                warnings.raise_lasting(WarningKind::OmittedColumn, &subject, message);
             }
 
             let value = value.ok_or_else(|| {

@@ -1,0 +1,86 @@
+//! Lasting warnings about a table that may differ from its source. A replacement of its rows ends them.
+
+use std::time::Duration;
+
+use highwater_connect_api::{Record, WarningKind, Warnings};
+use tokio::time::sleep;
+
+use super::change::Change;
+use super::tables::Table;
+use super::write::Write;
+
+const REPAIR: &str = "`highwater connect snapshot SOURCE TABLE --replace`";
+/// How often, and how far apart, the task checks whether the worker has stored the end of the warnings.
+const CHECKS_MAX: u32 = 100;
+const CHECK_PAUSE: Duration = Duration::from_millis(50);
+
+/// An event whose outcome depends on the order of records with different keys.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Hazard {
+    Truncation,
+    Migration,
+    MovedValue,
+}
+
+impl Hazard {
+    /// Reports that the event has occurred in a topic with several partitions. `table` is quoted.
+    pub fn warn(self, table: &str, warnings: &Warnings) {
+        let (event, preparation) = match self {
+            Self::Truncation => ("it was truncated", ""),
+            Self::Migration => ("its key, or the name or type of a column, has changed", ""),
+            Self::MovedValue => (
+                "a row with an unchanged large value has changed its key",
+                " REPLICA IDENTITY FULL in the source prevents this.",
+            ),
+        };
+        let message = format!(
+            "{table} may differ from its source: {event}, and other partitions of its topic may have been ahead or \
+             behind. Run {REPAIR}.{preparation}"
+        );
+        warnings.raise_lasting(WarningKind::Other, table, message);
+    }
+}
+
+/// Reports a truncation that is not applied. `obstacle` has the cause and the remedy.
+pub fn warn_of_kept_rows(table: &str, obstacle: &str, warnings: &Warnings) {
+    let message = format!("{table} may keep rows that its source has removed, since {obstacle}, and run {REPAIR}.");
+    warnings.raise_lasting(WarningKind::Other, table, message);
+}
+
+/// Reports what the table or the settings lose of a record, although the server accepts it.
+pub fn warn_of_losses<'a>(record: &'a Record, change: &Change<'a>, write: &Write, warnings: &Warnings) {
+    let table = &write.table.name;
+    for column in &write.approximated {
+        let subject = format!("{table}.{}", write.table.quoted[*column]);
+        let message = format!(
+            "the type of {subject} cannot hold a value of its source exactly. Correct the value in the source, or \
+             change the type and send the row again. Then acknowledge this warning."
+        );
+        warnings.raise_lasting(WarningKind::Other, &subject, message);
+    }
+
+    if let Some(field) = change.omitted_key_field(record) {
+        let message = format!(
+            "rows of {table} that differ only in {field} overwrite each other. Add it to pk.fields and to the \
+             table's key, and run {REPAIR}."
+        );
+        warnings.raise_lasting(WarningKind::Other, &format!("key of {table}"), message);
+    }
+}
+
+/// Ends the warnings about a table whose rows are about to be replaced.
+pub async fn resolve(table: &Table, warnings: &Warnings) {
+    let name = &table.name;
+    let columns = table.quoted.iter().map(|column| format!("{name}.{column}"));
+    for subject in columns.chain([name.clone(), format!("key of {name}"), format!("columns of {name}")]) {
+        warnings.resolve(WarningKind::Other, &subject);
+    }
+
+    // If their end were stored later, it could erase another task's warning about the new rows.
+    for _ in 0..CHECKS_MAX {
+        if warnings.unstored().is_empty() {
+            break;
+        }
+        sleep(CHECK_PAUSE).await;
+    }
+}
