@@ -7,18 +7,19 @@ import psycopg
 import pymysql
 from binlog_scenario import BinlogScenario, listed
 from databases import Binlog
+from maintenance import TABLES, BinlogMaintenance
 from replication import Run, first_difference
 from servers import PgBouncer, Worker
 
 
 class BinlogRun(Run):
     def __init__(self, source: str, database: Binlog, pooler: PgBouncer, worker: Worker, seed: int) -> None:
-        super().__init__(source, seed, [f"app{seed}.t"], pooler, worker)
+        super().__init__(source, seed, f"app{seed}", ["t"], pooler, worker)
         self.scenario = BinlogScenario(seed)
-        self.schema = f"app{seed}"
-        self.capture_keys = database.capture(self.name) | {
-            "database.include.list": self.schema, "table.include.list": rf"{self.schema}\.t",
-            "database.user": self.name, "skipped.operations": "none"}
+        self.maintenance = BinlogMaintenance(seed, self.skips_truncations, source == "mariadb")
+        self.capture_keys |= database.capture(self.name) | {
+            "database.include.list": self.schema, "database.user": self.name, "database.ssl.mode": "disabled",
+            "table.include.list": rf"{self.schema}\.(t|_accounts_.*|{'|'.join(TABLES)})"}
 
         database.sql(f"CREATE DATABASE {self.schema}")
         database.sql(f"CREATE USER {self.name}@'127.0.0.1' IDENTIFIED BY 'secret'")
@@ -26,11 +27,9 @@ class BinlogRun(Run):
         self.source = database.connect(database=self.schema, init_command="SET time_zone = '+00:00'")
 
     def start(self) -> None:
-        self.execute("; ".join(self.scenario.setup))
+        self.execute("; ".join([*self.scenario.setup, self.maintenance.setup()]))
         self.replica.execute(f"CREATE SCHEMA {self.name}")
-        self.worker.put(self.name, self.capture_keys)
-        self.worker.put(self.sink, self.sink_keys)
-        self.await_equality()
+        self.start_connectors()
 
     def query(self, statement: str) -> list[tuple]:
         with self.source.cursor() as cursor:

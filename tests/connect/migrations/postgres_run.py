@@ -2,6 +2,7 @@
 
 import psycopg
 from harness import wait_for
+from maintenance import TABLES, PostgresMaintenance
 from replication import Run, first_difference
 from scenario import PARTITIONS_MAX, Scenario
 from servers import PgBouncer, Postgres, Worker
@@ -12,23 +13,26 @@ RELATIONS = ["t", "p", *(f"p{index}" for index in range(PARTITIONS_MAX))]
 
 class PostgresRun(Run):
     def __init__(self, seed: int, postgres: Postgres, pooler: PgBouncer, worker: Worker) -> None:
-        super().__init__("postgres", seed, [f"public.{relation}" for relation in RELATIONS], pooler, worker)
+        super().__init__("postgres", seed, "public", RELATIONS, pooler, worker)
         self.scenario = Scenario(seed)
-        self.capture_keys = postgres.capture(self.name) | {
-            "database.dbname": self.name, "slot.name": self.name, "skipped.operations": "none",
-            "table.include.list": r"public\.[tp]" if self.scenario.is_via_root else r"public\.(t|p\d?)",
+        self.maintenance = PostgresMaintenance(seed, self.skips_truncations, self.scenario.is_via_root)
+        tables = ["t", "p" if self.scenario.is_via_root else r"p\d?", *TABLES]
+        self.capture_keys |= postgres.capture(self.name) | {
+            "database.dbname": self.name, "slot.name": self.name,
+            "table.include.list": rf"public\.({'|'.join(tables)})",
             "publish.via.partition.root": self.scenario.is_via_root}
 
         postgres.sql(f"CREATE DATABASE {self.name}")
         self.source = pooler.connect(self.name)
 
     def start(self) -> None:
-        self.execute("; ".join([DEFINITIONS, *self.scenario.setup]))
+        self.execute("; ".join([DEFINITIONS, *self.scenario.setup, self.maintenance.setup()]))
         self.replica.execute(f"CREATE SCHEMA {self.name}; SET LOCAL search_path = {self.name}, public;"
                              + self.scenario.replica_setup)
-        self.worker.put(self.name, self.capture_keys)
-        self.worker.put(self.sink, self.sink_keys)
-        self.await_equality()
+        self.start_connectors()
+
+    def query(self, statement: str) -> list[tuple]:
+        return self.source.execute(statement).fetchall()
 
     def execute(self, statements: str) -> None:
         self.history.append(f"{statements};")
@@ -38,14 +42,12 @@ class PostgresRun(Run):
         self.source.execute("SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots "
                             "WHERE database = current_database()")
 
-    def takes_requested_snapshot(self) -> bool:
-        requests = self.snapshot_requests()
-        for request in requests:
-            assert request["subject"].removeprefix("public.") in self.scenario.may_need_snapshot, request
-        if requests and not self.has_new_snapshot:
-            self.has_new_snapshot = True
+    def repair(self, tables: list[str], options: list[str]) -> None:
+        """Some runs take the manual's alternative to a plain snapshot."""
+        if options or self.seed % 2:
+            super().repair(tables, options)
+        else:
             self.worker.put(self.name, self.capture_keys | {"snapshot.mode": "when_needed"})
-        return bool(requests)
 
     def difference(self) -> str | None:
         for name, table in self.scenario.copies().items():

@@ -1,20 +1,32 @@
 """What the runs of all sources share: the sink, the faults, and the comparison."""
 
+import os
+import re
+import subprocess
 import time
 from collections.abc import Callable
+from itertools import count
 from random import Random
 
 import psycopg
 import pymysql
 from harness import wait_for
+from maintenance import SECRET, TABLES, transfer
 from scenario import STEPS, Column
 from servers import PgBouncer, Worker
 
+# A warning can appear after a repair has begun, or outlive one that a kill has followed at once.
+REPAIRS_MAX = 5
+ADVICE = re.compile(r"`highwater connect snapshot \S+ (\S+?)( --replace)?`")
+
 
 class Run:
-    """A subclass has a `scenario`, and `start`, `execute`, `disconnect`, `difference` and `close`."""
+    """A subclass has a `scenario`, a `maintenance`, and `start`, `execute`, `query`, `disconnect`,
+    `difference` and `close`."""
 
-    def __init__(self, source: str, seed: int, tables: list[str], pooler: PgBouncer, worker: Worker) -> None:
+    def __init__(self, source: str, seed: int, schema: str, tables: list[str], pooler: PgBouncer,
+                 worker: Worker) -> None:
+        self.schema = schema
         self.source_name = source
         self.seed = seed
         self.worker = worker
@@ -22,14 +34,22 @@ class Run:
         self.steps_before_kill = self.faults.randrange(STEPS)
         self.history: list[str] = []
         self.has_failed = False
-        self.has_new_snapshot = False
+        self.repairs = 0
+        self.last_probe = 0
+        self.has_repaired_cascade = False
+        self.skips_truncations = seed % 3 == 0
+        self.capture_keys = {
+            "skipped.operations": "t" if self.skips_truncations else "none", "incremental.snapshot.chunk.size": 8,
+            "column.exclude.list": f"{schema}.accounts.secret", "snapshot.slice.ms": self.faults.choice([0, 30_000])}
 
-        self.name = f"{source}{seed}"
+        self.name = f"{source}_{seed}"
         self.sink = f"{self.name}-out"
-        self.topics = [f"{self.name}.{table}" for table in tables]
+        partitions = dict.fromkeys([*tables, *TABLES], 1) | {"entries": 3, "children": 2}
+        self.topics = {f"{self.name}.{schema}.{table}": number for table, number in partitions.items()}
         self.replica = pooler.connect("postgres")
         self.sink_keys = {
-            "connector.class": "io.debezium.connector.jdbc.JdbcSinkConnector", "topics": ",".join(self.topics),
+            "connector.class": "io.debezium.connector.jdbc.JdbcSinkConnector", "tasks.max": 1 + (seed % 4 == 0),
+            "topics": ",".join(topic for topic in self.topics if not topic.endswith("outbox")),
             "connection.url": f"{pooler.jdbc}?currentSchema={self.name}&user=postgres&password=secret",
             "collection.name.format": "${source.table}", "insert.mode": "upsert", "primary.key.mode": "record_key",
             "delete.enabled": True, "truncate.enabled": True, "schema.evolution": "basic"}
@@ -50,6 +70,24 @@ class Run:
             replay = f"replay with: tests/run connect-migrations 1 {self.seed} {self.source_name}"
             print("\n".join([*self.history, *statuses, f"seed {self.seed} FAILED: {error}", replay]), flush=True)
 
+    def start_connectors(self) -> None:
+        """The application has a transaction open during nearly all of the first snapshot."""
+        self.worker.put(self.name, self.capture_keys)
+        numbers = count(1000)
+
+        def write_during_snapshot() -> bool:
+            number = next(numbers)
+            for statements in ["BEGIN", *transfer(number)]:
+                self.execute(statements)
+                time.sleep(0.1)
+            self.execute("COMMIT")
+            positions = [offset for offset in self.offsets() if "lsn" in offset or "pos" in offset]
+            return bool(positions) and not any("snapshot" in key and positions[0][key] for key in positions[0])
+        wait_for(lambda: f"the end of the snapshot in {self.offsets()}", write_during_snapshot, interval=0.02)
+
+        self.worker.put(self.sink, self.sink_keys)
+        wait_for(lambda: f"equal replica ({self.any_difference()})", lambda: not self.any_difference(), interval=1)
+
     def work_until_kill(self) -> None:
         self.work(self.steps_before_kill)
 
@@ -57,18 +95,19 @@ class Run:
         self.work(STEPS - self.steps_before_kill)
         self.execute(self.scenario.last_writes())
         self.worker.call("PUT", f"/connectors/{self.name}/resume")
-        self.await_equality()
 
     def work(self, steps: int) -> None:
         for _ in range(steps):
             self.execute(self.scenario.transaction())
+            if self.faults.random() < 0.3:
+                self.execute(self.maintenance.step())
             if self.faults.random() < 0.08:
                 self.inject_fault()
             # The connectors are sometimes level with the application, and sometimes behind it.
             time.sleep(self.faults.choice([0, 0, 0.2]))
 
     def inject_fault(self) -> None:
-        fault = self.faults.choice(["pause", "resume", "restart", "disconnect"])
+        fault = self.faults.choice(["pause", "stop", "resume", "resume", "restart", "disconnect"])
         self.history.append(f"-- {fault}")
         if fault == "disconnect":
             self.disconnect()
@@ -78,21 +117,96 @@ class Run:
             self.worker.call("PUT", f"/connectors/{self.name}/{fault}")
 
     def await_equality(self) -> None:
-        def is_equal() -> bool:
-            time.sleep(0.5)
-            has_difference = bool(self.difference())
-            return not self.takes_requested_snapshot() and not has_difference
-        wait_for(lambda: f"equal replica ({self.difference()})", is_equal)
+        wait_for(lambda: f"equal replica without warnings ({self.any_difference()})",
+                 lambda: not self.follow_advice() and not self.any_difference(), seconds=120, interval=2)
 
-    def takes_requested_snapshot(self) -> bool:
-        """Returns whether the connector asks for one. Only a subclass can allow that."""
-        requests = self.snapshot_requests()
-        assert not requests, requests
-        return False
+    def follow_advice(self) -> bool:
+        """Does what the warnings say, and nothing else. Returns whether a repair is under way."""
+        if any(offset.get("remaining_tables") for offset in self.offsets()):
+            return True
+        self.catch_up()
 
-    def snapshot_requests(self) -> list[dict]:
-        tasks = self.worker.status(self.name).get("tasks", [])
-        return [it for task in tasks for it in task.get("warnings", []) if it["kind"] == "snapshot_needed"]
+        advised: dict[str, set[str]] = {"": set(), " --replace": set()}
+        for connector in self.name, self.sink:
+            for warning in self.warnings(connector):
+                if "cannot hold a value" in warning["message"]:
+                    self.correct_value(warning)
+                elif advice := ADVICE.search(warning["message"]):
+                    advised[advice[2] or ""] |= self.tables_to_repair(connector, warning, advice[1])
+                else:
+                    assert warning["until"] != "acknowledged" or warning["kind"] == "omitted_column", warning
+
+        advised[""] -= advised[" --replace"]
+        for option, tables in advised.items():
+            if tables:
+                self.repairs += 1
+                assert self.repairs <= REPAIRS_MAX, "the advice does not end the warnings"
+                self.repair(sorted(tables), option.split())
+        return any(advised.values())
+
+    def tables_to_repair(self, connector: str, warning: dict, named: str) -> set[str]:
+        """Fails for a false alarm."""
+        if connector == self.sink:
+            assert warning["subject"] == '"entries"' and not self.skips_truncations, warning
+            return {f"{self.schema}.entries"}
+        if warning["subject"] == "cascading foreign keys":
+            # This warning stays as long as the key does.
+            assert self.maintenance.has_cascade and f"{self.schema}.children" in warning["message"], warning
+            is_due = not self.has_repaired_cascade
+            self.has_repaired_cascade = True
+            return {f"{self.schema}.children"} if is_due else set()
+
+        allowed = self.maintenance.may_differ | self.scenario.may_need_snapshot
+        if self.skips_truncations:
+            allowed |= self.scenario.truncated
+        assert named.removeprefix(f"{self.schema}.") in allowed or "are emptied" in warning["message"], warning
+        return {named}
+
+    def repair(self, tables: list[str], options: list[str]) -> None:
+        self.command("snapshot", self.name, *tables, *options)
+
+    def correct_value(self, warning: dict) -> None:
+        assert warning["subject"] == '"accounts"."note"', warning
+        self.execute("UPDATE accounts SET note = NULL")
+        self.command("acknowledge", self.sink, "--subject", warning["subject"])
+
+    def command(self, *arguments: str) -> None:
+        self.history.append(f"-- highwater connect {' '.join(arguments)}")
+        program = os.environ["HIGHWATER"] + "-connect"
+        done = subprocess.run([program, *arguments, "--url", self.worker.url], capture_output=True, text=True)
+        assert done.returncode == 0, done.stderr
+
+    def catch_up(self) -> None:
+        """Waits until a new write has reached the replica, and the workers have published their warnings."""
+        self.last_probe -= 1
+        self.execute(f"UPDATE accounts SET n = {self.last_probe} WHERE id = 0")
+        probe = f"SELECT 1 FROM {self.name}.accounts WHERE n = {self.last_probe}"
+        wait_for("the last write", lambda: self.replica.execute(probe).fetchall(), seconds=120, interval=0.5)
+        time.sleep(2)
+
+    def warnings(self, connector: str) -> list[dict]:
+        status = self.worker.status(connector)
+        jobs = [status.get("connector", {}), *status.get("tasks", [])]
+        return [warning for job in jobs for warning in job.get("warnings", [])]
+
+    def offsets(self) -> list[dict]:
+        return [entry["offset"] for entry in self.worker.call("GET", f"/connectors/{self.name}/offsets")["offsets"]]
+
+    def any_difference(self) -> str | None:
+        for table in self.maintenance.copies:
+            query = "SELECT id, n, note FROM {} ORDER BY id, n".format
+            try:
+                found = self.replica.execute(query(f"{self.name}.{table}")).fetchall()
+            except psycopg.ProgrammingError as error:
+                return error.diag.message_primary
+            if found != (expected := self.query(query(table))):
+                return f"{table} has {found}, not {expected}"
+        return self.difference()
+
+    def check_topics(self, values: dict[str, list[bytes]]) -> None:
+        for topic, own in values.items():
+            if topic.partition(".")[0] == self.name:
+                assert all(SECRET.encode() not in value for value in own), f"{topic} has the excluded column"
 
     def delete_connectors(self) -> None:
         for name in (self.name, self.sink):

@@ -42,6 +42,7 @@ class Scenario:
         self.has_unlogged_changes = self.random.random() < 0.3
         # The tables after whose migrations the manual allows the connector to ask for a new snapshot.
         self.may_need_snapshot: set[str] = set()
+        self.truncated: set[str] = set()
         self.last_number = 0
 
         self.plain, self.parted = self.new_table("t"), self.new_table("p")
@@ -114,6 +115,7 @@ class Scenario:
         return f"DELETE FROM {table.name} WHERE {self.some_rows(table)}"
 
     def truncate(self, table: Table) -> str:
+        self.truncated.update([table.name, *table.partitions])
         return f"TRUNCATE {table.name}"
 
     def store_out_of_line(self, table: Table, column: Column) -> str:

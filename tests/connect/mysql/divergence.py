@@ -153,6 +153,7 @@ def a_warning_of_extra_rows_lasts_until_it_is_acknowledged(it):
     it.catch_up()
     with it.stopped():
         pass
+    it.catch_up()
     it.expect_status(warning)
     request_snapshot(it, f"{it.name}.items")
     it.wait("snapshot", lambda: len(it.events()) == 3)

@@ -5,7 +5,7 @@
 #   connect_python     builds the programs and prepares Python; sets PYTHON. An argument replaces requirements.txt
 #   servers_python     the same without the build
 #   need_java_connect  Java's Connect and Debezium; sets CONNECT_CLASSPATH and DEBEZIUM
-#   need_postgres, need_pgbouncer, need_mariadb, need_mysql, need_minio, need_opensearch, need_mongodb
+#   need_postgres, need_pgbouncer, need_mariadb, need_mysql, need_mysql8, need_minio, need_opensearch, need_mongodb
 
 DEBEZIUM_VERSION=3.7.1.Final
 
@@ -61,10 +61,11 @@ need_mariadb() {
 # need_from_conda VARIABLE PROGRAM PACKAGE: sets the variable to the program, unless it names one already.
 need_from_conda() {
   [ ! -x "${!1:-}" ] || { export "${1?}"; return; }
-  export "$1=$CACHE/$3/bin/$2"
-  [ -e "$CACHE/$3/.complete" ] || command -v micromamba > /dev/null ||
+  local home=$CACHE/${3/=/-}
+  export "$1=$home/bin/$2"
+  [ -e "$home/.complete" ] || command -v micromamba > /dev/null ||
     { echo "install micromamba, or set $1 to the program $2" >&2; return 1; }
-  conda_install "$CACHE/$3" "$3"
+  conda_install "$home" "$3"
 }
 
 need_minio() {
@@ -73,5 +74,6 @@ need_minio() {
 }
 
 need_mysql() { need_from_conda MYSQLD mysqld mysql-server; }
+need_mysql8() { need_from_conda MYSQLD8 mysqld mysql-server=8.0.33; }
 need_opensearch() { need_from_conda OPENSEARCH opensearch opensearch; }
 need_mongodb() { need_from_conda MONGOD mongod mongodb; }

@@ -35,13 +35,14 @@ class Binlog:
 
 class MySql(Binlog, Server):
     connector_class = "io.debezium.connector.mysql.MySqlConnector"
+    program_variable = "MYSQLD"
     is_ready = MariaDb.is_ready
 
     def __init__(self, *flags):
         super().__init__()
         self.jdbc = f"jdbc:mysql://127.0.0.1:{self.port}/shop"
         self.flags = flags
-        self.program = [os.environ["MYSQLD"], "--no-defaults", f"--datadir={self.dir}/data",
+        self.program = [os.environ[self.program_variable], "--no-defaults", f"--datadir={self.dir}/data",
                         f"--user={getpass.getuser()}"]
         (self.dir / "init.sql").write_text("CREATE DATABASE shop;\n"
                                            "CREATE USER connect@'127.0.0.1' IDENTIFIED BY 'secret';\n"
@@ -53,6 +54,10 @@ class MySql(Binlog, Server):
         return [*self.program, "--bind-address=127.0.0.1", f"--port={self.port}", "--skip-name-resolve", "--mysqlx=OFF",
                 f"--socket={self.dir}/socket", f"--server-id={self.port}", "--gtid-mode=ON",
                 "--enforce-gtid-consistency=ON", *self.flags]
+
+
+class MySql8(MySql):
+    program_variable = "MYSQLD8"
 
 
 class BinlogMariaDb(Binlog, MariaDb):
