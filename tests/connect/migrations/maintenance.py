@@ -8,6 +8,8 @@ from random import Random
 
 TABLES = ["accounts", "entries", "children", "logs", "outbox"]
 COLUMNS = "id int PRIMARY KEY, n int, note text"
+# Transactions are numbered above this, so their rows are in the newer partition.
+FIRST_NUMBER = 100
 # The value of the excluded column `accounts.secret`.
 SECRET = "not-for-topics"
 CHECKSUMS = ("CREATE TABLE percona.checksums (db char(64), tbl char(64), chunk int, this_cnt int, this_crc char(40), "
@@ -21,7 +23,7 @@ class Maintenance:
         self.random = Random(f"maintenance {seed}")
         self.skips_truncations = skips_truncations
         self.has_cascade = self.random.random() < 0.4
-        self.last_number = 100
+        self.last_number = FIRST_NUMBER
         self.copies = ["accounts", "entries", "children"]
         # The tables of which the source may warn.
         self.may_differ: set[str] = set()

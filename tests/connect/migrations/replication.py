@@ -1,9 +1,11 @@
 """What the runs of all sources share: the sink, the faults, and the comparison."""
 
+import json
 import os
 import re
 import subprocess
 import time
+from collections import Counter
 from collections.abc import Callable
 from itertools import count
 from random import Random
@@ -11,7 +13,7 @@ from random import Random
 import psycopg
 import pymysql
 from harness import wait_for
-from maintenance import SECRET, TABLES, transfer
+from maintenance import FIRST_NUMBER, SECRET, TABLES, transfer
 from scenario import STEPS, Column
 from servers import PgBouncer, Worker
 
@@ -35,6 +37,8 @@ class Run:
         self.history: list[str] = []
         self.has_failed = False
         self.repairs = 0
+        # The rows that have passed through the outbox during the snapshot, once the task was running.
+        self.early_events: list[int] = []
         self.last_probe = 0
         self.has_repaired_cascade = False
         self.skips_truncations = seed % 3 == 0
@@ -77,6 +81,8 @@ class Run:
 
         def write_during_snapshot() -> bool:
             number = next(numbers)
+            if [task["state"] for task in self.worker.status(self.name).get("tasks", [])] == ["RUNNING"]:
+                self.early_events.append(number)
             for statements in ["BEGIN", *transfer(number)]:
                 self.execute(statements)
                 time.sleep(0.1)
@@ -207,6 +213,12 @@ class Run:
         for topic, own in values.items():
             if topic.partition(".")[0] == self.name:
                 assert all(SECRET.encode() not in value for value in own), f"{topic} has the excluded column"
+
+        events = [json.loads(value)["payload"] for value in values[f"{self.name}.{self.schema}.outbox"]]
+        inserted = Counter(event["after"]["id"] for event in events if event["after"])
+        expected = [*self.early_events, *range(FIRST_NUMBER + 1, self.maintenance.last_number + 1)]
+        wrong = {number: inserted[number] for number in expected if inserted[number] != 1}
+        assert not wrong, f"rows of the outbox, and how often they were sent: {wrong}"
 
     def delete_connectors(self) -> None:
         for name in (self.name, self.sink):
