@@ -6,9 +6,12 @@ from datetime import UTC, datetime
 
 import bson
 from bson import json_util
-from setting import PACKAGE, ids, tolerant, writes
+from confluent_kafka.admin import AdminClient, NewTopic
+from harness import wait_for
+from setting import PACKAGE, Setting, ids, tolerant, writes
 
 JSON = {"value.converter": "org.apache.kafka.connect.json.JsonConverter"}
+HANDLER = {"change.data.capture.handler": "RdbmsHandler"}
 UNAVAILABLE = "__debezium_unavailable_value"
 
 
@@ -133,7 +136,7 @@ def envelopes_are_applied(it):
     assert found[:3] == [{"_id": {"id": 1}, "text": "long", "note": "$text"}, {"_id": {"id": 3}, "text": UNAVAILABLE},
                          {"_id": {"id": 4}}], found
     assert without(["_id"], found[3:]) == [{"n": 2}], found
-    it.check_dead_letters("changes", ["key has changed", "neither a key", "operation 't'", "no field op"])
+    it.check_dead_letters("changes", ["key has changed", "neither a key", "no field op"])
 
 
 def a_key_with_other_fields_raises_a_warning(it):
@@ -141,13 +144,60 @@ def a_key_with_other_fields_raises_a_warning(it):
         it.sink(name, [({"a": 1, "b": b}, {"a": 1, "b": b}) for b in (1, 2)], ids("FullKey") | writes(strategy))
         assert "identify" not in str(it.worker.status(name))
         it.produce(name, [({"a": 1}, {"a": 1})])
-        it.wait_for_status(name, "identify their documents both by")
+        it.wait_for_lasting(name, "identify their documents both by")
 
     it.shop.earlier.insert_many([{"_id": {"new": 1}}, {"_id": {"old": 1}}])
     it.sink("earlier", [({"new": 1}, {"n": 1})], ids("FullKey"))
     it.wait_for_status("earlier", "identify their documents both by")
 
 
-CHECKS = [a_key_with_other_fields_raises_a_warning,
+def a_key_that_is_added_or_dropped_is_reported_once(it: Setting) -> None:
+    keyed = ({"id": 1}, {"op": "c", "after": {"id": 1}})
+    keyless = (None, keyed[1])
+    it.sink("running", [keyless, keyed], HANDLER)
+    it.wait_for_lasting("running", "a random _id")
+
+    for name, before, after in [("added", keyless, keyed), ("dropped", keyed, keyless)]:
+        it.sink(name, [before], HANDLER)
+        assert not it.lasting_warnings(name)
+        for offset, count in [(2, 1), (3, 0)]:
+            it.stop(name)
+            it.worker.request("DELETE", f"/connectors/{name}/warnings")
+            it.produce(name, [after])
+            it.worker.call("PUT", f"/connectors/{name}/resume")
+            it.wait_for_offset(name, offset)
+            assert len(it.lasting_warnings(name)) == count, it.worker.status(name)
+
+
+def a_truncation_is_reported_and_stops_nothing(it: Setting) -> None:
+    first, last = [({"id": n}, {"op": "c", "after": {"id": n}}) for n in (1, 2)]
+    records = [first, (None, {"op": "t", "source": {"table": "t"}}), last]
+    for name, keys in [("handled", HANDLER), ("unhandled", ids("FullKey"))]:
+        assert len(it.sink(name, records, keys)) == 2
+        it.wait_for_lasting(name, "extra documents")
+
+    assert len(it.sink("events", records)) == 3
+    assert not it.lasting_warnings("events")
+
+
+def a_reused_offset_is_reported_and_a_replay_is_not(it: Setting) -> None:
+    it.sink("reused", [(None, {"n": 1})], ids("KafkaMetaData"))
+    it.stop("reused")
+    wait_for("the reset", lambda: it.worker.request("DELETE", "/connectors/reused/offsets").ok)
+    it.worker.call("PUT", "/connectors/reused/resume")
+    it.wait_for_offset("reused", 1)
+    assert not it.lasting_warnings("reused")
+
+    it.stop("reused")
+    admin = AdminClient({"bootstrap.servers": it.broker.bootstrap})
+    admin.delete_topics(["reused"])["reused"].result()
+    admin.create_topics([NewTopic("reused", 1)])["reused"].result()
+    it.produce("reused", [(None, {"n": 2})])
+    it.worker.call("PUT", "/connectors/reused/resume")
+    it.wait_for_lasting("reused", "have replaced different documents")
+
+
+CHECKS = [a_key_with_other_fields_raises_a_warning, a_key_that_is_added_or_dropped_is_reported_once,
+          a_truncation_is_reported_and_stops_nothing, a_reused_offset_is_reported_and_a_replay_is_not,
           extended_json_and_bson_keep_their_types, schemas_give_decimals_and_dates, each_topic_has_its_own_strategies,
           tombstones_delete_only_their_document, processors_run_after_the_namespace_is_chosen, envelopes_are_applied]

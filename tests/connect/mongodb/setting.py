@@ -75,6 +75,19 @@ class Setting:
     def wait_for_status(self, name, text):
         wait_for(lambda: f"{text} in {self.worker.status(name)}", lambda: text in str(self.worker.status(name)))
 
+    def lasting_warnings(self, name: str) -> list[str]:
+        status = self.worker.status(name)
+        warnings = [warning for job in [status["connector"], *status["tasks"]] for warning in job.get("warnings", [])]
+        return [warning["message"] for warning in warnings if warning.get("until") == "acknowledged"]
+
+    def wait_for_lasting(self, name: str, text: str) -> None:
+        wait_for(lambda: f"a lasting {text} in {self.worker.status(name)}",
+                 lambda: text in str(self.lasting_warnings(name)))
+
+    def stop(self, name: str) -> None:
+        self.worker.call("PUT", f"/connectors/{name}/stop")
+        wait_for("the stop", lambda: not self.worker.status(name)["tasks"])
+
     def check_dead_letters(self, name, causes):
         letters = consume(self.broker.bootstrap, f"{name}-dead")
         found = [dict(letter.headers())["__connect.errors.exception.message"].decode() for letter in letters]

@@ -84,7 +84,8 @@ impl Strategies {
         }
 
         let Some(value) = &documents.value else { return self.tombstone(record, &documents) };
-        if self.overwrites_id || !value.contains_key(ID) {
+        let generates_id = self.overwrites_id || !value.contains_key(ID);
+        if generates_id {
             let id = self.generate_id(self.write.lookup(), record, &documents)?;
             documents.value.as_mut().expect("the record is no tombstone").insert(ID, id);
         }
@@ -92,14 +93,25 @@ impl Strategies {
         for processor in &self.chain.after_id {
             processor.apply(record, &mut documents)?;
         }
-        self.write(documents)
+
+        let is_write_once = generates_id
+            && matches!(self.id, IdStrategy::Position)
+            && matches!(self.write, Write::Replace(Lookup::Id) | Write::Update);
+        Ok(Statement { is_write_once, ..self.write(documents, is_write_once)? })
     }
 
-    fn write(&self, mut documents: Documents) -> Result<Statement> {
+    fn write(&self, mut documents: Documents, is_write_once: bool) -> Result<Statement> {
         let mut value = documents.value.take().expect("the record is no tombstone");
         let mut take_filter = |lookup| self.filter(lookup, value.remove(ID));
         match self.write {
             Write::Insert => Statement::insert(&value),
+            Write::Replace(lookup) if is_write_once => {
+                // A replacement counts as unmodified only if it has the stored bytes, which start with `_id`.
+                let id = value.remove(ID);
+                let mut whole = doc! { ID: id.clone() };
+                whole.extend(value);
+                Statement::replace(self.filter(lookup, id)?, whole, &self.placeholder)
+            }
             Write::Replace(lookup) => Statement::replace(take_filter(lookup)?, value, &self.placeholder),
             Write::Update => Statement::update(take_filter(Lookup::Id)?, value, Document::new(), &self.placeholder),
             Write::UpdateWithTimestamps(lookup) => {

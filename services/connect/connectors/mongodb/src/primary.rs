@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_connect_api::{Context, Error, ErrorKind, Result, WarningKind};
+use highwater_connect_api::{Context, Error, ErrorKind, Result, WarningKind, Warnings};
 use mongodb::Client;
 use mongodb::bson::raw::cstr;
 use mongodb::bson::{Bson, Document, RawArrayBuf, RawDocumentBuf, rawdoc};
@@ -28,6 +28,7 @@ pub(crate) struct Primary {
     server: Server,
     write_concern: RawDocumentBuf,
     timeout: Duration,
+    warnings: Warnings,
 }
 
 struct Server {
@@ -48,7 +49,7 @@ impl Primary {
                     maybe_warn_of_rollback(&hello, deployment, context);
                     let write_concern = (&deployment.write_concern).try_into().map_err(Error::config)?;
                     let timeout = deployment.command_timeout.unwrap_or(Duration::MAX);
-                    return Ok(Self { server, write_concern, timeout });
+                    return Ok(Self { server, write_concern, timeout, warnings: context.warnings.clone() });
                 }
                 Ok(_) if deployment.is_direct => {}
                 Ok(hello) => failures.extend(add_members(&hello, &mut candidates).err()),
@@ -81,16 +82,28 @@ impl Primary {
         command.append(cstr!("writeConcern"), &self.write_concern);
 
         let response = self.server.run(&namespace.database, command, self.timeout).await?;
+        if statements[0].is_write_once && response.get_i32("nModified").is_ok_and(|count| count > 0) {
+            self.warn_of_reused_ids(namespace);
+        }
         response::read(&response, statements.len())
     }
 
-    /// The least and the greatest `_id` that is a document. There are none for a user who may only write.
-    pub(crate) async fn outermost_compound_ids(&self, namespace: &Namespace) -> Result<Vec<Document>> {
+    fn warn_of_reused_ids(&self, namespace: &Namespace) {
+        let message = format_args!(
+            "Records have replaced different documents of {namespace} with the same topic, partition and offset. That \
+             is harmless in a replay with other transforms. If the topic was created again or restored, write it to \
+             a new collection from its start, and restore this one from a backup."
+        );
+        self.warnings.raise_lasting(WarningKind::Other, &namespace.to_string(), message);
+    }
+
+    /// The least and the greatest `_id` of a BSON type. There are none for a user who may only write.
+    pub(crate) async fn outermost_ids(&self, namespace: &Namespace, bson_type: &str) -> Result<Vec<Bson>> {
         let mut ids = Vec::new();
         for direction in [1, -1] {
             let command = rawdoc! {
                 "find": namespace.collection.as_str(),
-                "filter": { "_id": { "$type": "object" } },
+                "filter": { "_id": { "$type": bson_type } },
                 "sort": { "_id": direction },
                 "projection": { "_id": 1 },
                 "limit": 1,
@@ -176,7 +189,7 @@ fn maybe_warn_of_rollback(hello: &Document, deployment: &Deployment, context: &C
     }
 }
 
-fn first_id(response: &Document) -> Option<&Document> {
+fn first_id(response: &Document) -> Option<&Bson> {
     let found = response.get_document("cursor").ok()?.get_array("firstBatch").ok()?;
-    found.first()?.as_document()?.get_document(ID).ok()
+    found.first()?.as_document()?.get(ID)
 }

@@ -33,6 +33,14 @@ pub(crate) struct TopicSettings {
     pub pause: Duration,
 }
 
+/// What a record stands for.
+pub(crate) enum Effect {
+    Nothing,
+    Write(Namespace, Statement),
+    /// Debezium's truncate event.
+    Truncation,
+}
+
 /// What happens to a record that cannot be written.
 #[derive(Clone, Copy)]
 pub(crate) enum Tolerance {
@@ -93,14 +101,26 @@ impl TopicSettings {
         })
     }
 
-    /// The write that a record stands for, if any.
-    pub(crate) fn translate(&self, record: &Record) -> Result<Option<(Namespace, Statement)>> {
+    pub(crate) fn has_envelopes(&self) -> bool {
+        matches!(self.model, Model::Changes(_))
+    }
+
+    pub(crate) fn translate(&self, record: &Record) -> Result<Effect> {
         let documents = Documents::of(record)?;
+        let is_truncation = documents.value.as_ref().is_some_and(|value| {
+            let is_envelope = self.has_envelopes() || value.contains_key("source");
+            is_envelope && value.get_str("op").ok() == Some("t")
+        });
 
         // The mapper sees the fields before the post processors do. Its error counts only if there is a write.
         let namespace = self.mapper.map(&record.topic, &documents);
-        let Some(statement) = self.model.statement(record, documents)? else { return Ok(None) };
-        Ok(Some((namespace?, statement)))
+        match self.model.statement(record, documents) {
+            Ok(Some(statement)) => Ok(Effect::Write(namespace?, statement)),
+            Ok(None) => Ok(Effect::Nothing),
+            // A collection of events stores a truncation like any other. In one of rows, it identifies no document.
+            Err(_) if is_truncation => Ok(Effect::Truncation),
+            Err(error) => Err(error),
+        }
     }
 }
 

@@ -18,7 +18,7 @@ use crate::identities::Identities;
 use crate::namespace::Namespace;
 use crate::primary::Primary;
 use crate::response::Stop;
-use crate::settings::{Settings, Tolerance, TopicSettings};
+use crate::settings::{Effect, Settings, Tolerance, TopicSettings};
 use crate::statement::Statement;
 
 /// The most bytes in a command with several statements.
@@ -54,8 +54,9 @@ struct Run<'a> {
 
 impl MongoSink {
     pub(crate) fn new(context: Context, settings: Settings, primary: Primary) -> Self {
+        let identities = Identities::new(context.warnings.clone());
         let writer = Writer { context, primary, done: SinkOffsets::new(), commands: BTreeMap::new() };
-        Self { settings, writer, identities: Identities::default(), failure: None }
+        Self { settings, writer, identities, failure: None }
     }
 
     async fn write_batch(&mut self, batch: SinkBatch, rejections: &mut dyn Rejections) -> Result<()> {
@@ -63,10 +64,15 @@ impl MongoSink {
         for record in &batch.records {
             let settings = self.settings.of(&record.topic)?;
             match settings.translate(record) {
-                Ok(None) => {}
-                Ok(Some((namespace, statement))) => {
-                    let Writer { primary, context, .. } = &self.writer;
-                    self.identities.check(&record.topic, &namespace, &statement, primary, &context.warnings).await?;
+                Ok(Effect::Nothing) => {}
+                Ok(Effect::Truncation) => {
+                    self.writer.maybe_write(run.take(), rejections).await?;
+                    self.writer.skip_truncation(&record.topic, origin(record));
+                }
+                Ok(Effect::Write(namespace, statement)) => {
+                    let primary = &self.writer.primary;
+                    let has_envelopes = settings.has_envelopes();
+                    self.identities.check(&record.topic, &namespace, &statement, has_envelopes, primary).await?;
 
                     let complete = run.take_if(|run| !run.accepts(settings, &namespace, &statement));
                     self.writer.maybe_write(complete, rejections).await?;
@@ -151,13 +157,25 @@ impl Writer {
             Tolerance::Report => rejections.reject(origin, error).await?,
             Tolerance::Fail => return Err(error.about(format_args!("{place}, with mongo.errors.tolerance=none"))),
             Tolerance::Skip => {
-                let message = format!("{place} is skipped: {}", error.cause);
+                let message =
+                    format!("{place} is skipped; to write it, correct it and produce it again: {}", error.cause);
                 self.context.warnings.skip(1, "rejected records, by mongo.errors.tolerance");
                 self.context.warnings.raise(WarningKind::SkippedRecord, &origin.partition.topic, message);
             }
         }
         self.mark_done(&[origin]);
         Ok(())
+    }
+
+    /// A collection may hold several tables, and other partitions may be ahead of the event.
+    fn skip_truncation(&mut self, topic: &str, origin: &Origin) {
+        let message = format!(
+            "The table of {topic} was truncated, and the collection keeps its rows as extra documents. Once the sink \
+             has caught up, delete the table's documents, take a snapshot of the table, and acknowledge this warning."
+        );
+        self.context.warnings.raise_lasting(WarningKind::LostInput, &format!("truncation of {topic}"), message);
+        self.context.warnings.skip(1, "truncate events");
+        self.mark_done(&[origin]);
     }
 
     fn mark_done(&mut self, origins: &[&Origin]) {
@@ -188,6 +206,7 @@ impl<'a> Run<'a> {
         std::ptr::eq(self.settings, settings)
             && self.namespace == *namespace
             && self.statements.last().is_none_or(|last| last.command == statement.command)
+            && self.statements.last().is_none_or(|last| last.is_write_once == statement.is_write_once)
             && self.statements.len() < settings.statements_max
             && self.bytes + statement.size_bytes() <= RUN_BYTES_MAX
     }

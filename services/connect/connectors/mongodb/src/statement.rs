@@ -17,6 +17,8 @@ const STATEMENT_BYTES_MAX: usize = 16 * 1024 * 1024;
 pub(crate) struct Statement {
     pub command: Command,
     pub body: RawDocumentBuf,
+    /// Whether no other record should have its id, so that it either inserts a document or changes nothing.
+    pub is_write_once: bool,
 }
 
 /// The command that carries a statement.
@@ -99,7 +101,7 @@ impl Statement {
             return Err(Error::data(format_args!("the document takes {size} bytes, over MongoDB's limit of 16 MiB"))
                 .with_remedy("Drop large fields with the transform ReplaceField, or skip with errors.tolerance=all."));
         }
-        Ok(Self { command, body })
+        Ok(Self { command, body, is_write_once: false })
     }
 }
 
