@@ -5,9 +5,11 @@
 #   connect_python     builds the programs and prepares Python; sets PYTHON. An argument replaces requirements.txt
 #   servers_python     the same without the build
 #   need_java_connect  Java's Connect and Debezium; sets CONNECT_CLASSPATH and DEBEZIUM
-#   need_postgres, need_pgbouncer, need_mariadb, need_mysql, need_mysql8, need_minio, need_opensearch, need_mongodb
+#   need_postgres, need_pgbouncer, need_mariadb, need_mysql, need_mysql8, need_minio, need_opensearch,
+#   need_elasticsearch, need_mongodb
 
 DEBEZIUM_VERSION=3.7.1.Final
+ELASTICSEARCH_VERSION=8.15.3
 
 # shellcheck disable=SC2120 # Most suites pass no argument.
 connect_python() {
@@ -39,6 +41,14 @@ install_java_connect() {
     tar -xzf "$1"/debezium-*.tar.gz -C "$1/plugins" &&
     maven -f "$SUPPORT/connect/binlog-pom.xml" dependency:copy-dependencies -Ddebezium.version="$DEBEZIUM_VERSION" \
       -DoutputDirectory="$1/plugins/debezium-connector-binlog"
+}
+
+# Elastic's build for integration tests. It has no modules for ingest processors, data streams or writes by query.
+need_elasticsearch() {
+  local home=$CACHE/elasticsearch-$ELASTICSEARCH_VERSION
+  export ELASTICSEARCH_ZIP=$home/elasticsearch-$ELASTICSEARCH_VERSION.zip
+  install_once "$home" maven dependency:copy -DoutputDirectory="$home" \
+    -Dartifact="org.elasticsearch.distribution.integ-test-zip:elasticsearch:$ELASTICSEARCH_VERSION:zip"
 }
 
 need_postgres() {

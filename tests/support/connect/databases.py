@@ -1,4 +1,4 @@
-"""MySQL, MariaDB with a binlog, OpenSearch and MongoDB, in the manner of servers.py."""
+"""MySQL, MariaDB with a binlog, OpenSearch, Elasticsearch and MongoDB, in the manner of servers.py."""
 
 import getpass
 import os
@@ -12,6 +12,8 @@ import pymysql
 import requests
 from harness import Server, free_ports
 from servers import MariaDb
+
+JAVA_OPTIONS = "-XX:TieredStopAtLevel=1 -XX:-AlwaysPreTouch -Xms512m -Xmx512m"
 
 
 class Binlog:
@@ -72,28 +74,20 @@ class BinlogMariaDb(Binlog, MariaDb):
                           "GRANT USAGE ON *.* TO connect@'127.0.0.1' WITH GRANT OPTION;\n")
 
 
-class OpenSearch(Server):
+class SearchServer(Server):
     """One node, without security. It does not run as root, so its user gets a copy of the program."""
 
     user = "nobody" if os.geteuid() == 0 else None
+    start_seconds = 300
 
-    def __init__(self):
+    def __init__(self) -> None:
         super().__init__()
         self.url = f"http://127.0.0.1:{self.port}"
-        installed = Path(os.environ["OPENSEARCH"]).parent.parent
-        shutil.copytree(installed / "libexec/opensearch", self.dir, dirs_exist_ok=True)
-        shutil.copytree(installed / "lib/jvm", self.dir / "java", ignore=shutil.ignore_patterns("jmods", "src.zip"),
-                        ignore_dangling_symlinks=True)
-        for folder in ("logs", "plugins", "tmp"):
-            (self.dir / folder).mkdir(exist_ok=True)
-        subprocess.run(["chown", "-R", self.user or getpass.getuser(), self.dir], check=True)
-        self.environment = {"OPENSEARCH_JAVA_HOME": f"{self.dir}/java", "OPENSEARCH_TMPDIR": f"{self.dir}/tmp",
-                            "OPENSEARCH_JAVA_OPTS": "-XX:TieredStopAtLevel=1 -XX:-AlwaysPreTouch"}
 
-    def command(self):
+    def flags(self) -> list[str]:
         settings = ["discovery.type=single-node", "network.host=127.0.0.1", f"http.port={self.port}",
                     f"transport.port={free_ports(1)[0]}", "cluster.routing.allocation.disk.threshold_enabled=false"]
-        return [self.dir / "bin/opensearch", *(f"-E{setting}" for setting in settings)]
+        return [f"-E{setting}" for setting in settings]
 
     def is_ready(self):
         return super().is_ready() and requests.get(f"{self.url}/_cluster/health?wait_for_status=yellow", timeout=60).ok
@@ -113,6 +107,46 @@ class OpenSearch(Server):
             found |= {hit["_id"]: hit["_source"] for hit in hits}
             query["search_after"] = hits[-1]["sort"]
         return found
+
+
+class OpenSearch(SearchServer):
+    def __init__(self):
+        super().__init__()
+        installed = Path(os.environ["OPENSEARCH"]).parent.parent
+        shutil.copytree(installed / "libexec/opensearch", self.dir, dirs_exist_ok=True)
+        shutil.copytree(installed / "lib/jvm", self.dir / "java", ignore=shutil.ignore_patterns("jmods", "src.zip"),
+                        ignore_dangling_symlinks=True)
+        for folder in ("logs", "plugins", "tmp"):
+            (self.dir / folder).mkdir(exist_ok=True)
+        subprocess.run(["chown", "-R", self.user or getpass.getuser(), self.dir], check=True)
+        self.environment = {"OPENSEARCH_JAVA_HOME": f"{self.dir}/java", "OPENSEARCH_TMPDIR": f"{self.dir}/tmp",
+                            "OPENSEARCH_JAVA_OPTS": JAVA_OPTIONS}
+
+    def command(self):
+        return [self.dir / "bin/opensearch", *self.flags()]
+
+
+class Elasticsearch(SearchServer):
+    """It runs on the machine's Java."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        archive = Path(os.environ["ELASTICSEARCH_ZIP"])
+        shutil.unpack_archive(archive, self.dir)
+        self.program = self.dir / archive.stem / "bin/elasticsearch"
+        for script in self.program.parent.iterdir():
+            script.chmod(0o755)
+        subprocess.run(["chown", "-R", self.user or getpass.getuser(), self.dir], check=True)
+
+        java = shutil.which("java")
+        assert java, "Elasticsearch needs Java 17 or later"
+        self.environment = {"ES_JAVA_HOME": str(Path(java).resolve().parent.parent), "ES_TMPDIR": str(self.dir),
+                            "ES_JAVA_OPTS": JAVA_OPTIONS, "CLI_JAVA_OPTS": "-XX:TieredStopAtLevel=1"}
+
+    def command(self) -> list[str | Path]:
+        # Telemetry is the only module of this build that could contact another host.
+        return [self.program, *self.flags(), "-Expack.security.enabled=false", "-Etelemetry.tracing.enabled=false",
+                "-Etelemetry.metrics.enabled=false", "-Eindices.id_field_data.enabled=true"]
 
 
 class MongoDb(Server):
