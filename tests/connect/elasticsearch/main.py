@@ -1,73 +1,22 @@
-"""The Elasticsearch sink through a worker, against OpenSearch."""
+"""The Elasticsearch sink through a worker, against OpenSearch and Elasticsearch."""
 
 import base64
 import json
 import random
+import sys
 import time
-from dataclasses import dataclass
 
+import repairs
 import requests
 from confluent_kafka import Producer
-from confluent_kafka.admin import AdminClient, NewTopic
-from databases import OpenSearch
+from databases import Elasticsearch, OpenSearch
 from harness import Broker, wait_for
 from proxy import BODY_BYTES_MAX, Proxy
-from servers import Worker, produce, wait_for_messages
+from servers import Worker
+from setting import Setting, tolerant
 
 AIVEN = {"connector.class": "io.aiven.kafka.connect.opensearch.OpensearchSinkConnector"}
 WORKER = {"session.timeout.ms": 6000, "heartbeat.interval.ms": 1000}
-
-
-@dataclass
-class Setting:
-    """A connector has the name of its topic."""
-
-    broker: Broker
-    worker: Worker
-    search: OpenSearch
-
-    def create_topic(self, name, partitions=1, *, again=False):
-        admin = AdminClient({"bootstrap.servers": self.broker.bootstrap})
-        if again:
-            admin.delete_topics([name])[name].result()
-        admin.create_topics([NewTopic(name, partitions)])[name].result()
-
-    def write(self, topic, records):
-        encoded = [(key, None if value is None else json.dumps(value)) for key, value in records]
-        produce(self.broker.bootstrap, topic, encoded)
-
-    def start(self, name, keys=None):
-        usual = {"connector.class": "io.confluent.connect.elasticsearch.ElasticsearchSinkConnector", "topics": name,
-                 "connection.url": self.search.url, "type.name": "_doc", "value.converter.schemas.enable": False,
-                 "key.converter": "org.apache.kafka.connect.storage.StringConverter",
-                 "value.converter": "org.apache.kafka.connect.json.JsonConverter"}
-        self.worker.put(name, usual | (keys or {}))
-
-    def wait_for_commit(self, name, count):
-        def committed():
-            offsets = self.worker.call("GET", f"/connectors/{name}/offsets")["offsets"]
-            return sum(entry["offset"]["kafka_offset"] for entry in offsets)
-        wait_for(lambda: f"{count} committed records in {self.worker.status(name)}", lambda: committed() == count, 90)
-
-    def expect(self, name, count, documents, index=None):
-        self.wait_for_commit(name, count)
-        found = self.search.documents(index or name)
-        assert found == documents, found
-
-    def wait_for_status(self, name, text):
-        wait_for(lambda: f"{text} in {self.worker.status(name)}", lambda: text in json.dumps(self.worker.status(name)))
-
-    def replay(self, name):
-        self.worker.call("PUT", f"/connectors/{name}/stop")
-        wait_for("the reset", lambda: self.worker.request("DELETE", f"/connectors/{name}/offsets").ok)
-        self.worker.call("PUT", f"/connectors/{name}/resume")
-
-    def dead_keys(self, name, count):
-        return {letter.key() for letter in wait_for_messages(self.broker.bootstrap, f"{name}.dead", count)}
-
-
-def tolerant(name):
-    return {"errors.tolerance": "all", "errors.deadletterqueue.topic.name": f"{name}.dead"}
 
 
 def a_schema_becomes_the_mapping_unless_a_template_has_one(it):
@@ -117,6 +66,14 @@ def the_mapping_follows_the_schema_and_a_deleted_index_is_reported(it):
     wait_for("a warning", lambda: write(price="float") or "was deleted" in str(it.worker.status("evolving")))
 
 
+def fractions_without_a_schema_keep_their_digits(it: Setting) -> None:
+    it.write("fractions", [("k", {"price": 12345678.91})])
+    it.start("fractions")
+    it.expect("fractions", 1, {"k": {"price": 12345678.91}})
+    found = it.search.call("POST", "/fractions/_search", {"aggs": {"total": {"sum": {"field": "price"}}}})
+    assert found["aggregations"]["total"]["value"] == 12345678.91, found
+
+
 def a_replay_never_writes_an_older_value(it):
     odd = 'a"}}\n{"b/\\ \N{SNOWMAN}\N{ROCKET}'
     it.create_topic("replay")
@@ -132,6 +89,7 @@ def a_replay_never_writes_an_older_value(it):
         it.replay("replay")
         it.expect("replay", 5, {odd: {"n": 1}})
         assert seen == [{"n": 1}] * 5, seen
+        assert not it.lasting_warnings("replay")
 
 
 def a_topic_that_is_created_again_loses_no_record(it):
@@ -147,6 +105,7 @@ def a_topic_that_is_created_again_loses_no_record(it):
     it.write("again", [("a", {"n": 2}), ("b", {"n": 3})])
     it.expect("again", 2, {"a": {"n": 2}, "b": {"n": 3}})
     it.expect("events", 2, events | {"again+0+0+1": {"n": 2}, "again+0+1+1": {"n": 3}})
+    it.wait_for_lasting("again", "are used again")
 
 
 def a_second_topic_with_lower_offsets_changes_the_same_documents(it):
@@ -159,7 +118,7 @@ def a_second_topic_with_lower_offsets_changes_the_same_documents(it):
 
     it.write("low", [("a", {"n": 1}), ("a", {"n": 2}), ("b", None), ("c", {"n": 3})])
     it.expect("both", 15, {"a": {"n": 2}, "c": {"n": 3}})
-    it.wait_for_status("both", "the last to arrive wins")
+    it.wait_for_lasting("both", "the last to arrive wins")
 
 
 def a_header_can_supply_the_version(it):
@@ -198,7 +157,7 @@ def bad_records_stop_the_task_until_they_are_tolerated(it):
     it.start("lenient", AIVEN | {"topics": "bad", "topic.index.map": "bad:lenient", "drop.invalid.message": True,
                                  "behavior.on.malformed.documents": "warn"})
     it.expect("lenient", 9, good)
-    it.wait_for_status("lenient", "is skipped")
+    it.wait_for_lasting("lenient", "is skipped")
 
 
 def a_blocked_or_closed_index_skips_nothing(it):
@@ -239,6 +198,37 @@ def a_data_stream_tells_a_repetition_from_a_repeated_key(it):
     ages = [time.time() - document["seen"] / 1000 for document in it.search.documents("p-stream").values()]
     assert len(ages) == 3 and all(0 < age < 600 for age in ages), ages
     assert len(it.search.call("GET", "/_data_stream/p-stream,logs-shop-stream")["data_streams"]) == 2
+
+
+def a_rejection_by_a_pipeline_is_a_bad_record(it: Setting) -> None:
+    processors = [{"fail": {"if": "ctx.line == null", "message": "no line"}},
+                  {"dissect": {"field": "line", "pattern": "%{a}-%{b}"}},
+                  {"sort": {"if": "ctx.list != null", "field": "list"}}]
+    it.search.call("PUT", "/_ingest/pipeline/piped", {"processors": processors})
+    it.search.call("PUT", "/piped", {"settings": {"default_pipeline": "piped"}})
+    it.write("piped", [("fail", {}), ("dissect", {"line": "x"}), ("good", {"line": "x-y"}),
+                       ("sort", {"line": "x-y", "list": [1, "a"]})])
+    it.start("piped", tolerant("piped"))
+    it.expect("piped", 4, {"good": {"line": "x-y", "a": "x", "b": "y"}})
+    assert it.dead_keys("piped", 3) == {b"fail", b"dissect", b"sort"}
+
+
+def a_time_series_index_tells_a_repetition_from_another_sample(it: Setting) -> None:
+    fields = {"@timestamp": {"type": "date"}, "host": {"type": "keyword", "time_series_dimension": True}}
+    it.search.call("PUT", "/series", {"settings": {"mode": "time_series", "routing_path": ["host"]},
+                                      "mappings": {"properties": fields}})
+    sample = {"@timestamp": "2026-01-01T01:00:00+01:00", "host": "a", "cpu.load": 0.123456789, "cores": [2, 1]}
+    it.create_topic("series")
+    it.write("series", [("a", sample), ("b", sample | {"host": "b"}), ("other", sample | {"cpu.load": 2.5})])
+    with Proxy(it.search.url, it.worker.dir) as proxy:
+        faults = iter(["lose"])
+        proxy.fault = lambda _: next(faults, None)
+        it.start("series", proxy.keys | tolerant("series") | {"use.autogenerated.ids": True})
+        it.wait_for_commit("series", 3)
+
+    assert it.dead_keys("series", 1) == {b"other"}
+    it.search.call("POST", "/series/_refresh")
+    assert it.search.call("GET", "/series/_count")["count"] == 2
 
 
 def wrong_credentials_show_in_the_status(it):
@@ -284,6 +274,8 @@ def the_index_equals_the_topic_despite_overload_a_crash_and_late_requests(it):
 TESTS = [
     a_schema_becomes_the_mapping_unless_a_template_has_one,
     the_mapping_follows_the_schema_and_a_deleted_index_is_reported,
+    fractions_without_a_schema_keep_their_digits,
+    *repairs.TESTS,
     a_replay_never_writes_an_older_value,
     a_topic_that_is_created_again_loses_no_record,
     a_second_topic_with_lower_offsets_changes_the_same_documents,
@@ -292,19 +284,32 @@ TESTS = [
     bad_records_stop_the_task_until_they_are_tolerated,
     a_blocked_or_closed_index_skips_nothing,
     an_alias_without_a_write_index_skips_nothing,
-    a_data_stream_tells_a_repetition_from_a_repeated_key,
     wrong_credentials_show_in_the_status,
     the_index_equals_the_topic_despite_overload_a_crash_and_late_requests,
 ]
+# This build of Elasticsearch lacks data streams and ingest processors, and OpenSearch has no time series indices.
+OWN_TESTS = {
+    OpenSearch: [a_data_stream_tells_a_repetition_from_a_repeated_key, a_rejection_by_a_pipeline_is_a_bad_record],
+    Elasticsearch: [a_time_series_index_tells_a_repetition_from_another_sample],
+}
 
 
-def main():
-    with OpenSearch() as search, Broker() as broker, Worker(broker.bootstrap, WORKER) as worker:
-        for test in TESTS:
-            test(Setting(broker, worker, search))
-            for name in worker.call("GET", "/connectors"):
-                worker.call("DELETE", f"/connectors/{name}")
-            print("ok", test.__name__, flush=True)
+def main() -> None:
+    words = sys.argv[1:] or [""]
+    passed = 0
+    for server, own in OWN_TESTS.items():
+        tests = [test for test in own + TESTS if any(word in f"{server.__name__}:{test.__name__}" for word in words)]
+        if not tests:
+            continue
+
+        with server() as search, Broker() as broker, Worker(broker.bootstrap, WORKER) as worker:
+            for test in tests:
+                test(Setting(broker, worker, search))
+                for name in worker.call("GET", "/connectors"):
+                    worker.call("DELETE", f"/connectors/{name}")
+                print(f"ok {search.name}:{test.__name__}", flush=True)
+                passed += 1
+    assert passed, f"no test matches {words}"
 
 
 if __name__ == "__main__":

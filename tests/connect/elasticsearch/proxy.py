@@ -1,4 +1,4 @@
-"""A proxy in front of OpenSearch that adds TLS, a password and faults."""
+"""A proxy in front of the server that adds TLS, a password and faults."""
 
 import base64
 import ssl

@@ -16,6 +16,15 @@ const INDEX_ERRORS: &[&str] =
     &["index_closed_exception", "invalid_index_name_exception", "routing_missing_exception", "validation_exception"];
 /// How the reasons of other such errors start. Their type, `illegal_argument_exception`, is that of bad documents too.
 const INDEX_REASONS: &[&str] = &["no write index is defined", "only write ops with an op_type", "pipeline with id"];
+/// Errors with status 500 by which a processor of an ingest pipeline rejects a document. `sort` and `join` throw
+/// Java's own exceptions. Other errors with that status, such as a missing nested pipeline, are retried.
+const PROCESSOR_ERRORS: &[&str] = &[
+    "fail_processor_exception",
+    "find_match",
+    "ingest_processor_exception",
+    "class_cast_exception",
+    "null_pointer_exception",
+];
 
 /// The write that a record stands for.
 pub(crate) struct Item {
@@ -32,6 +41,8 @@ pub(crate) struct Item {
 pub(crate) enum Action {
     Index,
     Create,
+    /// Creates a document in a time series index, which derives the id from the dimensions and the timestamp.
+    Sample,
     Upsert,
     Delete,
 }
@@ -57,8 +68,14 @@ pub(crate) enum Outcome {
     Behind(i64),
     /// The document has at least the version from the header.
     Stale,
-    /// This backing index of the data stream has a document with the id.
-    Exists(String),
+    /// The data stream or the time series index has a document with the id.
+    Exists(Address),
+}
+
+/// Where a document is stored. For a data stream, the index is a backing index.
+pub(crate) struct Address {
+    pub index: String,
+    pub id: String,
 }
 
 /// One item of a bulk response.
@@ -96,7 +113,7 @@ impl Item {
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
         let (action, before, after) = match self.action {
             Action::Index => ("index", "", "\n"),
-            Action::Create => ("create", "", "\n"),
+            Action::Create | Action::Sample => ("create", "", "\n"),
             Action::Upsert => ("update", r#"{"doc_as_upsert":true,"doc":"#, "}\n"),
             Action::Delete => ("delete", "", ""),
         };
@@ -110,8 +127,10 @@ impl Item {
         write_string(action, out);
         out.extend_from_slice(br#":{"_index":"#);
         write_string(&self.target, out);
-        out.extend_from_slice(br#","_id":"#);
-        write_string(&self.id, out);
+        if self.action != Action::Sample {
+            out.extend_from_slice(br#","_id":"#);
+            write_string(&self.id, out);
+        }
         for part in [&version, "}}\n", before, &self.document, after] {
             out.extend_from_slice(part.as_bytes());
         }
@@ -125,13 +144,20 @@ impl Item {
         match (reply.status, self.action, self.version) {
             (200..=299, ..) => Ok(Outcome::Written),
             (404, Action::Delete, _) if is_absent => Ok(Outcome::Written),
-            (409, Action::Create, _) => reply.index.map(Outcome::Exists).ok_or_else(unexpected_response),
+            (409, Action::Create | Action::Sample, _) => {
+                let id = if self.action == Action::Sample { derived_id(&error)? } else { self.id.clone() };
+                Ok(Outcome::Exists(Address { index: reply.index.ok_or_else(unexpected_response)?, id }))
+            }
             (409, _, Version::Offset(_)) => current_version(&error).map(Outcome::Behind),
             (409, _, Version::Header(_)) => Ok(Outcome::Stale),
             (409, _, Version::Internal) => Ok(Outcome::Retriable(Error::unavailable(error))),
             (400, ..) if !concerns_index(&error) => Ok(Outcome::Malformed(
                 Error::data(format_args!("the index {} rejects the document: {error}", self.target))
                     .with_remedy("Change the field with a transform, or write to an index whose mapping fits."),
+            )),
+            (500, ..) if PROCESSOR_ERRORS.contains(&error.kind.as_str()) => Ok(Outcome::Malformed(
+                Error::data(format_args!("the index {} or its pipeline rejects the document: {error}", self.target))
+                    .with_remedy("Change the pipeline, or skip with errors.tolerance=all."),
             )),
             (status, ..) => {
                 let error = error.with_status(status).about(format_args!("the index {}", self.target));
@@ -187,6 +213,12 @@ pub(crate) async fn fetch<T: DeserializeOwned>(
 fn concerns_index(error: &ServerError) -> bool {
     let reason = error.reason.as_deref().unwrap_or_default();
     INDEX_ERRORS.contains(&error.kind.as_str()) || INDEX_REASONS.iter().any(|start| reason.starts_with(start))
+}
+
+/// The id of a sample, from the text of a conflict. The item of a failed write need not have it.
+fn derived_id(error: &ServerError) -> Result<String> {
+    let parse = |reason: &str| Some(reason.strip_prefix('[')?.split_once(']')?.0.to_owned());
+    error.reason.as_deref().and_then(parse).ok_or_else(|| unexpected_response().about(error))
 }
 
 /// The stored version, from the text of a conflict. No API returns the version of a deleted document.

@@ -1,22 +1,28 @@
 //! Sends the items of one batch until each is written, obsolete or rejected.
 //!
 //! * A document ends as if its items had been applied in order, whichever of them were retried.
-//! * An item with a version conflict is dropped only if a later item has replaced the document, if its position shows a
-//!   replay, or if the user supplies the versions. Otherwise it is new, and is sent again with the stored version.
+//! * A new item with a version conflict claims its document, unless a later item has replaced that or the user supplies
+//!   the versions.
+//! * A replayed item with a conflict is dropped if the version is that of a later record. Each edit by another client,
+//!   such as `_update_by_query`, also raises the version by one. Only the records up to that offset tell the two apart.
 
 use std::collections::BTreeSet;
 
-use highwater_connect_api::{Error, Origin, Result, WarningKind, Warnings};
+use highwater_connect_api::{Error, Origin, Result, SinkOffsets, WarningKind, Warnings};
 use highwater_connect_net::http::{Method, StatusCode};
 use serde_json::Value as Json;
 
-use crate::bulk::{self, Action, Item, Outcome, Version};
+use crate::bulk::{self, Action, Address, Item, Outcome, Version};
 use crate::cluster::Cluster;
 use crate::positions::Positions;
+use crate::samples;
 use crate::settings::{Behavior, Settings};
 
 /// The most documents that one request reads back for comparison.
 const COMPARED_DOCUMENTS_MAX: usize = 64;
+/// The most edits by other clients that a replay overwrites. It also bounds the deferred items of a partition.
+const EDITS_MAX: i64 = 64;
+const REPLAYED: &str = "replayed records, which were written before";
 
 pub(crate) struct BatchDelivery<'a> {
     pub cluster: &'a mut Cluster,
@@ -25,6 +31,10 @@ pub(crate) struct BatchDelivery<'a> {
     pub warnings: &'a Warnings,
     /// Receives the records that the server does not take.
     pub failures: &'a mut Vec<Failure>,
+    /// The offsets after this batch.
+    pub ends: &'a SinkOffsets,
+    /// Receives the replayed items that must be sent again with their partition's next records.
+    pub deferred: &'a mut Vec<Item>,
 }
 
 /// A record that cannot be written.
@@ -40,8 +50,8 @@ struct Remainder {
     items: Vec<Item>,
     /// Why the next attempt has to wait, if it has to.
     cause: Option<Error>,
-    /// The items whose ids a data stream has already, each with the backing index.
-    existing: Vec<(String, Item)>,
+    /// The items whose ids exist already, each with the stored document.
+    existing: Vec<(Address, Item)>,
 }
 
 impl BatchDelivery<'_> {
@@ -130,7 +140,8 @@ impl BatchDelivery<'_> {
 
     fn handle_outcomes(&mut self, items: Vec<Item>, outcomes: Vec<Outcome>) -> Remainder {
         let mut remainder = Remainder::default();
-        for (item, outcome) in items.into_iter().zip(outcomes) {
+        let superseded = superseded_items(&items, &outcomes);
+        for (number, (item, outcome)) in items.into_iter().zip(outcomes).enumerate() {
             let is_replay = self.positions.of(&item.origin.partition).is_replay(item.origin.offset);
             match outcome {
                 Outcome::Written => {}
@@ -142,45 +153,121 @@ impl BatchDelivery<'_> {
                     self.failures.push(Failure { origin: item.origin, error, behavior: self.settings.on_malformed });
                 }
                 Outcome::Stale => self.warnings.skip(1, "old versions, by external.version.header"),
-                Outcome::Behind(_) | Outcome::Exists(_) if is_replay => {
-                    self.warnings.skip(1, "replayed records, which were written before");
-                }
-                Outcome::Behind(stored) => {
-                    self.warn_of_other_writer(&item);
-                    remainder.items.push(Item { version: Version::Offset(stored), ..item });
-                }
-                Outcome::Exists(index) => remainder.existing.push((index, item)),
+                Outcome::Behind(_) if is_replay && superseded.contains(&number) => self.warnings.skip(1, REPLAYED),
+                Outcome::Behind(stored) if is_replay => remainder.items.extend(self.handle_replayed(item, stored)),
+                Outcome::Behind(stored) => remainder.items.push(self.claim(item, stored)),
+                Outcome::Exists(_) if is_replay => self.warnings.skip(1, REPLAYED),
+                Outcome::Exists(address) => remainder.existing.push((address, item)),
             }
         }
         remainder
     }
 
-    fn warn_of_other_writer(&self, item: &Item) {
+    /// Returns the item to send again, if it is its key's last record although the document has a higher version.
+    fn handle_replayed(&mut self, item: Item, stored: i64) -> Option<Item> {
+        let partition = &*item.origin.partition;
+        let position = self.positions.of(partition);
+        let Some(stored_offset) = position.versions(partition).offset_in(stored) else {
+            self.warnings.skip(1, REPLAYED);
+            return None;
+        };
+
+        let distance = stored_offset - item.origin.offset;
+        if distance > EDITS_MAX {
+            if stored_offset >= position.sent_end().saturating_add(EDITS_MAX) {
+                self.warn_of_replay(&item, "kept");
+            }
+            self.warnings.skip(1, REPLAYED);
+            return None;
+        }
+
+        let needed_end = position.sent_end().min(stored_offset + 1);
+        if self.ends.get(partition).is_none_or(|end| *end < needed_end) {
+            self.deferred.push(item);
+            return None;
+        }
+
+        if distance > 0 {
+            self.warn_of_replay(&item, "replaced");
+        }
+        // The distance is negative if the record was filtered or rejected at first, and the document is claimed.
+        Some(Item { version: Version::Offset(stored.saturating_sub(distance.min(0))), ..item })
+    }
+
+    fn warn_of_replay(&self, item: &Item, verb: &str) {
         let message = format_args!(
-            "records of {} replace documents of {} that have higher versions from another partition, topic or \
-             connector. Offsets cannot order these writes, so the last to arrive wins.",
+            "a replay of {} has {verb} documents of {} that another writer had changed. They may be outdated only \
+             if their keys occur in several partitions, or after over {EDITS_MAX} edits such as _update_by_query. If \
+             so, produce the newest records of these keys again, as a snapshot does.",
             item.origin.partition, item.target
         );
-        self.warnings.raise(WarningKind::WeakDelivery, &item.target, message);
+        self.warnings.raise_lasting(WarningKind::WeakDelivery, &format!("replay into {}", item.target), message);
+    }
+
+    /// Gives a new item a version with which it replaces its document.
+    fn claim(&mut self, item: Item, stored: i64) -> Item {
+        let partition = &*item.origin.partition;
+        let versions = self.positions.of(partition).versions(partition);
+        if !versions.is_own_claim(stored) {
+            let message = format_args!(
+                "records of {partition} replace documents of {} that have higher versions from another partition, \
+                 topic or connector. Offsets cannot order these writes, so the last to arrive wins. If the sink was \
+                 lagging, produce the newest records of these keys again, as a snapshot does.",
+                item.target
+            );
+            self.warnings.raise_lasting(WarningKind::WeakDelivery, &item.target, message);
+        }
+
+        self.positions.note_claim(partition);
+        let version = Version::Offset(versions.claim(item.origin.offset, stored));
+        Item { version, ..item }
     }
 
     /// Rejects the items that differ from the stored documents. The others were written by an earlier attempt.
-    async fn compare_existing(&mut self, existing: &[(String, Item)]) -> Result<()> {
-        let addresses: Vec<_> = existing.iter().map(|(index, item)| (index.as_str(), item.id.as_str())).collect();
+    async fn compare_existing(&mut self, existing: &[(Address, Item)]) -> Result<()> {
+        let addresses: Vec<_> =
+            existing.iter().map(|(stored, _)| (stored.index.as_str(), stored.id.as_str())).collect();
         let documents = bulk::fetch::<Json>(self.cluster, &addresses).await?;
 
         for ((_, item), stored) in existing.iter().zip(documents) {
-            if serde_json::from_str(&item.document).is_ok_and(|sent: Json| stored.source == Some(sent)) {
-                continue;
-            }
-            let error = Error::data(format_args!("the data stream {} has another document with this id", item.target))
-                .with_remedy(
-                    "If keys repeat, set key.ignore=true. To keep the first, set behavior.on.version.conflict.",
-                );
+            let Err(error) = check_repetition(item, &stored.source.unwrap_or_default()) else { continue };
             self.failures.push(Failure { origin: item.origin.clone(), error, behavior: self.settings.on_conflict });
         }
         Ok(())
     }
+}
+
+fn check_repetition(item: &Item, stored: &Json) -> Result<()> {
+    let sent: Json = serde_json::from_str(&item.document).map_err(Error::data)?;
+    let target = &item.target;
+    if item.action == Action::Sample {
+        if samples::contains(stored, &sent) {
+            return Ok(());
+        }
+        return Err(Error::data(format_args!(
+            "{target} has another document with these dimensions and this timestamp"
+        ))
+        .with_remedy("Add a dimension. To keep the first, set behavior.on.version.conflict."));
+    }
+
+    if *stored == sent {
+        return Ok(());
+    }
+    Err(Error::data(format_args!("the data stream {target} has another document with this id"))
+        .with_remedy("If keys repeat, set key.ignore=true. To keep the first, set behavior.on.version.conflict."))
+}
+
+/// The numbers of the pending items that precede another one of their partition and document.
+fn superseded_items(items: &[Item], outcomes: &[Outcome]) -> BTreeSet<usize> {
+    let mut pending = BTreeSet::new();
+    let mut superseded = BTreeSet::new();
+    for (number, (item, outcome)) in items.iter().zip(outcomes).enumerate().rev() {
+        let is_pending = matches!(outcome, Outcome::Behind(_) | Outcome::Retriable(_));
+        if is_pending && !pending.insert((&item.origin.partition, item.address())) {
+            superseded.insert(number);
+        }
+    }
+    superseded
 }
 
 /// Changes outcomes so that no retry undoes a later item of the same document.

@@ -29,12 +29,19 @@ pub(crate) struct Indices {
     warnings: Warnings,
 }
 
+/// An index, an alias or a data stream, as the server describes it.
+#[derive(Clone)]
+pub(crate) struct Destination {
+    pub name: Rc<str>,
+    /// `None` for an alias or a data stream, whose indices come and go.
+    pub uuid: Option<Rc<str>>,
+    pub is_time_series: bool,
+}
+
 struct Target {
-    name: Rc<str>,
+    destination: Destination,
     /// The schemas that it was prepared for.
     schemas: Vec<Arc<Schema>>,
-    /// `None` for an alias or a data stream, whose indices come and go.
-    uuid: Option<String>,
     checked_at: Instant,
 }
 
@@ -43,19 +50,19 @@ impl Indices {
         Self { targets: BTreeMap::new(), warnings }
     }
 
-    /// Returns the name of the record's target, once that is ready for the record.
+    /// Returns the record's target, once that is ready for the record.
     pub(crate) async fn prepare(
         &mut self,
         cluster: &mut Cluster,
         settings: &Settings,
         record: &Record,
-    ) -> Result<Rc<str>> {
+    ) -> Result<Destination> {
         self.maybe_forget_deleted(cluster, &record.topic).await?;
         let schema = record.value.schema.as_ref().filter(|_| !settings.ignored_schemas.contains(&record.topic));
         if let Some(target) = self.targets.get(&record.topic)
             && schema.is_none_or(|schema| target.is_prepared_for(schema))
         {
-            return Ok(Rc::clone(&target.name));
+            return Ok(target.destination.clone());
         }
 
         let name: Rc<str> = settings.target_of(&record.topic)?.into();
@@ -66,27 +73,23 @@ impl Indices {
         if self.targets.len() == TOPICS_MAX {
             self.targets.clear();
         }
-        let uuid = uuid_of(cluster, &name).await?;
-        let new = Target { name: Rc::clone(&name), schemas: Vec::new(), uuid, checked_at: Instant::now() };
+        let destination = describe(cluster, &name).await?;
+        let new = Target { destination: destination.clone(), schemas: Vec::new(), checked_at: Instant::now() };
         self.targets.entry(Arc::clone(&record.topic)).or_insert(new).schemas.extend(schema.cloned());
-        Ok(name)
+        Ok(destination)
     }
 
     /// A write creates a missing index, so only its UUID shows that it was deleted.
     async fn maybe_forget_deleted(&mut self, cluster: &mut Cluster, topic: &str) -> Result<()> {
         let Some(target) = self.targets.get_mut(topic) else { return Ok(()) };
-        if target.uuid.is_none() || target.checked_at.elapsed() < CHECK_INTERVAL {
+        if target.destination.uuid.is_none() || target.checked_at.elapsed() < CHECK_INTERVAL {
             return Ok(());
         }
 
         target.checked_at = Instant::now();
-        if uuid_of(cluster, &target.name).await? != target.uuid {
-            let message = format!(
-                "The index {} was deleted or replaced, and gets only later records. To rebuild it, stop the connector, \
-                 delete the index, reset the offsets and resume.",
-                target.name
-            );
-            self.warnings.raise(WarningKind::SnapshotNeeded, &target.name, message);
+        let Destination { name, uuid, .. } = &target.destination;
+        if describe(cluster, name).await?.uuid != *uuid {
+            warn_of_deletion(name, &self.warnings);
             self.targets.remove(topic);
         }
         Ok(())
@@ -99,6 +102,15 @@ impl Target {
             || self.schemas.iter().any(|known| Arc::ptr_eq(known, schema))
             || self.schemas.contains(schema)
     }
+}
+
+pub(crate) fn warn_of_deletion(name: &str, warnings: &Warnings) {
+    let message = format_args!(
+        "The index {name} was deleted or replaced, and gets only later records. To rebuild it, stop the connector, \
+         delete the index, reset the offsets and resume. If the topics no longer have all records, also take a \
+         snapshot at their source. Then acknowledge this warning."
+    );
+    warnings.raise_lasting(WarningKind::SnapshotNeeded, name, message);
 }
 
 pub(crate) async fn ensure_positions_index(cluster: &mut Cluster, name: &str) -> Result<()> {
@@ -132,9 +144,20 @@ async fn ensure_target(
     }
 
     match mapping {
-        Some(mapping) if settings.data_stream.is_none() => ensure_mapping(cluster, name, mapping, warnings).await,
-        _ => Ok(()),
+        _ if settings.data_stream.is_some() => Ok(()),
+        Some(mapping) => ensure_mapping(cluster, name, mapping, warnings).await,
+        None => maybe_infer_doubles(cluster, name).await,
     }
+}
+
+/// Records without a schema need no privilege for mappings, so a rejection is no error.
+async fn maybe_infer_doubles(cluster: &mut Cluster, name: &str) -> Result<()> {
+    let path = format!("{}/_mapping", encode(name));
+    let indices: Json = cluster.call(Method::GET, &path, None).await?.parse().unwrap_or_default();
+    if indices[name]["mappings"] == json!({}) {
+        cluster.call(Method::PUT, &path, Some(&mapping::without_fields())).await?;
+    }
+    Ok(())
 }
 
 async fn ensure_mapping(cluster: &mut Cluster, name: &str, mut mapping: Json, warnings: &Warnings) -> Result<()> {
@@ -194,7 +217,7 @@ async fn create_data_stream(
 }
 
 fn template(stream: &DataStream, name: &str, mapping: Option<Json>) -> Json {
-    let mut mapping = mapping.unwrap_or_default();
+    let mut mapping = mapping.unwrap_or_else(mapping::without_fields);
     mapping["properties"][&stream.timestamp_field] = json!({"type": "date"});
 
     // Only OpenSearch has the option.
@@ -213,11 +236,13 @@ async fn exists(cluster: &mut Cluster, name: &str) -> Result<bool> {
     reply.check().map(|()| true)
 }
 
-/// `None` unless an index has this name.
-async fn uuid_of(cluster: &mut Cluster, name: &str) -> Result<Option<String>> {
-    let reply = cluster.call(Method::GET, &format!("{}/_settings/index.uuid", encode(name)), None).await?;
-    let indices: Json = reply.parse().unwrap_or_default();
-    Ok(indices[name]["settings"]["index"]["uuid"].as_str().map(str::to_owned))
+async fn describe(cluster: &mut Cluster, name: &Rc<str>) -> Result<Destination> {
+    let path = format!("{}/_settings/index.uuid,index.mode", encode(name));
+    let indices: BTreeMap<String, Json> = cluster.call(Method::GET, &path, None).await?.parse().unwrap_or_default();
+
+    let uuid = indices.get(&**name).and_then(|index| index["settings"]["index"]["uuid"].as_str());
+    let is_time_series = indices.values().any(|index| index["settings"]["index"]["mode"] == "time_series");
+    Ok(Destination { name: Rc::clone(name), uuid: uuid.map(Rc::from), is_time_series })
 }
 
 /// Another task may have created the same.

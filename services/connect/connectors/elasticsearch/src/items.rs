@@ -32,6 +32,14 @@ pub(crate) fn reason_to_skip(record: &Record, settings: &Settings) -> Option<&'s
     has_no_key.then_some("tombstones that name no document, since their keys are null or ignored")
 }
 
+/// Whether the record is Debezium's truncate event, and documents stand for rows. Without keys they stand for events.
+pub(crate) fn is_truncation(record: &Record, settings: &Settings) -> bool {
+    record.key.is_null()
+        && !settings.ignored_keys.contains(&record.topic)
+        && matches!(record.value.field("op"), Some(Value::String(operation)) if operation == "t")
+        && record.value.field("source").is_some()
+}
+
 pub(crate) fn action(record: &Record, settings: &Settings) -> Action {
     if record.value.is_null() {
         Action::Delete
@@ -69,7 +77,9 @@ pub(crate) fn version(record: &Record, origin: &Origin, position: &Position, set
     if settings.is_upsert || settings.data_stream.is_some() || settings.ignored_keys.contains(&record.topic) {
         return Ok(Version::Internal);
     }
-    let Some(name) = &settings.version_header else { return Ok(Version::Offset(position.version(origin.offset))) };
+    let Some(name) = &settings.version_header else {
+        return Ok(Version::Offset(position.versions(&origin.partition).plain(origin.offset)));
+    };
 
     let header = record.headers.iter().rfind(|header| header.key == *name);
     let version = header.and_then(|header| match &header.data.value {

@@ -16,10 +16,12 @@ mod items;
 mod keys;
 mod mapping;
 mod positions;
+mod samples;
 mod settings;
 mod sink;
 #[cfg(test)]
 mod tests;
+mod versions;
 
 use std::sync::Arc;
 

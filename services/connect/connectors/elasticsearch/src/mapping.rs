@@ -25,16 +25,20 @@ struct Mapper<'a> {
 /// The mapping of an index, if the schema names its fields.
 pub(crate) fn of(schema: &Schema, has_compact_maps: bool) -> Option<Json> {
     let mut mapper = Mapper { schema, has_compact_maps, enclosing: Vec::new(), visited: 0 };
-    let mut mapping = mapper.mapping(schema.root(), 0).filter(|mapping| mapping.get("properties").is_some())?;
+    let properties = mapper.mapping(schema.root(), 0)?.get_mut("properties")?.take();
 
-    // For a field that the mapping lacks, the server would infer `float`, which keeps only seven digits.
-    let doubles = json!({"match_mapping_type": "double", "mapping": {"type": "double"}});
-    mapping["dynamic_templates"] = json!([{"doubles": doubles}]);
-    mapping["_meta"] = json!({"generated_by": GENERATOR});
+    let mut mapping = without_fields();
+    mapping["properties"] = properties;
     Some(mapping)
 }
 
-/// Whether a mapping comes from [`of`], and so may be extended.
+/// The mapping of an index whose fields the server infers. By default it infers `float`, which keeps seven digits.
+pub(crate) fn without_fields() -> Json {
+    let doubles = json!({"match_mapping_type": "double", "mapping": {"type": "double"}});
+    json!({"dynamic_templates": [{"doubles": doubles}], "_meta": {"generated_by": GENERATOR}})
+}
+
+/// Whether a mapping comes from this module, and so may be extended.
 pub(crate) fn is_generated(mapping: &Json) -> bool {
     mapping["_meta"]["generated_by"] == GENERATOR
 }

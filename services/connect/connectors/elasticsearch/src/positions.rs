@@ -15,7 +15,7 @@ use std::ops::Range;
 
 use highwater_base::ids::LeaderEpoch;
 use highwater_connect_api::{
-    Context, Error, LeaderEpochs, Origin, Result, TopicIds, TopicPartition, WarningKind, Warnings, restore,
+    Context, Error, LeaderEpochs, Origin, Result, SinkOffsets, TopicIds, TopicPartition, WarningKind, Warnings, restore,
 };
 use highwater_connect_net::http::Method;
 use ring::digest::{SHA256, digest};
@@ -24,9 +24,11 @@ use serde_json::json;
 
 use crate::bulk::{self, ItemReply};
 use crate::cluster::{Cluster, unexpected_response};
+use crate::indices::warn_of_deletion;
+use crate::versions::Versions;
 
-/// A version has the offset in this many low bits, and the generation above them.
-const OFFSET_BITS: u32 = 44;
+/// The most indices whose UUIDs a position has. A transform can make any number of them.
+const INDICES_MAX: usize = 32;
 
 pub(crate) struct Positions {
     index: String,
@@ -57,6 +59,12 @@ pub(crate) struct Position {
     written: i64,
     /// The latest timestamp of the records that may have been sent.
     timestamp_max: Option<i64>,
+    /// The UUIDs of the indices that have its records, by name.
+    #[serde(default)]
+    indices: BTreeMap<String, String>,
+    /// Whether it has claimed a document in this generation.
+    #[serde(default)]
+    has_claims: bool,
 }
 
 impl Positions {
@@ -75,6 +83,7 @@ impl Positions {
         &mut self,
         cluster: &mut Cluster,
         partitions: &[TopicPartition],
+        committed: &SinkOffsets,
         topic_ids: &TopicIds,
     ) -> Result<()> {
         let ids: Vec<_> = partitions.iter().map(|partition| hash(&self.name_of(partition))).collect();
@@ -87,6 +96,9 @@ impl Positions {
             if position.topic_id.as_ref().zip(topic_id).is_some_and(|(stored, current)| stored != current) {
                 position.start_generation(partition, "the topic was created again", &self.warnings);
                 position.leader_epoch = None;
+            }
+            if committed.get(partition).is_none_or(|offset| *offset <= position.sent.start) {
+                position.note_reset(partition, &self.warnings);
             }
             position.name = self.name_of(partition);
             position.topic_id = topic_id.cloned();
@@ -130,6 +142,33 @@ impl Positions {
         position.timestamp_max = position.timestamp_max.max(timestamp);
     }
 
+    /// Notes the index that a record goes to, and warns if earlier records went to another one of that name.
+    pub(crate) fn note_index(&mut self, partition: &TopicPartition, name: &str, uuid: &str) {
+        match self.of(partition).indices.get(name) {
+            Some(known) if known == uuid => return,
+            Some(_) => {
+                warn_of_deletion(name, &self.warnings);
+                // The other partitions would report the same deletion.
+                for known in self.open.values_mut().filter_map(|entry| entry.position.indices.get_mut(name)) {
+                    uuid.clone_into(known);
+                }
+            }
+            None => {}
+        }
+
+        let Some(Entry { position, .. }) = self.open.get_mut(partition) else { return };
+        position.indices.insert(name.to_owned(), uuid.to_owned());
+        if position.indices.len() > INDICES_MAX {
+            position.indices.pop_first();
+        }
+    }
+
+    pub(crate) fn note_claim(&mut self, partition: &TopicPartition) {
+        if let Some(Entry { position, .. }) = self.open.get_mut(partition) {
+            position.has_claims = true;
+        }
+    }
+
     /// Notes that all records below `end` are written or rejected.
     pub(crate) fn note_written(&mut self, partition: &TopicPartition, end: i64) {
         if let Some(Entry { position, .. }) = self.open.get_mut(partition) {
@@ -146,6 +185,9 @@ impl Positions {
     /// # Errors
     /// Another task has opened one of them, or the cluster stays unavailable.
     pub(crate) async fn store(&mut self, cluster: &mut Cluster, mut pending: BTreeSet<&TopicPartition>) -> Result<()> {
+        // The next run cannot notice an event that the position already reflects.
+        self.warnings.stored().await;
+
         let mut retries = cluster.retries();
         while !pending.is_empty() {
             if let Err(error) = self.try_store(cluster, &mut pending).await {
@@ -208,9 +250,13 @@ impl Entry {
 }
 
 impl Position {
-    /// The version for a record's document. In the first generation it is the offset.
-    pub(crate) fn version(&self, offset: i64) -> i64 {
-        (i64::from(self.generation) << OFFSET_BITS).saturating_add(offset)
+    pub(crate) fn versions<'a>(&self, partition: &'a TopicPartition) -> Versions<'a> {
+        Versions { partition, generation: self.generation }
+    }
+
+    /// The end of the offsets that may have been sent.
+    pub(crate) fn sent_end(&self) -> i64 {
+        self.sent.end
     }
 
     /// The id for a record whose key is ignored. It has the consumed topic, since a transform may merge topics.
@@ -228,17 +274,31 @@ impl Position {
         self.written < end && end < self.sent.end
     }
 
+    /// Notes that all records are read again, so a new index will lack none.
+    fn note_reset(&mut self, partition: &TopicPartition, warnings: &Warnings) {
+        self.indices.clear();
+        if self.has_claims && self.written > 0 {
+            let message = format_args!(
+                "{partition} is read again, and shares keys with another partition or writer. If the index was deleted \
+                 or emptied, their order is lost: produce the newest records of these keys again, as a snapshot does."
+            );
+            warnings.raise_lasting(WarningKind::WeakDelivery, &format!("reset of {}", partition.topic), message);
+        }
+    }
+
     fn start_generation(&mut self, partition: &TopicPartition, cause: &str, warnings: &Warnings) {
         self.generation = self.generation.wrapping_add(1);
         self.sent = 0..0;
         self.written = 0;
         self.timestamp_max = None;
+        self.has_claims = false;
 
         let message = format_args!(
             "the offsets of {partition} are used again, because {cause}. Its records get higher versions and new \
-             generated ids. The documents of the records that it has lost remain."
+             generated ids. The documents of the records that it has lost remain. To remove them, stop the \
+             connector, delete the index, reset the offsets and resume."
         );
-        warnings.raise(WarningKind::Other, &partition.to_string(), message);
+        warnings.raise_lasting(WarningKind::Other, &partition.to_string(), message);
     }
 }
 

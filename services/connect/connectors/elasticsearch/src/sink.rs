@@ -8,7 +8,7 @@ use highwater_connect_api::{
     SinkBatch, SinkOffsets, TopicIds, TopicPartition, WarningKind, Warnings,
 };
 
-use crate::bulk::Item;
+use crate::bulk::{Action, Item, Version};
 use crate::cluster::Cluster;
 use crate::delivery::{BatchDelivery, Failure};
 use crate::document::DocumentWriter;
@@ -32,6 +32,8 @@ pub(crate) struct SearchSink {
     /// The records that wait for the rest of an interrupted batch.
     held: SinkBatch,
     held_since: Option<Instant>,
+    /// The replayed items that wait for their partition's next records.
+    deferred: Vec<Item>,
     /// The offsets that have become durable since the last flush.
     durable: SinkOffsets,
 }
@@ -52,6 +54,7 @@ impl SearchSink {
             warnings: context.warnings,
             held: SinkBatch::default(),
             held_since: None,
+            deferred: Vec::new(),
             durable: SinkOffsets::new(),
         })
     }
@@ -76,7 +79,7 @@ impl SearchSink {
     }
 
     /// Writes the records, and returns those that have failed.
-    async fn write(&mut self, records: Vec<Record>) -> Result<Vec<Failure>> {
+    async fn write(&mut self, records: Vec<Record>, ends: &SinkOffsets) -> Result<Vec<Failure>> {
         let mut items = Vec::with_capacity(records.len());
         let mut failures = Vec::new();
         for record in records {
@@ -98,8 +101,15 @@ impl SearchSink {
             }
         }
 
-        let Self { cluster, positions, settings, warnings, .. } = self;
-        BatchDelivery { cluster, positions, settings, warnings, failures: &mut failures }.run(items).await?;
+        // A new generation makes deferred items obsolete.
+        let Self { cluster, positions, settings, warnings, deferred, .. } = self;
+        deferred.retain(|item| positions.of(&item.origin.partition).is_replay(item.origin.offset));
+        let resumed = deferred.extract_if(.., |item| ends.contains_key(&*item.origin.partition));
+        let items = resumed.chain(items).collect();
+
+        let delivery =
+            BatchDelivery { cluster, positions, settings, warnings, failures: &mut failures, ends, deferred };
+        delivery.run(items).await?;
         Ok(failures)
     }
 
@@ -109,17 +119,46 @@ impl SearchSink {
             self.warnings.skip(1, reason);
             return Ok(None);
         }
+        if items::is_truncation(record, &self.settings) {
+            self.warn_of_truncation(&record.topic)?;
+            return Ok(None);
+        }
 
-        let origin = origin_of(record);
+        let origin = origin_of(record).clone();
+        let document = items::document(record, &mut self.documents, &self.settings)?;
+        let destination = self.indices.prepare(&mut self.cluster, &self.settings, record).await?;
+        let target = destination.name;
+        if let Some(uuid) = &destination.uuid {
+            self.positions.note_index(&origin.partition, &target, uuid);
+        }
+
         let position = self.positions.of(&origin.partition);
-        Ok(Some(Item {
-            origin: origin.clone(),
-            id: items::id(record, origin, position, &self.settings)?,
-            action: items::action(record, &self.settings),
-            version: items::version(record, origin, position, &self.settings)?,
-            document: items::document(record, &mut self.documents, &self.settings)?,
-            target: self.indices.prepare(&mut self.cluster, &self.settings, record).await?,
-        }))
+        let action = items::action(record, &self.settings);
+        if destination.is_time_series {
+            if matches!(action, Action::Upsert | Action::Delete) {
+                return Err(Error::data(format_args!("the time series index {target} has no documents by key"))
+                    .with_remedy("Set write.method=insert and behavior.on.null.values=ignore."));
+            }
+            let id = position.generated_id(&origin);
+            return Ok(Some(Item { origin, target, id, action: Action::Sample, version: Version::Internal, document }));
+        }
+
+        let id = items::id(record, &origin, position, &self.settings)?;
+        let version = items::version(record, &origin, position, &self.settings)?;
+        Ok(Some(Item { origin, target, id, action, version, document }))
+    }
+
+    /// A truncation is not applied: an index may hold several tables, and other partitions may be ahead of the event.
+    fn warn_of_truncation(&self, topic: &str) -> Result<()> {
+        let message = format!(
+            "The table of {topic} was truncated, and the index {} keeps its rows as extra documents. Once the sink has \
+             caught up, remove the table's documents with _delete_by_query, take a snapshot of the table, and \
+             acknowledge this warning.",
+            self.settings.target_of(topic)?
+        );
+        self.warnings.raise_lasting(WarningKind::LostInput, &format!("truncation of {topic}"), message);
+        self.warnings.skip(1, "truncate events");
+        Ok(())
     }
 
     async fn report(&self, mut failures: Vec<Failure>, rejections: &mut dyn Rejections) -> Result<()> {
@@ -129,8 +168,11 @@ impl SearchSink {
                 Behavior::Report => rejections.reject(&origin, error).await?,
                 Behavior::Ignore => self.warnings.skip(1, "rejected documents, by behavior.on.*"),
                 Behavior::Warn => {
-                    let message = format!("offset {} of {} is skipped: {error}", origin.offset, origin.partition);
-                    self.warnings.raise(WarningKind::Other, &origin.partition.topic, message);
+                    let message = format!(
+                        "offset {} of {} is skipped; to write it, remove the cause and reset the offsets: {error}",
+                        origin.offset, origin.partition
+                    );
+                    self.warnings.raise_lasting(WarningKind::Other, &origin.partition.topic, message);
                     self.warnings.skip(1, "invalid records, by behavior.on.* or drop.invalid.message");
                 }
             }
@@ -143,11 +185,11 @@ impl Sink for SearchSink {
     fn open<'a>(
         &'a mut self,
         partitions: &'a [TopicPartition],
-        _committed: &'a SinkOffsets,
+        committed: &'a SinkOffsets,
         topic_ids: &'a TopicIds,
     ) -> Pending<'a, Result<SinkOffsets>> {
         Box::pin(async move {
-            self.positions.open(&mut self.cluster, partitions, topic_ids).await?;
+            self.positions.open(&mut self.cluster, partitions, committed, topic_ids).await?;
             Ok(SinkOffsets::new())
         })
     }
@@ -160,18 +202,20 @@ impl Sink for SearchSink {
     fn put<'a>(&'a mut self, batch: SinkBatch, rejections: &'a mut dyn Rejections) -> Pending<'a, Result<()>> {
         Box::pin(async move {
             let Some(batch) = self.complete_batch(batch) else { return Ok(()) };
-            let failures = self.write(batch.records).await?;
+            let failures = self.write(batch.records, &batch.ends).await?;
             self.report(failures, rejections).await?;
 
             for (partition, end) in batch.ends {
                 self.positions.note_written(&partition, end);
-                self.durable.insert(partition, end);
+                let deferred = self.deferred.iter().filter(|item| *item.origin.partition == partition);
+                let durable = deferred.map(|item| item.origin.offset).min().unwrap_or(end);
+                self.durable.insert(partition, durable);
             }
             Ok(())
         })
     }
 
-    /// Held records stay uncommitted, so the partition's next owner reads them again.
+    /// Held and deferred records stay uncommitted, so the partition's next owner reads them again.
     fn flush(&mut self, _flush: Flush) -> Pending<'_, Result<SinkOffsets>> {
         Box::pin(async move {
             self.positions.store(&mut self.cluster, self.durable.keys().collect()).await?;
@@ -181,8 +225,10 @@ impl Sink for SearchSink {
 
     fn backlogs(&self) -> Vec<Backlog> {
         let mut firsts = BTreeMap::new();
-        for origin in self.held.records.iter().map(origin_of) {
-            firsts.entry(&*origin.partition).or_insert(origin.offset);
+        let deferred = self.deferred.iter().map(|item| &item.origin);
+        for origin in deferred.chain(self.held.records.iter().map(origin_of)) {
+            let first = firsts.entry(&*origin.partition).or_insert(origin.offset);
+            *first = origin.offset.min(*first);
         }
         firsts
             .into_iter()
@@ -194,6 +240,7 @@ impl Sink for SearchSink {
         self.held.records.retain(|record| !partitions.contains(&origin_of(record).partition));
         self.held.ends.retain(|partition, _| !partitions.contains(partition));
         self.held_since = None;
+        self.deferred.retain(|item| !partitions.contains(&item.origin.partition));
         self.durable.retain(|partition, _| !partitions.contains(partition));
         self.positions.close(partitions);
     }

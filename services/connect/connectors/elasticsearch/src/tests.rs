@@ -15,6 +15,7 @@ use highwater_connect_net::mock::{self, Server, response};
 use serde_json::{Value as Json, json};
 
 use super::*;
+use crate::versions::Versions;
 
 type Keys<'a> = &'a [(&'a str, &'a str)];
 
@@ -160,8 +161,43 @@ fn an_upsert_that_overtakes_a_retried_one_is_repeated() {
 }
 
 #[test]
-fn a_new_record_with_a_conflict_is_written_with_the_stored_version() {
-    check(&[("max.retries", "0")], "aa", vec![statuses(&[409, 400])], &["a@0 a@1", "a@77"], &[1]);
+fn a_new_record_with_a_conflict_claims_its_document() {
+    let claim = format!("a@{}", Versions { partition: &partition(), generation: 0 }.claim(0, 77));
+    check(&[("max.retries", "0")], "aa", vec![statuses(&[409, 400])], &["a@0 a@1", &claim], &[1]);
+}
+
+#[test]
+fn claims_name_their_partition_and_never_lower_the_version() {
+    let partitions = [partition(), TopicPartition::new("t", PartitionIndex(1))];
+    let writers = partitions.each_ref().map(|partition| Versions { partition, generation: 0 });
+    let mut stored = 77;
+    for turn in 0..600 {
+        let claim = writers[turn % 2].claim(5, stored);
+        assert!(claim >= stored);
+        if turn < 500 {
+            assert_eq!(writers[turn % 2].offset_in(claim), Some(5));
+            assert_eq!(writers[1 - turn % 2].offset_in(claim), None);
+        }
+        stored = claim;
+    }
+}
+
+#[test]
+fn a_replayed_record_stays_uncommitted_until_the_stored_version_is_explained() {
+    mock::run(async {
+        let fixture = Fixture::new([statuses(&[200, 200]), statuses(&[409]), statuses(&[409, 200])]).await;
+        let mut sink = fixture.open(&[]).await;
+        put(&mut sink, batch(76, "ab")).await.unwrap();
+        sink.flush(Flush::All).await.unwrap();
+
+        let mut sink = fixture.open(&[]).await;
+        put(&mut sink, batch(76, "a")).await.unwrap();
+        assert_eq!(sink.flush(Flush::All).await.unwrap()[&partition()], 76);
+
+        put(&mut sink, batch(77, "b")).await.unwrap();
+        assert_eq!(fixture.requests()[1..], ["a@76", "a@76 b@77", "a@77"]);
+        assert_eq!(sink.flush(Flush::All).await.unwrap()[&partition()], 78);
+    });
 }
 
 #[test]
@@ -182,6 +218,7 @@ fn a_fault_of_the_cluster_neither_skips_nor_commits_a_record() {
         (vec![response(429, ""), response(503, "")], ErrorKind::Unavailable),
         (vec![statuses(&[429]), statuses(&[429])], ErrorKind::Unavailable),
         (vec![statuses(&[409]), statuses(&[409]), statuses(&[409])], ErrorKind::Unavailable),
+        (vec![statuses(&[500]), statuses(&[500])], ErrorKind::Unavailable),
         (vec![statuses(&[403])], ErrorKind::Config),
         (vec![response(401, "")], ErrorKind::Config),
         (vec![response(302, "")], ErrorKind::Config),

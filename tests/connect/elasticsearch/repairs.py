@@ -1,0 +1,93 @@
+"""Resets of the offsets, and the events after which an index needs a repair."""
+
+import json
+
+from confluent_kafka import Producer
+from harness import wait_for
+from setting import Setting
+
+MASK = {"transforms": "drop", "transforms.drop.type": "org.apache.kafka.connect.transforms.ReplaceField$Value",
+        "transforms.drop.exclude": "phone"}
+
+
+def a_reset_overwrites_the_edits_of_other_clients(it: Setting) -> None:
+    """Each edit raises a version by one, as a write by query does, so it looks like that of the next record."""
+    records = [(key, {"n": n, "phone": 5}) for n, key in enumerate("aabcbd")]
+    it.create_topic("edited")
+    it.write("edited", records)
+    it.start("edited")
+    it.expect("edited", 6, dict(records))
+
+    it.stop("edited")
+    for key in "aacd":
+        it.search.call("PUT", f"/edited/_doc/{key}", {"n": -1})
+    it.search.call("DELETE", "/edited/_doc/b")
+    it.start("edited", MASK | {"consumer.override.max.poll.records": 1})
+    it.replay("edited")
+    it.expect("edited", 6, {key: {"n": value["n"]} for key, value in records})
+    it.wait_for_lasting("edited", "another writer had changed")
+
+
+def a_moved_key_keeps_its_newest_record_in_any_order_of_replay(it: Setting) -> None:
+    it.create_topic("moved", 2)
+    it.start("moved")
+    producer = Producer({"bootstrap.servers": it.broker.bootstrap})
+    for count, partition in enumerate([0, 0, 0, 1], 1):
+        producer.produce("moved", key="k", value=json.dumps({"n": count, "phone": 5}), partition=partition)
+        assert producer.flush(60) == 0
+        it.wait_for_commit("moved", count)
+
+    def rewind(partition: int) -> None:
+        offset = {"partition": {"kafka_topic": "moved", "kafka_partition": partition}, "offset": {"kafka_offset": 0}}
+        it.stop("moved")
+        wait_for("the reset", lambda: it.worker.request("PATCH", "/connectors/moved/offsets", {"offsets": [offset]}).ok)
+        it.worker.call("PUT", "/connectors/moved/resume")
+
+    it.start("moved", MASK)
+    for partition, document in [(0, {"n": 4, "phone": 5}), (1, {"n": 4}), (0, {"n": 4})]:
+        rewind(partition)
+        it.expect("moved", 4, {"k": document})
+    it.wait_for_lasting("moved", "their order is lost")
+
+
+def an_index_that_is_deleted_while_no_task_runs_is_reported(it: Setting) -> None:
+    it.create_topic("deleted")
+    it.write("deleted", [("a", {})])
+    it.start("deleted")
+    it.wait_for_commit("deleted", 1)
+
+    it.stop("deleted")
+    it.search.call("DELETE", "/deleted")
+    it.write("deleted", [("b", {})])
+    it.worker.call("PUT", "/connectors/deleted/resume")
+    it.expect("deleted", 2, {"b": {}})
+    it.wait_for_lasting("deleted", "was deleted")
+
+    # The advised repair deletes the index too, which is no new event.
+    it.stop("deleted")
+    it.worker.call("DELETE", "/connectors/deleted/warnings")
+    it.search.call("DELETE", "/deleted")
+    it.replay("deleted")
+    it.expect("deleted", 2, {"a": {}, "b": {}})
+    assert not it.lasting_warnings("deleted")
+
+
+def a_truncation_is_reported_and_stops_nothing(it: Setting) -> None:
+    it.create_topic("truncated")
+    it.write("truncated", [("a", {}), (None, {"op": "t", "source": {"table": "t"}}), ("b", {})])
+    it.start("truncated")
+    it.expect("truncated", 3, {"a": {}, "b": {}})
+    it.wait_for_lasting("truncated", "extra documents")
+
+    for key in "ab":
+        it.search.call("DELETE", f"/truncated/_doc/{key}")
+    it.write("truncated", [("b", {})])
+    it.expect("truncated", 4, {"b": {}})
+
+
+TESTS = [
+    a_reset_overwrites_the_edits_of_other_clients,
+    a_moved_key_keeps_its_newest_record_in_any_order_of_replay,
+    an_index_that_is_deleted_while_no_task_runs_is_reported,
+    a_truncation_is_reported_and_stops_nothing,
+]
