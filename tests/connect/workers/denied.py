@@ -28,6 +28,7 @@ WITH_TOPIC_PERMISSIONS = {
     "PUT /connectors/{connector}/owner",
     "DELETE /connectors/{connector}/offsets",
 }
+DELETION = "DELETE /connectors/{connector}"
 CONNECTORS = ("running", "stopped")
 
 
@@ -93,5 +94,5 @@ def denied_requests_change_nothing(worker: Any, as_root: Callable[..., str]) -> 
     # The requests are valid, so only the permissions have kept them from taking effect.
     for name in CONNECTORS:
         fitting = [it for it in requests_of(worker, name) if it.route.endswith("offsets") == (name == "stopped")]
-        for request in sorted(fitting, key=lambda request: (request.method == "DELETE", "{task}" not in request.route)):
+        for request in sorted(fitting, key=lambda it: (it.route == DELETION, "{task}" not in it.route)):
             worker.call(request.method, request.path, request.body)

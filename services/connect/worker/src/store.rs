@@ -152,6 +152,11 @@ impl Stores {
         self.damage.get(&store).filter(|damage| damage.is_lost).map(|damage| damage.error.clone())
     }
 
+    /// Whether the offsets topic may have this lasting warning. Sinks run before that topic is loaded.
+    pub fn may_have_warning(&self, key: &WarningKey) -> bool {
+        !self.has_loaded_offsets || self.warnings.has(key)
+    }
+
     /// Notes a record of the offsets topic, and returns whether it is the newest of its key so far. Adding partitions
     /// moves keys, and partitions are loaded in any order.
     fn note_offset_record(&mut self, key: &Bytes, partition: PartitionIndex, wall_ms: i64) -> bool {
@@ -360,12 +365,17 @@ pub(crate) async fn append_warnings(node: &Node, entries: Vec<Entry>) -> Result<
         return Err(error);
     }
 
-    node.producer.produce(entries.iter().map(|entry| entry.clone().into_record(&node.settings)).collect()).await?;
-    node.change(|shared| {
-        for entry in entries {
-            shared.stores.warnings.apply(&entry.key, entry.value.as_deref()).expect("a worker reads what it writes");
+    let produce = |entry: &Entry| node.producer.produce(vec![entry.clone().into_record(&node.settings)]);
+    let writes: Vec<_> = entries.iter().map(produce).collect();
+    for (entry, write) in entries.iter().zip(writes) {
+        let ends = write.await?;
+
+        // A copy that has read the entry may also have read a later one of another worker.
+        if !node.read().stores.has_reached(&ends) {
+            let applied = node.change(|shared| shared.stores.warnings.apply(&entry.key, entry.value.as_deref()));
+            applied.expect("a worker reads what it writes");
         }
-    });
+    }
     Ok(())
 }
 

@@ -47,7 +47,6 @@ pub(crate) struct Claim {
     partition: String,
     state: State,
     version: Version,
-    pub(crate) resumption: Resumption,
 }
 
 /// How the offset of a [`Claim`] follows from the stored one.
@@ -130,9 +129,19 @@ impl Ledger {
         Self { store, folder, writer: format!("{writer:016x}") }
     }
 
-    /// Completes the last commit of a partition, and fences its previous owners.
-    pub(crate) async fn claim(&self, partition: &TopicPartition, topic_id: Option<&String>) -> Result<Claim> {
-        let resume = |old: State| old.resume(topic_id).map_err(|error| error.about(partition));
+    /// Completes the last commit of a partition, and fences its previous owners. `report` is called before the state is
+    /// replaced, since no later claim finds the same resumption.
+    pub(crate) async fn claim(
+        &self,
+        partition: &TopicPartition,
+        topic_id: Option<&String>,
+        report: impl AsyncFn(Resumption),
+    ) -> Result<Claim> {
+        let resume = async |old: State| -> Result<State> {
+            let (state, resumption) = old.resume(topic_id).map_err(|error| error.about(partition))?;
+            report(resumption).await;
+            Ok(state)
+        };
         self.claim_with(names::of_partition(partition), resume).await
     }
 
@@ -202,26 +211,22 @@ impl Ledger {
     }
 
     async fn set_offset(&self, partition: String, offset: Option<i64>) -> Result<Claim> {
-        self.claim_with(partition, |_| Ok((State { offset, ..State::default() }, Resumption::Continued))).await
+        self.claim_with(partition, async |_| Ok(State { offset, ..State::default() })).await
     }
 
     /// `change` decides the offset and the topic ids of the next state.
-    async fn claim_with(
-        &self,
-        partition: String,
-        change: impl Fn(State) -> Result<(State, Resumption)>,
-    ) -> Result<Claim> {
+    async fn claim_with(&self, partition: String, change: impl AsyncFn(State) -> Result<State>) -> Result<Claim> {
         for _ in 0..CLAIM_ATTEMPTS_MAX {
             let (old, version) = self.read(&partition).await?.unzip();
             let old = old.unwrap_or_default();
             self.publish(&partition, &old).await?;
 
             let epoch = old.epoch.saturating_add(1);
-            let (changed, resumption) = change(old)?;
+            let changed = change(old).await?;
             let state = State { epoch, sequence: 0, writer: self.writer.clone(), objects: Vec::new(), ..changed };
             if let Some(version) = self.swap(&partition, &state, version.as_ref()).await? {
                 self.delete_garbage(&partition, epoch).await?;
-                return Ok(Claim { partition, state, version, resumption });
+                return Ok(Claim { partition, state, version });
             }
         }
         Err(Error::unavailable(format_args!("another task keeps committing for {partition}")))

@@ -177,8 +177,14 @@ impl ObjectSink {
             _ => String::new(),
         };
 
-        let claim = self.ledger.claim(name, topic_id).await?;
-        let message = match claim.resumption {
+        let report = async |resumption| self.report_resumption(name, resumption, has_group_offset).await;
+        let claim = self.ledger.claim(name, topic_id, report).await?;
+        Ok(Partition::new(claim, name_suffix))
+    }
+
+    /// Stores a lasting warning if records may be missing.
+    async fn report_resumption(&self, name: &TopicPartition, resumption: Resumption, has_group_offset: bool) {
+        let message = match resumption {
             Resumption::Restarted(offset) => Some(format!(
                 "{name} was deleted and created again, and is stored from its start. The deleted topic is stored only \
                  below offset {offset}."
@@ -192,8 +198,8 @@ impl ObjectSink {
         };
         if let Some(message) = message {
             self.warnings.raise(WarningKind::LostInput, &name.to_string(), message);
+            self.warnings.stored().await;
         }
-        Ok(Partition::new(claim, name_suffix))
     }
 
     /// Buffers a record. Returns whether its partition has so many complete objects that they must be committed now.

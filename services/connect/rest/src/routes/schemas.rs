@@ -91,6 +91,7 @@ pub(super) const SCHEMAS: &[NamedSchema] = &[
             "last_failure": {"type": ["string", "null"], "description": "The last cause, also once it runs again."},
             "warnings": {"type": "array", "description": "What it does not deliver. Absent if there is nothing.",
                          "items": {"type": "object", "required": ["kind", "subject", "message"],
+                                   "properties": {"until": {"type": "string", "enum": ["resolved", "acknowledged"]}},
                                    "additionalProperties": {"type": "string"}}},
             "restart_at_ms": {"type": ["integer", "null"], "description": "When it is restarted, in Unix time."}}}"#,
     ),

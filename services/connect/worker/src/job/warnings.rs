@@ -1,11 +1,12 @@
 //! Carries a job's warnings from its thread to the log, the status and the store.
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::time::Duration;
 
 use highwater_connect_api::{Result, Warning, WarningChanges, WarningKind, Warnings};
 
-use super::{Job, change_status};
+use super::{Job, Revocation, change_status};
 use crate::node::Node;
 use crate::recipe::Secrets;
 use crate::store::{self, Entry, Store, StoredWarning, WarningKey};
@@ -20,6 +21,8 @@ const SUMMARY_INTERVAL: Duration = Duration::from_secs(10);
 /// The longest subject in a status, which has to fit one record with all its warnings.
 const SUBJECT_BYTES_MAX: usize = 256;
 const MESSAGE_BYTES_MAX: usize = 1024;
+/// The subject of the warning about a failure to store the lasting ones.
+const STORE_SUBJECT: &str = "lasting warnings";
 
 /// Publishes the warnings of one run of a job.
 pub(super) struct Publisher<'a> {
@@ -42,7 +45,11 @@ impl<'a> Publisher<'a> {
         loop {
             let summary_at = host.now().mono + SUMMARY_INTERVAL;
             while host.now().mono < summary_at {
-                self.store().await;
+                // A write takes minutes while the brokers are unreachable, and the status has to stay current.
+                let mut store = pin!(self.store());
+                while timeout(host, PUBLISH_INTERVAL, &mut store).await.is_none() {
+                    self.publish();
+                }
                 self.publish();
                 sleep(host, PUBLISH_INTERVAL).await;
             }
@@ -52,7 +59,13 @@ impl<'a> Publisher<'a> {
 
     /// Ends the run. The next one raises what still holds, but may not find out again that a snapshot is needed.
     pub async fn finish(mut self) {
-        timeout(&*self.node.host, FINISH_TIMEOUT, self.store()).await;
+        // A job that may have another owner ends at once. It has committed nothing past an unstored warning.
+        tokio::select! {
+            biased;
+            () = self.node.until(|shared| shared.owned[self.job].revocation == Some(Revocation::Lost)) => {}
+            _ = timeout(&*self.node.host, FINISH_TIMEOUT, self.store()) => {}
+        }
+
         for kind in WarningKind::ALL.into_iter().filter(|kind| *kind != WarningKind::SnapshotNeeded) {
             self.warnings().retain(kind, |_| false);
         }
@@ -63,8 +76,13 @@ impl<'a> Publisher<'a> {
     /// Stores the changes of lasting warnings. After a failure they stay in the status, and the next call retries.
     async fn store(&self) {
         let mut changes = self.warnings().unstored();
-        if self.write(&changes).await.is_err() {
-            changes.clear();
+        match self.write(&changes).await {
+            Ok(()) => self.warnings().clear(WarningKind::Other, STORE_SUBJECT),
+            Err(error) => {
+                let message = format!("a lasting warning cannot be stored, and commits may wait for it: {error}");
+                self.warnings().raise(WarningKind::Other, STORE_SUBJECT, message);
+                changes.clear();
+            }
         }
         self.note_stored(&changes);
     }
@@ -79,7 +97,9 @@ impl<'a> Publisher<'a> {
             };
             let message = message.as_ref().map(|message| self.sanitized(message, MESSAGE_BYTES_MAX));
             let warning = message.map(|message| StoredWarning { task: self.job.task, message });
-            if self.node.read().stores.warnings.get(&key) != warning.as_ref() {
+
+            // An equal warning is written again, since this worker may not have read its acknowledgement yet.
+            if warning.is_some() || self.node.read().stores.may_have_warning(&key) {
                 entries.push(Entry::warning(&key, warning.as_ref()));
             }
         }

@@ -37,8 +37,8 @@ impl WarningStore {
         key.starts_with(KEY_PREFIX)
     }
 
-    pub fn get(&self, key: &WarningKey) -> Option<&StoredWarning> {
-        self.0.get(key)
+    pub(super) fn has(&self, key: &WarningKey) -> bool {
+        self.0.contains_key(key)
     }
 
     pub fn of(&self, connector: &str) -> impl Iterator<Item = (&WarningKey, &StoredWarning)> {

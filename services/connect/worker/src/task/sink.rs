@@ -240,18 +240,21 @@ impl Reader<'_> {
                 self.run.recipe.context.warnings.raise(WarningKind::LostInput, &partition.to_string(), message);
             }
         }
-        self.sink.set_positions(epochs, &rewound).await?;
 
-        for (partition, end) in rewound {
+        for (partition, end) in &rewound {
             let message = format!(
                 "the cluster was restored, so {partition} goes back from offset {} to {end}. The target keeps the \
                  records in between, which the topic has lost. If an older point or backup was restored before, the \
                  target also lacks the records between the two.",
-                stored[&partition]
+                stored[partition]
             );
             self.run.recipe.context.warnings.raise(WarningKind::LostInput, &partition.to_string(), message);
-            stored.insert(partition, end);
         }
+
+        // No later run can tell from the new positions what has happened.
+        self.run.recipe.context.warnings.stored().await;
+        self.sink.set_positions(epochs, &rewound).await?;
+        stored.extend(rewound);
         Ok(())
     }
 
@@ -340,8 +343,10 @@ impl Reader<'_> {
 
         if is_reset && next > position {
             let last = next - 1;
-            let message =
-                format_args!("offsets {position} to {last} of {partition} are skipped: its position was deleted");
+            let message = format_args!(
+                "offsets {position} to {last} of {partition} are skipped: its position was deleted. Fill the target \
+                 again from the source of these records."
+            );
             self.run.recipe.context.warnings.raise(WarningKind::LostInput, &partition.to_string(), message);
         }
         Ok(())
@@ -420,6 +425,8 @@ impl Reader<'_> {
     }
 
     async fn flush(&mut self, flush: Flush) -> Result<()> {
+        // The sink may store its offsets in this call, and raise further warnings before the group's are committed.
+        self.run.recipe.context.warnings.stored().await;
         let durable = self.sink.flush(flush).await?;
         self.note_backlogs();
         self.note_durable(durable);
