@@ -501,7 +501,7 @@ fn is_recreated(earlier: Uuid, current: Uuid) -> bool {
 
 fn deleted_copy(topic: &str) -> Error {
     Error::failed(format_args!("topic {topic} was deleted in the target"))
-        .with_remedy("Reset the connector's offsets to copy its earlier records again.")
+        .with_remedy("For a complete copy, stop the connector, delete that topic again and its offsets, and resume.")
 }
 
 fn consumer(context: &Context) -> Result<Session> {
