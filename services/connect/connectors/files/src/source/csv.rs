@@ -157,7 +157,13 @@ impl Dialect {
         let mut cells = Vec::new();
         for field in Fields::new(&text, self.delimiter.into(), Syntax::Spreadsheet) {
             let Ok(cell) = field else {
-                return Err(Error::data("a quoted value does not end at its closing quote")
+                let cause = match text.lines().count() {
+                    1 => "a quoted value does not end at its closing quote".to_owned(),
+                    lines => {
+                        format!("a quoted value does not end at its closing quote, and its row spans {lines} lines")
+                    }
+                };
+                return Err(Error::data(cause)
                     .with_remedy("Double the quotes inside the value, or set errors.tolerance=all to skip the row."));
             };
             cells.push(cell.map(String::from));

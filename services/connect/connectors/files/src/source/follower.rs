@@ -58,8 +58,12 @@ impl Follower {
 
         let Parsed { values, unreadable, lossy_position } = parsed.unwrap_or_default();
         if let Some(position) = lossy_position {
-            let cause = format!("the line at byte {position} has malformed text, which became U+FFFD. Set encoding.");
-            self.warn(WarningKind::Other, cause);
+            let file = &self.settings.file;
+            let message = format!(
+                "{file}: the line at byte {position} has malformed text, which became U+FFFD. Set encoding, and \
+                 correct the records so far."
+            );
+            self.warnings.raise_lasting(WarningKind::Other, file, message);
         }
 
         let record = |value| Record::new(Arc::clone(&self.settings.topic), Data::NULL, value);

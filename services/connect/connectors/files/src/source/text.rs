@@ -6,6 +6,8 @@ use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use highwater_connect_api::{Error, Problem, Result};
 
 const BYTE_ORDER_MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
+/// What follows a word in Windows-1252: the ellipsis, quotes, dashes, the no-break space and trademark signs.
+const WORD_ENDINGS: &[u8] = b"\x85\x91\x92\x93\x94\x96\x97\x99\xa0\xab\xae\xb4\xbb";
 
 /// The encoding that the key `encoding` names.
 pub(crate) fn encoding(label: &str) -> std::result::Result<&'static Encoding, Problem> {
@@ -96,11 +98,21 @@ impl Charset {
         })
     }
 
-    /// Like [`decode`](Self::decode), but undeclared text that is not UTF-8 is Windows-1252, as Excel saves it.
+    /// Like [`decode`](Self::decode), but undeclared text without any UTF-8 is Windows-1252, as Excel saves it.
     pub(crate) fn decode_spreadsheet(self, bytes: &[u8]) -> Result<Cow<'_, str>> {
         match self.decode(bytes) {
-            Err(_) if self.is_assumed => Ok(WINDOWS_1252.decode_without_bom_handling(bytes).0),
+            Err(_) if self.is_assumed && !has_utf8(bytes) => Ok(WINDOWS_1252.decode_without_bom_handling(bytes).0),
             decoded => decoded,
         }
     }
+}
+
+/// Whether malformed text has a character that shows it to be damaged UTF-8, which Windows-1252 would garble.
+fn has_utf8(bytes: &[u8]) -> bool {
+    let mut characters = bytes.utf8_chunks().flat_map(|chunk| chunk.valid().chars());
+    characters.any(|character| {
+        // The end of a word in Windows-1252, such as `ß“`, can be valid UTF-8 by accident.
+        let is_word_end = character.encode_utf8(&mut [0; 4]).bytes().skip(1).all(|byte| WORD_ENDINGS.contains(&byte));
+        matches!(character, '\u{80}'..='\u{ff}') || !(character.is_ascii() || is_word_end)
+    })
 }

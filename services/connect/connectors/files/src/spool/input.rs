@@ -9,7 +9,7 @@ use highwater_connect_api::model::{Kind, Schema, Value};
 use highwater_connect_api::{Data, Error, Header, Record, Result, SourceBatch};
 
 use super::folder::Candidate;
-use super::json::truncated_line;
+use super::json::truncated_lines;
 use super::layout::{Layout, string};
 use super::mapping::Entry;
 use super::progress::{Progress, Version};
@@ -35,6 +35,8 @@ pub(super) struct Input {
     pub failure: Option<Error>,
     /// Whether the file has left the input folder, and so has no offset.
     pub is_removed: bool,
+    /// Its length at the last warning about a write after its removal.
+    pub late_length: u64,
     layout: Option<Layout>,
 }
 
@@ -44,7 +46,7 @@ impl Input {
         let Candidate { name, path, version } = candidate;
         let Some(file) = open_regular(&settings.access, &path, File::options().read(true))? else { return Ok(None) };
         let progress = Progress { version, ..Progress::default() };
-        let input = Self { name, path, file, progress, failure: None, is_removed: false, layout: None };
+        let input = Self { name, path, file, progress, failure: None, is_removed: false, late_length: 0, layout: None };
         Ok((!input.has_changed()?).then_some(input))
     }
 
@@ -176,7 +178,7 @@ impl Input {
                         batch.unreadable.push(self.locate(error));
                         self.progress.skipped += 1;
                         if layout.is_json() {
-                            end.next = truncated_line(&rest[..end.content], layout.charset).unwrap_or(end.next);
+                            end.next = truncated_lines(&rest[..end.content], layout.charset).unwrap_or(end.next);
                         }
                     }
                     Err(error) => return Err(error),

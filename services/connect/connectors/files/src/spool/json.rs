@@ -96,12 +96,23 @@ pub(super) fn value_end(bytes: &[u8], charset: Charset, is_in_array: bool) -> Op
     Some(End { content: length, next: length })
 }
 
-/// The length of the first line of a malformed value, if the only other one is a whole object.
-pub(super) fn truncated_line(bytes: &[u8], charset: Charset) -> Option<usize> {
-    let first = charset.line_end(bytes)?;
-    let second = charset.decode(&bytes[first.next..]).ok()?;
-    let is_record = second.starts_with('{') && second.trim_end().lines().count() == 1 && Json::parse(&second).is_ok();
-    is_record.then_some(first.next)
+/// The length of the truncated objects, one on each line, that have taken a whole one for their continuation.
+pub(super) fn truncated_lines(bytes: &[u8], charset: Charset) -> Option<usize> {
+    let mut start = charset.line_end(bytes)?.next;
+    loop {
+        let rest = &bytes[start..];
+        let end = charset.line_end(rest).unwrap_or(End { content: rest.len(), next: rest.len() });
+        let line = charset.decode_lossy(&rest[..end.content]);
+
+        // The parts of a value that is meant to span lines must not become records.
+        if !line.starts_with('{') || line.trim_end().ends_with("},") {
+            return None;
+        }
+        if Json::parse(&line).is_ok() {
+            return charset.decode_lossy(&rest[end.next..]).trim().is_empty().then_some(start);
+        }
+        start += end.next;
+    }
 }
 
 /// The length, in code units, of a value that does not start with white space.

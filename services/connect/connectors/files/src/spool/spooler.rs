@@ -118,9 +118,7 @@ impl Spooler {
             }
 
             // A failed file keeps its offset, so that it continues there when it is corrected and moved back.
-            if let Some(failure) = &input.failure {
-                self.warnings.raise(WarningKind::Other, &input.name, format_args!("moved to error.path: {failure}"));
-            } else {
+            if input.failure.is_none() {
                 self.store(&input.name, None);
                 input.is_removed = true;
                 self.watch(input, now);
@@ -164,10 +162,9 @@ impl Spooler {
         let name = input.name.clone();
         let version = input.progress.version;
         self.watched.retain(|(removed, _)| !removed.progress.version.is_same_file(version));
-        self.warnings.clear(WarningKind::Other, &name);
         if self.foreign_offsets.remove(&name) {
             let message = format!("{name} is read from its start, since Java's offset may be that of an earlier file");
-            self.warnings.raise(WarningKind::Other, &name, message);
+            self.warnings.raise_lasting(WarningKind::Other, &format!("offset of {name}"), message);
         }
         let Some(&stored) = self.offsets.get(&name) else { return Ok(()) };
 
@@ -176,7 +173,14 @@ impl Spooler {
             return Ok(());
         }
         // Without records there is nothing to repeat, and the keys that locate the header may have been corrected.
-        if stored.records > 0 && !input.resume(stored, version)? && !stored.is_complete() {
+        if stored.records == 0 {
+            return Ok(());
+        }
+
+        if input.resume(stored, version)? {
+            // If it is back from `error.path`, it is now read to its end or reported again.
+            self.warnings.resolve(WarningKind::Other, &name);
+        } else if !stored.is_complete() {
             let message =
                 format!("{name} was replaced after {} of its records, and is read from its start", stored.records);
             self.warnings.raise(WarningKind::LostInput, &name, message);
@@ -204,7 +208,14 @@ impl Spooler {
             None if input.is_removed => self.watch(input, now),
             // It is listed again when its writer is done.
             None if batch.is_none() => {}
-            Some(_) | None => self.finished.push(input),
+            None => self.finished.push(input),
+            Some(failure) => {
+                // The commit stores the warning, and only then is the file moved.
+                let message =
+                    format!("moved to error.path, and continues if it is corrected and moved back: {failure}");
+                self.warnings.raise_lasting(WarningKind::Other, &input.name, message);
+                self.finished.push(input);
+            }
         }
         Ok(batch.unwrap_or_default())
     }
@@ -222,7 +233,7 @@ impl Spooler {
     fn check_columns(&mut self, input: &Input) {
         if let Some(column) = input.omitted() {
             let message = format!("{column:.100} of {} is left out, since value.schema lacks it", input.name);
-            self.warnings.raise(WarningKind::OmittedColumn, "value.schema", message);
+            self.warnings.raise_lasting(WarningKind::OmittedColumn, "value.schema", message);
         }
 
         // A writer that reopens its file after the cleanup creates one whose first row is taken for the header.
@@ -230,7 +241,7 @@ impl Spooler {
             && self.columns.replace(columns.to_vec()).is_some_and(|previous| previous != columns)
         {
             let message = format!("{} has other columns than the file before it. Check its first row.", input.name);
-            self.warnings.raise(WarningKind::Other, "schema.generation.enabled", message);
+            self.warnings.raise_lasting(WarningKind::Other, "schema.generation.enabled", message);
         }
     }
 
@@ -249,12 +260,14 @@ impl Spooler {
             let Ok(metadata) = input.metadata() else { continue };
 
             let has_grown = metadata.len() > input.progress.position;
-            if has_grown {
+            if has_grown && input.late_length != metadata.len() {
+                input.late_length = metadata.len();
                 let message = format!(
-                    "{} has grown after its cleanup. Unless you have edited it, raise file.minimum.age.ms.",
+                    "{} has grown after its cleanup. Unless you have edited it, check that the topic has its last \
+                     records, and raise file.minimum.age.ms.",
                     input.name
                 );
-                self.warnings.raise(WarningKind::WeakDelivery, &input.name, message);
+                self.warnings.raise_lasting(WarningKind::WeakDelivery, &input.name, message);
             }
             if has_grown && is_old_enough(&metadata, &self.settings, now) {
                 if input.resume(input.progress, Version::of(&metadata))? {

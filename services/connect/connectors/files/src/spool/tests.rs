@@ -232,9 +232,11 @@ fn a_corrected_file_continues_at_its_bad_record() {
         spool.deliver("a", "n\n1\n2,x\n3\n");
         assert_eq!(spool.drain().is_err_and(|error| error.cause.contains("record 2 at byte 4")), halts);
         assert_eq!(spool.count("error"), usize::from(!halts));
+        assert_eq!(spool.warnings.unstored().values().flatten().count(), usize::from(!halts));
 
         spool.deliver("a", "n\n1\n2\n3\n");
         assert_eq!(spool.drain().unwrap(), "{n:1} {n:2} {n:3}");
+        assert_eq!(spool.warnings.active(), []);
     }
 }
 
@@ -250,6 +252,24 @@ fn a_file_with_skipped_records_is_kept_in_the_error_folder() {
 fn a_truncated_line_is_skipped_without_the_next() {
     let lines = "{\"a\":\n{\"a\":6}\n{\"a\":[1,\r\n{\"a\":7}\n";
     assert_eq!(read(Format::Json, &[("errors.tolerance", "all")], lines).unwrap(), "{a:6} {a:7}");
+}
+
+#[test]
+fn several_truncated_lines_are_skipped_without_the_next_but_elements_are_no_records() {
+    let keys = [("errors.tolerance", "all")];
+    assert_eq!(read(Format::Json, &keys, "{\"a\":\n{\"a\":[\n{\"a\":6}\n{\"a\":7}\n").unwrap(), "{a:6} {a:7}");
+    assert_eq!(read(Format::Json, &keys, "{\"a\":[\n{\"b\":1},\n{\"b\":2}\n").unwrap(), "");
+}
+
+/// One damaged byte turned every `é` of its row into `Ã©`.
+#[test]
+fn a_damaged_row_in_utf8_is_not_taken_for_windows_1252() {
+    for text in ["café", "à", "łza", "да", "東京"] {
+        let error = read(Format::Csv, &[], [b"a\n\xff", text.as_bytes()].concat()).unwrap_err();
+        assert!(error.cause.contains("not valid UTF-8"), "{error}");
+    }
+    let values = read(Format::Csv, &[], b"a\n\x84Gru\xdf\x93\n\xabcaf\xe9\xa0\xbb").unwrap();
+    assert_eq!(values, "{a:„Gruß“} {a:«café\u{a0}»}");
 }
 
 #[test]
