@@ -71,6 +71,22 @@ def a_skipped_record_is_shown_until_it_is_acknowledged(broker: Broker, worker: W
     wait_for_warning(worker, "numbers", "skipped_record", "offset 3 of numbers-0")
 
 
+def any_worker_shows_and_acknowledges_a_changed_value(broker: Broker, worker: Worker) -> None:
+    write(broker, "wide", str(2**64 - 1))
+    start_sink(worker, "wide", {"value.converter": "JsonConverter", "value.converter.schemas.enable": "false"})
+    wait_for_file(worker, "wide", "-1")
+    wait_for_warning(worker, "wide", "other", "out of range")
+    wait_for("committed offset", lambda: worker.call("GET", "/connectors/wide/offsets")["offsets"])
+
+    with Worker(broker.bootstrap) as other:
+        wait_for("warning on the other worker", lambda: "out of range" in str(other.status("wide")))
+        assert other.request("DELETE", "/connectors/absent/warnings").status_code == 404
+        assert other.call("DELETE", "/connectors/wide/warnings?subject=JsonConverter") == {"acknowledged": 1}
+        wait_for("end of the warning", lambda: "warnings" not in str(worker.status("wide")))
+        other.stop()
+    worker.call("DELETE", "/connectors/wide")
+
+
 def a_source_skips_a_record_that_is_too_large(broker: Broker, worker: Worker) -> None:
     highwater(broker, "topic create small --config max.message.bytes=5000")
     (worker.dir / "small").write_text(f"{'a' * 2000}\n{'b' * 6000}\nc\n")
@@ -154,7 +170,7 @@ def offsets_survive_new_partitions(broker: Broker, admin: AdminClient, worker: W
         worker.wait_for_tasks("lines", "PAUSED")
         worker.call("PUT", "/connectors/lines/resume")
         copy_line(broker, worker, line)
-    offsets = [message for message in consume(broker.bootstrap, "connect-offset") if message.value()]
+    offsets = [message for message in consume(broker.bootstrap, "connect-offset") if b'["lines"' in message.key()]
     assert len({message.partition() for message in offsets}) == 2, "the key must move to another partition"
 
     worker.stop()
@@ -224,6 +240,7 @@ def main() -> None:
         keys_turn_routes_off(broker)
         an_unknown_filter_is_rejected(worker)
         a_skipped_record_is_shown_until_it_is_acknowledged(broker, worker)
+        any_worker_shows_and_acknowledges_a_changed_value(broker, worker)
         a_source_skips_a_record_that_is_too_large(broker, worker)
         a_sink_reports_deleted_records(broker, admin, worker)
         a_running_sink_reads_all_of_a_recreated_topic(broker, admin, worker)

@@ -11,6 +11,7 @@
 
 mod client;
 mod keys;
+mod omissions;
 #[cfg(test)]
 mod tests;
 
@@ -188,6 +189,7 @@ impl RegistryConverter {
                 self.note_rules(topic, target.has_encryption_rules);
                 let closure = self.resolve(target).await.map_err(unusable)?;
                 let target = closure.parse().map_err(Error::data).map_err(unusable)?;
+                self.note_omissions(topic, schema, &target);
                 Rc::new(Encoding::with_target(schema, target, self.options)?)
             }
             None => self.derived(schema)?,
@@ -206,6 +208,23 @@ impl RegistryConverter {
             let subject = self.topic_subject(topic);
             self.warnings.raise(WarningKind::Other, &subject, registry_client::clear_text_warning(&subject));
         }
+    }
+
+    /// Warns of the fields that `target` lacks. Data without a schema is not checked.
+    fn note_omissions(&mut self, topic: &str, schema: &Arc<Schema>, target: &ParsedSchema) {
+        // The derived schema has the names in the form that the language allows.
+        let Ok(derived) = self.derived(schema) else { return };
+        let omitted = omissions::omitted_fields(derived.target(), target, self.options);
+        if omitted.is_empty() {
+            return;
+        }
+
+        let message = format!(
+            "records of {topic} lose fields that the configured schema lacks. Use a schema that has them and copy the \
+             records again, or remove them with ReplaceField: {}",
+            omitted.join(", ")
+        );
+        self.warnings.raise_lasting(WarningKind::OmittedColumn, &self.topic_subject(topic), message);
     }
 
     fn derived(&mut self, schema: &Arc<Schema>) -> Result<Rc<Encoding>> {

@@ -1,7 +1,7 @@
 //! JSON text to values, in one pass.
 //!
 //! Where a value does not have its schema's type, the result is Java's: false for a boolean, 0 for a number, null for a
-//! string or bytes, and the low bits of an integer that is too large.
+//! string or bytes, and the low bits of an integer that is too large. The decoder notes that as a [`Loss`].
 
 use std::collections::HashMap;
 
@@ -21,6 +21,8 @@ const BASE64: GeneralPurpose =
 pub(super) const FILLED_BYTES_FREE: usize = 16 << 20;
 const FILLED_BYTES_PER_BYTE: usize = 64;
 
+const CHANGED_VALUE: &str = "changed a value that has the wrong type or is out of range";
+
 type Read<T> = Result<T, CodecError>;
 
 pub(super) struct Decoder<'a, 's> {
@@ -34,12 +36,32 @@ pub(super) struct Decoder<'a, 's> {
     pub filled_bytes_left: usize,
     /// Whether a required string or bytes of another type are an error. In Java they are only in a struct or a default.
     pub is_validating: bool,
+    /// The first loss so far.
+    pub loss: Option<Loss>,
+}
+
+/// A part of the text that the value lacks or misrepresents.
+#[derive(Debug)]
+pub(super) struct Loss {
+    /// What the converter has done, as in "has dropped a member".
+    pub action: &'static str,
+    /// The innermost field of a struct that it is in.
+    pub field: Option<String>,
 }
 
 impl<'a, 's> Decoder<'a, 's> {
     pub(super) fn new(mut lexer: Lexer<'a>, structs: &'s [Struct], options: Options) -> Self {
         let filled_bytes_left = FILLED_BYTES_FREE + FILLED_BYTES_PER_BYTE * lexer.rest().len();
-        Self { lexer, structs, is_exact: false, options, keeps_nulls: false, filled_bytes_left, is_validating: false }
+        Self {
+            lexer,
+            structs,
+            is_exact: false,
+            options,
+            keeps_nulls: false,
+            filled_bytes_left,
+            is_validating: false,
+            loss: None,
+        }
     }
 
     pub(super) fn schemaless(&mut self, depth: usize) -> Read<Value> {
@@ -49,8 +71,8 @@ impl<'a, 's> Decoder<'a, 's> {
             Token::Integer(text) if self.is_exact => {
                 Value::Int64(text.parse().map_err(|_| CodecError::new("an integer has more than 64 bits"))?)
             }
-            Token::Integer(text) => Value::Int64(low_bits(text)),
-            Token::Real(text) => Value::Float64(float::<f64>(&Token::Real(text)) + 0.0),
+            token @ Token::Integer(_) => self.scalar(&Kind::Int64, token)?,
+            token @ Token::Real(_) => self.scalar(&Kind::Float64, token)?,
             Token::String(text) => Value::String(text.into_owned()),
             Token::Array | Token::Object if depth >= DEPTH_MAX => return Err(CodecError::too_deep()),
             Token::Array => Value::Array(self.elements(|decoder| decoder.schemaless(depth + 1))?),
@@ -68,6 +90,7 @@ impl<'a, 's> Decoder<'a, 's> {
                 self.elements(|decoder| decoder.value(item, depth + 1)).map(Value::Array)
             }
             (Kind::Array(item), Token::Object) => {
+                self.note_loss(CHANGED_VALUE);
                 let entries = self.members(|decoder| decoder.value(item, depth + 1))?;
                 Ok(Value::Array(entries.into_iter().map(|(_, value)| value).collect()))
             }
@@ -79,11 +102,37 @@ impl<'a, 's> Decoder<'a, 's> {
             }
             _ => {
                 self.lexer.skip_parts(&token, depth)?;
-                match scalar(&ty.kind, token)? {
+                match self.scalar(&ty.kind, token)? {
                     Value::Null if self.is_validating && !ty.optional => Err(mismatch("a string")),
                     value => Ok(value),
                 }
             }
+        }
+    }
+
+    #[inline]
+    fn scalar(&mut self, kind: &Kind, token: Token<'_>) -> Read<Value> {
+        if !fits(kind, &token) {
+            self.note_loss(CHANGED_VALUE);
+        }
+
+        let is_number = matches!(token, Token::Integer(_) | Token::Real(_));
+        let value = scalar(kind, token)?;
+        if is_number && is_infinite(&value) {
+            self.note_loss(CHANGED_VALUE);
+        }
+        Ok(value)
+    }
+
+    #[cold]
+    fn note_loss(&mut self, action: &'static str) {
+        self.loss.get_or_insert(Loss { action, field: None });
+    }
+
+    /// Attributes a loss that has no field yet.
+    fn locate_loss(&mut self, field: &str) {
+        if let Some(loss) = &mut self.loss {
+            loss.field.get_or_insert_with(|| field.to_owned());
         }
     }
 
@@ -115,9 +164,12 @@ impl<'a, 's> Decoder<'a, 's> {
             let is_next = fields.get(values.len()).is_some_and(|field| field.name == name);
             let Some(position) = is_next.then_some(values.len()).or_else(|| definition.position(&name)) else {
                 self.lexer.skip_value(depth)?;
+                self.note_loss("dropped a member that the schema lacks");
+                self.locate_loss(&name);
                 continue;
             };
             let value = self.value(&fields[position].ty, depth).map_err(|error| error.in_field(&name))?;
+            self.locate_loss(&name);
             if is_next && displaced.is_empty() { values.push(value) } else { displaced.push((position, value)) }
         }
 
@@ -207,6 +259,38 @@ fn scalar(kind: &Kind, token: Token<'_>) -> Read<Value> {
         (Kind::Map(..) | Kind::Struct(_), _) => return Err(mismatch("an object")),
         (Kind::Any | Kind::Enum(_) | Kind::Union(_), _) => unreachable!("Connect's JSON schemas have no such type"),
     })
+}
+
+/// Whether a token has the type and the range of `kind`, as far as [`scalar`] does not check that.
+fn fits(kind: &Kind, token: &Token<'_>) -> bool {
+    match (kind, token) {
+        (Kind::String | Kind::Bytes, _) => matches!(token, Token::String(_)),
+        (Kind::Boolean, _) => matches!(token, Token::Boolean(_)),
+        (Kind::Int8, _) => is_integer::<i8>(token, 2),
+        (Kind::Int16, _) => is_integer::<i16>(token, 4),
+        (Kind::Int32, _) => is_integer::<i32>(token, 9),
+        (Kind::Int64 | Kind::Timestamp, _) => is_integer::<i64>(token, 18),
+        (Kind::Float32 | Kind::Float64, Token::String(text)) => matches!(&**text, "NaN" | "Infinity" | "-Infinity"),
+        (Kind::Float32 | Kind::Float64, _) => matches!(token, Token::Integer(_) | Token::Real(_)),
+        (Kind::Array(_), _) => false,
+        _ => true,
+    }
+}
+
+/// Whether a token is a number that `I` holds exactly. One of up to `safe_digits` need not be parsed for that.
+fn is_integer<I: TryFrom<i128>>(token: &Token<'_>, safe_digits: usize) -> bool {
+    let number: Option<i128> = match token {
+        Token::Integer(text) if text.len() <= safe_digits => return true,
+        Token::Integer(text) => text.parse().ok(),
+        Token::Real(text) => text.parse::<Decimal>().ok().and_then(|number| number.fit(None, 0).ok()?.unscaled()),
+        Token::Null | Token::Boolean(_) | Token::String(_) | Token::Array | Token::Object => None,
+    };
+    number.is_some_and(|number| I::try_from(number).is_ok())
+}
+
+fn is_infinite(value: &Value) -> bool {
+    matches!(value, Value::Float32(number) if number.is_infinite())
+        || matches!(value, Value::Float64(number) if number.is_infinite())
 }
 
 fn mismatch(expected: &str) -> CodecError {

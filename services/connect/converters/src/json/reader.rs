@@ -7,7 +7,7 @@ use std::sync::Arc;
 use highwater_connect_api::model::{CodecError, Schema, Value};
 use highwater_connect_api::{Data, Error, Result};
 
-use super::decode::Decoder;
+use super::decode::{Decoder, Loss};
 use super::lexer::{Lexer, Token};
 use super::{Options, schema};
 use crate::cache::SCHEMAS_MAX;
@@ -18,11 +18,14 @@ const TEXT_BYTES_MAX: usize = 16 << 20;
 /// Reads one JSON value without a schema. An integer is an `Int64`, another number a `Float64`, and an object a map.
 ///
 /// # Errors
-/// Invalid JSON, also after the value, or an integer that exceeds 64 bits.
+/// Invalid JSON, also after the value, or a number that exceeds 64 bits.
 pub fn read(bytes: &[u8]) -> Result<Value> {
     let mut decoder = Decoder::new(Lexer::new(bytes), &[], Options::default());
     decoder.is_exact = true;
     let value = decoder.schemaless(0)?;
+    if decoder.loss.is_some() {
+        return Err(Error::data("a number is too large for a float of 64 bits"));
+    }
     if decoder.lexer.rest().is_empty() { Ok(value) } else { Err(decoder.lexer.expected("the end").into()) }
 }
 
@@ -39,6 +42,8 @@ pub struct Reader {
     /// No key is a prefix of another, since each is a whole JSON object.
     schemas: BTreeMap<Box<[u8]>, Arc<Schema>>,
     text_bytes: usize,
+    /// What the last record has lost.
+    pub(super) loss: Option<Loss>,
 }
 
 impl Reader {
@@ -82,20 +87,30 @@ impl Reader {
         }
 
         let (Some(schema), Some(mut payload)) = (schema, payload) else { return Err(no_envelope()) };
-        data.map_or_else(|| self.payload(schema.as_ref(), &mut payload), Ok)
+        let data = data.map_or_else(|| self.payload(schema.as_ref(), &mut payload), Ok)?;
+        self.check_end(&mut lexer);
+        Ok(data)
     }
 
     /// Reads a payload without its envelope. As in Java, text after the value is ignored.
-    pub(super) fn read_payload(&self, schema: Option<&Arc<Schema>>, bytes: &[u8]) -> Result<Data> {
+    pub(super) fn read_payload(&mut self, schema: Option<&Arc<Schema>>, bytes: &[u8]) -> Result<Data> {
         let mut lexer = Lexer::new(bytes);
         if lexer.rest().is_empty() {
             // Java reads an empty text as null without a schema, and as a value of the wrong type with one.
             lexer = Lexer::new(if schema.is_none() { b"null" } else { b"false" });
         }
-        self.payload(schema, &mut lexer)
+        let data = self.payload(schema, &mut lexer)?;
+        self.check_end(&mut lexer);
+        Ok(data)
     }
 
-    fn payload(&self, schema: Option<&Arc<Schema>>, lexer: &mut Lexer<'_>) -> Result<Data> {
+    fn check_end(&mut self, lexer: &mut Lexer<'_>) {
+        if !lexer.rest().is_empty() {
+            self.loss = Some(Loss { action: "dropped the text after the first JSON value", field: None });
+        }
+    }
+
+    fn payload(&mut self, schema: Option<&Arc<Schema>>, lexer: &mut Lexer<'_>) -> Result<Data> {
         let mut decoder = Decoder::new(lexer.clone(), schema.map_or(&[], |schema| schema.structs()), self.options);
         decoder.keeps_nulls = self.keeps_nulls;
         let value = match schema {
@@ -103,6 +118,7 @@ impl Reader {
             None => decoder.schemaless(0)?,
         };
         *lexer = decoder.lexer;
+        self.loss = decoder.loss;
         Ok(Data { schema: schema.cloned(), value })
     }
 

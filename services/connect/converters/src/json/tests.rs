@@ -109,3 +109,25 @@ fn an_enum_is_a_string_and_a_union_a_struct_but_recursion_has_no_envelope() {
     assert_eq!(written(|out| Writer::default().write(&data, out)), r#"{"it":{"int":null,"Suit":"CLUBS"},"next":null}"#);
     assert!(written(|out| Writer::default().write_envelope(&data, out)).contains("Node contains itself"));
 }
+
+#[test]
+fn what_java_changes_silently_is_noted_as_a_loss() {
+    let mut reader = Reader::default();
+    for (payload, field) in [
+        (r#"{"id":"1"}"#, Some("id")),
+        (r#"{"id":2147483648}"#, Some("id")),
+        (r#"{"id":1.5}"#, Some("id")),
+        (r#"{"id":1,"note":7}"#, Some("note")),
+        (r#"{"rates":[[1,1e400]],"id":1}"#, Some("rates")),
+        (r#"{"new":2,"id":1}"#, Some("new")),
+        (r#"{"id":-2147483648,"rates":[[1.0,2],[127,"Infinity"]]}"#, None),
+    ] {
+        reader.read_envelope(envelope(payload).as_bytes()).unwrap();
+        assert_eq!(reader.loss.as_ref().map(|loss| loss.field.as_deref().unwrap()), field, "{payload}");
+    }
+
+    for (text, has_loss) in [("18446744073709551615", true), ("[1e400]", true), ("{}{}", true), ("[1,0.1]\n", false)] {
+        reader.read_payload(None, text.as_bytes()).unwrap();
+        assert_eq!(reader.loss.is_some(), has_loss, "{text}");
+    }
+}
