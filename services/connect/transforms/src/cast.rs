@@ -1,4 +1,4 @@
-//! `Cast`, with the conversions of Java's numbers: an integer that is too large loses its high bits.
+//! `Cast`, with the conversions of Java's numbers: an integer that is too large loses its high bits, with a warning.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -7,7 +7,8 @@ use std::sync::Arc;
 use highwater_calendar::{DAY_MS, java};
 use highwater_connect_api::model::{Decimal, Kind, Schema, Type, Value};
 use highwater_connect_api::{
-    Data, Description, Error, Key, KeyType, Plugin, Problem, Record, Result, Setup, Side, Transform,
+    Data, Description, Error, Key, KeyType, Plugin, Problem, Record, Result, Setup, Side, Transform, WarningKind,
+    Warnings,
 };
 use highwater_connect_converters::json::java_string;
 
@@ -37,6 +38,7 @@ struct Cast {
     spec: Spec,
     nulls: Nulls,
     schemas: SchemaCache<Arc<Schema>>,
+    warnings: Warnings,
 }
 
 enum Spec {
@@ -69,7 +71,7 @@ const TARGETS: [(&str, Target, Kind); 8] = [
 ];
 
 impl Cast {
-    fn create(Setup { config, side, .. }: &Setup) -> Result<Box<dyn Transform>> {
+    fn create(Setup { config, side, warnings, .. }: &Setup) -> Result<Box<dyn Transform>> {
         let pair = |item: &str| {
             let (field, target) =
                 item.split_once(':').ok_or_else(|| Problem::new("spec", "must be pairs field:type, or one type"))?;
@@ -79,15 +81,27 @@ impl Cast {
             [target] if !target.contains(':') => Spec::Whole(Target::named(target)?),
             pairs => Spec::Fields(pairs.iter().copied().map(pair).collect::<Result<_>>()?),
         };
-        Ok(Box::new(Self { side: *side, spec, nulls: Nulls::new(config), schemas: SchemaCache::default() }))
+        Ok(Box::new(Self {
+            side: *side,
+            spec,
+            nulls: Nulls::new(config),
+            schemas: SchemaCache::default(),
+            warnings: warnings.clone(),
+        }))
     }
 
     fn cast(&mut self, data: &mut Data) -> Result<()> {
+        let warnings = &self.warnings;
+        let cast = |target: &Target, name: &str, value: &mut Value, ty: Option<&Type>| {
+            target.cast_or_report(take(value), ty, || report_overflow(warnings, name, *target))
+        };
+
         let targets = match &self.spec {
             Spec::Fields(targets) => targets,
             Spec::Whole(target) => {
                 let schema = declared(data.schema.as_ref());
-                data.value = target.cast(take(&mut data.value), schema.map(|schema| schema.root()))?;
+                let name = if self.side == Side::Key { "the key" } else { "the value" };
+                data.value = cast(target, name, &mut data.value, schema.map(|schema| schema.root()))?;
                 let derive = |schema| self.schemas.get(schema, || whole_schema(schema, *target)).cloned();
                 data.schema = schema.map(derive).transpose()?;
                 return Ok(());
@@ -98,7 +112,7 @@ impl Cast {
             Fields::Map(mut entries) => {
                 for (name, target) in targets {
                     let value = entries.slot(name);
-                    *value = target.cast(take(value), None).map_err(in_field(name))?;
+                    *value = cast(target, name, value, None).map_err(in_field(name))?;
                 }
             }
             Fields::Struct(mut row) => {
@@ -108,7 +122,7 @@ impl Cast {
                     let Some(position) = layout.find(name) else { continue };
                     let value = &mut row.values[position];
                     let ty = &layout.fields()[position].ty;
-                    *value = target.cast(take(value), Some(ty)).map_err(in_field(name))?;
+                    *value = cast(target, name, value, Some(ty)).map_err(in_field(name))?;
                 }
                 data.schema = Some(self.schemas.get(layout.schema, || fields_schema(layout, targets))?.clone());
             }
@@ -125,6 +139,15 @@ impl Transform for Cast {
         }
         Ok(Some(record))
     }
+}
+
+fn report_overflow(warnings: &Warnings, name: &str, target: Target) {
+    let message = format!(
+        "Cast has changed a number in {name} that is outside the range of {}. Choose a wider type, and copy the \
+         records again.",
+        target.describe().0
+    );
+    warnings.raise_lasting(WarningKind::Other, &format!("Cast of {name}"), message);
 }
 
 fn whole_schema(schema: &Schema, target: Target) -> Result<Arc<Schema>> {
@@ -169,6 +192,11 @@ impl Target {
 
     /// Converts a value, which has the type `ty` if it has a schema.
     pub fn cast(self, value: Value, ty: Option<&Type>) -> Result<Value> {
+        self.cast_or_report(value, ty, || {})
+    }
+
+    /// Like [`cast`](Self::cast), and calls `report` for a number that is out of range.
+    fn cast_or_report(self, value: Value, ty: Option<&Type>, report: impl FnOnce()) -> Result<Value> {
         let from = value.kind_name();
         let cast = match (value, ty.map(|ty| &ty.kind)) {
             (Value::Null, _) => Some(Value::Null),
@@ -177,7 +205,7 @@ impl Target {
             }
             (Value::String(text), _) => self.parse(text),
             (value, _) if self == Self::String => text(value).map(Value::String),
-            (value, _) => self.convert(&value),
+            (value, _) => self.convert(&value, report),
         };
         cast.ok_or_else(|| Error::data(format_args!("this {from} cannot be cast to {}", self.describe().0)))
     }
@@ -195,8 +223,12 @@ impl Target {
         })
     }
 
-    fn convert(self, value: &Value) -> Option<Value> {
+    fn convert(self, value: &Value, report: impl FnOnce()) -> Option<Value> {
         let number = Number::new(value)?;
+        if !number.fits(self) {
+            report();
+        }
+
         Some(match self {
             Self::Int8 => Value::Int8(number.int as i8),
             Self::Int16 => Value::Int16(number.int as i16),
@@ -233,6 +265,22 @@ impl Number {
             Value::Decimal(ref decimal) => Self::decimal(decimal)?,
             _ => return None,
         })
+    }
+
+    /// Whether it is within the range of `target`. Losing a fraction or precision is the purpose of a cast.
+    fn fits(&self, target: Target) -> bool {
+        /// The greatest distance between two doubles within 64 bits.
+        const ROUNDING_MAX: f64 = 1024.0;
+
+        let fits_long = (self.long as f64 - self.double).abs() <= ROUNDING_MAX;
+        match target {
+            Target::Int8 => fits_long && i8::try_from(self.long).is_ok(),
+            Target::Int16 => fits_long && i16::try_from(self.long).is_ok(),
+            Target::Int32 => fits_long && i32::try_from(self.long).is_ok(),
+            Target::Int64 => fits_long,
+            Target::Float32 => self.float.is_finite() == self.double.is_finite(),
+            Target::Float64 | Target::Boolean | Target::String => true,
+        }
     }
 
     fn decimal(decimal: &Decimal) -> Option<Self> {

@@ -66,7 +66,7 @@ impl WithHints {
             let surviving = self.surviving_name(name, before, after);
             if surviving.is_none() {
                 let message = format!("a transform changes or removes {name}, of which a record has no exact value");
-                self.warnings.raise(WarningKind::Other, name, message);
+                self.warnings.raise_lasting(WarningKind::Other, name, message);
             }
             surviving
         };

@@ -17,6 +17,10 @@ const OPTIONS: Options = Options {
 };
 
 fn create(class: &str, properties: &[(&str, &str)]) -> Result<Box<dyn Transform>> {
+    create_with_warnings(class, properties, Warnings::default())
+}
+
+fn create_with_warnings(class: &str, properties: &[(&str, &str)], warnings: Warnings) -> Result<Box<dyn Transform>> {
     let plugins = transforms();
     let plugin = find_plugin(&plugins, class, |plugin| &plugin.description).unwrap();
     let properties = properties.iter().map(|(key, value)| (key.to_string(), value.to_string())).collect();
@@ -28,12 +32,19 @@ fn create(class: &str, properties: &[(&str, &str)]) -> Result<Box<dyn Transform>
         access: Arc::new(Access::OPERATOR),
         permit: Default::default(),
         is_trial: false,
-        warnings: Warnings::default(),
+        warnings,
     })
 }
 
 fn apply(class: &str, properties: &[(&str, &str)], value: Data) -> Result<Option<Record>> {
     create(class, properties)?.apply(Record::new("db.shop.orders".into(), Data::NULL, value))
+}
+
+fn has_lasting_warning(class: &str, properties: &[(&str, &str)], value: Data) -> bool {
+    let warnings = Warnings::default();
+    let mut transform = create_with_warnings(class, properties, warnings.clone()).unwrap();
+    transform.apply(Record::new("orders".into(), Data::NULL, value)).unwrap();
+    !warnings.unstored().is_empty()
 }
 
 /// The value that a transform returns, as JSON.
@@ -275,4 +286,29 @@ fn the_oldest_name_of_the_unwrapping_transform_drops_deletes() {
     assert_eq!(payload("UnwrapFromEnvelope", &[], change("c", &columns)), columns);
     assert!(apply("UnwrapFromEnvelope", &[], change("d", &columns)).unwrap().is_none());
     assert!(create("UnwrapFromEnvelope", &[("drop.deletes", "false")]).is_err());
+}
+
+#[test]
+fn a_cast_warns_of_a_number_that_is_out_of_range() {
+    for (target, value, warns) in [
+        ("int8", Value::Int32(-128), false),
+        ("int8", Value::Int32(128), true),
+        ("int32", Value::Float64(1.5), false),
+        ("int32", Value::Float64(f64::NAN), true),
+        ("int64", Value::Int64(i64::MAX), false),
+        ("int64", Value::Decimal("9223372036854775808".parse().unwrap()), true),
+        ("float32", Value::Float64(0.1), false),
+        ("float32", Value::Float64(1e300), true),
+    ] {
+        let data = Data::schemaless(value.clone());
+        assert_eq!(has_lasting_warning("Cast$Value", &[("spec", target)], data), warns, "{value:?} to {target}");
+    }
+}
+
+#[test]
+fn unwrapping_warns_of_a_truncation() {
+    let delete = change("d", &json!({"id": "1"}));
+    let value = Value::Struct(vec![Value::Null, Value::Null, Value::String("t".into()), Value::Int64(5)]);
+    assert!(has_lasting_warning("ExtractNewRecordState", &[], Data { value, ..delete.clone() }));
+    assert!(!has_lasting_warning("UnwrapFromEnvelope", &[], delete));
 }

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use highwater_connect_api::model::{Field, Kind, Schema, Type, Value};
 use highwater_connect_api::{
-    Config, Data, Description, Header, Key, KeyType, Plugin, Problem, Record, Result, Setup, Transform,
+    Config, Data, Description, Header, Key, KeyType, Plugin, Problem, Record, Result, Setup, Transform, WarningKind,
+    Warnings,
 };
 
 use super::{envelope, is_blank, string};
@@ -67,6 +68,7 @@ struct NewRecordState {
     plans: SchemaCache<Plan>,
     /// The schema of the header `op` of a tombstone.
     text: Arc<Schema>,
+    warnings: Warnings,
 }
 
 struct Settings {
@@ -137,7 +139,7 @@ impl NewRecordState {
     }
 
     /// `older_mode` is the default of `delete.handling.mode`.
-    fn create(Setup { config, .. }: &Setup, older_mode: Option<&str>) -> Result<Box<dyn Transform>> {
+    fn create(Setup { config, warnings, .. }: &Setup, older_mode: Option<&str>) -> Result<Box<dyn Transform>> {
         if config.optional("drop.fields.header.name").is_some_and(|name| !name.is_empty()) {
             return Err(Problem::new("drop.fields.header.name", "is not supported; ReplaceField removes fields").into());
         }
@@ -161,7 +163,8 @@ impl NewRecordState {
             route_by: config.optional("route.by.field").filter(|name| !name.is_empty()).map(str::to_owned),
             nulls: Nulls::new(config),
         };
-        Ok(Box::new(Self { settings, plans: SchemaCache::default(), text: Arc::new(Schema::new(Kind::String)) }))
+        let text = Arc::new(Schema::new(Kind::String));
+        Ok(Box::new(Self { settings, plans: SchemaCache::default(), text, warnings: warnings.clone() }))
     }
 
     fn tombstone(&self, mut record: Record) -> Option<Record> {
@@ -192,8 +195,11 @@ impl Transform for NewRecordState {
         let is_delete = event.values[plan.after.position] == Value::Null;
         let image = if is_delete { &plan.before } else { &plan.after };
         let mut value = event.take(image.position, Nulls::Null);
-        // A truncation has neither row.
-        if value == Value::Null || (is_delete && settings.deletes == Deletes::Nothing) {
+        if value == Value::Null {
+            report_dropped(&self.warnings, &record.topic, &event, settings.deletes);
+            return Ok(None);
+        }
+        if is_delete && settings.deletes == Deletes::Nothing {
             return Ok(None);
         }
 
@@ -306,4 +312,18 @@ impl Metadatum {
             Some(_) => Value::Null,
         }
     }
+}
+
+/// Warns of an event that has neither row, if it has removed rows from its table.
+fn report_dropped(warnings: &Warnings, topic: &str, event: &Row<'_>, deletes: Deletes) {
+    let dropped = match string(event, "op").ok().flatten().as_deref() {
+        Some("t") => "a truncation",
+        Some("d") if deletes != Deletes::Nothing => "a delete without its old row",
+        _ => return,
+    };
+    let message = format!(
+        "ExtractNewRecordState has dropped {dropped} in {topic}, so copies keep rows that the table has lost. Empty \
+         them, and take a new snapshot."
+    );
+    warnings.raise_lasting(WarningKind::LostInput, &format!("removed rows of {topic}"), message);
 }
