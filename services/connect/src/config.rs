@@ -106,6 +106,11 @@ impl WorkerConfig {
         highwater_keys::warnings(self.keys.properties(), WORKER_KEYS, highwater_keys::did_you_mean)
     }
 
+    /// Whether a replacement of this worker is likely to get another host name, and with it other offsets.
+    pub fn has_unstable_id(&self) -> bool {
+        standalone::depends_on_host_name(&self.keys) && standalone::is_in_container()
+    }
+
     /// The keys of all of the worker's clients.
     pub fn client_keys(&self) -> Properties {
         self.select(|key| CLIENT_KEYS.covers(key), &["bootstrap.servers"])

@@ -13,7 +13,7 @@ use highwater_service_join::{JoinOptions, Membership};
 use highwater_terminal::sanitize::one_line;
 use slog::{Logger, info, warn};
 
-use crate::config::{Environment, Sources, WorkerConfig, invalid};
+use crate::config::{Environment, Sources, WorkerConfig, host_name, invalid};
 use crate::host::Process;
 use crate::plugins::with_programs;
 use crate::server::Server;
@@ -41,6 +41,14 @@ pub(crate) fn run(args: &Args, plugins: Plugins) -> Result<(), Failure> {
     let (log, _flushed_when_dropped) = highwater_logging::start(logging).map_err(cannot_start)?;
     for warning in config.warnings() {
         warn!(log, "{}", one_line(&warning));
+    }
+    if config.has_unstable_id() {
+        warn!(
+            log,
+            "the offsets belong to this container's host name, so under another name sources copy everything again. \
+             Set connect.standalone.id={}",
+            host_name()
+        );
     }
 
     let process = Process { clock: Clock::start(), log, providers: config.providers.clone(), audit: Arc::default() };

@@ -53,6 +53,19 @@ pub(super) fn id(keys: &Config) -> Result<String, Problem> {
     Ok(id)
 }
 
+/// Whether this process runs under Docker, Podman or Kubernetes.
+pub(super) fn is_in_container() -> bool {
+    let has_marker = ["/.dockerenv", "/run/.containerenv"].into_iter().any(|marker| Path::new(marker).exists());
+    has_marker || std::env::var_os("KUBERNETES_SERVICE_HOST").is_some()
+}
+
+/// Whether a worker with these keys finds its offsets only by the host's name.
+pub(super) fn depends_on_host_name(keys: &Config) -> bool {
+    ["group.id", "offset.storage.topic", ID_KEY, FILE_KEY]
+        .into_iter()
+        .all(|key| keys.optional(key).is_none_or(str::is_empty))
+}
+
 /// The id in `file`. If there is none, `default` is written there and returned.
 fn recorded(file: &Path, default: String) -> Result<String, text_file::TextError> {
     let found = if file.try_exists()? { text_file::read(file, 2 * ID_BYTES_MAX as u64)? } else { String::new() };
