@@ -12,7 +12,7 @@ use crate::envelope::Provenance;
 use crate::offset::{Checkpoint, Position};
 use crate::schema::TableDefinition;
 use crate::shared::Shared;
-use crate::snapshot::{Cells, Order, Query, row_bytes, view};
+use crate::snapshot::{Cells, KeyList, Order, Query, row_bytes, view};
 use crate::table::Table;
 
 /// The stream waits while a chunk does.
@@ -24,6 +24,7 @@ pub struct Chunks {
     connection: Option<Connection>,
     /// Kept so that the records of all chunks share their schemas.
     table: Option<Table>,
+    keys: KeyList,
     failure: Option<Failure>,
 }
 
@@ -71,7 +72,7 @@ impl Chunks {
         }
 
         let has_waited = view::begin_after(&mut connection, &shared.server, frontier).await?.is_some();
-        let order = Order::read(&mut connection, table).await?;
+        let order = Order::read(&mut connection, table).await?.continuing(request.after.as_ref());
         let mut chunk = Chunk::default();
         chunk.last = match request.last.clone().filter(|last| order.accepts(last)) {
             Some(last) => Some(last),
@@ -82,6 +83,10 @@ impl Chunks {
         let conditions = [&request.condition, &up_to_last].map(|condition| condition.as_deref().unwrap_or("TRUE"));
         let condition = format!("({}) AND ({})", conditions[0], conditions[1]);
         let after = request.after.as_ref().filter(|after| order.accepts(after));
+        let connection = self.keys.seek(connection, table, &order, after, &condition).await?;
+        let (lookup, lookup_end) = self.keys.next_lookup(&order, request.rows_max)?;
+
+        let condition = format!("{condition} AND ({lookup})");
         let mut sql = order.select(table, after, Some(&condition), Some(request.rows_max))?;
         // A locking read waits for a transaction that is in the binlog and not yet committed.
         if !has_waited {
@@ -92,6 +97,11 @@ impl Chunks {
         let at = Provenance::of_snapshot(&frontier.position, "incremental");
         let mut connection = Collector { table, order: &order, at, shared }.fill(&mut chunk, query).await?;
         connection.query("COMMIT").await?;
+
+        chunk.next = chunk.next.take().or(lookup_end);
+        if chunk.next.is_none() {
+            self.keys = KeyList::default();
+        }
         self.connection = chunk.next.is_some().then_some(connection);
         Ok(chunk)
     }

@@ -16,6 +16,8 @@ pub struct History {
     prefix: String,
     catalog: Catalog,
     unread: BTreeSet<TableName>,
+    /// The unread tables whose topics have records, apart from the rows before the snapshot's cursor.
+    with_records: BTreeSet<TableName>,
     gaps: BTreeMap<TableName, String>,
     pub extra_rows: ExtraRows,
     /// The tables that the filters of the previous task left out.
@@ -37,6 +39,7 @@ impl History {
             prefix: prefix.to_owned(),
             catalog: Catalog::default(),
             unread: BTreeSet::new(),
+            with_records: BTreeSet::new(),
             gaps: BTreeMap::new(),
             extra_rows: ExtraRows::new(prefix),
             excluded: BTreeSet::new(),
@@ -60,6 +63,9 @@ impl History {
             let name = TableName::new(database, table);
             if offset.get("unread") == Some(&Value::Bool(true)) {
                 self.unread.insert(name.clone());
+            }
+            if offset.get("has_records") == Some(&Value::Bool(true)) {
+                self.with_records.insert(name.clone());
             }
             if offset.get("excluded") == Some(&Value::Bool(true)) {
                 self.excluded.insert(name.clone());
@@ -142,7 +148,21 @@ impl History {
         self.changed_tables.insert(name.clone());
     }
 
+    /// Notes that a table's topic gets a record. That matters only while the table is unread.
+    pub fn note_record(&mut self, name: &TableName) {
+        if self.unread.contains(name) && !self.has_records(name) {
+            self.with_records.insert(name.clone());
+            self.changed_tables.insert(name.clone());
+        }
+    }
+
+    /// Whether a [record was noted](Self::note_record) for an unread table.
+    pub fn has_records(&self, name: &TableName) -> bool {
+        self.with_records.contains(name)
+    }
+
     pub fn mark_read(&mut self, name: &TableName) {
+        self.with_records.remove(name);
         self.unread.remove(name);
         self.changed_tables.insert(name.clone());
     }
@@ -216,6 +236,9 @@ impl History {
             }
             if self.unread.contains(&name) {
                 offset.insert("unread".into(), true.into());
+            }
+            if self.has_records(&name) {
+                offset.insert("has_records".into(), true.into());
             }
 
             let partition = SourcePartition::new([server, ("database", &name.database), ("table", &name.table)]);

@@ -65,10 +65,9 @@ impl Shared {
         !self.context.is_trial && self.settings.snapshot_mode != SnapshotMode::InitialOnly
     }
 
-    /// Whether the views of the snapshot have a known position in the binlog.
-    pub fn has_exact_views(&self) -> bool {
-        let may_lock = self.context.config.string("snapshot.locking.mode") != "none";
-        self.streams() && (self.server.dialect.is_mariadb || may_lock)
+    /// Whether the snapshot may lock a table as a last resort.
+    pub fn may_lock(&self) -> bool {
+        self.context.config.string("snapshot.locking.mode") != "none"
     }
 
     pub async fn binlog_end(&mut self) -> Result<Position> {

@@ -1,9 +1,11 @@
 //! The snapshot: reads the existing rows of the captured tables, in slices between which the stream catches up.
 //!
 //! A *slice* is one database transaction, and its *view* is its MVCC snapshot with a position. Rows are sent only
-//! while the stream stands there in the binlog. On its way to the next view, the stream sends the changes of rows
-//! that are read and drops the others, which that view includes. The offset has no view, so it survives a failover.
+//! while the stream stands there in the binlog. The stream sends every change of a table with a key. Of other tables
+//! it drops the changes that a later view includes. The offset has no view, so it survives a failover.
 
+mod checksum;
+mod key_list;
 mod order;
 mod overlay;
 mod progress;
@@ -18,6 +20,9 @@ use highwater_connect_capture::Batch;
 use highwater_connect_capture::snapshot::{Edge, SliceTimer, mark};
 use tokio::time::{Instant, timeout_at};
 
+use self::checksum::Checksum;
+pub use self::key_list::KeyList;
+use self::order::Access;
 pub use self::order::Order;
 use self::overlay::ChangedRows;
 pub use self::overlay::Overlay;
@@ -57,6 +62,8 @@ struct Scan {
     order: Order,
     query: Query,
     changed: ChangedRows,
+    /// The rows that were read again, until they reach the cursor of a table without a key.
+    reread: Option<Checksum>,
 }
 
 impl Slice {
@@ -65,7 +72,7 @@ impl Slice {
         shared: &mut Shared,
         progress: &Progress,
         frontier: &Checkpoint,
-        needs_lock: bool,
+        is_starved: bool,
     ) -> Result<Option<Self>> {
         for name in shared.history.unread().clone() {
             if !shared.settings.snapshots(&name) {
@@ -83,6 +90,8 @@ impl Slice {
                 .with_remedy("Grant SELECT on the table, or exclude it."));
         }
 
+        let first = shared.history.catalog().table(&tables[0]);
+        let needs_lock = is_starved && first.is_none_or(|table| table.primary_key().is_empty());
         let (connection, view) = view::open(shared, &tables, frontier, needs_lock).await?;
         shared.overlay = view.committed.map(|committed| Overlay::new(committed, view.tables));
         Ok(Some(Self {
@@ -112,13 +121,18 @@ impl Slice {
         };
 
         let mut page = page.map_err(|error| error.about(&scan.table.name))?;
+        if !scan.skip_sent_rows(&mut page, progress) {
+            progress.start_over(&scan.table, shared);
+            return Ok(false);
+        }
+
         self.connection = page.connection.take();
         let is_table_read = page.is_last;
         if is_table_read {
             shared.history.mark_read(&scan.table.name);
             self.skip_empty_tables(shared).await?;
         }
-        self.send(&mut scan, page, shared, progress, batch).await?;
+        self.send(&mut scan, page, shared, progress, batch)?;
 
         if self.connection.is_some() && shared.streams() && Instant::now() >= deadline {
             return Ok(false);
@@ -146,27 +160,22 @@ impl Slice {
         self.tables.retain(|name| shared.history.unread().contains(name));
         let Some((name, mut connection)) = self.tables.pop_front().zip(self.connection.take()) else { return Ok(None) };
 
-        let table = match shared.history.catalog().table(&name).filter(|_| shared.has_exact_views()) {
+        let table = match shared.history.catalog().table(&name).filter(|_| shared.streams() && shared.may_lock()) {
             Some(definition) => Table::new(&name, definition, shared)?,
             None => current_table(&mut connection, &name, shared).await?,
         };
-        let order = Order::read(&mut connection, &table).await?;
-        progress.enter(&name, &order, shared);
+        let order = Order::read(&mut connection, &table).await?.continuing(progress.bound());
+        progress.enter(&table, &order, shared);
 
-        let mut changed = self.changed.remove(&name).unwrap_or_default();
-        if let Some(bound) = progress.bound() {
-            changed.discard_up_to(bound, &table, shared).await?;
-        }
+        let changed = self.changed.remove(&name).unwrap_or_default();
+        let reread = progress.checksum().map(|_| Checksum::default());
         let query = query(connection, &table, &order, progress)?;
-        Ok(Some(Scan { table, order, query, changed }))
+        Ok(Some(Scan { table, order, query, changed, reread }))
     }
 
     /// Completes the tables up to the next that has a row, so that the last row of the snapshot is recognized.
     async fn skip_empty_tables(&mut self, shared: &mut Shared) -> Result<()> {
         while let Some((name, connection)) = self.tables.front().zip(self.connection.as_mut()) {
-            if self.changed.get(name).is_some_and(ChangedRows::has_images) {
-                break;
-            }
             if !connection.query(&format!("SELECT 1 FROM {} LIMIT 1", quote_table(name))).await?.is_empty() {
                 break;
             }
@@ -176,34 +185,26 @@ impl Slice {
         Ok(())
     }
 
-    async fn send(
+    fn send(
         &self,
         scan: &mut Scan,
         page: Page,
-        shared: &mut Shared,
+        shared: &Shared,
         progress: &mut Progress,
         batch: &mut Batch,
     ) -> Result<()> {
         let Scan { table, order, changed, .. } = scan;
-        let bound = page.rows.last().and_then(|row| order.bound(row));
-        let replacements = match &bound {
-            _ if page.is_last => changed.take_all(),
-            Some(bound) => changed.take_up_to(bound, table, shared).await?,
-            None => Vec::new(),
-        };
-
         let mut begins = progress.next_edge();
         let ends = if shared.history.unread().is_empty() { Edge::Snapshot } else { Edge::Table };
-        if !page.rows.is_empty() || !replacements.is_empty() {
-            progress.advance(&table.name, bound);
+        if !page.rows.is_empty() {
+            progress.advance(&table.name, order, &page.rows);
         }
         if page.is_last {
             progress.leave_table();
         }
 
         let viewed = page.rows.into_iter().map(|cells| table.row_type.snapshot_row(cells));
-        let unchanged = viewed.filter(|row| !row.as_ref().is_ok_and(|row| changed.replaces(table, row)));
-        let mut rows = unchanged.chain(replacements.into_iter().map(Ok)).peekable();
+        let mut rows = viewed.filter_map(|row| row.map(|row| changed.correct(table, row)).transpose()).peekable();
 
         let mut at = Provenance::of_snapshot(&self.position, "true");
         while let Some(row) = rows.next() {
@@ -218,6 +219,21 @@ impl Slice {
     }
 }
 
+impl Scan {
+    /// Removes the rows that an earlier task has sent. Returns false if the table no longer begins with them.
+    fn skip_sent_rows(&mut self, page: &mut Page, progress: &Progress) -> bool {
+        let Some((reread, sent)) = self.reread.as_mut().zip(progress.checksum()) else { return true };
+        let count = page.rows.len().min(sent.rows - reread.rows);
+        reread.add(&page.rows[..count]);
+        page.rows.drain(..count);
+
+        if reread.rows < sent.rows {
+            return !page.is_last;
+        }
+        self.reread.take() == Some(sent)
+    }
+}
+
 /// The table as the view has it. The history's definition is preferred if it agrees, for the ids of its columns.
 async fn current_table(connection: &mut Connection, name: &TableName, shared: &Shared) -> Result<Table> {
     let shown = definitions::show(connection, &shared.server, name).await?.definition;
@@ -225,8 +241,8 @@ async fn current_table(connection: &mut Connection, name: &TableName, shared: &S
     Table::new(name, known.unwrap_or(&shown), shared)
 }
 
-/// Starts the query for the rows after the cursor. A table without a key is read by a single one.
+/// Starts the query for the rows after the cursor. Without an index in their order, a single one reads them all.
 fn query(connection: Connection, table: &Table, order: &Order, progress: &Progress) -> Result<Query> {
-    let rows_max = (!table.primary_key.is_empty()).then_some(QUERY_ROWS_MAX);
+    let rows_max = (order.access == Access::Range).then_some(QUERY_ROWS_MAX);
     Ok(Query::start(connection, order.select(table, progress.bound(), None, rows_max)?, rows_max))
 }

@@ -128,7 +128,7 @@ async fn begin_snapshot(shared: &mut Shared, is_repeat: bool) -> Result<Progress
             shared.history.close_gap(&name.to_string());
         }
     }
-    Ok(Progress::new(is_repeat || !shared.has_exact_views()))
+    Ok(Progress::new(is_repeat || !shared.streams()))
 }
 
 async fn first_checkpoint(shared: &mut Shared) -> Result<Checkpoint> {

@@ -164,7 +164,7 @@ impl Stream {
 
         match content {
             Content::TableMap(body) => return self.tables.handle_map(body, emitter.shared),
-            Content::Rows(rows) => emitter.handle_rows(&rows, self.tables.binding(rows.table_id)?).await?,
+            Content::Rows(rows) => emitter.handle_rows(&rows, self.tables.binding(rows.table_id)?)?,
             Content::RowsQuery(sql) => transaction.query = self.includes_queries.then_some(sql),
             Content::Statement(statement) => self.tables.forget(&emitter.handle_statement(&statement)?),
             Content::Defect(reason) => emitter.reject(Error::data(reason))?,

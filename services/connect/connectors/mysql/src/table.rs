@@ -68,6 +68,11 @@ impl Table {
         (0..self.definition.columns.len()).filter(is_published).map(|index| &*self.definition.columns[index].name)
     }
 
+    /// Whether its records have a key, which `message.key.columns` can give to any table.
+    pub fn has_record_key(&self) -> bool {
+        !self.key_columns.is_empty()
+    }
+
     pub fn key(&self, row: &[Value]) -> Data {
         self.collection.key(self.key_columns.iter().map(|index| row[*index].clone()).collect())
     }

@@ -19,7 +19,7 @@ use crate::stream::{Stop, Stream};
 
 /// How long a poll waits for the first record.
 const POLL_WAIT: Duration = Duration::from_secs(1);
-/// How often a table is tried without a lock.
+/// How often a table without a key is tried before it is locked.
 const UNRESOLVED_SLICES_MAX: u32 = 10;
 
 /// The running task.
@@ -125,8 +125,8 @@ impl Capture {
 
     async fn open_slice(&mut self, frontier: &Checkpoint) -> Result<()> {
         let Some(progress) = &self.offset.snapshot else { return Ok(()) };
-        let needs_lock = self.unresolved_slices >= UNRESOLVED_SLICES_MAX;
-        self.slice = Slice::open(&mut self.shared, progress, frontier, needs_lock).await?;
+        let is_starved = self.unresolved_slices >= UNRESOLVED_SLICES_MAX;
+        self.slice = Slice::open(&mut self.shared, progress, frontier, is_starved).await?;
         if self.slice.is_none() {
             self.offset.snapshot = None;
         }

@@ -1,31 +1,54 @@
 //! The order of a table's rows by primary key, as the server sorts them. A *bound* is a place in that order.
 
-use std::cmp::Ordering;
-
-use highwater_connect_api::model::Value;
 use highwater_connect_api::{Error, Result};
 use highwater_connect_capture::snapshot::Bound;
 
 use super::query::Cells;
-use crate::connection::{Connection, hex, literal, quote, quote_table};
-use crate::schema::{Base, Column};
+use crate::connection::{Connection, Row, literal, quote, quote_table};
+use crate::schema::{Base, Column, is_same_name};
 use crate::table::Table;
 
+/// The places of the fields of `SHOW INDEX`.
+mod index_field {
+    pub const NAME: usize = 2;
+    pub const COLUMN: usize = 4;
+    pub const DIRECTION: usize = 5;
+    pub const PREFIX_LENGTH: usize = 7;
+    pub const METHOD: usize = 10;
+}
+
+#[derive(Clone)]
 pub struct Order {
+    pub(super) access: Access,
     columns: Vec<SortColumn>,
 }
 
+/// What the index of the key can do.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    /// It returns the rows after a bound, in order.
+    Range,
+    /// It only finds a row by its key, so each query for a range reads and sorts the table.
+    Lookup,
+    /// There is no index that a query can use.
+    Scan,
+}
+
+#[derive(Clone)]
 struct SortColumn {
     name: String,
     notation: Notation,
     /// The collation, a space, and the type. A bound is valid only while they stay the same.
     sorting: String,
+    is_descending: bool,
 }
 
 /// How a bound has a column's value.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Notation {
     Number,
+    /// The number of a label, in an `ENUM` that has this many.
+    Label(usize),
     /// The bits of a `SET`, which the server sorts as unsigned but compares as signed.
     Members,
     /// Hexadecimal, in the column's character set.
@@ -45,15 +68,56 @@ impl Order {
             let row = rows.iter().find(|row| row.text(0).to_lowercase() == column.name.to_lowercase());
             let row = row.ok_or_else(|| Error::failed(format_args!("{} has no column {}", table.name, column.name)))?;
             let sorting = format!("{} {}", row.text(2), row.text(1));
-            columns.push(SortColumn { name: column.name.clone(), notation: Notation::of(column), sorting });
+            let notation = Notation::of(column);
+            columns.push(SortColumn { name: column.name.clone(), notation, sorting, is_descending: false });
         }
-        Ok(Self { columns })
+
+        let mut order = Self { access: Access::Scan, columns };
+        let parts = connection.query(&format!("SHOW INDEX FROM {}", quote_table(&table.name))).await?;
+        let mut indexes = parts.chunk_by(|one, next| one.bytes(index_field::NAME) == next.bytes(index_field::NAME));
+        if let Some(index) = indexes.find(|index| order.has_columns_of(index)) {
+            order.follow_index(index, table);
+        }
+        Ok(order)
+    }
+
+    fn has_columns_of(&self, index: &[Row]) -> bool {
+        let is_same = |(column, part): (&SortColumn, &Row)| is_same_name(&column.name, &part.text(index_field::COLUMN));
+        self.columns.len() == index.len() && self.columns.iter().zip(index).all(is_same)
+    }
+
+    fn follow_index(&mut self, index: &[Row], table: &Table) {
+        for (column, part) in self.columns.iter_mut().zip(index) {
+            column.is_descending = part.text(index_field::DIRECTION) == "D";
+        }
+
+        let is_hashed = index.iter().any(|part| part.text(index_field::METHOD) == "HASH");
+        let has_prefix = index.iter().any(|part| part.bytes(index_field::PREFIX_LENGTH).is_some());
+        let has_set = self.columns.iter().any(|column| column.notation == Notation::Members);
+        self.access = if is_hashed && !table.definition.has_other_engine {
+            // MariaDB uses the hash of a long unique key only to reject duplicates.
+            Access::Scan
+        } else if is_hashed || has_prefix || has_set {
+            Access::Lookup
+        } else {
+            Access::Range
+        };
+    }
+
+    /// The order in which to continue from a stored bound, which may be ascending although the index is not.
+    pub fn continuing(self, bound: Option<&Bound>) -> Self {
+        let Some(bound) = bound.filter(|bound| !self.accepts(bound)) else { return self };
+        let mut ascending = Self { access: Access::Lookup, ..self.clone() };
+        for column in &mut ascending.columns {
+            column.is_descending = false;
+        }
+        if ascending.accepts(bound) { ascending } else { self }
     }
 
     /// Whether a bound is a place in this order.
     pub fn accepts(&self, bound: &Bound) -> bool {
         self.columns.iter().map(|column| &column.name).eq(&bound.columns)
-            && self.columns.iter().map(|column| &column.sorting).eq(&bound.collations)
+            && self.columns.iter().map(SortColumn::signature).eq(bound.collations.iter().map(String::as_str))
             && self.columns.len() == bound.values.len()
     }
 
@@ -66,17 +130,30 @@ impl Order {
         condition: Option<&str>,
         rows_max: Option<usize>,
     ) -> Result<String> {
-        let mut list = vec![table.row_type.select_list()];
+        self.select_with(vec![table.row_type.select_list()], table, after, condition, rows_max)
+    }
+
+    /// The same as [`Self::select`], with `list` in place of the columns.
+    pub(super) fn select_with(
+        &self,
+        mut list: Vec<String>,
+        table: &Table,
+        after: Option<&Bound>,
+        condition: Option<&str>,
+        rows_max: Option<usize>,
+    ) -> Result<String> {
         list.extend(self.columns.iter().map(SortColumn::expression));
         let name = quote_table(&table.name);
         let mut sql = format!("SELECT {} FROM {name} WHERE ({})", list.join(", "), condition.unwrap_or("TRUE"));
 
         if let Some(bound) = after {
-            sql += &format!(" AND ({})", self.after(bound)?);
+            sql += &format!(" AND ({})", self.beyond(bound, false)?);
+        }
+        if !self.columns.is_empty() {
+            sql += &format!(" ORDER BY {}", self.sort_list(&name, false));
         }
         if let Some(rows_max) = rows_max {
-            let key: Vec<_> = self.columns.iter().map(|column| format!("{name}.{}", quote(&column.name))).collect();
-            sql += &format!(" ORDER BY {} LIMIT {}", key.join(", "), rows_max + 1);
+            sql += &format!(" LIMIT {}", rows_max + 1);
         }
         Ok(sql)
     }
@@ -87,7 +164,7 @@ impl Order {
         let values = place.iter().map(|cell| mysql_async::from_value_opt(cell.clone()).ok());
         Some(Bound {
             columns: self.columns.iter().map(|column| column.name.clone()).collect(),
-            collations: self.columns.iter().map(|column| column.sorting.clone()).collect(),
+            collations: self.columns.iter().map(SortColumn::signature).collect(),
             is_hashed: false,
             values: values.collect::<Option<_>>()?,
         })
@@ -96,36 +173,78 @@ impl Order {
     /// The place of the table's last row.
     pub async fn last(&self, connection: &mut Connection, table: &Table) -> Result<Option<Bound>> {
         let list: Vec<_> = self.columns.iter().map(SortColumn::expression).collect();
-        let key: Vec<_> = self.columns.iter().map(|column| format!("{} DESC", quote(&column.name))).collect();
         let name = quote_table(&table.name);
-        let sql = format!("SELECT {} FROM {name} ORDER BY {} LIMIT 1", list.join(", "), key.join(", "));
+        let sql = format!("SELECT {} FROM {name} ORDER BY {} LIMIT 1", list.join(", "), self.sort_list(&name, true));
         Ok(connection.query(&sql).await?.first().and_then(|row| self.bound(&row.0)))
     }
 
     /// The condition for the rows up to and including a bound.
     pub fn up_to(&self, bound: &Bound) -> Result<String> {
-        Ok(format!("NOT ({})", self.after(bound)?))
+        Ok(format!("{} OR {}", self.beyond(bound, true)?, self.at(bound)?))
+    }
+
+    /// The condition for the row at a bound.
+    pub(super) fn at(&self, bound: &Bound) -> Result<String> {
+        let terms = self.columns.iter().zip(&bound.values).map(|(column, value)| column.equals(value));
+        Ok(terms.collect::<Result<Vec<_>>>()?.join(" AND "))
     }
 
     /// The comparison is spelled out, because the servers use no index for `(a, b) > (1, 2)`.
-    fn after(&self, bound: &Bound) -> Result<String> {
+    fn beyond(&self, bound: &Bound, is_backward: bool) -> Result<String> {
         let mut alternatives = Vec::new();
         let mut equal_prefix = String::new();
         for (column, value) in self.columns.iter().zip(&bound.values) {
-            let name = if column.notation == Notation::Members { column.expression() } else { quote(&column.name) };
-            let value = column.notation.literal(value, &column.sorting)?;
-            alternatives.push(format!("{equal_prefix}{name} > {value}"));
-            equal_prefix += &format!("{name} = {value} AND ");
+            alternatives.push(format!("{equal_prefix}{}", column.beyond(value, is_backward)?));
+            equal_prefix += &format!("{} AND ", column.equals(value)?);
         }
         Ok(alternatives.join(" OR "))
+    }
+
+    fn sort_list(&self, table: &str, is_backward: bool) -> String {
+        let term = |column: &SortColumn| {
+            let direction = if column.is_descending == is_backward { "ASC" } else { "DESC" };
+            format!("{table}.{} {direction}", quote(&column.name))
+        };
+        self.columns.iter().map(term).collect::<Vec<_>>().join(", ")
     }
 }
 
 impl SortColumn {
+    /// What a bound records about the column's order.
+    fn signature(&self) -> String {
+        if self.is_descending { format!("{} DESC", self.sorting) } else { self.sorting.clone() }
+    }
+
+    fn equals(&self, value: &str) -> Result<String> {
+        let name = quote(&self.name);
+        let value = self.notation.literal(value, &self.sorting)?;
+        if self.notation != Notation::Members {
+            return Ok(format!("{name} = {value}"));
+        }
+
+        // Only the plain comparison uses the index, and only the other is right for all 64 bits.
+        let exact = format!("{} = {value}", self.expression());
+        Ok(if value.parse::<i64>().is_ok() { format!("{name} = {value} AND {exact}") } else { exact })
+    }
+
+    fn beyond(&self, value: &str, is_backward: bool) -> Result<String> {
+        let name = if self.notation == Notation::Members { self.expression() } else { quote(&self.name) };
+        let value = self.notation.literal(value, &self.sorting)?;
+        let is_greater = self.is_descending == is_backward;
+        let (Notation::Label(count), Ok(limit)) = (self.notation, value.parse::<usize>()) else {
+            return Ok(format!("{name} {} {value}", if is_greater { ">" } else { "<" }));
+        };
+
+        // The servers use the index of an ENUM only for equality.
+        let numbers = (0..=count).filter(|number| if is_greater { *number > limit } else { *number < limit });
+        let list: Vec<_> = numbers.map(|number| number.to_string()).collect();
+        Ok(if list.is_empty() { "FALSE".to_owned() } else { format!("{name} IN ({})", list.join(", ")) })
+    }
+
     fn expression(&self) -> String {
         let name = quote(&self.name);
         match self.notation {
-            Notation::Number => format!("{name} + 0"),
+            Notation::Number | Notation::Label(_) => format!("{name} + 0"),
             Notation::Characters | Notation::Bytes => format!("HEX({name})"),
             Notation::Members => format!("CAST({name} AS UNSIGNED)"),
             Notation::Printed => format!("CAST({name} AS CHAR)"),
@@ -137,9 +256,8 @@ impl Notation {
     fn of(column: &Column) -> Self {
         use Base::*;
         match column.ty.base {
-            TinyInt | SmallInt | MediumInt | Int | BigInt | Decimal | Float | Double | Bit | Enum | Year => {
-                Self::Number
-            }
+            TinyInt | SmallInt | MediumInt | Int | BigInt | Decimal | Float | Double | Bit | Year => Self::Number,
+            Enum => Self::Label(column.ty.labels.len()),
             Set => Self::Members,
             Char | VarChar | Text | Json => Self::Characters,
             Binary | VarBinary | Blob | Point | Geometry | Vector => Self::Bytes,
@@ -151,49 +269,17 @@ impl Notation {
     fn literal(self, value: &str, sorting: &str) -> Result<String> {
         let is_hex = value.bytes().all(|digit| digit.is_ascii_hexdigit());
         match self {
-            Self::Number | Self::Members if value.parse().is_ok_and(f64::is_finite) => Ok(value.to_owned()),
+            Self::Number | Self::Label(_) | Self::Members if value.parse().is_ok_and(f64::is_finite) => {
+                Ok(value.to_owned())
+            }
             Self::Characters if is_hex => Ok(collated(&format!("X'{value}'"), sorting)),
             Self::Bytes if is_hex => Ok(format!("X'{value}'")),
             Self::Printed => Ok(literal(value)),
-            Self::Number | Self::Members | Self::Characters | Self::Bytes => {
+            Self::Number | Self::Label(_) | Self::Members | Self::Characters | Self::Bytes => {
                 Err(Error::config("the snapshot's offset has an invalid key")
                     .with_remedy("Stop the connector, and correct or reset its offsets."))
             }
         }
-    }
-}
-
-/// Compares a decoded row with a bound. Returns `None` if that depends on a value whose decoding loses the order.
-pub async fn compare(table: &Table, row: &[Value], bound: &Bound, server: &mut Connection) -> Result<Option<Ordering>> {
-    for ((index, limit), sorting) in table.primary_key.iter().zip(&bound.values).zip(&bound.collations) {
-        let column = &table.definition.columns[*index];
-        let ordering = match (Notation::of(column), &row[*index]) {
-            (Notation::Number, value) => {
-                integer(column, value).zip(limit.parse().ok()).map(|(number, limit)| number.cmp(&limit))
-            }
-            (Notation::Bytes, Value::Bytes(bytes)) => Some(hex(bytes).cmp(&limit.to_lowercase())),
-            (Notation::Characters, Value::String(text)) => {
-                let limit = Notation::Characters.literal(limit, sorting)?;
-                let sql = format!("SELECT STRCMP({}, {limit})", collated(&literal(text), sorting));
-                Some(server.query_one(&sql).await?.number::<i8>(0)?.cmp(&0))
-            }
-            _ => None,
-        };
-        if ordering != Some(Ordering::Equal) {
-            return Ok(ordering);
-        }
-    }
-    Ok(Some(Ordering::Equal))
-}
-
-fn integer(column: &Column, value: &Value) -> Option<i128> {
-    match *value {
-        Value::Int8(number) => Some(number.into()),
-        Value::Int16(number) => Some(number.into()),
-        Value::Int32(number) => Some(number.into()),
-        Value::Int64(number) if column.ty.is_unsigned => Some(number.cast_unsigned().into()),
-        Value::Int64(number) => Some(number.into()),
-        _ => None,
     }
 }
 

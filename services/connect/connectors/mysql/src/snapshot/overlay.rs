@@ -2,27 +2,21 @@
 //!
 //! The view includes all that had committed before it began, and nothing after the binlog's end that is read next.
 //! The transactions in between are *uncertain*. The stream passes them before a row is read, and the last image of each
-//! row that they change replaces whatever the view has. The result is the table at that end of the binlog.
+//! row that they change replaces the version in the view. The stream has sent any row that the view lacks.
 //!
 //! A table is *unresolved* if that is impossible, as without a key. The slice then ends before that table.
 
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use highwater_connect_api::Result;
 use highwater_connect_api::model::Value;
-use highwater_connect_capture::snapshot::Bound;
 
-use super::order;
-use super::progress::warn_of_repeats;
 use crate::gtid::Gtid;
 use crate::offset::{Checkpoint, Position};
 use crate::schema::TableName;
-use crate::shared::Shared;
 use crate::table::Table;
 
-/// Bounds the memory and the comparisons of keys. It counts the size of the rows in the binlog.
-const BYTES_MAX: usize = 1 << 20;
+/// Bounds the memory. It counts the size of the rows in the binlog.
+const BYTES_MAX: usize = 8 << 20;
 
 /// The effects of the uncertain transactions on the tables of a slice.
 pub struct Overlay {
@@ -34,7 +28,7 @@ pub struct Overlay {
     bytes: usize,
 }
 
-/// The last images of one table's rows, by their ids. A row that is deleted or already taken has none.
+/// The last images of one table's rows, by their ids. A row that is deleted has none.
 #[derive(Default)]
 pub struct ChangedRows(BTreeMap<String, Option<Vec<Value>>>);
 
@@ -83,43 +77,11 @@ impl Overlay {
 }
 
 impl ChangedRows {
-    /// Whether the view's version of a row must be left out.
-    pub fn replaces(&self, table: &Table, row: &[Value]) -> bool {
-        !self.0.is_empty() && self.0.contains_key(&table.row_id(row))
-    }
-
-    pub fn has_images(&self) -> bool {
-        self.0.values().any(Option::is_some)
-    }
-
-    /// Drops the rows that earlier slices have covered, whose changes the stream has sent.
-    pub async fn discard_up_to(&mut self, bound: &Bound, table: &Table, shared: &mut Shared) -> Result<()> {
-        for image in self.0.values_mut() {
-            let Some(row) = image else { continue };
-            if order::compare(table, row, bound, &mut shared.connection).await?.is_some_and(Ordering::is_le) {
-                *image = None;
-            }
+    /// A row of the view as it is at the slice's position; `None` if it is deleted there.
+    pub fn correct(&mut self, table: &Table, row: Vec<Value>) -> Option<Vec<Value>> {
+        if self.0.is_empty() {
+            return Some(row);
         }
-        Ok(())
-    }
-
-    /// Takes the rows that belong to a page which ends at `bound`, and those that may.
-    pub async fn take_up_to(&mut self, bound: &Bound, table: &Table, shared: &mut Shared) -> Result<Vec<Vec<Value>>> {
-        let mut rows = Vec::new();
-        for image in self.0.values_mut() {
-            let Some(row) = image else { continue };
-            let ordering = order::compare(table, row, bound, &mut shared.connection).await?;
-            if ordering.is_none() {
-                warn_of_repeats(&table.name, "cannot determine the place of a changed row", shared);
-            }
-            if ordering.is_none_or(Ordering::is_le) {
-                rows.extend(image.take());
-            }
-        }
-        Ok(rows)
-    }
-
-    pub fn take_all(&mut self) -> Vec<Vec<Value>> {
-        self.0.values_mut().filter_map(Option::take).collect()
+        self.0.remove(&table.row_id(&row)).unwrap_or(Some(row))
     }
 }

@@ -1,11 +1,11 @@
 //! How far the snapshot has read in its current table. The history has the tables that are not complete.
 
-use highwater_connect_api::model::Value;
-use highwater_connect_api::{Result, WarningKind};
+use highwater_connect_api::WarningKind;
 use highwater_connect_capture::snapshot::{Bound, Edge};
 use serde::{Deserialize, Serialize};
 
-use super::order::{self, Order};
+use super::checksum::Checksum;
+use super::{Cells, Order};
 use crate::history::tables_of;
 use crate::schema::{Change, TableName};
 use crate::shared::Shared;
@@ -26,8 +26,9 @@ struct Cursor {
     table: TableName,
     /// The key of the last row. Without one, the table is read from its start.
     bound: Option<Bound>,
-    /// Whether exactly the rows up to the bound are sent.
-    is_exact: bool,
+    /// The rows that are sent of a table without a key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    checksum: Option<Checksum>,
 }
 
 impl Progress {
@@ -43,29 +44,60 @@ impl Progress {
         self.cursor.as_ref()?.bound.as_ref()
     }
 
+    pub fn checksum(&self) -> Option<Checksum> {
+        self.cursor.as_ref()?.checksum
+    }
+
     /// What the next row begins.
     pub fn next_edge(&self) -> Option<Edge> {
         self.cursor.is_none().then_some(if self.has_rows { Edge::Table } else { Edge::Snapshot })
     }
 
     /// Prepares to read a table, from the cursor if that is valid in this order.
-    pub fn enter(&mut self, table: &TableName, order: &Order, shared: &Shared) {
-        if let Some(left) = self.cursor.take_if(|cursor| cursor.table != *table) {
-            self.is_repeat |= shared.history.unread().contains(&left.table);
+    pub fn enter(&mut self, table: &Table, order: &Order, shared: &mut Shared) {
+        if let Some(left) = self.cursor.take_if(|cursor| cursor.table != table.name) {
+            shared.history.note_record(&left.table);
         }
+        let Some(cursor) = &self.cursor else {
+            if !table.has_record_key() && shared.history.has_records(&table.name) {
+                warn_of_duplicates(&table.name, shared);
+            }
+            return;
+        };
 
-        if let Some(cursor) = &mut self.cursor
-            && !cursor.bound.as_ref().is_some_and(|bound| order.accepts(bound))
-        {
-            cursor.bound = None;
-            cursor.is_exact = false;
-            warn_of_repeats(table, "starts over, because the table has no key or DDL has changed it", shared);
+        let can_continue = match &cursor.bound {
+            Some(bound) => order.accepts(bound),
+            None => cursor.checksum.is_some() && table.primary_key.is_empty(),
+        };
+        if !can_continue {
+            self.start_over(table, shared);
         }
     }
 
-    pub fn advance(&mut self, table: &TableName, bound: Option<Bound>) {
-        let is_exact = self.cursor.as_ref().is_none_or(|cursor| cursor.is_exact);
-        self.cursor = Some(Cursor { table: table.clone(), bound, is_exact });
+    /// Moves the cursor back to the start of its table.
+    pub fn start_over(&mut self, table: &Table, shared: &Shared) {
+        let name = &table.name;
+        let has_gained_key = self.checksum().is_some() && !table.primary_key.is_empty();
+        if table.has_record_key() && !has_gained_key {
+            let message = format!("The snapshot of {name} starts over. Nothing is lost, but rows may be sent twice.");
+            shared.context.warnings.raise(WarningKind::WeakDelivery, &table.qualified_name, message);
+        } else {
+            warn_of_duplicates(name, shared);
+        }
+
+        let checksum = table.primary_key.is_empty().then(Checksum::default);
+        self.cursor = Some(Cursor { table: name.clone(), bound: None, checksum });
+    }
+
+    /// Moves the cursor past rows that are sent.
+    pub fn advance(&mut self, table: &TableName, order: &Order, rows: &[Cells]) {
+        let bound = rows.last().and_then(|row| order.bound(row));
+        let mut checksum = bound.is_none().then(|| self.checksum().unwrap_or_default());
+        if let Some(checksum) = &mut checksum {
+            checksum.add(rows);
+        }
+
+        self.cursor = Some(Cursor { table: table.clone(), bound, checksum });
         self.has_rows = true;
     }
 
@@ -73,43 +105,40 @@ impl Progress {
         self.cursor = None;
     }
 
-    /// DDL may change the order of the current table, or put another table in its place.
+    /// DDL may empty the current table, or put another table in its place.
     pub fn handle_change(&mut self, change: &Change) {
-        if let Some(cursor) = self.cursor.as_mut().filter(|cursor| tables_of(change).contains(&&cursor.table)) {
-            cursor.is_exact = false;
-            if matches!(change, Change::Renamed { .. } | Change::Dropped(_)) {
-                cursor.bound = None;
-            }
+        let Some(cursor) = self.cursor.as_mut().filter(|cursor| tables_of(change).contains(&&cursor.table)) else {
+            return;
+        };
+        if matches!(change, Change::Renamed { .. } | Change::Dropped(_)) {
+            cursor.bound = None;
+        } else if let (Change::Truncated(_), Some(checksum)) = (change, &mut cursor.checksum) {
+            *checksum = Checksum::default();
         }
     }
 
-    /// Whether all rows of a table are still to be read, so that none of its changes is needed.
+    /// Whether all rows of a table are still to be read, and its topic has none.
     pub fn awaits(&self, table: &TableName, shared: &Shared) -> bool {
-        self.may_drop_changes(table, shared) && !self.is_in(table)
+        self.has_sent_no_change(table, shared) && !self.is_in(table)
     }
 
-    /// Whether the topic may have this row, so that its change must be sent.
-    pub async fn has_sent(&self, table: &Table, row: &[Value], shared: &mut Shared) -> Result<bool> {
-        if !self.may_drop_changes(&table.name, shared) {
-            return Ok(true);
-        }
-        let Some(cursor) = self.cursor.as_ref().filter(|cursor| cursor.table == table.name) else { return Ok(false) };
-
-        if let Some(bound) = cursor.bound.as_ref().filter(|_| cursor.is_exact)
-            && let Some(ordering) = order::compare(table, row, bound, &mut shared.connection).await?
-        {
-            return Ok(ordering.is_le());
-        }
-        warn_of_repeats(&table.name, "cannot determine whether a changed row is read already", shared);
-        Ok(true)
+    /// Whether a table's changes are left to a later view. Without a key, a consumer could not tell that a row of the
+    /// snapshot is one that it has already.
+    pub fn drops_changes(&self, table: &Table, shared: &Shared) -> bool {
+        !table.has_record_key()
+            && self.has_sent_no_change(&table.name, shared)
+            && (!self.is_in(&table.name) || self.checksum().is_some())
     }
 
-    fn may_drop_changes(&self, table: &TableName, shared: &Shared) -> bool {
-        !self.is_repeat && shared.history.unread().contains(table)
+    fn has_sent_no_change(&self, table: &TableName, shared: &Shared) -> bool {
+        !self.is_repeat && shared.history.unread().contains(table) && !shared.history.has_records(table)
     }
 }
 
-pub fn warn_of_repeats(table: &TableName, reason: &str, shared: &Shared) {
-    let message = format_args!("The snapshot of {table} {reason}. Nothing is lost, but rows may be sent twice.");
-    shared.context.warnings.raise(WarningKind::WeakDelivery, &table.to_string(), message);
+fn warn_of_duplicates(table: &TableName, shared: &Shared) {
+    let message = format!(
+        "The snapshot sends rows of {table} again, and without a key its copies may keep duplicate or outdated rows. \
+         Give the table a primary key, empty its copies, and take an incremental snapshot."
+    );
+    shared.context.warnings.raise_lasting(WarningKind::WeakDelivery, &format!("duplicates in {table}"), message);
 }

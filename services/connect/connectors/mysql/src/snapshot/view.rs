@@ -51,8 +51,8 @@ pub async fn open<'a>(
     guard.query(&format!("{SHORT_WAITS}; {SHORT_IDLENESS}")).await?;
 
     for _ in 0..LOCK_ATTEMPTS_MAX {
-        let outcome = if shared.has_exact_views() && !shared.server.dialect.is_mariadb {
-            begin_exact(&shared.server, &mut reader, &mut guard, tables, frontier, needs_lock).await
+        let outcome = if shared.streams() && !shared.server.dialect.is_mariadb {
+            begin_exact(shared, &mut reader, &mut guard, tables, frontier, needs_lock).await
         } else {
             begin_plain(shared, &mut reader, &mut guard, tables, frontier).await
         };
@@ -100,18 +100,12 @@ async fn begin_plain<'a>(
     lock_out_ddl(guard, tables).await?;
     let position = begin_after(reader, &shared.server, frontier).await?;
     lock_out_ddl(reader, tables).await?;
-
-    if position.is_none() && shared.streams() {
-        let message = "The snapshot may miss a transaction, because the server has no GTIDs and commits without a \
-            pause. Remove snapshot.locking.mode=none, and take an incremental snapshot.";
-        shared.context.warnings.raise(WarningKind::WeakDelivery, "snapshot.locking.mode", message);
-    }
     Ok(View { tables, position: position.unwrap_or_else(|| frontier.position.clone()), committed: None })
 }
 
 /// Begins a view of MySQL from which the rows at one position follow.
 async fn begin_exact<'a>(
-    server: &Server,
+    shared: &Shared,
     reader: &mut Connection,
     guard: &mut Connection,
     mut tables: &'a [TableName],
@@ -121,17 +115,33 @@ async fn begin_exact<'a>(
     guard.query("START TRANSACTION READ ONLY").await?;
     lock_out_ddl(guard, tables).await?;
 
+    let server = &shared.server;
     let committed = if needs_lock { None } else { find_committed(guard, server, frontier).await? };
     if committed.is_none() {
         tables = &tables[..1];
-        guard.query("ROLLBACK").await?;
-        lock_out_writers(guard, &tables[0]).await?;
+        if shared.may_lock() {
+            guard.query("ROLLBACK").await?;
+            lock_out_writers(guard, &tables[0]).await?;
+        } else {
+            // The stream stays behind this view, so a commit in progress is repeated rather than missed.
+            warn_of_inexact_view(&tables[0], shared);
+            return begin_plain(shared, reader, guard, tables, frontier).await;
+        }
     }
 
     reader.query(BEGIN).await?;
     let position = server.end(guard).await?;
     lock_out_ddl(reader, tables).await?;
     Ok(View { tables, position, committed })
+}
+
+fn warn_of_inexact_view(table: &TableName, shared: &Shared) {
+    let message = format!(
+        "The snapshot of {table} may miss or repeat a transaction: commits do not pause, and \
+         snapshot.locking.mode=none forbids a lock. Empty its copies and take an incremental snapshot, which needs a \
+         primary key."
+    );
+    shared.context.warnings.raise_lasting(WarningKind::WeakDelivery, &format!("snapshot of {table}"), message);
 }
 
 /// A recent checkpoint that includes `frontier` and of which all is visible, if the server gives proof of one.

@@ -15,7 +15,7 @@ use crate::types::RowFormat;
 type Images = [Option<Vec<Value>>; 2];
 
 impl Emitter<'_> {
-    pub async fn handle_rows(&mut self, rows: &Rows, binding: &Binding) -> Result<()> {
+    pub fn handle_rows(&mut self, rows: &Rows, binding: &Binding) -> Result<()> {
         let (table, format) = match binding {
             Binding::Ignored => return Ok(()),
             Binding::Decoded(table, format) => (table, format),
@@ -44,7 +44,7 @@ impl Emitter<'_> {
 
             let is_new = self.tally.count_row(&table.qualified_name);
             match images {
-                Ok(images) => self.handle_row(table, images, is_new).await?,
+                Ok(images) => self.handle_row(table, images, is_new),
                 Err(error) if is_new => self.reject(error)?,
                 Err(_) => {}
             }
@@ -53,7 +53,7 @@ impl Emitter<'_> {
         Ok(())
     }
 
-    async fn handle_row(&mut self, table: &Table, mut images: Images, is_new: bool) -> Result<()> {
+    fn handle_row(&mut self, table: &Table, images: Images, is_new: bool) {
         if let [None, Some(row)] = &images
             && table.has_signals
             && is_new
@@ -62,18 +62,14 @@ impl Emitter<'_> {
             self.shared.incremental.handle_row(text(0), text(1), text(2));
         }
         if !table.is_captured || (!is_new && !self.shared.settings.common.has_transactions) {
-            return Ok(());
+            return;
         }
 
-        // An update that moves a row across the snapshot's cursor becomes a delete or an insert.
         if let Some(progress) = &self.snapshot {
-            for image in &mut images {
-                if let Some(row) = image
-                    && !Box::pin(progress.has_sent(table, row, self.shared)).await?
-                {
-                    *image = None;
-                }
+            if progress.drops_changes(table, self.shared) {
+                return;
             }
+            self.shared.history.note_record(&table.name);
         }
 
         // A row that was sent before still counts in the transaction's metadata.
@@ -82,7 +78,6 @@ impl Emitter<'_> {
         if !is_new {
             self.batch.records.truncate(earlier_records);
         }
-        Ok(())
     }
 
     fn send_row(&mut self, table: &Table, images: Images, is_new: bool) {
