@@ -51,7 +51,7 @@ pub enum Statement {
     AlterTable {
         name: TableName,
         if_exists: bool,
-        actions: Understood<Vec<Action>>,
+        actions: Vec<Action>,
     },
     RenameTables(Vec<(TableName, TableName)>),
     DropTables(Vec<TableName>),
@@ -71,6 +71,12 @@ pub enum Content {
 pub fn parse(sql: &[u8], session: &Session) -> Understood<Statement> {
     let text = Charset::decode_statement(session.client_charset, sql);
     Parser::new(&text, session).statement()
+}
+
+/// Whether a statement that cannot be parsed may name a table. Only ASCII is the same in all character sets.
+pub fn may_name(sql: &[u8], name: &TableName) -> bool {
+    let text = String::from_utf8_lossy(sql).to_lowercase();
+    text.contains(&name.table.to_lowercase()) || !(sql.is_ascii() || name.table.is_ascii())
 }
 
 impl Parser<'_> {
@@ -120,8 +126,8 @@ impl Parser<'_> {
 
                 let dropped = replaces.then(|| Action::DropIndex(index_name.clone()));
                 let index = self.index_parts(index_name, is_unique, is_hash);
-                let added = index.map(|index| Action::AddIndex { index, if_absent });
-                let actions = added.map(|added| dropped.into_iter().chain([added]).collect());
+                let added = index.map_or_else(Action::Unknown, |index| Action::AddIndex { index, if_absent });
+                let actions = dropped.into_iter().chain([added]).collect();
                 Statement::AlterTable { name, if_exists: false, actions }
             }
             _ => Statement::Other,
@@ -147,7 +153,7 @@ impl Parser<'_> {
         let name = self.table_name()?;
         self.skip_lock_timeout();
         let mut actions = self.alterations();
-        if removes_duplicates && let Ok(actions) = &mut actions {
+        if removes_duplicates {
             actions.push(Action::ChangeRows);
         }
         Ok(Statement::AlterTable { name, if_exists, actions })
@@ -162,7 +168,7 @@ impl Parser<'_> {
             "DATABASE" | "SCHEMA" => Statement::DropDatabase(self.object_name()?),
             "TABLE" | "TABLES" | "SEQUENCE" => Statement::DropTables(self.list(Self::table_name)?),
             "INDEX" => {
-                let actions = Ok(vec![Action::DropIndex(self.name()?)]);
+                let actions = vec![Action::DropIndex(self.name()?)];
                 self.require("ON")?;
                 Statement::AlterTable { name: self.table_name()?, if_exists: false, actions }
             }

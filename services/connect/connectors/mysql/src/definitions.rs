@@ -9,6 +9,7 @@ use highwater_connect_api::{Error, Result};
 
 use crate::binlog::{Binlog, Content, OpenError, Step};
 use crate::connection::{Connection, DENIED, MISSING, quote_table};
+use crate::ddl;
 use crate::history::tables_of;
 use crate::offset::Checkpoint;
 use crate::schema::{Catalog, Change, Session, TableDefinition, TableName};
@@ -65,7 +66,7 @@ pub async fn show_text(connection: &mut Connection, name: &TableName) -> Result<
     Ok(row.bytes(1).unwrap_or_default().to_vec())
 }
 
-fn parse(ddl: &[u8], server: &Server, name: &TableName) -> Result<Shown> {
+pub fn parse(ddl: &[u8], server: &Server, name: &TableName) -> Result<Shown> {
     let mut catalog = Catalog::default();
     catalog.apply(ddl, &Session::of_show_create(server.dialect, &name.database), &|_| true)?;
     let definition = catalog.table(name).cloned().ok_or_else(|| {
@@ -109,7 +110,11 @@ async fn remove_changed(
     let mut binlog = Binlog::open(shared, since).await?;
     while let Some(step) = binlog.next_before(&end).await? {
         let Step::Content(Content::Statement(statement), _) = step else { continue };
-        for change in Catalog::default().apply(&statement.sql, &session(&shared.server, &statement), &|_| false)? {
+        let session = session(&shared.server, &statement);
+        if ddl::parse(&statement.sql, &session).is_err() {
+            tables.retain(|name, _| !ddl::may_name(&statement.sql, name));
+        }
+        for change in Catalog::default().apply(&statement.sql, &session, &|_| false)? {
             if let Change::Database(name) = &change {
                 databases.remove(name);
             } else if !matches!(change, Change::Truncated(_) | Change::RowsChanged(_) | Change::RowsRemoved(_)) {

@@ -49,6 +49,17 @@ impl GtidSet {
         }
     }
 
+    /// Whether this set has a transaction that `other` lacks, apart from the domains that MariaDB may have deleted.
+    pub fn is_ahead_of(&self, other: &Self) -> bool {
+        let is_source_ahead = self.sources.iter().any(|(source, intervals)| {
+            intervals.iter().any(|(_, last)| !other.contains(&Gtid::MySql { source: source.clone(), number: *last }))
+        });
+        let is_domain_ahead = self.domains.iter().any(|(domain, (_, sequence))| {
+            other.domains.get(domain).map_or(other.domains.is_empty(), |(_, last)| sequence > last)
+        });
+        is_source_ahead || is_domain_ahead
+    }
+
     pub fn add(&mut self, gtid: Gtid) {
         match gtid {
             Gtid::MySql { source, number } => self.add_interval(source, number, number),

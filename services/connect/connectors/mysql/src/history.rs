@@ -27,6 +27,8 @@ pub struct History {
     changed_databases: BTreeSet<String>,
     /// The tables whose foreign keys are to be checked for cascades.
     pub unchecked: BTreeSet<TableName>,
+    /// Grows with each change of a definition in this task.
+    pub version: u64,
     /// Whether missing definitions have been looked for since the last DDL.
     pub has_searched: bool,
     /// Whether definitions or gaps have changed since the warnings were updated.
@@ -46,6 +48,7 @@ impl History {
             changed_tables: BTreeSet::new(),
             changed_databases: BTreeSet::new(),
             unchecked: BTreeSet::new(),
+            version: 0,
             has_searched: false,
             needs_report: true,
         }
@@ -120,14 +123,21 @@ impl History {
     }
 
     pub fn clear(&mut self) {
-        let catalog = std::mem::take(&mut self.catalog);
+        let catalog = &self.catalog;
         self.changed_tables.extend(catalog.tables().map(|(name, _)| name.clone()));
         self.changed_databases.extend(catalog.databases().map(|(name, _)| name.to_owned()));
         self.changed_tables.append(&mut self.unread);
+        self.catalog.clear();
     }
 
-    pub fn define(&mut self, name: &TableName, definition: TableDefinition) {
-        self.catalog.insert(name.clone(), definition);
+    /// Takes a definition from the server.
+    pub fn define(&mut self, name: &TableName, shown: TableDefinition) {
+        self.set_table(name, self.catalog.with_lineage(name, shown));
+    }
+
+    pub fn set_table(&mut self, name: &TableName, definition: TableDefinition) {
+        self.catalog.set_table(name.clone(), definition);
+        self.version += 1;
         self.unchecked.insert(name.clone());
         self.needs_report = true;
         self.changed_tables.insert(name.clone());
@@ -179,6 +189,7 @@ impl History {
         // A table that replaces an unread one in the same statement, as in an online migration, is unread too.
         let mut vacated = BTreeSet::new();
         for change in &changes {
+            self.version += 1;
             self.has_searched = false;
             self.needs_report = true;
             self.changed_tables.extend(tables_of(change).into_iter().cloned());
@@ -225,9 +236,9 @@ impl History {
 
         for name in std::mem::take(&mut self.changed_tables) {
             let mut offset = Object::new();
-            if let Some(definition) = self.catalog.table(&name) {
+            if let Some(definition) = self.catalog.last_known(&name) {
                 offset.insert("definition".into(), json!(definition).to_string().into());
-                if !is_captured(&name) {
+                if !is_captured(&name) && self.catalog.table(&name).is_some() {
                     offset.insert("excluded".into(), true.into());
                 }
             }

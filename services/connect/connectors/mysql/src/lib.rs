@@ -16,6 +16,7 @@ mod connection;
 mod coverage;
 mod ddl;
 mod definitions;
+mod drift;
 mod envelope;
 mod extra_rows;
 mod gtid;

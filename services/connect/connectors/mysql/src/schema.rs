@@ -3,7 +3,7 @@
 //! By default a row event has neither the names of columns nor labels, and the server only knows the present. So the
 //! definitions are read once, and then follow the DDL in the binlog.
 //!
-//! * A definition is right or absent. After DDL that cannot be followed, a table that is not captured is forgotten.
+//! * A definition is right, or else is not used for rows. After DDL that cannot be followed it is *outdated*.
 //! * Tables that are not captured are followed too, since an online migration renames one to a captured name.
 
 mod alteration;
@@ -12,12 +12,14 @@ mod session;
 #[cfg(test)]
 pub mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_connect_api::{Error, Result};
 
-use self::alteration::Alteration;
-pub use self::definition::{Base, Column, ColumnType, Index, Literal, TableDefinition, TableName, is_same_name};
+use self::alteration::{Alteration, follow_renames};
+pub use self::definition::{
+    Base, Column, ColumnType, Index, Literal, TableDefinition, TableName, Validity, is_same_name,
+};
 pub use self::session::{Server, Session, SqlMode};
 use crate::ddl::{self, Action, Content, Statement, Understood};
 use crate::online_migration::originals;
@@ -66,28 +68,40 @@ impl Catalog {
     }
 
     pub fn table(&self, name: &TableName) -> Option<&TableDefinition> {
+        self.last_known(name).filter(|table| table.validity == Validity::Current)
+    }
+
+    /// A table's definition, whatever its validity.
+    pub fn last_known(&self, name: &TableName) -> Option<&TableDefinition> {
         self.tables.get(name)
     }
 
+    pub fn is_outdated(&self, name: &TableName) -> bool {
+        self.last_known(name).is_some_and(|table| table.validity == Validity::Outdated)
+    }
+
+    fn exists(&self, name: &TableName) -> bool {
+        self.last_known(name).is_some_and(|table| table.validity != Validity::Dropped)
+    }
+
     pub fn tables(&self) -> impl Iterator<Item = (&TableName, &TableDefinition)> {
-        self.tables.iter()
+        self.tables.iter().filter(|(_, table)| table.validity == Validity::Current)
     }
 
     /// Each `DATABASE.TABLE.COLUMN` that a column's values have had, also in the original of a migration's copy.
     pub fn column_aliases(&self, name: &TableName, table: &TableDefinition, column: &Column) -> Vec<String> {
         let mut tables = table.former_names.clone();
-        let mut columns = column.former_names.clone();
+        let mut columns: BTreeSet<_> = column.names().collect();
         tables.insert(name.to_string());
-        columns.insert(column.name.clone());
 
         for original in originals(&name.table) {
             let original = TableName::new(&name.database, original);
             tables.insert(original.to_string());
 
-            let Some(definition) = self.table(&original) else { continue };
+            let Some(definition) = self.last_known(&original) else { continue };
             tables.extend(definition.former_names.iter().cloned());
             if let Some(position) = definition.position(column.original_name.as_ref().unwrap_or(&column.name)) {
-                columns.extend(definition.columns[position].former_names.iter().cloned());
+                columns.extend(definition.columns[position].names());
             }
         }
         tables.iter().flat_map(|table| columns.iter().map(move |column| format!("{table}.{column}"))).collect()
@@ -95,32 +109,55 @@ impl Catalog {
 
     /// If the table is known already, its columns keep their ids.
     pub fn insert(&mut self, name: TableName, mut table: TableDefinition) {
-        if let Some(replaced) = self.table(&name) {
+        if let Some(replaced) = self.last_known(&name) {
             table.continue_lineage(replaced);
         }
         self.tables.insert(name, table);
+    }
+
+    /// Completes a definition from the server with the ids and the earlier names that are known.
+    pub fn with_lineage(&self, name: &TableName, mut shown: TableDefinition) -> TableDefinition {
+        if let Some(earlier) = self.last_known(name) {
+            shown.note_possible_renames(earlier);
+            shown.continue_lineage(earlier);
+        }
+        shown
+    }
+
+    /// Stores a definition as it is.
+    pub fn set_table(&mut self, name: TableName, table: TableDefinition) {
+        self.tables.insert(name, table);
+    }
+
+    /// Forgets all but the names that the column lists may need.
+    pub fn clear(&mut self) {
+        self.databases.clear();
+        for table in self.tables.values_mut() {
+            table.validity = Validity::Dropped;
+        }
     }
 
     pub fn remove(&mut self, name: &TableName) -> Option<TableDefinition> {
         self.tables.remove(name)
     }
 
-    /// Follows any statement that the server has executed. After an error nothing has changed.
+    /// Follows any statement that the server has executed. DDL that is not understood is an error for a table that
+    /// `is_required`, and outdates any other. After an error nothing has changed.
     pub fn apply(
         &mut self,
         sql: &[u8],
         session: &Session,
-        is_captured: &dyn Fn(&TableName) -> bool,
+        is_required: &dyn Fn(&TableName) -> bool,
     ) -> Result<Vec<Change>> {
-        let statement = ddl::parse(sql, session).map_err(|reason| {
-            Error::failed(format_args!("cannot understand which tables a DDL statement changes: {reason}"))
-                .with_remedy("Stop the connector and delete its offsets to take a new snapshot.")
-        })?;
+        let statement = match ddl::parse(sql, session) {
+            Ok(statement) => statement,
+            Err(reason) => return self.outdate_named(sql, &reason, is_required),
+        };
 
         Ok(match statement {
             Statement::Other => Vec::new(),
             Statement::CreateDatabase { name, if_absent: true, .. } if self.databases.contains_key(&name) => Vec::new(),
-            Statement::CreateTable { name, if_absent: true, .. } if self.tables.contains_key(&name) => Vec::new(),
+            Statement::CreateTable { name, if_absent: true, .. } if self.exists(&name) => Vec::new(),
             Statement::CreateDatabase { name, charset, replaces, .. } => {
                 let changes = if replaces { self.drop_database(&name) } else { vec![Change::Database(name.clone())] };
                 self.set_database(&name, charset.as_deref().unwrap_or(session.server_charset));
@@ -132,41 +169,68 @@ impl Catalog {
             }
             Statement::DropDatabase(name) => self.drop_database(&name),
             Statement::CreateTable { name, content, .. } => {
-                let created = content.and_then(|content| self.create_table(&name, content, session));
-                created.or_else(|reason| self.give_up(&name, &reason, is_captured))?
+                match content.and_then(|content| self.create_table(&name, content, session)) {
+                    Ok(changes) => changes,
+                    Err(reason) if is_required(&name) => return Err(not_understood(&name, &reason)),
+                    Err(_) => self.create_unknown(name),
+                }
             }
-            // All captured tables are known, so this one does not exist.
-            Statement::AlterTable { name, if_exists: true, .. }
-                if is_captured(&name) && self.table(&name).is_none() =>
-            {
+            // All required tables are known, so this one does not exist.
+            Statement::AlterTable { name, if_exists: true, .. } if is_required(&name) && !self.exists(&name) => {
                 Vec::new()
             }
-            Statement::AlterTable { name, actions, .. } => {
-                let altered = actions.and_then(|actions| self.alter_table(&name, &actions, session));
-                altered.or_else(|reason| self.give_up(&name, &reason, is_captured))?
-            }
+            Statement::AlterTable { name, actions, .. } => self.alter_table(&name, &actions, session, is_required)?,
             Statement::RenameTables(pairs) => self.rename_tables(pairs),
             Statement::DropTables(names) => self.drop_tables(names),
             Statement::Truncate(name) => vec![Change::Truncated(name)],
         })
     }
 
-    fn give_up(
+    /// Outdates each table that a statement may concern, if not even its target is understood.
+    fn outdate_named(
         &mut self,
-        name: &TableName,
+        sql: &[u8],
         reason: &str,
-        is_captured: &dyn Fn(&TableName) -> bool,
+        is_required: &dyn Fn(&TableName) -> bool,
     ) -> Result<Vec<Change>> {
-        if is_captured(name) {
-            let cause = format!("cannot understand a DDL statement for the table {name}: {reason}");
-            return Err(Error::failed(cause).with_remedy(DEFINITION_REMEDY));
+        let known = self.tables().map(|(name, _)| name);
+        let named: Vec<_> = known.filter(|name| ddl::may_name(sql, name)).cloned().collect();
+        if let Some(name) = named.iter().find(|name| is_required(name)) {
+            return Err(not_understood(name, reason));
         }
-        Ok(vec![self.define_new(name, None)])
+
+        let mut changes = Vec::new();
+        for name in named {
+            changes.extend(self.outdate(&name, &[]));
+            changes.push(Change::RowsChanged(name));
+        }
+        Ok(changes)
+    }
+
+    /// Notes an alteration that cannot be followed, which may have done anything to the rows.
+    fn outdate(&mut self, name: &TableName, actions: &[Action]) -> Vec<Change> {
+        if let Some(table) = self.tables.get_mut(name) {
+            table.validity = Validity::Outdated;
+            table.has_changed_values = true;
+            follow_renames(table, actions);
+        }
+        vec![Change::Unknown(name.clone()), Change::RowsRemoved(name.clone())]
+    }
+
+    /// The statement may also have filled the table, as `CREATE TABLE ... SELECT` does in statement format.
+    fn create_unknown(&mut self, name: TableName) -> Vec<Change> {
+        let replaced = self.exists(&name).then(|| Change::RowsRemoved(name.clone()));
+        replaced.into_iter().chain([self.define_new(&name, None), Change::RowsChanged(name)]).collect()
+    }
+
+    /// Removes a table that exists.
+    fn take(&mut self, name: &TableName) -> Option<TableDefinition> {
+        if self.exists(name) { self.remove(name) } else { None }
     }
 
     fn drop_database(&mut self, name: &str) -> Vec<Change> {
         self.databases.remove(name);
-        let tables = self.tables.keys().filter(|table| table.database == name).cloned().collect();
+        let tables = self.tables.keys().filter(|table| table.database == name && self.exists(table)).cloned().collect();
         let mut changes = self.drop_tables(tables);
         changes.push(Change::Database(name.to_owned()));
         changes
@@ -175,7 +239,10 @@ impl Catalog {
     fn drop_tables(&mut self, names: Vec<TableName>) -> Vec<Change> {
         let mut changes = Vec::new();
         for name in names {
-            if self.remove(&name).is_some() {
+            if let Some(table) = self.take(&name) {
+                if table.has_other_names() {
+                    self.set_table(name.clone(), TableDefinition { validity: Validity::Dropped, ..table });
+                }
                 changes.push(Change::RowsRemoved(name.clone()));
             }
             changes.push(Change::Dropped(name));
@@ -192,14 +259,14 @@ impl Catalog {
                 Some(Alteration::apply(&empty, &actions, empty.charset.as_deref(), session)?.table)
             }
         };
-        let replaced = self.table(name).map(|_| Change::RowsRemoved(name.clone()));
+        let replaced = self.exists(name).then(|| Change::RowsRemoved(name.clone()));
         Ok(replaced.into_iter().chain([self.define_new(name, table)]).collect())
     }
 
     /// Replaces whatever has this name with a new table, whose definition may be unknown.
     fn define_new(&mut self, name: &TableName, table: Option<TableDefinition>) -> Change {
         let Some(mut table) = table else {
-            self.remove(name);
+            self.insert(name.clone(), TableDefinition::unknown());
             return Change::Unknown(name.clone());
         };
 
@@ -208,17 +275,26 @@ impl Catalog {
         Change::Defined(name.clone())
     }
 
-    fn alter_table(&mut self, name: &TableName, actions: &[Action], session: &Session) -> Understood<Vec<Change>> {
-        let mut changes = vec![Change::Unknown(name.clone())];
-        let mut has_changed_rows = false;
-        if let Some(old) = self.tables.get_mut(name) {
-            let charset = self.databases.get(&name.database).map(String::as_str);
-            let Alteration { table, changes_rows, .. } = Alteration::apply(old, actions, charset, session)?;
-            *old = table;
-            old.has_changed_values |= changes_rows;
-            has_changed_rows = changes_rows;
-            changes = vec![Change::Defined(name.clone())];
-        }
+    fn alter_table(
+        &mut self,
+        name: &TableName,
+        actions: &[Action],
+        session: &Session,
+        is_required: &dyn Fn(&TableName) -> bool,
+    ) -> Result<Vec<Change>> {
+        let charset = self.databases.get(&name.database).map(String::as_str);
+        let altered = self.table(name).map(|old| Alteration::apply(old, actions, charset, session));
+        let altered = altered.map(|altered| altered.map(|alteration| (alteration.table, alteration.changes_rows)));
+        let (mut changes, mut has_changed_rows) = match altered {
+            Some(Ok((mut table, changes_rows))) => {
+                table.has_changed_values |= changes_rows;
+                self.set_table(name.clone(), table);
+                (vec![Change::Defined(name.clone())], changes_rows)
+            }
+            Some(Err(reason)) if is_required(name) => return Err(not_understood(name, &reason)),
+            None if !self.exists(name) => (vec![Change::Unknown(name.clone())], false),
+            Some(Err(_)) | None => (self.outdate(name, actions), true),
+        };
 
         let mut new_name = name;
         for action in actions {
@@ -243,6 +319,7 @@ impl Catalog {
     fn move_rows(&mut self, name: &TableName, action: &Action) -> Option<Vec<Change>> {
         match action {
             Action::ChangeRows => Some(Vec::new()),
+            Action::SetEngine(engine) => is_same_name(engine, "BLACKHOLE").then(Vec::new),
             Action::ExchangePartition(other) => {
                 Some(vec![Change::RowsRemoved(other.clone()), Change::RowsChanged(other.clone())])
             }
@@ -263,7 +340,7 @@ impl Catalog {
             | Action::ConvertCharset(_)
             | Action::SetVersioning(_)
             | Action::SetPartitioning(_)
-            | Action::SetEngine(_)
+            | Action::Unknown(_)
             | Action::AddPeriod(_)
             | Action::RenameTable(_) => None,
         }
@@ -274,13 +351,11 @@ impl Catalog {
         let mut changes = Vec::new();
         let mut departed = BTreeMap::new();
         for (from, to) in pairs {
-            let Some(mut table) = self.remove(&from) else {
-                // If the new name is taken, `IF EXISTS` has skipped the pair.
-                if self.table(&to).is_none() {
-                    changes.extend([Change::Renamed { from, to: to.clone() }, Change::Unknown(to)]);
-                }
+            // If the new name is taken, `IF EXISTS` has skipped the pair.
+            if !self.exists(&from) && self.table(&to).is_some() {
                 continue;
-            };
+            }
+            let mut table = self.take(&from).unwrap_or_else(TableDefinition::unknown);
 
             // A pattern that hides the columns of a migration's copy is not meant for the migrated table.
             if !originals(&from.table).contains(&to.table.as_str()) {
@@ -293,13 +368,19 @@ impl Catalog {
                 if std::mem::take(&mut table.has_changed_values) || table.is_narrower(replaced) {
                     changes.push(Change::RowsChanged(to.clone()));
                 }
-                if table.has_stricter_key(replaced) {
+                if table.has_stricter_key(replaced) || table.validity == Validity::Outdated {
                     changes.push(Change::RowsRemoved(to.clone()));
                 }
             }
             self.insert(to.clone(), table);
-            changes.push(Change::Renamed { from, to });
+            changes.push(Change::Renamed { from, to: to.clone() });
+            changes.extend(self.is_outdated(&to).then_some(Change::Unknown(to)));
         }
         changes
     }
+}
+
+fn not_understood(name: &TableName, reason: &str) -> Error {
+    Error::failed(format_args!("cannot understand a DDL statement for the table {name}: {reason}"))
+        .with_remedy(DEFINITION_REMEDY)
 }

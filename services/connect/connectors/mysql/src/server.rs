@@ -121,6 +121,14 @@ impl Server {
         Ok(Checkpoint { position, gtids, binlog_server: Some(self.identity().to_owned()), file_created: None })
     }
 
+    /// The transactions before `start`, which is the start of the oldest file.
+    pub async fn purged_gtids(&self, connection: &mut Connection, start: &Position) -> Result<Option<GtidSet>> {
+        if self.dialect.is_mariadb {
+            return mariadb_gtids(connection, start).await;
+        }
+        connection.query_one("SELECT @@GLOBAL.gtid_purged").await?.text(0).try_into().map(Some)
+    }
+
     /// The tables that the user can see, the smallest first.
     pub async fn tables(&self, connection: &mut Connection) -> Result<Vec<TableName>> {
         let sql = format!(

@@ -60,7 +60,7 @@ const OWN_KEYS: &[Key] = &[
     Key::new(
         "snapshot.locking.mode",
         KeyType::Choice(LOCKING_MODES),
-        "With any value but `none`, a snapshot of MySQL is exact, and may lock one table briefly as a last resort.",
+        "With any value but `none`, a snapshot of MySQL may lock one table briefly, if it lacks a key or GTIDs are off.",
     )
     .default("minimal"),
     Key::new("include.schema.changes", KeyType::Boolean, "Whether DDL is sent to the topic that the prefix names.")
@@ -79,7 +79,7 @@ const OWN_KEYS: &[Key] = &[
     Key::new(
         "schema.history.internal.skip.unparseable.ddl",
         KeyType::Boolean,
-        "Whether a table's definition is read from the server after DDL that is not understood.",
+        "With `false`, DDL that is not understood fails the task. Otherwise the definition is read from the server.",
     )
     .aliases(&["database.history.skip.unparseable.ddl"]),
     Key::new(

@@ -237,6 +237,7 @@ impl Scan {
 /// The table as the view has it. The history's definition is preferred if it agrees, for the ids of its columns.
 async fn current_table(connection: &mut Connection, name: &TableName, shared: &Shared) -> Result<Table> {
     let shown = definitions::show(connection, &shared.server, name).await?.definition;
+    let shown = shared.history.catalog().with_lineage(name, shown);
     let known = shared.history.catalog().table(name).filter(|known| known.has_same_columns(&shown));
     Table::new(name, known.unwrap_or(&shown), shared)
 }

@@ -8,7 +8,6 @@ use crate::binlog::{OpenError, check_continuity};
 use crate::connection::malformed;
 use crate::definitions;
 use crate::envelope::Provenance;
-use crate::gtid::GtidSet;
 use crate::offset::{Checkpoint, FIRST_EVENT_POS, Offset, Position};
 use crate::schema::Change;
 use crate::server::mariadb_gtids;
@@ -151,8 +150,7 @@ async fn first_checkpoint(shared: &mut Shared) -> Result<Checkpoint> {
     let file = files.first().ok_or_else(|| malformed("the binlog has no file"))?.text(0);
     let position = Position { file, pos: FIRST_EVENT_POS };
     let gtids = match end.gtids {
-        Some(_) if server.dialect.is_mariadb => mariadb_gtids(connection, &position).await?,
-        Some(_) => Some(GtidSet::try_from(connection.query_one("SELECT @@GLOBAL.gtid_purged").await?.text(0))?),
+        Some(_) => server.purged_gtids(connection, &position).await?,
         None => None,
     };
     Ok(Checkpoint { position, gtids, ..end })

@@ -6,6 +6,7 @@
 mod rows;
 mod statement;
 mod tables;
+mod time_zone;
 mod transaction;
 
 use highwater_connect_api::{Error, Result, WarningKind};
@@ -18,7 +19,7 @@ use crate::binlog::{Binlog, Content, OpenError, Outcome, Stamp, Step};
 use crate::connection::malformed;
 use crate::envelope::Provenance;
 use crate::offset::{Checkpoint, Offset, Position};
-use crate::schema::TableName;
+use crate::schema::{Change, TableName};
 use crate::shared::Shared;
 use crate::snapshot::Progress;
 
@@ -109,6 +110,11 @@ impl Stream {
         frontier
     }
 
+    /// Drops what is cached about tables that have changed outside the binlog.
+    pub fn forget(&mut self, changes: &[Change]) {
+        self.tables.forget(changes);
+    }
+
     pub fn is_in_transaction(&self) -> bool {
         self.transaction.is_some()
     }
@@ -166,7 +172,13 @@ impl Stream {
             Content::TableMap(body) => return self.tables.handle_map(body, emitter.shared),
             Content::Rows(rows) => emitter.handle_rows(&rows, self.tables.binding(rows.table_id)?)?,
             Content::RowsQuery(sql) => transaction.query = self.includes_queries.then_some(sql),
-            Content::Statement(statement) => self.tables.forget(&emitter.handle_statement(&statement)?),
+            Content::Statement(statement) => {
+                let changes = emitter.handle_statement(&statement)?;
+                self.tables.forget(&changes);
+                if !changes.is_empty() {
+                    Box::pin(time_zone::convert_defaults(&statement, emitter.shared)).await?;
+                }
+            }
             Content::Defect(reason) => emitter.reject(Error::data(reason))?,
         }
         Ok(None)
@@ -188,7 +200,7 @@ impl Stream {
                 if offset.prepared.remove(&xid).is_none() && is_committed {
                     let message = format_args!(
                         "The XA transaction {xid} was prepared before the connector's first start, so its changes may \
-                         be missing. Take an incremental snapshot of its tables."
+                         be missing. Empty the copies of its tables, and take an incremental snapshot of them."
                     );
                     shared.context.warnings.raise(WarningKind::LostInput, &xid, message);
                 }
@@ -247,9 +259,9 @@ impl Emitter<'_> {
 fn maybe_warn_of_early_commit(shared: &Shared, offset: &Offset) {
     let is_reading = offset.snapshot.is_some() || shared.incremental.watermark().is_some();
     if shared.server.dialect.is_mariadb && is_reading {
-        let message = "An XA transaction has committed during a snapshot, which on MariaDB can miss its changes. Take \
-            an incremental snapshot of its tables while XA writers are paused.";
-        shared.context.warnings.raise(WarningKind::WeakDelivery, "XA", message);
+        let message = "An XA transaction has committed during a snapshot, which on MariaDB can miss its changes. Empty \
+            the copies of its tables, and take an incremental snapshot of them while XA writers are paused.";
+        shared.context.warnings.raise_lasting(WarningKind::WeakDelivery, "XA", message);
     }
 }
 

@@ -1,7 +1,7 @@
 //! One version of a captured table: which columns its keys and values have, and how its rows become records.
 
 use highwater_connect_api::model::{Field, SchemaBuilder, Value};
-use highwater_connect_api::{Data, Error, Record, Result};
+use highwater_connect_api::{Data, Error, Record, Result, WarningKind};
 use highwater_connect_capture::{Collection, Common};
 
 use crate::envelope::{Provenance, Sources};
@@ -58,6 +58,8 @@ impl Table {
             value_columns,
         };
         table.check_field_names(common)?;
+        table.report_possible_renames(shared);
+        table.row_type.warnings = shared.context.warnings.clone();
         table.define_schemas(common, &shared.sources);
         Ok(table)
     }
@@ -106,6 +108,23 @@ impl Table {
             return Value::Struct(row);
         }
         Value::Struct(self.value_columns.iter().map(|index| std::mem::replace(&mut row[*index], Value::Null)).collect())
+    }
+
+    fn report_possible_renames(&self, shared: &Shared) {
+        for (index, column) in self.definition.columns.iter().enumerate() {
+            if column.possible_names.is_empty() || self.value_columns.contains(&index) {
+                continue;
+            }
+
+            let subject = format!("{}.{}", self.name, column.name);
+            if shared.settings.common.columns.allows(&subject) {
+                let message = format!(
+                    "The column {subject} is left out, because DDL that was not followed may have renamed an excluded \
+                     column to it. Add it to column.exclude.list, or remove the old name there and take a snapshot."
+                );
+                shared.context.warnings.raise(WarningKind::OmittedColumn, &subject, message);
+            }
+        }
     }
 
     fn check_field_names(&self, common: &Common) -> Result<()> {

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 use crate::cascades::Cascades;
 use crate::chunks::Chunks;
 use crate::definitions;
+use crate::drift::Drift;
 use crate::offset::{Checkpoint, Offset, Position};
 use crate::shared::Shared;
 use crate::snapshot::Slice;
@@ -37,6 +38,7 @@ pub struct Capture {
     backlog_end: Option<Position>,
     chunks: Chunks,
     cascades: Cascades,
+    drift: Drift,
     /// Records for the first batch.
     first_records: Vec<Record>,
     heartbeats: Heartbeats,
@@ -58,6 +60,7 @@ impl Capture {
             backlog_end: None,
             chunks: Chunks::default(),
             cascades: Cascades::default(),
+            drift: Drift::default(),
             first_records: records,
         };
 
@@ -78,6 +81,7 @@ impl Capture {
             self.read_changes(&mut batch).await?
         };
         self.maybe_add_heartbeat(&mut batch).await?;
+        self.maybe_check_definitions().await?;
         self.cascades.maybe_check(&mut self.shared).await?;
         self.shared.maybe_report_coverage();
 
@@ -168,6 +172,15 @@ impl Capture {
         self.stream = None;
         definitions::adopt(&mut self.shared, &self.offset.resume).await?;
         self.stream = Some(Stream::open(&self.shared, &self.offset).await?);
+        Ok(())
+    }
+
+    async fn maybe_check_definitions(&mut self) -> Result<()> {
+        let Some(stream) = self.stream.as_mut().filter(|stream| !stream.is_in_transaction()) else { return Ok(()) };
+        if self.offset.snapshot.is_none() {
+            let change = self.drift.maybe_check(&mut self.shared, &stream.frontier(&self.offset).position).await?;
+            stream.forget(change.as_slice());
+        }
         Ok(())
     }
 

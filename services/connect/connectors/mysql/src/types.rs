@@ -18,8 +18,11 @@ mod table_map;
 mod tests;
 mod time;
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
 use highwater_connect_api::model::{SchemaBuilder, Type, Value};
-use highwater_connect_api::{Error, Header, Result};
+use highwater_connect_api::{Error, Header, Result, WarningKind, Warnings};
 use highwater_connect_capture::hints::Columns;
 
 use self::cell::Cell;
@@ -34,6 +37,10 @@ use crate::schema::{Base, Column, DEFINITION_REMEDY, TableDefinition, TableName}
 
 /// Reads the rows of one definition of a table. A row has one value for each column; that of an unused column is null.
 pub struct RowType {
+    /// Where changed dates are reported.
+    pub warnings: Warnings,
+    /// The columns for which that has happened. A table may have a zero date in every row.
+    reported: RefCell<BTreeSet<u32>>,
     name: TableName,
     table: TableDefinition,
     /// `None` for an unused column.
@@ -60,7 +67,13 @@ impl RowType {
             let mapping = is_used(index).then(|| Mapping::new(column, modes)).transpose();
             mappings.push(mapping.map_err(|error| about_column(error, name, column))?);
         }
-        Ok(Self { name: name.clone(), table: table.clone(), mappings })
+        Ok(Self {
+            warnings: Warnings::default(),
+            reported: RefCell::default(),
+            name: name.clone(),
+            table: table.clone(),
+            mappings,
+        })
     }
 
     /// The type of a used column's field.
@@ -106,7 +119,7 @@ impl RowType {
         let mut values = Vec::with_capacity(self.mappings.len());
         for ((selected, column), mapping) in row.into_iter().zip(&self.table.columns).zip(&self.mappings) {
             let value = match mapping {
-                Some(mapping) => mapping.value(Cell::of_result(selected, &column.ty)),
+                Some(mapping) => self.value(column, mapping, Cell::of_result(selected, &column.ty)),
                 None => Ok(Value::Null),
             };
             values.push(value.map_err(|error| about_column(error, &self.name, column))?);
@@ -138,7 +151,7 @@ impl RowType {
             let bytes = if is_null { &[] } else { storage.take(rows).ok_or_else(|| self.malformed("a row"))? };
             let value = match self.mappings.get(index) {
                 Some(Some(mapping)) if is_null => mapping.value(Some(Cell::Null)),
-                Some(Some(mapping)) => mapping.value(storage.cell(bytes)),
+                Some(Some(mapping)) => self.value(&self.table.columns[index], mapping, storage.cell(bytes)),
                 Some(None) => Ok(Value::Null),
                 None => continue,
             };
@@ -148,6 +161,25 @@ impl RowType {
             }
         }
         failure.map_or(Ok(values), Err)
+    }
+
+    #[inline]
+    fn value(&self, column: &Column, mapping: &Mapping, cell: Option<Cell<'_>>) -> Result<Value> {
+        if mapping.changes_date(cell.as_ref()) && self.reported.borrow_mut().insert(column.id) {
+            self.warn_of_changed_date(column);
+        }
+        mapping.value(cell)
+    }
+
+    #[cold]
+    fn warn_of_changed_date(&self, column: &Column) {
+        let subject = format!("dates of {}.{}", self.name, column.name);
+        let message = format!(
+            "Some {subject} are changed in records: a zero date becomes null, the default or 1970-01-01, and a year \
+             below 100 gets a century. Update these rows to real dates or NULL. To keep such a year, set \
+             enable.time.adjuster=false and take a snapshot."
+        );
+        self.warnings.raise_lasting(WarningKind::Other, &subject, message);
     }
 
     fn malformed(&self, what: &str) -> Error {

@@ -112,6 +112,8 @@ pub struct Statement {
     pub client_collation: u16,
     pub server_collation: u16,
     pub has_explicit_defaults: Option<bool>,
+    /// Present if the statement has used it.
+    pub time_zone: Option<String>,
 }
 
 /// The unread rest of an event.
@@ -260,6 +262,10 @@ impl Statement {
                     let _connection_collation = status.take(2)?;
                     self.server_collation = status.integer(2)? as u16;
                 }
+                5 => {
+                    let length = status.integer(1)? as usize;
+                    self.time_zone = Some(lossy(status.take(length)?));
+                }
                 16 => self.has_explicit_defaults = Some(status.integer(1)? != 0),
                 code => {
                     let Some(bytes) = status_bytes(code, status.0) else { break };
@@ -333,8 +339,8 @@ fn status_bytes(code: u64, value: &[u8]) -> Option<usize> {
         13 => 3,
         3 | 10 => 4,
         9 => 8,
-        // The time zone, and the catalog.
-        5 | 6 => 1 + first,
+        // The catalog.
+        6 => 1 + first,
         // The invoker's user and host.
         11 => 2 + first + usize::from(*value.get(1 + first)?),
         // The changed databases.

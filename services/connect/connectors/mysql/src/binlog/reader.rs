@@ -143,11 +143,11 @@ pub async fn check_continuity(shared: &mut Shared, from: &Checkpoint) -> std::re
     Err(OpenError::Lost(Error::config(cause).with_remedy(RESET_REMEDY)))
 }
 
-async fn is_continued(shared: &mut Shared, from: &Checkpoint) -> Result<bool> {
+async fn is_continued(shared: &mut Shared, from: &Checkpoint) -> std::result::Result<bool, OpenError> {
     let files = shared.connection.query("SHOW BINARY LOGS").await?;
     let Some(file) = files.iter().find(|row| row.text(0) == from.position.file) else {
-        // The server itself reports whether a purged file is needed.
-        return Ok(shared.binlog_end().await?.has_reached(&from.position));
+        let oldest = files.first().ok_or_else(|| malformed("the binlog has no file"))?.text(0);
+        return is_continued_after_purge(shared, from, oldest).await;
     };
     if file.number::<u64>(1)? < from.position.pos {
         return Ok(false);
@@ -156,6 +156,23 @@ async fn is_continued(shared: &mut Shared, from: &Checkpoint) -> Result<bool> {
     let position = Position { file: file.text(0), pos: FIRST_EVENT_POS };
     let start = Checkpoint { position, ..Checkpoint::default() };
     Ok(from.file_created.is_none() || Reader::open(shared, &start).await?.file_created == from.file_created)
+}
+
+/// If the checkpoint's file is gone, all of its transactions must precede the oldest file.
+async fn is_continued_after_purge(
+    shared: &mut Shared,
+    from: &Checkpoint,
+    oldest_file: String,
+) -> std::result::Result<bool, OpenError> {
+    let start = Position { file: oldest_file, pos: FIRST_EVENT_POS };
+    if !start.has_reached(&from.position) {
+        return Ok(false);
+    }
+
+    // The server itself reports whether a purged transaction is needed.
+    Reader::open(shared, from).await?;
+    let purged = shared.server.purged_gtids(&mut shared.connection, &start).await?;
+    Ok(from.gtids.as_ref().zip(purged).is_none_or(|(read, purged)| !read.is_ahead_of(&purged)))
 }
 
 /// Makes the request start at the checkpoint.

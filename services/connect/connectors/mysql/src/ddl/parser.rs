@@ -6,6 +6,7 @@ use crate::schema::{Session, TableName};
 use crate::types::Charset;
 
 /// Reads a statement from left to right. A phrase is keywords and symbols with spaces between them.
+#[derive(Clone)]
 pub struct Parser<'a> {
     pub session: &'a Session<'a>,
     current: Option<Token<'a>>,

@@ -134,6 +134,8 @@ pub enum Action {
     DetachPartition(TableName),
     /// Turns this table into a partition.
     AttachPartition(TableName),
+    /// A clause that is not understood, with the reason.
+    Unknown(String),
 }
 
 impl Parser<'_> {
@@ -152,25 +154,45 @@ impl Parser<'_> {
         Ok(Content::Listed(actions))
     }
 
-    pub(super) fn alterations(&mut self) -> Understood<Vec<Action>> {
+    /// Parsing goes on after an unknown clause, since the column lists must follow the renames in the others.
+    pub(super) fn alterations(&mut self) -> Vec<Action> {
         let mut actions = Vec::new();
         while !self.is_done() {
-            if let Some(action) = self.row_movement()? {
-                actions.push(action);
-                self.skip_statement();
-            } else if self.take_any(REORGANIZATIONS) {
-                self.skip_statement();
-            } else if self.take_any(IRRELEVANT) {
-                self.skip_item();
-            } else if self.take("ORDER BY") {
-                self.skip_ordering()?;
-            } else if self.take("ADD") {
-                actions.extend(self.addition()?);
-            } else if !self.take(",") {
-                actions.extend(self.alteration()?);
-            }
+            let start = self.clone();
+            let Err(reason) = self.clause(&mut actions) else { continue };
+            actions.push(Action::Unknown(reason));
+            actions.extend(start.clone().changed_name().ok());
+
+            *self = start;
+            self.skip();
+            self.skip_item();
         }
-        Ok(actions)
+        actions
+    }
+
+    fn clause(&mut self, actions: &mut Vec<Action>) -> Understood<()> {
+        if let Some(action) = self.row_movement()? {
+            actions.push(action);
+            self.skip_statement();
+        } else if self.take_any(REORGANIZATIONS) {
+            self.skip_statement();
+        } else if self.take_any(IRRELEVANT) {
+            self.skip_item();
+        } else if self.take("ORDER BY") {
+            self.skip_ordering()?;
+        } else if self.take("ADD") {
+            actions.extend(self.addition()?);
+        } else if !self.take(",") {
+            actions.extend(self.alteration()?);
+        }
+        Ok(())
+    }
+
+    /// The rename at the start of a `CHANGE` clause.
+    fn changed_name(&mut self) -> Understood<Action> {
+        self.require("CHANGE")?;
+        let if_exists = self.column_condition();
+        Ok(Action::RenameColumn { from: self.column_name()?, to: self.column_name()?, if_exists })
     }
 
     fn skip_ordering(&mut self) -> Understood<()> {
@@ -351,7 +373,11 @@ impl Parser<'_> {
         let kind = self.keyword();
         self.take_any(&["KEY", "INDEX"]);
         let if_absent = self.take("IF NOT EXISTS");
-        let name = if self.is_at_any(&["(", "USING"]) { constraint } else { self.name()? };
+        let name = if self.is_at_any(&["(", "USING", "TYPE BTREE", "TYPE HASH", "TYPE RTREE"]) {
+            constraint
+        } else {
+            self.name()?
+        };
         let is_hash = self.index_method();
 
         let index = match kind.as_str() {
@@ -378,7 +404,7 @@ impl Parser<'_> {
         })?;
         self.require(")")?;
 
-        while !self.is_item_done() {
+        while !self.is_item_done() && !self.is_at_partitioning() {
             is_hash |= self.is_at("USING HASH");
             self.skip();
         }

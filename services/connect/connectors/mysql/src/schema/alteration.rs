@@ -62,7 +62,9 @@ impl<'a> Alteration<'a> {
         let mut conversion = None;
         let mut default = None;
         for action in actions {
-            if let Action::ConvertCharset(name) = action {
+            if let Action::Unknown(reason) = action {
+                return Err(reason.clone());
+            } else if let Action::ConvertCharset(name) = action {
                 conversion = Some(resolve(name)?);
             } else if let Action::SetCharset(name) = action {
                 default = Some(resolve(name)?);
@@ -168,17 +170,7 @@ impl<'a> Alteration<'a> {
     }
 
     fn add_column(&mut self, clause: &ColumnClause) -> Understood<()> {
-        self.table.last_column_id += 1;
-        self.table.columns.push(Column {
-            name: clause.name.clone(),
-            id: self.table.last_column_id,
-            ty: clause.ty.clone(),
-            is_nullable: true,
-            default: None,
-            original_name: None,
-            former_names: BTreeSet::new(),
-            backfill: None,
-        });
+        self.table.push_column(&clause.name, clause.ty.clone());
         self.changes_rows |= clause.is_auto_increment;
         self.define_column(self.table.columns.len() - 1, clause)
     }
@@ -293,6 +285,30 @@ impl<'a> Alteration<'a> {
             }
         }
         Ok(())
+    }
+}
+
+/// Follows only the names of the columns, for a table whose definition is outdated.
+pub fn follow_renames(table: &mut TableDefinition, actions: &[Action]) {
+    let mut renames = Vec::new();
+    for action in actions {
+        if let Action::RenameColumn { from, to, .. }
+        | Action::ChangeColumn { from, column: ColumnClause { name: to, .. }, .. } = action
+        {
+            // A statement that was not followed may have added the column. Its type is never used.
+            if table.position(from).is_none() {
+                table.push_column(from, ColumnType::new(Base::Blob));
+            }
+            renames.extend(table.position(from).map(|position| (table.columns[position].id, to)));
+        } else if let Action::DropColumn { name, .. } = action {
+            table.columns.retain(|column| !is_same_name(&column.name, name));
+        }
+    }
+
+    for column in &mut table.columns {
+        if let Some((_, name)) = renames.iter().find(|(id, _)| *id == column.id) {
+            rename(column, name);
+        }
     }
 }
 

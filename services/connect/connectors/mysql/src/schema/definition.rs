@@ -38,6 +38,20 @@ pub struct TableDefinition {
     /// The earlier names as `DATABASE.TABLE`, under which its columns stay excluded.
     #[serde(default, skip_serializing_if = "is_default")]
     pub former_names: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub validity: Validity,
+}
+
+/// Whether a definition describes its table. One that does not is kept for its names, which the column lists match.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Validity {
+    #[default]
+    Current,
+    /// DDL was not followed, so the definition must be read from the server.
+    Outdated,
+    /// The table is gone, and may be restored from a dump.
+    Dropped,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -57,6 +71,9 @@ pub struct Column {
     /// All earlier names, under which the column lists still apply.
     #[serde(default, skip_serializing_if = "is_default")]
     pub former_names: BTreeSet<String>,
+    /// The names of columns that vanished unobserved while this one appeared. It is excluded if one of them is.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub possible_names: BTreeSet<String>,
     /// The text of the value in the rows that are older than the column.
     #[serde(default, skip_serializing_if = "is_default")]
     pub backfill: Option<String>,
@@ -157,6 +174,26 @@ impl TableDefinition {
         declared.or_else(|| self.unique_keys().find(has_no_nulls)).unwrap_or_default()
     }
 
+    /// Stands for a table of which only the name is known.
+    pub(super) fn unknown() -> Self {
+        Self { validity: Validity::Outdated, ..Self::default() }
+    }
+
+    pub(super) fn push_column(&mut self, name: &str, ty: ColumnType) {
+        self.last_column_id += 1;
+        self.columns.push(Column {
+            name: name.to_owned(),
+            id: self.last_column_id,
+            ty,
+            is_nullable: true,
+            default: None,
+            original_name: None,
+            former_names: BTreeSet::new(),
+            possible_names: BTreeSet::new(),
+            backfill: None,
+        });
+    }
+
     /// Whether the rows of both are read alike.
     pub fn has_same_columns(&self, other: &Self) -> bool {
         let is_same = |(one, other): (&Column, &Column)| {
@@ -215,8 +252,45 @@ impl TableDefinition {
         self.id = names.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
     }
 
+    /// Whether the table or a column may have had another name.
+    pub(super) fn has_other_names(&self) -> bool {
+        !self.former_names.is_empty() || self.columns.iter().any(|column| column.names().count() > 1)
+    }
+
+    /// Gives each column that `earlier` lacks the names of those that only `earlier` has.
+    pub(super) fn note_possible_renames(&mut self, earlier: &Self) {
+        let vanished = earlier.columns.iter().filter(|column| self.position(&column.name).is_none());
+        let names: BTreeSet<_> = vanished.flat_map(Column::names).cloned().collect();
+        for column in self.columns.iter_mut().filter(|column| earlier.position(&column.name).is_none()) {
+            column.possible_names.extend(names.iter().cloned());
+        }
+    }
+
+    /// Takes over only the earlier names of the table that this one replaces.
+    fn inherit_names(&mut self, replaced: &Self) {
+        self.former_names.extend(replaced.former_names.iter().cloned());
+        for predecessor in &replaced.columns {
+            if let Some(position) = self.position(&predecessor.name) {
+                self.columns[position].inherit_names(predecessor);
+            }
+        }
+    }
+
     /// Takes over the ids of the table that this one replaces.
     pub(super) fn continue_lineage(&mut self, replaced: &Self) {
+        // An outdated definition may lack columns that its table has, and their earlier names must not get lost.
+        if self.validity == Validity::Outdated {
+            for column in &replaced.columns {
+                if !self.columns.iter().flat_map(Column::names).any(|name| is_same_name(name, &column.name)) {
+                    self.push_column(&column.name, column.ty.clone());
+                }
+            }
+        }
+        let was_numbered = replaced.id != Self::unknown().id;
+        if replaced.validity == Validity::Dropped || !was_numbered {
+            return self.inherit_names(replaced);
+        }
+
         self.id = replaced.id;
         self.former_names.extend(replaced.former_names.iter().cloned());
         self.last_column_id = replaced.last_column_id;
@@ -230,7 +304,7 @@ impl TableDefinition {
             let position = original.or_else(|| replaced.position(&column.name));
             if let Some(predecessor) = position.and_then(|position| unclaimed[position].take()) {
                 column.id = predecessor.id;
-                column.former_names.extend(predecessor.former_names.iter().cloned());
+                column.inherit_names(predecessor);
                 column.backfill = predecessor.backfill.clone().filter(|_| column.ty.is_like(&predecessor.ty));
             } else {
                 self.last_column_id += 1;
@@ -241,6 +315,16 @@ impl TableDefinition {
 }
 
 impl Column {
+    /// Every name that the column has, has had, or may have had.
+    pub(super) fn names(&self) -> impl Iterator<Item = &String> {
+        self.former_names.iter().chain(&self.possible_names).chain([&self.name])
+    }
+
+    fn inherit_names(&mut self, predecessor: &Self) {
+        self.former_names.extend(predecessor.former_names.iter().cloned());
+        self.possible_names.extend(predecessor.possible_names.iter().cloned());
+    }
+
     /// Whether a value of `old`, or its null, may not fit.
     pub(super) fn is_narrower(&self, old: &Self) -> bool {
         self.ty.is_narrower(&old.ty) || old.is_nullable && !self.is_nullable
@@ -282,7 +366,10 @@ impl ColumnType {
     /// Whether a value of `old`, which this type [is like](Self::is_like), may be out of range.
     pub(super) fn is_narrower(&self, old: &Self) -> bool {
         let whole_length = |ty: &Self| if ty.length == 0 { u32::MAX } else { ty.length.saturating_sub(ty.scale) };
+        let may_lack_characters =
+            self.charset != old.charset && self.charset.as_ref().is_some_and(|name| name != "utf8mb4");
         self.base < old.base
+            || may_lack_characters
             || whole_length(self) < whole_length(old)
             || self.is_unsigned != old.is_unsigned
             || !self.labels.starts_with(&old.labels)

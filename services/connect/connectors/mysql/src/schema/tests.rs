@@ -117,6 +117,25 @@ fn unknown_syntax_is_an_error_only_for_a_captured_table() {
 }
 
 #[test]
+fn a_column_keeps_its_names_across_unknown_ddl_and_a_restore() {
+    let name = TableName::new("shop", "v");
+    let shown = table_after("CREATE TABLE t (id INT, plain INT)");
+    for script in [
+        "ALTER TABLE u CHANGE secret plain MONEY(1, 2), RENAME v",
+        "ALTER TABLE u SHUFFLE; ALTER TABLE u RENAME COLUMN secret TO plain; RENAME TABLE u TO v",
+        "ALTER TABLE u RELABEL secret AS plain, RENAME v",
+        "RENAME TABLE u TO v; ALTER TABLE [v] CHANGE secret plain INT",
+        "ALTER TABLE u CHANGE secret plain INT, RENAME v; DROP DATABASE shop; CREATE TABLE v (id INT, plain INT)",
+        "ALTER TABLE u CHANGE secret plain INT, RENAME v; DROP TABLE v; CREATE TABLE v (id MONEY, plain INT)",
+    ] {
+        let (catalog, _) = run(&session(MARIADB), &format!("CREATE TABLE u (id INT, secret INT); {script}")).unwrap();
+        let table = catalog.with_lineage(&name, shown.clone());
+        let is_hidden = |column| catalog.column_aliases(&name, &table, column).contains(&"shop.u.secret".to_owned());
+        assert_eq!(table.columns.iter().map(is_hidden).collect::<Vec<_>>(), [false, true], "{script}");
+    }
+}
+
+#[test]
 fn changes_without_row_events_are_reported() {
     let (_, changes) = run(&session(MYSQL), "CREATE TABLE t (a INT); ALTER TABLE t DROP PARTITION p0, p1").unwrap();
     assert_eq!(changes, [Change::Defined(name()), Change::RowsRemoved(name()), Change::RowsChanged(name())]);
@@ -144,6 +163,7 @@ fn values_can_change_in_a_strict_mode() {
         ("ALTER TABLE t MODIFY a ENUM('X', 'y')", true),
         ("ALTER TABLE t MODIFY a ENUM('z', 'y', 'x') NOT NULL", false),
         ("ALTER TABLE t MODIFY b SET('y', 'x')", true),
+        ("ALTER TABLE t ADD c TEXT; CREATE TABLE u (c TEXT CHARSET ascii); RENAME TABLE t TO old, u TO t", true),
         ("CREATE TABLE u (a ENUM('x', 'y') NOT NULL); RENAME TABLE t TO old, u TO t", true),
     ] {
         let (_, changes) =
@@ -159,6 +179,8 @@ fn removed_rows_are_reported() {
         ("DROP TABLE t; DROP TABLE IF EXISTS t", false),
         ("CREATE OR REPLACE TABLE t (a INT)", true),
         ("ALTER TABLE t ADD UNIQUE (b)", false),
+        ("ALTER TABLE t ADD KEY TYPE BTREE (b)", false),
+        ("ALTER TABLE t ENGINE = BLACKHOLE", true),
         ("CREATE TABLE u (a INT KEY, b INT UNIQUE); RENAME TABLE t TO old, u TO t", true),
         ("CREATE TABLE u (b INT, a INT KEY, UNIQUE (b, a)); RENAME TABLE t TO old, u TO t", false),
     ] {

@@ -93,11 +93,11 @@ impl Order {
 
         let is_hashed = index.iter().any(|part| part.text(index_field::METHOD) == "HASH");
         let has_prefix = index.iter().any(|part| part.bytes(index_field::PREFIX_LENGTH).is_some());
-        let has_set = self.columns.iter().any(|column| column.notation == Notation::Members);
+        let has_unfit_type = table.primary_key.iter().any(|column| lacks_ranges(&table.definition.columns[*column]));
         self.access = if is_hashed && !table.definition.has_other_engine {
             // MariaDB uses the hash of a long unique key only to reject duplicates.
             Access::Scan
-        } else if is_hashed || has_prefix || has_set {
+        } else if is_hashed || has_prefix || has_unfit_type {
             Access::Lookup
         } else {
             Access::Range
@@ -149,8 +149,9 @@ impl Order {
         if let Some(bound) = after {
             sql += &format!(" AND ({})", self.beyond(bound, false)?);
         }
-        if !self.columns.is_empty() {
-            sql += &format!(" ORDER BY {}", self.sort_list(&name, false));
+        let sorted = &self.columns[after.map_or(0, |bound| self.constant_columns(bound))..];
+        if !sorted.is_empty() {
+            sql += &format!(" ORDER BY {}", sort_list(sorted, &name, false));
         }
         if let Some(rows_max) = rows_max {
             sql += &format!(" LIMIT {}", rows_max + 1);
@@ -174,7 +175,11 @@ impl Order {
     pub async fn last(&self, connection: &mut Connection, table: &Table) -> Result<Option<Bound>> {
         let list: Vec<_> = self.columns.iter().map(SortColumn::expression).collect();
         let name = quote_table(&table.name);
-        let sql = format!("SELECT {} FROM {name} ORDER BY {} LIMIT 1", list.join(", "), self.sort_list(&name, true));
+        let sql = format!(
+            "SELECT {} FROM {name} ORDER BY {} LIMIT 1",
+            list.join(", "),
+            sort_list(&self.columns, &name, true)
+        );
         Ok(connection.query(&sql).await?.first().and_then(|row| self.bound(&row.0)))
     }
 
@@ -200,12 +205,9 @@ impl Order {
         Ok(alternatives.join(" OR "))
     }
 
-    fn sort_list(&self, table: &str, is_backward: bool) -> String {
-        let term = |column: &SortColumn| {
-            let direction = if column.is_descending == is_backward { "ASC" } else { "DESC" };
-            format!("{table}.{} {direction}", quote(&column.name))
-        };
-        self.columns.iter().map(term).collect::<Vec<_>>().join(", ")
+    /// How many leading columns are an `ENUM` at its final label. The servers would sort if `ORDER BY` named them.
+    fn constant_columns(&self, bound: &Bound) -> usize {
+        self.columns.iter().zip(&bound.values).take_while(|(column, value)| column.is_final_label(value)).count()
     }
 }
 
@@ -213,6 +215,11 @@ impl SortColumn {
     /// What a bound records about the column's order.
     fn signature(&self) -> String {
         if self.is_descending { format!("{} DESC", self.sorting) } else { self.sorting.clone() }
+    }
+
+    fn is_final_label(&self, value: &str) -> bool {
+        let Notation::Label(count) = self.notation else { return false };
+        value.parse::<usize>() == Ok(if self.is_descending { 0 } else { count })
     }
 
     fn equals(&self, value: &str) -> Result<String> {
@@ -281,6 +288,19 @@ impl Notation {
             }
         }
     }
+}
+
+fn sort_list(columns: &[SortColumn], table: &str, is_backward: bool) -> String {
+    let term = |column: &SortColumn| {
+        let direction = if column.is_descending == is_backward { "ASC" } else { "DESC" };
+        format!("{table}.{} {direction}", quote(&column.name))
+    };
+    columns.iter().map(term).collect::<Vec<_>>().join(", ")
+}
+
+/// Whether the servers cannot start an index scan exactly after a value. `FLOAT(M,D)` is compared after rounding.
+fn lacks_ranges(column: &Column) -> bool {
+    column.ty.base == Base::Set || (column.ty.base == Base::Float && column.ty.scale > 0)
 }
 
 /// An expression in a column's collation, whose name starts with that of its character set.

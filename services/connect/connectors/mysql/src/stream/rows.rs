@@ -22,6 +22,10 @@ impl Emitter<'_> {
             Binding::Unreadable(name, error) => {
                 self.note_unknown_change(name);
                 let awaits_snapshot = self.snapshot.as_ref().is_some_and(|progress| progress.awaits(name, self.shared));
+                if self.shared.history.catalog().is_outdated(name) {
+                    self.skip_undefined_change(name);
+                    return Ok(());
+                }
                 return if awaits_snapshot { Ok(()) } else { self.reject(error.clone()) };
             }
         };

@@ -35,6 +35,7 @@ impl Emitter<'_> {
         if is_creation && mentions(&lowercase, "exists") {
             self.forget_uncaptured(&changes);
         }
+        self.forget_dropped(&changes);
         for change in &changes {
             self.handle_change(change, &changes)?;
             if let Some(table_changes) = &self.shared.table_changes {
@@ -47,7 +48,8 @@ impl Emitter<'_> {
 
     fn apply(&mut self, statement: &Statement) -> Result<Vec<Change>> {
         let Shared { history, settings, server, .. } = &mut *self.shared;
-        let may_skip = settings.common.config.boolean(SKIP_DDL_KEY);
+        let config = &settings.common.config;
+        let may_skip = !config.is_set(SKIP_DDL_KEY) || config.boolean(SKIP_DDL_KEY);
         let is_needed = |name: &TableName| !may_skip && settings.decodes(name);
         history.apply(&statement.sql, &session(server, statement), &is_needed).map_err(|error| {
             error.about(format_args!("{}:{}", self.at.file, self.at.stamp.pos)).with_remedy(format_args!(
@@ -112,6 +114,10 @@ impl Emitter<'_> {
             self.note_removed_rows(name);
             return Ok(());
         }
+        if self.shared.history.catalog().is_outdated(name) {
+            self.skip_undefined_change(name);
+            return Ok(());
+        }
         let Some(definition) = self.shared.history.catalog().table(name) else {
             return self.reject(Error::data(format_args!("{name} was truncated, and its columns are unknown here")));
         };
@@ -137,6 +143,25 @@ impl Emitter<'_> {
              if it has new rows."
         );
         self.shared.context.warnings.raise(WarningKind::Other, &name.to_string(), message);
+    }
+
+    /// Passes a change between DDL that was not followed and further DDL. The server no longer has that definition.
+    pub(super) fn skip_undefined_change(&mut self, name: &TableName) {
+        self.shared.ask_for_snapshot(name, "has had changes that were skipped, because DDL left its columns unknown");
+        self.note_removed_rows(name);
+    }
+
+    /// The names of a dropped table are kept only for the column lists.
+    fn forget_dropped(&mut self, changes: &[Change]) {
+        let config = &self.shared.settings.common.config;
+        if config.is_set("column.exclude.list") || config.is_set("column.include.list") {
+            return;
+        }
+        for change in changes {
+            if let Change::Dropped(name) = change {
+                self.shared.history.forget(name);
+            }
+        }
     }
 
     /// Reports a write in statement format. Its text is not shown, since it has users' values.
@@ -171,7 +196,8 @@ impl Emitter<'_> {
         // Managed servers write their own heartbeats as statements.
         if !is_system_database(database) && !sql.contains(" mysql.") {
             let message = "A write was logged as a statement. Any change that it has made to captured tables through a \
-                view, a trigger or a function is missing. Use binlog_format=ROW in all sessions.";
+                view, a trigger or a function is missing. Use binlog_format=ROW in all sessions. If there was such \
+                a change, empty the table's copies and take an incremental snapshot.";
             self.shared.context.warnings.raise(WarningKind::LostInput, database, message);
         }
         Ok(())

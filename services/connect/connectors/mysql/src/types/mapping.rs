@@ -123,6 +123,13 @@ impl Mapping {
         enumeration(&escaped.join(","))
     }
 
+    /// Whether the field gets another date than the cell has, or null in its place.
+    #[inline]
+    pub fn changes_date(&self, cell: Option<&Cell<'_>>) -> bool {
+        let Some(&Cell::Local(date, _)) = cell else { return false };
+        is_zero(date) || (self.modes.adjusts_years && time::adjusted(date) != date)
+    }
+
     /// The field's value for a cell, which is `None` if it could not be read.
     #[inline]
     pub fn value(&self, cell: Option<Cell<'_>>) -> Result<Value> {
@@ -203,7 +210,7 @@ impl Mapping {
 
     /// As in Debezium, a zero date is null. In a required field it is the default, or else the epoch.
     fn local(&self, date: Date, time: i64) -> Option<Value> {
-        if date.year == 0 || date.month == 0 || date.day == 0 {
+        if is_zero(date) {
             return if self.is_optional { Some(Value::Null) } else { self.default.clone().or_else(|| self.instant(0)) };
         }
         let date = if self.modes.adjusts_years { time::adjusted(date) } else { date };
@@ -245,6 +252,10 @@ impl Mapping {
 fn has_lost_labels(ty: &ColumnType) -> bool {
     let mut seen = BTreeSet::new();
     ty.labels.iter().any(|label| label.contains('?') && !seen.insert(label))
+}
+
+fn is_zero(date: Date) -> bool {
+    date.year == 0 || date.month == 0 || date.day == 0
 }
 
 fn printed(value: impl ToString) -> Value {
