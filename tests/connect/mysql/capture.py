@@ -86,16 +86,39 @@ class Capture:
         found = [f"{event['op']}{(event['after'] or event['before'] or {'id': ''})['id']}" for event in self.events()]
         assert found == changes.split(), found
 
-    def expect_exact_history(self, table="items"):
-        """Each event must apply to the state that the earlier ones have built, which must end as the table is."""
-        rows = {}
+    def expect_exact_history(self, table: str = "items") -> None:
+        """Each event must apply to the state that the earlier ones have built, which must end as the table is.
+
+        With a key, a row may change before the snapshot reads it, once and in the state that those changes have left.
+        """
+        has_key = bool(self.sql(f"SHOW INDEX FROM {table}"))
+        rows: dict[object, int | None] = {}
+        read = set()
         for event in self.events(table):
-            if before := event["before"]:
-                assert rows.pop(before["id"], None) == before["n"], event
+            before = event["before"]
+            if event["op"] == "r" and has_key:
+                before = event["after"]
+                assert before["id"] not in read, event
+                read.add(before["id"])
+            if before:
+                assert rows.get(before["id"], before["n"] if has_key else None) == before["n"], event
+                rows[before["id"]] = None
             if after := event["after"]:
-                assert after["id"] not in rows, event
+                assert rows.get(after["id"]) is None, event
                 rows[after["id"]] = after["n"]
-        assert rows == dict(self.sql(f"SELECT id, n FROM {table}"))
+        assert {id: n for id, n in rows.items() if n is not None} == dict(self.sql(f"SELECT id, n FROM {table}"))
+
+    def wait_for_cursor(self, table: str) -> None:
+        self.wait(f"cursor in {table}", lambda: f'"{table}"' in self.offset().get("snapshot_progress", ""))
+
+    def expect_lasting(self, text: str) -> None:
+        """A warning must survive a restart of the task."""
+        self.expect_status(text)
+        self.catch_up()
+        with self.stopped():
+            pass
+        self.catch_up()
+        self.expect_status(text)
 
     def crash(self):
         self.worker.kill()

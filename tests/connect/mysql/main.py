@@ -6,6 +6,9 @@ import traceback
 from contextlib import ExitStack
 
 import divergence
+import interruption
+import keys
+import maintenance
 import operation
 import snapshot
 import stream
@@ -14,7 +17,8 @@ from databases import BinlogMariaDb, MySql
 from harness import Broker
 from servers import Worker
 
-CHECKS = [*stream.CHECKS, *snapshot.CHECKS, *operation.CHECKS, *divergence.CHECKS]
+CHECKS = [*stream.CHECKS, *snapshot.CHECKS, *operation.CHECKS, *divergence.CHECKS, *interruption.CHECKS, *keys.CHECKS,
+          *maintenance.CHECKS]
 
 
 def has_passed(check, server, broker, worker):

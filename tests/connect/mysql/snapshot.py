@@ -25,24 +25,12 @@ def the_snapshot_meets_the_stream_across_kills(it):
     with it.load(tables):
         it.put({"snapshot.slice.ms": 0})
         for table in tables:
-            it.wait(f"cursor in {table}", lambda table=table: table in it.offset().get("snapshot_progress", ""))
+            it.wait_for_cursor(table)
             it.crash()
         it.catch_up()
     it.catch_up()
     for table in tables:
         it.expect_exact_history(table)
-
-
-def a_key_with_a_tinyint_is_compared_exactly(it):
-    it.sql("ALTER TABLE items ADD kind tinyint NOT NULL DEFAULT 1 INVISIBLE",
-           "ALTER TABLE items DROP PRIMARY KEY, ADD PRIMARY KEY (kind, id)")
-    it.fill("items", range(25_000))
-    with it.load({"items": range(25_000)}):
-        it.start({"snapshot.slice.ms": 0})
-        it.catch_up()
-    it.catch_up()
-    it.expect_exact_history()
-    assert "sent twice" not in it.status()
 
 
 def tables_of_one_row_have_debeziums_marks(it):
@@ -245,7 +233,7 @@ def a_condition_names_only_published_columns(it):
     it.wait("the selected row", lambda: [event["after"] for event in it.events("t")] == [{"id": 2, "grade": 2}])
 
 
-CHECKS = [tables_of_one_row_have_debeziums_marks, a_key_with_a_tinyint_is_compared_exactly,
+CHECKS = [tables_of_one_row_have_debeziums_marks,
           the_snapshot_meets_the_stream_across_kills, a_partly_read_table_may_be_migrated, a_trial_prints_rows,
           snapshot_modes_are_followed, an_incremental_snapshot_survives_writes_and_a_kill,
           chunks_follow_keys_of_any_type, a_stalled_snapshot_releases_its_locks,

@@ -1,0 +1,101 @@
+"""Initial snapshots that are interrupted, while the application goes on."""
+
+import os
+
+from capture import WORKER, Capture
+from databases import MySql
+from servers import SMALL_COMMITS, Worker
+
+ROWS = 25_000
+
+
+class UpgradedWorker(Worker):
+    """Runs the release aa540a3 until `is_old` is cleared."""
+
+    is_old = True
+
+    def command(self) -> list[str]:
+        current, *arguments = super().command()
+        return [os.environ["OLD_CONNECT"] if self.is_old else current, *arguments]
+
+
+def kill_in_table(it: Capture, table: str) -> None:
+    it.put(SMALL_COMMITS | {"snapshot.slice.ms": 0})
+    it.wait_for_cursor(table)
+    it.worker.kill()
+    assert len(it.events(table)) < ROWS, "the table must be partly read"
+
+
+def a_row_that_comes_and_goes_has_its_records(it: Capture) -> None:
+    it.sql("CREATE TABLE outbox LIKE items")
+    it.fill("items", range(ROWS))
+    kill_in_table(it, "items")
+    for table in ("items", "outbox"):
+        it.sql(f"INSERT INTO {table} VALUES ({ROWS}, 0)", f"UPDATE {table} SET n = 1 WHERE id = {ROWS}",
+               f"DELETE FROM {table} WHERE id = {ROWS}")
+    it.worker.start()
+
+    it.catch_up()
+    for table in ("items", "outbox"):
+        assert [event["op"] for event in it.events(table) if event["op"] != "r"] == ["c", "u", "d"], table
+        it.expect_exact_history(table)
+
+
+def interrupt_keyless_table(it: Capture, *statements: str) -> None:
+    it.sql("CREATE TABLE log (id int, n int)")
+    it.fill("log", range(ROWS))
+    kill_in_table(it, "log")
+    it.sql(*statements)
+    it.worker.start()
+    it.catch_up()
+
+
+def a_keyless_table_continues_without_duplicates(it: Capture) -> None:
+    interrupt_keyless_table(it, "INSERT INTO log VALUES (-1, 0)", f"DELETE FROM log WHERE id = {ROWS - 1}")
+    it.expect_exact_history("log")
+    assert "weak_delivery" not in it.status()
+
+
+def a_keyless_table_whose_sent_rows_change_has_a_warning(it: Capture) -> None:
+    interrupt_keyless_table(it, "UPDATE log SET n = 1 WHERE id = 0")
+    it.expect_lasting("may keep duplicate")
+    assert {event["after"]["id"]: event["after"]["n"] for event in it.events("log")} == dict(
+        it.sql("SELECT * FROM log"))
+
+
+def a_forbidden_lock_has_a_warning(it: Capture) -> None:
+    if it.is_mariadb:
+        return
+    it.server = it.stack.enter_context(MySql("--gtid-mode=OFF_PERMISSIVE"))
+    it.create_database()
+    it.fill("items", [1])
+    it.start({"snapshot.locking.mode": "none"})
+    it.expect_lasting("forbids a lock")
+    it.expect("r1")
+
+
+def a_snapshot_of_the_last_release_is_continued(it: Capture) -> None:
+    """That release drops the changes of unread rows, and reads in ascending order whatever the index has."""
+    it.worker = it.stack.enter_context(UpgradedWorker(it.bootstrap, WORKER, it.name))
+    it.sql("CREATE TABLE later LIKE items", "CREATE TABLE log (id int, n int)",
+           "ALTER TABLE items ADD kind tinyint NOT NULL DEFAULT 1 INVISIBLE",
+           "ALTER TABLE items DROP PRIMARY KEY, ADD PRIMARY KEY (kind, id DESC)")
+    tables = {"items": range(ROWS), "later": range(50)}
+    for table, ids in tables.items():
+        it.fill(table, ids)
+
+    with it.load(tables):
+        kill_in_table(it, "items")
+        it.fill("log", range(3))
+        it.worker.is_old = False
+        it.worker.start()
+        it.catch_up()
+    it.catch_up()
+    for table in [*tables, "log"]:
+        it.expect_exact_history(table)
+    assert "weak_delivery" not in it.status()
+
+
+CHECKS = [a_row_that_comes_and_goes_has_its_records, a_keyless_table_continues_without_duplicates,
+          a_keyless_table_whose_sent_rows_change_has_a_warning, a_forbidden_lock_has_a_warning,
+          a_snapshot_of_the_last_release_is_continued]

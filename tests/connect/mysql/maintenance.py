@@ -1,0 +1,125 @@
+"""Restores, and DDL that is unknown or unlogged, leave the topics right or raise a warning."""
+
+import subprocess
+
+from capture import Capture
+from snapshot import request_snapshot
+
+# Both servers take ODBC's notation for a date, which the connector's parser does not know.
+UNKNOWN_CLAUSE = "day date DEFAULT {d '2020-01-01'}"
+
+
+def run_client(it: Capture, program: str, *arguments: str, script: bytes = b"") -> bytes:
+    login = ["--no-defaults", "--host=127.0.0.1", f"--port={it.server.port}", "--user=connect", "--password=secret"]
+    return subprocess.check_output([program, *login, *arguments], input=script, timeout=120)
+
+
+def a_restore_from_a_dump_stops_and_reveals_nothing(it: Capture) -> None:
+    it.fill("items", [1, 2])
+    it.start({"column.exclude.list": f"{it.name}.items.n"})
+    it.catch_up()
+    it.sql("ALTER TABLE items RENAME COLUMN n TO plain",
+           "CREATE TABLE parts (id int PRIMARY KEY, n int CHECK (n < 9)) PARTITION BY HASH (id) PARTITIONS 2",
+           "CREATE VIEW everything AS SELECT * FROM items",
+           "CREATE TRIGGER copying AFTER INSERT ON items FOR EACH ROW INSERT INTO parts VALUES (NEW.id, 0)",
+           "CREATE PROCEDURE ruin() BEGIN ALTER TABLE items DROP plain; DROP TABLE items; END",
+           "CREATE EVENT cleaning ON SCHEDULE EVERY 1 DAY DISABLE DO DELETE FROM items")
+    # MariaDB's tool asks MySQL for packages if it dumps routines.
+    routines = ["--routines"] if it.is_mariadb else []
+    dump = run_client(it, "mariadb-dump", *routines, "--events", "--add-drop-database", "--databases", it.name)
+
+    with it.stopped():
+        run_client(it, "mariadb", script=dump)
+        it.fill("items", [3])
+    it.expect("r1 r2 c1 c2 c3")
+    assert all(list(event["after"]) == ["id"] for event in it.events())
+    assert not it.events("everything")
+    it.expect_exact_history("parts")
+    it.expect_lasting(f"Copies of {it.name}.items may keep rows")
+
+
+def unknown_ddl_stops_and_reveals_nothing(it: Capture) -> None:
+    keys = {"column.exclude.list": f"{it.name}.items.n"}
+    it.start(keys | {"schema.history.internal.skip.unparseable.ddl": False})
+    it.catch_up()
+    with it.stopped():
+        it.sql("INSERT INTO items VALUES (1, 7)", f"ALTER TABLE items ADD {UNKNOWN_CLAUSE}, CHANGE n m int",
+               "INSERT INTO items (id, m) VALUES (2, 7)", "ALTER TABLE items DROP day, CHANGE m plain int, ADD k int",
+               "INSERT INTO items VALUES (3, 7, 0)", f"CREATE TABLE brief ({UNKNOWN_CLAUSE})",
+               "INSERT INTO brief VALUES ()", "DROP TABLE brief")
+    it.expect_status("FAILED", "cannot understand")
+    it.put(keys)
+    it.expect("c1 c3")
+    it.expect_lasting(f"Table {it.name}.items ")
+
+    request_snapshot(it, f"{it.name}.items")
+    it.wait("snapshot", lambda: len(it.events()) == 5)
+    assert [list(event["after"]) for event in it.events()] == [["id"]] + 4 * [["id", "k"]]
+
+
+def unlogged_ddl_is_noticed(it: Capture) -> None:
+    it.sql("ALTER TABLE items ADD state enum('on', 'off')")
+    it.start({"column.exclude.list": f"{it.name}.items.n"})
+    it.catch_up()
+    with it.stopped():
+        it.sql("SET sql_log_bin = 0", "ALTER TABLE items MODIFY state enum('off', 'on'), CHANGE n plain int")
+    it.expect_lasting("DDL that the binlog lacks")
+
+    it.sql("INSERT INTO items VALUES (1, 7, 'on')")
+    it.catch_up()
+    assert [event["after"] for event in it.events()] == [{"id": 1, "state": "on"}]
+    it.expect_status("items.plain is left out")
+
+
+def a_changed_date_has_a_warning(it: Capture) -> None:
+    it.sql("CREATE TABLE days (id int PRIMARY KEY, zero date, early date, fine date)", "SET sql_mode = ''",
+           "INSERT INTO days VALUES (1, '0000-00-00', NULL, '2020-01-01')")
+    it.start()
+    it.catch_up()
+    it.sql("INSERT INTO days VALUES (2, NULL, '0001-01-01', NULL)")
+    it.expect_lasting("days.early")
+    it.expect_status("days.zero")
+    assert "days.fine" not in it.status()
+
+
+def a_default_is_read_in_the_zone_of_its_session(it: Capture) -> None:
+    it.start({"value.converter": "org.apache.kafka.connect.json.JsonConverter"})
+    it.sql("SET time_zone = '+02:00'", "CREATE TABLE times (a timestamp DEFAULT '2020-01-01 12:00:00')",
+           "ALTER TABLE times ADD b timestamp DEFAULT '2020-01-01 13:00:00'", "INSERT INTO times VALUES ()")
+    [event] = it.wait("row", lambda: it.events("times"))
+    defaults = {field["field"]: field["default"] for field in event["schema"]["fields"][1]["fields"]}
+    assert defaults == event["payload"]["after"], event
+
+
+def purge(it: Capture) -> None:
+    it.wait("no reader", lambda: "Binlog Dump" not in str(it.sql("SHOW PROCESSLIST")))
+    newest = it.sql("FLUSH BINARY LOGS", "SHOW BINARY LOGS")[-1][0]
+    it.wait("purge", lambda: len(it.sql(f"PURGE BINARY LOGS TO '{newest}'", "SHOW BINARY LOGS")) == 1)
+
+
+def reset(it: Capture) -> None:
+    purge(it)
+    it.sql("RESET MASTER" if it.is_mariadb else "RESET BINARY LOGS AND GTIDS")
+
+
+def a_reset_is_noticed_after_a_purge(it: Capture) -> None:
+    reset(it)
+    it.start()
+    it.catch_up()
+    with it.stopped():
+        purge(it)
+    it.catch_up()
+
+    with it.stopped():
+        reset(it)
+        it.fill("items", [1])
+        purge(it)
+        purge(it)
+        it.fill("items", [2])
+        it.fill("items", [3])
+    it.expect_status("FAILED", "reset or restored")
+
+
+CHECKS = [a_restore_from_a_dump_stops_and_reveals_nothing, unknown_ddl_stops_and_reveals_nothing,
+          unlogged_ddl_is_noticed, a_changed_date_has_a_warning, a_default_is_read_in_the_zone_of_its_session,
+          a_reset_is_noticed_after_a_purge]
