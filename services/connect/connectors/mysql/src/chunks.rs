@@ -4,7 +4,7 @@
 
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{Error, ErrorKind, Result, WarningKind};
-use highwater_connect_capture::incremental::{Chunk, Request, condition};
+use highwater_connect_capture::incremental::{Chunk, Replacement, Request, condition};
 use tokio::time::timeout;
 
 use crate::connection::{Connection, RESPONSE_TIMEOUT, quote, quote_table, timed_out};
@@ -101,6 +101,11 @@ impl Chunks {
         chunk.next = chunk.next.take().or(lookup_end);
         if chunk.next.is_none() {
             self.keys = KeyList::default();
+        }
+
+        if request.replacement == Some(Replacement::Due) {
+            let truncation = table.record("t", [None, None], &at, Value::Null, &shared.sources);
+            chunk.truncations = shared.incremental.truncations(truncation).await?;
         }
         self.connection = chunk.next.is_some().then_some(connection);
         Ok(chunk)

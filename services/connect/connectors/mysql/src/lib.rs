@@ -18,7 +18,6 @@ mod ddl;
 mod definitions;
 mod drift;
 mod envelope;
-mod extra_rows;
 mod gtid;
 mod history;
 mod offset;

@@ -8,7 +8,7 @@ use highwater_connect_api::{
 use highwater_connect_capture::{Batch, Heartbeats};
 use tokio::time::{Instant, sleep};
 
-use crate::cascades::Cascades;
+use crate::cascades;
 use crate::chunks::Chunks;
 use crate::definitions;
 use crate::drift::Drift;
@@ -37,7 +37,6 @@ pub struct Capture {
     /// What the stream must reach before the next slice is opened, so that no view is held during a long catch-up.
     backlog_end: Option<Position>,
     chunks: Chunks,
-    cascades: Cascades,
     drift: Drift,
     /// Records for the first batch.
     first_records: Vec<Record>,
@@ -59,7 +58,6 @@ impl Capture {
             unresolved_slices: 0,
             backlog_end: None,
             chunks: Chunks::default(),
-            cascades: Cascades::default(),
             drift: Drift::default(),
             first_records: records,
         };
@@ -82,7 +80,7 @@ impl Capture {
         };
         self.maybe_add_heartbeat(&mut batch).await?;
         self.maybe_check_definitions().await?;
-        self.cascades.maybe_check(&mut self.shared).await?;
+        cascades::maybe_check(&mut self.shared).await?;
         self.shared.maybe_report_coverage();
 
         let mut offsets = self.shared.history.take_offsets(|name| self.shared.settings.captures(name));
