@@ -1,12 +1,13 @@
 """The server's work for a snapshot is proportional to the table, whatever its key."""
 
-from capture import Capture
-from snapshot import request_snapshot
+import json
 
-ROWS = 1500
-CHUNK_ROWS = 25
-# A query that reads the rest of the table for each chunk needs 30, and the rest of one value's rows 10.
-READS_PER_ROW_MAX = 7
+from capture import Capture
+
+ROWS = 720
+CHUNK_ROWS = 20
+# A query that reads the rest of the table for each chunk needs 18, and the rest of one value's rows 6.
+READS_PER_ROW_MAX = 5
 # The type of `a`, three of its values, and the rest of the table's definition.
 KEYS = {
     "composite": ("int", "1,2,3", "PRIMARY KEY (a, n))"),
@@ -27,19 +28,16 @@ KEYS = {
 }
 
 
-def count_reads(it: Capture, table: str) -> int:
-    """The rows that the engine has returned. `Handler_read` would also count those of the data dictionary."""
-    if it.is_mariadb:
-        query = "SELECT sum(rows_read) FROM information_schema.table_statistics WHERE (table_schema, table_name)"
-    else:
-        query = ("SELECT sum(count_fetch) FROM performance_schema.table_io_waits_summary_by_table "
-                 "WHERE (object_schema, object_name)")
-    return int(it.sql(f"{query} = ('{it.name}', '{table}')")[0][0] or 0)
+def count_reads(it: Capture) -> int:
+    """The rows that the server has read from tables, without those of its data dictionary and of `SHOW`."""
+    counters = {name: int(value) for name, value in it.sql(
+        "SHOW GLOBAL STATUS WHERE Variable_name RLIKE '^(Handler_read|Rows_tmp_read|Innodb_rows_read)'")}
+    if not it.is_mariadb:
+        return counters["Innodb_rows_read"]
+    return sum(count for name, count in counters.items() if name.startswith("Handler")) - counters["Rows_tmp_read"]
 
 
 def create_table(it: Capture, table: str, rows: int) -> None:
-    if it.is_mariadb:
-        it.sql("SET GLOBAL userstat = ON")
     kind, values, rest = KEYS[table]
     tuples = ",".join(f"({values.split(',')[n % 3]}, {n})" for n in range(rows))
     it.sql(f"CREATE TABLE {table} (a {kind} NOT NULL, n int NOT NULL, unindexed int, {rest}",
@@ -53,29 +51,35 @@ def expect_each_row_once(it: Capture, table: str, rows: int) -> None:
 def incremental_snapshots_are_linear(it: Capture) -> None:
     for table in KEYS:
         create_table(it, table, ROWS)
-    it.start({"snapshot.mode": "no_data", "incremental.snapshot.chunk.size": CHUNK_ROWS})
+    it.sql("CREATE TABLE signals (id serial, type text, data text)")
+    it.start({"snapshot.mode": "no_data", "incremental.snapshot.chunk.size": CHUNK_ROWS,
+              "signal.data.collection": f"{it.name}.signals"})
 
-    request_snapshot(it, *(f"{it.name}.{table}" for table in KEYS))
-    for table in sorted(KEYS):
+    reads = {}
+    for table in KEYS:
+        earlier = count_reads(it)
+        data = json.dumps({"data-collections": [f"{it.name}.{table}"]})
+        it.sql(f"INSERT INTO signals (type, data) VALUES ('execute-snapshot', '{data}')")
         it.wait(table, lambda table=table: len(it.events(table)) >= ROWS)
         expect_each_row_once(it, table, ROWS)
-    reads = {table: count_reads(it, table) / ROWS for table in KEYS}
+        reads[table] = (count_reads(it) - earlier) / ROWS
     assert all(1 <= count <= READS_PER_ROW_MAX for count in reads.values()), reads
 
 
 def initial_snapshots_are_linear(it: Capture) -> None:
-    """Each table is a little larger than one query's limit, so a second pass over it would double the reads."""
+    """Each table is a little larger than one query's limit, so a sort would read at least 1,000 rows twice."""
     rows = 21_000
     tables = ["mixed", "labels", "members"]
     for table in tables:
         create_table(it, table, rows)
+    earlier = count_reads(it)
     it.start()
     it.catch_up()
 
     for table in tables:
         expect_each_row_once(it, table, rows)
-    reads = {table: count_reads(it, table) - rows for table in tables}
-    assert all(0 <= extra < 100 for extra in reads.values()), reads
+    extra = count_reads(it) - earlier - len(tables) * rows
+    assert 0 <= extra < 500, extra
 
 
 CHECKS = [incremental_snapshots_are_linear, initial_snapshots_are_linear]

@@ -138,7 +138,7 @@ impl Progress {
 fn warn_of_duplicates(table: &TableName, shared: &Shared) {
     let message = format!(
         "The snapshot sends rows of {table} again, and without a key its copies may keep duplicate or outdated rows. \
-         Give the table a primary key, empty its copies, and take an incremental snapshot."
+         Give the table a primary key, and run `highwater connect snapshot --replace` for it."
     );
     shared.context.warnings.raise_lasting(WarningKind::WeakDelivery, &format!("duplicates in {table}"), message);
 }

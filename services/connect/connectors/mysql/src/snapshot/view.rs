@@ -138,8 +138,8 @@ async fn begin_exact<'a>(
 fn warn_of_inexact_view(table: &TableName, shared: &Shared) {
     let message = format!(
         "The snapshot of {table} may miss or repeat a transaction: commits do not pause, and \
-         snapshot.locking.mode=none forbids a lock. Empty its copies and take an incremental snapshot, which needs a \
-         primary key."
+         snapshot.locking.mode=none forbids a lock. Run `highwater connect snapshot --replace` for the table, which \
+         needs a primary key."
     );
     shared.context.warnings.raise_lasting(WarningKind::WeakDelivery, &format!("snapshot of {table}"), message);
 }
