@@ -5,8 +5,8 @@ import subprocess
 from capture import Capture
 from snapshot import request_snapshot
 
-# Both servers take ODBC's notation for a date, which the connector's parser does not know.
-UNKNOWN_CLAUSE = "day date DEFAULT {d '2020-01-01'}"
+# Both servers take an exponent right after the point, which the connector's parser does not know.
+UNKNOWN_CLAUSE = "weight double DEFAULT 1.e3"
 
 
 def run_client(it: Capture, program: str, *arguments: str, script: bytes = b"") -> bytes:
@@ -44,7 +44,7 @@ def unknown_ddl_stops_and_reveals_nothing(it: Capture) -> None:
     it.catch_up()
     with it.stopped():
         it.sql("INSERT INTO items VALUES (1, 7)", f"ALTER TABLE items ADD {UNKNOWN_CLAUSE}, CHANGE n m int",
-               "INSERT INTO items (id, m) VALUES (2, 7)", "ALTER TABLE items DROP day, CHANGE m plain int, ADD k int",
+               "INSERT INTO items (id, m) VALUES (2, 7)", "ALTER TABLE items DROP weight, CHANGE m plain int, ADD k int",
                "INSERT INTO items VALUES (3, 7, 0)", f"CREATE TABLE brief ({UNKNOWN_CLAUSE})",
                "INSERT INTO brief VALUES ()", "DROP TABLE brief")
     it.expect_status("FAILED", "cannot understand")
