@@ -44,7 +44,8 @@ def unknown_ddl_stops_and_reveals_nothing(it: Capture) -> None:
     it.catch_up()
     with it.stopped():
         it.sql("INSERT INTO items VALUES (1, 7)", f"ALTER TABLE items ADD {UNKNOWN_CLAUSE}, CHANGE n m int",
-               "INSERT INTO items (id, m) VALUES (2, 7)", "ALTER TABLE items DROP weight, CHANGE m plain int, ADD k int",
+               "INSERT INTO items (id, m) VALUES (2, 7)",
+               "ALTER TABLE items DROP weight, CHANGE m plain int, ADD k int",
                "INSERT INTO items VALUES (3, 7, 0)", f"CREATE TABLE brief ({UNKNOWN_CLAUSE})",
                "INSERT INTO brief VALUES ()", "DROP TABLE brief")
     it.expect_status("FAILED", "cannot understand")
