@@ -15,6 +15,8 @@ pub struct History {
     prefix: String,
     catalog: Catalog,
     unread: BTreeSet<TableName>,
+    /// The unread tables whose topics have records, apart from the rows before the snapshot's cursor.
+    with_records: BTreeSet<TableName>,
     gaps: BTreeMap<TableName, String>,
     /// The qualified names of the tables whose gaps have opened or closed since the warnings were updated.
     pub changed_gaps: BTreeSet<String>,
@@ -27,6 +29,8 @@ pub struct History {
     changed_databases: BTreeSet<String>,
     /// The tables whose foreign keys are to be checked for cascades.
     pub unchecked: BTreeSet<TableName>,
+    /// Grows with each change of a definition in this task.
+    pub version: u64,
     /// Whether missing definitions have been looked for since the last DDL.
     pub has_searched: bool,
     /// Whether definitions or gaps have changed since the warnings were updated.
@@ -39,6 +43,7 @@ impl History {
             prefix: prefix.to_owned(),
             catalog: Catalog::default(),
             unread: BTreeSet::new(),
+            with_records: BTreeSet::new(),
             gaps: BTreeMap::new(),
             changed_gaps: BTreeSet::new(),
             cascading: BTreeSet::new(),
@@ -46,6 +51,7 @@ impl History {
             changed_tables: BTreeSet::new(),
             changed_databases: BTreeSet::new(),
             unchecked: BTreeSet::new(),
+            version: 0,
             has_searched: false,
             needs_report: true,
         }
@@ -63,6 +69,9 @@ impl History {
             let name = TableName::new(database, table);
             if offset.get("unread") == Some(&Value::Bool(true)) {
                 self.unread.insert(name.clone());
+            }
+            if offset.get("has_records") == Some(&Value::Bool(true)) {
+                self.with_records.insert(name.clone());
             }
             if offset.get("excluded") == Some(&Value::Bool(true)) {
                 self.excluded.insert(name.clone());
@@ -142,14 +151,21 @@ impl History {
     }
 
     pub fn clear(&mut self) {
-        let catalog = std::mem::take(&mut self.catalog);
+        let catalog = &self.catalog;
         self.changed_tables.extend(catalog.tables().map(|(name, _)| name.clone()));
         self.changed_databases.extend(catalog.databases().map(|(name, _)| name.to_owned()));
         self.changed_tables.append(&mut self.unread);
+        self.catalog.clear();
     }
 
-    pub fn define(&mut self, name: &TableName, definition: TableDefinition) {
-        self.catalog.insert(name.clone(), definition);
+    /// Takes a definition from the server.
+    pub fn define(&mut self, name: &TableName, shown: TableDefinition) {
+        self.set_table(name, self.catalog.with_lineage(name, shown));
+    }
+
+    pub fn set_table(&mut self, name: &TableName, definition: TableDefinition) {
+        self.catalog.set_table(name.clone(), definition);
+        self.version += 1;
         self.unchecked.insert(name.clone());
         self.needs_report = true;
         self.changed_tables.insert(name.clone());
@@ -170,7 +186,21 @@ impl History {
         self.changed_tables.insert(name.clone());
     }
 
+    /// Notes that a table's topic gets a record. That matters only while the table is unread.
+    pub fn note_record(&mut self, name: &TableName) {
+        if self.unread.contains(name) && !self.has_records(name) {
+            self.with_records.insert(name.clone());
+            self.changed_tables.insert(name.clone());
+        }
+    }
+
+    /// Whether a [record was noted](Self::note_record) for an unread table.
+    pub fn has_records(&self, name: &TableName) -> bool {
+        self.with_records.contains(name)
+    }
+
     pub fn mark_read(&mut self, name: &TableName) {
+        self.with_records.remove(name);
         self.unread.remove(name);
         self.changed_tables.insert(name.clone());
     }
@@ -187,6 +217,7 @@ impl History {
         // A table that replaces an unread one in the same statement, as in an online migration, is unread too.
         let mut vacated = BTreeSet::new();
         for change in &changes {
+            self.version += 1;
             self.has_searched = false;
             self.needs_report = true;
             self.changed_tables.extend(tables_of(change).into_iter().cloned());
@@ -233,9 +264,9 @@ impl History {
 
         for name in std::mem::take(&mut self.changed_tables) {
             let mut offset = Object::new();
-            if let Some(definition) = self.catalog.table(&name) {
+            if let Some(definition) = self.catalog.last_known(&name) {
                 offset.insert("definition".into(), json!(definition).to_string().into());
-                if !is_captured(&name) {
+                if !is_captured(&name) && self.catalog.table(&name).is_some() {
                     offset.insert("excluded".into(), true.into());
                 }
             }
@@ -248,6 +279,9 @@ impl History {
             }
             if self.unread.contains(&name) {
                 offset.insert("unread".into(), true.into());
+            }
+            if self.has_records(&name) {
+                offset.insert("has_records".into(), true.into());
             }
 
             let partition = SourcePartition::new([server, ("database", &name.database), ("table", &name.table)]);

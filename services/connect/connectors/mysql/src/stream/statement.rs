@@ -35,6 +35,7 @@ impl Emitter<'_> {
         if is_creation && mentions(&lowercase, "exists") {
             self.forget_uncaptured(&changes);
         }
+        self.forget_dropped(&changes);
         for change in &changes {
             self.handle_change(change, &changes)?;
             if let Some(table_changes) = &self.shared.table_changes {
@@ -47,7 +48,8 @@ impl Emitter<'_> {
 
     fn apply(&mut self, statement: &Statement) -> Result<Vec<Change>> {
         let Shared { history, settings, server, .. } = &mut *self.shared;
-        let may_skip = settings.common.config.boolean(SKIP_DDL_KEY);
+        let config = &settings.common.config;
+        let may_skip = !config.is_set(SKIP_DDL_KEY) || config.boolean(SKIP_DDL_KEY);
         let is_needed = |name: &TableName| !may_skip && settings.decodes(name);
         history.apply(&statement.sql, &session(server, statement), &is_needed).map_err(|error| {
             error.about(format_args!("{}:{}", self.at.file, self.at.stamp.pos)).with_remedy(format_args!(
@@ -114,6 +116,10 @@ impl Emitter<'_> {
             self.note_removed_rows(name, "it was truncated while skipped.operations has t");
             return Ok(());
         }
+        if self.shared.history.catalog().is_outdated(name) {
+            self.skip_undefined_change(name);
+            return Ok(());
+        }
         let Some(definition) = self.shared.history.catalog().table(name) else {
             return self.reject(Error::data(format_args!("{name} was truncated, and its columns are unknown here")));
         };
@@ -132,6 +138,25 @@ impl Emitter<'_> {
         let awaits_snapshot = self.snapshot.as_ref().is_some_and(|progress| progress.awaits(name, self.shared));
         if self.shared.settings.captures(name) && !awaits_snapshot && !is_migration_leftover(&name.table) {
             self.shared.incremental.note_extra_rows(&name.to_string(), reason);
+        }
+    }
+
+    /// Passes a change between DDL that was not followed and further DDL. The server no longer has that definition.
+    pub(super) fn skip_undefined_change(&mut self, name: &TableName) {
+        self.shared.ask_for_snapshot(name, "has had changes that were skipped, because DDL left its columns unknown");
+        self.note_removed_rows(name, "changes were skipped after DDL that was not understood");
+    }
+
+    /// The names of a dropped table are kept only for the column lists.
+    fn forget_dropped(&mut self, changes: &[Change]) {
+        let config = &self.shared.settings.common.config;
+        if config.is_set("column.exclude.list") || config.is_set("column.include.list") {
+            return;
+        }
+        for change in changes {
+            if let Change::Dropped(name) = change {
+                self.shared.history.forget(name);
+            }
         }
     }
 
@@ -167,7 +192,8 @@ impl Emitter<'_> {
         // Managed servers write their own heartbeats as statements.
         if !is_system_database(database) && !sql.contains(" mysql.") {
             let message = "A write was logged as a statement. Any change that it has made to captured tables through a \
-                view, a trigger or a function is missing. Use binlog_format=ROW in all sessions.";
+                view, a trigger or a function is missing. Use binlog_format=ROW in all sessions. If there was such \
+                a change, run `highwater connect snapshot --replace` for its table.";
             self.shared.context.warnings.raise(WarningKind::LostInput, database, message);
         }
         Ok(())
