@@ -13,6 +13,7 @@ use postgres_protocol::escape::escape_literal;
 use crate::connection::{Connection, Row};
 use crate::pgoutput::{Attribute, Relation};
 use crate::settings::Settings;
+use crate::snapshot::Sorting;
 use crate::types::SqlType;
 
 /// A condition on `pg_class c` and `pg_namespace n`: a publication can have this table.
@@ -59,6 +60,8 @@ pub struct Definition {
     pub is_readable: bool,
     /// Its place in the unique index whose columns every change has.
     pub order_position: Option<u32>,
+    /// How that index sorts it.
+    pub sorting: Option<Sorting>,
     /// Its type, as a cast names it.
     pub cast: String,
     /// A COLLATE clause, or empty.
@@ -194,17 +197,19 @@ pub async fn columns(connection: &mut Connection, table: u32) -> Result<Vec<Defi
     let sql = format!(
         "SELECT a.attname, a.atttypid, a.atttypmod, a.attnum, pg_get_expr(d.adbin, d.adrelid), \
            has_column_privilege(a.attrelid, a.attnum, 'SELECT'), \
-           (SELECT array_position((indkey::int2[])[0:indnkeyatts - 1], a.attnum) FROM pg_index \
-             WHERE indrelid = a.attrelid AND (indisprimary OR indisreplident) AND indimmediate \
-               AND NOT EXISTS (SELECT FROM pg_attribute g \
-                 WHERE g.attrelid = indrelid AND g.attnum = ANY (indkey) AND g.attgenerated <> '') \
-             ORDER BY indisreplident DESC LIMIT 1), \
+           array_position((i.indkey::int2[])[0:i.indnkeyatts - 1], a.attnum), \
            format_type(a.atttypid, a.atttypmod), \
            (SELECT format(' COLLATE %s.%I', collnamespace::regnamespace, collname) FROM pg_collation \
              WHERE oid = a.attcollation), \
-           a.atttypid < 16384 OR (SELECT typtype = 'e' FROM pg_type WHERE oid = a.atttypid) \
+           a.atttypid < 16384 OR (SELECT typtype = 'e' FROM pg_type WHERE oid = a.atttypid), {} \
          FROM pg_attribute a LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum \
+           LEFT JOIN (SELECT * FROM pg_index \
+             WHERE indrelid = {table} AND (indisprimary OR indisreplident) AND indimmediate \
+               AND NOT EXISTS (SELECT FROM pg_attribute g \
+                 WHERE g.attrelid = indrelid AND g.attnum = ANY (indkey) AND g.attgenerated <> '') \
+             ORDER BY indisreplident DESC LIMIT 1) i ON true \
          WHERE a.attrelid = {table} AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = '' ORDER BY a.attnum",
+        Sorting::SQL
     );
 
     let definition = |row: &Row| {
@@ -215,6 +220,7 @@ pub async fn columns(connection: &mut Connection, table: u32) -> Result<Vec<Defi
             default: row.text(4).to_owned(),
             is_readable: row.is_true(5),
             order_position: row.text(6).parse().ok(),
+            sorting: serde_json::from_str(row.text(10)).ok(),
             cast: row.text(7).to_owned(),
             collation: row.text(8).to_owned(),
             is_builtin: row.is_true(9),

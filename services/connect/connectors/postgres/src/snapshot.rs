@@ -7,6 +7,7 @@
 mod chunks;
 mod order;
 mod progress;
+mod sorting;
 mod view;
 
 use std::collections::VecDeque;
@@ -22,8 +23,10 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 pub use self::chunks::Chunks;
 pub use self::order::Order;
+use self::order::Range;
 use self::progress::Cursor;
 pub use self::progress::Progress;
+pub use self::sorting::Sorting;
 pub use self::view::View;
 use crate::catalog::{self, Listed, Scope};
 use crate::connection::{Connection, LOCK_TIMEOUT, malformed};
@@ -34,7 +37,7 @@ use crate::table::{Description, Table};
 use crate::task::Shared;
 
 /// The rows of one query by an index. A slice can end only between queries.
-const CHUNK_ROWS: u64 = 50_000;
+const CHUNK_ROWS: usize = 50_000;
 /// Tables up to this size are read first.
 const SMALL_TABLE_BYTES_MAX: u64 = 16 << 20;
 /// How often, and how far apart, the server is asked whether it has flushed a view's WAL.
@@ -67,7 +70,7 @@ struct Scan {
     /// The last row received. It is sent once it is known whether it is the last, or equal to the next.
     held: Option<Bytes>,
     /// The rows received for the current query.
-    rows: u64,
+    rows: usize,
     is_first: bool,
 }
 
@@ -220,7 +223,7 @@ impl Slice {
 
         let mut order = Order::of(&table);
         if let Some(old) = &bound {
-            match Order::of_bound(&table, old).filter(|earlier| earlier.is_hashed || earlier.sql() == order.sql()) {
+            match Order::of_bound(&table, old).filter(|earlier| earlier.is_hashed || earlier.names() == order.names()) {
                 Some(same) => order = same,
                 // The key has changed since the last slice, so the table is read again.
                 None => {
@@ -364,13 +367,8 @@ impl Slice {
 impl Scan {
     /// The query for the rows after a bound. Each has its place, then its columns.
     fn query(&self, after: Option<&Bound>) -> String {
-        let columns = selected_columns(&self.table);
-        let order = self.order.sql();
-        let rest = after.map_or(String::new(), |bound| format!("AND ({order}) > ({})", self.order.literals(bound)));
-        let filter = format!("WHERE ({}) {rest}", self.condition.as_deref().unwrap_or("true"));
-        let positions = (1..=self.order.width()).map(|position| position.to_string()).collect::<Vec<_>>().join(", ");
-        let limit = if self.order.is_hashed { String::new() } else { format!("LIMIT {CHUNK_ROWS}") };
-        format!("SELECT {order}{columns} FROM {} {filter} ORDER BY {positions} {limit}", self.listed.sql())
+        let range = Range { after, last: None, filters: self.condition.iter().collect(), rows_max: CHUNK_ROWS };
+        self.order.query(&self.listed, &selected_columns(&self.table), &range)
     }
 }
 

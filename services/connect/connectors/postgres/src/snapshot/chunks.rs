@@ -17,11 +17,11 @@ use highwater_connect_capture::now_ns;
 use highwater_connect_capture::snapshot::Bound;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Order, View, flushed_position, quote, selected_columns};
+use super::{Order, Range, View, flushed_position, quote, selected_columns};
 use crate::catalog::{self, Listed, Scope};
 use crate::connection::{Connection, malformed};
 use crate::envelope::Provenance;
-use crate::pgoutput::{Cell, Fields, Lsn};
+use crate::pgoutput::{Fields, Lsn};
 use crate::shape::Shape;
 use crate::table::{Description, Table};
 use crate::task::Shared;
@@ -200,10 +200,18 @@ impl Target {
             self.connection.query(&probe).await.map_err(|error| error.with_remedy(condition::PROBE_REMEDY))?;
         }
 
+        if let Some(signature) = request.order.strip_prefix(&format!("{}: ", self.listed.oid)) {
+            scan.order.resume(signature);
+        }
+
         let mut chunk = Chunk::default();
         chunk.order = format!("{}: {}", self.listed.oid, scan.order.signature());
         let after = request.after.as_ref().filter(|_| request.order == chunk.order);
-        chunk.last = if after.is_some() { request.last.clone() } else { self.highest_key(&scan.order).await? };
+        chunk.last = if after.is_some() {
+            request.last.clone()
+        } else {
+            scan.order.last(&self.listed, &mut self.connection).await?
+        };
 
         let query = scan.query(&self.listed, request, after, chunk.last.as_ref());
         // The server's timeout ends a query that the connector has given up.
@@ -229,13 +237,6 @@ impl Target {
         }
         Ok(chunk)
     }
-
-    async fn highest_key(&mut self, order: &Order) -> Result<Option<Bound>> {
-        let sql = format!("SELECT {} FROM {} ORDER BY {} LIMIT 1", order.sql(), self.listed.sql(), sorting(order, '>'));
-        let Some(row) = self.connection.query(&sql).await?.pop() else { return Ok(None) };
-        let cells: Vec<_> = row.0.iter().map(|text| Cell::Text(text)).collect();
-        Ok(Some(order.bound(&cells)))
-    }
 }
 
 impl Scan {
@@ -246,20 +247,9 @@ impl Scan {
 
     /// The query for a chunk. Each row has its key, and then its columns.
     fn query(&self, listed: &Listed, request: &Request, after: Option<&Bound>, last: Option<&Bound>) -> String {
-        let key = self.order.sql();
-        let mut conditions = vec!["true".to_owned()];
-        conditions.extend(after.map(|bound| format!("({key}) > ({})", self.order.literals(bound))));
-        conditions.extend(last.map(|bound| format!("({key}) <= ({})", self.order.literals(bound))));
-        conditions.extend(self.row_filter.iter().chain(&request.condition).cloned());
-
-        format!(
-            "SELECT {key}{} FROM {} WHERE ({}) ORDER BY {} LIMIT {}",
-            selected_columns(&self.table),
-            listed.sql(),
-            conditions.join(") AND ("),
-            sorting(&self.order, '<'),
-            request.rows_max
-        )
+        let filters = self.row_filter.iter().chain(&request.condition).collect();
+        let range = Range { after, last, filters, rows_max: request.rows_max };
+        self.order.query(listed, &selected_columns(&self.table), &range)
     }
 
     fn record(&mut self, row: &[u8], shared: &Shared) -> Result<Record> {
@@ -280,12 +270,6 @@ impl Scan {
         record.headers.extend(self.table.row_headers(cells));
         Ok(record)
     }
-}
-
-/// Sorts by the leading columns. USING finds the same operators as the comparisons with bounds, also for a type whose
-/// own are outside the search path.
-fn sorting(order: &Order, operator: char) -> String {
-    (1..=order.width()).map(|position| format!("{position} USING {operator}")).collect::<Vec<_>>().join(", ")
 }
 
 /// A flushed position after everything that is visible now. A flush is only forced if none comes by itself.

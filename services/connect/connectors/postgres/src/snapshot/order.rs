@@ -11,7 +11,8 @@ use highwater_connect_capture::snapshot::Bound;
 use highwater_connect_net::postgres::quote;
 use postgres_protocol::escape::escape_literal;
 
-use crate::catalog::Definition;
+use super::sorting::{Direction, Sorting, ranges_after};
+use crate::catalog::{Definition, Listed};
 use crate::connection::{Connection, malformed};
 use crate::pgoutput::{Cell, Fields};
 use crate::table::Table;
@@ -20,19 +21,28 @@ use crate::table::Table;
 pub struct Order {
     /// Each with its place in a row.
     columns: Vec<(usize, Definition)>,
+    /// How the index sorts each column, if a plain comparison of rows cannot use it.
+    sortings: Option<Vec<Sorting>>,
     pub is_hashed: bool,
+}
+
+/// Consecutive rows in an [`Order`].
+pub struct Range<'a> {
+    pub after: Option<&'a Bound>,
+    pub last: Option<&'a Bound>,
+    /// SQL conditions that the rows meet.
+    pub filters: Vec<&'a String>,
+    /// It does not apply to a hashed order, in which every query sorts the whole table.
+    pub rows_max: usize,
 }
 
 impl Order {
     /// Chooses the order of a table, which must be as the catalog has it.
     pub fn of(table: &Table) -> Self {
-        let Some(Self { columns, .. }) = Self::of_key(table) else {
-            return Self { columns: readable(table).collect(), is_hashed: true };
+        let Some(order) = Self::of_key(table) else {
+            return Self { columns: readable(table).collect(), sortings: None, is_hashed: true };
         };
-
-        // For a type that is not built in, `<` need not mean the order of the index, so such a key is hashed too.
-        let is_hashed = columns.iter().any(|(_, column)| !column.is_builtin);
-        Self { columns, is_hashed }
+        Self { is_hashed: order.sortings.is_none() && !order.is_plain(), ..order }
     }
 
     /// The order of a table's key, if all of that can be read. A part of an index is not unique.
@@ -41,14 +51,43 @@ impl Order {
         columns.sort_by_key(|(_, column)| column.order_position);
 
         let width = table.definitions.iter().filter(|column| column.order_position.is_some()).count();
-        (width > 0 && columns.len() == width).then_some(Self { columns, is_hashed: false })
+        let order = Self { columns, sortings: None, is_hashed: false };
+        (width > 0 && order.columns.len() == width).then(|| order.by_index())
+    }
+
+    /// Whether `<` on the columns is the order of their index.
+    fn is_plain(&self) -> bool {
+        let is_default = |column: &Definition| column.sorting.as_ref().is_none_or(|sorting| sorting.is_default);
+        self.columns.iter().all(|(_, column)| column.is_builtin && is_default(column))
+    }
+
+    fn by_index(mut self) -> Self {
+        if !self.is_plain() {
+            self.sortings = self.columns.iter().map(|(_, column)| column.sorting.clone()).collect();
+        }
+        self
+    }
+
+    /// Sorts by `<` if `signature` says that the table was begun so, as in the offsets of earlier versions.
+    pub fn resume(&mut self, signature: &str) {
+        let sortings = self.sortings.take();
+        if self.signature() != signature {
+            self.sortings = sortings;
+        }
     }
 
     /// The numbers, types and collations of the columns. A bound is valid while they stay the same.
     pub fn signature(&self) -> String {
-        let describe =
-            |(_, column): &(usize, Definition)| format!("{} {}{}", column.number, column.cast, column.collation);
-        self.columns.iter().map(describe).collect::<Vec<_>>().join(", ")
+        let columns = self.columns.iter().zip(self.collations());
+        let described = columns.map(|((_, column), collation)| format!("{} {}{collation}", column.number, column.cast));
+        described.collect::<Vec<_>>().join(", ")
+    }
+
+    fn collations(&self) -> Vec<String> {
+        match &self.sortings {
+            Some(sortings) => sortings.iter().map(Sorting::signature).collect(),
+            None => self.columns.iter().map(|(_, column)| column.collation.clone()).collect(),
+        }
     }
 
     /// The order that `bound` is a place in, if the table still has its columns with their collations.
@@ -59,8 +98,9 @@ impl Order {
         };
         let columns: Vec<_> = bound.columns.iter().map(column).collect::<Option<_>>()?;
 
-        let sorts_alike = columns.iter().zip(&bound.collations).all(|((_, column), old)| column.collation == *old);
-        sorts_alike.then_some(Self { columns, is_hashed: bound.is_hashed })
+        let sorts_alike = |order: &Self| order.collations().starts_with(&bound.collations);
+        let plain = Self { columns, sortings: None, is_hashed: bound.is_hashed };
+        if sorts_alike(&plain) { Some(plain) } else { Some(plain.by_index()).filter(sorts_alike) }
     }
 
     /// Whether old rows have the order's columns, which they may not after a change of the replica identity.
@@ -70,13 +110,78 @@ impl Order {
         !has_old_rows || self.columns.iter().all(|(index, _)| attributes[*index].is_identity)
     }
 
-    /// The expressions to sort by.
-    pub fn sql(&self) -> String {
-        self.expressions(self.columns.iter().map(|(_, column)| quote(&column.attribute.name)))
+    /// The query for a range of a table. Each row has its place, and then `columns`, which begin with a comma.
+    pub fn query(&self, table: &Listed, columns: &str, range: &Range) -> String {
+        let names = self.names();
+        let place = self.expressions(&names);
+        let filters: String = range.filters.iter().map(|filter| format!(" AND ({filter})")).collect();
+        let limit = if self.is_hashed { "ALL".to_owned() } else { range.rows_max.to_string() };
+        let tail = format!("ORDER BY {} LIMIT {limit}", self.sort_list(Direction::Forward));
+
+        let starts = range.after.map_or_else(|| vec!["true".to_owned()], |bound| self.after(&names, bound));
+        let select = |start| format!("(SELECT {place}{columns} FROM {} WHERE {start}{filters} {tail})", table.sql());
+        let parts: Vec<_> = starts.iter().map(select).collect();
+
+        // Inside the parts, the upper bound could make each of them scan all rows beyond it.
+        let aliases: Vec<_> = (0..self.width()).map(|index| format!("__highwater_place_{index}")).collect();
+        let end = range.last.map_or_else(|| "true".to_owned(), |bound| self.up_to(&aliases, bound));
+        let query =
+            format!("SELECT * FROM ({}) parts ({}) WHERE {end} {tail}", parts.join(" UNION ALL "), aliases.join(", "));
+
+        // With poor statistics the planner would sort the rest of the table for each chunk. A filter may have a better
+        // index than the key.
+        if self.is_hashed || !filters.is_empty() {
+            return query;
+        }
+        format!("SET LOCAL enable_sort = off; {query}; SET LOCAL enable_sort TO DEFAULT")
     }
 
-    fn expressions(&self, values: impl Iterator<Item = String>) -> String {
-        let list = values.collect::<Vec<_>>().join(", ");
+    /// The place of a table's last row, if it has rows.
+    pub async fn last(&self, table: &Listed, connection: &mut Connection) -> Result<Option<Bound>> {
+        let place = self.expressions(&self.names());
+        let sql =
+            format!("SELECT {place} FROM {} ORDER BY {} LIMIT 1", table.sql(), self.sort_list(Direction::Backward));
+        let Some(row) = connection.query_patiently(&sql).await?.pop() else { return Ok(None) };
+        let cells: Vec<_> = row.0.iter().map(|text| Cell::Text(text)).collect();
+        Ok(Some(self.bound(&cells)))
+    }
+
+    /// The quoted names of the columns.
+    pub fn names(&self) -> Vec<String> {
+        self.columns.iter().map(|(_, column)| quote(&column.attribute.name)).collect()
+    }
+
+    /// Sorts by a query's leading columns. USING finds the same operators as the comparisons with bounds.
+    fn sort_list(&self, direction: Direction) -> String {
+        let item = |index: usize| match (&self.sortings, direction) {
+            (Some(sortings), _) => format!("{} {}", index + 1, sortings[index].clause(direction)),
+            (None, Direction::Forward) => format!("{} USING <", index + 1),
+            (None, Direction::Backward) => format!("{} USING >", index + 1),
+        };
+        (0..self.width()).map(item).collect::<Vec<_>>().join(", ")
+    }
+
+    /// Disjoint conditions, of which one holds if the columns' `values` come after `bound`.
+    fn after(&self, values: &[String], bound: &Bound) -> Vec<String> {
+        let Some(sortings) = &self.sortings else {
+            return vec![format!("({}) > ({})", self.expressions(values), self.literals(bound))];
+        };
+        let limits: Vec<_> = bound.values.iter().map(|value| escape_literal(value)).collect();
+        ranges_after(sortings, values, &limits)
+    }
+
+    fn up_to(&self, values: &[String], bound: &Bound) -> String {
+        format!("NOT ({})", self.after(values, bound).join(" OR "))
+    }
+
+    /// The place of a row whose columns have `values`.
+    fn expressions(&self, values: &[String]) -> String {
+        if let Some(sortings) = &self.sortings {
+            let operands = sortings.iter().zip(values).map(|(sorting, value)| sorting.operand(value));
+            return operands.collect::<Vec<_>>().join(", ");
+        }
+
+        let list = values.join(", ");
         if self.is_hashed { format!("hashtextextended(ROW({list})::text COLLATE \"C\", 0)") } else { list }
     }
 
@@ -85,10 +190,10 @@ impl Order {
         if self.is_hashed { 1 } else { self.columns.len() }
     }
 
-    pub fn bound(&self, values: &[Cell]) -> Bound {
+    fn bound(&self, values: &[Cell]) -> Bound {
         Bound {
             columns: self.columns.iter().map(|(_, column)| column.attribute.name.clone()).collect(),
-            collations: self.columns.iter().map(|(_, column)| column.collation.clone()).collect(),
+            collations: self.collations(),
             is_hashed: self.is_hashed,
             values: values.iter().map(|value| value.text().unwrap_or_default().to_owned()).collect(),
         }
@@ -101,7 +206,7 @@ impl Order {
     }
 
     /// The expressions of a place.
-    pub fn literals(&self, bound: &Bound) -> String {
+    fn literals(&self, bound: &Bound) -> String {
         let values = bound.values.iter().map(|value| escape_literal(value));
         let cast = |(value, (_, column)): (String, &(usize, Definition))| format!("{value}::{}", column.cast);
         let values: Vec<_> =
@@ -117,10 +222,10 @@ impl Order {
 
         let value = |(index, column): &(usize, Definition)| {
             let literal = row[*index].text().map_or("NULL".to_owned(), escape_literal);
-            format!("{literal}::{}{}", column.cast, column.collation)
+            if self.sortings.is_some() { literal } else { format!("{literal}::{}{}", column.cast, column.collation) }
         };
-        let sql =
-            format!("SELECT ({}) <= ({})", self.expressions(self.columns.iter().map(value)), self.literals(bound));
+        let values: Vec<_> = self.columns.iter().map(value).collect();
+        let sql = format!("SELECT {}", self.up_to(&values, bound));
         Ok(connection.query_one(&sql).await?.is_true(0))
     }
 
@@ -128,7 +233,7 @@ impl Order {
     fn compare_numbers(&self, row: &[Cell], bound: &Bound) -> Option<Ordering> {
         let mut ordering = Ordering::Equal;
         for ((index, column), limit) in self.columns.iter().zip(&bound.values) {
-            let value = row[*index].text().filter(|_| !self.is_hashed)?;
+            let value = row[*index].text().filter(|_| !self.is_hashed && self.sortings.is_none())?;
             ordering = ordering.then(match column.cast.as_str() {
                 "smallint" | "integer" | "bigint" => value.parse::<i64>().ok()?.cmp(&limit.parse().ok()?),
                 "uuid" => value.cmp(limit),
