@@ -1,21 +1,22 @@
 //! Turns the changes of one transaction into records.
 //!
 //! The snapshot reads tables in key order, interleaved with the replication stream, and its *cursor* is how far it has
-//! read. A change is dropped if the snapshot's record of that row includes it, or will. A *repeated* snapshot writes to
-//! topics that may have rows already, and drops no change. Operations have Debezium's codes: `c` for an insert, `u` for
-//! an update, `d` for a delete, and `t` for a truncation.
+//! read. [`Progress`] says which changes are dropped because a row of the snapshot includes them. A *repeated* snapshot
+//! writes to topics that may have rows already, and drops no change. Operations have Debezium's codes: `c` for an
+//! insert, `u` for an update, `d` for a delete, and `t` for a truncation.
 
 use std::collections::BTreeMap;
 
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{Data, Header, Record, Result};
 use highwater_connect_capture::envelope::{Counts, new_key_header, now_ns, old_key_header, tombstone};
+use highwater_connect_capture::snapshot::Bound;
 use highwater_connect_net::postgres::quote;
 use postgres_protocol::escape::escape_literal;
 
 use crate::connection::malformed;
 use crate::envelope::{Provenance, transaction_id};
-use crate::pgoutput::{Begin, Cell, Change, Lsn};
+use crate::pgoutput::{Begin, Cell, Change, Lsn, ReplicaIdentity};
 use crate::snapshot::{Order, Progress};
 use crate::table::Table;
 use crate::task::Shared;
@@ -62,9 +63,17 @@ impl<'w> Writer<'w> {
             }
         };
 
-        let Some(table) = find(tables, oid)?.filter(|_| !self.skips(op)) else { return Ok(()) };
+        let Some(table) = find(tables, oid)? else { return Ok(()) };
         for row in old.iter().chain(&new) {
             table.check_width(row)?;
+        }
+
+        let is_announced = match (&old, &new) {
+            (Some(old), None) => self.maybe_announce(table, old).await?,
+            _ => false,
+        };
+        if self.skips(op) {
+            return Ok(());
         }
 
         match (old, new) {
@@ -74,10 +83,23 @@ impl<'w> Writer<'w> {
                 let record = self.push(table, op, key, [Value::Null, after]);
                 record.headers.extend(table.row_headers(&new));
             }
-            (Some(old), None) if self.is_sent(table, &old).await? => self.delete(table, &old, None)?,
+            (Some(old), None) if is_announced || self.is_sent(table, &old).await? => self.delete(table, &old, None)?,
             _ => {}
         }
         Ok(())
+    }
+
+    /// Writes the insert of a row without a key that is deleted before the snapshot has read it, and would otherwise
+    /// leave no record. Returns whether it has.
+    async fn maybe_announce(&mut self, table: &mut Table, old: &[Cell<'_>]) -> Result<bool> {
+        let is_after_start = self.snapshot_of(table).is_some_and(|(progress, begin)| progress.starts_before(&begin));
+        let is_whole = table.relation.identity == ReplicaIdentity::Full;
+        if !is_after_start || !is_whole || self.is_sent(table, old).await? || self.skips("c") {
+            return Ok(false);
+        }
+
+        self.create(table, old, true).await?;
+        Ok(true)
     }
 
     /// Writes a logical message, unless it is filtered out or comes from an event trigger.
@@ -106,9 +128,10 @@ impl<'w> Writer<'w> {
                 let (old_key, _) = table.old_row(old)?;
                 self.delete(table, old, Some(new_key_header(key)))?;
 
-                // A repeated or incremental snapshot may not have sent the old row yet.
+                // A snapshot may not have sent the old row yet.
                 let is_known = self.snapshot_of(table).is_none_or(|(progress, _)| !progress.is_repeat)
-                    && !self.shared.incremental.is_queued(&table.name());
+                    && !self.shared.incremental.is_queued(&table.name())
+                    && self.follows_snapshot(table, old).await?;
                 let created = self.create(table, &new, is_known).await?;
                 created.headers.push(old_key_header(old_key));
             }
@@ -118,6 +141,8 @@ impl<'w> Writer<'w> {
                 let record = self.push(table, "u", key, [before, after]);
                 record.headers.extend(table.row_headers(&new));
             }
+            // The row stays under its key, and the snapshot will send it.
+            (true, false) if self.streams_all(table) && !table.changes_key(old, &new) => {}
             (true, false) => self.delete(table, old, None)?,
             (false, true) => {
                 self.create(table, &new, false).await?;
@@ -191,27 +216,69 @@ impl<'w> Writer<'w> {
             let (bounded, rest) = progress.verdicts(oid, &begin);
             bounded.first().map_or(rest, |(_, is_sent)| *is_sent)
         });
-        if is_sent {
+        if is_sent || self.streams_all(table) {
             self.push(table, "t", Data::NULL, [Value::Null, Value::Null]);
         }
         Ok(())
     }
 
-    /// Whether a row's change is sent. It is not if the snapshot has sent the row with this change, or will.
+    /// Whether a row's change is sent.
     async fn is_sent(&mut self, table: &Table, row: &[Cell<'_>]) -> Result<bool> {
+        if !self.streams_all(table) {
+            return self.follows_snapshot(table, row).await;
+        }
+
+        // A consumer that does not have the row yet could not store it without its TOAST values.
+        let is_whole = (0..row.len()).all(|index| row[index] != Cell::Unchanged || !table.uses(index));
+        Ok(is_whole || !self.is_unread(table, row).await?)
+    }
+
+    /// Whether this transaction's changes of a table are sent on both sides of the snapshot's cursor.
+    fn streams_all(&self, table: &Table) -> bool {
+        self.snapshot_of(table).is_some_and(|(progress, begin)| {
+            let has_ceiling = progress.ceilings.contains_key(&table.relation.oid);
+            progress.starts_before(&begin) && (table.is_keyed || has_ceiling)
+        })
+    }
+
+    /// Whether the snapshot is certain to read a row's key later.
+    async fn is_unread(&mut self, table: &Table, row: &[Cell<'_>]) -> Result<bool> {
+        let Some(progress) = self.progress else { return Ok(false) };
+        let rank = progress.rank(table.relation.oid);
+        if let Some(cursor) = progress.cursor().filter(|cursor| cursor.table >= rank) {
+            let Some(bound) = cursor.key.as_ref().filter(|_| cursor.table == rank) else { return Ok(false) };
+            if self.is_within(table, row, bound).await? != Some(false) {
+                return Ok(false);
+            }
+        }
+
+        let Some(ceiling) = progress.ceilings.get(&table.relation.oid) else { return Ok(true) };
+        let is_comparable = ceiling.order == Order::of(table).signature();
+        Ok(is_comparable && self.is_within(table, row, &ceiling.key).await? == Some(true))
+    }
+
+    /// Whether the snapshot has passed a row's place in a view without this change.
+    async fn follows_snapshot(&mut self, table: &Table, row: &[Cell<'_>]) -> Result<bool> {
         let Some((progress, begin)) = self.snapshot_of(table) else { return Ok(true) };
         let (bounded, rest) = progress.verdicts(table.relation.oid, &begin);
 
         for (bound, is_sent) in bounded {
-            // A change that cannot be placed is repeated rather than lost.
-            let Some(order) = Order::of_bound(table, bound).filter(|order| order.places_changes_of(table)) else {
-                return Ok(true);
-            };
-            if order.is_within(row, bound, &mut self.shared.connection).await? {
-                return Ok(is_sent);
+            match self.is_within(table, row, bound).await? {
+                Some(true) => return Ok(is_sent),
+                Some(false) => {}
+                // A change that cannot be placed is repeated rather than lost.
+                None => return Ok(true),
             }
         }
         Ok(rest)
+    }
+
+    /// Whether a row is at or before `bound`, unless a migration has made them incomparable.
+    async fn is_within(&mut self, table: &Table, row: &[Cell<'_>], bound: &Bound) -> Result<Option<bool>> {
+        let Some(order) = Order::of_bound(table, bound).filter(|order| order.places_changes_of(table)) else {
+            return Ok(None);
+        };
+        order.is_within(row, bound, &mut self.shared.connection).await.map(Some)
     }
 
     fn push(&mut self, table: &Table, op: &str, key: Data, rows: [Value; 2]) -> &mut Record {

@@ -3,7 +3,8 @@
 //! Invariants:
 //! * The committed offset alone determines the next record, also inside a transaction and inside the snapshot.
 //! * The slot is told only positions that are committed in the log.
-//! * A change is either contained in a row of the initial snapshot or sent as an event, never both.
+//! * No row of the initial snapshot and no change is sent twice. In a table without a key, a change is either contained
+//!   in such a row or sent as an event, never both.
 //! * A record's key and columns are those of its table as of the change: see `history`.
 //!
 //! Source: PostgreSQL's "Streaming Replication Protocol" and "Logical Replication Message Formats".

@@ -24,14 +24,14 @@ use tokio::time::{Instant, sleep, timeout_at};
 pub use self::chunks::Chunks;
 pub use self::order::Order;
 use self::order::Range;
-use self::progress::Cursor;
 pub use self::progress::Progress;
+use self::progress::{Ceiling, Cursor};
 pub use self::sorting::Sorting;
 pub use self::view::View;
 use crate::catalog::{self, Listed, Scope};
 use crate::connection::{Connection, LOCK_TIMEOUT, malformed};
 use crate::envelope::Provenance;
-use crate::pgoutput::{Fields, Lsn};
+use crate::pgoutput::{Fields, Lsn, Relation};
 use crate::shape::Shape;
 use crate::table::{Description, Table};
 use crate::task::Shared;
@@ -40,6 +40,8 @@ use crate::task::Shared;
 const CHUNK_ROWS: usize = 50_000;
 /// Tables up to this size are read first.
 const SMALL_TABLE_BYTES_MAX: u64 = 16 << 20;
+/// The most tables whose last keys the offset holds.
+const CEILINGS_MAX: usize = 128;
 /// How often, and how far apart, the server is asked whether it has flushed a view's WAL.
 const FLUSH_CHECKS_MAX: u32 = 3000;
 const FLUSH_PAUSE: Duration = Duration::from_millis(20);
@@ -67,6 +69,8 @@ struct Scan {
     order: Order,
     /// The publication's row filter.
     condition: Option<String>,
+    /// The rows after this key are newer than the snapshot, and come from the stream.
+    ceiling: Option<Bound>,
     /// The last row received. It is sent once it is known whether it is the last, or equal to the next.
     held: Option<Bytes>,
     /// The rows received for the current query.
@@ -101,6 +105,8 @@ impl Slice {
             );
             let mut view: View = match connection.query_one(&begin).await {
                 Err(error) if error.kind == ErrorKind::Unavailable => continue,
+                // A table was dropped or renamed since the listing.
+                Err(_) if unread(shared, &mut connection, progress).await? != tables => continue,
                 row => row?.parse(0)?,
             };
 
@@ -112,21 +118,40 @@ impl Slice {
                 }
                 let time_us = now_ns() / 1000;
                 let is_first = progress.cursor().is_none();
-                return Ok(Self {
-                    view,
-                    connection,
-                    time_us,
-                    tables,
-                    scan: None,
-                    timer: SliceTimer::default(),
-                    is_first,
-                });
+                let timer = SliceTimer::default();
+                let mut slice = Self { view, connection, time_us, tables, scan: None, timer, is_first };
+                if is_first && shared.streams() && !progress.is_repeat && progress.start.is_none() {
+                    slice.note_start(shared, progress).await?;
+                }
+                return Ok(slice);
             }
             connection.query("ROLLBACK").await?;
         }
 
         Err(Error::unavailable("the tables are locked, or change too often to begin a snapshot")
             .with_remedy("Look for a migration in pg_stat_activity."))
+    }
+
+    /// Makes this view the first of the snapshot, and notes where the large tables end in it.
+    async fn note_start(&mut self, shared: &Shared, progress: &mut Progress) -> Result<()> {
+        progress.start = Some(self.view.clone());
+        if shared.settings.common.skips("c") || shared.settings.common.skips("u") {
+            return Ok(());
+        }
+
+        let large: Vec<_> = self.tables.iter().filter(|table| progress.is_large(table.oid)).cloned().collect();
+        for listed in large.iter().take(CEILINGS_MAX) {
+            let (_, relation, _) = self.published(listed, shared).await?;
+            let table = Table::new(&relation, Description::read(&mut self.connection, &relation).await?, shared);
+            let order = Order::of(&table);
+            if table.is_keyed
+                && !order.is_hashed
+                && let Some(key) = order.last(listed, &mut self.connection).await?
+            {
+                progress.ceilings.insert(listed.oid, Ceiling { key, order: order.signature() });
+            }
+        }
+        Ok(())
     }
 
     /// Adds rows to the batch, and notes them in `progress`.
@@ -175,10 +200,7 @@ impl Slice {
         progress: &Progress,
         batch: &mut Batch,
     ) -> Result<(Table, Option<String>)> {
-        let shape = Shape::read(&mut self.connection, [listed.oid]).await?.pop();
-        let shape = shape.ok_or_else(|| malformed("a locked table does not exist"))?;
-        let restriction = shared.publications.restriction(&mut self.connection, &listed.schema, &listed.name).await?;
-        let relation = shape.relation(|name| restriction.columns.as_ref().is_none_or(|names| names.contains(name)));
+        let (shape, relation, row_filter) = self.published(listed, shared).await?;
         let description = Description::read(&mut self.connection, &relation).await?;
 
         let mut is_outdated = false;
@@ -190,7 +212,22 @@ impl Slice {
         if is_outdated && progress.is_repeat && !shared.settings.common.skips("t") {
             self.truncate(&table, shared, batch);
         }
-        Ok((table, restriction.rows))
+
+        // The topic may have rows from the stream which the migration has removed, or which lie above the ceiling.
+        let follows_changes = progress.start.as_ref().is_some_and(|start| *start != self.view);
+        if is_outdated && follows_changes && table.is_keyed {
+            shared.history.note_gap(listed.oid, "it was migrated during the first snapshot", false);
+        }
+        Ok((table, row_filter))
+    }
+
+    /// A table's shape, its published columns, and its row filter.
+    async fn published(&mut self, listed: &Listed, shared: &Shared) -> Result<(Shape, Relation, Option<String>)> {
+        let shape = Shape::read(&mut self.connection, [listed.oid]).await?.pop();
+        let shape = shape.ok_or_else(|| malformed("a locked table does not exist"))?;
+        let restriction = shared.publications.restriction(&mut self.connection, &listed.schema, &listed.name).await?;
+        let relation = shape.relation(|name| restriction.columns.as_ref().is_none_or(|names| names.contains(name)));
+        Ok((shape, relation, restriction.rows))
     }
 
     fn truncate(&self, table: &Table, shared: &Shared, batch: &mut Batch) {
@@ -233,7 +270,12 @@ impl Slice {
             }
         }
 
-        let scan = Scan { listed, rank, table, order, condition, held: None, rows: 0, is_first: bound.is_none() };
+        let is_valid =
+            |ceiling: &&Ceiling| !progress.is_repeat && !order.is_hashed && ceiling.order == order.signature();
+        let ceiling = progress.ceilings.get(&listed.oid).filter(is_valid).map(|ceiling| ceiling.key.clone());
+
+        let is_first = bound.is_none();
+        let scan = Scan { listed, rank, table, order, condition, ceiling, held: None, rows: 0, is_first };
         self.connection.submit(&scan.query(bound.as_ref())).await?;
         Ok(scan)
     }
@@ -367,7 +409,12 @@ impl Slice {
 impl Scan {
     /// The query for the rows after a bound. Each has its place, then its columns.
     fn query(&self, after: Option<&Bound>) -> String {
-        let range = Range { after, last: None, filters: self.condition.iter().collect(), rows_max: CHUNK_ROWS };
+        let range = Range {
+            after,
+            last: self.ceiling.as_ref(),
+            filters: self.condition.iter().collect(),
+            rows_max: CHUNK_ROWS,
+        };
         self.order.query(&self.listed, &selected_columns(&self.table), &range)
     }
 }

@@ -30,6 +30,8 @@ pub struct Table {
     pub definitions: Vec<Definition>,
     /// The number of each of the relation's columns, if they could be identified.
     pub numbers: Option<Vec<i16>>,
+    /// Whether its rows are unique, and the record of every change has a key.
+    pub is_keyed: bool,
     warnings: Warnings,
     key: Vec<Column>,
     value: Vec<Column>,
@@ -64,12 +66,18 @@ impl Table {
             collection: Collection::new(&settings.common, &relation.schema, &relation.name),
             definitions: description.definitions,
             numbers: layout.numbers.clone(),
+            is_keyed: false,
             warnings: context.warnings.clone(),
             key: Vec::new(),
             value: Vec::new(),
         };
         table.add_columns(&layout, &description.types, &settings.common);
         table.build_schemas();
+
+        let has_own_key = settings.common.key_columns(&table.name()).is_none();
+        let has_unique_rows = has_own_key || table.definitions.iter().any(|column| column.order_position.is_some());
+        let is_key_logged = !table.key.is_empty() && table.key.iter().all(|column| column.is_identity);
+        table.is_keyed = has_unique_rows && is_key_logged;
 
         if settings.config.boolean("extended.headers.enabled") {
             table.collection.columns_header = table.describe_columns(&layout, &description.types);

@@ -1,13 +1,22 @@
 //! How far the snapshot has read, and which changes of the replication stream its rows already include.
 //!
 //! The snapshot reads tables by [rank](Progress::rank) and rows by key, in slices. A slice is one database transaction,
-//! with its own [`View`] of the database. For a change of a row, the slice that has the row's key decides:
+//! with its own [`View`] of the database.
+//!
+//! A table with a key gets the changes after the first view, wherever their rows are: a row may be gone before a slice
+//! reaches it, as in an outbox. A large table is read only up to its *ceiling*, its last key in the first view, so rows
+//! that are appended meanwhile are not sent twice.
+//!
+//! Without a key, a consumer cannot tell that two records have the same row. There, and for the changes before the first
+//! view, the slice that has the row's place decides:
 //! * If the slice's view includes the change's transaction, the row was sent with the change. The change is dropped.
 //! * If not, the change is sent.
 //! * If no slice has reached the key yet, the change is dropped. That is safe because the stream only advances over
 //!   transactions that the view of the next slice includes, and every later view includes them too.
 //!
-//! So each row's records are its state at one moment and then each later change, once.
+//! So such a row's records are its state at one moment and then each later change, once.
+
+use std::collections::BTreeMap;
 
 use highwater_connect_capture::snapshot::Bound;
 use serde::{Deserialize, Serialize};
@@ -28,6 +37,20 @@ pub struct Progress {
     /// The ids of the tables to read, if not all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     only: Option<Vec<u32>>,
+    /// The first view. The offsets of earlier versions have none, and the slices then decide for all tables.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start: Option<View>,
+    /// By the ids of the tables.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub ceilings: BTreeMap<u32, Ceiling>,
+}
+
+/// A table's last key in the first view.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Ceiling {
+    pub key: Bound,
+    /// The signature of the order in which it is the last.
+    pub order: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -66,10 +89,19 @@ impl Progress {
         self.only.as_ref().is_none_or(|tables| tables.contains(&table))
     }
 
-    /// Small tables come first, so that the first view has them all. A row that comes and goes before its table is read
-    /// leaves no record, and an outbox has only such rows.
+    /// Small tables come first, so that the first view has them all, and their rows precede their changes.
     pub fn rank(&self, table: u32) -> u64 {
-        u64::from(self.large.binary_search(&table).is_ok()) << 32 | u64::from(table)
+        u64::from(self.is_large(table)) << 32 | u64::from(table)
+    }
+
+    /// Whether a table is among those that are read last.
+    pub fn is_large(&self, table: u32) -> bool {
+        self.large.binary_search(&table).is_ok()
+    }
+
+    /// Whether a transaction is known to be newer than the first view.
+    pub fn starts_before(&self, transaction: &Begin) -> bool {
+        self.start.as_ref().is_some_and(|start| !start.includes(transaction))
     }
 
     /// Sets the ids of the tables that are read last, in ascending order.
