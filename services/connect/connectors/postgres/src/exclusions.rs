@@ -10,6 +10,7 @@ use crate::settings::Settings;
 
 const TABLES: &str = "table.exclude.list";
 const COLUMNS: &str = "column.exclude.list";
+const TABLE_NAME: &str = "n.nspname || '.' || c.relname";
 const FROM_TABLES: &str = "FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace \
                            WHERE c.relkind IN ('r', 'p') AND c.oid >= 16384";
 
@@ -20,13 +21,11 @@ pub async fn report(
     captured: &[Listed],
     warnings: &Warnings,
 ) -> Result<()> {
-    let table = "n.nspname || '.' || c.relname";
-    let column = "unnest(ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0))";
     let of_tables = match bypassed(connection, settings, captured).await? {
         Some(problem) => Some(problem),
-        None => unmatched(connection, settings, TABLES, table).await?,
+        None => unmatched(connection, settings, TABLES, TABLE_NAME).await?,
     };
-    let of_columns = unmatched(connection, settings, COLUMNS, &format!("{table} || '.' || {column}")).await?;
+    let of_columns = unmatched_column(connection, settings).await?;
 
     for (key, problem) in [(TABLES, of_tables), (COLUMNS, of_columns)] {
         match problem {
@@ -55,6 +54,12 @@ pub async fn bypassed(connection: &mut Connection, settings: &Settings, captured
         }
     }
     Ok(None)
+}
+
+/// The problem of an excluded column that does not exist, perhaps because it or its table was renamed.
+pub async fn unmatched_column(connection: &mut Connection, settings: &Settings) -> Result<Option<Error>> {
+    let column = "unnest(ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0))";
+    unmatched(connection, settings, COLUMNS, &format!("{TABLE_NAME} || '.' || {column}")).await
 }
 
 /// The problem of a plain name in a list that is not among `names`, an expression on each table.

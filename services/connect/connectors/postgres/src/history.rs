@@ -7,6 +7,8 @@
 //! Each table has an offset of its own, which is committed with the records and written only when it changes. Shapes
 //! come from the event trigger at their exact place in the stream, and from surveys of the catalog.
 
+mod lineage;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_connect_api::{
@@ -16,11 +18,14 @@ use highwater_connect_capture::{Filter, incremental};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+pub use self::lineage::{Origins, has_excluded_origin};
 use crate::pgoutput::{Begin, Lsn};
 use crate::shape::{Column, Partition, Shape};
 
 /// The most former names that a table remembers, of its own and of its columns.
 const FORMER_NAMES_MAX: usize = 256;
+/// The most tables that are remembered after they were dropped or are no longer captured.
+const DEPARTED_MAX: usize = 1024;
 
 /// The state of all captured tables, by OID.
 pub struct History {
@@ -28,6 +33,8 @@ pub struct History {
     /// The names of the connector's publications.
     publications: Vec<String>,
     entries: BTreeMap<u32, Entry>,
+    /// The tables that are no longer captured. Their topics still have their rows.
+    departed: BTreeMap<u32, Entry>,
     /// The tables whose offsets are not yet in a batch.
     changed: BTreeSet<u32>,
 }
@@ -53,6 +60,16 @@ pub struct Entry {
     /// `None` until a survey has seen the table.
     #[serde(default)]
     selection: Option<Selection>,
+    /// See [`Publications::schema_memberships`](crate::publication::Publications::schema_memberships).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    schema_memberships: Vec<String>,
+    #[serde(default, skip_serializing_if = "Origins::is_empty")]
+    origins: Origins,
+    /// The names of the columns of its former primary key, while it has none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    dropped_key: Vec<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_departed: bool,
 }
 
 /// What decides which of a table's rows and columns are captured.
@@ -95,7 +112,8 @@ impl History {
             let entry = Entry::parse(offset)?;
             entries.insert(entry.shape.oid, entry);
         }
-        Ok(Self { prefix: prefix.to_owned(), publications, entries, changed: BTreeSet::new() })
+        let departed = entries.extract_if(.., |_, entry| entry.is_departed).collect();
+        Ok(Self { prefix: prefix.to_owned(), publications, entries, departed, changed: BTreeSet::new() })
     }
 
     /// Whether a source partition is that of a table.
@@ -108,7 +126,28 @@ impl History {
     }
 
     /// Notes a table's shape as of `lsn`, and what the way there has done to its rows. A survey has no `migration`.
-    pub fn observe(&mut self, mut shape: Shape, lsn: Lsn, migration: Option<&Migration>, columns: &Filter) {
+    pub fn observe(&mut self, shape: Shape, lsn: Lsn, migration: Option<&Migration>, columns: &Filter) {
+        let origins = self.origins(&shape.relation(|_| true), columns);
+        self.record(shape, origins, lsn, migration, columns);
+    }
+
+    /// Adds a table that the first survey has found. Nothing says which of two such tables is the copy.
+    pub fn adopt(&mut self, shape: Shape, lsn: Lsn, columns: &Filter) {
+        if self.predecessor(shape.oid, &shape.schema, &shape.name).is_some() {
+            self.observe(shape, lsn, None, columns);
+        } else {
+            self.record(shape, Origins::new(), lsn, None, columns);
+        }
+    }
+
+    fn record(
+        &mut self,
+        mut shape: Shape,
+        origins: Origins,
+        lsn: Lsn,
+        migration: Option<&Migration>,
+        columns: &Filter,
+    ) {
         shape.listings.retain(|publication, _| self.publications.contains(publication));
 
         let oid = shape.oid;
@@ -118,7 +157,8 @@ impl History {
         }
 
         // The offsets must not have a value of an excluded column.
-        let excluded = known.unwrap_or(&Entry::default()).excluded_columns(&shape, columns);
+        let blank = Entry { origins, ..Entry::default() };
+        let excluded = known.unwrap_or(&blank).excluded_columns(&shape, columns);
         for column in shape.columns.iter_mut().filter(|column| excluded.contains(&column.number)) {
             column.missing = None;
         }
@@ -129,17 +169,20 @@ impl History {
             return;
         }
 
-        let is_namesake = |entry: &Entry| entry.shape.name == shape.name && entry.shape.schema == shape.schema;
-        let reason = match known {
-            Some(entry) => entry.unlogged_change(&shape, migration, columns),
-            None if self.entries.values().any(is_namesake) => Some("it has replaced another table".to_owned()),
-            None => migration
+        let has_new_name = known.is_none_or(|entry| !entry.has_name(&shape.schema, &shape.name));
+        let predecessor = if has_new_name { self.predecessor(oid, &shape.schema, &shape.name) } else { None };
+        let reason = match (predecessor, known) {
+            (Some(entry), _) if entry.shape.oid == oid => Some("it was not captured for a time".to_owned()),
+            (Some(_), _) => Some("it has replaced another table".to_owned()),
+            (None, Some(entry)) => entry.unlogged_change(&shape, migration, columns),
+            (None, None) => migration
                 .filter(|migration| migration.has_rows && !migration.is_complete)
                 .map(|_| "it had rows before it was captured".to_owned()),
         };
 
         let had_identity = known.is_none_or(|entry| entry.shape.has_identity);
         let entry = self.replace(shape, lsn);
+        entry.origins = blank.origins;
         if had_identity {
             entry.writes = migration.and_then(|migration| migration.writes.clone());
         }
@@ -165,6 +208,21 @@ impl History {
             self.note_gap(oid, "a column is no longer excluded", false);
         } else if earlier.memberships != selection.memberships {
             self.note_gap(oid, "its entry in the publication has changed", false);
+        }
+    }
+
+    /// Notes how a table is published through schemas. If one of the earlier ways has ended, changes may be missing.
+    pub fn observe_schemas(&mut self, oid: u32, memberships: Vec<String>) {
+        let Some(entry) = self.entries.get_mut(&oid) else { return };
+        if entry.schema_memberships == memberships {
+            return;
+        }
+
+        let is_interrupted = entry.schema_memberships.iter().any(|earlier| !memberships.contains(earlier));
+        entry.schema_memberships = memberships;
+        self.changed.insert(oid);
+        if is_interrupted {
+            self.note_gap(oid, "it or its schema has left the publication for a time", false);
         }
     }
 
@@ -214,10 +272,18 @@ impl History {
         }
     }
 
-    /// Removes the tables that were no longer captured at `lsn`.
+    /// Sets aside the tables that were no longer captured at `lsn`.
     pub fn retain(&mut self, captured: &BTreeSet<u32>, lsn: Lsn) {
         let is_gone = |oid: &u32, entry: &mut Entry| entry.since < lsn && !captured.contains(oid);
-        for (oid, _) in self.entries.extract_if(.., is_gone) {
+        for (oid, entry) in self.entries.extract_if(.., is_gone) {
+            self.departed.insert(oid, Entry { is_departed: true, since: lsn, ..entry });
+            self.changed.insert(oid);
+        }
+
+        while self.departed.len() > DEPARTED_MAX
+            && let Some((&oid, _)) = self.departed.iter().min_by_key(|(_, entry)| entry.since)
+        {
+            self.departed.remove(&oid);
             self.changed.insert(oid);
         }
     }
@@ -227,6 +293,7 @@ impl History {
         for (oid, entry) in &mut self.entries {
             entry.since = Lsn(0);
             entry.selection = None;
+            entry.schema_memberships.clear();
             entry.shape.storage = None;
             entry.shape.listings.clear();
             self.changed.insert(*oid);
@@ -260,7 +327,7 @@ impl History {
         let changed = std::mem::take(&mut self.changed);
         let offset = |oid: u32| SourceOffset {
             partition: SourcePartition::new([("table", json!(oid)), ("topic_prefix", json!(self.prefix))]),
-            offset: self.entries.get(&oid).map(Entry::print),
+            offset: self.entries.get(&oid).or(self.departed.get(&oid)).map(Entry::print),
         };
         changed.into_iter().map(offset).collect()
     }
@@ -268,6 +335,7 @@ impl History {
     /// Stores a table's new shape, and remembers the names that it replaces.
     fn replace(&mut self, shape: Shape, lsn: Lsn) -> &mut Entry {
         self.changed.insert(shape.oid);
+        self.departed.remove(&shape.oid);
         let entry = self.entries.entry(shape.oid).or_insert_with(|| Entry { shape: shape.clone(), ..Entry::default() });
 
         let old_name = entry.shape.qualified_name();
@@ -289,6 +357,7 @@ impl History {
         entry.former_names.retain(|(number, _)| shape.column(*number).is_some());
         entry.former_names.truncate(FORMER_NAMES_MAX);
 
+        entry.dropped_key = if shape.primary_key.is_empty() { entry.last_key() } else { Vec::new() };
         entry.shape = shape;
         entry.truncated_by = None;
         entry.since = lsn;
@@ -321,7 +390,8 @@ impl Entry {
         table_names.extend(self.ancestors.iter().chain(&shape.ancestors).cloned());
 
         let is_excluded = |column: &&Column| {
-            !filter.allows_column(&table_names, self.names(column.number).chain([column.name.as_str()]))
+            let names = || self.names(column.number).chain([column.name.as_str()]);
+            !filter.allows_column(&table_names, names()) || has_excluded_origin(&self.origins, names(), filter)
         };
         shape.columns.iter().filter(is_excluded).map(|column| column.number).collect()
     }

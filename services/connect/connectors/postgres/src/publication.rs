@@ -185,6 +185,28 @@ impl Publications {
         Ok(memberships)
     }
 
+    /// By table, what identifies each `TABLES IN SCHEMA` that publishes it: the OID of the schema's entry, and the
+    /// transaction that has put the table into the schema.
+    pub async fn schema_memberships(&self, connection: &mut Connection) -> Result<BTreeMap<u32, Vec<String>>> {
+        let mut memberships = BTreeMap::<_, Vec<_>>::new();
+        if connection.version < 15 {
+            return Ok(memberships);
+        }
+
+        let sql = format!(
+            "SELECT coalesce(relid::oid, objid), s.oid || ':' || d.xmin FROM pg_publication_namespace s \
+               JOIN pg_publication p ON p.oid = pnpubid JOIN pg_depend d ON refobjid = pnnspid \
+                 AND refclassid = 'pg_namespace'::regclass AND classid = 'pg_class'::regclass \
+               LEFT JOIN pg_partition_tree(objid) ON true \
+             WHERE pubname IN ({}) ORDER BY 2",
+            catalog::literals(&self.names)
+        );
+        for row in connection.query(&sql).await? {
+            memberships.entry(row.parse(0)?).or_default().push(row.text(1).to_owned());
+        }
+        Ok(memberships)
+    }
+
     /// The tables that could be published.
     pub fn candidates(&self) -> Scope<'static> {
         if self.is_via_root { Scope::Roots } else { Scope::Leaves }

@@ -294,7 +294,8 @@ impl Shape {
         self.partitions.get(index)
     }
 
-    fn streamed(&self) -> impl Iterator<Item = &Column> {
+    /// The columns that PostgreSQL sends.
+    pub fn streamed(&self) -> impl Iterator<Item = &Column> {
         self.columns.iter().filter(|column| !column.is_generated)
     }
 

@@ -28,6 +28,7 @@ pub struct Survey {
     late: BTreeSet<u32>,
     /// The administrator's entries in the publications, by table.
     memberships: BTreeMap<u32, Vec<u32>>,
+    schema_memberships: BTreeMap<u32, Vec<String>>,
 }
 
 /// Why tables are not captured, by their names.
@@ -52,6 +53,7 @@ impl Survey {
         );
         let late = connection.query(&sql).await?.iter().map(|row| row.parse(0)).collect::<Result<_>>()?;
         let memberships = publications.memberships(connection, settings).await?;
+        let schema_memberships = publications.schema_memberships(connection).await?;
         let end = connection.query_one(position).await?.parse(0)?;
 
         for table in &wanted {
@@ -80,7 +82,7 @@ impl Survey {
         for (table, problem) in &problems {
             context.warnings.raise(WarningKind::UncapturedTable, table, problem);
         }
-        Ok(Self { start, end, shapes, late, memberships })
+        Ok(Self { start, end, shapes, late, memberships, schema_memberships })
     }
 
     /// Adds the tables that the history lacks, without waiting for the stream. `gap` is why they need a snapshot.
@@ -89,7 +91,7 @@ impl Survey {
             if shared.history.entry(shape.oid).is_some() {
                 continue;
             }
-            shared.history.observe(shape.clone(), self.start, None, &shared.settings.common.columns);
+            shared.history.adopt(shape.clone(), self.start, &shared.settings.common.columns);
             if let Some(reason) = gap {
                 shared.history.note_gap(shape.oid, reason, false);
             }
@@ -105,6 +107,7 @@ impl Survey {
             let is_new = history.entry(oid).is_none();
             history.observe(shape, self.start, None, &settings.common.columns);
             history.observe_selection(oid, self.memberships.remove(&oid).unwrap_or_default(), &settings.common.columns);
+            history.observe_schemas(oid, self.schema_memberships.remove(&oid).unwrap_or_default());
 
             let is_ours = newly_published.remove(&oid);
             if is_ours || is_new && self.late.contains(&oid) {

@@ -59,7 +59,7 @@ struct Column {
 impl Table {
     pub fn new(relation: &Relation, description: Description, shared: &Shared) -> Self {
         let Shared { settings, history, context, .. } = shared;
-        let layout = Layout::new(relation, history.entry(relation.oid), description.shape.as_ref(), settings);
+        let layout = Layout::new(relation, history, description.shape.as_ref(), settings);
 
         let mut table = Self {
             relation: relation.clone(),
@@ -104,6 +104,10 @@ impl Table {
         for (index, (attribute, ty)) in layout.relation.columns.iter().zip(types).enumerate() {
             let is_key = key.contains(&index);
             let is_captured = layout.is_captured(index);
+            if !is_captured && layout.is_allowed_by_name(index) {
+                omitted.push(format!("{} (excluded under a former name, or in a table like this one)", attribute.name));
+            }
+
             // A key needs all its columns, so one of an unknown type is sent as text.
             let Some(mapping) = Mapping::new(ty, config).or(is_key.then_some(Mapping::Text(""))) else {
                 if is_captured {

@@ -188,8 +188,13 @@ impl Target {
             Error::config("the table has no key that the connector can read")
                 .with_remedy("Give it a primary key that is not deferrable, and grant SELECT on it.")
         })?;
-        let hides_columns =
-            restriction.columns.is_some() || (0..relation.columns.len()).any(|index| !table.uses(index));
+
+        // The relation lacks generated columns, which can be excluded too.
+        let entry = shared.history.entry(shape.oid);
+        let filter = &shared.settings.common.columns;
+        let hides_columns = entry.is_some_and(|entry| !entry.excluded_columns(&shape, filter).is_empty())
+            || restriction.columns.is_some()
+            || (0..relation.columns.len()).any(|index| !table.uses(index));
         Ok(Scan { hides_columns, view, time_us: now_ns() / 1000, table, order, row_filter: restriction.rows })
     }
 

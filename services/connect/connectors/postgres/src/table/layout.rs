@@ -9,7 +9,7 @@
 
 use highwater_connect_api::{Pattern, WarningKind, Warnings};
 
-use crate::history::Entry;
+use crate::history::{Entry, History, Origins, has_excluded_origin};
 use crate::pgoutput::{Relation, ReplicaIdentity};
 use crate::settings::Settings;
 use crate::shape::{KeyProblem, Shape};
@@ -29,15 +29,19 @@ pub struct Layout<'a> {
     table_names: Vec<String>,
     /// `table_names`, and the names of the tables that it is a partition of.
     filtered_names: Vec<String>,
+    origins: Origins,
+    /// The names of the key's columns in the table that this one has replaced.
+    inherited_key: Vec<String>,
 }
 
 impl<'a> Layout<'a> {
     pub fn new(
         relation: &'a Relation,
-        entry: Option<&'a Entry>,
+        history: &'a History,
         current: Option<&'a Shape>,
         settings: &'a Settings,
     ) -> Self {
+        let entry = history.entry(relation.oid);
         let known = entry.map(|entry| &entry.shape);
         let (shape, numbers) = Shape::resolve(relation, known, current).unzip();
 
@@ -57,6 +61,8 @@ impl<'a> Layout<'a> {
             name,
             table_names,
             filtered_names,
+            origins: history.origins(relation, &settings.common.columns),
+            inherited_key: history.inherited_key(relation),
         }
     }
 
@@ -91,13 +97,21 @@ impl<'a> Layout<'a> {
             return false;
         }
         filter.allows_column(&self.filtered_names, self.names(index))
+            && !has_excluded_origin(&self.origins, self.names(index), filter)
+    }
+
+    /// Whether the filters would allow a column if the connector had no history.
+    pub fn is_allowed_by_name(&self, index: usize) -> bool {
+        let mut tables = vec![self.name.clone()];
+        tables.extend(self.shape.into_iter().flat_map(|shape| &shape.ancestors).cloned());
+        self.settings.common.columns.allows_column(&tables, [self.relation.columns[index].name.as_str()])
     }
 
     /// The places of the key's columns in a row.
     pub fn key(&self, warnings: &Warnings) -> Vec<usize> {
         let (key, problem) = match self.table_names.iter().find_map(|name| self.settings.common.key_columns(name)) {
             Some(patterns) => self.custom_key(patterns),
-            None => self.own_key(),
+            None => self.restored_key().map_or_else(|| self.own_key(), |key| (key, None)),
         };
         match problem {
             Some((problem, remedy)) => {
@@ -132,6 +146,16 @@ impl<'a> Layout<'a> {
         let is_logged = key.iter().all(|index| self.relation.columns[*index].is_identity);
         let problem = "does not log the columns of message.key.columns for old rows, so its deletes have no key";
         (key, (!is_logged).then_some((problem, "Set its REPLICA IDENTITY to FULL.")))
+    }
+
+    /// The inherited key, for the rows that a restore inserts before it adds the primary key.
+    fn restored_key(&self) -> Option<Vec<usize>> {
+        let has_key = self.shape.is_some_and(|shape| !shape.primary_key.is_empty());
+        if has_key || self.inherited_key.is_empty() || self.indexes().any(|index| self.is_marked(index)) {
+            return None;
+        }
+        let position = |name: &String| self.relation.columns.iter().position(|column| column.name == *name);
+        self.inherited_key.iter().map(position).collect()
     }
 
     /// The key from the table's primary key or replica identity.
