@@ -75,6 +75,7 @@ const OWN_KEYS: &[Key] = &[
     Key::new("interval.handling.mode", KeyType::Choice(&["numeric", "string"]), "The type of intervals.")
         .default("numeric"),
     Key::new("hstore.handling.mode", KeyType::Choice(&["json", "map"]), "The type of `hstore`.").default("json"),
+    Key::new("include.extension.datatypes", KeyType::Boolean, "Whether PostGIS and pgvector get Debezium's types."),
     Key::new("include.unknown.datatypes", KeyType::Boolean, "Whether columns of other types are sent as binary text."),
     Key::new("unavailable.value.placeholder", KeyType::String, "Stands for a large value that has not changed.")
         .default("__debezium_unavailable_value"),

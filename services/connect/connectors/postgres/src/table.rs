@@ -20,7 +20,7 @@ use crate::envelope;
 use crate::pgoutput::{Cell, Relation};
 use crate::shape::Shape;
 use crate::task::Shared;
-use crate::types::{Mapping, SqlType};
+use crate::types::{Extension, Mapping, SqlType};
 
 /// A captured table, as of one description in the stream or the snapshot.
 pub struct Table {
@@ -111,7 +111,8 @@ impl Table {
             // A key needs all its columns, so one of an unknown type is sent as text.
             let Some(mapping) = Mapping::new(ty, config).or(is_key.then_some(Mapping::Text(""))) else {
                 if is_captured {
-                    omitted.push(format!("{} (needs include.unknown.datatypes)", attribute.name));
+                    let kind = if Extension::named(&ty.name).is_some() { "extension" } else { "unknown" };
+                    omitted.push(format!("{} (needs include.{kind}.datatypes)", attribute.name));
                 }
                 continue;
             };

@@ -1,5 +1,6 @@
 //! Debezium's type for each of PostgreSQL's, and its values from their text.
 
+mod extension;
 pub mod syntax;
 mod time;
 
@@ -7,6 +8,7 @@ use highwater_connect_api::Config;
 use highwater_connect_api::model::{DECIMAL_DIGITS_MAX, Decimal, Field, Kind, SchemaBuilder, Type, Value};
 use highwater_connect_capture::types::{DecimalMode, Form, bits, decimal_text, enumeration, named, versioned};
 
+pub use self::extension::Extension;
 use self::time::Temporal;
 use crate::shape;
 
@@ -58,6 +60,7 @@ pub enum Mapping {
     Hstore {
         is_map: bool,
     },
+    Extension(Extension),
     Array(Box<Self>),
 }
 
@@ -71,6 +74,7 @@ impl Mapping {
             (DecimalMode::Precise, precise) => precise,
         };
 
+        let extension = Extension::named(&ty.name).filter(|_| config.boolean("include.extension.datatypes"));
         let element = match (ty.name.as_str(), ty.modifier) {
             ("bool", _) | ("bit" | "varbit", 1) => Self::Boolean,
             ("int2", _) => Self::Int16,
@@ -100,8 +104,8 @@ impl Mapping {
             ("bytea", _) => Self::Binary { is_bytea: true, form: Form::new(config) },
             ("point", _) => Self::Point,
             ("hstore", _) => Self::Hstore { is_map: config.string("hstore.handling.mode") == "map" },
-            _ => match Temporal::new(ty, config) {
-                Some(temporal) => Self::Temporal(temporal),
+            _ => match Temporal::new(ty, config).map(Self::Temporal).or(extension.map(Self::Extension)) {
+                Some(mapping) => mapping,
                 None if !config.boolean("include.unknown.datatypes") => return None,
                 None => return Some(Self::Binary { is_bytea: false, form: Form::new(config) }),
             },
@@ -143,6 +147,7 @@ impl Mapping {
             Self::Hstore { is_map: true } => {
                 Kind::Map(Box::new(Kind::String.into()), Box::new(Type::optional(Kind::String))).into()
             }
+            Self::Extension(extension) => extension.ty(structs),
             Self::Array(element) => Kind::Array(Box::new(Type { optional: true, ..element.ty(structs) })).into(),
         }
     }
@@ -175,10 +180,17 @@ impl Mapping {
             Self::Temporal(temporal) => temporal.value(text)?,
             Self::Point => point(text)?,
             Self::Hstore { is_map } => hstore(&syntax::items(text)?, *is_map)?,
+            Self::Extension(extension) => extension.value(text)?,
             Self::Array(element) => {
                 let value = |item: &Option<String>| item.as_ref().map_or(Some(Value::Null), |text| element.value(text));
                 let without_bounds = &text[text.find('{')?..];
-                Value::Array(syntax::items(without_bounds)?.iter().map(value).collect::<Option<_>>()?)
+                let items = if matches!(**element, Self::Extension(Extension::Geometry | Extension::Geography)) {
+                    // PostGIS has a delimiter of its own.
+                    syntax::items(&without_bounds.replace(':', ","))?
+                } else {
+                    syntax::items(without_bounds)?
+                };
+                Value::Array(items.iter().map(value).collect::<Option<_>>()?)
             }
         })
     }
@@ -197,7 +209,7 @@ impl Mapping {
             Self::Array(element) => syntax::items(text).iter().flatten().flatten().any(|item| element.is_lossy(item)),
             Self::Int16 | Self::Int32 | Self::Int64 | Self::Float32 | Self::Float64 | Self::Money { .. } => false,
             Self::Text(_) | Self::Enum(_) | Self::DecimalText(_) | Self::Binary { .. } => false,
-            Self::Point | Self::Hstore { .. } => false,
+            Self::Point | Self::Hstore { .. } | Self::Extension(_) => false,
         }
     }
 
@@ -209,6 +221,7 @@ impl Mapping {
             Self::Text(_) | Self::Enum(_) | Self::Hstore { .. } | Self::Binary { is_bytea: false, .. } => "",
             Self::Binary { is_bytea: true, .. } => r"\x",
             Self::Point => "(0,0)",
+            Self::Extension(extension) => extension.empty(),
             Self::Array(_) => "{}",
             Self::Boolean | Self::Int16 | Self::Int32 | Self::Int64 | Self::Float32 | Self::Float64 => "0",
             Self::Decimal { .. }
@@ -226,9 +239,15 @@ impl Mapping {
             return None;
         }
         let value = match (self, syntax::constant(expression)) {
-            (Self::VariableDecimal | Self::Binary { .. } | Self::Point | Self::Hstore { .. } | Self::Array(_), _) => {
-                None
-            }
+            (
+                Self::VariableDecimal
+                | Self::Binary { .. }
+                | Self::Point
+                | Self::Hstore { .. }
+                | Self::Extension(_)
+                | Self::Array(_),
+                _,
+            ) => None,
             (_, Some(text)) => self.value(&text),
             (Self::Text("Uuid"), None) => self.value("00000000-0000-0000-0000-000000000000"),
             (Self::Text("Json"), None) => self.value("{}"),

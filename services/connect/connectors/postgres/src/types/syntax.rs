@@ -31,7 +31,11 @@ pub fn items(text: &str) -> Option<Vec<Option<String>>> {
 }
 
 pub fn bytea(text: &str) -> Option<Vec<u8>> {
-    let (pairs, []) = text.strip_prefix(r"\x")?.as_bytes().as_chunks::<2>() else { return None };
+    hex(text.strip_prefix(r"\x")?)
+}
+
+pub fn hex(text: &str) -> Option<Vec<u8>> {
+    let (pairs, []) = text.as_bytes().as_chunks::<2>() else { return None };
     let digit = |byte: u8| char::from(byte).to_digit(16);
     pairs.iter().map(|[high, low]| Some((digit(*high)? * 16 + digit(*low)?) as u8)).collect()
 }
