@@ -177,8 +177,8 @@ impl Order {
     /// The place of a row whose columns have `values`.
     fn expressions(&self, values: &[String]) -> String {
         if let Some(sortings) = &self.sortings {
-            let operands = sortings.iter().zip(values).map(|(sorting, value)| sorting.operand(value));
-            return operands.collect::<Vec<_>>().join(", ");
+            let keys = sortings.iter().zip(values).map(|(sorting, value)| sorting.sort_key(value));
+            return keys.collect::<Vec<_>>().join(", ");
         }
 
         let list = values.join(", ");

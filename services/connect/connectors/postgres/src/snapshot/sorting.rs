@@ -16,6 +16,7 @@ pub struct Sorting {
     collation: String,
     /// The qualified operators for less, equal and greater.
     operators: [String; 3],
+    has_default_class: bool,
     is_descending: bool,
     has_nulls_first: bool,
 }
@@ -33,7 +34,7 @@ impl Sorting {
           UNION SELECT typbasetype FROM pg_type JOIN bases USING (oid)) \
         SELECT json_build_object( \
           'is_default', opcdefault AND i.indoption[place] = 0 AND i.indcollation[place] = a.attcollation, \
-          'base_type', format_type(t.oid, -1), \
+          'base_type', format_type(t.oid, -1), 'has_default_class', opcdefault, \
           'collation', concat(' COLLATE ' || collnamespace::regnamespace || '.' || quote_ident(collname)), \
           'operators', ARRAY(SELECT format('OPERATOR(%s.%s)', oprnamespace::regnamespace, oprname) \
             FROM pg_amop JOIN pg_operator o ON o.oid = amopopr WHERE amopfamily = opcfamily \
@@ -46,15 +47,23 @@ impl Sorting {
           AND has_schema_privilege(opcnamespace, 'USAGE') \
           AND has_schema_privilege(collnamespace, 'USAGE') IS NOT false)";
 
+    /// A column as the index sorts it. With a cast, the planner would not recognize the index's order.
+    pub fn sort_key(&self, column: &str) -> String {
+        format!("{column}{}", self.collation)
+    }
+
     /// A column or a literal, with the type and the collation of the index.
-    pub fn operand(&self, value: &str) -> String {
+    fn operand(&self, value: &str) -> String {
         format!("({value}::{}{})", self.base_type, self.collation)
     }
 
-    /// What follows an operand in ORDER BY. A key has no nulls, but the planner matches their place too.
+    /// What follows a sort key in ORDER BY. A key has no nulls, but the planner matches their place too.
     pub fn clause(&self, direction: Direction) -> String {
         let nulls = if self.has_nulls_first == (direction == Direction::Forward) { "FIRST" } else { "LAST" };
-        format!("USING {} NULLS {nulls}", self.precedes(direction))
+        if !self.has_default_class {
+            return format!("USING {} NULLS {nulls}", self.precedes(direction));
+        }
+        format!("{} NULLS {nulls}", if self.descends(direction) { "DESC" } else { "ASC" })
     }
 
     /// A text that changes if the order does.
@@ -64,7 +73,11 @@ impl Sorting {
 
     fn precedes(&self, direction: Direction) -> &str {
         let [less, _, greater] = &self.operators;
-        if self.is_descending == (direction == Direction::Forward) { greater } else { less }
+        if self.descends(direction) { greater } else { less }
+    }
+
+    fn descends(&self, direction: Direction) -> bool {
+        self.is_descending == (direction == Direction::Forward)
     }
 }
 
