@@ -285,5 +285,13 @@ pub fn malformed(what: impl Display) -> Error {
 fn server_error(body: &[u8]) -> Error {
     let field = |code| body.split(|byte| *byte == 0).find_map(|field| field.strip_prefix(&[code])).unwrap_or_default();
     let [state, message, detail] = [b'C', b'M', b'D'].map(|code| String::from_utf8_lossy(field(code)));
-    explain_state(&state, format!("{message} {detail}").trim_end())
+    let error = explain_state(&state, format!("{message} {detail}").trim_end());
+
+    // The stream looks a publication up as of each change, so it does not help to create it again.
+    if field(b'R') == b"get_publication_oid" {
+        let remedy = "If it was dropped, as by a restore of the whole database, stop the connector, drop its slot, \
+                      empty the copies, reset its offsets and resume it.";
+        return error.with_remedy(remedy);
+    }
+    error
 }

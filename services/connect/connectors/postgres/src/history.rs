@@ -272,10 +272,12 @@ impl History {
         }
     }
 
-    /// Sets aside the tables that were no longer captured at `lsn`.
-    pub fn retain(&mut self, captured: &BTreeSet<u32>, lsn: Lsn) {
+    /// Sets aside the tables that were no longer captured at `lsn`, and returns their shapes.
+    pub fn retain(&mut self, captured: &BTreeSet<u32>, lsn: Lsn) -> Vec<Shape> {
+        let mut gone = Vec::new();
         let is_gone = |oid: &u32, entry: &mut Entry| entry.since < lsn && !captured.contains(oid);
         for (oid, entry) in self.entries.extract_if(.., is_gone) {
+            gone.push(entry.shape.clone());
             self.departed.insert(oid, Entry { is_departed: true, since: lsn, ..entry });
             self.changed.insert(oid);
         }
@@ -286,6 +288,7 @@ impl History {
             self.departed.remove(&oid);
             self.changed.insert(oid);
         }
+        gone
     }
 
     /// Makes every shape older than the stream, which starts anew and perhaps on another server.

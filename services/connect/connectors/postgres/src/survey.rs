@@ -100,8 +100,9 @@ impl Survey {
 
     /// Compares the survey with the history. The stream must have reached [`Self::end`].
     pub fn apply(mut self, shared: &mut Shared) {
-        let Shared { history, settings, newly_published, .. } = shared;
+        let Shared { history, settings, newly_published, context, .. } = shared;
         let captured = self.shapes.iter().map(|shape| shape.oid).collect();
+        let names: BTreeSet<_> = self.shapes.iter().map(Shape::qualified_name).collect();
         for shape in self.shapes {
             let oid = shape.oid;
             let is_new = history.entry(oid).is_none();
@@ -115,7 +116,15 @@ impl Survey {
                 history.note_gap(oid, "it may have changed before it was published", is_initial);
             }
         }
-        history.retain(&captured, self.start);
+
+        // The warning does not last, since no table is left for a copy to differ from. A successor gets a gap.
+        for shape in history.retain(&captured, self.start) {
+            let name = shape.qualified_name();
+            if !names.contains(&name) && settings.common.captures(&shape.schema, &shape.name) {
+                let message = format!("Table {name} was dropped, renamed or unpublished. Copies keep its rows.");
+                context.warnings.raise(WarningKind::Other, &name, message);
+            }
+        }
     }
 }
 
