@@ -8,7 +8,10 @@ from contextlib import ExitStack
 import certificates
 import collisions
 import debezium
+import extensions
 import incremental
+import keys
+import maintenance
 import migrations
 import operation
 import pasted
@@ -29,7 +32,8 @@ def has_passed(check):
 
 
 def main():
-    parts = (pasted, operation, migrations, collisions, certificates, snapshot, incremental, debezium)
+    parts = (pasted, operation, migrations, maintenance, collisions, certificates, snapshot, incremental, keys,
+             extensions, debezium)
     checks = [check for part in parts for check in part.CHECKS]
     checks = [check for check in checks if any(word in check.__name__ for word in sys.argv[1:] or [""])]
     assert checks, "no check has such a name"

@@ -6,6 +6,7 @@ from collections import Counter
 from contextlib import closing
 
 import psycopg
+from capture import Capture
 from confluent_kafka import Consumer, TopicPartition
 from harness import wait_for
 from servers import SMALL_COMMITS
@@ -59,6 +60,33 @@ def replay(table, events):
     return +rows
 
 
+def replay_by_key(table: str, events: list[dict]) -> Counter:
+    """The rows of a consumer that stores by key. Each change must start from what the last one has left."""
+    stored = {}
+    changed = {}
+    read = set()
+    # Rows that no change has led to or started from. A row may precede a change that it has, since a commit can become
+    # visible before an earlier one.
+    unconfirmed = {}
+    for event in events:
+        key = (event["after"] or event["before"])["id"]
+        before, after = (event[side] and event[side]["version"] for side in ("before", "after"))
+        if event["op"] == "r":
+            assert key not in read, f"{table} repeats {event}"
+            read.add(key)
+            unconfirmed[key] = after
+        else:
+            assert changed.get(key, before) == before, f"{table} has {event} after version {changed[key]}"
+            changed[key] = after
+        if key in unconfirmed and unconfirmed[key] in (before, changed.get(key)):
+            del unconfirmed[key]
+        stored[key] = after
+
+    contradicted = unconfirmed.keys() & changed.keys()
+    assert not contradicted, f"{table} has rows that do not fit their changes: {contradicted}"
+    return Counter(row for row in stored.items() if row[1] is not None)
+
+
 def position(it):
     """The table that the committed offset is in, and its key."""
     offsets = it.worker.call("GET", "/connectors/db/offsets")["offsets"]
@@ -88,7 +116,8 @@ def the_snapshot_resumes_and_meets_the_stream(it):
     it.expect("the_end", [("c", 1)])
     for table in TABLES:
         events = it.events(table)
-        found, expected = replay(table, events), Counter(it.sql(f"SELECT * FROM {table}"))
+        found = replay(table, events) if table == "keyless" else replay_by_key(table, events)
+        expected = Counter(it.sql(f"SELECT * FROM {table}"))
         assert found == expected, f"{table} has {list(found - expected)[:5]} and lacks {list(expected - found)[:5]}"
         operations = "".join(event["op"] for event in events)
         views = {event["source"]["lsn"] for event in events if event["op"] == "r"}
@@ -105,6 +134,38 @@ def an_outbox_loses_nothing_while_a_large_table_is_read(it):
     it.worker.wait_for_tasks("db")
     it.sql("INSERT INTO outbox VALUES (1); DELETE FROM outbox")
     it.expect("outbox", [("c", 1)])
+
+
+def rows_that_come_and_go_ahead_of_the_snapshot_have_records(it: Capture) -> None:
+    """The changes are made while the worker is down, in tables that it has not reached."""
+    it.sql("""CREATE TABLE first (id int PRIMARY KEY); INSERT INTO first SELECT generate_series(1, 40000);
+              CREATE TABLE small (id int PRIMARY KEY, note text); CREATE TABLE keyless (LIKE small);
+              ALTER TABLE keyless REPLICA IDENTITY FULL; INSERT INTO keyless VALUES (1), (1);
+              CREATE TABLE migrated (id int PRIMARY KEY);
+              CREATE DOMAIN code AS int; CREATE TABLE large (id code PRIMARY KEY, note text) WITH (fillfactor = 10);
+              ALTER TABLE large ALTER note SET STORAGE EXTERNAL;
+              INSERT INTO large SELECT n, repeat('x', CASE WHEN n < 3 THEN 9000 ELSE 500 END)
+                  FROM generate_series(1, 2200) n""")
+    it.start(SMALL_COMMITS)
+    wait_for("the first rows", lambda: position(it))
+    it.worker.kill()
+    assert not it.events("keyless"), "the kill has missed the first table"
+
+    for table in "small", "keyless", "large":
+        it.sql(f"INSERT INTO {table} VALUES (0), (3000)")
+        it.sql(f"DELETE FROM {table} WHERE id = 0")
+    # These updates lack their TOAST values.
+    it.sql("UPDATE large SET id = 1 WHERE id = 1; UPDATE large SET id = 4000 WHERE id = 2")
+    it.sql("INSERT INTO migrated VALUES (1); ALTER TABLE migrated ALTER id TYPE int USING 2")
+    it.worker.start()
+
+    changes = [("c", 0), ("c", 3000), ("d", 0)]
+    it.expect("small", [*changes, ("r", 3000)])
+    it.expect("large", [*changes, ("d", 2), ("c", 4000), *(("r", key) for key in range(1, 2201) if key != 2)])
+    assert "unavailable" not in str(it.events("large"))
+    keyless = [(event["op"], (event["after"] or event["before"])["id"]) for event in it.events("keyless")]
+    assert keyless[:2] + sorted(keyless[2:]) == [("c", 0), ("d", 0), ("r", 1), ("r", 1), ("r", 3000)], keyless
+    it.expect_warnings("snapshot_needed", {"public.migrated"})
 
 
 def a_new_collation_during_the_snapshot_loses_no_row(it):
@@ -127,4 +188,4 @@ def a_new_collation_during_the_snapshot_loses_no_row(it):
 
 
 CHECKS = [the_snapshot_resumes_and_meets_the_stream, an_outbox_loses_nothing_while_a_large_table_is_read,
-          a_new_collation_during_the_snapshot_loses_no_row]
+          rows_that_come_and_go_ahead_of_the_snapshot_have_records, a_new_collation_during_the_snapshot_loses_no_row]

@@ -1,0 +1,165 @@
+"""Restores, copies and swaps stop nothing and reveal nothing, and a topic that they leave wrong has a warning."""
+
+import json
+import subprocess
+
+from capture import Capture
+from harness import wait_for
+from incremental import command, expect_message
+from migrations import QUICK, rows_in_topic
+from servers import consume, wait_for_messages
+
+USERS = "CREATE TABLE users (id int PRIMARY KEY, n int, pin text); INSERT INTO users VALUES (1, 1, 'hidden')"
+KEYS = QUICK | {"column.exclude.list": "public.users.pin"}
+# With an administrator's publication there is no event trigger.
+PUBLICATION = "CREATE PUBLICATION dbz_publication FOR ALL TABLES"
+
+
+def expect_hidden(it: Capture, *tables: str) -> None:
+    for table in tables:
+        messages = wait_for_messages(it.bootstrap, f"db.{table}", 1)
+        assert not any(b"hidden" in (message.value() or b"") for message in messages), table
+
+
+def wait_for_offset(it: Capture, word: str) -> None:
+    wait_for(f"{word} in the offsets", lambda: word in str(it.worker.call("GET", "/connectors/db/offsets")))
+
+
+def a_restored_table_keeps_its_key_and_exclusions(it: Capture) -> None:
+    it.sql(USERS)
+    it.start(KEYS)
+    it.expect("users", [("r", 1)])
+    it.sql("ALTER TABLE users RENAME pin TO digits")
+    dump = subprocess.check_output([it.database.bin / "pg_dump", "-Fc", "--table=users", it.database.uri])
+    restore = [it.database.bin / "pg_restore", "--clean", "--if-exists", "--dbname", it.database.uri]
+
+    for is_dropped_earlier in True, False:
+        it.sql("INSERT INTO users VALUES (2, 2, 'hidden')")
+        if is_dropped_earlier:
+            it.sql("DROP TABLE users")
+            expect_message(it, "Copies keep its rows")
+            wait_for_offset(it, "is_departed")
+        it.stop()
+        it.start(KEYS)
+        subprocess.run(restore, input=dump, check=True)
+        it.resume()
+        it.expect_warnings("snapshot_needed", {"public.users"})
+
+        it.start(KEYS | {"snapshot.mode": "when_needed"})
+        wait_for("the restored rows", lambda: rows_in_topic(it, "users") == [{"id": 1, "n": 1}])
+        it.expect_warnings("snapshot_needed", set())
+
+    expect_hidden(it, "public.users")
+    for message in consume(it.bootstrap, "db.public.users"):
+        assert message.key() or json.loads(message.value())["op"] == "t", message.value()
+
+
+def a_restore_of_the_publications_fails_with_a_remedy(it: Capture) -> None:
+    it.sql(USERS)
+    it.start()
+    it.expect("users", [("r", 1)])
+    dump = subprocess.check_output([it.database.bin / "pg_dump", "-Fc", it.database.uri])
+    subprocess.run([it.database.bin / "pg_restore", "--clean", "--dbname", it.database.uri], input=dump, check=True)
+    it.expect_failure("drop its slot")
+
+    it.stop()
+    it.sql("SELECT pg_drop_replication_slot('debezium')")
+    it.worker.call("DELETE", "/connectors/db/offsets")
+    it.resume()
+    it.expect("users", [("r", 1), ("r", 1)])
+
+
+def a_copy_keeps_the_exclusions_of_its_original(it: Capture) -> None:
+    it.sql(f"{USERS}; CREATE TABLE log (id int PRIMARY KEY); INSERT INTO log VALUES (1)")
+    it.start(KEYS | {"include.unknown.datatypes": True})
+    it.expect("log", [("r", 1)])
+    it.stop()
+
+    [(oid,)] = it.sql("SELECT 'users'::regclass::oid")
+    it.sql(f"""CREATE TABLE backup AS TABLE users; CREATE TABLE boards AS SELECT 1 id, 'shown' pin;
+               CREATE SCHEMA repack; CREATE TABLE repack.log_{oid} AS SELECT id, users AS row FROM users;
+               CREATE TABLE users_new (id bigint PRIMARY KEY, pin text);
+               INSERT INTO users_new SELECT id, pin FROM users""")
+    it.sql("""ALTER TABLE users RENAME TO users_old; ALTER TABLE users_new RENAME TO users;
+              INSERT INTO users VALUES (2, 'hidden'); UPDATE users_old SET n = 2;
+              ALTER TABLE log RENAME TO log_old; CREATE TABLE log (LIKE log_old INCLUDING ALL)""")
+    it.resume()
+
+    it.expect("users", [("r", 1), ("c", 2)])
+    expect_hidden(it, "public.users", "public.users_new", "public.users_old", "public.backup")
+    assert json.loads(consume(it.bootstrap, f"db.repack.log_{oid}")[0].value())["after"] == {"id": 1}
+    assert rows_in_topic(it, "boards") == [{"id": 1, "pin": "shown"}]
+    it.expect_warnings("snapshot_needed", {"public.users", "public.users_old", "public.log", "public.log_old"})
+
+
+def a_copy_keeps_them_without_the_trigger(it: Capture) -> None:
+    it.sql(PUBLICATION)
+    a_copy_keeps_the_exclusions_of_its_original(it)
+
+
+def objects_that_are_gone_do_not_stop_a_connector_that_is_behind(it: Capture) -> None:
+    it.sql(USERS)
+    it.start(KEYS)
+    it.expect("users", [("r", 1)])
+    it.stop()
+
+    for statement in [
+        "CREATE SCHEMA s; CREATE TYPE s.size AS ENUM ('s'); CREATE DOMAIN s.code AS int",
+        "CREATE EXTENSION hstore SCHEMA s; CREATE TABLE s.t (id s.code PRIMARY KEY, a s.size[], b s.hstore)",
+        "INSERT INTO s.t VALUES (1, '{s}', 'a=>b'); CREATE TABLE s.child () INHERITS (users)",
+        "CREATE TABLE s.empty (); INSERT INTO s.empty DEFAULT VALUES; INSERT INTO s.child VALUES (5, 5, 'hidden')",
+        "ALTER TABLE users ADD size s.size; INSERT INTO users VALUES (2, 2, 'hidden', 's')",
+        "CREATE MATERIALIZED VIEW s.v AS TABLE users; REFRESH MATERIALIZED VIEW s.v",
+        "REINDEX TABLE CONCURRENTLY users", "CLUSTER users USING users_pkey", "TRUNCATE s.t",
+        "DROP SCHEMA s, highwater CASCADE", "INSERT INTO users VALUES (3, 3, 'hidden')",
+    ]:
+        it.sql(statement)
+    it.resume()
+    it.expect("users", [("r", 1), ("c", 2), ("c", 3)])
+    expect_hidden(it, "public.users", "s.child")
+
+
+def a_reset_does_not_publish_a_renamed_column(it: Capture) -> None:
+    it.sql(USERS)
+    it.start(KEYS)
+    it.expect("users", [("r", 1)])
+    it.sql("ALTER TABLE users RENAME pin TO digits; UPDATE users SET n = 2")
+    it.expect_warnings("omitted_column", {"public.users"})
+    it.expect("users", [("r", 1), ("u", 1)])
+
+    it.stop()
+    it.worker.call("DELETE", "/connectors/db/offsets")
+    it.resume()
+    it.expect_failure("public.users.pin", "list the new name")
+    it.start({"column.exclude.list": "public.users.digits"})
+    it.expect("users", [("r", 1), ("u", 1), ("r", 1)])
+    expect_hidden(it, "public.users")
+
+
+def a_condition_cannot_name_an_excluded_generated_column(it: Capture) -> None:
+    it.sql("CREATE TABLE users (id int PRIMARY KEY, pin int GENERATED ALWAYS AS (id * 7) STORED)")
+    it.start(KEYS)
+    it.wait_for_streams()
+    command(it, "public.users", "--where", "pin = 7")
+    expect_message(it, "only the columns that the connector publishes")
+
+
+def a_schema_that_returns_to_the_publication_needs_a_snapshot(it: Capture) -> None:
+    it.sql("CREATE SCHEMA a; CREATE SCHEMA b; CREATE PUBLICATION dbz_publication FOR TABLES IN SCHEMA a, b")
+    for table in "a.t", "b.moved", "b.same":
+        it.sql(f"CREATE TABLE {table} (id int PRIMARY KEY); INSERT INTO {table} VALUES (1)")
+    it.start(QUICK)
+    wait_for_offset(it, "memberships")
+    wait_for_messages(it.bootstrap, "db.b.same", 1)
+
+    it.sql("VACUUM FULL b.same, pg_depend")
+    it.sql("""ALTER PUBLICATION dbz_publication DROP TABLES IN SCHEMA a; DELETE FROM a.t;
+              ALTER PUBLICATION dbz_publication ADD TABLES IN SCHEMA a;
+              ALTER TABLE b.moved SET SCHEMA public; DELETE FROM moved; ALTER TABLE moved SET SCHEMA b""")
+    it.expect_warnings("snapshot_needed", {"a.t", "b.moved"})
+
+
+CHECKS = [a_restored_table_keeps_its_key_and_exclusions, a_copy_keeps_the_exclusions_of_its_original,
+          a_copy_keeps_them_without_the_trigger, objects_that_are_gone_do_not_stop_a_connector_that_is_behind,
+          a_reset_does_not_publish_a_renamed_column, a_condition_cannot_name_an_excluded_generated_column,
+          a_schema_that_returns_to_the_publication_needs_a_snapshot, a_restore_of_the_publications_fails_with_a_remedy]
