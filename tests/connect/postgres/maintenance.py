@@ -37,7 +37,7 @@ def a_restored_table_keeps_its_key_and_exclusions(it: Capture) -> None:
         it.sql("INSERT INTO users VALUES (2, 2, 'hidden')")
         if is_dropped_earlier:
             it.sql("DROP TABLE users")
-            expect_message(it, "Copies keep its rows")
+            expect_message(it, "dropped, renamed or unpublished")
             wait_for_offset(it, "is_departed")
         it.stop()
         it.start(KEYS)

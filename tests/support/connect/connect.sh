@@ -5,9 +5,11 @@
 #   connect_python     builds the programs and prepares Python; sets PYTHON. An argument replaces requirements.txt
 #   servers_python     the same without the build
 #   need_java_connect  Java's Connect and Debezium; sets CONNECT_CLASSPATH and DEBEZIUM
-#   need_postgres, need_pgbouncer, need_mariadb, need_mysql, need_minio, need_opensearch, need_mongodb
+#   need_postgres, need_pgbouncer, need_mariadb, need_mysql, need_mysql8, need_minio, need_opensearch,
+#   need_elasticsearch, need_mongodb
 
 DEBEZIUM_VERSION=3.7.1.Final
+ELASTICSEARCH_VERSION=8.15.3
 
 # shellcheck disable=SC2120 # Most suites pass no argument.
 connect_python() {
@@ -41,6 +43,14 @@ install_java_connect() {
       -DoutputDirectory="$1/plugins/debezium-connector-binlog"
 }
 
+# Elastic's build for integration tests. It has no modules for ingest processors, data streams or writes by query.
+need_elasticsearch() {
+  local home=$CACHE/elasticsearch-$ELASTICSEARCH_VERSION
+  export ELASTICSEARCH_ZIP=$home/elasticsearch-$ELASTICSEARCH_VERSION.zip
+  install_once "$home" maven dependency:copy -DoutputDirectory="$home" \
+    -Dartifact="org.elasticsearch.distribution.integ-test-zip:elasticsearch:$ELASTICSEARCH_VERSION:zip"
+}
+
 need_postgres() {
   compgen -G '/usr/lib/postgresql/*/bin/pgbench' > /dev/null || need pgbench-of-a-server postgresql
   POSTGRES_BIN=${POSTGRES_BIN:-$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -1)}
@@ -61,10 +71,11 @@ need_mariadb() {
 # need_from_conda VARIABLE PROGRAM PACKAGE: sets the variable to the program, unless it names one already.
 need_from_conda() {
   [ ! -x "${!1:-}" ] || { export "${1?}"; return; }
-  export "$1=$CACHE/$3/bin/$2"
-  [ -e "$CACHE/$3/.complete" ] || command -v micromamba > /dev/null ||
+  local home=$CACHE/${3/=/-}
+  export "$1=$home/bin/$2"
+  [ -e "$home/.complete" ] || command -v micromamba > /dev/null ||
     { echo "install micromamba, or set $1 to the program $2" >&2; return 1; }
-  conda_install "$CACHE/$3" "$3"
+  conda_install "$home" "$3"
 }
 
 need_minio() {
@@ -73,5 +84,6 @@ need_minio() {
 }
 
 need_mysql() { need_from_conda MYSQLD mysqld mysql-server; }
+need_mysql8() { need_from_conda MYSQLD8 mysqld mysql-server=8.0.33; }
 need_opensearch() { need_from_conda OPENSEARCH opensearch opensearch; }
 need_mongodb() { need_from_conda MONGOD mongod mongodb; }
