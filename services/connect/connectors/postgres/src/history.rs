@@ -7,6 +7,8 @@
 //! Each table has an offset of its own, which is committed with the records and written only when it changes. Shapes
 //! come from the event trigger at their exact place in the stream, and from surveys of the catalog.
 
+mod lineage;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_connect_api::{
@@ -17,11 +19,14 @@ use highwater_connect_capture::incremental::Incremental;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+pub use self::lineage::{Origins, has_excluded_origin};
 use crate::pgoutput::{Begin, Lsn};
 use crate::shape::{Column, Partition, Shape};
 
 /// The most former names that a table remembers, of its own and of its columns.
 const FORMER_NAMES_MAX: usize = 256;
+/// The most tables that are remembered after they were dropped or are no longer captured.
+const DEPARTED_MAX: usize = 1024;
 
 /// The state of all captured tables, by OID.
 pub struct History {
@@ -29,6 +34,8 @@ pub struct History {
     /// The names of the connector's publications.
     publications: Vec<String>,
     entries: BTreeMap<u32, Entry>,
+    /// The tables that are no longer captured. Their topics still have their rows.
+    departed: BTreeMap<u32, Entry>,
     /// The tables whose offsets are not yet in a batch.
     changed: BTreeSet<u32>,
     /// The names whose gaps may have opened or closed since the last report.
@@ -58,6 +65,16 @@ pub struct Entry {
     /// `None` until a survey has seen the table.
     #[serde(default)]
     selection: Option<Selection>,
+    /// See [`Publications::schema_memberships`](crate::publication::Publications::schema_memberships).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    schema_memberships: Vec<String>,
+    #[serde(default, skip_serializing_if = "Origins::is_empty")]
+    origins: Origins,
+    /// The names of the columns of its former primary key, while it has none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    dropped_key: Vec<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_departed: bool,
 }
 
 /// What decides which of a table's rows and columns are captured.
@@ -103,6 +120,7 @@ impl History {
             let entry = Entry::parse(offset)?;
             entries.insert(entry.shape.oid, entry);
         }
+        let departed = entries.extract_if(.., |_, entry| entry.is_departed).collect();
 
         let with_gaps = entries.values().filter(|entry| entry.gap.is_some());
         let changed_gaps = with_gaps.map(|entry| entry.shape.qualified_name()).collect();
@@ -110,6 +128,7 @@ impl History {
             prefix: prefix.to_owned(),
             publications,
             entries,
+            departed,
             changed: BTreeSet::new(),
             changed_gaps,
             extra_rows: BTreeMap::new(),
@@ -126,7 +145,28 @@ impl History {
     }
 
     /// Notes a table's shape as of `lsn`, and what the way there has done to its rows. A survey has no `migration`.
-    pub fn observe(&mut self, mut shape: Shape, lsn: Lsn, migration: Option<&Migration>, columns: &Filter) {
+    pub fn observe(&mut self, shape: Shape, lsn: Lsn, migration: Option<&Migration>, columns: &Filter) {
+        let origins = self.origins(&shape.relation(|_| true), columns);
+        self.record(shape, origins, lsn, migration, columns);
+    }
+
+    /// Adds a table that the first survey has found. Nothing says which of two such tables is the copy.
+    pub fn adopt(&mut self, shape: Shape, lsn: Lsn, columns: &Filter) {
+        if self.predecessor(shape.oid, &shape.schema, &shape.name).is_some() {
+            self.observe(shape, lsn, None, columns);
+        } else {
+            self.record(shape, Origins::new(), lsn, None, columns);
+        }
+    }
+
+    fn record(
+        &mut self,
+        mut shape: Shape,
+        origins: Origins,
+        lsn: Lsn,
+        migration: Option<&Migration>,
+        columns: &Filter,
+    ) {
         shape.listings.retain(|publication, _| self.publications.contains(publication));
 
         let oid = shape.oid;
@@ -136,7 +176,8 @@ impl History {
         }
 
         // The offsets must not have a value of an excluded column.
-        let excluded = known.unwrap_or(&Entry::default()).excluded_columns(&shape, columns);
+        let blank = Entry { origins, ..Entry::default() };
+        let excluded = known.unwrap_or(&blank).excluded_columns(&shape, columns);
         for column in shape.columns.iter_mut().filter(|column| excluded.contains(&column.number)) {
             column.missing = None;
         }
@@ -147,22 +188,23 @@ impl History {
             return;
         }
 
-        let is_namesake = |entry: &Entry| entry.shape.name == shape.name && entry.shape.schema == shape.schema;
-        let is_successor = known.is_none() && self.entries.values().any(is_namesake);
-        let removal = match known {
-            Some(entry) => entry.unlogged_removal(&shape, migration),
-            None => is_successor.then_some("it has replaced another table"),
-        };
-        let reason = match known {
-            Some(entry) => entry.unlogged_change(&shape, migration, columns),
-            None if is_successor => Some("it has replaced another table".to_owned()),
-            None => migration
+        let has_new_name = known.is_none_or(|entry| !entry.has_name(&shape.schema, &shape.name));
+        let predecessor = if has_new_name { self.predecessor(oid, &shape.schema, &shape.name) } else { None };
+        let succession = predecessor.map(|entry| {
+            if entry.shape.oid == oid { "it was not captured for a time" } else { "it has replaced another table" }
+        });
+        let removal = succession.or_else(|| known?.unlogged_removal(&shape, migration));
+        let reason = match (succession, known) {
+            (Some(reason), _) => Some(reason.to_owned()),
+            (None, Some(entry)) => entry.unlogged_change(&shape, migration, columns),
+            (None, None) => migration
                 .filter(|migration| migration.has_rows && !migration.is_complete)
                 .map(|_| "it had rows before it was captured".to_owned()),
         };
 
         let had_identity = known.is_none_or(|entry| entry.shape.has_identity);
         let entry = self.replace(shape, lsn);
+        entry.origins = blank.origins;
         if had_identity {
             entry.writes = migration.and_then(|migration| migration.writes.clone());
         }
@@ -193,6 +235,23 @@ impl History {
         if earlier.memberships != selection.memberships {
             self.note_extra_rows(oid, "its entry in the publication has changed");
             self.note_gap(oid, "its entry in the publication has changed", false);
+        }
+    }
+
+    /// Notes how a table is published through schemas. If one of the earlier ways has ended, changes may be missing.
+    pub fn observe_schemas(&mut self, oid: u32, memberships: Vec<String>) {
+        let Some(entry) = self.entries.get_mut(&oid) else { return };
+        if entry.schema_memberships == memberships {
+            return;
+        }
+
+        let is_interrupted = entry.schema_memberships.iter().any(|earlier| !memberships.contains(earlier));
+        entry.schema_memberships = memberships;
+        self.changed.insert(oid);
+        if is_interrupted {
+            let reason = "it or its schema has left the publication for a time";
+            self.note_gap(oid, reason, false);
+            self.note_extra_rows(oid, reason);
         }
     }
 
@@ -260,11 +319,13 @@ impl History {
         }
     }
 
-    /// Removes the tables that were no longer captured at `lsn`. `is_wanted` says whether the filters allow one.
+    /// Sets aside the tables that were no longer captured at `lsn`. `is_wanted` says whether the filters allow one.
     pub fn retain(&mut self, captured: &BTreeSet<u32>, lsn: Lsn, is_wanted: impl Fn(&Shape) -> bool) {
         let is_gone = |oid: &u32, entry: &mut Entry| entry.since < lsn && !captured.contains(oid);
         let gone: Vec<_> = self.entries.extract_if(.., is_gone).collect();
-        for (oid, Entry { shape, .. }) in gone {
+        for (oid, entry) in gone {
+            let shape = entry.shape.clone();
+            self.departed.insert(oid, Entry { is_departed: true, since: lsn, ..entry });
             self.changed.insert(oid);
             self.changed_gaps.insert(shape.qualified_name());
 
@@ -278,6 +339,13 @@ impl History {
                 self.extra_rows.insert(shape.qualified_name(), Some("it was dropped, renamed or unpublished"));
             }
         }
+
+        while self.departed.len() > DEPARTED_MAX
+            && let Some((&oid, _)) = self.departed.iter().min_by_key(|(_, entry)| entry.since)
+        {
+            self.departed.remove(&oid);
+            self.changed.insert(oid);
+        }
     }
 
     /// Makes every shape older than the stream, which starts anew and perhaps on another server.
@@ -285,6 +353,7 @@ impl History {
         for (oid, entry) in &mut self.entries {
             entry.since = Lsn(0);
             entry.selection = None;
+            entry.schema_memberships.clear();
             entry.shape.storage = None;
             entry.shape.listings.clear();
             self.changed.insert(*oid);
@@ -331,7 +400,7 @@ impl History {
         let changed = std::mem::take(&mut self.changed);
         let offset = |oid: u32| SourceOffset {
             partition: SourcePartition::new([("table", json!(oid)), ("topic_prefix", json!(self.prefix))]),
-            offset: self.entries.get(&oid).map(Entry::print),
+            offset: self.entries.get(&oid).or(self.departed.get(&oid)).map(Entry::print),
         };
         changed.into_iter().map(offset).collect()
     }
@@ -339,6 +408,7 @@ impl History {
     /// Stores a table's new shape, and remembers the names that it replaces.
     fn replace(&mut self, shape: Shape, lsn: Lsn) -> &mut Entry {
         self.changed.insert(shape.oid);
+        self.departed.remove(&shape.oid);
         let entry = self.entries.entry(shape.oid).or_insert_with(|| Entry { shape: shape.clone(), ..Entry::default() });
 
         let old_name = entry.shape.qualified_name();
@@ -367,6 +437,7 @@ impl History {
         entry.former_names.retain(|(number, _)| shape.column(*number).is_some());
         entry.former_names.truncate(FORMER_NAMES_MAX);
 
+        entry.dropped_key = if shape.primary_key.is_empty() { entry.last_key() } else { Vec::new() };
         entry.shape = shape;
         entry.truncated_by = None;
         entry.since = lsn;
@@ -399,7 +470,8 @@ impl Entry {
         table_names.extend(self.ancestors.iter().chain(&shape.ancestors).cloned());
 
         let is_excluded = |column: &&Column| {
-            !filter.allows_column(&table_names, self.names(column.number).chain([column.name.as_str()]))
+            let names = || self.names(column.number).chain([column.name.as_str()]);
+            !filter.allows_column(&table_names, names()) || has_excluded_origin(&self.origins, names(), filter)
         };
         shape.columns.iter().filter(is_excluded).map(|column| column.number).collect()
     }

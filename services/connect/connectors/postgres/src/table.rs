@@ -20,7 +20,7 @@ use crate::envelope;
 use crate::pgoutput::{Cell, Relation};
 use crate::shape::Shape;
 use crate::task::Shared;
-use crate::types::{Mapping, SqlType};
+use crate::types::{Extension, Mapping, SqlType};
 
 /// A captured table, as of one description in the stream or the snapshot.
 pub struct Table {
@@ -30,6 +30,8 @@ pub struct Table {
     pub definitions: Vec<Definition>,
     /// The number of each of the relation's columns, if they could be identified.
     pub numbers: Option<Vec<i16>>,
+    /// Whether its rows are unique, and the record of every change has a key.
+    pub is_keyed: bool,
     warnings: Warnings,
     key: Vec<Column>,
     value: Vec<Column>,
@@ -57,19 +59,25 @@ struct Column {
 impl Table {
     pub fn new(relation: &Relation, description: Description, shared: &Shared) -> Self {
         let Shared { settings, history, context, .. } = shared;
-        let layout = Layout::new(relation, history.entry(relation.oid), description.shape.as_ref(), settings);
+        let layout = Layout::new(relation, history, description.shape.as_ref(), settings);
 
         let mut table = Self {
             relation: relation.clone(),
             collection: Collection::new(&settings.common, &relation.schema, &relation.name),
             definitions: description.definitions,
             numbers: layout.numbers.clone(),
+            is_keyed: false,
             warnings: context.warnings.clone(),
             key: Vec::new(),
             value: Vec::new(),
         };
         table.add_columns(&layout, &description.types, &settings.common);
         table.build_schemas();
+
+        let has_own_key = settings.common.key_columns(&table.name()).is_none();
+        let has_unique_rows = has_own_key || table.definitions.iter().any(|column| column.order_position.is_some());
+        let is_key_logged = !table.key.is_empty() && table.key.iter().all(|column| column.is_identity);
+        table.is_keyed = has_unique_rows && is_key_logged;
 
         if settings.config.boolean("extended.headers.enabled") {
             table.collection.columns_header = table.describe_columns(&layout, &description.types);
@@ -96,10 +104,15 @@ impl Table {
         for (index, (attribute, ty)) in layout.relation.columns.iter().zip(types).enumerate() {
             let is_key = key.contains(&index);
             let is_captured = layout.is_captured(index);
+            if !is_captured && layout.is_allowed_by_name(index) {
+                omitted.push(format!("{} (excluded under a former name, or in a table like this one)", attribute.name));
+            }
+
             // A key needs all its columns, so one of an unknown type is sent as text.
             let Some(mapping) = Mapping::new(ty, config).or(is_key.then_some(Mapping::Text(""))) else {
                 if is_captured {
-                    omitted.push(format!("{} (needs include.unknown.datatypes)", attribute.name));
+                    let kind = if Extension::named(&ty.name).is_some() { "extension" } else { "unknown" };
+                    omitted.push(format!("{} (needs include.{kind}.datatypes)", attribute.name));
                 }
                 continue;
             };
