@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_connect_api::{Object, Result, SourceOffset, SourcePartition};
 use serde_json::{Value, json};
 
-use crate::extra_rows::ExtraRows;
 use crate::offset::nested;
 use crate::schema::{Catalog, Change, Session, TableDefinition, TableName};
 
@@ -16,8 +15,13 @@ pub struct History {
     prefix: String,
     catalog: Catalog,
     unread: BTreeSet<TableName>,
+    /// The unread tables whose topics have records, apart from the rows before the snapshot's cursor.
+    with_records: BTreeSet<TableName>,
     gaps: BTreeMap<TableName, String>,
-    pub extra_rows: ExtraRows,
+    /// The qualified names of the tables whose gaps have opened or closed since the warnings were updated.
+    pub changed_gaps: BTreeSet<String>,
+    /// The captured tables that foreign keys change without an event in the binlog.
+    cascading: BTreeSet<TableName>,
     /// The tables that the filters of the previous task left out.
     excluded: BTreeSet<TableName>,
     /// The tables and databases whose offsets are to be written.
@@ -25,6 +29,8 @@ pub struct History {
     changed_databases: BTreeSet<String>,
     /// The tables whose foreign keys are to be checked for cascades.
     pub unchecked: BTreeSet<TableName>,
+    /// Grows with each change of a definition in this task.
+    pub version: u64,
     /// Whether missing definitions have been looked for since the last DDL.
     pub has_searched: bool,
     /// Whether definitions or gaps have changed since the warnings were updated.
@@ -37,12 +43,15 @@ impl History {
             prefix: prefix.to_owned(),
             catalog: Catalog::default(),
             unread: BTreeSet::new(),
+            with_records: BTreeSet::new(),
             gaps: BTreeMap::new(),
-            extra_rows: ExtraRows::new(prefix),
+            changed_gaps: BTreeSet::new(),
+            cascading: BTreeSet::new(),
             excluded: BTreeSet::new(),
             changed_tables: BTreeSet::new(),
             changed_databases: BTreeSet::new(),
             unchecked: BTreeSet::new(),
+            version: 0,
             has_searched: false,
             needs_report: true,
         }
@@ -53,7 +62,7 @@ impl History {
         let fields = partition.fields();
         let field = |name| fields.get(name).and_then(Value::as_str);
         let Some(database) = field("database").filter(|_| field("server") == Some(&self.prefix)) else {
-            return Ok(self.extra_rows.load(partition));
+            return Ok(false);
         };
 
         if let Some(table) = field("table") {
@@ -61,11 +70,22 @@ impl History {
             if offset.get("unread") == Some(&Value::Bool(true)) {
                 self.unread.insert(name.clone());
             }
+            if offset.get("has_records") == Some(&Value::Bool(true)) {
+                self.with_records.insert(name.clone());
+            }
             if offset.get("excluded") == Some(&Value::Bool(true)) {
                 self.excluded.insert(name.clone());
             }
             if let Some(reason) = offset.get("snapshot_needed").and_then(Value::as_str) {
-                self.gaps.insert(name.clone(), reason.to_owned());
+                if offset.contains_key("warned") {
+                    self.gaps.insert(name.clone(), reason.to_owned());
+                } else {
+                    // The release that wrote this offset stored no warnings.
+                    self.open_gap(&name, reason);
+                }
+            }
+            if offset.contains_key("cascading") {
+                self.cascading.insert(name.clone());
             }
             if let Some(definition) = nested(offset, "definition")? {
                 self.unchecked.insert(name.clone());
@@ -92,6 +112,7 @@ impl History {
     }
 
     pub fn open_gap(&mut self, name: &TableName, reason: &str) {
+        self.changed_gaps.insert(name.to_string());
         self.gaps.insert(name.clone(), reason.to_owned());
         self.changed_tables.insert(name.clone());
         self.needs_report = true;
@@ -101,8 +122,24 @@ impl History {
         if let Some(name) = self.gaps.keys().find(|name| name.to_string() == qualified_name).cloned() {
             self.gaps.remove(&name);
             self.changed_tables.insert(name);
-            self.needs_report = true;
         }
+
+        // A warning outlives its gap if the offsets are reset.
+        self.changed_gaps.insert(qualified_name.to_owned());
+        self.needs_report = true;
+    }
+
+    pub fn cascading(&self) -> &BTreeSet<TableName> {
+        &self.cascading
+    }
+
+    /// Returns whether that is a change.
+    pub fn set_cascading(&mut self, name: &TableName, is_cascading: bool) -> bool {
+        let is_changed = if is_cascading { self.cascading.insert(name.clone()) } else { self.cascading.remove(name) };
+        if is_changed {
+            self.changed_tables.insert(name.clone());
+        }
+        is_changed
     }
 
     /// Compares the filters with those of the previous task. Returns the tables that they have gained.
@@ -114,14 +151,21 @@ impl History {
     }
 
     pub fn clear(&mut self) {
-        let catalog = std::mem::take(&mut self.catalog);
+        let catalog = &self.catalog;
         self.changed_tables.extend(catalog.tables().map(|(name, _)| name.clone()));
         self.changed_databases.extend(catalog.databases().map(|(name, _)| name.to_owned()));
         self.changed_tables.append(&mut self.unread);
+        self.catalog.clear();
     }
 
-    pub fn define(&mut self, name: &TableName, definition: TableDefinition) {
-        self.catalog.insert(name.clone(), definition);
+    /// Takes a definition from the server.
+    pub fn define(&mut self, name: &TableName, shown: TableDefinition) {
+        self.set_table(name, self.catalog.with_lineage(name, shown));
+    }
+
+    pub fn set_table(&mut self, name: &TableName, definition: TableDefinition) {
+        self.catalog.set_table(name.clone(), definition);
+        self.version += 1;
         self.unchecked.insert(name.clone());
         self.needs_report = true;
         self.changed_tables.insert(name.clone());
@@ -142,7 +186,21 @@ impl History {
         self.changed_tables.insert(name.clone());
     }
 
+    /// Notes that a table's topic gets a record. That matters only while the table is unread.
+    pub fn note_record(&mut self, name: &TableName) {
+        if self.unread.contains(name) && !self.has_records(name) {
+            self.with_records.insert(name.clone());
+            self.changed_tables.insert(name.clone());
+        }
+    }
+
+    /// Whether a [record was noted](Self::note_record) for an unread table.
+    pub fn has_records(&self, name: &TableName) -> bool {
+        self.with_records.contains(name)
+    }
+
     pub fn mark_read(&mut self, name: &TableName) {
+        self.with_records.remove(name);
         self.unread.remove(name);
         self.changed_tables.insert(name.clone());
     }
@@ -159,6 +217,7 @@ impl History {
         // A table that replaces an unread one in the same statement, as in an online migration, is unread too.
         let mut vacated = BTreeSet::new();
         for change in &changes {
+            self.version += 1;
             self.has_searched = false;
             self.needs_report = true;
             self.changed_tables.extend(tables_of(change).into_iter().cloned());
@@ -186,7 +245,7 @@ impl History {
         }
         for name in vacated {
             self.mark_read(name);
-            self.gaps.remove(name);
+            self.close_gap(&name.to_string());
         }
         Ok(changes)
     }
@@ -194,7 +253,7 @@ impl History {
     /// The offsets that have changed since the last call.
     pub fn take_offsets(&mut self, is_captured: impl Fn(&TableName) -> bool) -> Vec<SourceOffset> {
         let server = ("server", self.prefix.as_str());
-        let mut offsets = self.extra_rows.take_offsets();
+        let mut offsets = Vec::new();
         for name in std::mem::take(&mut self.changed_databases) {
             let found = self.catalog.databases().find(|(other, _)| *other == name);
             offsets.push(SourceOffset {
@@ -205,17 +264,24 @@ impl History {
 
         for name in std::mem::take(&mut self.changed_tables) {
             let mut offset = Object::new();
-            if let Some(definition) = self.catalog.table(&name) {
+            if let Some(definition) = self.catalog.last_known(&name) {
                 offset.insert("definition".into(), json!(definition).to_string().into());
-                if !is_captured(&name) {
+                if !is_captured(&name) && self.catalog.table(&name).is_some() {
                     offset.insert("excluded".into(), true.into());
                 }
             }
             if let Some(reason) = self.gaps.get(&name) {
                 offset.insert("snapshot_needed".into(), reason.as_str().into());
+                offset.insert("warned".into(), true.into());
+            }
+            if self.cascading.contains(&name) {
+                offset.insert("cascading".into(), true.into());
             }
             if self.unread.contains(&name) {
                 offset.insert("unread".into(), true.into());
+            }
+            if self.has_records(&name) {
+                offset.insert("has_records".into(), true.into());
             }
 
             let partition = SourcePartition::new([server, ("database", &name.database), ("table", &name.table)]);

@@ -8,9 +8,10 @@ use highwater_connect_api::{
 use highwater_connect_capture::{Batch, Heartbeats};
 use tokio::time::{Instant, sleep};
 
-use crate::cascades::Cascades;
+use crate::cascades;
 use crate::chunks::Chunks;
 use crate::definitions;
+use crate::drift::Drift;
 use crate::offset::{Checkpoint, Offset, Position};
 use crate::shared::Shared;
 use crate::snapshot::Slice;
@@ -19,7 +20,7 @@ use crate::stream::{Stop, Stream};
 
 /// How long a poll waits for the first record.
 const POLL_WAIT: Duration = Duration::from_secs(1);
-/// How often a table is tried without a lock.
+/// How often a table without a key is tried before it is locked.
 const UNRESOLVED_SLICES_MAX: u32 = 10;
 
 /// The running task.
@@ -36,7 +37,7 @@ pub struct Capture {
     /// What the stream must reach before the next slice is opened, so that no view is held during a long catch-up.
     backlog_end: Option<Position>,
     chunks: Chunks,
-    cascades: Cascades,
+    drift: Drift,
     /// Records for the first batch.
     first_records: Vec<Record>,
     heartbeats: Heartbeats,
@@ -57,7 +58,7 @@ impl Capture {
             unresolved_slices: 0,
             backlog_end: None,
             chunks: Chunks::default(),
-            cascades: Cascades::default(),
+            drift: Drift::default(),
             first_records: records,
         };
 
@@ -78,7 +79,8 @@ impl Capture {
             self.read_changes(&mut batch).await?
         };
         self.maybe_add_heartbeat(&mut batch).await?;
-        self.cascades.maybe_check(&mut self.shared).await?;
+        self.maybe_check_definitions().await?;
+        cascades::maybe_check(&mut self.shared).await?;
         self.shared.maybe_report_coverage();
 
         let mut offsets = self.shared.history.take_offsets(|name| self.shared.settings.captures(name));
@@ -125,8 +127,8 @@ impl Capture {
 
     async fn open_slice(&mut self, frontier: &Checkpoint) -> Result<()> {
         let Some(progress) = &self.offset.snapshot else { return Ok(()) };
-        let needs_lock = self.unresolved_slices >= UNRESOLVED_SLICES_MAX;
-        self.slice = Slice::open(&mut self.shared, progress, frontier, needs_lock).await?;
+        let is_starved = self.unresolved_slices >= UNRESOLVED_SLICES_MAX;
+        self.slice = Slice::open(&mut self.shared, progress, frontier, is_starved).await?;
         if self.slice.is_none() {
             self.offset.snapshot = None;
         }
@@ -168,6 +170,15 @@ impl Capture {
         self.stream = None;
         definitions::adopt(&mut self.shared, &self.offset.resume).await?;
         self.stream = Some(Stream::open(&self.shared, &self.offset).await?);
+        Ok(())
+    }
+
+    async fn maybe_check_definitions(&mut self) -> Result<()> {
+        let Some(stream) = self.stream.as_mut().filter(|stream| !stream.is_in_transaction()) else { return Ok(()) };
+        if self.offset.snapshot.is_none() {
+            let change = self.drift.maybe_check(&mut self.shared, &stream.frontier(&self.offset).position).await?;
+            stream.forget(change.as_slice());
+        }
         Ok(())
     }
 

@@ -7,20 +7,26 @@
 //! Each table has an offset of its own, which is committed with the records and written only when it changes. Shapes
 //! come from the event trigger at their exact place in the stream, and from surveys of the catalog.
 
+mod lineage;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_connect_api::{
-    Context, Error, Object, Result, SourceOffset, SourceOffsets, SourcePartition, WarningKind,
+    Error, Object, Result, SourceOffset, SourceOffsets, SourcePartition, WarningKind, Warnings,
 };
-use highwater_connect_capture::{Filter, incremental};
+use highwater_connect_capture::Filter;
+use highwater_connect_capture::incremental::Incremental;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+pub use self::lineage::{Origins, has_excluded_origin};
 use crate::pgoutput::{Begin, Lsn};
 use crate::shape::{Column, Partition, Shape};
 
 /// The most former names that a table remembers, of its own and of its columns.
 const FORMER_NAMES_MAX: usize = 256;
+/// The most tables that are remembered after they were dropped or are no longer captured.
+const DEPARTED_MAX: usize = 1024;
 
 /// The state of all captured tables, by OID.
 pub struct History {
@@ -28,8 +34,14 @@ pub struct History {
     /// The names of the connector's publications.
     publications: Vec<String>,
     entries: BTreeMap<u32, Entry>,
+    /// The tables that are no longer captured. Their topics still have their rows.
+    departed: BTreeMap<u32, Entry>,
     /// The tables whose offsets are not yet in a batch.
     changed: BTreeSet<u32>,
+    /// The names whose gaps may have opened or closed since the last report.
+    changed_gaps: BTreeSet<String>,
+    /// Since the last report, by name: why a table's copies may have extra rows, or `None` if they were emptied.
+    extra_rows: BTreeMap<String, Option<&'static str>>,
 }
 
 /// The state of one table, as its offset stores it.
@@ -53,6 +65,16 @@ pub struct Entry {
     /// `None` until a survey has seen the table.
     #[serde(default)]
     selection: Option<Selection>,
+    /// See [`Publications::schema_memberships`](crate::publication::Publications::schema_memberships).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    schema_memberships: Vec<String>,
+    #[serde(default, skip_serializing_if = "Origins::is_empty")]
+    origins: Origins,
+    /// The names of the columns of its former primary key, while it has none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    dropped_key: Vec<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_departed: bool,
 }
 
 /// What decides which of a table's rows and columns are captured.
@@ -72,6 +94,9 @@ struct Gap {
     /// Whether an incremental snapshot has begun since the table last changed without records.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_in_repair: bool,
+    /// Whether the last change without records has raised its warning. Raising it again would undo an acknowledgement.
+    #[serde(default)]
+    is_reported: bool,
 }
 
 /// What the event trigger knows about a statement that has changed a table.
@@ -95,7 +120,19 @@ impl History {
             let entry = Entry::parse(offset)?;
             entries.insert(entry.shape.oid, entry);
         }
-        Ok(Self { prefix: prefix.to_owned(), publications, entries, changed: BTreeSet::new() })
+        let departed = entries.extract_if(.., |_, entry| entry.is_departed).collect();
+
+        let with_gaps = entries.values().filter(|entry| entry.gap.is_some());
+        let changed_gaps = with_gaps.map(|entry| entry.shape.qualified_name()).collect();
+        Ok(Self {
+            prefix: prefix.to_owned(),
+            publications,
+            entries,
+            departed,
+            changed: BTreeSet::new(),
+            changed_gaps,
+            extra_rows: BTreeMap::new(),
+        })
     }
 
     /// Whether a source partition is that of a table.
@@ -108,7 +145,28 @@ impl History {
     }
 
     /// Notes a table's shape as of `lsn`, and what the way there has done to its rows. A survey has no `migration`.
-    pub fn observe(&mut self, mut shape: Shape, lsn: Lsn, migration: Option<&Migration>, columns: &Filter) {
+    pub fn observe(&mut self, shape: Shape, lsn: Lsn, migration: Option<&Migration>, columns: &Filter) {
+        let origins = self.origins(&shape.relation(|_| true), columns);
+        self.record(shape, origins, lsn, migration, columns);
+    }
+
+    /// Adds a table that the first survey has found. Nothing says which of two such tables is the copy.
+    pub fn adopt(&mut self, shape: Shape, lsn: Lsn, columns: &Filter) {
+        if self.predecessor(shape.oid, &shape.schema, &shape.name).is_some() {
+            self.observe(shape, lsn, None, columns);
+        } else {
+            self.record(shape, Origins::new(), lsn, None, columns);
+        }
+    }
+
+    fn record(
+        &mut self,
+        mut shape: Shape,
+        origins: Origins,
+        lsn: Lsn,
+        migration: Option<&Migration>,
+        columns: &Filter,
+    ) {
         shape.listings.retain(|publication, _| self.publications.contains(publication));
 
         let oid = shape.oid;
@@ -118,7 +176,8 @@ impl History {
         }
 
         // The offsets must not have a value of an excluded column.
-        let excluded = known.unwrap_or(&Entry::default()).excluded_columns(&shape, columns);
+        let blank = Entry { origins, ..Entry::default() };
+        let excluded = known.unwrap_or(&blank).excluded_columns(&shape, columns);
         for column in shape.columns.iter_mut().filter(|column| excluded.contains(&column.number)) {
             column.missing = None;
         }
@@ -129,22 +188,31 @@ impl History {
             return;
         }
 
-        let is_namesake = |entry: &Entry| entry.shape.name == shape.name && entry.shape.schema == shape.schema;
-        let reason = match known {
-            Some(entry) => entry.unlogged_change(&shape, migration, columns),
-            None if self.entries.values().any(is_namesake) => Some("it has replaced another table".to_owned()),
-            None => migration
+        let has_new_name = known.is_none_or(|entry| !entry.has_name(&shape.schema, &shape.name));
+        let predecessor = if has_new_name { self.predecessor(oid, &shape.schema, &shape.name) } else { None };
+        let succession = predecessor.map(|entry| {
+            if entry.shape.oid == oid { "it was not captured for a time" } else { "it has replaced another table" }
+        });
+        let removal = succession.or_else(|| known?.unlogged_removal(&shape, migration));
+        let reason = match (succession, known) {
+            (Some(reason), _) => Some(reason.to_owned()),
+            (None, Some(entry)) => entry.unlogged_change(&shape, migration, columns),
+            (None, None) => migration
                 .filter(|migration| migration.has_rows && !migration.is_complete)
                 .map(|_| "it had rows before it was captured".to_owned()),
         };
 
         let had_identity = known.is_none_or(|entry| entry.shape.has_identity);
         let entry = self.replace(shape, lsn);
+        entry.origins = blank.origins;
         if had_identity {
             entry.writes = migration.and_then(|migration| migration.writes.clone());
         }
         if let Some(reason) = reason {
             self.note_gap(oid, &reason, false);
+        }
+        if let Some(reason) = removal {
+            self.note_extra_rows(oid, reason);
         }
     }
 
@@ -163,8 +231,27 @@ impl History {
             |number: &i16| entry.shape.column(*number).is_some() && !selection.excluded_columns.contains(number);
         if earlier.excluded_columns.iter().any(is_captured) {
             self.note_gap(oid, "a column is no longer excluded", false);
-        } else if earlier.memberships != selection.memberships {
+        }
+        if earlier.memberships != selection.memberships {
+            self.note_extra_rows(oid, "its entry in the publication has changed");
             self.note_gap(oid, "its entry in the publication has changed", false);
+        }
+    }
+
+    /// Notes how a table is published through schemas. If one of the earlier ways has ended, changes may be missing.
+    pub fn observe_schemas(&mut self, oid: u32, memberships: Vec<String>) {
+        let Some(entry) = self.entries.get_mut(&oid) else { return };
+        if entry.schema_memberships == memberships {
+            return;
+        }
+
+        let is_interrupted = entry.schema_memberships.iter().any(|earlier| !memberships.contains(earlier));
+        entry.schema_memberships = memberships;
+        self.changed.insert(oid);
+        if is_interrupted {
+            let reason = "it or its schema has left the publication for a time";
+            self.note_gap(oid, reason, false);
+            self.note_extra_rows(oid, reason);
         }
     }
 
@@ -172,6 +259,7 @@ impl History {
     pub fn begin_snapshot(&mut self, oid: u32, lsn: Lsn) -> bool {
         let Some(entry) = self.entries.get_mut(&oid) else { return false };
         self.changed.insert(oid);
+        self.changed_gaps.insert(entry.shape.qualified_name());
         entry.since = entry.since.max(lsn);
         entry.gap.take().is_some_and(|gap| !gap.is_initial)
     }
@@ -179,12 +267,28 @@ impl History {
     /// Notes that a table needs a new snapshot. The first reason is kept.
     pub fn note_gap(&mut self, oid: u32, reason: &str, is_initial: bool) {
         let Some(entry) = self.entries.get_mut(&oid) else { return };
-        match &mut entry.gap {
-            None => entry.gap = Some(Gap { reason: reason.to_owned(), is_initial, is_in_repair: false }),
-            Some(gap) if gap.is_in_repair => gap.is_in_repair = false,
-            Some(_) => return,
-        }
+        let (reason, is_initial) =
+            entry.gap.take().map_or((reason.to_owned(), is_initial), |gap| (gap.reason, gap.is_initial));
+        entry.gap = Some(Gap { reason, is_initial, is_in_repair: false, is_reported: false });
         self.changed.insert(oid);
+        self.changed_gaps.insert(entry.shape.qualified_name());
+    }
+
+    /// Notes that a table may have lost rows without records.
+    pub fn note_extra_rows(&mut self, oid: u32, reason: &'static str) {
+        if let Some(entry) = self.entries.get(&oid) {
+            self.extra_rows.insert(entry.shape.qualified_name(), Some(reason));
+        }
+    }
+
+    /// Notes that a truncation is sent to a table's copies, or else why they keep their rows.
+    pub fn note_emptied(&mut self, name: String, obstacle: Option<&'static str>) {
+        self.extra_rows.insert(name, obstacle);
+    }
+
+    /// The qualified names of all tables.
+    pub fn names(&self) -> Vec<String> {
+        self.entries.values().map(|entry| entry.shape.qualified_name()).collect()
     }
 
     /// Notes that an incremental snapshot reads the whole table from its first row.
@@ -197,6 +301,7 @@ impl History {
 
     /// Closes a table's gap, unless it is newer than the incremental snapshot that has ended.
     pub fn end_repair(&mut self, name: &str) {
+        self.changed_gaps.insert(name.to_owned());
         for (oid, entry) in self.entries.iter_mut().filter(|(_, entry)| entry.shape.qualified_name() == name) {
             if entry.gap.take_if(|gap| gap.is_in_repair).is_some() {
                 self.changed.insert(*oid);
@@ -214,10 +319,31 @@ impl History {
         }
     }
 
-    /// Removes the tables that were no longer captured at `lsn`.
-    pub fn retain(&mut self, captured: &BTreeSet<u32>, lsn: Lsn) {
+    /// Sets aside the tables that were no longer captured at `lsn`. `is_wanted` says whether the filters allow one.
+    pub fn retain(&mut self, captured: &BTreeSet<u32>, lsn: Lsn, is_wanted: impl Fn(&Shape) -> bool) {
         let is_gone = |oid: &u32, entry: &mut Entry| entry.since < lsn && !captured.contains(oid);
-        for (oid, _) in self.entries.extract_if(.., is_gone) {
+        let gone: Vec<_> = self.entries.extract_if(.., is_gone).collect();
+        for (oid, entry) in gone {
+            let shape = entry.shape.clone();
+            self.departed.insert(oid, Entry { is_departed: true, since: lsn, ..entry });
+            self.changed.insert(oid);
+            self.changed_gaps.insert(shape.qualified_name());
+
+            // A successor was reported when it appeared, and its copies may be repaired by now.
+            let is_successor = |entry: &Entry| {
+                entry.shape.name == shape.name
+                    && entry.shape.schema == shape.schema
+                    && entry.former_table_names.is_empty()
+            };
+            if is_wanted(&shape) && !self.entries.values().any(is_successor) {
+                self.extra_rows.insert(shape.qualified_name(), Some("it was dropped, renamed or unpublished"));
+            }
+        }
+
+        while self.departed.len() > DEPARTED_MAX
+            && let Some((&oid, _)) = self.departed.iter().min_by_key(|(_, entry)| entry.since)
+        {
+            self.departed.remove(&oid);
             self.changed.insert(oid);
         }
     }
@@ -227,6 +353,7 @@ impl History {
         for (oid, entry) in &mut self.entries {
             entry.since = Lsn(0);
             entry.selection = None;
+            entry.schema_memberships.clear();
             entry.shape.storage = None;
             entry.shape.listings.clear();
             self.changed.insert(*oid);
@@ -239,19 +366,32 @@ impl History {
         self.entries.values().filter(is_due).map(|entry| &entry.shape)
     }
 
-    /// Shows exactly the tables that need a new snapshot.
-    pub fn report(&self, context: &Context) {
-        let warnings = &context.warnings;
-        let gaps = self.entries.values().filter_map(|entry| Some((entry.gap.as_ref()?, entry.shape.qualified_name())));
-        let reasons: BTreeMap<_, _> = gaps.map(|(gap, name)| (name, &gap.reason)).collect();
-        warnings.retain(WarningKind::SnapshotNeeded, |name| reasons.contains_key(name));
+    /// Raises and ends the lasting warnings. It must precede [`Self::take_offsets`].
+    pub fn report<W>(&mut self, incremental: &mut Incremental<W>, warnings: &Warnings) {
+        for (name, reason) in std::mem::take(&mut self.extra_rows) {
+            match reason {
+                Some(reason) => incremental.note_extra_rows(&name, reason),
+                None => incremental.note_repaired(&name),
+            }
+        }
+        if self.changed_gaps.is_empty() {
+            return;
+        }
 
-        for (name, reason) in &reasons {
-            let remedy = incremental::remedy(&context.connector, name);
-            let alternative = "Or set snapshot.mode=when_needed, which reads only such tables again, if \
-                               snapshot.include.collection.list allows them.";
-            let message = format!("Table {name} needs a new snapshot, since {reason}. {remedy} {alternative}");
-            warnings.raise(WarningKind::SnapshotNeeded, name, message);
+        let mut closed = std::mem::take(&mut self.changed_gaps);
+        for (oid, entry) in &mut self.entries {
+            let Some(gap) = &mut entry.gap else { continue };
+            let name = entry.shape.qualified_name();
+            closed.remove(&name);
+            if !gap.is_reported {
+                let problem = format!("Table {name} needs a new snapshot, since {}.", gap.reason);
+                incremental.note_missing_rows(&name, &problem);
+                gap.is_reported = true;
+                self.changed.insert(*oid);
+            }
+        }
+        for name in &closed {
+            warnings.resolve(WarningKind::SnapshotNeeded, name);
         }
     }
 
@@ -260,7 +400,7 @@ impl History {
         let changed = std::mem::take(&mut self.changed);
         let offset = |oid: u32| SourceOffset {
             partition: SourcePartition::new([("table", json!(oid)), ("topic_prefix", json!(self.prefix))]),
-            offset: self.entries.get(&oid).map(Entry::print),
+            offset: self.entries.get(&oid).or(self.departed.get(&oid)).map(Entry::print),
         };
         changed.into_iter().map(offset).collect()
     }
@@ -268,9 +408,17 @@ impl History {
     /// Stores a table's new shape, and remembers the names that it replaces.
     fn replace(&mut self, shape: Shape, lsn: Lsn) -> &mut Entry {
         self.changed.insert(shape.oid);
+        self.departed.remove(&shape.oid);
         let entry = self.entries.entry(shape.oid).or_insert_with(|| Entry { shape: shape.clone(), ..Entry::default() });
 
         let old_name = entry.shape.qualified_name();
+        if old_name != shape.qualified_name() {
+            self.extra_rows.insert(old_name.clone(), Some("it was renamed"));
+            self.changed_gaps.insert(old_name.clone());
+            if let Some(gap) = &mut entry.gap {
+                gap.is_reported = false;
+            }
+        }
         if old_name != shape.qualified_name() && !entry.former_table_names.contains(&old_name) {
             entry.former_table_names.push(old_name);
             entry.former_table_names.truncate(FORMER_NAMES_MAX);
@@ -289,6 +437,7 @@ impl History {
         entry.former_names.retain(|(number, _)| shape.column(*number).is_some());
         entry.former_names.truncate(FORMER_NAMES_MAX);
 
+        entry.dropped_key = if shape.primary_key.is_empty() { entry.last_key() } else { Vec::new() };
         entry.shape = shape;
         entry.truncated_by = None;
         entry.since = lsn;
@@ -321,7 +470,8 @@ impl Entry {
         table_names.extend(self.ancestors.iter().chain(&shape.ancestors).cloned());
 
         let is_excluded = |column: &&Column| {
-            !filter.allows_column(&table_names, self.names(column.number).chain([column.name.as_str()]))
+            let names = || self.names(column.number).chain([column.name.as_str()]);
+            !filter.allows_column(&table_names, names()) || has_excluded_origin(&self.origins, names(), filter)
         };
         shape.columns.iter().filter(is_excluded).map(|column| column.number).collect()
     }
@@ -332,13 +482,11 @@ impl Entry {
 
     /// How the way to `next` has changed rows without a trace in the stream, if it has.
     fn unlogged_change(&self, next: &Shape, migration: Option<&Migration>, columns: &Filter) -> Option<String> {
-        let writes = migration.and_then(|migration| migration.writes.as_ref());
-        let is_untouched = writes.is_some() && writes == self.writes.as_ref();
         let reason = match migration {
             _ if self.shape.is_relisted(next) => "its entry in the publication has changed",
             Some(Migration { has_rows: false, .. }) => return None,
             Some(Migration { is_recomputed: true, .. }) => "a column was converted with USING",
-            _ if !self.shape.has_identity && next.has_identity && !is_untouched => {
+            _ if self.has_unlogged_writes(next, migration) => {
                 "its updates and deletes were not logged while it had no replica identity"
             }
             None if next.columns.iter().any(|column| self.replaces_column(column)) => {
@@ -350,20 +498,46 @@ impl Entry {
                 // The trigger reports a recomputation itself, and can tell it from a plain widening.
                 let recomputation = || self.shape.recomputation(next, is_captured).filter(|_| migration.is_none());
                 let change = self.shape.unlogged_change(next, is_captured).or_else(recomputation);
-                return change.or_else(|| self.partition_change(next, migration));
+                let of_partition =
+                    || self.partition_change(next, migration).map(|change| format!("a partition was {change}"));
+                return change.or_else(of_partition);
             }
         };
         Some(reason.to_owned())
     }
 
-    fn partition_change(&self, next: &Shape, migration: Option<&Migration>) -> Option<String> {
+    /// How the way to `next` may have removed rows without a trace in the stream.
+    fn unlogged_removal(&self, next: &Shape, migration: Option<&Migration>) -> Option<&'static str> {
+        if self.shape.is_relisted(next) {
+            return Some("its entry in the publication has changed");
+        }
+        if migration.is_none_or(|migration| migration.has_rows) && self.has_unlogged_writes(next, migration) {
+            return Some("its deletes were not logged while it had no replica identity");
+        }
+
+        // A new partition removes no rows.
+        let mut remaining = next.clone();
+        let earlier: BTreeSet<_> = self.shape.partitions.iter().map(|partition| partition.oid).collect();
+        remaining.partitions.retain(|partition| earlier.contains(&partition.oid));
+        self.partition_change(&remaining, migration)
+            .map(|_| "a partition was detached, dropped, truncated or rewritten")
+    }
+
+    /// Whether `next` ends a time without a replica identity in which rows may have been updated or deleted.
+    fn has_unlogged_writes(&self, next: &Shape, migration: Option<&Migration>) -> bool {
+        let writes = migration.and_then(|migration| migration.writes.as_ref());
+        let is_untouched = writes.is_some() && writes == self.writes.as_ref();
+        !self.shape.has_identity && next.has_identity && !is_untouched
+    }
+
+    fn partition_change(&self, next: &Shape, migration: Option<&Migration>) -> Option<&'static str> {
         let rewritten = migration.map_or(&[][..], |migration| &migration.rewritten);
         let is_explained = |old: &Partition, new: &Partition| {
             let is_truncation = |writers: &[u32]| self.truncated_by.is_some_and(|xid| writers.contains(&xid));
             let copied = rewritten.iter().find(|copied| copied.oid == old.oid).unwrap_or(new);
             copied.file == old.file || is_truncation(&copied.writers)
         };
-        self.shape.partition_change(next, is_explained).map(|change| format!("a partition was {change}"))
+        self.shape.partition_change(next, is_explained)
     }
 
     fn replaces_column(&self, new: &Column) -> bool {

@@ -35,6 +35,7 @@ impl Emitter<'_> {
         if is_creation && mentions(&lowercase, "exists") {
             self.forget_uncaptured(&changes);
         }
+        self.forget_dropped(&changes);
         for change in &changes {
             self.handle_change(change, &changes)?;
             if let Some(table_changes) = &self.shared.table_changes {
@@ -47,7 +48,8 @@ impl Emitter<'_> {
 
     fn apply(&mut self, statement: &Statement) -> Result<Vec<Change>> {
         let Shared { history, settings, server, .. } = &mut *self.shared;
-        let may_skip = settings.common.config.boolean(SKIP_DDL_KEY);
+        let config = &settings.common.config;
+        let may_skip = !config.is_set(SKIP_DDL_KEY) || config.boolean(SKIP_DDL_KEY);
         let is_needed = |name: &TableName| !may_skip && settings.decodes(name);
         history.apply(&statement.sql, &session(server, statement), &is_needed).map_err(|error| {
             error.about(format_args!("{}:{}", self.at.file, self.at.stamp.pos)).with_remedy(format_args!(
@@ -79,7 +81,7 @@ impl Emitter<'_> {
         if let Change::Renamed { from, .. } = change
             && !is_migrated(from, all)
         {
-            self.note_removed_rows(from);
+            self.note_removed_rows(from, "it was renamed");
         }
         if !tables_of(change).first().is_some_and(|name| self.shared.settings.captures(name)) {
             return Ok(());
@@ -88,7 +90,7 @@ impl Emitter<'_> {
         match change {
             Change::Truncated(name) => self.truncate(name)?,
             Change::RowsChanged(name) => self.shared.ask_for_snapshot(name, "has had rows changed by DDL"),
-            Change::RowsRemoved(name) => self.note_removed_rows(name),
+            Change::RowsRemoved(name) => self.note_removed_rows(name, "DDL has removed rows"),
             Change::Renamed { from, to } => {
                 // An online migration replaces a table with a copy that has the same rows.
                 let is_swap = all.iter().any(|other| matches!(other, Change::Renamed { from, .. } if from == to));
@@ -99,7 +101,10 @@ impl Emitter<'_> {
                     self.shared.ask_for_snapshot(to, &format!("was {from}, so its topic lacks the earlier rows"));
                 }
             }
-            Change::Dropped(name) if !is_migration_leftover(&name.table) => self.warn_of_drop(name),
+            // `DROP TABLE IF EXISTS` is logged for a missing table too.
+            Change::Dropped(name) if all.contains(&Change::RowsRemoved(name.clone())) => {
+                self.note_removed_rows(name, &format!("{name} was dropped"));
+            }
             Change::Dropped(_) | Change::Defined(_) | Change::Unknown(_) | Change::Database(_) => {}
         }
         Ok(())
@@ -107,9 +112,12 @@ impl Emitter<'_> {
 
     fn truncate(&mut self, name: &TableName) -> Result<()> {
         if self.shared.settings.common.skip_counted("t", &self.shared.context.warnings) {
-            let reason = "was truncated while skipped.operations has t, so its copies keep the old rows: empty them";
-            self.shared.ask_for_snapshot(name, reason);
-            self.note_removed_rows(name);
+            self.shared.ask_for_snapshot(name, "was truncated while skipped.operations has t");
+            self.note_removed_rows(name, "it was truncated while skipped.operations has t");
+            return Ok(());
+        }
+        if self.shared.history.catalog().is_outdated(name) {
+            self.skip_undefined_change(name);
             return Ok(());
         }
         let Some(definition) = self.shared.history.catalog().table(name) else {
@@ -118,25 +126,38 @@ impl Emitter<'_> {
 
         let table = Table::new(name, definition, self.shared)?;
         self.send(&table, "t", [None, None], None);
-        if !self.shared.settings.common.diverts_truncations() {
-            self.shared.history.extra_rows.remove(name);
+        if self.shared.settings.common.diverts_truncations() {
+            self.note_removed_rows(name, "a transform drops or reroutes its truncation");
+        } else {
+            self.shared.incremental.note_repaired(&name.to_string());
         }
         Ok(())
     }
 
-    fn note_removed_rows(&mut self, name: &TableName) {
+    fn note_removed_rows(&mut self, name: &TableName, reason: &str) {
         let awaits_snapshot = self.snapshot.as_ref().is_some_and(|progress| progress.awaits(name, self.shared));
         if self.shared.settings.captures(name) && !awaits_snapshot && !is_migration_leftover(&name.table) {
-            self.shared.history.extra_rows.insert(name);
+            self.shared.incremental.note_extra_rows(&name.to_string(), reason);
         }
     }
 
-    fn warn_of_drop(&self, name: &TableName) {
-        let message = format!(
-            "Table {name} was dropped. No record deletes the rows that it had. Empty its copies, and take a snapshot \
-             if it has new rows."
-        );
-        self.shared.context.warnings.raise(WarningKind::Other, &name.to_string(), message);
+    /// Passes a change between DDL that was not followed and further DDL. The server no longer has that definition.
+    pub(super) fn skip_undefined_change(&mut self, name: &TableName) {
+        self.shared.ask_for_snapshot(name, "has had changes that were skipped, because DDL left its columns unknown");
+        self.note_removed_rows(name, "changes were skipped after DDL that was not understood");
+    }
+
+    /// The names of a dropped table are kept only for the column lists.
+    fn forget_dropped(&mut self, changes: &[Change]) {
+        let config = &self.shared.settings.common.config;
+        if config.is_set("column.exclude.list") || config.is_set("column.include.list") {
+            return;
+        }
+        for change in changes {
+            if let Change::Dropped(name) = change {
+                self.shared.history.forget(name);
+            }
+        }
     }
 
     /// Reports a write in statement format. Its text is not shown, since it has users' values.
@@ -171,7 +192,8 @@ impl Emitter<'_> {
         // Managed servers write their own heartbeats as statements.
         if !is_system_database(database) && !sql.contains(" mysql.") {
             let message = "A write was logged as a statement. Any change that it has made to captured tables through a \
-                view, a trigger or a function is missing. Use binlog_format=ROW in all sessions.";
+                view, a trigger or a function is missing. Use binlog_format=ROW in all sessions. If there was such \
+                a change, run `highwater connect snapshot --replace` for its table.";
             self.shared.context.warnings.raise(WarningKind::LostInput, database, message);
         }
         Ok(())

@@ -10,18 +10,18 @@
 use std::time::Duration;
 
 use highwater_connect_api::model::Value;
-use highwater_connect_api::{Error, ErrorKind, Record, Result, WarningKind};
+use highwater_connect_api::{Data, Error, ErrorKind, Record, Result, WarningKind};
 use highwater_connect_capture::incremental::condition;
-use highwater_connect_capture::incremental::{Chunk, Request};
+use highwater_connect_capture::incremental::{Chunk, Replacement, Request};
 use highwater_connect_capture::now_ns;
 use highwater_connect_capture::snapshot::Bound;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Order, View, flushed_position, quote, selected_columns};
+use super::{Order, Range, View, flushed_position, quote, selected_columns};
 use crate::catalog::{self, Listed, Scope};
 use crate::connection::{Connection, malformed};
 use crate::envelope::Provenance;
-use crate::pgoutput::{Cell, Fields, Lsn};
+use crate::pgoutput::{Fields, Lsn};
 use crate::shape::Shape;
 use crate::table::{Description, Table};
 use crate::task::Shared;
@@ -115,11 +115,17 @@ impl Chunks {
         }
 
         let mut scan = target.begin(shared).await?;
-        let chunk = timeout(CHUNK_TIMEOUT, target.read(&mut scan, request, shared)).await.map_err(|_| {
+        let mut chunk = timeout(CHUNK_TIMEOUT, target.read(&mut scan, request, shared)).await.map_err(|_| {
             Error::failed(format_args!("a chunk took more than {} s", CHUNK_TIMEOUT.as_secs()))
                 .with_remedy("Add an index for the condition, or lower incremental.snapshot.chunk.size.")
         })??;
 
+        if request.replacement == Some(Replacement::Due) {
+            let rows = [Value::Null, Value::Null];
+            let truncation =
+                shared.envelopes.change(&scan.table, "t", Data::NULL, rows, &scan.provenance(), Value::Null);
+            chunk.truncations = shared.incremental.truncations(truncation).await?;
+        }
         if chunk.order != request.order && request.condition.is_none() {
             shared.history.begin_repair(target.listed.oid);
         }
@@ -188,8 +194,13 @@ impl Target {
             Error::config("the table has no key that the connector can read")
                 .with_remedy("Give it a primary key that is not deferrable, and grant SELECT on it.")
         })?;
-        let hides_columns =
-            restriction.columns.is_some() || (0..relation.columns.len()).any(|index| !table.uses(index));
+
+        // The relation lacks generated columns, which can be excluded too.
+        let entry = shared.history.entry(shape.oid);
+        let filter = &shared.settings.common.columns;
+        let hides_columns = entry.is_some_and(|entry| !entry.excluded_columns(&shape, filter).is_empty())
+            || restriction.columns.is_some()
+            || (0..relation.columns.len()).any(|index| !table.uses(index));
         Ok(Scan { hides_columns, view, time_us: now_ns() / 1000, table, order, row_filter: restriction.rows })
     }
 
@@ -200,10 +211,18 @@ impl Target {
             self.connection.query(&probe).await.map_err(|error| error.with_remedy(condition::PROBE_REMEDY))?;
         }
 
+        if let Some(signature) = request.order.strip_prefix(&format!("{}: ", self.listed.oid)) {
+            scan.order.resume(signature);
+        }
+
         let mut chunk = Chunk::default();
         chunk.order = format!("{}: {}", self.listed.oid, scan.order.signature());
         let after = request.after.as_ref().filter(|_| request.order == chunk.order);
-        chunk.last = if after.is_some() { request.last.clone() } else { self.highest_key(&scan.order).await? };
+        chunk.last = if after.is_some() {
+            request.last.clone()
+        } else {
+            scan.order.last(&self.listed, &mut self.connection).await?
+        };
 
         let query = scan.query(&self.listed, request, after, chunk.last.as_ref());
         // The server's timeout ends a query that the connector has given up.
@@ -229,13 +248,6 @@ impl Target {
         }
         Ok(chunk)
     }
-
-    async fn highest_key(&mut self, order: &Order) -> Result<Option<Bound>> {
-        let sql = format!("SELECT {} FROM {} ORDER BY {} LIMIT 1", order.sql(), self.listed.sql(), sorting(order, '>'));
-        let Some(row) = self.connection.query(&sql).await?.pop() else { return Ok(None) };
-        let cells: Vec<_> = row.0.iter().map(|text| Cell::Text(text)).collect();
-        Ok(Some(order.bound(&cells)))
-    }
 }
 
 impl Scan {
@@ -246,20 +258,9 @@ impl Scan {
 
     /// The query for a chunk. Each row has its key, and then its columns.
     fn query(&self, listed: &Listed, request: &Request, after: Option<&Bound>, last: Option<&Bound>) -> String {
-        let key = self.order.sql();
-        let mut conditions = vec!["true".to_owned()];
-        conditions.extend(after.map(|bound| format!("({key}) > ({})", self.order.literals(bound))));
-        conditions.extend(last.map(|bound| format!("({key}) <= ({})", self.order.literals(bound))));
-        conditions.extend(self.row_filter.iter().chain(&request.condition).cloned());
-
-        format!(
-            "SELECT {key}{} FROM {} WHERE ({}) ORDER BY {} LIMIT {}",
-            selected_columns(&self.table),
-            listed.sql(),
-            conditions.join(") AND ("),
-            sorting(&self.order, '<'),
-            request.rows_max
-        )
+        let filters = self.row_filter.iter().chain(&request.condition).collect();
+        let range = Range { after, last, filters, rows_max: request.rows_max };
+        self.order.query(listed, &selected_columns(&self.table), &range)
     }
 
     fn record(&mut self, row: &[u8], shared: &Shared) -> Result<Record> {
@@ -268,24 +269,22 @@ impl Scan {
         self.table.check_width(cells)?;
         let (key, after) = self.table.new_row(cells)?;
 
-        let at = Provenance {
+        let at = self.provenance();
+        let mut record = shared.envelopes.change(&self.table, "r", key, [Value::Null, after], &at, Value::Null);
+        record.headers.extend(self.table.row_headers(cells));
+        Ok(record)
+    }
+
+    fn provenance(&self) -> Provenance<'static> {
+        Provenance {
             lsn: self.view.lsn,
             last_commit: None,
             xid: None,
             time_us: self.time_us,
             snapshot: Some("incremental"),
             origin: None,
-        };
-        let mut record = shared.envelopes.change(&self.table, "r", key, [Value::Null, after], &at, Value::Null);
-        record.headers.extend(self.table.row_headers(cells));
-        Ok(record)
+        }
     }
-}
-
-/// Sorts by the leading columns. USING finds the same operators as the comparisons with bounds, also for a type whose
-/// own are outside the search path.
-fn sorting(order: &Order, operator: char) -> String {
-    (1..=order.width()).map(|position| format!("{position} USING {operator}")).collect::<Vec<_>>().join(", ")
 }
 
 /// A flushed position after everything that is visible now. A flush is only forced if none comes by itself.
