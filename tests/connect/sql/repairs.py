@@ -105,6 +105,44 @@ def a_repair_takes_updates_that_lack_a_required_large_value(it: Setting) -> None
         it.expect("SELECT count(*), sum(length(body)) FROM books", [(30, 90_000)])
 
 
+def a_truncation_does_not_silently_empty_a_merged_table(it: Setting) -> None:
+    """A replacement of one topic removed the rows of the others."""
+    with Postgres() as source:
+        source.sql("CREATE SCHEMA eu; CREATE TABLE eu.fees (id int PRIMARY KEY); INSERT INTO eu.fees VALUES (1);"
+                   "CREATE SCHEMA us; CREATE TABLE us.fees (id int PRIMARY KEY); INSERT INTO us.fees VALUES (2)")
+        it.worker.put("fees-in", source.capture("pay") | {"skipped.operations": "none"})
+        wait_for("topic", lambda: it.read("pay.us.fees"), interval=1)
+        both = REPLICA | {"topics": "pay.eu.fees,pay.us.fees"}
+        router = both | {"transforms": "route", "transforms.route.regex": "pay.(..).fees",
+                         "transforms.route.type": "org.apache.kafka.connect.transforms.RegexRouter",
+                         "table.name.format": "${topic}"}
+        late = both | {"table.name.format": "late_${source.table}", "offsets.table.name": "late_offsets"}
+        it.sink("fees", both)
+        it.sink("routed", router | {"transforms.route.replacement": "routed"})
+        it.sink("apart", router | {"transforms.route.replacement": "apart_$1"})
+        it.sink("late_fees", late | {"truncate.enabled": False})
+        it.sink("joint", REPLICA | {"topics": "pay.eu.fees", "table.name.format": "joint"})
+        it.sink("joint-us", REPLICA | {"topics": "pay.us.fees", "table.name.format": "joint"})
+        merged = ["fees", "routed", "late_fees", "joint"]
+        for table in merged:
+            it.expect(f"SELECT id FROM {table} ORDER BY id", [(1,), (2,)])
+        it.expect("SELECT id FROM apart_eu", [(1,)])
+        it.sql("INSERT INTO apart_eu VALUES (3)")
+        stop(it, "late_fees")
+        it.sink("late_fees", late)
+        command(it, "resume", "late_fees")
+
+        command(it, "snapshot", "fees-in", "eu.fees", "--replace")
+        it.expect("SELECT id FROM apart_eu", [(1,)])
+        for name in merged:
+            expect_warning(it, name, "rows of topic pay.us.fees too")
+            it.expect(f"SELECT id FROM {name} ORDER BY id", [(1,), (2,)])
+
+        source.sql("TRUNCATE eu.fees")
+        expect_warning(it, "fees", "A truncation in topic pay.eu.fees has emptied")
+        assert not warnings(it, "apart")
+
+
 def values_and_topics_without_a_repair_raise_warnings(it: Setting) -> None:
     with Postgres() as source:
         source.sql("CREATE TABLE extremes (id int PRIMARY KEY, f float8, d date, t timestamp, z timestamptz);"
@@ -128,5 +166,6 @@ CHECKS = [
     a_repair_after_a_lost_slot_reaches_each_sink_or_warns,
     a_repair_follows_changes_that_span_partitions,
     a_repair_takes_updates_that_lack_a_required_large_value,
+    a_truncation_does_not_silently_empty_a_merged_table,
     values_and_topics_without_a_repair_raise_warnings,
 ]

@@ -9,6 +9,7 @@ mod constraints;
 mod datum;
 mod definition;
 mod divergence;
+mod feeds;
 mod hints;
 mod isolation;
 mod literal;

@@ -47,6 +47,15 @@ pub fn warn_of_kept_rows(table: &str, obstacle: &str, warnings: &Warnings) {
     warnings.raise_lasting(WarningKind::Other, table, message);
 }
 
+/// Reports that a plain truncation in `topic` empties a table which `other` feeds too.
+pub fn warn_of_removed_rows(table: &str, topic: &str, other: &str, warnings: &Warnings) {
+    let message = format!(
+        "A truncation in topic {topic} has emptied {table}, which had rows of topic {other} too. Take a plain \
+         snapshot of each of its other sources, and acknowledge this warning."
+    );
+    warnings.raise_lasting(WarningKind::Other, &format!("sources of {table}"), message);
+}
+
 /// Reports what the table or the settings lose of a record, although the server accepts it.
 pub fn warn_of_losses<'a>(record: &'a Record, change: &Change<'a>, write: &Write, warnings: &Warnings) {
     let table = &write.table.name;

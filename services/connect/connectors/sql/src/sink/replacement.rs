@@ -13,6 +13,7 @@ use std::time::Duration;
 use highwater_connect_api::{Origin, Result};
 use ring::digest::{SHA256, digest};
 
+use super::feeds::Sharing;
 use super::hints::Replacement;
 use super::offsets::OffsetTable;
 use super::settings::{Action, Settings};
@@ -46,7 +47,7 @@ pub enum Verdict {
     /// Partition 0 has dealt with it.
     Skip,
     /// It is not applied. The text has the cause and the remedy.
-    Reject(&'static str),
+    Reject(String),
 }
 
 impl Barrier<'_> {
@@ -62,7 +63,7 @@ impl Barrier<'_> {
         if self.origin.partition.index.0 == 0 {
             let others = || distances.iter().filter(|(partition, _)| *partition != 0).map(|(_, distance)| *distance);
             if others().any(|distance| distance > 0) {
-                return Ok(Verdict::Reject(OUT_OF_STEP));
+                return Ok(Verdict::Reject(OUT_OF_STEP.to_owned()));
             }
             if others().filter(|distance| *distance == 0).count() + 1 == self.replacement.partitions {
                 return Ok(Verdict::Truncate);
@@ -70,24 +71,21 @@ impl Barrier<'_> {
         } else if distances.iter().any(|(partition, distance)| *partition == 0 && *distance > 0) {
             return Ok(Verdict::Skip);
         }
-        Ok(if self.age < WAIT_MAX { Verdict::Wait } else { Verdict::Reject(OUT_OF_STEP) })
+        Ok(if self.age < WAIT_MAX { Verdict::Wait } else { Verdict::Reject(OUT_OF_STEP.to_owned()) })
     }
 
     /// Why the snapshot would not restore all that the truncation removes.
-    async fn obstacle(&self, connection: &mut Connection) -> Result<Option<&'static str>> {
+    async fn obstacle(&self, connection: &mut Connection) -> Result<Option<String>> {
         let Self { settings, offsets, origin, table, .. } = *self;
         if settings.action != Action::Upsert {
-            return Ok(Some("the sink could not refill it. Set insert.mode=upsert"));
+            return Ok(Some("the sink could not refill it. Set insert.mode=upsert".to_owned()));
         }
         if settings.checks_foreign_keys && self.is_referenced(connection).await? {
-            return Ok(Some("foreign keys refer to it. Set foreign.key.checks=false"));
+            return Ok(Some("foreign keys refer to it. Set foreign.key.checks=false".to_owned()));
         }
 
-        let shares_table = |topic: &String| {
-            *topic != origin.partition.topic && settings.table(topic, None).is_ok_and(|other| other == *table)
-        };
-        let is_shared = offsets.written_topics(connection).await?.iter().any(shares_table);
-        Ok(is_shared.then_some("it has rows of other topics too. Give each topic its own table"))
+        let sharing = Sharing::find(connection, settings, offsets, &origin.partition.topic, table).await?;
+        Ok(sharing.obstacle(settings))
     }
 
     async fn is_referenced(&self, connection: &mut Connection) -> Result<bool> {

@@ -154,6 +154,8 @@ pub struct Settings {
     pub checks_foreign_keys: bool,
     pub foreign_key_wait: Duration,
     pub has_one_task: bool,
+    /// Whether a transform may change the topic of a record.
+    pub has_router: bool,
     format: Format,
     formats_by_topic: BTreeMap<String, Format>,
     normalizes: bool,
@@ -196,6 +198,7 @@ impl Settings {
             checks_foreign_keys: config.boolean("foreign.key.checks"),
             foreign_key_wait: foreign_key_wait(config),
             has_one_task: config.properties().get("tasks.max").is_none_or(|count| count.trim() == "1"),
+            has_router: has_router(config),
             format: Format::parse("table.name.format", config.string("table.name.format"))?,
             formats_by_topic: formats_by_topic(config)?,
             normalizes: config.boolean("table.name.normalize"),
@@ -323,6 +326,13 @@ impl Format {
         // A leading database can only be the one of the URL.
         Ok(Self(parts.split_off(parts.len().saturating_sub(2))))
     }
+}
+
+fn has_router(config: &Config) -> bool {
+    let properties = config.properties();
+    let aliases = properties.get("transforms").into_iter().flat_map(|list| list.split(','));
+    let mut classes = aliases.filter_map(|alias| properties.get(&format!("transforms.{}.type", alias.trim())));
+    classes.any(|class| class.contains("Router") || class.contains("Topic"))
 }
 
 fn action(config: &Config) -> Action {

@@ -15,7 +15,8 @@ use highwater_connect_api::{
 
 use super::change::{Change, Extras};
 use super::constraints;
-use super::divergence::{self, Hazard, warn_of_kept_rows, warn_of_losses};
+use super::divergence::{self, Hazard, warn_of_kept_rows, warn_of_losses, warn_of_removed_rows};
+use super::feeds::{Feeds, Sharing};
 use super::isolation::{self, Entry, Failures};
 use super::moved;
 use super::offsets::OffsetTable;
@@ -53,6 +54,7 @@ struct Writer {
     connection: Connection,
     settings: Rc<Settings>,
     tables: Tables,
+    feeds: Feeds,
     has_moved_table: bool,
     warnings: Warnings,
 }
@@ -78,7 +80,14 @@ impl SinkTask {
     pub fn new(connection: Connection, settings: Settings, offsets: OffsetTable, warnings: Warnings) -> Self {
         let tables = Tables::new(warnings.clone());
         Self {
-            writer: Writer { connection, settings: Rc::new(settings), tables, has_moved_table: false, warnings },
+            writer: Writer {
+                connection,
+                settings: Rc::new(settings),
+                tables,
+                feeds: Feeds::default(),
+                has_moved_table: false,
+                warnings,
+            },
             offsets,
             queue: Queue::default(),
             outdated: OutdatedTables::default(),
@@ -268,7 +277,18 @@ impl Writer {
             prepared.skipped.push(origin.clone());
             return Ok(true);
         };
-        let Some(replacement) = change.hints.replacement.as_ref().filter(|_| change.action == Action::Truncate) else {
+
+        let topic = &origin.partition.topic;
+        self.feeds.note(&mut self.connection, settings, topic, &change.table).await?;
+        if change.action != Action::Truncate {
+            return self.prepare_change(record, change, prepared).await;
+        }
+
+        let Some(replacement) = &change.hints.replacement else {
+            let sharing = Sharing::find(&mut self.connection, settings, offsets, topic, &change.table).await?;
+            if let Sharing::With(other) = sharing {
+                warn_of_removed_rows(&settings.dialect.table(&change.table), topic, &other, &self.warnings);
+            }
             return self.prepare_change(record, change, prepared).await;
         };
 
@@ -289,7 +309,7 @@ impl Writer {
             }
             Verdict::Skip => Ok(true),
             Verdict::Reject(obstacle) => {
-                warn_of_kept_rows(&settings.dialect.table(&change.table), obstacle, &self.warnings);
+                warn_of_kept_rows(&settings.dialect.table(&change.table), &obstacle, &self.warnings);
                 Ok(true)
             }
         }
