@@ -41,6 +41,34 @@ def a_row_that_comes_and_goes_has_its_records(it: Capture) -> None:
         it.expect_exact_history(table)
 
 
+def a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once(it: Capture) -> None:
+    """An outbox published such an event twice. After DDL the row has to be read again, with a warning."""
+    it.sql("CREATE TABLE outbox (id char(36) PRIMARY KEY, n int)", "CREATE TABLE widened LIKE outbox",
+           "INSERT INTO outbox VALUES (uuid(), 0)")
+    it.fill("items", range(ROWS))
+    kill_in_table(it, "items")
+    it.sql("INSERT INTO outbox VALUES (uuid(), 1)", "INSERT INTO widened VALUES (uuid(), 1)",
+           "ALTER TABLE widened ADD extra int DEFAULT 7")
+    it.worker.start()
+    it.wait("the stored key", lambda: "streamed_page" in str(it.worker.call("GET", f"{it.path}/offsets")))
+    it.crash()
+
+    it.catch_up()
+    assert [(event["op"], event["after"]["n"]) for event in it.events("outbox")] == [("c", 1), ("r", 0)]
+    assert [event["after"].get("extra") for event in it.events("widened")] == [None, 7]
+    assert "streamed_page" not in str(it.worker.call("GET", f"{it.path}/offsets"))
+    it.expect_status(f"repeats in {it.name}.widened")
+    assert "outbox" not in it.status()
+
+
+def a_table_that_starts_over_has_a_lasting_warning(it: Capture) -> None:
+    it.fill("items", range(ROWS))
+    kill_in_table(it, "items")
+    it.sql("DELETE FROM items WHERE id > 10", "ALTER TABLE items MODIFY id bigint")
+    it.worker.start()
+    it.expect_lasting("starts over")
+
+
 def interrupt_keyless_table(it: Capture, *statements: str) -> None:
     it.sql("CREATE TABLE log (id int, n int)")
     it.fill("log", range(ROWS))
@@ -98,4 +126,5 @@ def a_snapshot_of_the_last_release_is_continued(it: Capture) -> None:
 
 CHECKS = [a_row_that_comes_and_goes_has_its_records, a_keyless_table_continues_without_duplicates,
           a_keyless_table_whose_sent_rows_change_has_a_warning, a_forbidden_lock_has_a_warning,
-          a_snapshot_of_the_last_release_is_continued]
+          a_snapshot_of_the_last_release_is_continued, a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once,
+          a_table_that_starts_over_has_a_lasting_warning]

@@ -160,12 +160,37 @@ def rows_that_come_and_go_ahead_of_the_snapshot_have_records(it: Capture) -> Non
     it.worker.start()
 
     changes = [("c", 0), ("c", 3000), ("d", 0)]
-    it.expect("small", [*changes, ("r", 3000)])
+    it.expect("small", changes)
     it.expect("large", [*changes, ("d", 2), ("c", 4000), *(("r", key) for key in range(1, 2201) if key != 2)])
     assert "unavailable" not in str(it.events("large"))
     keyless = [(event["op"], (event["after"] or event["before"])["id"]) for event in it.events("keyless")]
     assert keyless[:2] + sorted(keyless[2:]) == [("c", 0), ("d", 0), ("r", 1), ("r", 1), ("r", 3000)], keyless
     it.expect_warnings("snapshot_needed", {"public.migrated"})
+    it.expect("migrated", [("c", 1), ("r", 2)])
+
+
+def a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once(it: Capture) -> None:
+    """An outbox with random keys published such an event twice. The second kill follows the commit of the insert."""
+    it.sql("""CREATE TABLE first (id int PRIMARY KEY); INSERT INTO first SELECT generate_series(1, 40000);
+              CREATE TABLE outbox (id uuid PRIMARY KEY, n int, body text);
+              ALTER TABLE outbox ALTER body SET STORAGE EXTERNAL;
+              INSERT INTO outbox VALUES (gen_random_uuid(), 0)""")
+    it.start(SMALL_COMMITS)
+    wait_for("the first rows", lambda: position(it))
+    it.worker.kill()
+
+    # The update lacks its TOAST value, and no row of the snapshot will make up for it.
+    it.sql("INSERT INTO outbox VALUES (gen_random_uuid(), 1, repeat('x', 9000)); UPDATE outbox SET n = 2 WHERE n = 1")
+    it.worker.start()
+    wait_for("the stored key", lambda: "streamed_page" in str(it.worker.call("GET", "/connectors/db/offsets")))
+    it.worker.kill()
+    assert len(it.events("outbox")) == 2, "the kill has missed the first table"
+    it.worker.start()
+
+    wait_for("end of the snapshot", lambda: not position(it), 120)
+    assert [(event["op"], event["after"]["n"]) for event in it.events("outbox")] == [("c", 1), ("u", 2), ("r", 0)]
+    assert "streamed_page" not in str(it.worker.call("GET", "/connectors/db/offsets"))
+    it.expect_warnings("weak_delivery", set())
 
 
 def a_new_collation_during_the_snapshot_loses_no_row(it):
@@ -188,4 +213,5 @@ def a_new_collation_during_the_snapshot_loses_no_row(it):
 
 
 CHECKS = [the_snapshot_resumes_and_meets_the_stream, an_outbox_loses_nothing_while_a_large_table_is_read,
-          rows_that_come_and_go_ahead_of_the_snapshot_have_records, a_new_collation_during_the_snapshot_loses_no_row]
+          rows_that_come_and_go_ahead_of_the_snapshot_have_records, a_new_collation_during_the_snapshot_loses_no_row,
+          a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once]

@@ -15,6 +15,7 @@ pub mod hints;
 pub mod incremental;
 pub mod keys;
 pub mod snapshot;
+mod streamed_rows;
 pub mod types;
 
 pub use self::batch::Batch;
@@ -23,3 +24,4 @@ pub use self::common::Common;
 pub use self::envelope::{Envelopes, now_ns};
 pub use self::filter::{Filter, patterns};
 pub use self::heartbeats::Heartbeats;
+pub use self::streamed_rows::StreamedRows;

@@ -40,7 +40,7 @@ use highwater_connect_api::{
     Access, Config, Connector, Context, Delivery, Description, Direction, Error, OffsetChange, Pending, Problem,
     Result, SourceOffset, SourceOffsets, Task,
 };
-use highwater_connect_capture::incremental;
+use highwater_connect_capture::{StreamedRows, incremental};
 
 use self::history::History;
 use self::offset::Offset;
@@ -103,7 +103,10 @@ impl Connector for BinlogConnector {
                 let Some(offset) = offset else { continue };
                 if *partition == own {
                     Offset::parse(offset)?;
-                } else if !incremental::check_offset(&common, partition, offset)? && !history.load(partition, offset)? {
+                } else if !StreamedRows::owns(&common.prefix, partition)
+                    && !incremental::check_offset(&common, partition, offset)?
+                    && !history.load(partition, offset)?
+                {
                     return Err(Error::config(format_args!("the partition must be {own}, not {partition}")));
                 }
             }

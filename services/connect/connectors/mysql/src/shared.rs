@@ -1,6 +1,7 @@
 //! The state that the snapshots and the stream all use.
 
 use highwater_connect_api::{Context, Result, SourceOffsets};
+use highwater_connect_capture::StreamedRows;
 use highwater_connect_capture::incremental::Incremental;
 
 use crate::binlog::Statement;
@@ -28,6 +29,8 @@ pub struct Shared {
     pub table_changes: Option<TableChanges>,
     pub history: History,
     pub incremental: Incremental<Position>,
+    /// By the qualified names of the tables.
+    pub streamed: StreamedRows,
     /// Present while the stream is on its way to a view that was taken without a lock.
     pub overlay: Option<Overlay>,
 }
@@ -47,6 +50,7 @@ impl Shared {
             server: Server::read(&mut connection).await?,
             incremental: Incremental::start(&context, common, offsets).await?,
             table_changes: common.config.boolean("include.schema.changes").then(|| TableChanges::new(common, &sources)),
+            streamed: StreamedRows::load(&common.prefix, offsets, context.warnings.clone()),
             sources,
             context,
             settings,

@@ -77,6 +77,7 @@ impl Slice {
         for name in shared.history.unread().clone() {
             if !shared.settings.snapshots(&name) {
                 shared.history.mark_read(&name);
+                shared.streamed.retain(|other| other != name.to_string());
             }
         }
         let Some(unread) = shared.history.unread().first().cloned() else { return Ok(None) };
@@ -133,6 +134,9 @@ impl Slice {
             self.skip_empty_tables(shared).await?;
         }
         self.send(&mut scan, page, shared, progress, batch)?;
+        if is_table_read {
+            shared.streamed.retain(|name| name != scan.table.qualified_name);
+        }
 
         if self.connection.is_some() && shared.streams() && Instant::now() >= deadline {
             return Ok(false);
@@ -204,7 +208,11 @@ impl Slice {
         }
 
         let viewed = page.rows.into_iter().map(|cells| table.row_type.snapshot_row(cells));
-        let mut rows = viewed.filter_map(|row| row.map(|row| changed.correct(table, row)).transpose()).peekable();
+        let corrected = viewed.filter_map(|row| row.map(|row| changed.correct(table, row)).transpose());
+        let name = &table.qualified_name;
+        let has_streamed = shared.streamed.has_table(name);
+        let is_streamed = |row: &Vec<Value>| has_streamed && shared.streamed.contains(name, &table.row_id(row));
+        let mut rows = corrected.filter(|row| !row.as_ref().is_ok_and(is_streamed)).peekable();
 
         let mut at = Provenance::of_snapshot(&self.position, "true");
         while let Some(row) = rows.next() {

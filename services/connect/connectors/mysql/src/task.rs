@@ -14,7 +14,7 @@ use crate::definitions;
 use crate::drift::Drift;
 use crate::offset::{Checkpoint, Offset, Position};
 use crate::shared::Shared;
-use crate::snapshot::Slice;
+use crate::snapshot::{Progress, Slice};
 use crate::start::Start;
 use crate::stream::{Stop, Stream};
 
@@ -48,6 +48,10 @@ impl Capture {
         let mut shared = Shared::open(connector, context, offsets).await?;
         let stored = offsets.get(&shared.settings.common.partition());
         let Start { offset, stream, records } = Start::decide(&mut shared, stored).await?;
+        if stored.is_none() || offset.snapshot.as_ref().is_none_or(Progress::is_repeat) || !shared.streams() {
+            shared.streamed.retain(|_| false);
+        }
+
         let mut capture = Self {
             heartbeats: Heartbeats::new(&shared.context.config),
             shared,
@@ -83,8 +87,13 @@ impl Capture {
         cascades::maybe_check(&mut self.shared).await?;
         self.shared.maybe_report_coverage();
 
+        if self.offset.snapshot.is_none() {
+            self.shared.streamed.retain(|_| false);
+        }
+
         let mut offsets = self.shared.history.take_offsets(|name| self.shared.settings.captures(name));
         offsets.extend(self.shared.incremental.take_offset());
+        offsets.extend(self.shared.streamed.take_offsets());
         if self.reported.as_ref() != Some(&self.offset) {
             self.reported = Some(self.offset.clone());
             let partition = self.shared.settings.common.partition();

@@ -73,6 +73,9 @@ impl<'w> Writer<'w> {
             (Some(old), None) => self.maybe_announce(table, old).await?,
             _ => false,
         };
+        if let Some(old) = &old {
+            self.maybe_forget(table, old, new.as_deref());
+        }
         if self.skips(op) {
             return Ok(());
         }
@@ -81,6 +84,9 @@ impl<'w> Writer<'w> {
             (Some(old), Some(new)) => self.update(table, &old, new).await?,
             (None, Some(new)) if self.is_sent(table, &new).await? => {
                 let (key, after) = table.new_row(&new)?;
+                if op == "c" {
+                    self.maybe_remember(table, &new).await?;
+                }
                 let record = self.push(table, op, key, [Value::Null, after]);
                 record.headers.extend(table.row_headers(&new));
             }
@@ -101,6 +107,35 @@ impl<'w> Writer<'w> {
 
         self.create(table, old, true).await?;
         Ok(true)
+    }
+
+    /// Keeps the first snapshot from sending a row whose insert the stream sends.
+    async fn maybe_remember(&mut self, table: &Table, row: &[Cell<'_>]) -> Result<()> {
+        if !self.streams_all(table) {
+            return Ok(());
+        }
+
+        if self.is_unread(table, row).await? {
+            match table.row_id(row) {
+                Some(id) => self.shared.streamed.insert(&table.id, &table.name(), &id),
+                None => self.shared.streamed.warn_of_repeats(&table.name(), "its records lack the primary key"),
+            }
+        } else if !self.follows_snapshot(table, row).await? && self.is_under_ceiling(table, row).await? {
+            // To drop the insert would lose a row that was deleted again before the view.
+            let reason = "a transaction became visible before one that had committed earlier";
+            self.shared.streamed.warn_of_repeats(&table.name(), reason);
+        }
+        Ok(())
+    }
+
+    /// Forgets a streamed row that is deleted, or gets another key.
+    fn maybe_forget(&mut self, table: &Table, old: &[Cell], new: Option<&[Cell]>) {
+        if self.shared.streamed.has_table(&table.id)
+            && let Some(id) = table.row_id(old)
+            && new.is_none_or(|new| table.row_id(new).is_some_and(|new_id| new_id != id))
+        {
+            self.shared.streamed.remove(&table.id, &id);
+        }
     }
 
     /// Writes a logical message, unless it is filtered out or comes from an event trigger.
@@ -166,6 +201,7 @@ impl<'w> Writer<'w> {
         }
 
         let (key, after) = table.new_row(&row)?;
+        self.maybe_remember(table, &row).await?;
         let created = self.push(table, "c", key, [Value::Null, after]);
         created.headers.extend(table.row_headers(&row));
         Ok(created)
@@ -222,6 +258,7 @@ impl<'w> Writer<'w> {
             return Ok(());
         }
 
+        self.shared.streamed.retain(|id| id != table.id);
         let obstacle = if is_skipped {
             Some("it was truncated while skipped.operations has t")
         } else {
@@ -240,7 +277,7 @@ impl<'w> Writer<'w> {
 
         // A consumer that does not have the row yet could not store it without its TOAST values.
         let is_whole = (0..row.len()).all(|index| row[index] != Cell::Unchanged || !table.uses(index));
-        Ok(is_whole || !self.is_unread(table, row).await?)
+        Ok(is_whole || table.is_streamed(row, &self.shared.streamed) || !self.is_unread(table, row).await?)
     }
 
     /// Whether this transaction's changes of a table are sent on both sides of the snapshot's cursor.
@@ -262,7 +299,13 @@ impl<'w> Writer<'w> {
             }
         }
 
-        let Some(ceiling) = progress.ceilings.get(&table.relation.oid) else { return Ok(true) };
+        self.is_under_ceiling(table, row).await
+    }
+
+    /// Whether a row is certain to be in the part of its table that the snapshot reads.
+    async fn is_under_ceiling(&mut self, table: &Table, row: &[Cell<'_>]) -> Result<bool> {
+        let ceiling = self.progress.and_then(|progress| progress.ceilings.get(&table.relation.oid));
+        let Some(ceiling) = ceiling else { return Ok(true) };
         let is_comparable = ceiling.order == Order::of(table).signature();
         Ok(is_comparable && self.is_within(table, row, &ceiling.key).await? == Some(true))
     }

@@ -39,7 +39,7 @@ use highwater_connect_api::{
     Access, Config, Connector, Context, Delivery, Description, Direction, Error, OffsetChange, Pending, Problem,
     Result, SourceOffsets, Task,
 };
-use highwater_connect_capture::incremental;
+use highwater_connect_capture::{StreamedRows, incremental};
 
 use self::history::{Entry, History};
 use self::offset::Offset;
@@ -90,7 +90,9 @@ impl Connector for PostgresConnector {
                     Entry::parse(offset)?;
                     continue;
                 }
-                if incremental::check_offset(&settings.common, partition, offset)? {
+                if StreamedRows::owns(&settings.common.prefix, partition)
+                    || incremental::check_offset(&settings.common, partition, offset)?
+                {
                     continue;
                 }
                 if *partition != own {

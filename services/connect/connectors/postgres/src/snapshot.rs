@@ -209,6 +209,9 @@ impl Slice {
             is_outdated = !is_resumed && shared.history.begin_snapshot(listed.oid, self.view.lsn);
         }
         let table = Table::new(&relation, description, shared);
+        if is_outdated {
+            shared.streamed.invalidate(&table.id, &table.name());
+        }
         if is_outdated && progress.is_repeat && !shared.settings.common.skips("t") {
             self.truncate(&table, shared, batch);
         }
@@ -263,6 +266,8 @@ impl Slice {
                 None => {
                     bound = None;
                     progress.is_repeat = true;
+                    shared.streamed.retain(|id| id != table.id);
+                    shared.streamed.warn_of_repeats(&table.name(), "a change of its key makes it send all rows again");
                 }
             }
         }
@@ -270,6 +275,9 @@ impl Slice {
         let is_valid =
             |ceiling: &&Ceiling| !progress.is_repeat && !order.is_hashed && ceiling.order == order.signature();
         let ceiling = progress.ceilings.get(&listed.oid).filter(is_valid).map(|ceiling| ceiling.key.clone());
+        if ceiling.is_none() && bound.is_none() && progress.ceilings.contains_key(&listed.oid) {
+            shared.streamed.warn_of_repeats(&table.name(), "a table's key has changed meanwhile");
+        }
 
         let is_first = bound.is_none();
         let scan = Scan { listed, rank, table, order, condition, ceiling, held: None, rows: 0, is_first };
@@ -342,6 +350,7 @@ impl Slice {
         let is_last = self.tables.is_empty();
         let ends = if is_last { Edge::Snapshot } else { Edge::Table };
         self.send(&mut scan, &row, Some(ends), shared, batch)?;
+        shared.streamed.retain(|id| id != scan.table.id);
         progress.advance(&self.view, if is_last { Cursor::END } else { Cursor { table: scan.rank, key: None } });
         Ok(())
     }
@@ -374,6 +383,9 @@ impl Slice {
         let cells = cells.get(scan.order.width()..).unwrap_or_default();
         scan.table.check_width(cells)?;
         batch.bytes += row.len();
+        if scan.table.is_streamed(cells, &shared.streamed) {
+            return Ok(());
+        }
 
         let (key, after) = match scan.table.new_row(cells) {
             Ok(row) => row,

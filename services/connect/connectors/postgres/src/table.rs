@@ -11,7 +11,7 @@ mod layout;
 
 use highwater_connect_api::model::{Field, SchemaBuilder, Type, Value};
 use highwater_connect_api::{Data, Error, Header, Object, Result, WarningKind, Warnings};
-use highwater_connect_capture::{Collection, Common, hints};
+use highwater_connect_capture::{Collection, Common, StreamedRows, hints};
 
 use self::layout::Layout;
 use crate::catalog::{self, Definition};
@@ -24,6 +24,8 @@ use crate::types::{Extension, Mapping, SqlType};
 
 /// A captured table, as of one description in the stream or the snapshot.
 pub struct Table {
+    /// The OID as text, which survives a rename.
+    pub id: String,
     pub relation: Relation,
     pub collection: Collection,
     /// What the catalog had when the table was loaded. It may be ahead of the stream.
@@ -62,6 +64,7 @@ impl Table {
         let layout = Layout::new(relation, history, description.shape.as_ref(), settings);
 
         let mut table = Self {
+            id: relation.oid.to_string(),
             relation: relation.clone(),
             collection: Collection::new(&settings.common, &relation.schema, &relation.name),
             definitions: description.definitions,
@@ -177,6 +180,22 @@ impl Table {
         let number = self.numbers.as_ref()?[index];
         let definition = self.definitions.iter().find(|definition| definition.number == number)?;
         (definition.attribute.type_oid == self.relation.columns[index].type_oid).then_some(definition)
+    }
+
+    /// A text that identifies a row in the stream and in the snapshot, if records have all columns of the unique key.
+    pub fn row_id(&self, row: &[Cell]) -> Option<String> {
+        let mut parts = Vec::new();
+        for column in self.definitions.iter().filter(|column| column.order_position.is_some()) {
+            let index = self.numbers.as_ref()?.iter().position(|number| *number == column.number)?;
+            let text = row[index].text().filter(|_| self.uses(index))?;
+            parts.push(format!("{} {text}", column.number));
+        }
+        (!parts.is_empty()).then(|| parts.join("\0"))
+    }
+
+    /// Whether the stream has sent a row's insert ahead of the first snapshot.
+    pub fn is_streamed(&self, row: &[Cell], streamed: &StreamedRows) -> bool {
+        streamed.has_table(&self.id) && self.row_id(row).is_some_and(|id| streamed.contains(&self.id, &id))
     }
 
     /// Whether an old row has the whole key. A partition may log less than the identity of its root promises.

@@ -12,7 +12,7 @@ use highwater_connect_api::{
     WarningKind,
 };
 use highwater_connect_capture::incremental::{Incremental, LOST_LOG_REMEDY};
-use highwater_connect_capture::{Batch, Heartbeats, now_ns};
+use highwater_connect_capture::{Batch, Heartbeats, StreamedRows, now_ns};
 use highwater_connect_net::warn_while_stalled;
 use tokio::time::{Instant, sleep};
 
@@ -66,6 +66,8 @@ pub struct Shared {
     pub publications: Publications,
     pub history: History,
     pub incremental: Incremental<View>,
+    /// By [`crate::table::Table::id`].
+    pub streamed: StreamedRows,
     /// The tables whose publication the task has changed, until a survey has noted that in the history.
     pub newly_published: BTreeSet<u32>,
 }
@@ -80,6 +82,7 @@ impl Capture {
             publications: Publications::find(&mut connection, &settings).await?,
             history: History::load(&settings.common.prefix, settings.publications().into(), offsets)?,
             incremental: Incremental::start(&context, &settings.common, offsets).await?,
+            streamed: StreamedRows::load(&settings.common.prefix, offsets, context.warnings.clone()),
             newly_published: BTreeSet::new(),
             context,
             settings,
@@ -96,6 +99,10 @@ impl Capture {
             shared.check_included().await?;
             (Offset { snapshot: Some(Progress::default()), ..Offset::default() }, None, None)
         };
+
+        if offset.snapshot.as_ref().is_none_or(|progress| progress.start.is_none()) || !shared.streams() {
+            shared.streamed.retain(|_| false);
+        }
 
         let now = Instant::now();
         let mut capture = Self {
@@ -205,7 +212,11 @@ impl Capture {
         if !offsets.is_empty() {
             self.has_gaps_to_check = true;
         }
+        if self.offset.snapshot.is_none() {
+            self.shared.streamed.retain(|_| false);
+        }
         self.maybe_repeat_snapshot();
+        offsets.extend(self.shared.streamed.take_offsets());
         offsets.extend(self.shared.incremental.take_offset());
 
         let has_content = !batch.records.is_empty() || !batch.unreadable.is_empty() || !offsets.is_empty();

@@ -36,6 +36,10 @@ impl Progress {
         Self { is_repeat, ..Self::default() }
     }
 
+    pub fn is_repeat(&self) -> bool {
+        self.is_repeat
+    }
+
     pub fn is_in(&self, table: &TableName) -> bool {
         self.cursor.as_ref().is_some_and(|cursor| cursor.table == *table)
     }
@@ -79,8 +83,11 @@ impl Progress {
         let name = &table.name;
         let has_gained_key = self.checksum().is_some() && !table.primary_key.is_empty();
         if table.has_record_key() && !has_gained_key {
-            let message = format!("The snapshot of {name} starts over. Nothing is lost, but rows may be sent twice.");
-            shared.context.warnings.raise(WarningKind::WeakDelivery, &table.qualified_name, message);
+            let message = format!(
+                "The snapshot of {name} starts over. Nothing is lost, but rows may be sent twice. Check the consumers \
+                 that do not store rows by key, and acknowledge this warning."
+            );
+            shared.context.warnings.raise_lasting(WarningKind::WeakDelivery, &table.qualified_name, message);
         } else {
             warn_of_duplicates(name, shared);
         }

@@ -8,6 +8,7 @@ use super::tables::Binding;
 use super::{Emitter, SKIP_REMEDY};
 use crate::binlog::{Operation, Rows};
 use crate::connection::malformed;
+use crate::shared::Shared;
 use crate::table::Table;
 use crate::types::RowFormat;
 
@@ -74,6 +75,9 @@ impl Emitter<'_> {
                 return;
             }
             self.shared.history.note_record(&table.name);
+            if is_new && !progress.is_repeat() && self.shared.history.unread().contains(&table.name) {
+                self.track_streamed_row(table, &images);
+            }
         }
 
         // A row that was sent before still counts in the transaction's metadata.
@@ -81,6 +85,31 @@ impl Emitter<'_> {
         self.send_row(table, images, is_new);
         if !is_new {
             self.batch.records.truncate(earlier_records);
+        }
+    }
+
+    /// Keeps the first snapshot from sending a row whose insert the stream sends.
+    fn track_streamed_row(&mut self, table: &Table, [before, after]: &Images) {
+        let Shared { streamed, settings, .. } = &mut *self.shared;
+        let name = &table.qualified_name;
+        let created = after.as_ref().filter(|after| match before {
+            Some(before) => !table.has_same_key(before, after) && !settings.common.skips("u"),
+            None => !settings.common.skips("c"),
+        });
+        if table.primary_key.is_empty() {
+            if created.is_some() && table.has_record_key() {
+                streamed.warn_of_repeats(name, "the table has no primary key");
+            }
+            return;
+        }
+
+        if let Some(old) = before.as_ref().map(|row| table.row_id(row))
+            && after.as_ref().is_none_or(|row| table.row_id(row) != old)
+        {
+            streamed.remove(name, &old);
+        }
+        if let Some(row) = created {
+            streamed.insert(name, name, &table.row_id(row));
         }
     }
 

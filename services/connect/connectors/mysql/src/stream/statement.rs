@@ -72,6 +72,9 @@ impl Emitter<'_> {
         if tables_of(change).iter().any(|name| self.shared.incremental.holds(&name.to_string())) {
             self.shared.incremental.discard();
         }
+        if let Change::Truncated(name) | Change::Dropped(name) = change {
+            self.shared.streamed.retain(|other| other != name.to_string());
+        }
         for name in tables_of(change) {
             self.note_unknown_change(name);
         }

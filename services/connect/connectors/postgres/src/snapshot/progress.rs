@@ -5,7 +5,7 @@
 //!
 //! A table with a key gets the changes after the first view, wherever their rows are: a row may be gone before a slice
 //! reaches it, as in an outbox. A large table is read only up to its *ceiling*, its last key in the first view, so rows
-//! that are appended meanwhile are not sent twice.
+//! that are appended meanwhile are not sent twice. Other new rows are remembered in `StreamedRows`, and left out.
 //!
 //! Without a key, a consumer cannot tell that two records have the same row. There, and for the changes before the first
 //! view, the slice that has the row's place decides:
