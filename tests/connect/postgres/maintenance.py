@@ -159,7 +159,19 @@ def a_schema_that_returns_to_the_publication_needs_a_snapshot(it: Capture) -> No
     it.expect_warnings("snapshot_needed", {"a.t", "b.moved"})
 
 
+def a_warning_names_the_latest_migration(it: Capture) -> None:
+    """It named only the first, which the operator may have acknowledged."""
+    it.sql("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)")
+    it.start()
+    it.expect("t", [("r", 1)])
+    for column in "a", "b":
+        it.sql(f"ALTER TABLE t ADD {column} float8 DEFAULT random()")
+        phrase = f"column {column} was added"
+        wait_for(phrase, lambda phrase=phrase: phrase in str(it.worker.status("db")))
+
+
 CHECKS = [a_restored_table_keeps_its_key_and_exclusions, a_copy_keeps_the_exclusions_of_its_original,
           a_copy_keeps_them_without_the_trigger, objects_that_are_gone_do_not_stop_a_connector_that_is_behind,
           a_reset_does_not_publish_a_renamed_column, a_condition_cannot_name_an_excluded_generated_column,
-          a_schema_that_returns_to_the_publication_needs_a_snapshot, a_restore_of_the_publications_fails_with_a_remedy]
+          a_schema_that_returns_to_the_publication_needs_a_snapshot, a_restore_of_the_publications_fails_with_a_remedy,
+          a_warning_names_the_latest_migration]

@@ -266,9 +266,18 @@ impl History {
 
     /// Notes that a table needs a new snapshot. The first reason is kept.
     pub fn note_gap(&mut self, oid: u32, reason: &str, is_initial: bool) {
+        const LATER: &str = ", and later ";
+
         let Some(entry) = self.entries.get_mut(&oid) else { return };
-        let (reason, is_initial) =
-            entry.gap.take().map_or((reason.to_owned(), is_initial), |gap| (gap.reason, gap.is_initial));
+        let (reason, is_initial) = match entry.gap.take() {
+            // The first reason alone would look like a warning that the operator has acknowledged already.
+            Some(gap) if gap.is_reported && gap.reason != reason => {
+                let first = gap.reason.split(LATER).next().unwrap_or_default();
+                (format!("{first}{LATER}{reason}"), gap.is_initial)
+            }
+            Some(gap) => (gap.reason, gap.is_initial),
+            None => (reason.to_owned(), is_initial),
+        };
         entry.gap = Some(Gap { reason, is_initial, is_in_repair: false, is_reported: false });
         self.changed.insert(oid);
         self.changed_gaps.insert(entry.shape.qualified_name());
