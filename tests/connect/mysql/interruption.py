@@ -58,7 +58,7 @@ def a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once(it: Capture) -> No
     assert [event["after"].get("extra") for event in it.events("widened")] == [None, 7]
     assert "streamed_page" not in str(it.worker.call("GET", f"{it.path}/offsets"))
     it.expect_status(f"repeats in {it.name}.widened")
-    assert "outbox" not in it.status()
+    assert ".outbox" not in it.status()
 
 
 def a_table_that_starts_over_has_a_lasting_warning(it: Capture) -> None:

@@ -38,6 +38,23 @@ def a_restore_from_a_dump_stops_and_reveals_nothing(it: Capture) -> None:
     it.expect_lasting(f"Copies of {it.name}.items may keep rows")
 
 
+def a_backup_table_and_a_reset_reveal_nothing(it: Capture) -> None:
+    it.fill("items", [1])
+    it.start({"column.exclude.list": f"{it.name}.items.n"})
+    it.catch_up()
+    it.sql("ALTER TABLE items RENAME COLUMN n TO plain", "UPDATE items SET plain = 7",
+           "CREATE TABLE items_backup SELECT * FROM items")
+    it.expect_status("items.plain is left out", "items_backup.plain is left out")
+    it.catch_up()
+
+    with it.stopped():
+        assert "matches nothing" in it.worker.request("DELETE", f"{it.path}/offsets").text
+        it.put({"column.exclude.list": f"{it.name}.items.plain,{it.name}.items_backup.plain"})
+        it.worker.call("DELETE", f"{it.path}/offsets")
+    it.wait("the new snapshot", lambda: len(it.events("items_backup")) == 2)
+    assert all(event["after"] == {"id": 1} for event in it.events() + it.events("items_backup"))
+
+
 def unknown_ddl_stops_and_reveals_nothing(it: Capture) -> None:
     keys = {"column.exclude.list": f"{it.name}.items.n"}
     it.start(keys | {"schema.history.internal.skip.unparseable.ddl": False})
@@ -123,4 +140,4 @@ def a_reset_is_noticed_after_a_purge(it: Capture) -> None:
 
 CHECKS = [a_restore_from_a_dump_stops_and_reveals_nothing, unknown_ddl_stops_and_reveals_nothing,
           unlogged_ddl_is_noticed, a_changed_date_has_a_warning, a_default_is_read_in_the_zone_of_its_session,
-          a_reset_is_noticed_after_a_purge]
+          a_reset_is_noticed_after_a_purge, a_backup_table_and_a_reset_reveal_nothing]

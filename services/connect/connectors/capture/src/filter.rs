@@ -46,6 +46,11 @@ impl Filter {
     }
 }
 
+/// Whether a list's entry is meant as one name, and not as a pattern.
+pub fn is_plain(entry: &str) -> bool {
+    !entry.replace(r"\.", ".").contains(|symbol| r"\[](){}*+?|^$".contains(symbol))
+}
+
 /// Compiles the patterns of a key. They ignore case.
 pub fn patterns<'a>(key: &str, texts: impl IntoIterator<Item = &'a str>) -> Result<Vec<Pattern>, Problem> {
     texts

@@ -22,6 +22,6 @@ pub use self::batch::Batch;
 pub use self::collection::Collection;
 pub use self::common::Common;
 pub use self::envelope::{Envelopes, now_ns};
-pub use self::filter::{Filter, patterns};
+pub use self::filter::{Filter, is_plain, patterns};
 pub use self::heartbeats::Heartbeats;
 pub use self::streamed_rows::StreamedRows;

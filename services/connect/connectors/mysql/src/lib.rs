@@ -18,6 +18,7 @@ mod ddl;
 mod definitions;
 mod drift;
 mod envelope;
+mod exclusions;
 mod gtid;
 mod history;
 mod offset;
@@ -95,16 +96,20 @@ impl Connector for BinlogConnector {
     fn alter_offsets<'a>(&'a self, context: &'a Context, change: &'a OffsetChange) -> Pending<'a, Result<()>> {
         Box::pin(async move {
             let OffsetChange::Source(offsets) = change else { return Ok(()) };
-            let common = Settings::new(&context.config, &context.access)?.common;
+            let settings = Settings::new(&context.config, &context.access)?;
+            let common = &settings.common;
             let own = common.partition();
-            let mut history = History::new(&common.prefix);
+            if offsets.iter().any(|altered| altered.partition == own && altered.offset.is_none()) {
+                exclusions::check_reset(&settings, &context.access).await?;
+            }
 
+            let mut history = History::new(&common.prefix);
             for SourceOffset { partition, offset } in offsets {
                 let Some(offset) = offset else { continue };
                 if *partition == own {
                     Offset::parse(offset)?;
                 } else if !StreamedRows::owns(&common.prefix, partition)
-                    && !incremental::check_offset(&common, partition, offset)?
+                    && !incremental::check_offset(common, partition, offset)?
                     && !history.load(partition, offset)?
                 {
                     return Err(Error::config(format_args!("the partition must be {own}, not {partition}")));

@@ -271,8 +271,26 @@ impl Catalog {
         };
 
         table.start_lineage(name);
+        self.note_originals(name, &mut table);
         self.insert(name.clone(), table);
         Change::Defined(name.clone())
+    }
+
+    /// Extends the exclusions of a table to a new copy such as `users_backup`. The binlog does not name the source of a
+    /// `CREATE TABLE ... SELECT`, so only the copy's name and columns show it.
+    fn note_originals(&self, name: &TableName, copy: &mut TableDefinition) {
+        // The copies of online migrations are covered by `column_aliases`.
+        if !originals(&name.table).is_empty() {
+            return;
+        }
+
+        for (other, original) in self.tables() {
+            let is_named_after = other != name && other.database == name.database && name.table.contains(&other.table);
+            if is_named_after && original.columns.iter().all(|column| copy.position(&column.name).is_some()) {
+                copy.inherit_names(original);
+                copy.former_names.insert(other.to_string());
+            }
+        }
     }
 
     fn alter_table(

@@ -5,6 +5,7 @@ use highwater_connect_api::{Data, Error, Record, Result, WarningKind};
 use highwater_connect_capture::{Collection, Common};
 
 use crate::envelope::{Provenance, Sources};
+use crate::online_migration::originals;
 use crate::schema::{TableDefinition, TableName};
 use crate::shared::Shared;
 use crate::types::{Modes, RowType};
@@ -58,7 +59,7 @@ impl Table {
             value_columns,
         };
         table.check_field_names(common)?;
-        table.report_possible_renames(shared);
+        table.report_inherited_exclusions(shared);
         table.row_type.warnings = shared.context.warnings.clone();
         table.define_schemas(common, &shared.sources);
         Ok(table)
@@ -110,17 +111,22 @@ impl Table {
         Value::Struct(self.value_columns.iter().map(|index| std::mem::replace(&mut row[*index], Value::Null)).collect())
     }
 
-    fn report_possible_renames(&self, shared: &Shared) {
+    fn report_inherited_exclusions(&self, shared: &Shared) {
+        if !self.is_captured || !originals(&self.name.table).is_empty() {
+            return;
+        }
+
         for (index, column) in self.definition.columns.iter().enumerate() {
-            if column.possible_names.is_empty() || self.value_columns.contains(&index) {
+            if self.value_columns.contains(&index) {
                 continue;
             }
 
             let subject = format!("{}.{}", self.name, column.name);
             if shared.settings.common.columns.allows(&subject) {
                 let message = format!(
-                    "The column {subject} is left out, because DDL that was not followed may have renamed an excluded \
-                     column to it. Add it to column.exclude.list, or remove the old name there and take a snapshot."
+                    "The column {subject} is left out, because it may be an excluded column that was renamed or \
+                     copied. A reset of the offsets forgets that. Add it to column.exclude.list, or remove the old \
+                     name there and take a snapshot."
                 );
                 shared.context.warnings.raise(WarningKind::OmittedColumn, &subject, message);
             }

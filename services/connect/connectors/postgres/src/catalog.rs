@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use highwater_connect_api::{Error, Pattern, Result};
+use highwater_connect_capture::is_plain;
 use highwater_connect_net::postgres::quote;
 use postgres_protocol::escape::escape_literal;
 
@@ -150,11 +151,6 @@ pub fn missing(settings: &Settings, tables: &[Listed]) -> Result<Vec<(String, Er
         }
     }
     Ok(missing)
-}
-
-/// Whether a list's entry is meant as one name, and not as a pattern.
-pub fn is_plain(entry: &str) -> bool {
-    !entry.replace(r"\.", ".").contains(|symbol| r"\[](){}*+?|^$".contains(symbol))
 }
 
 /// The unlogged tables that the filters allow.

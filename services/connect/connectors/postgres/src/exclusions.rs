@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use highwater_connect_api::{Error, Pattern, Result, WarningKind, Warnings};
+use highwater_connect_capture::is_plain;
 
-use crate::catalog::{ANCESTORS, Listed, is_plain};
+use crate::catalog::{ANCESTORS, Listed};
 use crate::connection::{Connection, malformed};
 use crate::settings::Settings;
 

@@ -267,7 +267,7 @@ impl TableDefinition {
     }
 
     /// Takes over only the earlier names of the table that this one replaces.
-    fn inherit_names(&mut self, replaced: &Self) {
+    pub(super) fn inherit_names(&mut self, replaced: &Self) {
         self.former_names.extend(replaced.former_names.iter().cloned());
         for predecessor in &replaced.columns {
             if let Some(position) = self.position(&predecessor.name) {
