@@ -119,6 +119,9 @@ pub enum Cause {
     /// The record is gone, and its copy cannot take its place.
     #[error("its record has been deleted, and {0}. The letter stays unread, unless --skip-deleted gives it up")]
     NoCopy(&'static str),
+    /// The copy would go to a topic in which the group has no offset.
+    #[error("the group has not read the new topic {0} yet; start a consumer, and redrive again")]
+    UnreadTopic(String),
     /// The driver has asked to stop.
     #[error("the redrive was interrupted")]
     Stopped,
@@ -133,7 +136,7 @@ impl Cause {
             Self::Rejected(code) => code.retriable(),
             Self::Call(error) => matches!(error, CallError::NotSent(_) | CallError::Unanswered(_)),
             Self::Busy => true,
-            Self::Deleted | Self::NoCopy(_) | Self::Stopped | Self::Other(_) => false,
+            Self::Deleted | Self::NoCopy(_) | Self::UnreadTopic(_) | Self::Stopped | Self::Other(_) => false,
         }
     }
 

@@ -51,9 +51,9 @@ pub enum ShareWarning {
         "later records are not delivered, because {0} wait for their key, their time or their dead letter, and the partition has used its share of the shard's memory for share groups; add brokers or raise num.shards"
     )]
     ShardFull(i64),
-    /// The group's dead-letter topic was unset while records waited for it.
+    /// The group was reset, or its dead-letter topic unset, while records waited for their letters.
     #[error(
-        "{0} records that waited for their dead letters are archived without, because errors.deadletterqueue.topic.name was removed"
+        "{0} records that waited for their dead letters get none, because the group was reset or errors.deadletterqueue.topic.name was removed"
     )]
     DeadLettersDiscarded(i64),
     /// Dead letters cannot be written.

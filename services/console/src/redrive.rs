@@ -130,7 +130,7 @@ fn failure_of(RedriveError { action, cause }: RedriveError) -> Failure {
     let error_code = match &cause {
         Cause::Rejected(code) => Failure::of_kafka(*code, None).error_code,
         Cause::Call(_) | Cause::Busy | Cause::Stopped => 503,
-        Cause::Deleted | Cause::NoCopy(_) | Cause::Other(_) => 422,
+        Cause::Deleted | Cause::NoCopy(_) | Cause::UnreadTopic(_) | Cause::Other(_) => 422,
     };
     Failure::new(error_code, format_args!("Cannot {action}: {cause}"))
 }

@@ -131,6 +131,11 @@ impl Shares {
         let ShareFetch { member, session, budget, .. } = &mut fetch.request;
         let mut is_preparing = false;
 
+        // Such a record needs an empty response, and holds up its partition until it gets one.
+        if let Some(place) = fetch.queues.iter().position(|id| self.queues[id].queue.is_next_alone()) {
+            fetch.queues.rotate_left(place);
+        }
+
         for &id in &fetch.queues {
             let hosted = self.queues.get_mut(&id).expect("a queue ends the fetches that wait for it");
             let leader = &host.replicas.leaders[&id.0];
@@ -141,8 +146,12 @@ impl Shares {
 
             // Below `min.insync.replicas`, no leadership check succeeds.
             let may_acquire = has_enough && !leader.is_under_minimum();
-            let acquired =
-                if may_acquire { hosted.queue.acquire(host.now, &member.id, budget) } else { Acquired::default() };
+            let is_contested = !hosted.waiting.is_empty();
+            let acquired = if may_acquire {
+                hosted.queue.acquire(host.now, &member.id, budget, is_contested)
+            } else {
+                Acquired::default()
+            };
             let visible_end = leader.replica.visible_end(hosted.queue.config.isolation).0;
             let needs_read = !hosted.queue.is_started()
                 || hosted.queue.next_read().is_some_and(|offsets| offsets.start < visible_end);

@@ -69,10 +69,8 @@ impl Shares {
 
         let Some(name) = hosted.queue.config.dead_letter_topic.clone() else {
             // The operator has turned dead letters off.
-            let dead: Vec<_> = hosted.queue.dead_runs().collect();
-            let records = dead.iter().map(|(first, run)| run.end - first).sum();
-            hosted.queue.warnings.raise(host.now.mono, ShareWarning::DeadLettersDiscarded(records));
-            for (first, run) in dead {
+            hosted.queue.warn_of_discarded_letters(host.now.mono);
+            for (first, run) in hosted.queue.dead_runs().collect::<Vec<_>>() {
                 hosted.queue.archive(first..run.end);
             }
             return;

@@ -44,6 +44,7 @@ use self::letters::Letters;
 use self::queue::Queue;
 use self::reader::Reads;
 pub use self::reader::{ShareJob, ShareJobOutput};
+use self::suspicion::Rivals;
 use self::updates::Update;
 use self::writer::Writer;
 use super::replicas::Replicas;
@@ -333,11 +334,13 @@ impl Shares {
     /// Does everything that a queue can do now.
     fn advance(&mut self, host: &mut Host<'_>, id: QueueId) {
         let runs_max = self.runs_max(host, id);
+        let rivals = self.rivals(host, id);
         let hosted = self.hosted(id);
         if hosted.review_at <= host.now.mono && !hosted.review(host, id) {
             return self.close(host, id, None);
         }
         hosted.queue.runs_max = runs_max;
+        hosted.queue.rivals = rivals;
         hosted.queue.handle_timeout(host.now);
         hosted.queue.skip_deleted(host.now.mono, host.replicas.leaders[&id.0].replica.start_offset().0);
 
@@ -351,6 +354,12 @@ impl Shares {
         self.maybe_read(host, id);
         self.maybe_schedule_write(host.now.mono, id);
         self.account_for(host, id);
+    }
+
+    fn rivals(&self, host: &Host<'_>, id: QueueId) -> Rivals {
+        let of_topic = host.image.topic_by_id(id.0.topic).map_or(1, |topic| topic.partition_count());
+        let of_group = self.groups[&self.queues[&id].group].queues.len();
+        Rivals::new(of_topic.max(of_group), host.image.brokers().count())
     }
 
     /// The runs that a queue may have: all that the shard has left, or an equal part of its group's equal share.

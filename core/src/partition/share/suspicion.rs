@@ -1,10 +1,16 @@
 //! Singles out a record that makes its consumers close, crash or hang.
 //!
 //! A delivery that ends without a result does not show which of its records was the cause, if any. So they are delivered
-//! in ever smaller sets, and at last *alone*: in a fetch of their own, and one at a time to each member. Only then does
+//! in ever smaller sets, and at last *alone*: in a fetch of their own, and one at a time to each member. Only then can
 //! a clean close count against a record.
+//!
+//! A client that prefetches still holds such records of several partitions, and their leaders do not know of each other.
+//! So each holds its suspects back briefly, and the less the closer they are to being given up. The record in most
+//! danger then reaches the application first, and further closes are free until each has had its turn.
 
 use std::time::Duration;
+
+use highwater_wire::records::crc32c;
 
 use crate::ids::PartitionId;
 
@@ -12,16 +18,37 @@ use crate::ids::PartitionId;
 const RECORDS_MAX: [i64; 5] = [i64::MAX, i64::MAX, 64, 8, 1];
 const ALONE: i8 = RECORDS_MAX.len() as i8 - 1;
 
-/// The longest [`stagger`].
-const STAGGER_MS_MAX: u64 = 400;
+/// The free closes for each other fetch that a client may hold.
+const CLOSES_PER_RIVAL: i8 = 2;
 
-/// A record's level, from 0 to [`ALONE`].
+/// How long a suspect is held back for each chance that it has left, and the most deliveries that count as chances.
+const STAGGER_STEP_MS: u64 = 50;
+const STAGGERED_DELIVERIES_MAX: i16 = 5;
+
+/// The fetches of other partitions that a client may hold while it works on one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Rivals(i8);
+
+/// A record's level, from 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Suspicion(i8);
 
+impl Rivals {
+    const MAX: usize = 5;
+
+    /// Clients buffer one response of each broker.
+    pub fn new(partitions: usize, brokers: usize) -> Self {
+        Self(partitions.saturating_sub(1).min(brokers).min(Self::MAX) as i8)
+    }
+
+    pub fn count(self) -> u32 {
+        self.0.unsigned_abs().into()
+    }
+}
+
 impl Suspicion {
     pub fn from_code(code: i8) -> Self {
-        Self(code.clamp(0, ALONE))
+        Self(code.max(0))
     }
 
     pub fn code(self) -> i8 {
@@ -30,32 +57,36 @@ impl Suspicion {
 
     /// The level after a clean close.
     pub fn after_close(self) -> Self {
-        Self::from_code(self.0 + 1)
+        Self(self.0.saturating_add(1))
     }
 
     /// The level after a crash or an expired lock. Those spend deliveries, so there is less time to find their cause.
     pub fn after_loss(self) -> Self {
-        Self::from_code(self.0 + 2)
+        Self(self.0.saturating_add(2))
     }
 
     pub fn is_alone(self) -> bool {
-        self.0 == ALONE
+        self.0 >= ALONE
     }
 
     pub fn records_max(self) -> i64 {
-        RECORDS_MAX[self.0 as usize]
+        RECORDS_MAX[self.0.min(ALONE) as usize]
     }
-}
 
-/// How long a record that is delivered alone is held back.
-///
-/// A client that prefetches can hold such a record of each partition, and their leaders do not know of each other. This
-/// delay orders the partitions, and each delivery reverses the order. So no record stays behind one that always fails.
-pub(super) fn stagger(partition: PartitionId, deliveries: i16) -> Duration {
-    /// The golden section of the range, which keeps neighbouring partitions far apart.
-    const STEP_MS: u64 = 247;
+    /// How many more clean closes spend no delivery.
+    pub fn free_closes(self, rivals: Rivals) -> u8 {
+        u8::try_from(ALONE + rivals.0 * CLOSES_PER_RIVAL - self.0).unwrap_or(0)
+    }
 
-    let number = u64::from(partition.topic.0 as u16) + u64::from(partition.index.0.unsigned_abs());
-    let delay_ms = number * STEP_MS % STAGGER_MS_MAX;
-    Duration::from_millis(if deliveries % 2 == 0 { delay_ms } else { STAGGER_MS_MAX - delay_ms })
+    /// How long the record is held back from a member, if at all.
+    pub fn stagger(self, rivals: Rivals, deliveries_left: i16, partition: PartitionId) -> Option<Duration> {
+        if rivals.0 == 0 || self.records_max() == i64::MAX {
+            return None;
+        }
+        let chances = self.free_closes(rivals) + deliveries_left.clamp(0, STAGGERED_DELIVERIES_MAX) as u8;
+
+        // Equal suspects take turns, or one could always stay behind a record that stops its consumer.
+        let hash = crc32c(&[&partition.topic.0.to_le_bytes(), &partition.index.0.to_le_bytes(), &[chances]]);
+        Some(Duration::from_millis(u64::from(chances) * STAGGER_STEP_MS + u64::from(hash) % STAGGER_STEP_MS))
+    }
 }

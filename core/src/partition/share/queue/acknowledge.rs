@@ -40,6 +40,7 @@ impl Queue {
                 return Err(ErrorCode::InvalidRequest);
             }
             if offsets.start >= end || !self.may_acknowledge(member, offsets, *kind) {
+                self.pace.note_late(now.mono, self.config.lock_duration);
                 return Err(ErrorCode::InvalidRecordState);
             }
         }
@@ -88,7 +89,7 @@ impl Queue {
 
     /// Ends the delivery of a run whose member closes, and may never have looked at it.
     fn cancel_delivery(&mut self, now: Now, first: i64, mut run: Run) {
-        if run.suspicion.is_alone() || planted::is(Bug::ShareCloseSpendsDelivery) {
+        if run.suspicion.free_closes(self.rivals) == 0 || planted::is(Bug::ShareCloseSpendsDelivery) {
             return self.fail_delivery(now, first, run);
         }
         run.deliveries -= 1;
@@ -152,13 +153,19 @@ impl Queue {
         }
 
         if finished > 0 && !is_closing {
-            self.pace.note_finished(finished, age, self.config.lock_duration);
+            self.pace.note_finished(now.mono, finished, age, self.config.lock_duration);
         }
+    }
+
+    /// How long a lock lasts that is taken or renewed now.
+    pub(super) fn lock_duration(&self, now: Instant) -> Duration {
+        let buffered_fetches = if self.pace.extends_locks(now) { self.rivals.count() } else { 0 };
+        self.config.lock_duration * (1 + buffered_fetches)
     }
 
     /// The time since a lock was taken or renewed.
     pub(super) fn age_of_lock(&self, now: Instant, run: &Run) -> Duration {
-        self.config.lock_duration.saturating_sub(run.due.since(now))
+        self.lock_duration(now).saturating_sub(run.due.since(now))
     }
 
     fn apply_acknowledgement(&mut self, now: Now, first: i64, mut run: Run, kind: AcknowledgeType, is_closing: bool) {
@@ -180,7 +187,7 @@ impl Queue {
                 self.give_up(first, run, Status::Rejected);
             }
             AcknowledgeType::Renew if planted::is(Bug::ShareRenewalIgnored) => self.runs.put(first, run),
-            AcknowledgeType::Renew => self.runs.put(first, Run { due: now.mono + self.config.lock_duration, ..run }),
+            AcknowledgeType::Renew => self.runs.put(first, Run { due: now.mono + self.lock_duration(now.mono), ..run }),
         }
     }
 }

@@ -11,7 +11,6 @@ use crate::message::{Acquired, ShareBudget, ShareSessionId};
 use crate::partition::share::chunk::Batch;
 use crate::partition::share::journal::Entry;
 use crate::partition::share::runs::{Owner, Run, State};
-use crate::partition::share::suspicion::stagger;
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now};
 
@@ -33,6 +32,11 @@ impl Queue {
             && self.runs.first_in(State::Ready).is_some_and(|(first, _)| self.chunks.end_at(first).is_some())
     }
 
+    /// Whether the next record is delivered alone.
+    pub fn is_next_alone(&self) -> bool {
+        self.runs.first_in(State::Ready).is_some_and(|(_, run)| run.suspicion.is_alone())
+    }
+
     /// Whether a member must wait for the coordinator before it gets records.
     pub fn is_held_for(&self, member: &str) -> bool {
         let is_admitted = self.members.get(member).is_some_and(|member| self.journal.is_confirmed(member.held_until));
@@ -45,8 +49,7 @@ impl Queue {
     /// The wait grows with the age of the lock, so a long job causes few empty responses.
     pub fn wait_max(&self, now: Instant, member: &str) -> Option<Duration> {
         let counts = self.runs.counts();
-        let is_next_alone = || self.runs.first_in(State::Ready).is_some_and(|(_, run)| run.suspicion.is_alone());
-        if counts.blocked == 0 && counts.locked < self.config.locks_max && !is_next_alone() {
+        if counts.blocked == 0 && counts.locked < self.config.locks_max && !self.is_next_alone() {
             return None;
         }
         let (_, lock) = self.runs.first_in(self.lock_of(member)?)?;
@@ -70,14 +73,15 @@ impl Queue {
         );
     }
 
-    /// Locks records that are in memory for an attached member, and deducts them from its budget.
-    pub fn acquire(&mut self, now: Now, member: &str, budget: &mut ShareBudget) -> Acquired {
+    /// Locks records that are in memory for an attached member, and deducts them from its budget. `is_contested` says
+    /// whether other fetches wait.
+    pub fn acquire(&mut self, now: Now, member: &str, budget: &mut ShareBudget, is_contested: bool) -> Acquired {
         if self.is_held_for(member) {
             return Acquired::default();
         }
         let owner = self.members[member].owner;
         let mut selection = Selection::default();
-        let mut allowed = budget.records.min(self.fair_share(owner)).min(self.pace.limit);
+        let mut allowed = budget.records.min(self.fair_share(owner, is_contested)).min(self.pace.limit);
         let mut first_halvings = None;
         let mut is_last = false;
 
@@ -88,7 +92,7 @@ impl Queue {
             // A suspect is delivered only with others of its partition that have failed as often.
             let halvings = self.halvings(&run);
             let is_mixed = first_halvings.map_or(halvings > 0 && budget.is_used, |before| before != halvings);
-            if is_mixed || run.suspicion.is_alone() && !self.admit_alone(now.mono, member, &run) {
+            if is_mixed || !self.admit_suspect(now.mono, member, &run) {
                 break;
             }
             if first_halvings.replace(halvings).is_none() {
@@ -106,7 +110,7 @@ impl Queue {
         }
 
         let is_suspect = first_halvings > Some(0) && selection.records > 0;
-        is_last |= is_suspect;
+        is_last |= is_suspect || selection.records >= self.pace.limit;
         if is_last {
             budget.records = 0;
         }
@@ -120,14 +124,17 @@ impl Queue {
         self.journal.is_confirmed(self.held_until) && self.runs.counts().locked < self.config.locks_max
     }
 
-    /// Whether a member may now get a record that is delivered alone.
-    fn admit_alone(&mut self, now: Instant, member: &str, run: &Run) -> bool {
+    /// Whether the suspicion of a run, if any, lets a member get it now.
+    fn admit_suspect(&mut self, now: Instant, member: &str, run: &Run) -> bool {
         let Member { owner, attached_at, .. } = self.members[member];
-        if self.runs.in_state(State::Locked(owner)).any(|(_, held)| held.suspicion.is_alone()) {
+        let has_single = || self.runs.in_state(State::Locked(owner)).any(|(_, held)| held.suspicion.is_alone());
+        if run.suspicion.is_alone() && has_single() {
             return false;
         }
 
-        let due = run.due.max(attached_at) + stagger(self.partition, run.deliveries);
+        let deliveries_left = self.config.deliveries_max - run.deliveries;
+        let Some(stagger) = run.suspicion.stagger(self.rivals, deliveries_left, self.partition) else { return true };
+        let due = run.due.max(attached_at) + stagger;
         if now < due {
             self.staggered_until = Some(self.staggered_until.map_or(due, |earlier| earlier.min(due)));
         }
@@ -165,6 +172,7 @@ impl Queue {
         budget: &mut ShareBudget,
         selection: &mut Selection,
     ) -> Option<()> {
+        let due = now + self.lock_duration(now);
         let (offsets, batch) = self.chunks.at(wanted.start)?.front_of(wanted);
         let Some(batch) = batch else {
             self.skip_missing(now, offsets);
@@ -181,23 +189,20 @@ impl Queue {
         for (first, run) in self.runs.take(offsets) {
             let deliveries = run.deliveries + 1;
             selection.push(batch, first..run.end, deliveries);
-            self.runs.put(
-                first,
-                Run { state: State::Locked(owner), due: now + self.config.lock_duration, deliveries, ..run },
-            );
+            self.runs.put(first, Run { state: State::Locked(owner), due, deliveries, ..run });
         }
         Some(())
     }
 
     /// The most records for one fetch. A member that took them all would leave the others idle.
-    fn fair_share(&self, owner: Owner) -> i64 {
+    fn fair_share(&self, owner: Owner, is_contested: bool) -> i64 {
         let counts = self.runs.counts();
         let free_locks = self.config.locks_max - counts.locked;
         let in_play = (counts.ready + counts.locked + counts.storing).min(self.config.locks_max);
         let held: i64 = self.runs.in_state(State::Locked(owner)).map(|(first, run)| run.end - first).sum();
 
         // Dividing a second of work would only cost round trips, unless each record holds back a key.
-        let least = if self.config.orders_by_key { 1 } else { self.pace.records_per_second.max(1) };
+        let least = if self.config.orders_by_key { 1 } else { self.pace.records_per_second(is_contested) };
         (in_play / self.members.len() as i64 - held).max(least).min(free_locks)
     }
 

@@ -26,7 +26,7 @@ use super::chunk::Chunks;
 use super::journal::{Entry, Journal, Mark};
 use super::pace::Pace;
 use super::runs::{Cause, Key, Owner, Run, Runs, State};
-use super::suspicion::Suspicion;
+use super::suspicion::{Rivals, Suspicion};
 use super::warnings::Warnings;
 use crate::config::ShareGroupConfig;
 use crate::event::ShareWarning;
@@ -55,6 +55,7 @@ pub(super) struct Queue {
     pub warnings: Warnings,
     /// This queue's part of the shard's limit.
     pub runs_max: usize,
+    pub rivals: Rivals,
     partition: PartitionId,
     pace: Pace,
     /// When a record is due that a fetch has been denied because of its stagger.
@@ -92,6 +93,7 @@ impl Queue {
             counters: ShareCounters::default(),
             warnings: Warnings::default(),
             runs_max: usize::MAX,
+            rivals: Rivals::default(),
             partition,
             pace: Pace::new(),
             staggered_until: None,
@@ -246,9 +248,22 @@ impl Queue {
         }
     }
 
-    /// The records that wait for their dead letters.
+    /// The records that wait for their dead letters, in order.
     pub fn dead_runs(&self) -> impl Iterator<Item = (i64, Run)> {
-        [Cause::Exhausted, Cause::Rejected].into_iter().flat_map(|cause| self.runs.in_state(State::Dead(cause)))
+        let mut exhausted = self.runs.in_state(State::Dead(Cause::Exhausted)).peekable();
+        let mut rejected = self.runs.in_state(State::Dead(Cause::Rejected)).peekable();
+        std::iter::from_fn(move || {
+            let next_rejected = rejected.peek().map_or(i64::MAX, |(first, _)| *first);
+            exhausted.next_if(|(first, _)| *first < next_rejected).or_else(|| rejected.next())
+        })
+    }
+
+    /// Reports that the dead records, if there are any, get no letters.
+    pub fn warn_of_discarded_letters(&mut self, now: Instant) {
+        let records = self.dead_runs().map(|(first, run)| run.end - first).sum();
+        if records > 0 {
+            self.warnings.raise(now, ShareWarning::DeadLettersDiscarded(records));
+        }
     }
 
     /// Finishes dead records.

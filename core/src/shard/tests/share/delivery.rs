@@ -48,7 +48,7 @@ fn a_lock_of_hours_expires_unless_it_is_renewed() {
     assert_eq!(group.fetch("b", 9), NOTHING);
 
     group.wait_with_heartbeats(5);
-    assert_eq!(group.fetch("b", 9), [(0, 2)]);
+    assert_eq!(group.fetch_patiently("b"), [(0, 2)]);
     assert_eq!(group.acknowledge("a", &[(0, 0, Accept)]), ErrorCode::InvalidRecordState);
     assert_eq!(group.acknowledge("a", &[(1, 1, Accept)]), ErrorCode::None);
     assert_eq!(group.warnings(), [ShareWarning::LockExpired(0)]);

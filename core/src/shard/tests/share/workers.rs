@@ -4,7 +4,7 @@ use super::*;
 
 impl Group {
     /// What a member gets within a second, which is longer than any stagger.
-    fn fetch_patiently(&mut self, member: &'static str) -> Vec<(i64, i16)> {
+    pub(super) fn fetch_patiently(&mut self, member: &'static str) -> Vec<(i64, i16)> {
         for _ in 0..5 {
             let records = self.fetch(member, 500);
             if !records.is_empty() {
@@ -30,7 +30,8 @@ fn a_close_spends_no_delivery_and_starts_no_backoff() {
 fn a_record_that_makes_its_workers_close_is_given_up_alone_also_across_crashes() {
     let mut group = Group::new(&["share.delivery.count.limit=2"]);
     group.produce(&"-".repeat(100));
-    for (records, count) in [(100, 1), (100, 1), (64, 1), (8, 1), (1, 1), (1, 2)] {
+    // The topic has a second partition, so the first two closes with a single record are free too.
+    for (records, count) in [(100, 1), (100, 1), (64, 1), (8, 1), (1, 1), (1, 1), (1, 1), (1, 2)] {
         let fetched = group.fetch_patiently("a");
         assert_eq!((fetched.len(), fetched[0]), (records, (0, count)));
         if records == 1 {
@@ -54,7 +55,7 @@ fn a_member_keeps_its_locks_only_while_it_is_in_the_group() {
 
     group.wait(10_000);
     group.wait(10_000);
-    assert_eq!(group.fetch("b", 1), [(0, 2)]);
+    assert_eq!(group.fetch_patiently("b"), [(0, 2)]);
 }
 
 #[test]
@@ -78,7 +79,19 @@ fn fetches_shrink_after_an_expired_lock_and_grow_with_timely_acknowledgements() 
     group.produce(&"-".repeat(500));
     assert_eq!(group.fetch("a", 80).len(), 80);
     group.wait(30_000);
-    assert_eq!(group.fetch("a", 80).len(), 20);
+    assert_eq!(group.fetch_patiently("a").len(), 20);
     group.acknowledge("a", &[(0, 19, Accept)]);
     assert_eq!(group.fetch("a", 80).len(), 25);
+}
+
+/// A client buffered a long job of each broker. Their locks expired in turn, until finished jobs became dead letters.
+#[test]
+fn locks_last_longer_after_a_late_acknowledgement() {
+    let mut group = Group::new(&[]);
+    group.produce("-");
+    for expected in [ErrorCode::InvalidRecordState, ErrorCode::None] {
+        assert_eq!(group.fetch_patiently("a").len(), 1);
+        group.wait_with_heartbeats(1);
+        assert_eq!(group.acknowledge("a", &[(0, 0, Accept)]), expected);
+    }
 }
