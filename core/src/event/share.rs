@@ -33,7 +33,7 @@ pub enum ShareWarning {
     #[error("unfinished records below offset {0} were deleted from the topic, and are skipped; check its retention")]
     Deleted(i64),
     /// Compaction has removed a record that was delayed, released or redriven.
-    #[error("compaction has removed offset {0} while it waited for its delivery")]
+    #[error("compaction, or the abort of its transaction, has removed offset {0} while it waited for its delivery")]
     Compacted(i64),
     /// The log has lost records that the group has read.
     #[error("the log has lost records or ends before the group's position, which moves back to offset {0}")]

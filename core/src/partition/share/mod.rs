@@ -422,7 +422,8 @@ impl Hosted {
         let now = host.now.mono;
         // Reviews at the same instant share their requests.
         self.review_at = (now + REVIEW_INTERVAL / 2).next_multiple_of(REVIEW_INTERVAL);
-        if now.since(self.used_at) >= REVIEW_INTERVAL {
+        // Fetches prefer what is in memory, so a partition without its ready records would starve beside a busy one.
+        if now.since(self.used_at) >= REVIEW_INTERVAL && self.queue.runs.counts().ready == 0 {
             self.queue.chunks.truncate(0);
         }
         if self.is_stalled(host.replicas, id) {

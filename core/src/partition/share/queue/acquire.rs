@@ -14,6 +14,9 @@ use crate::partition::share::runs::{Owner, Run, State};
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now};
 
+/// A stagger starts again for each new member. This ends it where members only live briefly.
+const STAGGERED_MAX: Duration = Duration::from_secs(5);
+
 /// The shortest wait of a fetch that is cut short.
 const SHORT_WAIT_MIN: Duration = Duration::from_millis(2);
 
@@ -76,12 +79,12 @@ impl Queue {
     /// Locks records that are in memory for an attached member, and deducts them from its budget. `is_contested` says
     /// whether other fetches wait.
     pub fn acquire(&mut self, now: Now, member: &str, budget: &mut ShareBudget, is_contested: bool) -> Acquired {
-        if self.is_held_for(member) {
+        if self.is_held_for(member) || self.runs.counts().ready == 0 {
             return Acquired::default();
         }
         let owner = self.members[member].owner;
         let mut selection = Selection::default();
-        let mut allowed = budget.records.min(self.fair_share(owner, is_contested)).min(self.pace.limit);
+        let mut allowed = budget.records.min(self.fair_share(now.mono, owner, is_contested)).min(self.pace.limit);
         let mut first_halvings = None;
         let mut is_last = false;
 
@@ -135,10 +138,12 @@ impl Queue {
         let deliveries_left = self.config.deliveries_max - run.deliveries;
         let Some(stagger) = run.suspicion.stagger(self.rivals, deliveries_left, self.partition) else { return true };
         let due = run.due.max(attached_at) + stagger;
-        if now < due {
-            self.staggered_until = Some(self.staggered_until.map_or(due, |earlier| earlier.min(due)));
+        if due <= now || now.since(*self.staggered_since.get_or_insert(now)) >= STAGGERED_MAX {
+            self.staggered_since = None;
+            return true;
         }
-        due <= now
+        self.staggered_until = Some(self.staggered_until.map_or(due, |earlier| earlier.min(due)));
+        false
     }
 
     /// The first of the `ready` offsets, up to `allowed` records in the whole selection. `None` if it should end here.
@@ -195,7 +200,7 @@ impl Queue {
     }
 
     /// The most records for one fetch. A member that took them all would leave the others idle.
-    fn fair_share(&self, owner: Owner, is_contested: bool) -> i64 {
+    fn fair_share(&self, now: Instant, owner: Owner, is_contested: bool) -> i64 {
         let counts = self.runs.counts();
         let free_locks = self.config.locks_max - counts.locked;
         let in_play = (counts.ready + counts.locked + counts.storing).min(self.config.locks_max);
@@ -203,7 +208,8 @@ impl Queue {
 
         // Dividing a second of work would only cost round trips, unless each record holds back a key.
         let least = if self.config.orders_by_key { 1 } else { self.pace.records_per_second(is_contested) };
-        (in_play / self.members.len() as i64 - held).max(least).min(free_locks)
+        let members = self.members.values().filter(|member| member.is_active(now, &self.runs)).count();
+        (in_play / members.max(1) as i64 - held).max(least).min(free_locks)
     }
 
     /// How often a fetch is halved for records that keep failing. That singles out a record that crashes its consumer:

@@ -37,8 +37,12 @@ use crate::message::ShareSessionId;
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now};
 
-/// A member without locks is forgotten when it has sent nothing for so long.
-const MEMBER_IDLE_MAX: Duration = Duration::from_secs(10);
+/// A member without locks is forgotten when it has sent nothing for so long and two lock durations. It may be working
+/// on a record of another partition, and its next fetch would pass this one over while it is admitted again.
+const MEMBER_IDLE_MAX: Duration = Duration::from_secs(300);
+
+/// A member without locks has a share of the records for so long after its last request.
+const MEMBER_ACTIVE_MAX: Duration = Duration::from_secs(10);
 
 /// A member that is no longer in its group loses its locks when it has sent nothing for so long. One that has only
 /// lost its coordinator keeps them.
@@ -60,6 +64,8 @@ pub(super) struct Queue {
     pace: Pace,
     /// When a record is due that a fetch has been denied because of its stagger.
     staggered_until: Option<Instant>,
+    /// Since when fetches have been denied that record.
+    staggered_since: Option<Instant>,
     /// The first offset that has not been looked at; `None` until the group's position is known.
     end: Option<i64>,
     /// Nothing is delivered until this is confirmed.
@@ -97,6 +103,7 @@ impl Queue {
             partition,
             pace: Pace::new(),
             staggered_until: None,
+            staggered_since: None,
             end: None,
             held_until: 0,
             skipped_below: 0,
@@ -186,16 +193,14 @@ impl Queue {
 
     /// Forgets the members that neither fetch nor have locks. Returns whether any are left.
     pub fn expire_members(&mut self, now: Instant) -> bool {
-        self.members.retain(|_, member| {
-            now.since(member.heard_at) < MEMBER_IDLE_MAX || self.runs.first_in(State::Locked(member.owner)).is_some()
-        });
+        let idle_max = MEMBER_IDLE_MAX + 2 * self.config.lock_duration;
+        self.members.retain(|_, member| now.since(member.heard_at) < idle_max || member.has_locks(&self.runs));
         !self.members.is_empty()
     }
 
     /// The members that lose their locks if they are no longer in the group.
     pub fn silent_members(&self, now: Instant) -> Vec<String> {
-        let has_locks = |member: &Member| self.runs.first_in(State::Locked(member.owner)).is_some();
-        let silent = self.members.iter().filter(|(_, member)| member.is_silent(now) && has_locks(member));
+        let silent = self.members.iter().filter(|(_, member)| member.is_silent(now) && member.has_locks(&self.runs));
         silent.map(|(id, _)| id.to_string()).collect()
     }
 
@@ -337,6 +342,14 @@ impl Queue {
 }
 
 impl Member {
+    fn has_locks(&self, runs: &Runs) -> bool {
+        runs.first_in(State::Locked(self.owner)).is_some()
+    }
+
+    fn is_active(&self, now: Instant, runs: &Runs) -> bool {
+        now.since(self.heard_at) < MEMBER_ACTIVE_MAX || self.has_locks(runs)
+    }
+
     fn is_silent(&self, now: Instant) -> bool {
         now.since(self.heard_at) >= MEMBER_SILENCE_MAX
     }

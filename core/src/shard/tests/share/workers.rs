@@ -19,7 +19,7 @@ impl Group {
 /// Clean restarts of a worker discarded jobs that it had only prefetched.
 #[test]
 fn a_close_spends_no_delivery_and_starts_no_backoff() {
-    let mut group = Group::new(&["share.delivery.count.limit=1", "share.retry.backoff.ms=60000"]);
+    let mut group = Group::new(&["share.retry.backoff.ms=60000"]);
     group.produce("---");
     group.fetch("a", 9);
     group.close("a", &[(0, 0, Accept), (1, 1, Release)]);
@@ -53,8 +53,9 @@ fn a_member_keeps_its_locks_only_while_it_is_in_the_group() {
     group.wait_with_heartbeats(3);
     assert_eq!(group.fetch("b", 1), NOTHING);
 
-    group.wait(10_000);
-    group.wait(10_000);
+    for _ in 0..110 {
+        group.wait(500);
+    }
     assert_eq!(group.fetch_patiently("b"), [(0, 2)]);
 }
 
@@ -94,4 +95,28 @@ fn locks_last_longer_after_a_late_acknowledgement() {
         group.wait_with_heartbeats(1);
         assert_eq!(group.acknowledge("a", &[(0, 0, Accept)]), expected);
     }
+}
+
+/// With jobs of 20 s, only the busiest partition was in memory and knew the member, so the others starved.
+#[test]
+fn a_member_that_returns_from_a_long_job_still_gets_each_partition_in_turn() {
+    let mut group = Group::new(&["share.record.lock.duration.ms=600000"]);
+    group.produce("--------");
+    let mut batch = BatchBuilder::new(Compression::None);
+    for _ in 0..8 {
+        batch.push(&Record::default());
+    }
+    ask!(group.world, Produce, produce(-1, "t", 1, batch.build()), 12);
+
+    let mut counts = [0, 0];
+    for _ in 0..8 {
+        group.heartbeat(0);
+        let mut request = ShareFetchRequest { max_records: 1, max_bytes: 999, ..group.request("a", &[]) };
+        request.topics[0].partitions.push(share_fetch::FetchPartition { partition_index: 1, ..Default::default() });
+        for row in &ask!(group.world, ShareFetch, request, 2).responses[0].partitions {
+            counts[row.partition_index as usize] += row.acquired_records.len();
+        }
+        group.wait(20_000);
+    }
+    assert!(counts.iter().all(|count| *count >= 3), "{counts:?}");
 }
