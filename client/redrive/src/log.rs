@@ -20,7 +20,7 @@ use crate::{Cause, Driver};
 const FETCH_BYTES_MAX: i32 = 64 << 10;
 const WAIT_MS_MAX: i32 = 5000;
 
-/// A batch of several copies has at most this size, which any topic admits in practice.
+/// A batch of several copies has at most this size.
 const BATCH_BYTES_MAX: usize = 16 << 10;
 
 /// One partition, with the metadata of its topic.
@@ -36,6 +36,10 @@ impl Log<'_> {
         let mut unread = cluster::offset(driver, self.topic, self.index, EARLIEST).await?;
         let end = cluster::offset(driver, self.topic, self.index, LATEST).await?;
 
+        // Only compaction leaves gaps. A caller who may not read the configuration has to look for them.
+        if cluster::is_compacted(driver, topics::name_of(self.topic)).await == Ok(false) {
+            offsets.retain(|offset| !(unread..end).contains(offset));
+        }
         while let Some(&next) = offsets.range(unread.min(end)..end).next() {
             for (header, batch) in self.fetch(driver, next).await?.map_while(Result::ok) {
                 unread = header.next_offset().max(next + 1);

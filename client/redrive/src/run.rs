@@ -7,9 +7,9 @@ use std::rc::Rc;
 use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::TopicPartition;
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
-use highwater_wire::Uuid;
 use highwater_wire::metadata::MetadataResponseTopic;
 use highwater_wire::redrive_records::{OFFSETS_MAX, RedriveOutcome};
+use highwater_wire::{ErrorCode, Uuid};
 
 use crate::cluster::{self, Backoff, Offsets};
 use crate::letters::{Letter, Origin, Scan};
@@ -32,6 +32,8 @@ pub async fn run(driver: &mut impl Driver, options: Options<'_>, report: &mut Re
         position_group: format!("{}.redrive", options.group),
         started: Offsets::new(),
         topics: BTreeMap::new(),
+        named: BTreeMap::new(),
+        missing: BTreeMap::new(),
         recent: RecentRecords::default(),
     };
     for (partition, unread) in run.begin().await? {
@@ -50,6 +52,10 @@ struct Run<'a, D> {
     started: Offsets,
     /// The topics that the current scan's letters name; `None` for one that does not exist.
     topics: BTreeMap<String, Option<Rc<MetadataResponseTopic>>>,
+    /// The offsets that the current scan's letters name.
+    named: BTreeMap<TopicPartition, BTreeSet<i64>>,
+    /// Those whose records are gone, by topic id and partition, once that partition has been looked at.
+    missing: BTreeMap<(Uuid, i32), BTreeSet<i64>>,
     recent: RecentRecords,
 }
 
@@ -120,6 +126,12 @@ impl<D: Driver> Run<'_, D> {
     /// outcome.
     async fn redrive_letters(&mut self, source: &TopicPartition, letters: &[Letter]) -> Result<(), (i64, Cause)> {
         self.topics.clear();
+        self.missing.clear();
+        self.named.clear();
+        for origin in letters.iter().filter_map(|letter| letter.origin.as_ref()) {
+            self.named.entry(origin.partition.clone()).or_default().insert(origin.offset);
+        }
+
         let sequences = letters.chunk_by(|left, right| left.partition() == right.partition());
         for batch in sequences.flat_map(|sequence| sequence.chunks(OFFSETS_MAX)) {
             let valid = batch.iter().filter_map(|letter| Some((letter.offset, letter.origin.as_ref()?)));
@@ -158,12 +170,14 @@ impl<D: Driver> Run<'_, D> {
         self.remove_unsendable(topic.topic_id, partition, pending);
 
         let is_current = |origin: &Origin| origin.topic_id.is_none_or(|id| id == topic.topic_id);
-        let offsets: BTreeSet<_> =
-            pending.iter().filter(|(_, origin)| is_current(origin)).map(|(_, origin)| origin.offset).collect();
-        let missing = if offsets.is_empty() { offsets } else { log.missing(self.driver, offsets).await? };
-        let exists = |origin: &Origin| is_current(origin) && !missing.contains(&origin.offset);
+        let id = (topic.topic_id, log.index);
+        if !self.missing.contains_key(&id) && pending.iter().any(|(_, origin)| is_current(origin)) {
+            let missing = log.missing(self.driver, self.named[partition].clone()).await?;
+            self.missing.insert(id, missing);
+        }
 
         while let Some(&(_, first)) = pending.first() {
+            let exists = |origin: &Origin| is_current(origin) && !self.missing[&id].contains(&origin.offset);
             let is_alike = |origin: &Origin| exists(origin) == exists(first) && origin.has_copy == first.has_copy;
             let count = pending.iter().take_while(|(_, origin)| is_alike(origin)).count();
             if exists(first) {
@@ -205,8 +219,9 @@ impl<D: Driver> Run<'_, D> {
             match outcome {
                 RedriveOutcome::Redriven => self.report.redriven += 1,
                 RedriveOutcome::Unfinished => self.report.unfinished += 1,
-                // The next attempt finds that a record is missing.
                 RedriveOutcome::Busy | RedriveOutcome::Deleted => {
+                    let missing = self.missing.entry((log.topic.topic_id, log.index)).or_default();
+                    missing.extend((outcome == RedriveOutcome::Deleted).then_some(origin.offset));
                     left.push((offset, origin));
                     continue;
                 }
@@ -237,11 +252,7 @@ impl<D: Driver> Run<'_, D> {
         let index = partition.index.0 % topic.partitions.len().max(1) as i32;
         // Otherwise a forged letter could make the caller write to any topic.
         if !self.started.contains_key(&(partition.topic.clone(), index)) {
-            return self.give_up(
-                pending,
-                count,
-                Cause::NoCopy("the group has not read the new topic of that name yet"),
-            );
+            return Err(Cause::UnreadTopic(partition.topic.clone()));
         }
         if cluster::is_compacted(self.driver, &partition.topic).await? {
             return self.give_up(
@@ -256,8 +267,13 @@ impl<D: Driver> Run<'_, D> {
             let offsets: Vec<_> = pending[..count].iter().map(|(offset, _)| *offset).collect();
             let copies =
                 Log { topic: &letters, index: source.index.0 }.copies(self.driver, &offsets, timestamp).await?;
-            Log { topic, index }.produce(self.driver, &copies).await?;
-            count = copies.len();
+            let log = Log { topic, index };
+            count = match log.produce(self.driver, &copies).await {
+                Err(Cause::Rejected(ErrorCode::MessageTooLarge)) => {
+                    log.produce(self.driver, &copies[..1]).await.map(|()| 1)?
+                }
+                outcome => outcome.map(|()| copies.len())?,
+            };
         }
         for (_, origin) in pending.drain(..count) {
             self.report.redriven += 1;

@@ -65,6 +65,9 @@ impl Cluster {
                 let config = add(&mut add(&mut response.results).configs);
                 config.name = TOPIC_KEY.into();
                 config.value = Some("dlq".into());
+                let config = add(&mut response.results[0].configs);
+                config.name = "cleanup.policy".into();
+                config.value = self.compacted.map(|_| "compact".into());
             }),
             AnyRequest::Metadata(request) => {
                 encode(|response| self.describe(request.topics.unwrap().remove(0).name, response))

@@ -169,7 +169,7 @@ fn print(args: &Args, report: Report) -> Result<(), CliError> {
         (report.unfinished, "the record is still unfinished"),
         (report.deleted, "the record has been deleted"),
         (report.duplicates, "duplicate"),
-        (report.invalid, "malformed, or of a partition that the group does not read"),
+        (report.invalid, "malformed, or of a partition that the group does not read; --from-beginning tries again"),
     ];
     for (count, reason) in skipped.into_iter().filter(|(count, _)| *count > 0) {
         print_line(&format!("  {} skipped: {reason}", counted(count as usize, "letter")))?;
