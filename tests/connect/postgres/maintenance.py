@@ -128,12 +128,21 @@ def a_reset_does_not_publish_a_renamed_column(it: Capture) -> None:
     it.expect("users", [("r", 1), ("u", 1)])
 
     it.stop()
+    it.sql("SELECT pg_drop_replication_slot('debezium')")
+    assert "list the new name" in it.worker.request("DELETE", "/connectors/db/offsets").text
+    it.start({"column.exclude.list": "public.users.digits"})
     it.worker.call("DELETE", "/connectors/db/offsets")
     it.resume()
-    it.expect_failure("public.users.pin", "list the new name")
-    it.start({"column.exclude.list": "public.users.digits"})
     it.expect("users", [("r", 1), ("u", 1), ("r", 1)])
     expect_hidden(it, "public.users")
+
+
+def a_prepared_slot_allows_excluding_a_future_column(it: Capture) -> None:
+    """An administrator's slot was taken for a reset of the offsets."""
+    it.sql(f"{USERS}; {PUBLICATION}")
+    it.sql("SELECT pg_create_logical_replication_slot('debezium', 'pgoutput')")
+    it.start({"column.exclude.list": "public.users.future"})
+    it.expect("users", [("r", 1)])
 
 
 def a_condition_cannot_name_an_excluded_generated_column(it: Capture) -> None:
@@ -174,4 +183,4 @@ CHECKS = [a_restored_table_keeps_its_key_and_exclusions, a_copy_keeps_the_exclus
           a_copy_keeps_them_without_the_trigger, objects_that_are_gone_do_not_stop_a_connector_that_is_behind,
           a_reset_does_not_publish_a_renamed_column, a_condition_cannot_name_an_excluded_generated_column,
           a_schema_that_returns_to_the_publication_needs_a_snapshot, a_restore_of_the_publications_fails_with_a_remedy,
-          a_warning_names_the_latest_migration]
+          a_warning_names_the_latest_migration, a_prepared_slot_allows_excluding_a_future_column]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use highwater_connect_api::{Error, Pattern, Result, WarningKind, Warnings};
+use highwater_connect_api::{Context, Error, Pattern, Result, WarningKind, Warnings};
 use highwater_connect_capture::is_plain;
 
 use crate::catalog::{ANCESTORS, Listed};
@@ -57,8 +57,19 @@ pub async fn bypassed(connection: &mut Connection, settings: &Settings, captured
     Ok(None)
 }
 
+/// Keeps a reset of the offsets from publishing an excluded column, whose former names only the offsets have.
+pub async fn check_reset(settings: &Settings, context: &Context) -> Result<()> {
+    if !settings.config.list(COLUMNS).into_iter().any(is_plain) {
+        return Ok(());
+    }
+
+    let mut connection = Connection::open(&settings.server, context, false).await?;
+    let Some(problem) = unmatched_column(&mut connection, settings).await? else { return Ok(()) };
+    Err(problem.with_remedy("If the column or its table was renamed, list the new name. Otherwise remove the entry."))
+}
+
 /// The problem of an excluded column that does not exist, perhaps because it or its table was renamed.
-pub async fn unmatched_column(connection: &mut Connection, settings: &Settings) -> Result<Option<Error>> {
+async fn unmatched_column(connection: &mut Connection, settings: &Settings) -> Result<Option<Error>> {
     let column = "unnest(ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0))";
     unmatched(connection, settings, COLUMNS, &format!("{TABLE_NAME} || '.' || {column}")).await
 }

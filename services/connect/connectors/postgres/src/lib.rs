@@ -83,6 +83,10 @@ impl Connector for PostgresConnector {
             let OffsetChange::Source(offsets) = change else { return Ok(()) };
             let settings = Settings::new(&context.config, &context.access)?;
             let own = settings.common.partition();
+            if offsets.iter().any(|altered| altered.partition == own && altered.offset.is_none()) {
+                exclusions::check_reset(&settings, context).await?;
+            }
+
             for altered in offsets {
                 let Some(offset) = &altered.offset else { continue };
                 let partition = &altered.partition;

@@ -415,15 +415,6 @@ impl Shared {
         let slot = Slot::acquire(connection, settings, context).await?;
         let mut offset = self.starting_offset(stored, slot).await?;
 
-        // A slot without offsets means a reset, which has removed the former names of the columns.
-        if stored.is_none()
-            && slot != Slot::Missing
-            && let Some(problem) = exclusions::unmatched_column(&mut self.connection, &self.settings).await?
-        {
-            let remedy = "If the column or its table was renamed, list the new name. Otherwise remove the entry.";
-            return Err(problem.with_remedy(remedy));
-        }
-
         let is_first = stored.is_none() || !matches!(slot, Slot::Confirmed(_));
         self.publications.prepare(&mut self.connection, &self.settings, is_first).await?;
         let mut problems = survey::publish(self).await?;
