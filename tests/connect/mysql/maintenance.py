@@ -138,6 +138,23 @@ def a_reset_is_noticed_after_a_purge(it: Capture) -> None:
     it.expect_status("FAILED", "reset or restored")
 
 
+def a_lost_binlog_has_a_warning_after_new_offsets(it: Capture) -> None:
+    """Copies kept the deleted rows, under a clean status."""
+    it.fill("items", [1, 2])
+    it.start()
+    it.catch_up()
+    with it.stopped():
+        it.sql("DELETE FROM items WHERE id = 2")
+        purge(it)
+    it.expect_status("FAILED", "does not continue")
+
+    with it.stopped():
+        it.worker.call("DELETE", f"{it.path}/offsets")
+    it.wait("the new snapshot", lambda: len(it.events()) == 3)
+    assert f"{it.name}.items --replace" in it.status()
+
+
 CHECKS = [a_restore_from_a_dump_stops_and_reveals_nothing, unknown_ddl_stops_and_reveals_nothing,
           unlogged_ddl_is_noticed, a_changed_date_has_a_warning, a_default_is_read_in_the_zone_of_its_session,
-          a_reset_is_noticed_after_a_purge, a_backup_table_and_a_reset_reveal_nothing]
+          a_reset_is_noticed_after_a_purge, a_backup_table_and_a_reset_reveal_nothing,
+          a_lost_binlog_has_a_warning_after_new_offsets]

@@ -35,6 +35,13 @@ impl Start {
                 shared.note_lost_binlog(lost);
                 Self::afresh(shared, true).await
             }
+            Err(OpenError::Lost(lost)) => {
+                // The warnings outlive a reset of the offsets. Another server may be a replica that only lags.
+                if Offset::parse(stored)?.resume.binlog_server.as_deref() == Some(shared.server.identity()) {
+                    shared.note_lost_binlog(lost.clone());
+                }
+                Err(lost)
+            }
             outcome => Ok(outcome?),
         }
     }

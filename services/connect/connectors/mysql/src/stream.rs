@@ -200,7 +200,8 @@ impl Stream {
                 if offset.prepared.remove(&xid).is_none() && is_committed {
                     let message = format_args!(
                         "The XA transaction {xid} was prepared before the connector's first start, so its changes may \
-                         be missing. Run `highwater connect snapshot --replace` for its tables."
+                         be missing. Run `highwater connect snapshot --replace` for its tables, and acknowledge this \
+                         warning."
                     );
                     shared.context.warnings.raise(WarningKind::LostInput, &xid, message);
                 }
@@ -262,7 +263,8 @@ fn maybe_warn_of_early_commit(shared: &Shared, offset: &Offset) {
     let is_reading = offset.snapshot.is_some() || shared.incremental.watermark().is_some();
     if shared.server.dialect.is_mariadb && is_reading {
         let message = "An XA transaction has committed during a snapshot, which on MariaDB can miss its changes. Run \
-            `highwater connect snapshot --replace` for its tables while XA writers are paused.";
+            `highwater connect snapshot --replace` for its tables while XA writers are paused, and acknowledge this \
+            warning.";
         shared.context.warnings.raise_lasting(WarningKind::WeakDelivery, "XA", message);
     }
 }

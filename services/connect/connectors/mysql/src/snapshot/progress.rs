@@ -145,7 +145,7 @@ impl Progress {
 fn warn_of_duplicates(table: &TableName, shared: &Shared) {
     let message = format!(
         "The snapshot sends rows of {table} again, and without a key its copies may keep duplicate or outdated rows. \
-         Give the table a primary key, and run `highwater connect snapshot --replace` for it."
+         Give the table a primary key, run `highwater connect snapshot --replace` for it, and acknowledge this warning."
     );
     shared.context.warnings.raise_lasting(WarningKind::WeakDelivery, &format!("duplicates in {table}"), message);
 }

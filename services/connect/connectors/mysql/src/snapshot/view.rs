@@ -139,7 +139,7 @@ fn warn_of_inexact_view(table: &TableName, shared: &Shared) {
     let message = format!(
         "The snapshot of {table} may miss or repeat a transaction: commits do not pause, and \
          snapshot.locking.mode=none forbids a lock. Run `highwater connect snapshot --replace` for the table, which \
-         needs a primary key."
+         needs a primary key, and acknowledge this warning."
     );
     shared.context.warnings.raise_lasting(WarningKind::WeakDelivery, &format!("snapshot of {table}"), message);
 }

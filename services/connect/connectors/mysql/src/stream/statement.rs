@@ -196,7 +196,7 @@ impl Emitter<'_> {
         if !is_system_database(database) && !sql.contains(" mysql.") {
             let message = "A write was logged as a statement. Any change that it has made to captured tables through a \
                 view, a trigger or a function is missing. Use binlog_format=ROW in all sessions. If there was such \
-                a change, run `highwater connect snapshot --replace` for its table.";
+                a change, run `highwater connect snapshot --replace` for its table. Then acknowledge this warning.";
             self.shared.context.warnings.raise(WarningKind::LostInput, database, message);
         }
         Ok(())
