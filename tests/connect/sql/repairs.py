@@ -1,6 +1,7 @@
 """A copy equals its source, or has a lasting warning whose advice repairs it."""
 
 import os
+import re
 import subprocess
 
 from harness import wait_for
@@ -143,6 +144,69 @@ def a_truncation_does_not_silently_empty_a_merged_table(it: Setting) -> None:
         assert not warnings(it, "apart")
 
 
+def follow_advice(it: Setting, name: str, phrase: str) -> None:
+    """Runs the statement in a sink's warning."""
+    expect_warning(it, name, phrase)
+    [warning] = [warning for task in it.worker.status(name)["tasks"] for warning in task["warnings"]]
+    it.sql(re.findall(r"`((?:CREATE|INSERT) .*)`(?:, grant| instead)", warning["message"])[0])
+
+
+def a_replacement_keeps_rows_that_are_older_than_the_notes(it: Setting) -> None:
+    """After an upgrade, it removed the rows of another sink whose topic had been idle since."""
+    with Postgres() as source:
+        source.sql("CREATE SCHEMA eu; CREATE SCHEMA us")
+        for number, table in enumerate(["eu.dues", "us.dues", "us.tolls"]):
+            source.sql(f"CREATE TABLE {table} (id int PRIMARY KEY); INSERT INTO {table} VALUES ({number})")
+        it.worker.put("dues-in", source.capture("due"))
+        wait_for("topic", lambda: it.read("due.us.tolls"), interval=1)
+        routed = REPLICA | {"offsets.table.name": "dues_offsets"}
+        fixed = REPLICA | {"offsets.table.name": "tolls_offsets", "table.name.format": "tolls"}
+        for name, keys in {"dues": routed, "tolls": fixed}.items():
+            it.sink(name, keys | {"topics": "due.eu.dues"})
+            it.sink(f"{name}-us", keys | {"topics": f"due.us.{name}", "truncate.enabled": False})
+            it.expect(f"SELECT count(*) FROM {name}", [(2,)])
+            it.sink(f"{name}-us", keys | {"topics": f"due.us.{name}"})
+        it.expect("SELECT count(*) FROM tolls_offsets_feeds", [(2,)])
+
+        command(it, "snapshot", "dues-in", "eu.dues", "--replace")
+        for name in "dues", "tolls":
+            expect_warning(it, name, f"rows of topic due.us.{name} too")
+            it.expect(f"SELECT count(*) FROM {name}", [(2,)])
+
+        follow_advice(it, "dues", "If no table at all merges topics")
+        command(it, "snapshot", "dues-in", "eu.dues", "--replace")
+        it.expect("SELECT id FROM dues", [(0,)])
+
+
+def a_replacement_names_the_tables_that_its_user_may_not_create(it: Setting) -> None:
+    """One warning asked for a row in a table that did not exist, and the lack of another table failed the task."""
+    with Postgres() as source:
+        for table in "bins", "lids":
+            source.sql(f"CREATE TABLE {table} (id int PRIMARY KEY); INSERT INTO {table} VALUES (1)")
+        it.worker.put("bins-in", source.capture("yard") | PARTITIONED)
+        wait_for("topic", lambda: it.read("yard.public.lids"), interval=1)
+        keys = REPLICA | {"topics": "yard.public.bins,yard.public.lids", "offsets.table.name": "yard"}
+        it.sink("bins", keys | {"truncate.enabled": False})
+        it.expect("SELECT count(*) FROM bins, lids", [(1,)])
+        stop(it, "bins")
+
+        user = it.either("porter", "porter@'127.0.0.1'")
+        it.sql(f"CREATE USER {user} {it.either('PASSWORD', 'IDENTIFIED BY')} 'secret'")
+        for table in "bins", "lids", "yard":
+            it.sql(f"GRANT SELECT, INSERT, UPDATE, DELETE ON {table} TO {user}")
+        it.sql("INSERT INTO bins VALUES (2)")
+        it.sink("bins", keys | {"connection.user": "porter"})
+        command(it, "resume", "bins")
+
+        for phrase, table in [("yard_feeds", "yard_feeds"), ("does not say", None), ("yard_marks", "yard_marks")]:
+            command(it, "snapshot", "bins-in", "public.bins", "--replace")
+            follow_advice(it, "bins", phrase)
+            if table:
+                it.sql(f"GRANT SELECT, INSERT, UPDATE ON {table} TO {user}")
+        command(it, "snapshot", "bins-in", "public.bins", "--replace")
+        it.expect("SELECT id FROM bins", [(1,)])
+
+
 def values_and_topics_without_a_repair_raise_warnings(it: Setting) -> None:
     with Postgres() as source:
         source.sql("CREATE TABLE extremes (id int PRIMARY KEY, f float8, d date, t timestamp, z timestamptz);"
@@ -167,5 +231,7 @@ CHECKS = [
     a_repair_follows_changes_that_span_partitions,
     a_repair_takes_updates_that_lack_a_required_large_value,
     a_truncation_does_not_silently_empty_a_merged_table,
+    a_replacement_keeps_rows_that_are_older_than_the_notes,
+    a_replacement_names_the_tables_that_its_user_may_not_create,
     values_and_topics_without_a_repair_raise_warnings,
 ]

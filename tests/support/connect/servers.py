@@ -173,7 +173,8 @@ class MariaDb(Server):
         self.jdbc = f"jdbc:mysql://127.0.0.1:{self.port}/shop"
         self.flags = ["--no-defaults", f"--datadir={self.dir}/data", f"--user={getpass.getuser()}"]
         (self.dir / "init.sql").write_text("CREATE DATABASE IF NOT EXISTS shop CHARACTER SET utf8mb4;\n"
-                                           "GRANT ALL ON *.* TO connect@'127.0.0.1' IDENTIFIED BY 'secret';\n")
+                                           "GRANT ALL ON *.* TO connect@'127.0.0.1' IDENTIFIED BY 'secret' "
+                                           "WITH GRANT OPTION;\n")
         subprocess.run(["mariadb-install-db", *self.flags, "--skip-test-db", "--skip-name-resolve"], check=True,
                        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 

@@ -5,12 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_connect_api::{ErrorKind, Result};
+use highwater_connect_api::{Result, SinkOffsets};
 use ring::digest::{SHA256, digest};
 
 use super::offsets::OffsetTable;
 use super::settings::Settings;
-use super::tables;
+use super::tables::{self, denial, unless_denied};
 use crate::database::Connection;
 use crate::dialect::{TableName, hex};
 
@@ -26,11 +26,30 @@ pub struct Feeds(BTreeMap<TableName, BTreeSet<String>>);
 pub enum Sharing {
     Exclusive,
     With(String),
-    /// The sink has read this topic without noting its tables.
+    /// A sink has read this topic without noting its tables.
     PossiblyWith(String),
+    /// Only the notes could tell, and the sink may not use them.
+    Unknown,
 }
 
 impl Feeds {
+    /// Notes the tables that the settings show for topics with offsets. Their rows may be older than the notes.
+    pub async fn note_written(
+        &mut self,
+        connection: &mut Connection,
+        settings: &Settings,
+        stored: &SinkOffsets,
+    ) -> Result<()> {
+        for partition in stored.keys() {
+            if !settings.has_router
+                && let Ok(table) = settings.table(&partition.topic, None)
+            {
+                self.note(connection, settings, &partition.topic, &table).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Notes that a record of `topic` goes to `table`.
     pub async fn note(
         &mut self,
@@ -60,10 +79,12 @@ impl Sharing {
     ) -> Result<Self> {
         let notes = unless_denied(read(connection, settings).await)?;
         let quoted = settings.dialect.table(table);
-        if let Some((topic, _)) = notes.iter().find(|(topic, fed)| topic != own && *fed == quoted) {
+        if let Some((topic, _)) = notes.iter().flatten().find(|(topic, fed)| topic != own && *fed == quoted) {
             return Ok(Self::With(topic.clone()));
         }
 
+        let is_noted = |topic: &str| notes.iter().flatten().any(|(noted, _)| noted == topic);
+        let uncertain = |topic| if notes.is_some() { Self::PossiblyWith(topic) } else { Self::Unknown };
         for topic in offsets.written_topics(connection).await? {
             if topic == own {
                 continue;
@@ -72,8 +93,16 @@ impl Sharing {
                 return Ok(Self::With(topic));
             }
             let is_routed = settings.has_router || settings.needs_source(&topic);
-            if is_routed && !notes.iter().any(|(noted, _)| *noted == topic) {
-                return Ok(Self::PossiblyWith(topic));
+            if is_routed && !is_noted(&topic) {
+                return Ok(uncertain(topic));
+            }
+        }
+
+        // The settings of other connectors are unknown, but a captured topic ends with the name of its table.
+        for topic in offsets.foreign_topics(connection).await? {
+            let is_namesake = topic.rsplit('.').next() == own.rsplit('.').next();
+            if topic != own && !is_noted(&topic) && (is_namesake || notes.is_none()) {
+                return Ok(uncertain(topic));
             }
         }
         Ok(Self::Exclusive)
@@ -90,8 +119,12 @@ impl Sharing {
             )),
             Self::PossiblyWith(topic) => Some(format!(
                 "{notes} does not say whether it has rows of topic {topic} too. If it has none, insert the row \
-                 (md5('{topic}'), '{topic}', '') there"
+                 (md5('{topic}'), '{topic}', '') there. If no table at all merges topics, run `INSERT INTO {notes} \
+                 SELECT DISTINCT md5(topic), topic, '' FROM {}{}` instead",
+                settings.dialect.table(&settings.offsets_table),
+                settings.dialect.on_conflict(&["id"], &[], false)
             )),
+            Self::Unknown => Some(denial(settings.dialect, &notes_table(settings), DEFINITION)),
         }
     }
 }
@@ -116,12 +149,4 @@ async fn read(connection: &mut Connection, settings: &Settings) -> Result<Vec<(S
 fn notes_table(settings: &Settings) -> TableName {
     let TableName { schema, name } = &settings.offsets_table;
     TableName { schema: schema.clone(), name: format!("{name}{SUFFIX}") }
-}
-
-/// A sink whose user may not create or use the table keeps running. Its topics then count as not noted.
-fn unless_denied<T: Default>(outcome: Result<T>) -> Result<T> {
-    match outcome {
-        Err(error) if error.kind == ErrorKind::Config => Ok(T::default()),
-        other => other,
-    }
 }

@@ -17,7 +17,7 @@ use super::feeds::Sharing;
 use super::hints::Replacement;
 use super::offsets::OffsetTable;
 use super::settings::{Action, Settings};
-use super::tables;
+use super::tables::{self, denial, unless_denied};
 use crate::database::Connection;
 use crate::dialect::{Dialect, TableName, hex};
 
@@ -59,7 +59,9 @@ impl Barrier<'_> {
             return Ok(Verdict::Truncate);
         }
 
-        let distances = self.distances(connection).await?;
+        let Some(distances) = unless_denied(self.distances(connection).await)? else {
+            return Ok(Verdict::Reject(denial(self.settings.dialect, &self.notes_table(), DEFINITION)));
+        };
         if self.origin.partition.index.0 == 0 {
             let others = || distances.iter().filter(|(partition, _)| *partition != 0).map(|(_, distance)| *distance);
             if others().any(|distance| distance > 0) {
@@ -105,13 +107,16 @@ impl Barrier<'_> {
         connection.exists(&query).await
     }
 
+    fn notes_table(&self) -> TableName {
+        let TableName { schema, name } = &self.settings.offsets_table;
+        TableName { schema: schema.clone(), name: format!("{name}{SUFFIX}") }
+    }
+
     /// Notes this truncation. Returns each noted partition, and how far its committed offset is past its truncation.
     async fn distances(&self, connection: &mut Connection) -> Result<Vec<(i64, i64)>> {
         let Origin { partition, offset } = self.origin;
         let dialect = self.settings.dialect;
-        let TableName { schema, name } = &self.settings.offsets_table;
-        let name = TableName { schema: schema.clone(), name: format!("{name}{SUFFIX}") };
-        let notes = tables::ensure(connection, &name, DEFINITION).await?.name.clone();
+        let notes = tables::ensure(connection, &self.notes_table(), DEFINITION).await?.name.clone();
 
         // The query names the connector and the topic, which makes the id unique among all that share the table.
         let committed = self.offsets.query_of_topic(&partition.topic);

@@ -280,6 +280,23 @@ pub async fn ensure(connection: &mut Connection, name: &TableName, definition: &
     created.map_err(|error| error.about(format_args!("cannot create the sink's table {table}")))
 }
 
+/// Turns a missing privilege on one of the sink's optional tables into `None`, so that the task keeps running.
+pub fn unless_denied<T>(outcome: Result<T>) -> Result<Option<T>> {
+    match outcome {
+        Err(error) if error.kind == ErrorKind::Config => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+/// Says that the sink may not create or use one of its tables, and how an administrator provides it.
+pub fn denial(dialect: Dialect, name: &TableName, definition: &str) -> String {
+    let table = dialect.table(name);
+    format!(
+        "the sink may not create or use {table}. Run `CREATE TABLE IF NOT EXISTS {table} ({definition})`, grant the \
+         sinks SELECT, INSERT and UPDATE on it, restart their tasks"
+    )
+}
+
 fn refill_remedy(table: &Table) -> String {
     format!(
         "Correct the table's rows, or run DELETE FROM {} and refill it with a new snapshot \

@@ -380,7 +380,10 @@ impl Sink for SinkTask {
         topic_ids: &'a TopicIds,
     ) -> Pending<'a, Result<SinkOffsets>> {
         Box::pin(async move {
-            let stored = self.offsets.take_over(&mut self.writer.connection, partitions, topic_ids).await?;
+            let Writer { connection, settings, feeds, .. } = &mut self.writer;
+            let stored = self.offsets.take_over(connection, partitions, topic_ids).await?;
+            feeds.note_written(connection, settings, &stored).await?;
+
             // The earlier owner may have committed to the database, and ended before it committed the group's offsets.
             self.committed.extend(stored.clone());
             Ok(stored)
