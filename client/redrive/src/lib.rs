@@ -133,6 +133,8 @@ pub enum Cause {
 impl Cause {
     fn is_retriable(&self) -> bool {
         match self {
+            // The leader has just learned of a reset.
+            Self::Rejected(ErrorCode::InvalidRecordState) => true,
             Self::Rejected(code) => code.retriable(),
             Self::Call(error) => matches!(error, CallError::NotSent(_) | CallError::Unanswered(_)),
             Self::Busy => true,

@@ -199,10 +199,10 @@ impl Runs {
         self.put(first, Run { state, ..run });
     }
 
-    /// Adds a run that was just scanned, behind any unfinished record of its key.
+    /// Adds a run that was just scanned, behind its key's records that are earlier or in progress.
     pub fn admit(&mut self, now: Instant, first: i64, run: Run) {
         if let Key::Hash(hash) = run.key {
-            let is_blocked = self.first_of_key(hash).is_some();
+            let is_blocked = self.first_of_key(hash).is_some_and(|head| head < first || !self.maybe_block(head));
             self.by_key.insert((hash, first));
             if is_blocked {
                 return self.insert(first, Run { state: State::Blocked, ..run });
@@ -256,6 +256,16 @@ impl Runs {
         assert!(unblocked.values().all(|count| *count == 1), "one record of each key is not blocked");
         assert_eq!((&rebuilt.by_state, &rebuilt.by_due), (&self.by_state, &self.by_due), "the indexes are current");
         assert_eq!((&rebuilt.by_key, rebuilt.counts), (&self.by_key, self.counts), "keys and counts are current");
+    }
+
+    /// Blocks a record that only waits for its delivery, for a redriven one. Returns whether it has.
+    fn maybe_block(&mut self, first: i64) -> bool {
+        let is_next = matches!(self.by_offset[&first].state, State::Ready | State::Waiting);
+        if is_next {
+            let run = self.remove(first);
+            self.insert(first, Run { state: State::Blocked, ..run });
+        }
+        is_next
     }
 
     fn first_of_key(&self, hash: KeyHash) -> Option<i64> {

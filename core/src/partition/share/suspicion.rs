@@ -25,6 +25,9 @@ const CLOSES_PER_RIVAL: i8 = 2;
 const STAGGER_STEP_MS: u64 = 50;
 const STAGGERED_DELIVERIES_MAX: i16 = 5;
 
+/// The spread of the last two deliveries of records that have shared their crashes.
+const CRASH_SPREAD_MS: u64 = 3000;
+
 /// The fetches of other partitions that a client may hold while it works on one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Rivals(i8);
@@ -36,9 +39,10 @@ pub(super) struct Suspicion(i8);
 impl Rivals {
     const MAX: usize = 5;
 
-    /// Clients buffer one response of each broker.
-    pub fn new(partitions: usize, brokers: usize) -> Self {
-        Self(partitions.saturating_sub(1).min(brokers).min(Self::MAX) as i8)
+    /// Clients buffer one response of each broker. Other brokers may have topics of the group that this one does not
+    /// know of.
+    pub fn new(known_partitions: usize, brokers: usize) -> Self {
+        Self(if brokers > 1 { brokers.min(Self::MAX) as i8 } else { (known_partitions > 1).into() })
     }
 
     pub fn count(self) -> u32 {
@@ -78,15 +82,19 @@ impl Suspicion {
         u8::try_from(ALONE + rivals.0 * CLOSES_PER_RIVAL - self.0).unwrap_or(0)
     }
 
-    /// How long the record is held back from a member, if at all.
-    pub fn stagger(self, rivals: Rivals, deliveries_left: i16, partition: PartitionId) -> Option<Duration> {
-        if rivals.0 == 0 || self.records_max() == i64::MAX {
-            return None;
-        }
+    /// Whether it limits the size of fetches.
+    pub fn is_raised(self) -> bool {
+        self.records_max() < i64::MAX
+    }
+
+    /// How long the record is held back from a member.
+    pub fn stagger(self, rivals: Rivals, deliveries_left: i16, partition: PartitionId) -> Duration {
         let chances = self.free_closes(rivals) + deliveries_left.clamp(0, STAGGERED_DELIVERIES_MAX) as u8;
 
         // Equal suspects take turns, or one could always stay behind a record that stops its consumer.
         let hash = crc32c(&[&partition.topic.0.to_le_bytes(), &partition.index.0.to_le_bytes(), &[chances]]);
-        Some(Duration::from_millis(u64::from(chances) * STAGGER_STEP_MS + u64::from(hash) % STAGGER_STEP_MS))
+        let keeps_crashing = self.0 > ALONE && self.free_closes(rivals) > 0 && deliveries_left <= 2;
+        let spread_ms = if keeps_crashing { CRASH_SPREAD_MS } else { STAGGER_STEP_MS };
+        Duration::from_millis(u64::from(chances) * STAGGER_STEP_MS + u64::from(hash) % spread_ms)
     }
 }

@@ -17,6 +17,12 @@ use crate::time::{Instant, Now};
 /// A stagger starts again for each new member. This ends it where members only live briefly.
 const STAGGERED_MAX: Duration = Duration::from_secs(5);
 
+/// How long after a repeated close the members are expected to close again.
+const CLOSE_MEMORY: Duration = Duration::from_secs(30);
+
+/// How long a single record then waits for a new member. An older one may only prefetch it, and close.
+const NEW_MEMBER_WAIT: Duration = Duration::from_secs(3);
+
 /// The shortest wait of a fetch that is cut short.
 const SHORT_WAIT_MIN: Duration = Duration::from_millis(2);
 
@@ -135,9 +141,18 @@ impl Queue {
             return false;
         }
 
+        // While members keep closing, other records also let the suspects of other partitions reach a new member first.
+        let keep_closing = self.closed_at.is_some_and(|at| now.since(at) < CLOSE_MEMORY);
+        if self.rivals.count() == 0 || !(run.suspicion.is_raised() || keep_closing) {
+            return true;
+        }
+
         let deliveries_left = self.config.deliveries_max - run.deliveries;
-        let Some(stagger) = run.suspicion.stagger(self.rivals, deliveries_left, self.partition) else { return true };
-        let due = run.due.max(attached_at) + stagger;
+        let since = if run.suspicion.is_raised() { run.due.max(attached_at) } else { attached_at };
+        let mut due = since + run.suspicion.stagger(self.rivals, deliveries_left, self.partition);
+        if keep_closing && run.suspicion.is_alone() && attached_at < run.due {
+            due = due + NEW_MEMBER_WAIT;
+        }
         if due <= now || now.since(*self.staggered_since.get_or_insert(now)) >= STAGGERED_MAX {
             self.staggered_since = None;
             return true;

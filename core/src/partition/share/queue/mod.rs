@@ -66,6 +66,8 @@ pub(super) struct Queue {
     staggered_until: Option<Instant>,
     /// Since when fetches have been denied that record.
     staggered_since: Option<Instant>,
+    /// When a close has last returned a suspect.
+    closed_at: Option<Instant>,
     /// The first offset that has not been looked at; `None` until the group's position is known.
     end: Option<i64>,
     /// Nothing is delivered until this is confirmed.
@@ -104,6 +106,7 @@ impl Queue {
             pace: Pace::new(),
             staggered_until: None,
             staggered_since: None,
+            closed_at: None,
             end: None,
             held_until: 0,
             skipped_below: 0,

@@ -110,3 +110,20 @@ fn the_retention_of_a_letter_counts_from_when_it_was_written() {
         assert_eq!(group.letters().len(), letters);
     }
 }
+
+#[test]
+fn a_redriven_record_precedes_the_waiting_records_of_its_key() {
+    let mut group = Group::new(&["share.ordering=key"]);
+    group.produce("xx");
+    group.fetch("a", 9);
+    group.acknowledge("a", &[(0, 0, Reject)]);
+
+    let request = RedriveRecordsRequest {
+        group_id: "g".into(),
+        topic_id: group.topic_id(),
+        partition_index: 0,
+        offsets: vec![0],
+    };
+    ask!(group.world, RedriveRecords, request, 0);
+    assert_eq!(group.fetch("a", 9), [(0, 1)]);
+}

@@ -3,9 +3,9 @@
 use super::*;
 
 impl Group {
-    /// What a member gets within a second, which is longer than any stagger.
+    /// What a member gets within five seconds, which is longer than any stagger.
     pub(super) fn fetch_patiently(&mut self, member: &'static str) -> Vec<(i64, i16)> {
-        for _ in 0..5 {
+        for _ in 0..25 {
             let records = self.fetch(member, 500);
             if !records.is_empty() {
                 return records;
