@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 import psycopg
+from capture import Capture
 from harness import wait_for
 from servers import produce
 
@@ -228,9 +229,21 @@ def a_condition_names_only_published_columns(it):
     it.expect("t", [("r", 2)])
 
 
+def a_truncation_that_loses_its_envelope_leaves_a_warning(it: Capture) -> None:
+    """The record has neither a key nor a value, so a replacement would repair nothing either."""
+    it.sql("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)")
+    it.start({"skipped.operations": "none", "transforms": "row", "transforms.row.field": "after",
+              "transforms.row.type": "org.apache.kafka.connect.transforms.ExtractField$Value"})
+    wait_for("the row", lambda: it.events("t"))
+
+    it.sql("TRUNCATE t")
+    it.expect_warnings("lost_input", {"public.t"})
+    assert "--replace" not in str(it.worker.status("db"))
+
+
 CHECKS = [an_incremental_snapshot_is_exactly_once_under_writes_and_kills,
           an_incremental_snapshot_waits_for_a_streamed_commit_to_become_visible,
           the_command_takes_an_incremental_snapshot_of_a_table_that_is_added_later,
           an_incremental_snapshot_pauses_follows_migrations_and_stops,
           a_signal_in_a_topic_starts_an_incremental_snapshot_once,
-          a_condition_names_only_published_columns]
+          a_condition_names_only_published_columns, a_truncation_that_loses_its_envelope_leaves_a_warning]

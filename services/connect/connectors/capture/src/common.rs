@@ -6,6 +6,9 @@ use highwater_connect_api::{Config, Pattern, Problem, SourcePartition, Warnings}
 
 use crate::filter::{Filter, patterns};
 
+/// How the classes end that reroute a truncation, drop it, or leave nothing of its envelope.
+const DIVERTING_TRANSFORMS: [&str; 4] = ["Router", "ExtractNewRecordState", "UnwrapFromEnvelope", "ExtractField$Value"];
+
 /// The settings that do not depend on the database.
 pub struct Common {
     /// All keys of the connector.
@@ -76,7 +79,7 @@ impl Common {
         let properties = self.config.properties();
         let aliases = properties.get("transforms").into_iter().flat_map(|list| list.split(','));
         let mut classes = aliases.filter_map(|alias| properties.get(&format!("transforms.{}.type", alias.trim())));
-        classes.any(|class| ["Router", "ExtractNewRecordState"].iter().any(|end| class.trim().ends_with(end)))
+        classes.any(|class| DIVERTING_TRANSFORMS.iter().any(|end| class.trim().ends_with(end)))
     }
 
     /// Whether `skipped.operations` has an operation's code.
