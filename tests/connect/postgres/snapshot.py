@@ -193,6 +193,36 @@ def a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once(it: Capture) -> No
     it.expect_warnings("weak_delivery", set())
 
 
+def changes_of_text_keys_share_their_queries(it: Capture) -> None:
+    """With a round trip for each change, a busy table's stream cannot catch up. Each query is a transaction."""
+    def commits() -> int:
+        # A session reports its statistics when it ends.
+        sessions = "SELECT 1 FROM pg_stat_activity WHERE application_name ~ '^highw'"
+        wait_for("closed sessions", lambda: not it.sql(sessions))
+        return it.sql("SELECT xact_commit FROM pg_stat_database WHERE datname = current_database()")[0][0]
+
+    kind, key = TABLES["texts"]
+    insert = f"INSERT INTO texts SELECT {key.format(n='n')}, repeat('x', 30) FROM generate_series"
+    it.sql(f"CREATE TABLE texts (id {kind}, note text) WITH (fillfactor = 10); {insert}(1, 30000) n")
+    it.start(SMALL_COMMITS)
+    wait_for("the first rows", lambda: position(it))
+    it.worker.kill()
+
+    # The rows lie behind the cursor, ahead of it, and above the ceiling.
+    it.sql(f"{insert}(30001, 33000) n; INSERT INTO texts SELECT 'z' || generate_series(1, 1000)")
+    earlier = commits()
+    it.worker.start()
+    wait_for("end of the snapshot", lambda: not position(it), 120)
+    it.stop()
+
+    events = it.events("texts")
+    assert events[-1]["op"] == "r", "the kill has missed the snapshot"
+    assert sorted((event["after"]["id"],) for event in events) == sorted(it.sql("SELECT id FROM texts"))
+    queries = commits() - earlier
+    print(f"postgres: {queries} queries for 4000 inserts")
+    assert queries < 400
+
+
 def a_new_collation_during_the_snapshot_loses_no_row(it):
     """The migration queues behind the lock of a slice, so that it runs before the next. There are three slices."""
     count = 110_000
@@ -212,6 +242,24 @@ def a_new_collation_during_the_snapshot_loses_no_row(it):
     assert len(it.events("t")) > count, "the table was not read again in its new order"
 
 
+def a_cursor_that_no_longer_fits_its_key_starts_the_table_again(it: Capture) -> None:
+    """The cursor and the inserted row have a label that is renamed, and a number where the key has a UUID now."""
+    it.sql("""CREATE TYPE region AS ENUM ('old'); CREATE TABLE t (region region, id int, PRIMARY KEY (region, id));
+              INSERT INTO t SELECT 'old', generate_series(1, 30000)""")
+    it.start(SMALL_COMMITS)
+    wait_for("the first rows", lambda: position(it))
+    it.worker.kill()
+
+    it.sql("INSERT INTO t VALUES ('old', 0)")
+    it.sql("ALTER TYPE region RENAME VALUE 'old' TO 'new'; ALTER TABLE t ALTER id TYPE uuid USING md5(id::text)::uuid")
+    it.worker.start()
+
+    wait_for(lambda: f"end of the snapshot: {it.worker.status('db')}", lambda: not position(it), 120)
+    assert len({event["after"]["id"] for event in it.events("t") if event["after"]["region"] == "new"}) == 30001
+    it.expect_warnings("snapshot_needed", {"public.t"})
+
+
 CHECKS = [the_snapshot_resumes_and_meets_the_stream, an_outbox_loses_nothing_while_a_large_table_is_read,
           rows_that_come_and_go_ahead_of_the_snapshot_have_records, a_new_collation_during_the_snapshot_loses_no_row,
-          a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once]
+          a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once, changes_of_text_keys_share_their_queries,
+          a_cursor_that_no_longer_fits_its_key_starts_the_table_again]

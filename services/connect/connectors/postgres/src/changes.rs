@@ -17,8 +17,8 @@ use postgres_protocol::escape::escape_literal;
 
 use crate::connection::malformed;
 use crate::envelope::{Provenance, transaction_id};
-use crate::pgoutput::{Begin, Cell, Change, Lsn, ReplicaIdentity};
-use crate::snapshot::{Order, Progress};
+use crate::pgoutput::{Begin, Cell, Change, Lsn, ReplicaIdentity, fill_unchanged};
+use crate::snapshot::{Comparisons, Order, Progress};
 use crate::table::Table;
 use crate::task::Shared;
 use crate::trigger::MESSAGE_PREFIX;
@@ -40,6 +40,7 @@ pub struct Writer<'a> {
     /// `None` for a logical message outside any transaction.
     pub transaction: Option<&'a mut Transaction>,
     pub progress: Option<&'a Progress>,
+    pub comparisons: Comparisons<'a>,
     pub lsn: Lsn,
     pub last_commit: Lsn,
     pub out: &'a mut Vec<Record>,
@@ -148,12 +149,7 @@ impl<'w> Writer<'w> {
 
     /// Writes an update that has its old row. A change of the key becomes a delete and an insert.
     async fn update<'a>(&mut self, table: &mut Table, old: &[Cell<'a>], mut new: Vec<Cell<'a>>) -> Result<()> {
-        // The old row may have the TOAST values that the new one leaves out.
-        for (cell, old_cell) in new.iter_mut().zip(old) {
-            if *cell == Cell::Unchanged && *old_cell != Cell::Null {
-                *cell = *old_cell;
-            }
-        }
+        fill_unchanged(&mut new, old);
 
         // During the snapshot the old and the new row may be on different sides of the cursor.
         let is_old_sent = self.is_sent(table, old).await?;
@@ -328,10 +324,7 @@ impl<'w> Writer<'w> {
 
     /// Whether a row is at or before `bound`, unless a migration has made them incomparable.
     async fn is_within(&mut self, table: &Table, row: &[Cell<'_>], bound: &Bound) -> Result<Option<bool>> {
-        let Some(order) = Order::of_bound(table, bound).filter(|order| order.places_changes_of(table)) else {
-            return Ok(None);
-        };
-        order.is_within(row, bound, &mut self.shared.connection).await.map(Some)
+        self.comparisons.is_within(table, row, bound, &mut self.shared.connection).await
     }
 
     fn push(&mut self, table: &Table, op: &str, key: Data, rows: [Value; 2]) -> &mut Record {

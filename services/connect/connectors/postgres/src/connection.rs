@@ -8,7 +8,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use highwater_connect_api::{Context, Error, Result};
+use highwater_connect_api::{Context, Error, ErrorKind, Result};
 use highwater_connect_net::Stream;
 use highwater_connect_net::postgres::{LOGIN_TIMEOUT, Server, explain_state};
 use postgres_protocol::authentication::md5_hash;
@@ -62,6 +62,10 @@ pub struct Input {
     buffer: BytesMut,
     server: String,
 }
+
+/// The bytes that an [`Input`] has received and not yet returned.
+#[derive(Clone, Copy)]
+pub struct Backlog<'a>(&'a [u8]);
 
 /// A row of a result. NULL reads as empty text.
 pub struct Row(pub Vec<String>);
@@ -208,6 +212,14 @@ impl Connection {
         }
     }
 
+    /// The values of SQL expressions, or `None` if a literal is invalid for its type. That ends an open transaction.
+    pub async fn evaluate(&mut self, expressions: &[String]) -> Result<Option<Row>> {
+        match self.query_one(&format!("SELECT {}", expressions.join(", "))).await {
+            Err(error) if error.kind == ErrorKind::Data => Ok(None),
+            row => row.map(Some),
+        }
+    }
+
     /// Returns the last row.
     pub async fn query_one(&mut self, sql: &str) -> Result<Row> {
         self.query(sql).await?.pop().ok_or_else(|| malformed("a result has no row"))
@@ -232,6 +244,10 @@ impl Input {
         if tag == b'E' { Err(server_error(&body)) } else { Ok(Some((tag, body))) }
     }
 
+    pub fn backlog(&self) -> Backlog<'_> {
+        Backlog(&self.buffer)
+    }
+
     /// Waits for more bytes, and returns how many have arrived. It may be cancelled.
     pub async fn fill(&mut self) -> Result<usize> {
         self.buffer.reserve(READ_BYTES);
@@ -253,6 +269,18 @@ impl Input {
     fn lost(&self, cause: impl Display) -> Error {
         Error::unavailable(format_args!("the connection to {} is lost: {cause}", self.server))
             .with_remedy("Check that the server runs. The task resumes from its offset.")
+    }
+}
+
+impl<'a> Backlog<'a> {
+    /// The bodies of the whole CopyData messages at its start.
+    pub fn copy_data(self) -> impl Iterator<Item = &'a [u8]> {
+        let mut rest = self.0;
+        std::iter::from_fn(move || {
+            rest = rest.strip_prefix(b"d")?;
+            let length = u32::from_be_bytes(*rest.first_chunk()?) as usize;
+            rest.split_off(..length)?.get(4..)
+        })
     }
 }
 

@@ -246,6 +246,15 @@ impl<'a> Fields<'a> {
     }
 }
 
+/// Takes the TOAST values that an update's new row leaves out from its old row, if that has them.
+pub fn fill_unchanged<'a>(new: &mut [Cell<'a>], old: &[Cell<'a>]) {
+    for (cell, old_cell) in new.iter_mut().zip(old) {
+        if *cell == Cell::Unchanged && *old_cell != Cell::Null {
+            *cell = *old_cell;
+        }
+    }
+}
+
 /// A whole CopyData message by which the client confirms `lsn`, and asks for a keepalive or not.
 pub fn status_update(lsn: Lsn, now_us: i64, wants_reply: bool) -> Vec<u8> {
     let lsn = lsn.0.to_be_bytes();

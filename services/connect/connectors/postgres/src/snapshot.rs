@@ -5,6 +5,7 @@
 //! order. The *cursor* is the rank and the bound reached so far. A *mark* is a record's `source.snapshot`.
 
 mod chunks;
+mod comparisons;
 mod order;
 mod progress;
 mod sorting;
@@ -22,6 +23,7 @@ use highwater_connect_net::postgres::quote;
 use tokio::time::{Instant, sleep, timeout_at};
 
 pub use self::chunks::Chunks;
+pub use self::comparisons::{Comparisons, Outcomes};
 pub use self::order::Order;
 use self::order::Range;
 pub use self::progress::Progress;
@@ -261,9 +263,9 @@ impl Slice {
         let mut order = Order::of(&table);
         if let Some(old) = &bound {
             match Order::of_bound(&table, old).filter(|earlier| earlier.is_hashed || earlier.names() == order.names()) {
-                Some(same) => order = same,
+                Some(same) if same.accepts(old, &mut shared.connection).await? => order = same,
                 // The key has changed since the last slice, so the table is read again.
-                None => {
+                _ => {
                     bound = None;
                     progress.is_repeat = true;
                     shared.streamed.retain(|id| id != table.id);
@@ -274,7 +276,10 @@ impl Slice {
 
         let is_valid =
             |ceiling: &&Ceiling| !progress.is_repeat && !order.is_hashed && ceiling.order == order.signature();
-        let ceiling = progress.ceilings.get(&listed.oid).filter(is_valid).map(|ceiling| ceiling.key.clone());
+        let ceiling = match progress.ceilings.get(&listed.oid).filter(is_valid) {
+            Some(Ceiling { key, .. }) if order.accepts(key, &mut shared.connection).await? => Some(key.clone()),
+            _ => None,
+        };
         if ceiling.is_none() && bound.is_none() && progress.ceilings.contains_key(&listed.oid) {
             shared.streamed.warn_of_repeats(&table.name(), "a table's key has changed meanwhile");
         }

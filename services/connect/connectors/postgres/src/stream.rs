@@ -16,7 +16,7 @@ use crate::changes::{Tables, Transaction, Writer};
 use crate::offset::{Offset, Partial};
 use crate::pgoutput::{Begin, Change, Event, Lsn, Relation};
 use crate::slot::Replication;
-use crate::snapshot::View;
+use crate::snapshot::{Comparisons, Outcomes, View};
 use crate::table::{Description, Table};
 use crate::task::Shared;
 use crate::trigger;
@@ -43,6 +43,8 @@ pub struct Stream {
     delivered: Option<Partial>,
     /// A BEGIN that has to wait for the snapshot.
     held: Option<Bytes>,
+    /// For the messages that have arrived. It is emptied once they are handled, which bounds it.
+    outcomes: Outcomes,
 }
 
 /// Why a [`Stream`] has stopped reading.
@@ -78,6 +80,7 @@ impl Stream {
             changes: 0,
             delivered: offset.partial,
             held: None,
+            outcomes: Outcomes::new(),
         }
     }
 
@@ -124,6 +127,8 @@ impl Stream {
                 }
                 Some(_) => {}
                 None => {
+                    self.outcomes.clear();
+
                     let now = Instant::now();
                     let mut deadline = batch.deadline();
                     if !batch.records.is_empty() {
@@ -226,6 +231,7 @@ impl Stream {
             shared,
             transaction: self.transaction.as_mut(),
             progress: offset.snapshot.as_ref(),
+            comparisons: Comparisons { outcomes: &mut self.outcomes, backlog: self.replication.input.backlog() },
             lsn,
             last_commit: offset.resume,
             out: &mut batch.records,

@@ -214,23 +214,24 @@ impl Order {
         values.join(", ")
     }
 
-    /// Whether a changed row is at or before `bound`. Only the server knows collations and hashes.
-    pub async fn is_within(&self, row: &[Cell<'_>], bound: &Bound, connection: &mut Connection) -> Result<bool> {
-        if let Some(ordering) = self.compare_numbers(row, bound) {
-            return Ok(ordering.is_le());
-        }
+    /// Whether the values of `bound` are still valid, which a new type or a renamed label of an enum can end.
+    pub async fn accepts(&self, bound: &Bound, connection: &mut Connection) -> Result<bool> {
+        let condition = self.up_to(&vec!["NULL".to_owned(); self.columns.len()], bound);
+        Ok(self.is_hashed || connection.evaluate(&[condition]).await?.is_some())
+    }
 
+    /// The SQL condition that a changed row is at or before `bound`.
+    pub fn row_up_to(&self, row: &[Cell], bound: &Bound) -> String {
         let value = |(index, column): &(usize, Definition)| {
             let literal = row[*index].text().map_or("NULL".to_owned(), escape_literal);
             if self.sortings.is_some() { literal } else { format!("{literal}::{}{}", column.cast, column.collation) }
         };
         let values: Vec<_> = self.columns.iter().map(value).collect();
-        let sql = format!("SELECT {}", self.up_to(&values, bound));
-        Ok(connection.query_one(&sql).await?.is_true(0))
+        self.up_to(&values, bound)
     }
 
     /// Compares a row with a bound without a query, if all columns are integers or UUIDs.
-    fn compare_numbers(&self, row: &[Cell], bound: &Bound) -> Option<Ordering> {
+    pub fn compare_numbers(&self, row: &[Cell], bound: &Bound) -> Option<Ordering> {
         let mut ordering = Ordering::Equal;
         for ((index, column), limit) in self.columns.iter().zip(&bound.values) {
             let value = row[*index].text().filter(|_| !self.is_hashed && self.sortings.is_none())?;
