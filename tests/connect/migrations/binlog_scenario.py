@@ -111,8 +111,8 @@ class BinlogScenario:
         """As gh-ost and pt-online-schema-change do, it alters and fills a copy, and then swaps the tables."""
         old_names = {id(column): column.name for column in self.columns}
         alteration = self.alter("_t_new")
-        # The tools copy with INSERT IGNORE, so the connector warns of a new key, order of labels or sign.
-        if re.search("PRIMARY KEY|MODIFY.*(ENUM|BIGINT)", alteration):
+        # The tools copy with INSERT IGNORE, so the connector warns of a new key or order of labels.
+        if re.search("PRIMARY KEY|MODIFY.*ENUM", alteration):
             self.may_need_snapshot.add("t")
         kept = [column for column in self.columns if id(column) in old_names]
         selected = ", ".join(f"`{old_names[id(column)]}`" for column in kept)

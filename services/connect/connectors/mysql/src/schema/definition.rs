@@ -365,14 +365,26 @@ impl ColumnType {
 
     /// Whether a value of `old`, which this type [is like](Self::is_like), may be out of range.
     pub(super) fn is_narrower(&self, old: &Self) -> bool {
-        let whole_length = |ty: &Self| if ty.length == 0 { u32::MAX } else { ty.length.saturating_sub(ty.scale) };
+        let gains_sign = old.is_unsigned && !self.is_unsigned;
         let may_lack_characters =
             self.charset != old.charset && self.charset.as_ref().is_some_and(|name| name != "utf8mb4");
         self.base < old.base
             || may_lack_characters
-            || whole_length(self) < whole_length(old)
-            || self.is_unsigned != old.is_unsigned
+            || self.whole_length() < old.whole_length()
+            || self.is_unsigned && !old.is_unsigned
+            || gains_sign && self.base == old.base
             || !self.labels.starts_with(&old.labels)
+    }
+
+    /// The most characters, or digits before the point.
+    fn whole_length(&self) -> u32 {
+        const INTEGERS: [(Base, u32); 5] =
+            [(Base::TinyInt, 3), (Base::SmallInt, 5), (Base::MediumInt, 8), (Base::Int, 10), (Base::BigInt, 20)];
+        match INTEGERS.iter().find(|(base, _)| *base == self.base) {
+            Some((_, digits)) => *digits,
+            None if self.length == 0 => u32::MAX,
+            None => self.length.saturating_sub(self.scale),
+        }
     }
 }
 
