@@ -22,7 +22,7 @@ fn a_share_consumer_acknowledges_only_what_it_has_printed() {
     let mut unwritable = highwater();
     unwritable.args(command).args(["--bootstrap", &fixture.broker.address().to_string()]);
     assert!(!unwritable.stdout(File::create("/dev/full").unwrap()).output().unwrap().status.success());
-    assert_eq!(next(&[]), "c2");
+    assert_eq!(next(&[]), "c1", "it has closed cleanly, which spends no delivery");
 
     assert_fails(&fixture.run_with(&["consume", "jobs", "--reject"], ""), USAGE, "--share-group");
     assert_fails(&fixture.run_with(&[&command[..], &["--from", "0"]].concat(), ""), USAGE, "--from");
