@@ -32,7 +32,7 @@ pub async fn acknowledgements_decide_what_is_delivered_again(fixture: Fixture) -
     assert_eq!(deliveries(&second.poll().await?), [(1, 2)]);
     drop(first);
     let released = timeout(messages[2].lock_duration() / 2, second.poll()).await??;
-    assert_eq!(deliveries(&released), [(2, 2)]);
+    assert_eq!(deliveries(&released), [(2, 1)], "a close spends no delivery");
     second.close().await?.into_result()?;
     Ok(())
 }
