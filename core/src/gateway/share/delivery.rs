@@ -26,7 +26,7 @@ use crate::message::{
 };
 use crate::outbox::Flow;
 
-/// The acquire mode in which `max_records` is exact.
+/// The acquire mode that splits a batch to reach `max_records`. No mode exceeds that limit.
 const RECORD_LIMIT: i8 = 1;
 
 /// How long a fetch waits if none of its partitions can be read. A client may retry at once and queue every error for

@@ -110,6 +110,7 @@ impl Queue {
             allowed = allowed.min(run.suspicion.records_max());
 
             let Some(wanted) = self.next_offsets(first..run.end, allowed, budget, &selection) else {
+                // A fetch that has used half of its budget is not worth a visit to further partitions.
                 is_last = selection.records >= budget.records;
                 break;
             };
