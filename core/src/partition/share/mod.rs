@@ -27,6 +27,7 @@ mod pace;
 mod queue;
 mod reader;
 mod runs;
+mod stagger;
 mod suspicion;
 mod updates;
 mod warnings;

@@ -90,7 +90,7 @@ impl Queue {
     /// Ends the delivery of a run whose member closes, and may never have looked at it.
     fn cancel_delivery(&mut self, now: Now, first: i64, mut run: Run) {
         if run.suspicion.after_close().is_raised() {
-            self.closed_at = Some(now.mono);
+            self.stagger.note_repeated_close(now.mono);
         }
         if run.suspicion.free_closes(self.rivals) == 0 || planted::is(Bug::ShareCloseSpendsDelivery) {
             return self.fail_delivery(now, first, run);

@@ -14,15 +14,6 @@ use crate::partition::share::runs::{Owner, Run, State};
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now};
 
-/// A stagger starts again for each new member. This ends it where members only live briefly.
-const STAGGERED_MAX: Duration = Duration::from_secs(5);
-
-/// How long after a repeated close the members are expected to close again.
-const CLOSE_MEMORY: Duration = Duration::from_secs(30);
-
-/// How long a single record then waits for a new member. An older one may only prefetch it, and close.
-const NEW_MEMBER_WAIT: Duration = Duration::from_secs(3);
-
 /// The shortest wait of a fetch that is cut short.
 const SHORT_WAIT_MIN: Duration = Duration::from_millis(2);
 
@@ -141,25 +132,7 @@ impl Queue {
         if run.suspicion.is_alone() && has_single() {
             return false;
         }
-
-        // While members keep closing, other records also let the suspects of other partitions reach a new member first.
-        let keep_closing = self.closed_at.is_some_and(|at| now.since(at) < CLOSE_MEMORY);
-        if self.rivals.count() == 0 || !(run.suspicion.is_raised() || keep_closing) {
-            return true;
-        }
-
-        let deliveries_left = self.config.deliveries_max - run.deliveries;
-        let since = if run.suspicion.is_raised() { run.due.max(attached_at) } else { attached_at };
-        let mut due = since + run.suspicion.stagger(self.rivals, deliveries_left, self.partition);
-        if keep_closing && run.suspicion.is_alone() && attached_at < run.due {
-            due = due + NEW_MEMBER_WAIT;
-        }
-        if due <= now || now.since(*self.staggered_since.get_or_insert(now)) >= STAGGERED_MAX {
-            self.staggered_since = None;
-            return true;
-        }
-        self.staggered_until = Some(self.staggered_until.map_or(due, |earlier| earlier.min(due)));
-        false
+        self.stagger.admit(now, attached_at, run, self.config.deliveries_max, self.rivals)
     }
 
     /// The first of the `ready` offsets, up to `allowed` records in the whole selection. `None` if it should end here.

@@ -26,6 +26,7 @@ use super::chunk::Chunks;
 use super::journal::{Entry, Journal, Mark};
 use super::pace::Pace;
 use super::runs::{Cause, Key, Owner, Run, Runs, State};
+use super::stagger::Stagger;
 use super::suspicion::{Rivals, Suspicion};
 use super::warnings::Warnings;
 use crate::config::ShareGroupConfig;
@@ -60,14 +61,8 @@ pub(super) struct Queue {
     /// This queue's part of the shard's limit.
     pub runs_max: usize,
     pub rivals: Rivals,
-    partition: PartitionId,
     pace: Pace,
-    /// When a record is due that a fetch has been denied because of its stagger.
-    staggered_until: Option<Instant>,
-    /// Since when fetches have been denied that record.
-    staggered_since: Option<Instant>,
-    /// When a close has last returned a suspect.
-    closed_at: Option<Instant>,
+    stagger: Stagger,
     /// The first offset that has not been looked at; `None` until the group's position is known.
     end: Option<i64>,
     /// Nothing is delivered until this is confirmed.
@@ -102,11 +97,8 @@ impl Queue {
             warnings: Warnings::default(),
             runs_max: usize::MAX,
             rivals: Rivals::default(),
-            partition,
             pace: Pace::new(),
-            staggered_until: None,
-            staggered_since: None,
-            closed_at: None,
+            stagger: Stagger::new(partition),
             end: None,
             held_until: 0,
             skipped_below: 0,
@@ -176,12 +168,12 @@ impl Queue {
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.runs.next_due().into_iter().chain(self.staggered_until).min()
+        self.runs.next_due().into_iter().chain(self.stagger.poll_timeout()).min()
     }
 
     /// Ends the locks, delays and backoffs that are due.
     pub fn handle_timeout(&mut self, now: Now) {
-        self.staggered_until.take_if(|due| *due <= now.mono);
+        self.stagger.handle_timeout(now.mono);
         while let Some((first, run)) = self.runs.take_due(now.mono) {
             if run.state == State::Waiting {
                 self.runs.put_available(now.mono, first, run);
