@@ -16,6 +16,9 @@ const STEP: i64 = 4;
 /// The limit also doubles in so many lock durations, since jobs that run in parallel never get quicker by it.
 const RECOVERY_LOCKS: u32 = 10;
 
+/// The longest that waiting fetches leave free locks unused, in order to get more records at once.
+const LINGER_MAX: Duration = Duration::from_millis(10);
+
 #[derive(Debug)]
 pub(super) struct Pace {
     /// What one member finishes, by the latest acknowledgement.
@@ -28,6 +31,8 @@ pub(super) struct Pace {
     largest_fetch: i64,
     /// Until when locks allow for the time that records wait in a client's buffer.
     extends_until: Instant,
+    /// Until when fetches wait for so many free locks.
+    linger: Option<(Instant, i64)>,
 }
 
 impl Pace {
@@ -39,12 +44,31 @@ impl Pace {
             recovers_at: Instant(0),
             largest_fetch: 0,
             extends_until: Instant(0),
+            linger: None,
         }
     }
 
     /// The records that are a second of work for one member.
     pub fn records_per_second(&self, is_contested: bool) -> i64 {
         self.records_per_second.unwrap_or(if is_contested { 1 } else { INITIAL_RECORDS_PER_SECOND }).max(1)
+    }
+
+    /// Makes fetches wait briefly for `locks` free locks. At the limit of locks, each acknowledgement frees just enough
+    /// for a fetch of the same size, so small fetches would otherwise stay small.
+    pub fn begin_linger(&mut self, now: Instant, locks: i64) {
+        self.linger = Some((now + LINGER_MAX, locks));
+    }
+
+    pub fn lingers(&self, free_locks: i64) -> bool {
+        self.linger.is_some_and(|(_, locks)| free_locks < locks)
+    }
+
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        self.linger.map(|(until, _)| until)
+    }
+
+    pub fn handle_timeout(&mut self, now: Instant) {
+        self.linger.take_if(|(until, _)| *until <= now);
     }
 
     pub fn extends_locks(&self, now: Instant) -> bool {

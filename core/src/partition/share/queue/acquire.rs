@@ -14,6 +14,9 @@ use crate::partition::share::runs::{Owner, Run, State};
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now};
 
+/// Fetches linger for at most this fraction of the locks.
+const LINGERING_LOCKS_DIVISOR: i64 = 5;
+
 /// The shortest wait of a fetch that is cut short.
 const SHORT_WAIT_MIN: Duration = Duration::from_millis(2);
 
@@ -29,6 +32,7 @@ impl Queue {
     /// Whether a fetch may find records without waiting for a read or a write.
     pub fn can_deliver(&self) -> bool {
         self.is_delivering()
+            && !self.pace.lingers(self.free_locks())
             && self.runs.first_in(State::Ready).is_some_and(|(first, _)| self.chunks.end_at(first).is_some())
     }
 
@@ -76,12 +80,13 @@ impl Queue {
     /// Locks records that are in memory for an attached member, and deducts them from its budget. `is_contested` says
     /// whether other fetches wait.
     pub fn acquire(&mut self, now: Now, member: &str, budget: &mut ShareBudget, is_contested: bool) -> Acquired {
-        if self.is_held_for(member) || self.runs.counts().ready == 0 {
+        if !self.can_deliver() || self.is_held_for(member) {
             return Acquired::default();
         }
         let owner = self.members[member].owner;
         let mut selection = Selection::default();
-        let mut allowed = budget.records.min(self.fair_share(now.mono, owner, is_contested)).min(self.pace.limit);
+        let share = self.fair_share(now.mono, owner, budget.records.min(self.pace.limit), is_contested);
+        let mut allowed = share.min(self.free_locks());
         let mut first_halvings = None;
         let mut is_last = false;
 
@@ -116,13 +121,22 @@ impl Queue {
             budget.records = 0;
         }
         self.pace.note_fetch(now.mono, selection.records, self.config.lock_duration);
+        let worth_a_fetch = share.min(self.config.locks_max / LINGERING_LOCKS_DIVISOR);
+        if is_contested && selection.records > 0 && self.free_locks() < worth_a_fetch {
+            self.pace.begin_linger(now.mono, worth_a_fetch);
+        }
+
         let batches = selection.batches.into_iter().map(|(batch, ranges)| batch.select(&ranges)).collect();
         Acquired { ranges: selection.ranges, batches, is_suspect, is_last }
     }
 
     /// Whether nothing but a lack of records keeps fetches waiting.
     pub(super) fn is_delivering(&self) -> bool {
-        self.journal.is_confirmed(self.held_until) && self.runs.counts().locked < self.config.locks_max
+        self.journal.is_confirmed(self.held_until) && self.free_locks() > 0
+    }
+
+    fn free_locks(&self) -> i64 {
+        self.config.locks_max - self.runs.counts().locked
     }
 
     /// Whether the suspicion of a run, if any, lets a member get it now.
@@ -144,7 +158,7 @@ impl Queue {
         selection: &Selection,
     ) -> Option<Range<i64>> {
         let limit = ready.start + allowed - selection.records;
-        let (in_batch, _) = self.chunks.at(ready.start)?.front_of(ready);
+        let (in_batch, batch) = self.chunks.at(ready.start)?.front_of(ready);
         if in_batch.end <= limit || !budget.is_strict && planted::is(Bug::ShareFetchOvershoots) {
             return Some(in_batch);
         }
@@ -153,7 +167,7 @@ impl Queue {
         if limit <= in_batch.start || !budget.is_strict && 2 * selection.records >= allowed {
             return None;
         }
-        self.splits_batches = true;
+        self.splits_batches |= batch.is_some_and(|batch| batch.index().is_none());
         Some(in_batch.start..limit)
     }
 
@@ -188,17 +202,19 @@ impl Queue {
         Some(())
     }
 
-    /// The most records for one fetch. A member that took them all would leave the others idle.
-    fn fair_share(&self, now: Instant, owner: Owner, is_contested: bool) -> i64 {
-        let counts = self.runs.counts();
-        let free_locks = self.config.locks_max - counts.locked;
-        let in_play = (counts.ready + counts.locked + counts.storing).min(self.config.locks_max);
-        let held: i64 = self.runs.in_state(State::Locked(owner)).map(|(first, run)| run.end - first).sum();
-
+    /// How many of the `wanted` records a fetch may get. A member that took them all would leave the others idle.
+    fn fair_share(&self, now: Instant, owner: Owner, wanted: i64, is_contested: bool) -> i64 {
         // Dividing a second of work would only cost round trips, unless each record holds back a key.
         let least = if self.config.orders_by_key { 1 } else { self.pace.records_per_second(is_contested) };
+        if wanted <= least {
+            return wanted;
+        }
+
+        let counts = self.runs.counts();
+        let in_play = (counts.ready + counts.locked + counts.storing).min(self.config.locks_max);
+        let held: i64 = self.runs.in_state(State::Locked(owner)).map(|(first, run)| run.end - first).sum();
         let members = self.members.values().filter(|member| member.is_active(now, &self.runs)).count();
-        (in_play / members.max(1) as i64 - held).max(least).min(free_locks)
+        (in_play / members.max(1) as i64 - held).clamp(least, wanted)
     }
 
     /// How often a fetch is halved for records that keep failing. That singles out a record that crashes its consumer:

@@ -69,7 +69,7 @@ pub(super) struct Queue {
     held_until: Mark,
     /// No available record is below this offset.
     skipped_below: i64,
-    /// Whether fetches take parts of batches.
+    /// Whether fetches take parts of batches that the shard cannot index itself.
     splits_batches: bool,
     members: BTreeMap<MemberId, Member>,
     next_owner: Owner,
@@ -168,12 +168,13 @@ impl Queue {
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
-        self.runs.next_due().into_iter().chain(self.stagger.poll_timeout()).min()
+        [self.runs.next_due(), self.stagger.poll_timeout(), self.pace.poll_timeout()].into_iter().flatten().min()
     }
 
     /// Ends the locks, delays and backoffs that are due.
     pub fn handle_timeout(&mut self, now: Now) {
         self.stagger.handle_timeout(now.mono);
+        self.pace.handle_timeout(now.mono);
         while let Some((first, run)) = self.runs.take_due(now.mono) {
             if run.state == State::Waiting {
                 self.runs.put_available(now.mono, first, run);
