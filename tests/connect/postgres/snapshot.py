@@ -193,6 +193,24 @@ def a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once(it: Capture) -> No
     it.expect_warnings("weak_delivery", set())
 
 
+def a_key_that_is_used_again_does_not_mix_up_large_values(it: Capture) -> None:
+    """The lookup for a row's first new key found that key's next owner, whose value then moved on with the row."""
+    it.sql("""CREATE TABLE notes (id int PRIMARY KEY, body text); ALTER TABLE notes ALTER body SET STORAGE EXTERNAL;
+              INSERT INTO notes SELECT generate_series(1, 40000);
+              INSERT INTO notes VALUES (50000, repeat('x', 9000))""")
+    it.start(SMALL_COMMITS)
+    wait_for("the first rows", lambda: position(it))
+    it.worker.kill()
+    assert len(it.events("notes")) < 40000, "the kill has missed the snapshot"
+
+    it.sql("""UPDATE notes SET id = -1 WHERE id = 50000; UPDATE notes SET id = -2 WHERE id = -1;
+              INSERT INTO notes VALUES (-1, 'other')""")
+    it.worker.start()
+    wait_for("end of the snapshot", lambda: not position(it), 120)
+    created = {event["after"]["id"]: event["after"]["body"] for event in it.events("notes") if event["op"] == "c"}
+    assert created == {-1: "other", -2: "x" * 9000}, created
+
+
 def changes_of_text_keys_share_their_queries(it: Capture) -> None:
     """With a round trip for each change, a busy table's stream cannot catch up. Each query is a transaction."""
     def commits() -> int:
@@ -262,4 +280,5 @@ def a_cursor_that_no_longer_fits_its_key_starts_the_table_again(it: Capture) -> 
 CHECKS = [the_snapshot_resumes_and_meets_the_stream, an_outbox_loses_nothing_while_a_large_table_is_read,
           rows_that_come_and_go_ahead_of_the_snapshot_have_records, a_new_collation_during_the_snapshot_loses_no_row,
           a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once, changes_of_text_keys_share_their_queries,
-          a_cursor_that_no_longer_fits_its_key_starts_the_table_again]
+          a_cursor_that_no_longer_fits_its_key_starts_the_table_again,
+          a_key_that_is_used_again_does_not_mix_up_large_values]

@@ -18,7 +18,7 @@ use postgres_protocol::escape::escape_literal;
 use crate::connection::malformed;
 use crate::envelope::{Provenance, transaction_id};
 use crate::pgoutput::{Begin, Cell, Change, Lsn, ReplicaIdentity, fill_unchanged};
-use crate::snapshot::{Comparisons, Order, Progress};
+use crate::snapshot::{Comparisons, Order, Progress, View};
 use crate::table::Table;
 use crate::task::Shared;
 use crate::trigger::MESSAGE_PREFIX;
@@ -160,9 +160,11 @@ impl<'w> Writer<'w> {
                 let (old_key, _) = table.old_row(old)?;
                 self.delete(table, old, Some(new_key_header(key)))?;
 
-                // A snapshot may not have sent the old row yet.
+                // A snapshot may not have sent the old row yet. And a lookup under the old key, if it came after this
+                // change, has found the values of the row that took that key next.
                 let is_known = self.snapshot_of(table).is_none_or(|(progress, _)| !progress.is_repeat)
                     && !self.shared.incremental.is_queued(&table.name())
+                    && !self.shared.history.has_lookup_after(table.relation.oid, self.lsn)
                     && self.follows_snapshot(table, old).await?;
                 let created = self.create(table, &new, is_known).await?;
                 created.headers.push(old_key_header(old_key));
@@ -215,9 +217,20 @@ impl<'w> Writer<'w> {
         let oid = table.relation.oid;
         if let Some((key, names)) = key.zip(names) {
             let source = connection.query_one(&format!("SELECT {oid}::regclass")).await?;
-            let sql = format!("SELECT {} FROM {} WHERE {}", names.join(", "), source.text(0), key.join(" AND "));
-            if let Some(found) = connection.query(&sql).await?.pop() {
-                return Ok(found.0);
+            let sql = format!(
+                "SELECT txid_current_snapshot(), pg_current_wal_insert_lsn(), {} FROM {} WHERE {}",
+                names.join(", "),
+                source.text(0),
+                key.join(" AND ")
+            );
+
+            // Until the transaction is visible, the key may still belong to another row.
+            if let [found] = &mut connection.query(&sql).await?[..]
+                && let Some(transaction) = &self.transaction
+                && found.parse::<View>(0)?.sees(transaction.begin.xid)
+            {
+                history.note_lookup(oid, found.parse(1)?);
+                return Ok(found.0.split_off(2));
             }
         }
         history.note_gap(oid, "the large values of a row whose key changed during the snapshot were not found", false);

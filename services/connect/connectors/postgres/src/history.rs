@@ -257,6 +257,19 @@ impl History {
         }
     }
 
+    /// Notes that a record has TOAST values that were read from the table before `lsn`.
+    pub fn note_lookup(&mut self, oid: u32, lsn: Lsn) {
+        if let Some(entry) = self.entries.get_mut(&oid) {
+            entry.looked_up_at = Some(lsn);
+            self.changed.insert(oid);
+        }
+    }
+
+    /// Whether a [lookup](Self::note_lookup) may have seen the effects of a change at `lsn`.
+    pub fn has_lookup_after(&self, oid: u32, lsn: Lsn) -> bool {
+        self.entry(oid).and_then(|entry| entry.looked_up_at).is_some_and(|lookup| lsn < lookup)
+    }
+
     /// Sets aside the tables that were no longer captured at `lsn`. `is_wanted` says whether the filters allow one.
     pub fn retain(&mut self, captured: &BTreeSet<u32>, lsn: Lsn, is_wanted: impl Fn(&Shape) -> bool) {
         let is_gone = |oid: &u32, entry: &mut Entry| entry.since < lsn && !captured.contains(oid);
@@ -291,6 +304,7 @@ impl History {
         for (oid, entry) in &mut self.entries {
             entry.since = Lsn(0);
             entry.selection = None;
+            entry.looked_up_at = None;
             entry.schema_memberships.clear();
             entry.shape.storage = None;
             entry.shape.listings.clear();

@@ -31,6 +31,9 @@ pub struct Entry {
     pub(super) writes: Option<String>,
     /// The transaction that has truncated all partitions since the shape was read.
     pub(super) truncated_by: Option<u32>,
+    /// The end of the WAL when a record last got TOAST values from the table instead of the stream.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) looked_up_at: Option<Lsn>,
     pub(super) gap: Option<Gap>,
     /// `None` until a survey has seen the table.
     #[serde(default)]
