@@ -49,10 +49,12 @@ def a_backup_table_and_a_reset_reveal_nothing(it: Capture) -> None:
 
     with it.stopped():
         assert "matches nothing" in it.worker.request("DELETE", f"{it.path}/offsets").text
+        assert "were reset" not in it.status()
         it.put({"column.exclude.list": f"{it.name}.items.plain,{it.name}.items_backup.plain"})
         it.worker.call("DELETE", f"{it.path}/offsets")
     it.wait("the new snapshot", lambda: len(it.events("items_backup")) == 2)
     assert all(event["after"] == {"id": 1} for event in it.events() + it.events("items_backup"))
+    it.expect_lasting("The offsets were reset")
 
 
 def unknown_ddl_stops_and_reveals_nothing(it: Capture) -> None:

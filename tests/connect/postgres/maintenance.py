@@ -137,6 +137,22 @@ def a_reset_does_not_publish_a_renamed_column(it: Capture) -> None:
     expect_hidden(it, "public.users")
 
 
+def a_reset_asks_for_a_replacement(it: Capture) -> None:
+    """Copies kept the deleted row, under a clean status."""
+    it.sql(f"{USERS}, (2, 2, '')")
+    it.start()
+    it.expect("users", [("r", 1), ("r", 2)])
+    it.stop()
+    it.sql("DELETE FROM users WHERE id = 2")
+    it.worker.call("DELETE", "/connectors/db/offsets")
+    it.resume()
+    it.expect("users", [("r", 1), ("r", 2), ("r", 1)])
+    assert "snapshot db '.*' --replace" in it.worker.status("db")["connector"]["warnings"][0]["message"]
+
+    command(it, ".*", "--replace")
+    wait_for("the replacement", lambda: [row["id"] for row in rows_in_topic(it, "users")] == [1])
+
+
 def a_prepared_slot_allows_excluding_a_future_column(it: Capture) -> None:
     """An administrator's slot was taken for a reset of the offsets."""
     it.sql(f"{USERS}; {PUBLICATION}")
@@ -183,4 +199,5 @@ CHECKS = [a_restored_table_keeps_its_key_and_exclusions, a_copy_keeps_the_exclus
           a_copy_keeps_them_without_the_trigger, objects_that_are_gone_do_not_stop_a_connector_that_is_behind,
           a_reset_does_not_publish_a_renamed_column, a_condition_cannot_name_an_excluded_generated_column,
           a_schema_that_returns_to_the_publication_needs_a_snapshot, a_restore_of_the_publications_fails_with_a_remedy,
-          a_warning_names_the_latest_migration, a_prepared_slot_allows_excluding_a_future_column]
+          a_warning_names_the_latest_migration, a_prepared_slot_allows_excluding_a_future_column,
+          a_reset_asks_for_a_replacement]

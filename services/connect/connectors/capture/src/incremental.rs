@@ -319,6 +319,17 @@ pub fn remedy(connector: &str, table: &str) -> String {
     format!("Run `{}`.", command(connector, table))
 }
 
+/// Warns that the stream's position is being deleted. The next task cannot tell that from a first start.
+pub fn warn_of_reset(context: &Context) {
+    let message = format!(
+        "The offsets were reset, and a new snapshot does not remove the rows that were deleted meanwhile. Unless the \
+         topics and their copies start empty, run `{} --replace` once the connector runs. Then acknowledge this \
+         warning.",
+        command(&context.connector, ".*")
+    );
+    context.warnings.raise_lasting(WarningKind::LostInput, "reset of the offsets", message);
+}
+
 fn command(connector: &str, table: &str) -> String {
     format!("highwater connect snapshot {} {}", shell_word(connector), shell_word(table))
 }

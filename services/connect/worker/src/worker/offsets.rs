@@ -11,7 +11,7 @@ use highwater_connect_api::{Direction, Error, ErrorKind, OffsetChange, SourceOff
 use super::{Worker, existing};
 use crate::admin::Admin;
 use crate::recipe::{Order, Recipe, Role};
-use crate::store::{self, ConnectorOffsets, Store, Stored, Stores};
+use crate::store::{self, ConnectorOffsets, Entry, Store, Stored, StoredWarning, Stores, WarningKey};
 use crate::waiting::{isolate, timeout};
 use crate::{Offsets, Rejection, Target};
 
@@ -59,7 +59,9 @@ impl Worker {
         let name = recipe.name();
         match &change {
             OffsetChange::Source(offsets) => {
-                self.tell_connector(order, change.clone()).await?;
+                self.tell_connector(order.clone(), change.clone()).await?;
+                self.store_warnings(name, &order).await?;
+
                 let decide = |stores: &Stores| {
                     if !is_quiet(stopped(stores, name)?) {
                         return Err(Rejection::BadRequest("The connector has run meanwhile; try again".to_owned()));
@@ -92,6 +94,19 @@ impl Worker {
         });
         let redact = |error: Error| Error { cause: for_redacting.redact(host, &error.cause), ..error };
         self.in_time(told).await.map_err(redact).map_err(rejection_of)
+    }
+
+    /// Stores the lasting warnings that a source has raised about a change of its offsets. No job runs to do so.
+    async fn store_warnings(&self, name: &str, order: &Order) -> Result<(), Error> {
+        let redact = |text: &str| order.redact(&*self.0.host, text);
+        let mut entries = Vec::new();
+        for ((kind, subject), message) in order.warnings.unstored() {
+            let key =
+                WarningKey { connector: name.to_owned(), kind: kind.name().to_owned(), subject: redact(&subject) };
+            let warning = message.map(|message| StoredWarning { task: None, message: redact(&message) });
+            entries.push(Entry::warning(&key, warning.as_ref()));
+        }
+        self.in_time(store::append_warnings(&self.0, entries)).await
     }
 
     pub(super) async fn in_time<T>(&self, step: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
