@@ -57,6 +57,20 @@ def a_backup_table_and_a_reset_reveal_nothing(it: Capture) -> None:
     it.expect_lasting("The offsets were reset")
 
 
+def an_unrecognized_copy_has_one_warning(it: Capture) -> None:
+    it.fill("items", [1])
+    it.start({"column.exclude.list": ".*items.n"})
+    it.catch_up()
+    it.sql("ALTER TABLE items RENAME COLUMN n TO plain", "CREATE TABLE export SELECT plain FROM items")
+    it.expect_lasting("export.plain is published")
+
+    with it.stopped():
+        it.worker.call("DELETE", f"{it.path}/warnings")
+        it.sql("INSERT INTO export VALUES (1)", "CREATE TABLE later SELECT plain FROM items")
+    it.expect_status("later.plain is published")
+    assert "export.plain" not in it.status()
+
+
 def unknown_ddl_stops_and_reveals_nothing(it: Capture) -> None:
     keys = {"column.exclude.list": f"{it.name}.items.n"}
     it.start(keys | {"schema.history.internal.skip.unparseable.ddl": False})
@@ -159,4 +173,4 @@ def a_lost_binlog_has_a_warning_after_new_offsets(it: Capture) -> None:
 CHECKS = [a_restore_from_a_dump_stops_and_reveals_nothing, unknown_ddl_stops_and_reveals_nothing,
           unlogged_ddl_is_noticed, a_changed_date_has_a_warning, a_default_is_read_in_the_zone_of_its_session,
           a_reset_is_noticed_after_a_purge, a_backup_table_and_a_reset_reveal_nothing,
-          a_lost_binlog_has_a_warning_after_new_offsets]
+          a_lost_binlog_has_a_warning_after_new_offsets, an_unrecognized_copy_has_one_warning]

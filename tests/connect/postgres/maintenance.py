@@ -97,6 +97,19 @@ def a_copy_keeps_them_without_the_trigger(it: Capture) -> None:
     a_copy_keeps_the_exclusions_of_its_original(it)
 
 
+def an_unrecognized_copy_has_one_warning(it: Capture) -> None:
+    it.sql(f"{USERS}; {PUBLICATION}; CREATE TABLE early AS TABLE users")
+    it.start({"column.exclude.list": ".*users.pin"})
+    it.expect("early", [("r", 1)])
+    it.expect_warnings("other", {"published public.early.pin"})
+
+    it.stop()
+    it.worker.call("DELETE", "/connectors/db/warnings")
+    it.sql("INSERT INTO early VALUES (2); CREATE TABLE brief AS SELECT pin FROM users; DROP TABLE brief")
+    it.resume()
+    it.expect_warnings("other", {"published public.brief.pin"})
+
+
 def objects_that_are_gone_do_not_stop_a_connector_that_is_behind(it: Capture) -> None:
     it.sql(USERS)
     it.start(KEYS)
@@ -200,4 +213,4 @@ CHECKS = [a_restored_table_keeps_its_key_and_exclusions, a_copy_keeps_the_exclus
           a_reset_does_not_publish_a_renamed_column, a_condition_cannot_name_an_excluded_generated_column,
           a_schema_that_returns_to_the_publication_needs_a_snapshot, a_restore_of_the_publications_fails_with_a_remedy,
           a_warning_names_the_latest_migration, a_prepared_slot_allows_excluding_a_future_column,
-          a_reset_asks_for_a_replacement]
+          a_reset_asks_for_a_replacement, an_unrecognized_copy_has_one_warning]

@@ -50,6 +50,7 @@ pub async fn adopt(shared: &mut Shared, at: &Checkpoint) -> std::result::Result<
         }
         if shared.history.catalog().table(&name).is_none_or(|known| !known.has_same_columns(&shown.definition)) {
             shared.history.define(&name, shown.definition);
+            shared.note_excluded_names(&name);
             statements.push((name, shown.ddl));
         }
     }

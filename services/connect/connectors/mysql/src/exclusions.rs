@@ -1,15 +1,39 @@
-//! Keeps a reset of the offsets from publishing an excluded column, whose former names only the offsets have.
+//! Guards against publishing an excluded column under a name that the exclude list does not have.
 
 use highwater_connect_api::{Access, Error, Pattern, Result};
 use highwater_connect_capture::is_plain;
 
 use crate::connection::Connection;
+use crate::online_migration::is_migration_leftover;
+use crate::schema::TableName;
 use crate::settings::Settings;
+use crate::shared::Shared;
 
 const KEY: &str = "column.exclude.list";
 const COLUMNS: &str = "SELECT CONCAT(table_schema, '.', table_name, '.', column_name) FROM information_schema.columns";
 
-/// Fails if a plain name in the exclude list matches no column.
+impl Shared {
+    /// Adds a table's excluded columns to [`Self::excluded_names`].
+    pub fn note_excluded_names(&mut self, name: &TableName) {
+        // A pattern may hide all columns of a migration's copy.
+        let common = &self.settings.common;
+        if !common.config.is_set(KEY) || is_migration_leftover(&name.table) {
+            return;
+        }
+
+        let catalog = self.history.catalog();
+        let Some(table) = catalog.last_known(name) else { return };
+        for column in &table.columns {
+            let aliases = catalog.column_aliases(name, table, column);
+            let Some(origin) = aliases.iter().find(|alias| common.columns.excludes(alias)) else { continue };
+            for column_name in column.former_names.iter().chain([&column.name]) {
+                self.excluded_names.insert(column_name, origin);
+            }
+        }
+    }
+}
+
+/// Rejects a reset of the offsets if a plain name in the exclude list matches no column. Only they have former names.
 pub async fn check_reset(settings: &Settings, access: &Access) -> Result<()> {
     let entries: Vec<_> = settings.common.config.list(KEY).into_iter().filter(|entry| is_plain(entry)).collect();
     if entries.is_empty() {

@@ -41,7 +41,7 @@ use highwater_connect_api::{
     Access, Config, Connector, Context, Delivery, Description, Direction, Error, OffsetChange, Pending, Problem,
     Result, SourceOffset, SourceOffsets, Task,
 };
-use highwater_connect_capture::{StreamedRows, incremental};
+use highwater_connect_capture::{Namesakes, StreamedRows, incremental};
 
 use self::history::History;
 use self::offset::Offset;
@@ -110,6 +110,7 @@ impl Connector for BinlogConnector {
                 if *partition == own {
                     Offset::parse(offset)?;
                 } else if !StreamedRows::owns(&common.prefix, partition)
+                    && !Namesakes::owns(&common.prefix, partition)
                     && !incremental::check_offset(common, partition, offset)?
                     && !history.load(partition, offset)?
                 {

@@ -1,8 +1,8 @@
 //! The state that the snapshots and the stream all use.
 
 use highwater_connect_api::{Context, Result, SourceOffsets};
-use highwater_connect_capture::StreamedRows;
 use highwater_connect_capture::incremental::Incremental;
+use highwater_connect_capture::{ExcludedNames, Namesakes, StreamedRows};
 
 use crate::binlog::Statement;
 use crate::connection::Connection;
@@ -31,6 +31,8 @@ pub struct Shared {
     pub incremental: Incremental<Position>,
     /// By the qualified names of the tables.
     pub streamed: StreamedRows,
+    pub namesakes: Namesakes,
+    pub excluded_names: ExcludedNames,
     /// Present while the stream is on its way to a view that was taken without a lock.
     pub overlay: Option<Overlay>,
 }
@@ -51,6 +53,8 @@ impl Shared {
             incremental: Incremental::start(&context, common, offsets).await?,
             table_changes: common.config.boolean("include.schema.changes").then(|| TableChanges::new(common, &sources)),
             streamed: StreamedRows::load(&common.prefix, offsets, context.warnings.clone()),
+            namesakes: Namesakes::load(common, offsets, context.warnings.clone()),
+            excluded_names: ExcludedNames::default(),
             sources,
             context,
             settings,

@@ -60,6 +60,7 @@ impl Table {
         };
         table.check_field_names(common)?;
         table.report_inherited_exclusions(shared);
+        table.report_namesakes(shared);
         table.row_type.warnings = shared.context.warnings.clone();
         table.define_schemas(common, &shared.sources);
         Ok(table)
@@ -130,6 +131,13 @@ impl Table {
                 );
                 shared.context.warnings.raise(WarningKind::OmittedColumn, &subject, message);
             }
+        }
+    }
+
+    fn report_namesakes(&self, shared: &Shared) {
+        if self.is_captured {
+            let published = self.value_columns.iter().map(|index| self.definition.columns[*index].name.as_str());
+            shared.namesakes.report(&self.qualified_name, published, &shared.excluded_names);
         }
     }
 

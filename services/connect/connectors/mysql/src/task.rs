@@ -46,6 +46,11 @@ pub struct Capture {
 impl Capture {
     pub async fn start(connector: &'static str, context: Context, offsets: &SourceOffsets) -> Result<Self> {
         let mut shared = Shared::open(connector, context, offsets).await?;
+        let known: Vec<_> = shared.history.catalog().tables().map(|(name, _)| name.clone()).collect();
+        for name in &known {
+            shared.note_excluded_names(name);
+        }
+
         let stored = offsets.get(&shared.settings.common.partition());
         let Start { offset, stream, records } = Start::decide(&mut shared, stored).await?;
         if stored.is_none() || offset.snapshot.as_ref().is_none_or(Progress::is_repeat) || !shared.streams() {
@@ -94,6 +99,7 @@ impl Capture {
         let mut offsets = self.shared.history.take_offsets(|name| self.shared.settings.captures(name));
         offsets.extend(self.shared.incremental.take_offset());
         offsets.extend(self.shared.streamed.take_offsets());
+        offsets.extend(self.shared.namesakes.take_offsets());
         if self.reported.as_ref() != Some(&self.offset) {
             self.reported = Some(self.offset.clone());
             let partition = self.shared.settings.common.partition();

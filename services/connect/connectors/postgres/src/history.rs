@@ -13,8 +13,8 @@ mod lineage;
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_connect_api::{Result, SourceOffset, SourceOffsets, SourcePartition, WarningKind, Warnings};
-use highwater_connect_capture::Filter;
 use highwater_connect_capture::incremental::Incremental;
+use highwater_connect_capture::{ExcludedNames, Filter};
 use serde_json::json;
 
 pub use self::entry::{Entry, Migration};
@@ -40,6 +40,7 @@ pub struct History {
     changed_gaps: BTreeSet<String>,
     /// Since the last report, by name: why a table's copies may have extra rows, or `None` if they were emptied.
     extra_rows: BTreeMap<String, Option<&'static str>>,
+    pub excluded_names: ExcludedNames,
 }
 
 impl History {
@@ -61,6 +62,7 @@ impl History {
             changed: BTreeSet::new(),
             changed_gaps,
             extra_rows: BTreeMap::new(),
+            excluded_names: ExcludedNames::default(),
         })
     }
 
@@ -137,6 +139,8 @@ impl History {
         if had_identity {
             entry.writes = migration.and_then(|migration| migration.writes.clone());
         }
+        self.entries[&oid].add_excluded_names(&mut self.excluded_names, columns);
+
         if let Some(reason) = reason {
             self.note_gap(oid, &reason, false);
         }

@@ -39,7 +39,7 @@ use highwater_connect_api::{
     Access, Config, Connector, Context, Delivery, Description, Direction, Error, OffsetChange, Pending, Problem,
     Result, SourceOffsets, Task,
 };
-use highwater_connect_capture::{StreamedRows, incremental};
+use highwater_connect_capture::{Namesakes, StreamedRows, incremental};
 
 use self::history::{Entry, History};
 use self::offset::Offset;
@@ -96,6 +96,7 @@ impl Connector for PostgresConnector {
                     continue;
                 }
                 if StreamedRows::owns(&settings.common.prefix, partition)
+                    || Namesakes::owns(&settings.common.prefix, partition)
                     || incremental::check_offset(&settings.common, partition, offset)?
                 {
                     continue;

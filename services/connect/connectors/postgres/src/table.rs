@@ -77,6 +77,9 @@ impl Table {
         table.add_columns(&layout, &description.types, &settings.common);
         table.build_schemas();
 
+        let published = table.value.iter().map(|column| relation.columns[column.index].name.as_str());
+        shared.namesakes.report(&table.name(), published, &history.excluded_names);
+
         let has_own_key = settings.common.key_columns(&table.name()).is_none();
         let has_unique_rows = has_own_key || table.definitions.iter().any(|column| column.order_position.is_some());
         let is_key_logged = !table.key.is_empty() && table.key.iter().all(|column| column.is_identity);

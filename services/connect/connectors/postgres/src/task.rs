@@ -12,7 +12,7 @@ use highwater_connect_api::{
     WarningKind,
 };
 use highwater_connect_capture::incremental::{Incremental, LOST_LOG_REMEDY};
-use highwater_connect_capture::{Batch, Heartbeats, StreamedRows, now_ns};
+use highwater_connect_capture::{Batch, Heartbeats, Namesakes, StreamedRows, now_ns};
 use highwater_connect_net::warn_while_stalled;
 use tokio::time::{Instant, sleep};
 
@@ -68,6 +68,7 @@ pub struct Shared {
     pub incremental: Incremental<View>,
     /// By [`crate::table::Table::id`].
     pub streamed: StreamedRows,
+    pub namesakes: Namesakes,
     /// The tables whose publication the task has changed, until a survey has noted that in the history.
     pub newly_published: BTreeSet<u32>,
 }
@@ -83,11 +84,13 @@ impl Capture {
             history: History::load(&settings.common.prefix, settings.publications().into(), offsets)?,
             incremental: Incremental::start(&context, &settings.common, offsets).await?,
             streamed: StreamedRows::load(&settings.common.prefix, offsets, context.warnings.clone()),
+            namesakes: Namesakes::load(&settings.common, offsets, context.warnings.clone()),
             newly_published: BTreeSet::new(),
             context,
             settings,
             connection,
         };
+        shared.history.collect_excluded_names(&shared.settings.common.columns);
 
         let (offset, stream, survey) = if shared.streams() {
             let (mut offset, stream, problems) = shared.open_stream(stored.as_ref()).await?;
@@ -217,6 +220,7 @@ impl Capture {
         }
         self.maybe_repeat_snapshot();
         offsets.extend(self.shared.streamed.take_offsets());
+        offsets.extend(self.shared.namesakes.take_offsets());
         offsets.extend(self.shared.incremental.take_offset());
 
         let has_content = !batch.records.is_empty() || !batch.unreadable.is_empty() || !offsets.is_empty();

@@ -77,6 +77,7 @@ impl Emitter<'_> {
         }
         for name in tables_of(change) {
             self.note_unknown_change(name);
+            self.shared.note_excluded_names(name);
         }
         if let Some(progress) = &mut self.snapshot {
             progress.handle_change(change);

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_connect_capture::Filter;
+use highwater_connect_capture::{ExcludedNames, Filter};
 
 use super::{Entry, History};
 use crate::pgoutput::Relation;
@@ -32,6 +32,13 @@ impl History {
             }
         }
         origins
+    }
+
+    /// Fills [`Self::excluded_names`] from the tables that were loaded.
+    pub fn collect_excluded_names(&mut self, filter: &Filter) {
+        for entry in self.departed.values().chain(self.entries.values()) {
+            entry.add_excluded_names(&mut self.excluded_names, filter);
+        }
     }
 
     /// The names of the predecessor's key columns, until the table is read again. A restore adds the key after the rows.
@@ -64,6 +71,12 @@ impl Entry {
         }
         let columns = self.shape.primary_key.iter().filter_map(|number| self.shape.column(*number));
         columns.map(|column| column.name.clone()).collect()
+    }
+
+    pub(super) fn add_excluded_names(&self, names: &mut ExcludedNames, filter: &Filter) {
+        for (name, origin) in self.exclusions(filter) {
+            names.insert(&name, &origin);
+        }
     }
 
     fn has_had_name(&self, schema: &str, name: &str) -> bool {
