@@ -19,8 +19,8 @@ class UpgradedWorker(Worker):
         return [os.environ["OLD_CONNECT"] if self.is_old else current, *arguments]
 
 
-def kill_in_table(it: Capture, table: str) -> None:
-    it.put(SMALL_COMMITS | {"snapshot.slice.ms": 0})
+def kill_in_table(it: Capture, table: str, keys: dict[str, str] | None = None) -> None:
+    it.put(SMALL_COMMITS | {"snapshot.slice.ms": 0} | (keys or {}))
     it.wait_for_cursor(table)
     it.worker.kill()
     assert len(it.events(table)) < ROWS, "the table must be partly read"
@@ -59,6 +59,25 @@ def a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once(it: Capture) -> No
     assert "streamed_page" not in str(it.worker.call("GET", f"{it.path}/offsets"))
     it.expect_status(f"repeats in {it.name}.widened")
     assert ".outbox" not in it.status()
+
+
+def a_rounded_key_hides_no_row_and_has_a_warning(it: Capture) -> None:
+    """The snapshot took the old row for the one that the stream had inserted."""
+    keys = {"times": ("datetime(6)", "2020-01-01 00:00:00.00000"), "sums": ("decimal(30)", str(10**25))}
+    for table, (kind, stem) in keys.items():
+        it.sql(f"CREATE TABLE {table} (id {kind} PRIMARY KEY, n int)", f"INSERT INTO {table} VALUES ('{stem}1', 1)")
+    it.sql("CREATE TABLE whole LIKE sums", "INSERT INTO whole VALUES (1, 1)")
+    it.fill("items", range(ROWS))
+    kill_in_table(it, "items", {"time.precision.mode": "connect", "decimal.handling.mode": "double"})
+    for table, (_, stem) in keys.items():
+        it.sql(f"INSERT INTO {table} VALUES ('{stem}2', 2)")
+    it.worker.start()
+
+    it.catch_up()
+    for table in keys:
+        assert {event["after"]["n"] for event in it.events(table)} == {1, 2}, table
+        it.expect_status(f"keys of {it.name}.{table}")
+    assert ".whole" not in it.status()
 
 
 def a_table_that_starts_over_has_a_lasting_warning(it: Capture) -> None:
@@ -127,4 +146,4 @@ def a_snapshot_of_the_last_release_is_continued(it: Capture) -> None:
 CHECKS = [a_row_that_comes_and_goes_has_its_records, a_keyless_table_continues_without_duplicates,
           a_keyless_table_whose_sent_rows_change_has_a_warning, a_forbidden_lock_has_a_warning,
           a_snapshot_of_the_last_release_is_continued, a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once,
-          a_table_that_starts_over_has_a_lasting_warning]
+          a_table_that_starts_over_has_a_lasting_warning, a_rounded_key_hides_no_row_and_has_a_warning]

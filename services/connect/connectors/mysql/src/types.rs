@@ -18,7 +18,7 @@ mod table_map;
 mod tests;
 mod time;
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
 
 use highwater_connect_api::model::{SchemaBuilder, Type, Value};
@@ -37,10 +37,14 @@ use crate::schema::{Base, Column, DEFINITION_REMEDY, TableDefinition, TableName}
 
 /// Reads the rows of one definition of a table. A row has one value for each column; that of an unused column is null.
 pub struct RowType {
-    /// Where changed dates are reported.
+    /// Where changed dates and rounded keys are reported.
     pub warnings: Warnings,
-    /// The columns for which that has happened. A table may have a zero date in every row.
+    /// The columns whose dates are reported. A table may have a zero date in every row.
     reported: RefCell<BTreeSet<u32>>,
+    /// The ids of the primary key's columns whose fields have fewer digits.
+    rounded_key: Vec<u32>,
+    /// Set once a key has lost digits.
+    reported_rounding: OnceCell<()>,
     name: TableName,
     table: TableDefinition,
     /// `None` for an unused column.
@@ -67,13 +71,24 @@ impl RowType {
             let mapping = is_used(index).then(|| Mapping::new(column, modes)).transpose();
             mappings.push(mapping.map_err(|error| about_column(error, name, column))?);
         }
+
+        let may_round = |index: &usize| mappings[*index].as_ref().is_some_and(Mapping::may_round);
+        let rounded_key =
+            table.primary_key().into_iter().filter(may_round).map(|index| table.columns[index].id).collect();
         Ok(Self {
             warnings: Warnings::default(),
             reported: RefCell::default(),
+            rounded_key,
+            reported_rounding: OnceCell::new(),
             name: name.clone(),
             table: table.clone(),
             mappings,
         })
+    }
+
+    /// Whether a handling mode can give two rows the same values in the primary key.
+    pub fn may_round_key(&self) -> bool {
+        !self.rounded_key.is_empty()
     }
 
     /// The type of a used column's field.
@@ -168,7 +183,28 @@ impl RowType {
         if mapping.changes_date(cell.as_ref()) && self.reported.borrow_mut().insert(column.id) {
             self.warn_of_changed_date(column);
         }
+        if self.may_round_key() {
+            self.maybe_warn_of_rounded_key(column, cell.as_ref());
+        }
         mapping.value(cell)
+    }
+
+    #[cold]
+    fn maybe_warn_of_rounded_key(&self, column: &Column, cell: Option<&Cell<'_>>) {
+        let is_rounded = self.rounded_key.contains(&column.id) && cell.is_some_and(Cell::needs_full_precision);
+        if !is_rounded || self.reported_rounding.set(()).is_err() {
+            return;
+        }
+
+        let subject = format!("keys of {}", self.name);
+        let mode = if column.ty.base == Base::Decimal { "decimal.handling.mode" } else { "time.precision.mode" };
+        let message = format!(
+            "Some {subject} lose digits of {} in records, so copies merge any rows whose keys differ only there. If \
+             there can be such rows, remove {mode}, drop the copies, and run `highwater connect snapshot --replace` \
+             for the table. Then acknowledge this warning.",
+            column.name
+        );
+        self.warnings.raise_lasting(WarningKind::Other, &subject, message);
     }
 
     #[cold]

@@ -31,6 +31,18 @@ pub enum Cell<'a> {
 impl Cell<'_> {
     pub const ZERO_DATE: Self = Self::Local(Date { year: 0, month: 0, day: 0 }, 0);
 
+    /// Whether it is a time with fractions of a millisecond, or a decimal with more digits than a double keeps.
+    pub fn needs_full_precision(&self) -> bool {
+        match self {
+            Self::Duration(micros) | Self::Local(_, micros) => micros % 1000 != 0,
+            Self::Decimal(number) => {
+                let digits = number.to_string().replace(['-', '.'], "");
+                digits.trim_matches('0').len() > f64::DIGITS as usize
+            }
+            Self::Null | Self::Integer(_) | Self::Float(_) | Self::Bytes(_) | Self::Text(_) | Self::Instant(_) => false,
+        }
+    }
+
     /// A value of a query's result, in either protocol. `None` if it is not of this type.
     pub fn of_result(selected: Selected, ty: &ColumnType) -> Option<Self> {
         Some(match selected {

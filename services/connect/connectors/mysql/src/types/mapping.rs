@@ -130,6 +130,17 @@ impl Mapping {
         is_zero(date) || (self.modes.adjusts_years && time::adjusted(date) != date)
     }
 
+    /// Whether the field has fewer digits than the column.
+    pub fn may_round(&self) -> bool {
+        match self.ty.base {
+            Base::Time | Base::DateTime => {
+                self.modes.time == TimeMode::Connect && self.ty.scale > time::MILLISECOND_DIGITS
+            }
+            Base::Decimal => matches!(self.modes.decimal, DecimalMode::Double) && self.ty.length > f64::DIGITS,
+            _ => false,
+        }
+    }
+
     /// The field's value for a cell, which is `None` if it could not be read.
     #[inline]
     pub fn value(&self, cell: Option<Cell<'_>>) -> Result<Value> {

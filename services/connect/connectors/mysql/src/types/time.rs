@@ -8,7 +8,7 @@ use highwater_connect_api::model::{Kind, Type, Value};
 use highwater_connect_capture::types::{Unit, date_type, named};
 
 /// The most digits of a `DATETIME` that the adaptive mode sends in milliseconds.
-const MILLISECOND_DIGITS: u32 = 3;
+pub const MILLISECOND_DIGITS: u32 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimeMode {
