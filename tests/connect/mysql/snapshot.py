@@ -4,10 +4,15 @@ import json
 import os
 import subprocess
 import threading
+from collections import Counter
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
+from capture import Capture
 from databases import MySql
+
+COUNT_LOCKS = "SHOW GLOBAL STATUS WHERE Variable_name IN ('Com_lock_tables', 'Com_flush')"
 
 
 def request_snapshot(it, *arguments):
@@ -128,14 +133,68 @@ def expect_exact_snapshot_under_slow_commits(it, orders):
 
 
 def commits_in_progress_need_no_lock(it):
-    count_locks = "SHOW GLOBAL STATUS WHERE Variable_name IN ('Com_lock_tables', 'Com_flush')"
-    locks = it.sql(count_locks)
+    locks = it.sql(COUNT_LOCKS)
     expect_exact_snapshot_under_slow_commits(it, "LIKE items")
-    assert it.sql(count_locks) == locks
+    assert it.sql(COUNT_LOCKS) == locks
 
 
 def commits_in_progress_are_exact_without_a_key(it):
     expect_exact_snapshot_under_slow_commits(it, "(id int, n int)")
+
+
+@contextmanager
+def ceaseless_commits(it: Capture, *statements: str) -> Iterator[None]:
+    """Repeats a transaction with a new `{id}`. The writers are staggered, so that one is always committing."""
+    def write(first: int) -> None:
+        with it.server.connect(database=it.name, autocommit=False) as session:
+            session.query("SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED")
+            for id in range(first, 1_000_000, 8):
+                for statement in statements:
+                    session.query(statement.format(id=id))
+                session.commit()
+                if is_over.wait(first * 0.03):
+                    return
+
+    it.sql("SET GLOBAL binlog_group_commit_sync_delay = 100000")
+    is_over = threading.Event()
+    with ThreadPoolExecutor(8) as pool:
+        writers = [pool.submit(write, first) for first in range(8)]
+        try:
+            it.wait("commits", lambda: it.sql("SELECT @@global.gtid_owned") != [("",)])
+            yield
+        finally:
+            is_over.set()
+            it.sql("SET GLOBAL binlog_group_commit_sync_delay = 0")
+        for writer in writers:
+            writer.result()
+
+
+def a_busy_table_without_a_key_needs_no_lock(it: Capture) -> None:
+    """Every row exists twice, so its presence does not show whether a view includes a commit."""
+    if it.is_mariadb:
+        return
+    it.sql("CREATE TABLE log (id int, n int, doc json, KEY (id))", "CREATE TABLE ticks (n int)")
+    document = """'{"a": [1, 2.50, 1e30, "é"]}'"""
+    it.sql("INSERT INTO log VALUES " + ",".join(f"({id // 4}, {id % 2}, {document})" for id in range(6000)))
+    locks = it.sql(COUNT_LOCKS)
+    with ceaseless_commits(it, "INSERT INTO log SELECT * FROM log WHERE id = {id} AND n = 0",
+                           "UPDATE log SET n = 2 WHERE id = {id} AND n = 1 LIMIT 1", "INSERT INTO ticks VALUES (0)"):
+        it.start()
+        it.catch_up()
+    it.catch_up()
+    assert it.sql(COUNT_LOCKS) == locks
+
+    rows: Counter[tuple[int, int]] = Counter()
+    for event in it.events("log"):
+        for image, difference in (event["before"], -1), (event["after"], 1):
+            if image:
+                rows[image["id"], image["n"]] += difference
+    assert rows == Counter(it.sql("SELECT id, n FROM log"))
+    assert f"{it.name}.log" not in it.status()
+
+    # Identical rows are exact only if the commits happen to pause.
+    if len(it.events("ticks")) != len(it.sql("SELECT n FROM ticks")):
+        it.expect_lasting(f"snapshot of {it.name}.ticks")
 
 
 def commits_in_progress_are_exact_without_gtids(it):
@@ -239,4 +298,4 @@ CHECKS = [tables_of_one_row_have_debeziums_marks,
           chunks_follow_keys_of_any_type, a_stalled_snapshot_releases_its_locks,
           an_open_transaction_does_not_delay_the_snapshot, commits_in_progress_need_no_lock,
           commits_in_progress_are_exact_without_a_key, commits_in_progress_are_exact_without_gtids,
-          a_condition_names_only_published_columns]
+          a_condition_names_only_published_columns, a_busy_table_without_a_key_needs_no_lock]

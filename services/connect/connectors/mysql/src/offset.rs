@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::gtid::GtidSet;
+use crate::gtid::{Gtid, GtidSet};
 use crate::snapshot::Progress;
 
 /// Where the first event of a binlog file starts.
@@ -91,6 +91,14 @@ impl Offset {
 }
 
 impl Checkpoint {
+    /// Whether it includes a transaction. `position` is after that transaction's first event.
+    pub fn includes(&self, gtid: Option<&Gtid>, position: &Position) -> bool {
+        match self.gtids.as_ref().zip(gtid) {
+            Some((gtids, gtid)) => gtids.contains(gtid),
+            None => self.position.has_reached(position),
+        }
+    }
+
     pub fn usable_gtids(&self) -> Option<&GtidSet> {
         self.gtids.as_ref().filter(|gtids| !gtids.is_empty())
     }

@@ -60,7 +60,7 @@ const OWN_KEYS: &[Key] = &[
     Key::new(
         "snapshot.locking.mode",
         KeyType::Choice(LOCKING_MODES),
-        "With any value but `none`, a snapshot of MySQL may lock one table briefly, if it has no key or GTIDs are off.",
+        "Any value but `none` lets a snapshot of MySQL lock one table briefly. With GTIDs, it must be set explicitly.",
     )
     .default("minimal"),
     Key::new("include.schema.changes", KeyType::Boolean, "Whether DDL is sent to the topic that the prefix names.")

@@ -8,7 +8,7 @@ use crate::binlog::Statement;
 use crate::connection::Connection;
 use crate::envelope::Sources;
 use crate::history::History;
-use crate::offset::Position;
+use crate::offset::{Checkpoint, Position};
 use crate::schema::{Session, TableName};
 use crate::server::Server;
 use crate::settings::{Settings, SnapshotMode};
@@ -17,6 +17,7 @@ use crate::table_changes::TableChanges;
 
 /// MariaDB's flag for `explicit_defaults_for_timestamp` in a query event.
 const EXPLICIT_DEFAULTS_FLAG: u64 = 1 << 24;
+const LOCKING_KEY: &str = "snapshot.locking.mode";
 
 pub struct Shared {
     pub context: Context,
@@ -73,9 +74,10 @@ impl Shared {
         !self.context.is_trial && self.settings.snapshot_mode != SnapshotMode::InitialOnly
     }
 
-    /// Whether the snapshot may lock a table as a last resort.
-    pub fn may_lock(&self) -> bool {
-        self.context.config.string("snapshot.locking.mode") != "none"
+    /// Whether the snapshot may lock a table as a last resort. With GTIDs, the user has to ask for that.
+    pub fn may_lock(&self, frontier: &Checkpoint) -> bool {
+        let config = &self.context.config;
+        config.string(LOCKING_KEY) != "none" && (config.is_set(LOCKING_KEY) || frontier.usable_gtids().is_none())
     }
 
     pub async fn binlog_end(&mut self) -> Result<Position> {

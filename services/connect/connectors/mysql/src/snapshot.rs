@@ -10,15 +10,17 @@ mod order;
 mod overlay;
 mod progress;
 mod query;
+mod recount;
 pub mod view;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use highwater_connect_api::model::Value;
 use highwater_connect_api::{Error, Result};
 use highwater_connect_capture::Batch;
 use highwater_connect_capture::snapshot::{Edge, SliceTimer, mark};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use self::checksum::Checksum;
 pub use self::key_list::KeyList;
@@ -29,6 +31,8 @@ pub use self::overlay::Overlay;
 pub use self::progress::Progress;
 use self::query::Page;
 pub use self::query::{Cells, Query, row_bytes};
+use self::recount::{Recount, RowCounts};
+use self::view::View;
 use crate::connection::{Connection, quote_table};
 use crate::definitions;
 use crate::envelope::Provenance;
@@ -41,6 +45,10 @@ use crate::table::Table;
 const QUERY_ROWS_MAX: usize = 20_000;
 /// Bounds the time that a slice takes to lock out DDL.
 const SLICE_TABLES_MAX: usize = 256;
+/// How often a table without a key is tried with one view, and then with two.
+const ATTEMPTS_MAX: u32 = 10;
+/// The time between two views grows by this with each attempt, until it outlasts the commits in progress.
+const RECOUNT_PAUSE_STEP: Duration = Duration::from_millis(50);
 
 /// One database transaction of the snapshot.
 pub struct Slice {
@@ -49,6 +57,11 @@ pub struct Slice {
     pub is_unresolved: bool,
     /// `None` while a query has it.
     connection: Option<Connection>,
+    /// The connection with the earlier view of a [`Recount`], until a query has it.
+    earlier: Option<Connection>,
+    counts: RowCounts,
+    /// Whether the history has the definitions of the view, once the stream is at `position`.
+    matches_history: bool,
     /// The tables that are not started.
     tables: VecDeque<TableName>,
     changed: BTreeMap<TableName, ChangedRows>,
@@ -64,6 +77,19 @@ struct Scan {
     changed: ChangedRows,
     /// The rows that were read again, until they reach the cursor of a table without a key.
     reread: Option<Checksum>,
+    /// Whether the query reads the earlier view of a [`Recount`].
+    is_counting: bool,
+}
+
+/// How a view of MySQL is made exact.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Method {
+    Overlay,
+    Recount {
+        pause: Duration,
+    },
+    /// If the lock is not allowed, a warning takes its place.
+    Lock,
 }
 
 impl Slice {
@@ -72,7 +98,7 @@ impl Slice {
         shared: &mut Shared,
         progress: &Progress,
         frontier: &Checkpoint,
-        is_starved: bool,
+        unresolved_slices: u32,
     ) -> Result<Option<Self>> {
         for name in shared.history.unread().clone() {
             if !shared.settings.snapshots(&name) {
@@ -91,19 +117,44 @@ impl Slice {
                 .with_remedy("Grant SELECT on the table, or exclude it."));
         }
 
-        let first = shared.history.catalog().table(&tables[0]);
-        let needs_lock = is_starved && first.is_none_or(|table| table.primary_key().is_empty());
-        let (connection, view) = view::open(shared, &tables, frontier, needs_lock).await?;
-        shared.overlay = view.committed.map(|committed| Overlay::new(committed, view.tables));
-        Ok(Some(Self {
+        let method = Method::choose(&tables[0], shared, frontier, unresolved_slices);
+        Self::begin(shared, &tables, frontier, method).await.map(Some)
+    }
+
+    async fn begin(
+        shared: &mut Shared,
+        mut tables: &[TableName],
+        frontier: &Checkpoint,
+        method: Method,
+    ) -> Result<Self> {
+        let mut earlier = None;
+        if let Method::Recount { pause } = method {
+            tables = &tables[..1];
+            earlier = Some(view::open(shared, tables, frontier, false).await?);
+            sleep(pause).await;
+        }
+        let (earlier, earlier_view) = earlier.unzip();
+        let (connection, view) = view::open(shared, tables, frontier, method == Method::Lock).await?;
+
+        let is_exact = view.committed.is_some() || shared.server.dialect.is_mariadb || shared.may_lock(frontier);
+        shared.overlay = view.committed.map(|committed| match earlier_view {
+            Some(View { committed: Some(start), position, .. }) => {
+                Overlay::new(start, view.tables, Some(Recount::new(position, committed)))
+            }
+            _ => Overlay::new(committed, view.tables, None),
+        });
+        Ok(Self {
             position: view.position,
             is_unresolved: false,
             connection: Some(connection),
+            earlier,
+            counts: RowCounts::default(),
+            matches_history: shared.streams() && is_exact,
             tables: view.tables.iter().cloned().collect(),
             changed: BTreeMap::new(),
             scan: None,
             timer: SliceTimer::default(),
-        }))
+        })
     }
 
     /// Adds a page of rows to the batch, and notes them in `progress`. Returns whether the slice goes on.
@@ -122,6 +173,13 @@ impl Slice {
         };
 
         let mut page = page.map_err(|error| error.about(&scan.table.name))?;
+        if scan.is_counting {
+            self.scan = Some(self.count(scan, page, progress).await?);
+            return Ok(true);
+        }
+
+        // This comes first, since the cursor's checksum must cover only rows that are sent.
+        self.counts.remove_surplus(&scan.table, &mut page.rows);
         if !scan.skip_sent_rows(&mut page, progress) {
             progress.start_over(&scan.table, shared);
             return Ok(false);
@@ -152,8 +210,12 @@ impl Slice {
     }
 
     /// Takes the overlay once the stream has completed it, and leaves out the tables from the first unresolved one on.
-    fn adopt(&mut self, overlay: Overlay) {
-        self.changed = overlay.into_tables();
+    fn adopt(&mut self, mut overlay: Overlay) {
+        if let Some(counts) = overlay.recount.take().map_or_else(|| Some(RowCounts::default()), Recount::finish) {
+            self.counts = counts;
+            self.changed = overlay.into_tables();
+        }
+
         let resolved = self.tables.iter().take_while(|name| self.changed.contains_key(name)).count();
         self.tables.truncate(resolved);
         self.is_unresolved = resolved == 0;
@@ -164,7 +226,7 @@ impl Slice {
         self.tables.retain(|name| shared.history.unread().contains(name));
         let Some((name, mut connection)) = self.tables.pop_front().zip(self.connection.take()) else { return Ok(None) };
 
-        let table = match shared.history.catalog().table(&name).filter(|_| shared.streams() && shared.may_lock()) {
+        let table = match shared.history.catalog().table(&name).filter(|_| self.matches_history) {
             Some(definition) => Table::new(&name, definition, shared)?,
             None => current_table(&mut connection, &name, shared).await?,
         };
@@ -173,8 +235,29 @@ impl Slice {
 
         let changed = self.changed.remove(&name).unwrap_or_default();
         let reread = progress.checksum().map(|_| Checksum::default());
+        let is_counting = !self.counts.is_empty();
+        if let Some(earlier) = self.earlier.take().filter(|_| is_counting) {
+            self.connection = Some(connection);
+            connection = earlier;
+        }
         let query = query(connection, &table, &order, progress)?;
-        Ok(Some(Scan { table, order, query, changed, reread }))
+        Ok(Some(Scan { table, order, query, changed, reread, is_counting }))
+    }
+
+    /// Counts a page of the earlier view. After the last one, the scan goes on in the slice's own view.
+    async fn count(&mut self, scan: Scan, page: Page, progress: &Progress) -> Result<Scan> {
+        self.counts.add(&scan.table, page.rows);
+
+        let mut connection = self.connection.take().expect("the slice's view is idle while the earlier one is read");
+        if page.is_last {
+            let query = query(connection, &scan.table, &scan.order, progress)?;
+            return Ok(Scan { query, is_counting: false, ..scan });
+        }
+
+        // The server ends a view that stays idle.
+        connection.query("DO 0").await?;
+        self.connection = Some(connection);
+        Ok(scan)
     }
 
     /// Completes the tables up to the next that has a row, so that the last row of the snapshot is recognized.
@@ -190,7 +273,7 @@ impl Slice {
     }
 
     fn send(
-        &self,
+        &mut self,
         scan: &mut Scan,
         page: Page,
         shared: &Shared,
@@ -207,12 +290,14 @@ impl Slice {
             progress.leave_table();
         }
 
+        let missing = if page.is_last { self.counts.take_missing() } else { Vec::new() };
         let viewed = page.rows.into_iter().map(|cells| table.row_type.snapshot_row(cells));
         let corrected = viewed.filter_map(|row| row.map(|row| changed.correct(table, row)).transpose());
         let name = &table.qualified_name;
         let has_streamed = shared.streamed.has_table(name);
         let is_streamed = |row: &Vec<Value>| has_streamed && shared.streamed.contains(name, &table.row_id(row));
-        let mut rows = corrected.filter(|row| !row.as_ref().is_ok_and(is_streamed)).peekable();
+        let mut rows =
+            corrected.filter(|row| !row.as_ref().is_ok_and(is_streamed)).chain(missing.into_iter().map(Ok)).peekable();
 
         let mut at = Provenance::of_snapshot(&self.position, "true");
         while let Some(row) = rows.next() {
@@ -239,6 +324,23 @@ impl Scan {
             return !page.is_last;
         }
         self.reread.take() == Some(sent)
+    }
+}
+
+impl Method {
+    /// The cheapest method that may still resolve a slice's first table.
+    fn choose(name: &TableName, shared: &Shared, frontier: &Checkpoint, unresolved_slices: u32) -> Self {
+        let table = shared.history.catalog().table(name);
+        if unresolved_slices < ATTEMPTS_MAX || table.is_some_and(|table| !table.primary_key().is_empty()) {
+            return Self::Overlay;
+        }
+
+        let recounts = unresolved_slices - ATTEMPTS_MAX;
+        let has_views = table.is_some_and(|table| !table.has_other_engine);
+        if recounts < ATTEMPTS_MAX && has_views && frontier.usable_gtids().is_some() {
+            return Self::Recount { pause: RECOUNT_PAUSE_STEP * (recounts + 1) };
+        }
+        Self::Lock
     }
 }
 

@@ -20,8 +20,6 @@ use crate::stream::{Stop, Stream};
 
 /// How long a poll waits for the first record.
 const POLL_WAIT: Duration = Duration::from_secs(1);
-/// How often a table without a key is tried before it is locked.
-const UNRESOLVED_SLICES_MAX: u32 = 10;
 
 /// The running task.
 pub struct Capture {
@@ -142,8 +140,7 @@ impl Capture {
 
     async fn open_slice(&mut self, frontier: &Checkpoint) -> Result<()> {
         let Some(progress) = &self.offset.snapshot else { return Ok(()) };
-        let is_starved = self.unresolved_slices >= UNRESOLVED_SLICES_MAX;
-        self.slice = Slice::open(&mut self.shared, progress, frontier, is_starved).await?;
+        self.slice = Slice::open(&mut self.shared, progress, frontier, self.unresolved_slices).await?;
         if self.slice.is_none() {
             self.offset.snapshot = None;
         }

@@ -119,7 +119,7 @@ async fn begin_exact<'a>(
     let committed = if needs_lock { None } else { find_committed(guard, server, frontier).await? };
     if committed.is_none() {
         tables = &tables[..1];
-        if shared.may_lock() {
+        if shared.may_lock(frontier) {
             guard.query("ROLLBACK").await?;
             lock_out_writers(guard, &tables[0]).await?;
         } else {
@@ -138,8 +138,8 @@ async fn begin_exact<'a>(
 fn warn_of_inexact_view(table: &TableName, shared: &Shared) {
     let message = format!(
         "The snapshot of {table} may miss or repeat a transaction: commits do not pause, and \
-         snapshot.locking.mode=none forbids a lock. Run `highwater connect snapshot --replace` for the table, which \
-         needs a primary key, and acknowledge this warning."
+         the configuration forbids a lock, which snapshot.locking.mode=minimal allows. Run `highwater connect \
+         snapshot --replace` for the table, which needs a primary key, and acknowledge this warning."
     );
     shared.context.warnings.raise_lasting(WarningKind::WeakDelivery, &format!("snapshot of {table}"), message);
 }
