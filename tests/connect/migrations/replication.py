@@ -56,7 +56,7 @@ class Run:
             "topics": ",".join(topic for topic in self.topics if not topic.endswith("outbox")),
             "connection.url": f"{pooler.jdbc}?currentSchema={self.name}&user=postgres&password=secret",
             "collection.name.format": "${source.table}", "insert.mode": "upsert", "primary.key.mode": "record_key",
-            "delete.enabled": True, "truncate.enabled": True, "schema.evolution": "basic"}
+            "delete.enabled": True, "truncate.enabled": True, "exclusive.tables": "*", "schema.evolution": "basic"}
         if seed % 2:
             # A sink applies tombstones only if the topic names the table.
             self.sink_keys |= {
@@ -137,6 +137,9 @@ class Run:
             for warning in self.warnings(connector):
                 if "cannot hold a value" in warning["message"]:
                     self.correct_value(warning)
+                elif warning["subject"].startswith("other consumers of "):
+                    # The topics have no other sink.
+                    self.command("acknowledge", connector, "--subject", warning["subject"])
                 elif advice := ADVICE.search(warning["message"]):
                     advised[advice[2] or ""] |= self.tables_to_repair(connector, warning, advice[1])
                 else:

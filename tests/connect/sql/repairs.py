@@ -55,6 +55,8 @@ def a_repair_after_a_lost_slot_reaches_each_sink_or_warns(it: Setting) -> None:
 
         command(it, "snapshot", "stock-in", "public.stock", "--replace")
         it.expect("SELECT count(*), max(id) FROM stock", [(20, 20)])
+        expect_warning(it, "stock-in", "has sent a truncation to several partitions")
+        command(it, "acknowledge", "stock-in", "--subject", "other consumers of public.stock")
         wait_for("the end of the warnings", lambda: not warnings(it, "stock-in") + warnings(it, "stock"))
         expect_warning(it, "untruncated", "Set truncate.enabled=true")
         expect_warning(it, "referenced", "Set foreign.key.checks=false")
@@ -106,103 +108,61 @@ def a_repair_takes_updates_that_lack_a_required_large_value(it: Setting) -> None
         it.expect("SELECT count(*), sum(length(body)) FROM books", [(30, 90_000)])
 
 
-def a_truncation_does_not_silently_empty_a_merged_table(it: Setting) -> None:
-    """A replacement of one topic removed the rows of the others."""
+def a_truncation_does_not_silently_empty_a_shared_table(it: Setting) -> None:
+    """A replacement removed the rows of an application and of another sink."""
     with Postgres() as source:
         source.sql("CREATE SCHEMA eu; CREATE TABLE eu.fees (id int PRIMARY KEY); INSERT INTO eu.fees VALUES (1);"
                    "CREATE SCHEMA us; CREATE TABLE us.fees (id int PRIMARY KEY); INSERT INTO us.fees VALUES (2)")
         it.worker.put("fees-in", source.capture("pay") | {"skipped.operations": "none"})
         wait_for("topic", lambda: it.read("pay.us.fees"), interval=1)
-        both = REPLICA | {"topics": "pay.eu.fees,pay.us.fees"}
-        router = both | {"transforms": "route", "transforms.route.regex": "pay.(..).fees",
-                         "transforms.route.type": "org.apache.kafka.connect.transforms.RegexRouter",
-                         "table.name.format": "${topic}"}
-        late = both | {"table.name.format": "late_${source.table}", "offsets.table.name": "late_offsets"}
-        it.sink("fees", both)
-        it.sink("routed", router | {"transforms.route.replacement": "routed"})
-        it.sink("apart", router | {"transforms.route.replacement": "apart_$1"})
-        it.sink("late_fees", late | {"truncate.enabled": False})
-        it.sink("joint", REPLICA | {"topics": "pay.eu.fees", "table.name.format": "joint"})
-        it.sink("joint-us", REPLICA | {"topics": "pay.us.fees", "table.name.format": "joint"})
-        merged = ["fees", "routed", "late_fees", "joint"]
-        for table in merged:
-            it.expect(f"SELECT id FROM {table} ORDER BY id", [(1,), (2,)])
-        it.expect("SELECT id FROM apart_eu", [(1,)])
-        it.sql("INSERT INTO apart_eu VALUES (3)")
-        stop(it, "late_fees")
-        it.sink("late_fees", late)
-        command(it, "resume", "late_fees")
+        for name in "joint", "apart":
+            it.sink(name, REPLICA | {"topics": "pay.eu.fees", "table.name.format": name, "exclusive.tables": "apart"})
+            it.expect(f"SELECT id FROM {name}", [(1,)])
+            it.sql(f"INSERT INTO {name} VALUES (3)")
+        it.sink("joint-us", UPSERT | {"topics": "pay.us.fees", "table.name.format": "joint",
+                                      "offsets.table.name": "us_offsets"})
+        it.expect("SELECT count(*) FROM joint", [(3,)])
 
         command(it, "snapshot", "fees-in", "eu.fees", "--replace")
-        it.expect("SELECT id FROM apart_eu", [(1,)])
-        for name in merged:
-            expect_warning(it, name, "rows of topic pay.us.fees too")
-            it.expect(f"SELECT id FROM {name} ORDER BY id", [(1,), (2,)])
+        source.sql("INSERT INTO eu.fees VALUES (4)")
+        it.expect("SELECT id FROM apart ORDER BY id", [(1,), (4,)])
+        it.expect("SELECT id FROM joint ORDER BY id", [(1,), (2,), (3,), (4,)])
+        expect_warning(it, "joint", "If not, add joint to exclusive.tables")
 
         source.sql("TRUNCATE eu.fees")
-        expect_warning(it, "fees", "A truncation in topic pay.eu.fees has emptied")
-        assert not warnings(it, "apart")
+        for name in "joint", "apart":
+            it.expect(f"SELECT id FROM {name}", [])
+        stop(it, "joint")
+        command(it, "resume", "joint")
+        expect_warning(it, "joint", "A truncation in topic pay.eu.fees has emptied")
+        wait_for("no other warning", lambda: not warnings(it, "apart") + warnings(it, "fees-in"))
 
 
-def follow_advice(it: Setting, name: str, phrase: str) -> None:
-    """Runs the statement in a sink's warning."""
-    expect_warning(it, name, phrase)
-    [warning] = [warning for task in it.worker.status(name)["tasks"] for warning in task["warnings"]]
-    it.sql(re.findall(r"`((?:CREATE|INSERT) .*)`(?:, grant| instead)", warning["message"])[0])
-
-
-def a_replacement_keeps_rows_that_are_older_than_the_notes(it: Setting) -> None:
-    """After an upgrade, it removed the rows of another sink whose topic had been idle since."""
+def a_replacement_names_the_table_that_its_user_may_not_create(it: Setting) -> None:
+    """The lack of the table of marks failed the task."""
     with Postgres() as source:
-        source.sql("CREATE SCHEMA eu; CREATE SCHEMA us")
-        for number, table in enumerate(["eu.dues", "us.dues", "us.tolls"]):
-            source.sql(f"CREATE TABLE {table} (id int PRIMARY KEY); INSERT INTO {table} VALUES ({number})")
-        it.worker.put("dues-in", source.capture("due"))
-        wait_for("topic", lambda: it.read("due.us.tolls"), interval=1)
-        routed = REPLICA | {"offsets.table.name": "dues_offsets"}
-        fixed = REPLICA | {"offsets.table.name": "tolls_offsets", "table.name.format": "tolls"}
-        for name, keys in {"dues": routed, "tolls": fixed}.items():
-            it.sink(name, keys | {"topics": "due.eu.dues"})
-            it.sink(f"{name}-us", keys | {"topics": f"due.us.{name}", "truncate.enabled": False})
-            it.expect(f"SELECT count(*) FROM {name}", [(2,)])
-            it.sink(f"{name}-us", keys | {"topics": f"due.us.{name}"})
-        it.expect("SELECT count(*) FROM tolls_offsets_feeds", [(2,)])
-
-        command(it, "snapshot", "dues-in", "eu.dues", "--replace")
-        for name in "dues", "tolls":
-            expect_warning(it, name, f"rows of topic due.us.{name} too")
-            it.expect(f"SELECT count(*) FROM {name}", [(2,)])
-
-        follow_advice(it, "dues", "If no table at all merges topics")
-        command(it, "snapshot", "dues-in", "eu.dues", "--replace")
-        it.expect("SELECT id FROM dues", [(0,)])
-
-
-def a_replacement_names_the_tables_that_its_user_may_not_create(it: Setting) -> None:
-    """One warning asked for a row in a table that did not exist, and the lack of another table failed the task."""
-    with Postgres() as source:
-        for table in "bins", "lids":
-            source.sql(f"CREATE TABLE {table} (id int PRIMARY KEY); INSERT INTO {table} VALUES (1)")
+        source.sql("CREATE TABLE bins (id int PRIMARY KEY); INSERT INTO bins VALUES (1)")
         it.worker.put("bins-in", source.capture("yard") | PARTITIONED)
-        wait_for("topic", lambda: it.read("yard.public.lids"), interval=1)
-        keys = REPLICA | {"topics": "yard.public.bins,yard.public.lids", "offsets.table.name": "yard"}
-        it.sink("bins", keys | {"truncate.enabled": False})
-        it.expect("SELECT count(*) FROM bins, lids", [(1,)])
+        wait_for("topic", lambda: it.read("yard.public.bins"), interval=1)
+        keys = REPLICA | {"topics": "yard.public.bins", "offsets.table.name": "yard"}
+        it.sink("bins", keys)
+        it.expect("SELECT id FROM bins", [(1,)])
         stop(it, "bins")
 
         user = it.either("porter", "porter@'127.0.0.1'")
         it.sql(f"CREATE USER {user} {it.either('PASSWORD', 'IDENTIFIED BY')} 'secret'")
-        for table in "bins", "lids", "yard":
+        for table in "bins", "yard":
             it.sql(f"GRANT SELECT, INSERT, UPDATE, DELETE ON {table} TO {user}")
         it.sql("INSERT INTO bins VALUES (2)")
         it.sink("bins", keys | {"connection.user": "porter"})
         command(it, "resume", "bins")
 
-        for phrase, table in [("yard_feeds", "yard_feeds"), ("does not say", None), ("yard_marks", "yard_marks")]:
-            command(it, "snapshot", "bins-in", "public.bins", "--replace")
-            follow_advice(it, "bins", phrase)
-            if table:
-                it.sql(f"GRANT SELECT, INSERT, UPDATE ON {table} TO {user}")
+        command(it, "snapshot", "bins-in", "public.bins", "--replace")
+        expect_warning(it, "bins", "yard_marks")
+        [warning] = [warning for task in it.worker.status("bins")["tasks"] for warning in task["warnings"]]
+        it.sql(re.findall(r"`(CREATE .*)`, grant", warning["message"])[0])
+        it.sql(f"GRANT SELECT, INSERT, UPDATE ON yard_marks TO {user}")
+
         command(it, "snapshot", "bins-in", "public.bins", "--replace")
         it.expect("SELECT id FROM bins", [(1,)])
 
@@ -230,8 +190,7 @@ CHECKS = [
     a_repair_after_a_lost_slot_reaches_each_sink_or_warns,
     a_repair_follows_changes_that_span_partitions,
     a_repair_takes_updates_that_lack_a_required_large_value,
-    a_truncation_does_not_silently_empty_a_merged_table,
-    a_replacement_keeps_rows_that_are_older_than_the_notes,
-    a_replacement_names_the_tables_that_its_user_may_not_create,
+    a_truncation_does_not_silently_empty_a_shared_table,
+    a_replacement_names_the_table_that_its_user_may_not_create,
     values_and_topics_without_a_repair_raise_warnings,
 ]

@@ -7,7 +7,7 @@ from sink import UPSERT
 from surroundings import warnings
 
 TRUNCATIONS = {"skipped.operations": "none"}
-REPLICA = UPSERT | {"truncate.enabled": True, "table.name.format": "${source.table}"}
+REPLICA = UPSERT | {"truncate.enabled": True, "exclusive.tables": "*", "table.name.format": "${source.table}"}
 
 
 def a_replica_follows_a_key_that_a_default_has_filled(it: Setting) -> None:

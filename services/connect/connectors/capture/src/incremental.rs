@@ -232,10 +232,13 @@ impl<W> Incremental<W> {
 
         if request.replacement == Some(Replacement::Due) {
             assert!(!chunk.truncations.is_empty(), "a replacement cannot begin without its truncations");
-            batch.records.extend(chunk.truncations);
             request.replacement = Some(Replacement::Refilling);
             let table = request.table.clone();
             self.warn_of_emptied_copies(&table);
+            if chunk.truncations.len() > 1 {
+                self.warn_of_repeated_truncation(&table);
+            }
+            batch.records.extend(chunk.truncations);
             return Ok(None);
         }
 

@@ -19,6 +19,16 @@ pub struct TableName {
     pub name: String,
 }
 
+impl TableName {
+    /// `NAME` or `SCHEMA.NAME`, as in a configuration.
+    pub fn unquoted(&self) -> String {
+        match &self.schema {
+            Some(schema) => format!("{schema}.{}", self.name),
+            None => self.name.clone(),
+        }
+    }
+}
+
 impl Dialect {
     /// A quoted identifier.
     pub fn name(self, name: &str) -> String {

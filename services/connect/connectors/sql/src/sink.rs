@@ -9,7 +9,6 @@ mod constraints;
 mod datum;
 mod definition;
 mod divergence;
-mod feeds;
 mod hints;
 mod isolation;
 mod literal;

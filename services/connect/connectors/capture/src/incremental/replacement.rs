@@ -8,6 +8,7 @@
 //! * A lasting warning stands from the truncations to the last row, so a cancelled replacement leaves one.
 //!
 //! Deliberately absent: deletes for the keys in the topic, since copies also have rows whose records have expired.
+//! So is a marker other than a truncation: sinks that do not know it would fail, store it, or silently keep their rows.
 
 use std::time::Duration;
 
@@ -94,6 +95,17 @@ impl<W> Incremental<W> {
             command(&self.context.connector, table)
         );
         self.context.warnings.raise_lasting(WarningKind::LostInput, table, message);
+    }
+
+    /// The connector does not know its consumers, so only an acknowledgement ends this warning.
+    pub(super) fn warn_of_repeated_truncation(&self, table: &str) {
+        let message = format!(
+            "The replacement of {table} has sent a truncation to several partitions. A consumer that empties its \
+             table at each of them loses rows, such as another product's sink, or a SQL sink before version 0.1.6. If \
+             there is one, let it catch up and run `{}`. In any case, acknowledge this warning.",
+            command(&self.context.connector, table)
+        );
+        self.context.warnings.raise_lasting(WarningKind::Other, &format!("other consumers of {table}"), message);
     }
 
     fn replacement_remedy(&self, table: &str) -> String {

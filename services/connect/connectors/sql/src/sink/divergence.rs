@@ -8,6 +8,7 @@ use tokio::time::sleep;
 use super::change::Change;
 use super::tables::Table;
 use super::write::Write;
+use crate::dialect::TableName;
 
 const REPAIR: &str = "`highwater connect snapshot SOURCE TABLE --replace`";
 /// How often, and how far apart, the task checks whether the worker has stored the end of the warnings.
@@ -47,13 +48,15 @@ pub fn warn_of_kept_rows(table: &str, obstacle: &str, warnings: &Warnings) {
     warnings.raise_lasting(WarningKind::Other, table, message);
 }
 
-/// Reports that a plain truncation in `topic` empties a table which `other` feeds too.
-pub fn warn_of_removed_rows(table: &str, topic: &str, other: &str, warnings: &Warnings) {
+/// Reports that a plain truncation empties a table which is not exclusive. No replacement ends this warning.
+pub fn warn_of_removed_rows(table: &TableName, topic: &str, warnings: &Warnings) {
+    let table = table.unquoted();
     let message = format!(
-        "A truncation in topic {topic} has emptied {table}, which had rows of topic {other} too. Take a plain \
-         snapshot of each of its other sources, and acknowledge this warning."
+        "A truncation in topic {topic} has emptied {table}, including any rows of other writers. Restore those of \
+         other topics with a plain snapshot, and an application's from a backup. If it has no other writer, add \
+         {table} to exclusive.tables. Then acknowledge this warning."
     );
-    warnings.raise_lasting(WarningKind::Other, &format!("sources of {table}"), message);
+    warnings.raise_lasting(WarningKind::Other, &format!("other writers of {table}"), message);
 }
 
 /// Reports what the table or the settings lose of a record, although the server accepts it.

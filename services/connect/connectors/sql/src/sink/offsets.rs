@@ -172,21 +172,6 @@ impl OffsetTable {
         connection.exists(&format!("{} AND partition_id > 0", self.query_of_topic(topic))).await
     }
 
-    /// The topics of which any task has committed records.
-    pub async fn written_topics(&self, connection: &mut Connection) -> Result<Vec<String>> {
-        self.topics_where(connection, &self.is_own()).await
-    }
-
-    /// The topics of which other connectors have committed records.
-    pub async fn foreign_topics(&self, connection: &mut Connection) -> Result<Vec<String>> {
-        self.topics_where(connection, &format!("NOT ({})", self.is_own())).await
-    }
-
-    async fn topics_where(&self, connection: &mut Connection, condition: &str) -> Result<Vec<String>> {
-        let query = format!("SELECT DISTINCT topic FROM {} WHERE {condition} AND next_offset > 0", self.table);
-        Ok(connection.query(&query).await?.iter().filter_map(|row| row.text(0).map(str::to_owned)).collect())
-    }
-
     /// Applies a user's change, and fences any task that still runs.
     pub async fn alter(&self, connection: &mut Connection, change: &OffsetChange) -> Result<()> {
         let mut statements = match change {

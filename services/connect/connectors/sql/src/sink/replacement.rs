@@ -13,7 +13,6 @@ use std::time::Duration;
 use highwater_connect_api::{Origin, Result};
 use ring::digest::{SHA256, digest};
 
-use super::feeds::Sharing;
 use super::hints::Replacement;
 use super::offsets::OffsetTable;
 use super::settings::{Action, Settings};
@@ -78,16 +77,21 @@ impl Barrier<'_> {
 
     /// Why the snapshot would not restore all that the truncation removes.
     async fn obstacle(&self, connection: &mut Connection) -> Result<Option<String>> {
-        let Self { settings, offsets, origin, table, .. } = *self;
+        let Self { settings, table, .. } = *self;
         if settings.action != Action::Upsert {
             return Ok(Some("the sink could not refill it. Set insert.mode=upsert".to_owned()));
         }
         if settings.checks_foreign_keys && self.is_referenced(connection).await? {
             return Ok(Some("foreign keys refer to it. Set foreign.key.checks=false".to_owned()));
         }
-
-        let sharing = Sharing::find(connection, settings, offsets, &origin.partition.topic, table).await?;
-        Ok(sharing.obstacle(settings))
+        if !settings.is_exclusive(table) {
+            return Ok(Some(format!(
+                "other topics or an application may write to it too. If so, delete this topic's rows yourself, take a \
+                 plain snapshot, and acknowledge this warning. If not, add {} to exclusive.tables",
+                table.unquoted()
+            )));
+        }
+        Ok(None)
     }
 
     async fn is_referenced(&self, connection: &mut Connection) -> Result<bool> {

@@ -43,6 +43,12 @@ pub const KEYS: &[Key] = &[
     Key::new("truncate.enabled", KeyType::Boolean, "Whether truncate events delete all rows, or are skipped.")
         .default("false"),
     Key::new(
+        "exclusive.tables",
+        KeyType::List,
+        "The tables that only one topic writes to, and no application, as `NAME` or `SCHEMA.NAME`; `*` for all. A \
+         replacement empties no other table, and a plain truncation of one raises a warning.",
+    ),
+    Key::new(
         "table.name.format",
         KeyType::String,
         "The table, as `NAME` or `SCHEMA.NAME`. It may contain `${topic}`, and fields of an envelope's source such as \
@@ -154,8 +160,7 @@ pub struct Settings {
     pub checks_foreign_keys: bool,
     pub foreign_key_wait: Duration,
     pub has_one_task: bool,
-    /// Whether a transform may change the topic of a record.
-    pub has_router: bool,
+    exclusive_tables: Vec<String>,
     format: Format,
     formats_by_topic: BTreeMap<String, Format>,
     normalizes: bool,
@@ -198,7 +203,7 @@ impl Settings {
             checks_foreign_keys: config.boolean("foreign.key.checks"),
             foreign_key_wait: foreign_key_wait(config),
             has_one_task: config.properties().get("tasks.max").is_none_or(|count| count.trim() == "1"),
-            has_router: has_router(config),
+            exclusive_tables: list("exclusive.tables"),
             format: Format::parse("table.name.format", config.string("table.name.format"))?,
             formats_by_topic: formats_by_topic(config)?,
             normalizes: config.boolean("table.name.normalize"),
@@ -240,6 +245,12 @@ impl Settings {
     /// Whether a table has one row for each of the records' whole keys.
     pub fn has_source_key(&self) -> bool {
         self.key_mode == KeyMode::Key && self.key_fields.is_empty() && self.action != Action::Insert
+    }
+
+    /// Whether the operator has declared that all rows of a table come from one topic. Rows do not show their writer.
+    pub fn is_exclusive(&self, table: &TableName) -> bool {
+        let name = table.unquoted();
+        self.exclusive_tables.iter().any(|entry| entry == "*" || *entry == name)
     }
 
     /// Whether the table of a topic's records depends on their envelopes.
@@ -326,13 +337,6 @@ impl Format {
         // A leading database can only be the one of the URL.
         Ok(Self(parts.split_off(parts.len().saturating_sub(2))))
     }
-}
-
-fn has_router(config: &Config) -> bool {
-    let properties = config.properties();
-    let aliases = properties.get("transforms").into_iter().flat_map(|list| list.split(','));
-    let mut classes = aliases.filter_map(|alias| properties.get(&format!("transforms.{}.type", alias.trim())));
-    classes.any(|class| class.contains("Router") || class.contains("Topic"))
 }
 
 fn action(config: &Config) -> Action {

@@ -16,7 +16,6 @@ use highwater_connect_api::{
 use super::change::{Change, Extras};
 use super::constraints;
 use super::divergence::{self, Hazard, warn_of_kept_rows, warn_of_losses, warn_of_removed_rows};
-use super::feeds::{Feeds, Sharing};
 use super::isolation::{self, Entry, Failures};
 use super::moved;
 use super::offsets::OffsetTable;
@@ -54,7 +53,6 @@ struct Writer {
     connection: Connection,
     settings: Rc<Settings>,
     tables: Tables,
-    feeds: Feeds,
     has_moved_table: bool,
     warnings: Warnings,
 }
@@ -80,14 +78,7 @@ impl SinkTask {
     pub fn new(connection: Connection, settings: Settings, offsets: OffsetTable, warnings: Warnings) -> Self {
         let tables = Tables::new(warnings.clone());
         Self {
-            writer: Writer {
-                connection,
-                settings: Rc::new(settings),
-                tables,
-                feeds: Feeds::default(),
-                has_moved_table: false,
-                warnings,
-            },
+            writer: Writer { connection, settings: Rc::new(settings), tables, has_moved_table: false, warnings },
             offsets,
             queue: Queue::default(),
             outdated: OutdatedTables::default(),
@@ -271,24 +262,14 @@ impl Writer {
         let extras = Extras::new(record, settings)?;
         let Some(change) = Change::new(record, &extras, settings)? else {
             if let Some(table) = Change::skipped_truncation(record, &extras, settings) {
-                let obstacle = "the sink has skipped a truncation. Set truncate.enabled=true";
+                let obstacle = "the sink has skipped a truncation. Set truncate.enabled=true and exclusive.tables";
                 warn_of_kept_rows(&settings.dialect.table(&table), obstacle, &self.warnings);
             }
             prepared.skipped.push(origin.clone());
             return Ok(true);
         };
 
-        let topic = &origin.partition.topic;
-        self.feeds.note(&mut self.connection, settings, topic, &change.table).await?;
-        if change.action != Action::Truncate {
-            return self.prepare_change(record, change, prepared).await;
-        }
-
-        let Some(replacement) = &change.hints.replacement else {
-            let sharing = Sharing::find(&mut self.connection, settings, offsets, topic, &change.table).await?;
-            if let Sharing::With(other) = sharing {
-                warn_of_removed_rows(&settings.dialect.table(&change.table), topic, &other, &self.warnings);
-            }
+        let (Action::Truncate, Some(replacement)) = (change.action, &change.hints.replacement) else {
             return self.prepare_change(record, change, prepared).await;
         };
 
@@ -355,6 +336,9 @@ impl Writer {
             divergence::resolve(&write.table, &self.warnings).await;
         } else if change.action == Action::Truncate {
             prepared.note_hazard(Hazard::Truncation, record, table);
+            if !settings.is_exclusive(&change.table) {
+                warn_of_removed_rows(&change.table, &origin(record).partition.topic, &self.warnings);
+            }
         } else if write.reads && change.other_key.is_some() {
             prepared.note_hazard(Hazard::MovedValue, record, table);
         }
@@ -380,9 +364,7 @@ impl Sink for SinkTask {
         topic_ids: &'a TopicIds,
     ) -> Pending<'a, Result<SinkOffsets>> {
         Box::pin(async move {
-            let Writer { connection, settings, feeds, .. } = &mut self.writer;
-            let stored = self.offsets.take_over(connection, partitions, topic_ids).await?;
-            feeds.note_written(connection, settings, &stored).await?;
+            let stored = self.offsets.take_over(&mut self.writer.connection, partitions, topic_ids).await?;
 
             // The earlier owner may have committed to the database, and ended before it committed the group's offsets.
             self.committed.extend(stored.clone());
