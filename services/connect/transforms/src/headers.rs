@@ -9,6 +9,7 @@ use highwater_connect_api::{
 use highwater_connect_converters::header_converters;
 
 use crate::cache::SchemaCache;
+use crate::debezium::is_truncation;
 use crate::fields::{Fields, Layout, Nulls, REPLACE_NULL, part};
 use crate::keys::{names, possibly_empty};
 
@@ -138,6 +139,10 @@ impl HeaderFrom {
 
 impl Transform for HeaderFrom {
     fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
+        if self.side == Side::Key && is_truncation(&record) {
+            return Ok(Some(record));
+        }
+
         let values = self.extract(part(&mut record, self.side))?;
         record.headers.extend(self.headers.iter().cloned().zip(values).map(|(key, data)| Header { key, data }));
         Ok(Some(record))

@@ -6,6 +6,7 @@ use highwater_connect_api::{
 };
 
 use crate::cast::Target;
+use crate::debezium::is_truncation;
 use crate::fields::{Fields, Nulls, REPLACE_NULL, in_field, part};
 use crate::keys::distinct_names;
 
@@ -85,6 +86,10 @@ impl MaskField {
 
 impl Transform for MaskField {
     fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
+        if self.side == Side::Key && is_truncation(&record) {
+            return Ok(Some(record));
+        }
+
         match Fields::of(part(&mut record, self.side))? {
             Fields::Map(mut entries) => {
                 for name in &self.fields {

@@ -77,6 +77,11 @@ fn change(op: &str, columns: &Json) -> Data {
     Reader::new(OPTIONS).read_envelope(json!({"schema": schema, "payload": payload}).to_string().as_bytes()).unwrap()
 }
 
+fn truncation() -> Data {
+    let value = Value::Struct(vec![Value::Null, Value::Null, Value::String("t".into()), Value::Int64(5)]);
+    Data { value, ..change("d", &json!({"id": "1"})) }
+}
+
 fn outbox_row(route: &str, payload: &str) -> Data {
     change("c", &json!({"id": "1", "aggregatetype": route, "aggregateid": "7", "type": "Paid", "payload": payload}))
 }
@@ -307,8 +312,42 @@ fn a_cast_warns_of_a_number_that_is_out_of_range() {
 
 #[test]
 fn unwrapping_warns_of_a_truncation() {
-    let delete = change("d", &json!({"id": "1"}));
-    let value = Value::Struct(vec![Value::Null, Value::Null, Value::String("t".into()), Value::Int64(5)]);
-    assert!(has_lasting_warning("ExtractNewRecordState", &[], Data { value, ..delete.clone() }));
-    assert!(!has_lasting_warning("UnwrapFromEnvelope", &[], delete));
+    assert!(has_lasting_warning("ExtractNewRecordState", &[], truncation()));
+    assert!(!has_lasting_warning("UnwrapFromEnvelope", &[], change("d", &json!({"id": "1"}))));
+}
+
+/// A truncation has no key and no row, which failed the task in `MaskField`, `HeaderFrom` and `Filter`.
+#[test]
+fn a_truncation_passes_the_transforms_of_keys_and_rows() {
+    let filter = [("filter.condition", "$.after[?(@.id == 1)]"), ("filter.type", "include")];
+    for (class, properties) in [
+        ("io.confluent.connect.transforms.Filter$Key", &filter[..]),
+        ("io.confluent.connect.transforms.Filter$Value", &filter),
+        ("Cast$Key", &[("spec", "id:string")]),
+        ("ExtractField$Key", &[("field", "id")]),
+        ("Flatten$Key", &[]),
+        ("HeaderFrom$Key", &[("fields", "id"), ("headers", "id"), ("operation", "move")]),
+        ("HoistField$Key", &[("field", "id")]),
+        ("InsertField$Key", &[("topic.field", "topic")]),
+        ("MaskField$Key", &[("fields", "id")]),
+        ("ReplaceField$Key", &[("exclude", "id")]),
+        ("SetSchemaMetadata$Key", &[("schema.name", "Key")]),
+        ("TimestampConverter$Key", &[("field", "id"), ("target.type", "unix")]),
+        ("TimestampConverter$Key", &[("target.type", "unix")]),
+    ] {
+        assert_eq!(payload(class, properties, truncation()), print(&truncation()), "{class}");
+    }
+}
+
+#[test]
+fn a_filter_warns_if_it_drops_a_truncation() {
+    let class = "io.confluent.connect.transforms.Filter$Value";
+    let properties = [("filter.condition", "$[?(@.after.id == 2)]"), ("filter.type", "include")];
+    assert!(has_lasting_warning(class, &properties, truncation()));
+    assert!(!has_lasting_warning(class, &properties, change("c", &json!({"id": "1"}))));
+}
+
+#[test]
+fn the_truncation_of_an_outbox_is_no_event() {
+    assert!(apply("EventRouter", &[], truncation()).unwrap().is_none());
 }

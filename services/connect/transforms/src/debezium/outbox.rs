@@ -224,7 +224,7 @@ impl Transform for EventRouter {
 
         let change = layout.row(&mut record.value.value)?;
         match string(&change, "op")?.as_deref() {
-            Some("d") => return Ok(None),
+            Some("d" | "t") => return Ok(None),
             Some("u") => return self.skip_update(&record.topic).map(|()| None),
             _ => {}
         }
