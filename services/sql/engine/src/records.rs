@@ -206,6 +206,15 @@ impl Reader {
         self.key_width > 0 || self.window.is_some()
     }
 
+    /// The key of a table's record. Scans ignore a NULL key, so this fails for Debezium's truncation, which has one.
+    pub fn table_key(&self, record: &RawRecord) -> Result<Vec<Value>> {
+        let key = self.key(record.key.as_deref())?;
+        if self.debezium_width.is_some() && key.iter().all(value::is_null) {
+            self.values(record)?;
+        }
+        Ok(key)
+    }
+
     /// The key's columns, and the bounds of its window.
     pub fn key(&self, bytes: Option<&[u8]>) -> Result<Vec<Value>> {
         let Some(mut bytes) = bytes else {

@@ -220,7 +220,7 @@ impl Decoder<'_> {
 
     /// Bytes that are equal for equal keys. `None` if the key is NULL, unreadable or outside the restrictions.
     pub fn key(&self, partition: i32, record: &RawRecord) -> Result<Option<Vec<u8>>> {
-        match self.reader.key(record.key.as_deref()) {
+        match self.reader.table_key(record) {
             Ok(key) if key.iter().all(is_null) || !self.conditions.admit_key(&key) => Ok(None),
             Ok(key) => Ok(Some(identity(&key))),
             Err(error) => self.skip(partition, record, &error).and(Ok(None)),

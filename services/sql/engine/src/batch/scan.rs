@@ -53,7 +53,7 @@ impl Execution<'_> {
         }
 
         let mut last = LastRecords { by_key: HashMap::new(), held: self.memory.hold() };
-        _ = self.read(fetcher, &mut |partition, record| match reader.key(record.key.as_deref()) {
+        _ = self.read(fetcher, &mut |partition, record| match reader.table_key(&record) {
             Ok(key) if key.iter().all(is_null) || !conditions.admit_key(&key) => MORE,
             Ok(key) => last.add(identity(&key), partition, record).and(MORE),
             Err(error) => self.observer.skip(step, &source.topic, partition, record.offset, &error).and(MORE),

@@ -44,6 +44,10 @@ pub(crate) fn row_after(mut event: Vec<Value>, width: usize) -> Result<Option<Ve
             }
             Ok(Some(columns))
         }
+        ("t", _) => Err(SerdeError::new(
+            "a truncation is not applied, so the table keeps removed rows. Delete the topic's records, take a snapshot \
+             without --replace, and create the table's queries again",
+        )),
         _ => Err(SerdeError::new(format!("the change event with op '{operation:.20}' has no row"))),
     }
 }

@@ -277,3 +277,21 @@ fn a_field_whose_name_and_number_disagree_is_counted_and_keeps_its_name_in_a_que
         assert_eq!(fixture.status_of("COPY").counts.altered_by_reason()["missing_field"], 1);
     }
 }
+
+/// A plain SELECT ignored a truncation like any record without a key, and returned the removed rows without a warning.
+#[test]
+fn a_truncation_is_reported_by_persistent_and_plain_queries() {
+    let script = r#"CREATE STREAM raw (k STRING KEY, v STRING) WITH (KAFKA_TOPIC='t', FORMAT='KAFKA', PARTITIONS=1);
+CREATE TABLE t (id INT PRIMARY KEY, n INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='DEBEZIUM_JSON');
+CREATE TABLE copy AS SELECT * FROM t;
+INSERT INTO raw VALUES ('{"id":1}', '{"op":"c","after":{"n":1}}'), (NULL, '{"op":"t"}');
+"#;
+    let mut fixture = Fixture::default();
+    fixture.run(script);
+    assert_eq!(fixture.status_of("COPY").counts.dropped_by_reason()["unreadable"], 1);
+
+    for query in ["SELECT * FROM t;", "SELECT n FROM t WHERE id = 1;"] {
+        let output = crate::testing::transcript(&format!("{script}{query}\n")).unwrap();
+        assert!(output.contains("a truncation is not applied"), "{output}");
+    }
+}
