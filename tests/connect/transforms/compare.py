@@ -72,6 +72,8 @@ def difference(steps, java, ours):
         return "whole logical type"
     if "MaskField" in used and "mismatching scale" in failure:
         return "masked decimal"
+    if "[Read Outbox Event], found: null" in failure and outcome(ours) == "dropped":
+        return "truncated outbox"
     if "TimestampConverter" in used and only(".* (PST|PDT|CET|CEST) .*", ".* UTC .*"):
         return "sticky time zone"
     if any(re.search(r":c\b", step["config"].get("renames", "")) for step in steps) and outcome(ours) != "failed":
