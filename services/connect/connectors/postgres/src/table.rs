@@ -135,6 +135,7 @@ impl Table {
             };
             if is_key {
                 self.key.push(column.clone());
+                self.maybe_report_rounded_key(&attribute.name, ty, common);
             }
             if is_captured {
                 self.value.push(column);
@@ -147,6 +148,23 @@ impl Table {
             omitted.push(format!("{one} or {other} (field.name.adjustment.mode gives them one name)"));
         }
         self.report_omitted(&omitted);
+    }
+
+    fn maybe_report_rounded_key(&self, column: &str, ty: &SqlType, common: &Common) {
+        let (key, mode, exact_modifiers) = match ty.name.as_str() {
+            "time" | "timestamp" => ("time.precision.mode", "connect", 0..4),
+            // The upper half of the modifier is the precision.
+            "numeric" => ("decimal.handling.mode", "double", 0..(f64::DIGITS as i32 + 1) << 16),
+            _ => return,
+        };
+        if common.config.string(key) == mode && !exact_modifiers.contains(&ty.modifier) {
+            let subject = format!("keys of {}", self.name());
+            let message = format!(
+                "The {subject} can lose digits of {column} in records, so copies merge any rows whose keys differ only \
+                 there. If there can be such rows, remove {key}, drop the copies, and take a snapshot."
+            );
+            self.warnings.raise(WarningKind::Other, &subject, message);
+        }
     }
 
     fn report_omitted(&self, omitted: &[String]) {
