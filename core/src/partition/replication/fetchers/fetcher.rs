@@ -30,6 +30,8 @@ const UNKNOWN_LAG_BYTES_MAX: i32 = 16 * 1024;
 pub(super) struct Fetcher {
     session: Session,
     partitions: BTreeMap<PartitionId, Entry>,
+    /// The paused partitions, each with the end of its pause unless that lasts until it is resumed.
+    paused: BTreeMap<PartitionId, Option<Instant>>,
     /// Partitions whose position in the session may be out of date.
     changed: BTreeSet<PartitionId>,
     /// Partitions to take out of the session.
@@ -56,16 +58,7 @@ struct Entry {
     leader_epoch: LeaderEpoch,
     /// The position last sent in the session.
     sent: Option<Position>,
-    pause: Pause,
     unsynced: UnsyncedResponses,
-}
-
-/// Whether a partition is paused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Pause {
-    No,
-    Until(Instant),
-    UntilResumed,
 }
 
 #[derive(Debug)]
@@ -84,14 +77,14 @@ impl Fetcher {
     }
 
     pub(super) fn assign(&mut self, partition: PartitionId, leader_epoch: LeaderEpoch) {
-        let fresh = Entry { leader_epoch, sent: None, pause: Pause::No, unsynced: UnsyncedResponses::default() };
-        let entry = self.partitions.entry(partition).or_insert(fresh);
-        (entry.leader_epoch, entry.pause) = (leader_epoch, Pause::No);
-        self.changed.insert(partition);
+        let fresh = Entry { leader_epoch, sent: None, unsynced: UnsyncedResponses::default() };
+        self.partitions.entry(partition).or_insert(fresh).leader_epoch = leader_epoch;
+        self.resume(partition);
     }
 
     pub(super) fn remove(&mut self, partition: PartitionId) {
         self.changed.remove(&partition);
+        self.paused.remove(&partition);
         if self.partitions.remove(&partition).is_some_and(|entry| entry.sent.is_some()) {
             self.forgotten.insert(partition);
         }
@@ -99,7 +92,7 @@ impl Fetcher {
 
     pub(super) fn pause(&mut self, partition: PartitionId, until: Option<Instant>) {
         let entry = self.partitions.get_mut(&partition).expect("only fetched partitions are paused");
-        entry.pause = until.map_or(Pause::UntilResumed, Pause::Until);
+        self.paused.insert(partition, until);
         self.changed.remove(&partition);
         if entry.sent.take().is_some() {
             self.forgotten.insert(partition);
@@ -107,8 +100,7 @@ impl Fetcher {
     }
 
     pub(super) fn resume(&mut self, partition: PartitionId) {
-        let entry = self.partitions.get_mut(&partition).expect("only fetched partitions are paused");
-        entry.pause = Pause::No;
+        self.paused.remove(&partition);
         self.changed.insert(partition);
     }
 
@@ -129,11 +121,7 @@ impl Fetcher {
         if self.in_flight.is_some() {
             return None;
         }
-        let until = |entry: &Entry| match entry.pause {
-            Pause::Until(at) => Some(at),
-            Pause::No | Pause::UntilResumed => None,
-        };
-        let resumed = self.partitions.values().filter_map(until).min();
+        let resumed = self.paused.values().flatten().min().copied();
         let backoff = Some(self.backoff_until).filter(|at| *at > Instant(0));
         match (resumed, backoff) {
             (Some(resumed), Some(backoff)) => Some(resumed.max(backoff)),
@@ -175,12 +163,15 @@ impl Fetcher {
         }
         self.backoff_until = Instant(0);
         self.end_pauses(now);
-        if self.partitions.values().all(|entry| entry.pause != Pause::No) {
+        if self.paused.len() == self.partitions.len() {
             return None;
         }
 
         let is_full = self.session.epoch == 0;
-        let mut named = self.positions_to_name(is_full, config, takes_reports, position)?;
+        if is_full && self.changed.len() < self.partitions.len() {
+            self.changed.extend(self.partitions.keys());
+        }
+        let mut named = self.positions_to_name(config, takes_reports, position)?;
 
         // Reports do not change the session, so the next fetch names these partitions again.
         let ahead: Vec<_> = named.iter().copied().filter(|(_, position)| position.is_ahead()).collect();
@@ -209,7 +200,6 @@ impl Fetcher {
     /// The positions that the session may lack, sorted by partition. `None` if the fetch must wait for a sync.
     fn positions_to_name(
         &mut self,
-        is_full: bool,
         config: &FetcherConfig,
         takes_reports: bool,
         position: impl Fn(PartitionId) -> Option<Position>,
@@ -220,10 +210,8 @@ impl Fetcher {
 
         let mut named = Vec::new();
         let mut unsynced_bytes = 0;
-        for (&id, entry) in self.partitions.iter_mut().filter(|(id, _)| is_full || self.changed.contains(id)) {
-            if entry.pause != Pause::No {
-                continue;
-            }
+        for &id in self.changed.iter().filter(|id| !self.paused.contains_key(id)) {
+            let entry = self.partitions.get_mut(&id).expect("only what is fetched is named");
             let position = position(id)?;
             entry.unsynced.release(&position);
             named.push((id, position));
@@ -248,12 +236,8 @@ impl Fetcher {
     }
 
     fn end_pauses(&mut self, now: Instant) {
-        for (&id, entry) in &mut self.partitions {
-            if matches!(entry.pause, Pause::Until(at) if at <= now) {
-                entry.pause = Pause::No;
-                self.changed.insert(id);
-            }
-        }
+        let ended = self.paused.extract_if(.., |_, until| until.is_some_and(|at| at <= now));
+        self.changed.extend(ended.map(|(id, _)| id));
     }
 
     /// Records the position sent for a partition. Returns false if the session already has it.
