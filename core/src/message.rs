@@ -3,6 +3,7 @@
 //! A gateway sends requests to the partition owners and to the controller. Each carries a [`Ticket`] that the response
 //! repeats. Requests to the gateway's own shard take the same path without leaving it.
 
+mod session;
 mod share;
 
 use std::collections::BTreeSet;
@@ -14,6 +15,7 @@ use highwater_wire::describe_producers::ProducerState;
 use highwater_wire::fetch::{AbortedTransaction, FetchRequest};
 use highwater_wire::{AnyResponse, ErrorCode, Isolation, JoinQuorumRequest, ProbeNodeRequest, RaftMessagesRequest};
 
+pub use self::session::{IdleTarget, SessionUpdate};
 pub use self::share::{
     Acquired, ShareAcknowledgements, ShareBudget, ShareFetch, ShareMember, ShareRequest, ShareResponse, ShareSessionId,
 };
@@ -158,6 +160,13 @@ pub enum ShardMessage {
         /// The response.
         response: TxnResponse,
     },
+    /// Partitions that were [idle](SessionUpdate) in a fetch session of the receiver have changed.
+    SessionWoken {
+        /// The session's id.
+        session: i32,
+        /// The partitions.
+        partitions: Vec<PartitionId>,
+    },
     /// The response to a [`PartitionRequest`], or one of several to [`PartitionRequest::Probe`].
     PartitionResponse {
         /// The request's ticket.
@@ -225,6 +234,10 @@ pub enum PartitionRequest {
         /// there is enough, and the last one.
         budget: Option<FetchBudget>,
     },
+    /// Add targets to the watch of the probe with the same ticket, unless that has been answered with records.
+    ExtendWatch(Vec<FetchTarget>),
+    /// Change which partitions are idle in a fetch session. Not answered.
+    UpdateSession(Box<SessionUpdate>),
     /// Forget the watch of the probe with the same ticket. Not answered.
     Unwatch,
     /// Raise the synced offsets of a follower's last fetch, whose positions these repeat. Not answered.

@@ -136,6 +136,9 @@ impl Shard {
             ShardMessage::PartitionResponse { ticket, response } => {
                 self.gateway.handle_partitions(now, ticket, response, out);
             }
+            ShardMessage::SessionWoken { session, partitions } => {
+                self.gateway.handle_session_woken(now, session, &partitions, out);
+            }
             ShardMessage::GroupRequest { ticket, partition, ask } => {
                 let origin = Origin::client(from, ticket);
                 self.partitions.handle_group_request(now, origin, partition, ask, out);
@@ -312,6 +315,7 @@ impl Shard {
     fn deliver_local(&mut self, now: Now, out: &mut Outbox) {
         loop {
             self.run_rpcs(now, out);
+            self.partitions.wake_idle_readers(now, out);
             let own = self.id;
             if out.shards.iter().all(|(to, _)| *to != own) {
                 return;

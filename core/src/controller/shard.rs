@@ -404,6 +404,7 @@ impl ControllerShard {
             | ShardMessage::QuotaUsed(_)
             | ShardMessage::ReadsBucket(_)
             | ShardMessage::Suspected(_)
+            | ShardMessage::SessionWoken { .. }
             | ShardMessage::ControllerResponse { .. }
             | ShardMessage::NotController { .. }
             | ShardMessage::QuorumResponse { .. }

@@ -4,6 +4,8 @@
 //! is enough, a partition has an error, or the wait expires, it divides the byte budget in request order and reads the
 //! records. A shard that owns every partition of a fetch reads without that second step once there are enough bytes.
 //!
+//! A fetch begins without the idle partitions of its session. Those that change while it waits are added to it.
+//!
 //! For a consumer, the error of an unknown partition is returned together with the other partitions, so the fetch still
 //! waits for records. A replica gets it at once, because its leader may learn of a new partition slightly later.
 //!
@@ -14,32 +16,28 @@
 //!
 //! Sources: KIP-74 (response size), KIP-227 (sessions), KIP-320 and KIP-595 (epochs).
 
+mod request;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_security::acl::Operation;
 use highwater_wire::fetch::{
     EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
-    ReplicaState,
 };
 use highwater_wire::{ErrorCode, Isolation, Records};
 
+use self::request::{Fetcher, session_request};
 use super::call::{Answer, Context, Outcome};
-use super::fetch_session::{PartitionKey, SessionRequest, SessionUse, Wanted};
+use super::fetch_session::{PartitionKey, SessionUse, Wanted};
 use super::gather::{Gather, by_owner};
 use super::new_leaders::NewLeaders;
 use super::throttle::fetch_rate;
 use super::topics::TopicRef;
 use crate::disk::FileSlice;
-use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, ShardId, Ticket};
+use crate::ids::{ShardId, Ticket};
 use crate::limits;
-use crate::message::{
-    FetchBudget, FetchTarget, FetchingReplica, PartitionRequest, ProbeOutcome, ReadOutcome, is_sync_report,
-};
-use crate::time::{Instant, WallMs};
-
-/// The first version that names topics by id (KIP-516).
-const TOPIC_ID_VERSION: i16 = 13;
+use crate::message::{FetchBudget, FetchTarget, PartitionRequest, ProbeOutcome, ReadOutcome, is_sync_report};
+use crate::time::Instant;
 
 /// The first version that returns the current leader (KIP-595).
 const CURRENT_LEADER_VERSION: i16 = 12;
@@ -47,14 +45,12 @@ const CURRENT_LEADER_VERSION: i16 = 12;
 /// The first version that returns that leader's address (KIP-951).
 const NODE_ENDPOINTS_VERSION: i16 = 16;
 
-/// The first version whose consumers know of followers (KIP-392).
-const FOLLOWER_VERSION: i16 = 11;
-
 /// A fetch in progress.
 pub(super) struct FetchCall {
     session: SessionUse,
-    isolation: Isolation,
-    is_for_replica: bool,
+    fetcher: Fetcher,
+    /// Whether its session had idle partitions when it began.
+    omits_idle: bool,
     budget: FetchBudget,
     /// When it is answered whatever there is; `None` once that time has come.
     deadline: Option<Instant>,
@@ -101,22 +97,18 @@ impl FetchCall {
         let max_bytes =
             fetch_rate(context.image.access(), context.caller).map_or(max_bytes, |rate| max_bytes.min(rate));
         let min_bytes = u64::try_from(request.min_bytes).unwrap_or(0).min(max_bytes);
-        let replica = replica_of(&request);
-        if replica.is_some() && !context.caller.is_node() {
+        let fetcher = Fetcher::of(context, &request);
+        if fetcher.replica.is_some() && !context.caller.is_node() {
             return Err(refuse(ErrorCode::NotLeaderOrFollower));
         }
-        let isolation = Isolation::from_code(request.isolation_level);
-        let knows_racks = context.config.replica_selector_is_rack_aware && replica.is_none();
-        let rack = Some(request.rack_id.clone()).filter(|rack| knows_racks && !rack.is_empty());
+
         let is_report = is_sync_report(&request);
-        let (session, wanted) =
-            context.sessions.begin(session_request(context.version, request), context.now.mono).map_err(refuse)?;
-        if wanted.len() > limits::FETCH_PARTITIONS_MAX {
-            return Err(refuse(ErrorCode::InvalidRequest));
-        }
-        let rack = rack.as_deref();
-        let row = |(key, wanted)| row(context, key, wanted, isolation, replica.as_ref(), rack);
-        let rows: Vec<Row> = wanted.into_iter().map(row).collect();
+        let request = session_request(context, request);
+        let session_id = request.id;
+        let begun = context.sessions.begin(request, context.now.mono);
+        send_session_updates(context, session_id);
+        let (session, wanted) = begun.map_err(refuse)?;
+        let rows: Vec<Row> = wanted.into_iter().map(|(key, wanted)| fetcher.row(context, key, wanted)).collect();
         if is_report {
             forward_sync_report(context, &rows);
             return Err(FetchResponse::default().into());
@@ -125,24 +117,47 @@ impl FetchCall {
         let deadline = (!wait.is_zero()).then(|| context.now.mono + wait);
         // A fetch that does not wait takes whatever is available.
         let budget = FetchBudget { min_bytes: if deadline.is_some() { min_bytes } else { 0 }, max_bytes };
-        let unknown = if replica.is_some() { ProbeOutcome::Refused } else { ProbeOutcome::Bytes(0) };
-        let found = rows.iter().map(|row| row.target.err().map(|_| unknown)).collect();
-        let phase = Phase::Probing { probes: BTreeMap::new(), found };
-        let mut call = Self { session, isolation, is_for_replica: replica.is_some(), budget, deadline, rows, phase };
-        call.probe(context);
+        let phase = Phase::Probing { probes: BTreeMap::new(), found: Vec::new() };
+        let omits_idle = context.sessions.idle_owners(session.id()).next().is_some();
+        let mut call = Self { session, fetcher, omits_idle, budget, deadline, rows, phase };
+        let unknown = if call.fetcher.replica.is_some() { ProbeOutcome::Refused } else { ProbeOutcome::Bytes(0) };
+        call.probe_new_rows(context, unknown);
         Ok(call)
     }
 
-    fn probe(&mut self, context: &mut Context<'_>) {
+    /// Adds partitions that were idle, if the fetch still waits. Otherwise the next fetch has them.
+    pub(super) fn handle_woken(&mut self, context: &mut Context<'_>, woken: Vec<(PartitionKey, Wanted)>) {
+        let Phase::Probing { probes, .. } = &self.phase else { return };
+        if self.deadline.is_some() && probes.values().all(|probe| probe.watching) {
+            self.rows.extend(woken.into_iter().map(|(key, wanted)| self.fetcher.row(context, key, wanted)));
+            self.probe_new_rows(context, ProbeOutcome::Refused);
+        }
+    }
+
+    /// A row that has no target counts as `unknown`.
+    fn probe_new_rows(&mut self, context: &mut Context<'_>, unknown: ProbeOutcome) {
         let Phase::Probing { probes, found } = &mut self.phase else { unreachable!("a fetch begins with probes") };
-        let targets = self.rows.iter().enumerate().filter_map(|(index, row)| Some((index, row.target.ok()?)));
+        let first = found.len();
+        found.extend(self.rows[first..].iter().map(|row| row.target.err().map(|_| unknown)));
+        let targets =
+            self.rows.iter().enumerate().skip(first).filter_map(|(index, row)| Some((index, row.target.ok()?)));
         let owners = by_owner(targets.map(|(index, target)| (index, target.partition, target)), context.shards);
+
         let may_wait = !found.contains(&Some(ProbeOutcome::Refused));
         let watching = self.deadline.is_some() && may_wait;
-        let budget = Some(self.budget).filter(|_| may_wait && owners.len() == 1);
+        let has_one_owner = probes.is_empty()
+            && owners.len() == 1
+            && context.sessions.idle_owners(self.session.id()).all(|owner| owners.contains_key(&owner));
+        let budget = Some(self.budget).filter(|_| may_wait && has_one_owner);
+
         for (shard, (rows, targets)) in owners {
-            let ticket = context.ask(shard, PartitionRequest::Probe { targets, watch: watching, budget });
-            probes.insert(ticket, Probe { shard, rows, watching });
+            if let Some((&ticket, probe)) = probes.iter_mut().find(|(_, probe)| probe.shard == shard) {
+                probe.rows.extend(rows);
+                context.follow_up(shard, ticket, PartitionRequest::ExtendWatch(targets));
+            } else {
+                let ticket = context.ask(shard, PartitionRequest::Probe { targets, watch: watching, budget });
+                probes.insert(ticket, Probe { shard, rows, watching });
+            }
         }
         self.maybe_read(context);
     }
@@ -152,7 +167,7 @@ impl FetchCall {
         // A change may cross the unwatch on its way.
         let Phase::Probing { probes, found } = &mut self.phase else { return };
         let probe = probes.get(&ticket).expect("a probe is answered while it is out");
-        assert_eq!(probe.rows.len(), outcomes.len(), "a probe answers for every partition");
+        assert!(outcomes.len() <= probe.rows.len(), "a probe answers for the partitions that it has received");
         for (&row, outcome) in probe.rows.iter().zip(outcomes) {
             found[row] = Some(outcome);
         }
@@ -176,7 +191,7 @@ impl FetchCall {
         let Phase::Probing { found, .. } = &self.phase else { return };
         let Some(known) = found.iter().copied().collect::<Option<Vec<ProbeOutcome>>>() else { return };
         let bytes_max = |row: &Row| row.target.map_or(0, |target| target.bytes_max);
-        let is_time = self.deadline.is_none() || self.rows.iter().all(|row| row.target.is_err());
+        let is_time = self.deadline.is_none() || !self.omits_idle && self.rows.iter().all(|row| row.target.is_err());
         if is_time || self.budget.is_met(self.rows.iter().map(bytes_max).zip(known.iter().copied())) {
             return self.read(context, known);
         }
@@ -236,8 +251,20 @@ impl FetchCall {
         match &mut self.phase {
             Phase::Probing { probes, .. } => {
                 let probe = probes.remove(&ticket).expect("a probe is answered while it is out");
+                // The rows that were added too late for this read are left to the next fetch. Only a topic that was
+                // created again under its name can have moved one of them to another shard.
+                let elsewhere = probes.values().flat_map(|other| other.rows.first());
+                let late = elsewhere.chain(probe.rows.get(outcomes.len())).min().copied();
+                for &other in probes.keys() {
+                    context.tickets.redeem(other);
+                }
+                self.cancel(context);
+                self.rows.truncate(late.unwrap_or(usize::MAX));
+
                 let mut gather = self.gather();
-                probe.rows.into_iter().zip(outcomes).for_each(|(row, outcome)| gather.set(row, outcome));
+                for (row, outcome) in probe.rows.into_iter().zip(outcomes).filter(|(row, _)| *row < self.rows.len()) {
+                    gather.set(row, outcome);
+                }
                 self.phase = Phase::Reading { gather, known: Vec::new(), first: None };
             }
             Phase::Reading { gather, .. } => {
@@ -279,13 +306,16 @@ impl FetchCall {
     /// The response to a complete fetch.
     pub(super) fn end(self, context: &mut Context<'_>) -> Answer {
         let Phase::Reading { gather, .. } = self.phase else { unreachable!("only complete fetches end") };
-        let mut builder = ResponseBuilder::new(self.session, self.isolation);
+        let mut builder = ResponseBuilder::new(self.session, self.fetcher.isolation);
         for (row, outcome) in self.rows.into_iter().zip(gather.finish()) {
             if context.sessions.tell(self.session, &row.key, &outcome) {
                 builder.push(context, row, outcome);
+            } else if let Ok(target) = row.target {
+                context.sessions.maybe_make_idle(self.session.id(), context.call, &row.key, target);
             }
         }
-        builder.finish(context, self.is_for_replica)
+        send_session_updates(context, self.session.id());
+        builder.finish(context, self.fetcher.replica.is_some())
     }
 }
 
@@ -300,8 +330,7 @@ struct ResponseBuilder {
 
 impl ResponseBuilder {
     fn new(session: SessionUse, isolation: Isolation) -> Self {
-        let (SessionUse::Full { id } | SessionUse::Incremental { id }) = session;
-        let response = FetchResponse { session_id: id, ..Default::default() };
+        let response = FetchResponse { session_id: session.id(), ..Default::default() };
         let (records, topics, leaders) = (Vec::new(), BTreeMap::new(), NewLeaders::default());
         Self { response, records, topics, leaders, isolation }
     }
@@ -364,6 +393,12 @@ impl ResponseBuilder {
     }
 }
 
+fn send_session_updates(context: &mut Context<'_>, session: i32) {
+    for (owner, update) in context.sessions.take_updates(session) {
+        context.follow_up(owner, Ticket::default(), PartitionRequest::UpdateSession(Box::new(update)));
+    }
+}
+
 /// Passes a follower's sync report to the owners of its partitions. Their errors reach the follower through its fetch.
 fn forward_sync_report(context: &mut Context<'_>, rows: &[Row]) {
     let targets = rows.iter().filter_map(|row| row.target.ok()).enumerate();
@@ -399,99 +434,5 @@ fn available(outcome: &ProbeOutcome) -> u64 {
     match outcome {
         ProbeOutcome::Bytes(bytes) | ProbeOutcome::Watermark(bytes) | ProbeOutcome::News(bytes) => *bytes,
         ProbeOutcome::Refused => 0,
-    }
-}
-
-/// The replica that a request comes from.
-fn replica_of(request: &FetchRequest) -> Option<ReplicaState> {
-    let state = &request.replica_state;
-    let replica_id = if state.replica_id >= 0 { state.replica_id } else { request.replica_id };
-    (replica_id >= 0).then_some(ReplicaState { replica_id, ..*state })
-}
-
-/// A member of the ISR in the reader's rack, where the leader is in another.
-fn nearby(context: &Context<'_>, partition: PartitionId, rack: &str) -> Option<BrokerId> {
-    let partition = context.image.partition(partition)?;
-    let is_there = |id: &BrokerId| context.image.broker(*id).is_some_and(|broker| broker.rack.as_deref() == Some(rack));
-    let member = partition.isr.iter().copied().find(is_there)?;
-    (!partition.leader.as_ref().is_some_and(is_there)).then_some(member)
-}
-
-fn row(
-    context: &Context<'_>,
-    key: PartitionKey,
-    wanted: Wanted,
-    isolation: Isolation,
-    replica: Option<&ReplicaState>,
-    rack: Option<&str>,
-) -> Row {
-    let target = key.0.partition_to(Operation::Read, context, key.1).map(|partition| FetchTarget {
-        partition,
-        offset: wanted.offset,
-        bytes_max: wanted.bytes_max,
-        at_least_one: false,
-        current_leader_epoch: epoch(wanted.current_leader_epoch),
-        last_fetched_epoch: epoch(wanted.last_fetched_epoch),
-        replica: replica.map(|state| FetchingReplica {
-            broker: BrokerId(state.replica_id),
-            broker_epoch: state.replica_epoch,
-            wall: Some(WallMs(state.wall_ms)).filter(|wall| wall.0 >= 0),
-            log_start_offset: wanted.log_start_offset,
-            high_watermark: wanted.high_watermark,
-            damaged_in: epoch(wanted.damaged_in_epoch),
-            synced_offset: wanted.synced_offset,
-        }),
-        leader_only: context.version < FOLLOWER_VERSION,
-        nearby: rack.and_then(|rack| nearby(context, partition, rack)),
-        isolation,
-    });
-    Row { key, target }
-}
-
-/// An epoch field, where what is below 0 stands for "not known".
-fn epoch(value: i32) -> Option<LeaderEpoch> {
-    (value >= 0).then_some(LeaderEpoch(value))
-}
-
-/// What a request says of its session. A partition that it names twice counts once, as it stands last.
-fn session_request(version: i16, request: FetchRequest) -> SessionRequest {
-    let by_topic_id = version >= TOPIC_ID_VERSION;
-    let is_follower = replica_of(&request).is_some();
-    let mut places = BTreeMap::new();
-    let mut wanted: Vec<(PartitionKey, Wanted)> = Vec::new();
-    for topic in request.topics {
-        let reference = TopicRef::new(by_topic_id, topic.topic, topic.topic_id);
-        for partition in topic.partitions {
-            let key = (reference.clone(), partition.partition);
-            let want = Wanted {
-                offset: Offset(partition.fetch_offset),
-                bytes_max: u64::try_from(partition.partition_max_bytes).unwrap_or(0),
-                current_leader_epoch: partition.current_leader_epoch,
-                last_fetched_epoch: partition.last_fetched_epoch,
-                log_start_offset: Offset(partition.log_start_offset),
-                high_watermark: Offset(partition.high_watermark),
-                damaged_in_epoch: partition.damaged_in_epoch,
-                synced_offset: Some(Offset(partition.synced_offset)).filter(|offset| offset.0 >= 0),
-            };
-            match places.get(&key) {
-                Some(&place) => wanted[place] = (key, want),
-                None => {
-                    places.insert(key.clone(), wanted.len());
-                    wanted.push((key, want));
-                }
-            }
-        }
-    }
-    let forgotten = request.forgotten_topics_data.into_iter().flat_map(|topic| {
-        let reference = TopicRef::new(by_topic_id, topic.topic, topic.topic_id);
-        topic.partitions.into_iter().map(move |partition| (reference.clone(), partition))
-    });
-    SessionRequest {
-        is_follower,
-        id: request.session_id,
-        epoch: request.session_epoch,
-        by_topic_id,
-        forgotten: forgotten.collect(),
-        wanted,
     }
 }

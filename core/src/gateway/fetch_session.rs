@@ -3,9 +3,12 @@
 //! A session lives in the gateway of one shard, not in a connection. One that is not known (evicted, or made on another
 //! shard) costs its reader one full fetch.
 //!
+//! A partition without news for a few fetches becomes *idle*. Fetches then omit it, until the reader names it or its
+//! owner reports a change. So a fetch costs what has changed, however large its session is.
+//!
 //! Invariants, asserted by [`FetchSessions::check`]:
 //! * Consumers have at most as many sessions as there are slots, and so have followers.
-//! * A session's order holds each of its partitions once.
+//! * Each partition of a session is either idle or has one place in its order.
 //!
 //! Source: KIP-227, KIP-516 (topic ids in sessions).
 
@@ -14,11 +17,14 @@ use std::time::Duration;
 
 use highwater_wire::ErrorCode;
 
+use super::call::CallId;
+use super::idle_partitions::IdlePartitions;
 use super::topics::TopicRef;
-use crate::ids::{Offset, ShardId};
-use crate::message::ReadOutcome;
+use crate::ids::{BrokerId, Offset, PartitionId, ShardId};
+use crate::limits::FETCH_PARTITIONS_MAX;
+use crate::message::{FetchTarget, IdleTarget, ReadOutcome, SessionUpdate};
 use crate::planted::{self, Bug, refuses};
-use crate::time::Instant;
+use crate::time::{Instant, WallMs};
 
 /// What a reader wants of one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +66,11 @@ struct Session {
     by_topic_id: bool,
     next_epoch: i32,
     last_used: Instant,
+    /// Its latest fetch, which may have ended.
+    call: CallId,
+    idle: IdlePartitions,
+    /// Whether the next fetch resumes all partitions. One that waits still relies on their owners.
+    is_resume_due: bool,
     partitions: BTreeMap<PartitionKey, Entry>,
     /// Partitions in the order in which they are served: those that got records move to the end.
     order: BTreeMap<u64, PartitionKey>,
@@ -71,15 +82,22 @@ struct Entry {
     place: u64,
     wanted: Wanted,
     last_sent: Option<LastSent>,
+    /// The responses without news since the last one with news, or since the reader has named the partition.
+    quiet_fetches: u8,
+    /// The partition's id, while it is idle.
+    idle_as: Option<PartitionId>,
 }
 
 /// The sessions of one shard.
 #[derive(Debug)]
 pub(super) struct FetchSessions {
     shard: ShardId,
+    shards: u16,
     slots: usize,
     sessions: BTreeMap<i32, Session>,
     next_id: i32,
+    /// For the owners of idle partitions.
+    updates: Vec<(ShardId, SessionUpdate)>,
 }
 
 /// A request's role in its session.
@@ -97,9 +115,19 @@ pub(super) enum SessionUse {
     },
 }
 
+impl SessionUse {
+    pub(super) fn id(self) -> i32 {
+        let (Self::Full { id } | Self::Incremental { id }) = self;
+        id
+    }
+}
+
 /// What a request says of its session.
 pub(super) struct SessionRequest {
     pub(super) is_follower: bool,
+    /// The follower and its wall clock time, if it says so.
+    pub(super) clock: Option<(BrokerId, WallMs)>,
+    pub(super) call: CallId,
     pub(super) id: i32,
     pub(super) epoch: i32,
     pub(super) by_topic_id: bool,
@@ -110,31 +138,37 @@ pub(super) struct SessionRequest {
 const INITIAL_EPOCH: i32 = 0;
 const FINAL_EPOCH: i32 = -1;
 
+/// Making a partition idle and waking it costs about as much as so many visits.
+const QUIET_FETCHES_MIN: u8 = 2;
+
 /// A session that was used so recently is not evicted (`min.incremental.fetch.session.eviction.ms`).
 const EVICTION_AGE_MIN: Duration = Duration::from_secs(120);
 
 impl FetchSessions {
     /// An empty cache with `slots` slots.
-    pub(super) fn new(shard: ShardId, slots: usize) -> Self {
-        Self { shard, slots, sessions: BTreeMap::new(), next_id: 0 }
+    pub(super) fn new(shard: ShardId, shards: u16, slots: usize) -> Self {
+        Self { shard, shards, slots, sessions: BTreeMap::new(), next_id: 0, updates: Vec::new() }
     }
 
-    /// Applies a request to its session; returns what it wants now, in the order in which that is served.
+    /// Applies a request to its session; returns the partitions that are not idle, in the order in which they are served.
     ///
     /// # Errors
-    /// The session is not known, is at another epoch, or names topics the other way.
+    /// The session is not known, is at another epoch, names topics the other way, or has too many partitions.
     pub(super) fn begin(
         &mut self,
         request: SessionRequest,
         now: Instant,
     ) -> Result<(SessionUse, Vec<(PartitionKey, Wanted)>), ErrorCode> {
+        if request.wanted.len() > FETCH_PARTITIONS_MAX {
+            return Err(ErrorCode::InvalidRequest);
+        }
         match request.epoch {
             FINAL_EPOCH => {
-                self.sessions.remove(&request.id);
+                self.close(request.id);
                 Ok((SessionUse::Full { id: 0 }, request.wanted))
             }
             INITIAL_EPOCH => {
-                self.sessions.remove(&request.id);
+                self.close(request.id);
                 let id = self.open(&request, now);
                 Ok((SessionUse::Full { id }, request.wanted))
             }
@@ -157,6 +191,10 @@ impl FetchSessions {
         }
         session.next_epoch = if session.next_epoch == i32::MAX { 1 } else { session.next_epoch + 1 };
         session.last_used = now;
+        session.call = request.call;
+        if std::mem::take(&mut session.is_resume_due) {
+            session.resume_all();
+        }
         for (key, wanted) in &request.wanted {
             session.want(key.clone(), *wanted);
         }
@@ -165,8 +203,16 @@ impl FetchSessions {
             session.forget(key);
         }
         if session.partitions.is_empty() {
-            self.sessions.remove(&id);
+            self.close(id);
             return Ok((SessionUse::Full { id: 0 }, request.wanted));
+        }
+        if session.partitions.len() > FETCH_PARTITIONS_MAX {
+            self.close(id);
+            return Err(ErrorCode::InvalidRequest);
+        }
+
+        if request.is_follower {
+            session.idle.note_follower_fetch(request.clock);
         }
         let in_order = session.order.values().map(|key| (key.clone(), session.partitions[key].wanted)).collect();
         Ok((SessionUse::Incremental { id }, in_order))
@@ -181,6 +227,9 @@ impl FetchSessions {
             by_topic_id: request.by_topic_id,
             next_epoch: INITIAL_EPOCH + 1,
             last_used: now,
+            call: request.call,
+            idle: IdlePartitions::new(self.shards),
+            is_resume_due: false,
             partitions: BTreeMap::new(),
             order: BTreeMap::new(),
             next_place: 0,
@@ -191,6 +240,13 @@ impl FetchSessions {
         let id = self.draw_id();
         self.sessions.insert(id, session);
         id
+    }
+
+    fn close(&mut self, id: i32) {
+        if let Some(mut session) = self.sessions.remove(&id) {
+            session.resume_all();
+            self.updates.extend(session.idle.take_updates(id, session.last_used));
+        }
     }
 
     /// Ids of different shards differ, so that a session is never taken for another shard's.
@@ -219,16 +275,15 @@ impl FetchSessions {
         if now.since(session.last_used) < EVICTION_AGE_MIN {
             return false;
         }
-        self.sessions.remove(&id);
+        self.close(id);
         true
     }
 
     /// Whether an incremental response must include a partition with this outcome. Records it as sent.
     pub(super) fn tell(&mut self, used: SessionUse, key: &PartitionKey, outcome: &ReadOutcome) -> bool {
-        let (SessionUse::Full { id } | SessionUse::Incremental { id }) = used;
         let is_full = matches!(used, SessionUse::Full { .. });
         // A reader whose session is closed or evicted has no use for its changes.
-        let Some(session) = self.sessions.get_mut(&id) else { return is_full };
+        let Some(session) = self.sessions.get_mut(&used.id()) else { return is_full };
         let Some(entry) = session.partitions.get_mut(key) else { return is_full };
         let last_sent = LastSent { high_watermark: outcome.high_watermark, log_start_offset: outcome.log_start_offset };
         let (failed, records) = (outcome.code != ErrorCode::None, !outcome.records.is_empty());
@@ -241,11 +296,60 @@ impl FetchSessions {
             || entry.wanted.lacks(last_sent) && !planted::is(Bug::LackNotTold);
         // An error is repeated until it clears.
         entry.last_sent = (!failed || planted::is(Bug::FailureToldOnce)).then_some(last_sent);
+        entry.quiet_fetches = if news { 0 } else { entry.quiet_fetches.saturating_add(1) };
+        // A later fetch of the session has overtaken this one.
+        if let Some(id) = entry.idle_as {
+            session.resume(id);
+        }
         // As in Kafka, where the response that opens a session moves nothing.
         if records && !is_full {
             session.move_to_end(key);
         }
         is_full || news
+    }
+
+    /// Makes a partition idle if it has had no news for long enough, up to the fetch `call`.
+    pub(super) fn maybe_make_idle(&mut self, id: i32, call: CallId, key: &PartitionKey, target: FetchTarget) {
+        let Some(session) = self.sessions.get_mut(&id).filter(|session| session.call == call) else { return };
+        let entry = session.partitions.get_mut(key).expect("only a later fetch forgets a partition");
+        let Some(sent) = entry.last_sent.filter(|sent| sent.high_watermark == target.offset) else { return };
+        if entry.quiet_fetches < QUIET_FETCHES_MIN {
+            return;
+        }
+
+        entry.idle_as = Some(target.partition);
+        let key = session.order.remove(&entry.place).expect("a fetched partition has a place");
+        session.idle.insert(key, IdleTarget { target, log_start_offset: sent.log_start_offset });
+    }
+
+    /// Resumes those of the partitions that are idle. Returns them with the session's latest fetch.
+    pub(super) fn wake(
+        &mut self,
+        id: i32,
+        partitions: &[PartitionId],
+    ) -> Option<(CallId, Vec<(PartitionKey, Wanted)>)> {
+        let session = self.sessions.get_mut(&id)?;
+        Some((session.call, partitions.iter().filter_map(|partition| session.resume(*partition)).collect()))
+    }
+
+    /// Makes the next fetch of each consumer visit all its partitions, and so check its permissions again.
+    pub(super) fn resume_consumers(&mut self) {
+        for session in self.sessions.values_mut().filter(|session| !session.is_follower) {
+            session.is_resume_due = true;
+        }
+    }
+
+    /// The shards that own idle partitions of a session.
+    pub(super) fn idle_owners(&self, id: i32) -> impl Iterator<Item = ShardId> {
+        self.sessions.get(&id).into_iter().flat_map(|session| session.idle.owners())
+    }
+
+    /// What the owners must learn about a session, and about those that were closed.
+    pub(super) fn take_updates(&mut self, id: i32) -> Vec<(ShardId, SessionUpdate)> {
+        if let Some(session) = self.sessions.get_mut(&id) {
+            self.updates.extend(session.idle.take_updates(id, session.last_used));
+        }
+        std::mem::take(&mut self.updates)
     }
 
     /// Asserts the invariants in the module's documentation.
@@ -254,7 +358,8 @@ impl FetchSessions {
             assert!(self.of_kind(is_follower).count() <= self.slots, "sessions are evicted before new ones are made");
         }
         for session in self.sessions.values() {
-            assert_eq!(session.order.len(), session.partitions.len(), "each partition has one place");
+            let listed = session.order.len() + session.idle.len();
+            assert_eq!(listed, session.partitions.len(), "each partition is idle or has one place");
         }
     }
 }
@@ -263,17 +368,39 @@ impl Session {
     fn want(&mut self, key: PartitionKey, wanted: Wanted) {
         if let Some(entry) = self.partitions.get_mut(&key) {
             entry.wanted = wanted;
+            entry.quiet_fetches = 0;
+            if let Some(id) = entry.idle_as {
+                self.resume(id);
+            }
             return;
         }
         let place = self.next_place;
         self.next_place += 1;
         self.order.insert(place, key.clone());
-        self.partitions.insert(key, Entry { place, wanted, last_sent: None });
+        self.partitions.insert(key, Entry { place, wanted, last_sent: None, quiet_fetches: 0, idle_as: None });
     }
 
     fn forget(&mut self, key: &PartitionKey) {
-        if let Some(entry) = self.partitions.remove(key) {
-            self.order.remove(&entry.place);
+        let Some(entry) = self.partitions.remove(key) else { return };
+        match entry.idle_as {
+            Some(id) => self.idle.remove(id),
+            None => self.order.remove(&entry.place),
+        };
+    }
+
+    /// Gives a partition its place back, if it is idle.
+    fn resume(&mut self, id: PartitionId) -> Option<(PartitionKey, Wanted)> {
+        let key = self.idle.remove(id)?;
+        let entry = self.partitions.get_mut(&key).expect("a forgotten partition is not idle");
+        entry.idle_as = None;
+        entry.quiet_fetches = 0;
+        self.order.insert(entry.place, key.clone());
+        Some((key, entry.wanted))
+    }
+
+    fn resume_all(&mut self) {
+        for id in self.idle.ids() {
+            self.resume(id);
         }
     }
 
@@ -329,7 +456,16 @@ mod tests {
     }
 
     fn request(id: i32, epoch: i32, wanted: Vec<(PartitionKey, Wanted)>) -> SessionRequest {
-        SessionRequest { is_follower: false, id, epoch, by_topic_id: false, wanted, forgotten: Vec::new() }
+        SessionRequest {
+            is_follower: false,
+            clock: None,
+            call: CallId(0),
+            id,
+            epoch,
+            by_topic_id: false,
+            wanted,
+            forgotten: Vec::new(),
+        }
     }
 
     fn opened(sessions: &mut FetchSessions) -> i32 {
@@ -341,7 +477,7 @@ mod tests {
 
     #[test]
     fn an_incremental_request_keeps_what_it_does_not_name() {
-        let mut sessions = FetchSessions::new(ShardId(1), 10);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
         let id = opened(&mut sessions);
         let (used, all) = sessions.begin(request(id, 1, vec![(key(0), wanted(5))]), NOW).unwrap();
         assert_eq!(used, SessionUse::Incremental { id });
@@ -351,7 +487,7 @@ mod tests {
 
     #[test]
     fn only_news_is_told() {
-        let mut sessions = FetchSessions::new(ShardId(1), 10);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
         let id = opened(&mut sessions);
         let used = SessionUse::Incremental { id };
         assert!(sessions.tell(used, &key(0), &outcome(3)), "the first answer is news");
@@ -368,7 +504,7 @@ mod tests {
     /// A reader whose log has diverged gets the divergence in every response.
     #[test]
     fn a_divergence_is_told_for_as_long_as_it_lasts() {
-        let mut sessions = FetchSessions::new(ShardId(1), 10);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
         let used = SessionUse::Incremental { id: opened(&mut sessions) };
         sessions.tell(used, &key(0), &outcome(3));
         let diverging = ReadOutcome { diverging_epoch: Some((LeaderEpoch(0), Offset(2))), ..outcome(3) };
@@ -382,7 +518,7 @@ mod tests {
     /// invalid one.
     #[test]
     fn a_session_that_was_closed_meanwhile_tells_nothing() {
-        let mut sessions = FetchSessions::new(ShardId(1), 10);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
         let id = opened(&mut sessions);
         let (used, _) = sessions.begin(request(id, 1, Vec::new()), NOW).unwrap();
         sessions.begin(request(id, FINAL_EPOCH, Vec::new()), NOW).unwrap();
@@ -394,7 +530,7 @@ mod tests {
     /// asking, was answered at once since there was news for it, and never told.
     #[test]
     fn a_replica_is_told_the_high_watermark_until_it_knows_it() {
-        let mut sessions = FetchSessions::new(ShardId(1), 10);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
         let id = opened(&mut sessions);
         let used = SessionUse::Incremental { id };
         let knows = |high_watermark| Wanted { high_watermark: Offset(high_watermark), ..wanted(3) };
@@ -409,7 +545,7 @@ mod tests {
 
     #[test]
     fn a_request_that_forgets_all_of_its_session_is_answered_without_one() {
-        let mut sessions = FetchSessions::new(ShardId(1), 10);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
         let id = opened(&mut sessions);
         let wanted = vec![(key(0), wanted(5))];
         let forgets = SessionRequest { forgotten: vec![key(0), key(1)], ..request(id, 1, wanted.clone()) };
@@ -418,7 +554,7 @@ mod tests {
 
     #[test]
     fn a_partition_that_got_records_is_served_last_next_time() {
-        let mut sessions = FetchSessions::new(ShardId(1), 10);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
         let id = opened(&mut sessions);
         sessions.tell(SessionUse::Incremental { id }, &key(0), &with_records(3));
         let (_, order) = sessions.begin(request(id, 1, Vec::new()), NOW).unwrap();
@@ -428,7 +564,7 @@ mod tests {
     /// The response that opens a session keeps the requested order.
     #[test]
     fn a_partition_that_got_records_when_its_session_was_opened_keeps_its_place() {
-        let mut sessions = FetchSessions::new(ShardId(1), 10);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
         let id = opened(&mut sessions);
         sessions.tell(SessionUse::Full { id }, &key(0), &with_records(3));
         let (_, order) = sessions.begin(request(id, 1, Vec::new()), NOW).unwrap();
@@ -437,7 +573,7 @@ mod tests {
 
     #[test]
     fn wrong_ids_and_epochs_are_refused() {
-        let mut sessions = FetchSessions::new(ShardId(1), 10);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
         let id = opened(&mut sessions);
         let mut rejection = |id, epoch| sessions.begin(request(id, epoch, Vec::new()), NOW).unwrap_err();
         assert_eq!(rejection(id + 1, 1), ErrorCode::FetchSessionIdNotFound);
@@ -448,7 +584,7 @@ mod tests {
 
     #[test]
     fn followers_have_slots_of_their_own() {
-        let mut sessions = FetchSessions::new(ShardId(1), 1);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 1);
         opened(&mut sessions);
         let of_follower = || SessionRequest { is_follower: true, ..request(0, 0, vec![(key(0), wanted(0))]) };
         assert_ne!(sessions.begin(of_follower(), NOW).unwrap().0, SessionUse::Full { id: 0 });
@@ -458,7 +594,7 @@ mod tests {
 
     #[test]
     fn a_session_that_is_in_use_is_not_evicted() {
-        let mut sessions = FetchSessions::new(ShardId(1), 1);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 1);
         let first = opened(&mut sessions);
         assert_ne!(first, 0);
         assert_eq!(opened(&mut sessions), 0, "no slot is free");

@@ -30,6 +30,7 @@ mod find_coordinator;
 mod forwarding;
 mod gather;
 mod groups;
+mod idle_partitions;
 mod isolation;
 mod log_dirs;
 mod metadata;
@@ -171,7 +172,7 @@ impl Gateway {
             next_call: CallId::default(),
             tickets: Tickets::default(),
             deadlines: Checked::default(),
-            sessions: Checked::new(FetchSessions::new(shard, slots)),
+            sessions: Checked::new(FetchSessions::new(shard, shards, slots)),
             share_sessions: ShareSessions::new(shard),
             rpcs: Vec::new(),
             producer_ids: ProducerIds::default(),
@@ -202,6 +203,11 @@ impl Gateway {
         let before = std::mem::replace(&mut self.image, image);
         self.is_adopted = true;
         self.close_deleted_users(before.access(), out);
+        // Unequal sets are slow to compare.
+        let [acls, acls_before] = [&self.image, &before].map(|image| image.access().acls());
+        if acls.count() != acls_before.count() || acls != acls_before {
+            self.sessions.resume_consumers();
+        }
         self.rpcs.extend(self.producer_ids.prefetch(self.config.node_id, &before, &self.image));
         if has_other_quotas {
             self.throttle.forgive();
@@ -261,6 +267,17 @@ impl Gateway {
             self.tickets.redeem(ticket);
         }
         self.advance(now, call, out, |work, context| work.handle_partitions(context, ticket, response));
+    }
+
+    /// Resumes idle partitions of a fetch session, and adds them to its fetch if one waits.
+    pub fn handle_session_woken(&mut self, now: Now, session: i32, partitions: &[PartitionId], out: &mut Outbox) {
+        let Some((call, woken)) = self.sessions.wake(session, partitions) else { return };
+        if self.calls.contains_key(&call) {
+            self.advance(now, call, out, |work, context| {
+                let Work::Fetch(fetch) = work else { unreachable!("only fetches use fetch sessions") };
+                fetch.handle_woken(context, woken);
+            });
+        }
     }
 
     /// Handles a response of a group coordinator.

@@ -13,6 +13,7 @@
 
 mod commit_lag;
 pub(super) mod handover;
+mod idle;
 mod isr;
 mod last_error;
 mod leadership_check;

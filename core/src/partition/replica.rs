@@ -70,6 +70,8 @@ pub(super) struct Watchers {
     pub(super) consumers: BTreeSet<WatchId>,
     /// Followers, which read up to the log end offset.
     pub(super) replicas: BTreeSet<WatchId>,
+    /// Whether idle readers rely on the replica being unchanged.
+    pub(super) has_idle: bool,
 }
 
 impl Watchers {

@@ -16,7 +16,7 @@ use super::durability::SyncLane;
 use super::follower::Follower;
 use super::leader::Leader;
 use super::replica::{PartitionState, Replica};
-use super::tracked_map::TrackedMap;
+use super::tracked_map::{Tracked, TrackedMap};
 use super::{Assignment, halt_of};
 use crate::disk::reserve::DiskWithReserve;
 use crate::disk::space::{Purpose, SpaceLevel};
@@ -105,6 +105,16 @@ impl Replicas {
             None => &mut self.followers.get_mut(&id)?.replica,
         };
         Some((replica, &mut self.disk))
+    }
+
+    /// Makes [`Self::take_accessed`] return a partition once its replica may have changed.
+    pub(super) fn report_next_access(&mut self, id: PartitionId) {
+        self.leaders.report_next_access(id);
+        self.followers.report_next_access(id);
+    }
+
+    pub(super) fn take_accessed(&mut self) -> impl Iterator<Item = PartitionId> + use<> {
+        self.leaders.take_accessed().into_iter().chain(self.followers.take_accessed())
     }
 
     /// The leader of a partition.
@@ -281,6 +291,18 @@ impl Replicas {
             self.disk.remove(&path.join(&entry.name))?;
         }
         self.disk.remove(path)
+    }
+}
+
+impl Tracked for Leader {
+    fn is_reported(&mut self) -> &mut bool {
+        &mut self.replica.watchers.has_idle
+    }
+}
+
+impl Tracked for Follower {
+    fn is_reported(&mut self) -> &mut bool {
+        &mut self.replica.watchers.has_idle
     }
 }
 

@@ -1,7 +1,7 @@
-//! A map of replicas that knows which of them may have changed, so that the simulator checks only those after a turn.
+//! A map of replicas that knows which of them may have changed. Every mutable access counts as a change.
 //!
-//! Every mutable access counts as a change. Nothing is recorded before the first [`TrackedMap::forget_changes`], which
-//! only the simulator calls.
+//! The simulator checks only those after a turn. Nothing is recorded for it before the first
+//! [`TrackedMap::forget_changes`]. Idle readers ask about single entries, with [`TrackedMap::report_next_access`].
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -24,6 +24,13 @@ pub enum Scope {
 pub(super) struct TrackedMap<V> {
     entries: BTreeMap<PartitionId, V>,
     changes: Changes,
+    accessed: Vec<PartitionId>,
+}
+
+/// An entry of a [`TrackedMap`].
+pub(super) trait Tracked {
+    /// Whether its next access is reported. The entry holds the flag, so that an access needs only one lookup.
+    fn is_reported(&mut self) -> &mut bool;
 }
 
 #[derive(Default)]
@@ -33,14 +40,17 @@ struct Changes {
     is_complete: bool,
 }
 
-impl<V> TrackedMap<V> {
+impl<V: Tracked> TrackedMap<V> {
     pub(super) fn new() -> Self {
-        Self { entries: BTreeMap::new(), changes: Changes::default() }
+        Self { entries: BTreeMap::new(), changes: Changes::default(), accessed: Vec::new() }
     }
 
     pub(super) fn get_mut(&mut self, id: &PartitionId) -> Option<&mut V> {
         let value = self.entries.get_mut(id)?;
         self.changes.record(*id);
+        if std::mem::take(value.is_reported()) {
+            self.accessed.push(*id);
+        }
         Some(value)
     }
 
@@ -50,7 +60,19 @@ impl<V> TrackedMap<V> {
     }
 
     pub(super) fn remove(&mut self, id: &PartitionId) -> Option<V> {
+        self.get_mut(id)?;
         self.entries.remove(id)
+    }
+
+    /// Makes [`Self::take_accessed`] return an entry once it has been accessed mutably, or removed.
+    pub(super) fn report_next_access(&mut self, id: PartitionId) {
+        if let Some(value) = self.entries.get_mut(&id) {
+            *value.is_reported() = true;
+        }
+    }
+
+    pub(super) fn take_accessed(&mut self) -> Vec<PartitionId> {
+        std::mem::take(&mut self.accessed)
     }
 
     /// The entries in a scope, in order.
@@ -104,25 +126,31 @@ mod tests {
     use super::*;
     use crate::ids::{PartitionIndex, TopicId};
 
+    impl Tracked for bool {
+        fn is_reported(&mut self) -> &mut bool {
+            self
+        }
+    }
+
     fn id(index: i32) -> PartitionId {
         PartitionId { topic: TopicId(7), index: PartitionIndex(index) }
     }
 
-    fn changed(map: &TrackedMap<()>) -> Vec<i32> {
-        map.within(Scope::Changed).map(|(id, ())| id.index.0).collect()
+    fn changed(map: &TrackedMap<bool>) -> Vec<i32> {
+        map.within(Scope::Changed).map(|(id, _)| id.index.0).collect()
     }
 
     #[test]
     fn every_mutable_access_is_a_change() {
         let mut map = TrackedMap::new();
         for index in 0..4 {
-            map.insert(id(index), ());
+            map.insert(id(index), false);
         }
         assert_eq!(changed(&map), [0, 1, 2, 3]);
 
         map.forget_changes();
         assert!(!map.has_changes());
-        map.insert(id(5), ());
+        map.insert(id(5), false);
         for index in [2, 0, 2, 1] {
             map.get_mut(&id(index));
         }
@@ -136,7 +164,7 @@ mod tests {
         let mut map = TrackedMap::new();
         map.forget_changes();
         for index in 0..100 {
-            map.insert(id(index), ());
+            map.insert(id(index), false);
         }
         assert_eq!(changed(&map).len(), 100);
         assert_eq!(map.changes.listed.len(), CHANGES_MAX);

@@ -344,6 +344,14 @@ bugs! {
     FailureToldOnce = "failure-told-once",
     /// A fetch session does not resend what a replica has missed (KIP-1166).
     LackNotTold = "lack-not-told",
+    /// An append does not wake a partition that is idle in a fetch session.
+    IdleMissesAppend = "idle-misses-append",
+    /// A new log start offset does not wake a partition that is idle in a fetch session.
+    IdleMissesDeletion = "idle-misses-deletion",
+    /// A leadership check does not wake a partition that is idle in a follower's fetch session.
+    IdleMissesCheck = "idle-misses-check",
+    /// A follower's fetches do not count for the partitions that are idle in its session.
+    IdleFetchesUncounted = "idle-fetches-uncounted",
     /// A quorum member persists a commit index beyond its synced entries.
     CommitWrittenAhead = "commit-written-ahead",
     /// A late join request replaces a quorum member that the joining node does not know of.

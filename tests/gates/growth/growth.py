@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
-from harness import AUTHORIZER, Broker
+from harness import AUTHORIZER, Broker, Cluster
 
 SMALL, LARGE, RATIO_MAX = 100, 1000, 1.5
 # The cheapest round counts, because periodic work may fall into the others. On a busy machine it hits most.
@@ -25,9 +25,15 @@ SETTINGS = [
     AUTHORIZER,
     "super.users=User:ANONYMOUS",
 ]
+IDLE_TOPICS, IDLE_TOPIC_PARTITIONS = 10, 300
+WRITE_ROUNDS, WRITES, WRITE_RATIO_MAX = 4, 200, 1.2
 FIND_COORDINATOR, CREATE_TOPICS, DELETE_TOPICS, CREATE_ACLS, DELETE_ACLS = 10, 19, 20, 30, 31
-INCREMENTAL_ALTER_CONFIGS, CONSUMER_GROUP_HEARTBEAT = 44, 68
+PRODUCE, INCREMENTAL_ALTER_CONFIGS, CONSUMER_GROUP_HEARTBEAT = 0, 44, 68
 TIMEOUT_MS = struct.pack(">i", 600_000)
+# One record with the value "x", without a timestamp or a producer id.
+BATCH_BODY = struct.pack(">hiqqqhii", 0, 0, -1, -1, -1, -1, -1, 1) + b"\x0e\0\0\0\1\2x\0"
+BATCH_CRC = 0xDC16B1E2
+BATCH = struct.pack(">qiibI", 0, 9 + len(BATCH_BODY), -1, 2, BATCH_CRC) + BATCH_BODY
 
 
 def text(value: str) -> bytes:
@@ -68,6 +74,12 @@ class Client:
         response = self.call(CREATE_TOPICS, 2, topics + TIMEOUT_MS + b"\0")
         assert response[8:].startswith(text(names[0]) + b"\0\0"), response
 
+    def produce(self, topic: str) -> None:
+        """Writes to the first partition with acks=all."""
+        partitions = array([struct.pack(">ii", 0, len(BATCH)) + BATCH])
+        response = self.call(PRODUCE, 3, struct.pack(">hh", -1, -1) + TIMEOUT_MS + array([text(topic) + partitions]))
+        assert response[4:].startswith(text(topic) + array([bytes(6)])), response
+
     def alter_topic(self, name: str) -> None:
         values = {"retention.ms": "9000000", "min.insync.replicas": "1"}
         configs = array(text(key) + b"\0" + text(value) for key, value in values.items())
@@ -102,10 +114,33 @@ class Client:
 class Profiled(Broker):
     """A broker under Callgrind."""
 
-    def __init__(self, binary: str, folder: Path) -> None:
-        callgrind = ["valgrind", "-q", "--tool=callgrind", "--instr-atstart=no", f"--callgrind-out-file={folder}/count"]
-        super().__init__(*SETTINGS, binary=binary, prefix=callgrind, folder=folder)
+    def command(self) -> list[str | Path]:
+        callgrind = ["valgrind", "-q", "--tool=callgrind", "--instr-atstart=no", "--callgrind-out-file=count"]
+        return [*callgrind, *super().command()]
 
+    def control(self, flag: str) -> None:
+        subprocess.run(["callgrind_control", flag, str(self.process.pid)], check=True, capture_output=True)
+
+    def take_count(self) -> int:
+        """The instructions of all threads since the count was zeroed."""
+        self.control("--dump")
+        (dump,) = self.dir.glob("count.*")
+        (count,) = re.findall(rb"^totals: (\d+)", dump.read_bytes(), re.MULTILINE)
+        dump.unlink()
+        return int(count)
+
+    def count(self, change: Callable[[str], None], prefix: str) -> int:
+        """The instructions for one change."""
+        counts = []
+        for number in range(ROUNDS):
+            self.control("--zero")
+            for each in range(CHANGES):
+                change(f"{prefix}{number * CHANGES + each}")
+            counts.append(self.take_count())
+        return min(counts) // CHANGES
+
+
+class Coordinator(Profiled):
     def is_ready(self) -> bool:
         """Whether the group has a coordinator."""
         try:
@@ -114,22 +149,6 @@ class Profiled(Broker):
             return client.heartbeat("first", 0)
         except OSError:
             return False
-
-    def control(self, flag: str) -> None:
-        subprocess.run(["callgrind_control", flag, str(self.process.pid)], check=True, capture_output=True)
-
-    def count(self, change: Callable[[str], None], prefix: str) -> int:
-        """The instructions of all threads for one change."""
-        counts = []
-        for number in range(ROUNDS):
-            self.control("--zero")
-            for each in range(CHANGES):
-                change(f"{prefix}{number * CHANGES + each}")
-            self.control("--dump")
-            (dump,) = self.dir.glob("count.*")
-            counts += re.findall(rb"^totals: (\d+)", dump.read_bytes(), re.MULTILINE)
-            dump.unlink()
-        return min(map(int, counts)) // CHANGES
 
 
 def measure(broker: Profiled, client: Client, before: int, size: int) -> dict[str, int]:
@@ -151,15 +170,55 @@ def measure(broker: Profiled, client: Client, before: int, size: int) -> dict[st
     return counts
 
 
-def main(binary: str, folder: str) -> None:
-    with Profiled(binary, Path(folder)) as broker:
+def count_write(cluster: Cluster) -> int:
+    """The instructions of all brokers for one replicated write."""
+    client = Client(cluster[cluster.metadata().topics["busy"][0].leader].port)
+    for broker in cluster:
+        broker.control("--instr=on")
+
+    counts = []
+    for _ in range(WRITE_ROUNDS):
+        for broker in cluster:
+            broker.control("--zero")
+        for _ in range(WRITES):
+            client.produce("busy")
+        counts.append(sum(broker.take_count() for broker in cluster))
+
+    for broker in cluster:
+        broker.control("--instr=off")
+    return min(counts) // WRITES
+
+
+def do_idle_partitions_tax_writes(binary: str) -> bool:
+    settings = ("num.shards=1", "metrics.listener=", "log.level=error", "broker.session.timeout.ms=60000")
+    # The creation of a WAL would fall into the first measurement.
+    with Cluster(*settings, "log.write.ahead.bytes=0", binary=binary, broker_type=Profiled) as cluster:
+        cluster.cli("topic create busy --partitions 1 --replication-factor 3")
+        alone = count_write(cluster)
+
+        for number in range(IDLE_TOPICS):
+            cluster.cli(f"topic create idle{number} --partitions {IDLE_TOPIC_PARTITIONS} --replication-factor 3")
+        cluster.wait_until_in_sync()
+        ratio = count_write(cluster) / alone
+
+    idle = IDLE_TOPICS * IDLE_TOPIC_PARTITIONS
+    print(f"a replicated write: {alone:,} instructions, and {ratio:.2f} times that beside {idle:,} idle partitions")
+    return ratio > WRITE_RATIO_MAX
+
+
+def do_changes_grow(binary: str, folder: str) -> bool:
+    with Coordinator(*SETTINGS, binary=binary, folder=Path(folder)) as broker:
         client = Client(broker.port)
         client.create_topics(["read"], GROUP_PARTITIONS)
         small = measure(broker, client, 0, SMALL)
         large = measure(broker, client, SMALL, LARGE)
     for name, count in small.items():
         print(f"{name}: {count:,} instructions, and {large[name] / count:.2f} times that at ten times the size")
-    sys.exit(any(large[name] > RATIO_MAX * count for name, count in small.items()))
+    return any(large[name] > RATIO_MAX * count for name, count in small.items())
+
+
+def main(binary: str, folder: str) -> None:
+    sys.exit(any([do_changes_grow(binary, folder), do_idle_partitions_tax_writes(binary)]))
 
 
 if __name__ == "__main__":

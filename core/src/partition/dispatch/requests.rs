@@ -4,7 +4,7 @@ use bytes::Bytes;
 use highwater_wire::ErrorCode;
 use highwater_wire::records::{BatchHeader, verify_crc};
 
-use crate::ids::{LeaderEpoch, Offset, PartitionId, Producer, ShardId, Ticket};
+use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, Producer, ShardId, Ticket};
 use crate::limits::TRANSACTION_WRITE_WAIT_MAX;
 use crate::log::TransactionEnd;
 use crate::message::{
@@ -17,7 +17,7 @@ use crate::partition::damage::WHOLE_LOG;
 use crate::partition::leader::repair::RepairStep;
 use crate::partition::requests::{self, Batch, Caller, ProduceId, TxnBatch, TxnWrite, Watch, respond};
 use crate::planted::{self, Bug};
-use crate::time::{Instant, Now};
+use crate::time::{Instant, Now, WallMs};
 
 type Marker = (PartitionId, Option<LeaderEpoch>, TransactionEnd);
 
@@ -49,6 +49,13 @@ impl Partitions {
             }
             PartitionRequest::Probe { targets, watch, budget } => {
                 self.handle_probe(now, caller, Watch { targets, budget }, watch, out);
+            }
+            PartitionRequest::ExtendWatch(targets) => self.extend_watch(now, caller, targets, out),
+            PartitionRequest::UpdateSession(update) => {
+                if let Some((broker, wall)) = update.clock {
+                    self.record_clock(now, broker, wall);
+                }
+                self.requests.watches.idle.handle_update(from, *update, &mut self.replicas);
             }
             PartitionRequest::Unwatch => self.requests.watches.unwatch(caller, &mut self.replicas),
             PartitionRequest::SyncReport(targets) => self.handle_sync_report(now, &targets, out),
@@ -87,6 +94,12 @@ impl Partitions {
             }
         }
         self.respond_to_changed_watches(now, out);
+    }
+
+    /// Tells the fetch sessions which of their idle partitions have changed. Must follow every input.
+    pub fn wake_idle_readers(&mut self, now: Now, out: &mut Outbox) {
+        let (watches, mut reader) = self.watches();
+        watches.idle.wake_changed(now, &mut reader, out);
     }
 
     /// See [`Machine::note_handled`](crate::outbox::Machine::note_handled).
@@ -210,14 +223,28 @@ impl Partitions {
         watches.handle_probe(now, caller, watch, stays, &mut reader, out);
     }
 
+    fn extend_watch(&mut self, now: Now, caller: Caller, targets: Vec<FetchTarget>, out: &mut Outbox) {
+        if !self.requests.watches.contains(caller) {
+            return;
+        }
+        for target in targets.iter().filter(|target| target.replica.is_some()) {
+            self.handle_follower_fetch(now, target, out);
+        }
+        self.requests.watches.extend(caller, targets, &mut self.replicas);
+    }
+
+    fn record_clock(&mut self, now: Now, follower: BrokerId, wall: WallMs) {
+        // A broker that has taken over a leader's address gets its own fetches. Its clock must not count twice.
+        if follower != self.config.broker || planted::is(Bug::OwnClockCountedTwice) {
+            self.cleaning.clocks_mut().record(now.mono, follower, wall);
+        }
+    }
+
     /// Records a follower's progress from its fetch.
     fn handle_follower_fetch(&mut self, now: Now, target: &FetchTarget, out: &mut Outbox) {
         let id = target.partition;
-        // A broker that has taken over a leader's address gets its own fetches. Its clock must not count twice.
-        if let Some(FetchingReplica { broker, wall: Some(wall), .. }) = target.replica
-            && (broker != self.config.broker || planted::is(Bug::OwnClockCountedTwice))
-        {
-            self.cleaning.clocks_mut().record(now.mono, broker, wall);
+        if let Some(FetchingReplica { broker, wall: Some(wall), .. }) = target.replica {
+            self.record_clock(now, broker, wall);
         }
         self.advance_repairs(now, target);
         if requests::must_start_over(target, self.image.as_deref(), &self.replicas) {

@@ -53,6 +53,11 @@ impl LeadershipChecks {
         state.confirmed = state.responded;
     }
 
+    /// Whether a follower has yet to confirm the newest check.
+    pub(super) fn awaits(&self, follower: BrokerId) -> bool {
+        !self.has_confirmed(follower, self.newest)
+    }
+
     pub(super) fn has_confirmed(&self, follower: BrokerId, check: LeadershipCheck) -> bool {
         self.followers.get(&follower).is_some_and(|state| state.confirmed >= check)
     }

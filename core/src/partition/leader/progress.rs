@@ -138,6 +138,17 @@ impl Followers {
         true
     }
 
+    /// Records that a fetch from `offset`, where the log ended, was repeated at a later time.
+    pub(super) fn note_idle_fetch(&mut self, replica: &FetchingReplica, offset: Offset, at: Instant) {
+        let Some(progress) = self.by_id.get_mut(&replica.broker) else { return };
+        if let Some(position) = &mut progress.position
+            && (position.broker_epoch, position.end, position.leader_end) == (replica.broker_epoch, offset, offset)
+        {
+            position.fetched_at = position.fetched_at.max(at);
+            progress.caught_up_at = progress.caught_up_at.max(Some(at));
+        }
+    }
+
     /// Forgets what a follower had, until it fetches again.
     pub(super) fn forget_position(&mut self, replica: BrokerId) {
         if let Some(progress) = self.by_id.get_mut(&replica) {

@@ -58,6 +58,7 @@ impl IsolationCheck {
         }
         self.due = self.is_lease_expired.then(|| now + CHECK_INTERVAL);
 
+        requests.watches.idle.count_fetches(replicas);
         self.mark_followers(now, fetchers, replicas, requests);
 
         let leaders = replicas.leaders.iter();

@@ -22,7 +22,7 @@ use crate::ids::{BrokerId, JobId, LeaderEpoch, Offset, TopicId};
 use crate::limits::CACHE_MISSES_MAX;
 use crate::log::{History, ReadError};
 use crate::measure::Traffic;
-use crate::message::{FetchTarget, FetchingReplica, PartitionResponse, ProbeOutcome, ReadOutcome};
+use crate::message::{FetchTarget, FetchingReplica, IdleTarget, PartitionResponse, ProbeOutcome, ReadOutcome};
 use crate::metadata::Image;
 use crate::outbox::{Job, Outbox};
 use crate::partition::JobIds;
@@ -80,6 +80,20 @@ impl<'a> Reader<'a> {
         };
         self.continue_read(now, PendingRead::new(caller, Some(budget.max_bytes)), Cow::Borrowed(&watch.targets), out);
         true
+    }
+
+    /// Whether a fetch would neither tell the reader anything nor have any effect here.
+    pub(super) fn is_up_to_date(&self, now: Now, IdleTarget { target, log_start_offset }: &IdleTarget) -> bool {
+        let (Ok((replica, end)), Some(image)) = (self.readable(now, target), self.image) else { return false };
+        let has_all_records = end == target.offset && replica.high_watermark == target.offset;
+        let is_settled =
+            |follower: &FetchingReplica| self.replicas.leaders[&target.partition].is_settled_with(follower, image);
+
+        (has_all_records || planted::is(Bug::IdleMissesAppend))
+            && (replica.start_offset() == *log_start_offset || planted::is(Bug::IdleMissesDeletion))
+            && replica.position(target).is_ok()
+            && target.nearby.is_none_or(|_| !self.replicas.leaders.contains_key(&target.partition))
+            && target.replica.as_ref().is_none_or(is_settled)
     }
 
     /// The replica that serves `target`, and the offset up to which it may be read.

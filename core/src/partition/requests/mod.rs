@@ -4,6 +4,7 @@ mod append;
 mod confirmations;
 mod deletions;
 mod fetch;
+mod idle;
 mod offsets;
 mod produce;
 mod verification;

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::idle::IdleReaders;
 use super::{Caller, Reader};
 use crate::message::{FetchBudget, FetchTarget};
 use crate::outbox::Outbox;
@@ -30,6 +31,7 @@ pub(in crate::partition) struct Watches {
     /// Followers' watches that are woken by the next timeout. That is due at once, and so follows the inputs that are
     /// ready: a burst of appends shares one response and the follower's sync, as it shares the leader's.
     deferred: BTreeSet<WatchId>,
+    pub(in crate::partition) idle: IdleReaders,
 }
 
 impl Watches {
@@ -46,12 +48,22 @@ impl Watches {
         if reader.respond_to_probe(now, id, &watch, out) || !stays {
             return;
         }
-        for target in &watch.targets {
-            if let Some(replica) = reader.replicas.get_mut(target.partition) {
-                replica.watchers.insert(id, target);
-            }
-        }
+        register(id, &watch.targets, reader.replicas);
         self.insert(id, watch);
+    }
+
+    pub(in crate::partition) fn contains(&self, id: WatchId) -> bool {
+        self.watches.contains_key(&id)
+    }
+
+    /// Adds targets to a registered watch, and wakes it.
+    pub(in crate::partition) fn extend(&mut self, id: WatchId, targets: Vec<FetchTarget>, replicas: &mut Replicas) {
+        let is_follower = targets.iter().any(|target| target.replica.is_some());
+        let woken = if is_follower { &mut self.deferred } else { &mut self.changed };
+        woken.insert(id);
+
+        register(id, &targets, replicas);
+        self.watches.get_mut(&id).expect("checked by the caller").targets.extend(targets);
     }
 
     /// Removes a watch, if it is registered.
@@ -101,6 +113,14 @@ impl Watches {
         self.changed.remove(&id);
         self.deferred.remove(&id);
         self.watches.remove(&id)
+    }
+}
+
+fn register(id: WatchId, targets: &[FetchTarget], replicas: &mut Replicas) {
+    for target in targets {
+        if let Some(replica) = replicas.get_mut(target.partition) {
+            replica.watchers.insert(id, target);
+        }
     }
 }
 

@@ -9,7 +9,10 @@ use crate::ids::{BrokerId, Ticket};
 
 /// A broker with a topic `far` that another broker leads.
 pub(super) fn world() -> World {
-    let mut world = World::new();
+    with_other_broker(World::new())
+}
+
+pub(super) fn with_other_broker(mut world: World) -> World {
     let config = Arc::clone(world.controller.image().broker_config());
     let mut other = Registration { broker: BrokerId(2), ..Registration::new(&config, Incarnation(2), 2) };
     other.endpoints[0].port = 9099;

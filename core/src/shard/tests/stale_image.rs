@@ -6,7 +6,10 @@ use super::*;
 
 /// A broker that leads `t` alone, and `shared` with an in-sync follower.
 pub(super) fn world() -> World {
-    let mut world = new_leaders::world();
+    with_shared_topic(new_leaders::world())
+}
+
+pub(super) fn with_shared_topic(mut world: World) -> World {
     let topic = CreatableTopic {
         name: "shared".to_owned(),
         num_partitions: -1,
