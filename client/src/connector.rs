@@ -14,6 +14,7 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
+use crate::source_port::{self, SourcePort};
 use crate::tls::{self, Current, RevocationCheck, Revocations, TlsError};
 
 /// Connect timeout for each address of a host.
@@ -48,6 +49,7 @@ pub struct Connector {
     falls_back: bool,
     revocations: Option<Arc<dyn Revocations>>,
     policy: Option<Arc<dyn AddressPolicy>>,
+    source_port: Option<SourcePort>,
 }
 
 /// Limits where a [`Connector`] connects, whichever brokers a cluster advertises. An error is the reason for a denial.
@@ -137,6 +139,13 @@ impl Connector {
         Self { policy: Some(policy), ..self }
     }
 
+    /// Prefers source ports that leave `remainder` when they are divided by `modulus`. Brokers tell each other in that
+    /// way which shard should serve a connection.
+    #[doc(hidden)]
+    pub fn with_source_port(self, modulus: u32, remainder: u32) -> Self {
+        Self { source_port: Some(SourcePort { modulus, remainder }), ..self }
+    }
+
     /// The revocation check for the server of a connection that has just been opened.
     pub(crate) fn revocation_check(&self, stream: &Stream) -> Option<RevocationCheck> {
         let Stream::Tls(stream) = stream else { return None };
@@ -148,10 +157,12 @@ impl Connector {
     /// # Errors
     /// The connection or the handshake fails.
     pub async fn connect(&self, address: &Address) -> Result<Stream, LinkError> {
-        let stream = connect(self.resolve(address).await?).await?;
+        let stream = connect(self.resolve(address).await?, self.source_port).await?;
         let Some(tls) = &self.tls else { return Ok(Stream::Plain(stream)) };
         match handshake(tls, address, stream).await {
-            Err(LinkError::NoTls) if self.falls_back => Ok(Stream::Plain(connect(self.resolve(address).await?).await?)),
+            Err(LinkError::NoTls) if self.falls_back => {
+                Ok(Stream::Plain(connect(self.resolve(address).await?, self.source_port).await?))
+            }
             outcome => outcome.map(|stream| Stream::Tls(Box::new(stream))),
         }
     }
@@ -186,10 +197,10 @@ async fn handshake(tls: &Current<ClientConfig>, address: &Address, stream: TcpSt
 }
 
 /// Tries all addresses of a host: `localhost` may be an IPv6 address where the broker listens on IPv4 only.
-async fn connect(resolved: Vec<SocketAddr>) -> io::Result<TcpStream> {
+async fn connect(resolved: Vec<SocketAddr>, source: Option<SourcePort>) -> io::Result<TcpStream> {
     let mut last = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
     for candidate in resolved {
-        match timeout(ADDRESS_TIMEOUT, TcpStream::connect(candidate)).await {
+        match timeout(ADDRESS_TIMEOUT, source_port::connect(candidate, source)).await {
             Ok(Ok(stream)) => return stream.set_nodelay(true).map(|()| stream),
             Ok(Err(error)) => last = error,
             Err(_) => {

@@ -46,6 +46,7 @@ mod connector;
 mod halves;
 pub mod keys;
 mod socket;
+mod source_port;
 #[cfg(not(madsim))]
 mod typed;
 

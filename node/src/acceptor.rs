@@ -1,4 +1,4 @@
-//! Accepts connections and distributes them round-robin over the data shards.
+//! Accepts connections and distributes them round-robin over the data shards, unless another broker asks for one.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -12,6 +12,7 @@ use slog::{Logger, debug, warn};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 
+use crate::affinity::Affinity;
 use crate::host::{OpenSockets, Reserved};
 use crate::limits::ConnectionLimits;
 use crate::shard::{Accepted, InboxSender, Message};
@@ -127,10 +128,14 @@ impl Acceptor {
         };
         let number = self.accepted.get();
         self.accepted.set(number + 1);
-        let turn = usize::try_from(number % self.shards.len() as u64).expect("a shard's index fits");
+        let shards = u16::try_from(self.shards.len()).expect("shard ids have 16 bits");
+        let serves_brokers = is_internal || self.replication_listener == Some(listener);
+        let affinity = Affinity::of_port(peer.port(), shards).filter(|_| serves_brokers);
+        let index = affinity.map_or((number % u64::from(shards)) as usize, |affinity| affinity.index.into());
+
         let id = ConnectionId(number);
         let accepted = Accepted { id, socket, listener, peer: peer.ip().to_canonical(), permit };
-        self.shards[turn].send(Message::Accepted(accepted));
+        self.shards[index].send(Message::Accepted(accepted));
     }
 
     fn add_exemption(&self, address: IpAddr) {

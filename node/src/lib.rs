@@ -13,6 +13,7 @@
 pub mod acceptor;
 #[cfg(not(madsim))]
 pub mod administrator;
+mod affinity;
 #[cfg(not(madsim))]
 pub mod args;
 mod audit;

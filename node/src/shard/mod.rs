@@ -48,7 +48,8 @@ pub use self::inbox::{Accepted, Inbox, InboxSender, Message, inbox};
 pub use self::peers::PeerConnections;
 use self::sync_worker::SyncWorkers;
 use self::wal_worker::WalWorkers;
-use crate::disk::{MakeDurable, OverwriteDurably, ShardStorage};
+use crate::affinity::Affinity;
+use crate::disk::{MakeDurable, OverwriteDurably, ShardStorage, WalRing};
 use crate::events;
 use crate::host::Store;
 use crate::repeats::Repeats;
@@ -106,6 +107,12 @@ pub struct ShardContext {
     pub connections: ConnectionConfig,
     /// Where events go.
     pub log: Logger,
+}
+
+impl ShardContext {
+    fn data_shards(&self) -> u16 {
+        u16::try_from(self.peers.len() - 1).expect("shard ids have 16 bits")
+    }
 }
 
 /// Opens a machine on this thread and runs it until it halts.
@@ -172,7 +179,8 @@ struct Shard<M, S, O> {
 impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
     fn new(machine: M, context: ShardContext, (syncs, overwrites): (SyncWorkers<S>, WalWorkers<O>)) -> Self {
         let connections = Connections::new(context.connections.clone(), context.clock, context.log.clone());
-        let peers = PeerConnections::new(context.dialer.clone());
+        let mut peers = PeerConnections::new(context.dialer.clone());
+        peers.affinity = context.id.0.checked_sub(1).map(|index| Affinity { index, shards: context.data_shards() });
         Self {
             machine,
             context,
@@ -323,7 +331,7 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
     /// the log; any other error halts the broker.
     fn handle_read_failure(&self) -> Option<Halt> {
         let halt = self.connections.take_failure()?;
-        let shards = u16::try_from(self.context.peers.len() - 1).expect("shard ids have 16 bits");
+        let shards = self.context.data_shards();
         let Halt::Io { error, .. } = &halt else { return Some(halt) };
         let Some((owner, message)) = ShardMessage::of_read_failure(error, shards) else { return Some(halt) };
         self.context.peers[usize::from(owner.0)].send(Message::Input(Input::Shard(self.context.id, message)));

@@ -16,6 +16,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::Dialer;
+use crate::affinity::Affinity;
 use crate::repeats::Repeats;
 
 /// Events that wait for the machine: more make the sockets wait.
@@ -24,6 +25,8 @@ const EVENTS_MAX: usize = 64;
 /// The connections of one shard to other brokers. Needs the shard's Tokio runtime.
 pub struct PeerConnections {
     dialer: Dialer,
+    /// Present for a data shard.
+    pub(super) affinity: Option<Affinity>,
     peers: BTreeMap<ConnectionId, Peer>,
     /// The connections by their current sockets. A route may open several, whose events must not mix.
     by_socket: BTreeMap<ConnectionId, ConnectionId>,
@@ -50,6 +53,7 @@ impl PeerConnections {
         let (events_sender, events) = mpsc::channel(EVENTS_MAX);
         Self {
             dialer,
+            affinity: None,
             peers: BTreeMap::new(),
             by_socket: BTreeMap::new(),
             opened: 0,
@@ -103,7 +107,12 @@ impl PeerConnections {
             Some(_) | None => (&address, self.dialer.connector()),
         };
 
-        let link = Link::open(socket, target.clone(), connector.clone(), self.events_sender.clone());
+        let mut connector = connector.clone();
+        if let Some(affinity) = self.affinity {
+            connector = affinity.apply_to(connector);
+        }
+
+        let link = Link::open(socket, target.clone(), connector, self.events_sender.clone());
         self.by_socket.insert(socket, connection);
         self.peers.insert(connection, Peer { socket, link, address, stage: route.as_ref().map(Route::stage), route });
     }
