@@ -54,7 +54,7 @@ use highwater_core::ids::FileId;
 use rustix::io::Errno;
 
 use self::allocation::{Allocation, Headroom};
-pub use self::cache::{is_cached, prefetch, read_ahead_range};
+pub use self::cache::{is_cached, prefetch, read_ahead_range, read_if_cached};
 pub use self::chunk::{CHUNK_BYTES, Chunk, ChunkId, LoadedChunk};
 pub use self::descriptor::Descriptors;
 use self::descriptor::{Descriptor, with_descriptor};

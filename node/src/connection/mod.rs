@@ -50,6 +50,8 @@ const BYTES_PER_TURN: usize = 1024 * 1024;
 const UNSENT_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// Bodies that lack at least this much are read into their own buffer.
 const DIRECT_BYTES_MIN: usize = 32 * 1024;
+/// With TLS, all of a frame after so many bytes is.
+const TLS_HEAD_BYTES: usize = 2 * 1024;
 /// The buffer that all connections of a shard read into.
 const SCRATCH_BYTES: usize = 64 * 1024;
 /// After a large frame, one part in so many of the next is copied from that buffer. The rest is read in place.
@@ -223,13 +225,19 @@ impl Connection {
         self.reader.expect_login(!self.link.is_authenticated.get());
         let missing = self.reader.missing();
         let bytes_max = self.read_bytes_max();
-        if missing.min(bytes_max) >= DIRECT_BYTES_MIN {
+        // With TLS a short read costs no system call, so nothing is gained by copying through the shared buffer.
+        let is_tls = matches!(self.stream, Stream::Tls(_));
+        let direct_min = if is_tls { TLS_HEAD_BYTES } else { DIRECT_BYTES_MIN };
+        if missing.min(bytes_max) >= direct_min {
             let read = ready!(self.stream.poll_read_into(cx, self.reader.body_mut(), missing))?;
             if let Some(frame) = self.reader.take_whole() {
                 self.pass_on(frame);
             }
             return Poll::Ready(if read == 0 { Err(Ended::ByClient) } else { Ok(read) });
         }
+
+        let tls_head = TLS_HEAD_BYTES.max(self.last_frame_len / COPIED_ONE_IN);
+        let bytes_max = if is_tls { bytes_max.min(tls_head) } else { bytes_max };
         let scratch = Rc::clone(&self.scratch);
         let mut scratch = scratch.borrow_mut();
         let read = ready!(self.stream.poll_read(cx, &mut scratch[..bytes_max]))?;

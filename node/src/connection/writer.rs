@@ -19,7 +19,7 @@ use highwater_core::outbox::{Part, Reply};
 
 use super::backlog::{Backlog, off_thread};
 use super::stream::Stream;
-use crate::disk::is_cached;
+use crate::disk::{OpenFile, Source, is_cached, read_if_cached};
 use crate::host::SendError;
 
 /// Slices of one vectored write.
@@ -30,6 +30,8 @@ const READ_BYTES_PER_CALL: u64 = 256 * 1024;
 const SENT_BYTES_PER_CALL: u64 = 1024 * 1024;
 /// File parts up to this size are copied: a second system call would cost more than the copy.
 const COPIED_BYTES_MAX: u64 = 16 * 1024;
+/// The same with TLS, which has to read them anyway.
+const TLS_COPIED_BYTES_MAX: u64 = 64 * 1024;
 
 /// What a connection still has to send.
 #[derive(Debug)]
@@ -114,6 +116,11 @@ impl Writer {
     ) -> Poll<Result<(), SendError>> {
         loop {
             ready!(self.poll_file_read(cx)).map_err(SendError::File)?;
+            self.read_small_parts(if stream.socket_for_files().is_some() {
+                COPIED_BYTES_MAX
+            } else {
+                TLS_COPIED_BYTES_MAX
+            });
             let count = match self.parts.front() {
                 None => return Poll::Ready(Ok(())),
                 Some(Part::Bytes(_)) => ready!(self.poll_send_bytes(cx, stream)).map_err(SendError::Socket)?,
@@ -125,16 +132,36 @@ impl Writer {
                         continue;
                     }
                     let is_copied = front.len <= COPIED_BYTES_MAX || slice.encrypted.is_some();
-                    let Some(socket) = stream.socket_for_files().filter(|_| !is_copied) else {
+                    let more = front.len < self.queued;
+                    let sending = match stream.socket_for_files() {
+                        _ if is_copied => None,
+                        Some(socket) => Some(socket.poll_send_file(cx, &front, more)),
+                        None => poll_send_from_memory(cx, stream, &front, more),
+                    };
+                    let Some(sending) = sending else {
                         self.replace_file(read_front(slice).map_err(SendError::File)?);
                         continue;
                     };
-                    let more = front.len < self.queued;
-                    ready!(socket.poll_send_file(cx, &front, more))? as u64
+                    ready!(sending)? as u64
                 }
             };
             *sent = true;
             self.advance(count);
+        }
+    }
+
+    /// Reads the next file parts of up to `len_max` bytes as far as they are cached, so that a response with many
+    /// partitions takes one system call to send, and fills its TLS records.
+    fn read_small_parts(&mut self, len_max: u64) {
+        let mut gathered = 0;
+        for part in self.parts.iter_mut().take(SLICES_PER_WRITE) {
+            gathered += part.len();
+            let Part::File(slice) = part else { continue };
+            if slice.len > len_max || gathered > READ_BYTES_PER_CALL {
+                return;
+            }
+            let Some(bytes) = read_if_cached(slice) else { return };
+            *part = Part::Bytes(bytes);
         }
     }
 
@@ -205,6 +232,23 @@ impl Writer {
             }
         }
     }
+}
+
+/// Sends some of a slice without reading it first. `None` unless it begins in the memory of direct I/O.
+fn poll_send_from_memory(
+    cx: &mut Context<'_>,
+    stream: &mut Stream,
+    slice: &FileSlice,
+    more: bool,
+) -> Option<Poll<Result<usize, SendError>>> {
+    let file = slice.bytes.as_any().downcast_ref::<OpenFile>()?;
+    let sending = file.with_source(slice.pos, slice.len as usize, |source| match source {
+        Source::Memory(pieces) if pieces.iter().any(|piece| !piece.is_empty()) => {
+            Some(stream.poll_write(cx, pieces, more))
+        }
+        Source::Memory(_) | Source::File(..) => None,
+    });
+    Some(sending.ok()??.map_err(SendError::Socket))
 }
 
 fn read_front(mut slice: FileSlice) -> io::Result<Front> {

@@ -8,6 +8,7 @@ use std::fs::File;
 use std::io::{self, IoSliceMut};
 use std::os::unix::fs::FileExt as _;
 
+use bytes::Bytes;
 use highwater_core::disk::FileSlice;
 use rustix::io::ReadWriteFlags;
 
@@ -32,6 +33,13 @@ pub fn is_cached(slice: &FileSlice) -> io::Result<bool> {
         read => read.map(|_| true),
     };
     Ok(is_cached(slice.pos)? && is_cached(slice.pos + slice.len - 1)?)
+}
+
+/// The bytes of an unencrypted slice, if all are in memory. An error is left to an ordinary read.
+pub fn read_if_cached(slice: &FileSlice) -> Option<Bytes> {
+    let file = slice.bytes.as_any().downcast_ref::<OpenFile>().filter(|_| slice.encrypted.is_none())?;
+    let mut bytes = vec![0; usize::try_from(slice.len).ok()?];
+    (file.read_at(slice.pos, &mut bytes, read_cached).ok()? == bytes.len()).then(|| bytes.into())
 }
 
 /// The range after a slice, of the same length. It may extend past the end of the file.

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, IoSlice};
 use std::net::{TcpListener as StdListener, TcpStream as StdStream};
 use std::os::unix::fs::FileExt as _;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use highwater_core::disk::FileSlice;
 use rustix::io::Errno;
 use rustix::net::{SendAncillaryBuffer, SendFlags, sockopt};
-use tokio::io::{AsyncRead as _, Interest, ReadBuf};
+use tokio::io::{AsyncRead as _, AsyncReadExt as _, Interest, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::open_sockets::Listed;
@@ -75,13 +75,9 @@ impl Socket {
         len_max: usize,
     ) -> Poll<io::Result<usize>> {
         let capacity = len_max.min(body.capacity() - body.len());
-        loop {
-            ready!(self.0.poll_read_ready(cx))?;
-            match self.0.try_read_buf(&mut (&mut *body).limit(capacity)) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                other => return Poll::Ready(other),
-            }
-        }
+        // Unlike `try_read_buf`, this takes a short read as a sign that the socket is empty, and saves a system call.
+        let mut free = body.limit(capacity);
+        pin!(self.0.read_buf(&mut free)).poll(cx)
     }
 
     /// Writes some of `slices`; with `more`, the kernel may wait for what follows before it sends a last small packet.
