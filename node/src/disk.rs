@@ -36,6 +36,7 @@ mod storage;
 mod syncer;
 mod usage;
 mod waits;
+mod wal_ring;
 mod window;
 mod writeback;
 
@@ -72,6 +73,7 @@ pub use self::storage::{DataDirectory, MakeDurable, OverwriteDurably, ShardStora
 pub use self::syncer::Syncer;
 use self::usage::Usage;
 pub use self::waits::{BEAT, DiskWaits, Thread, Waited, Waiter};
+pub use self::wal_ring::{RingOutcome, WalRing};
 
 /// The subdirectory in which files are written before they replace others.
 pub(crate) const SCRATCH_DIRECTORY: &str = ".scratch";

@@ -25,8 +25,8 @@ pub use self::slabs::SlabPool;
 pub(super) use self::slabs::Stager;
 pub(super) use self::tail::{DirectTail, Location};
 use self::writer::AlignedBlock;
-pub(super) use self::writer::DirectWriter;
 pub use self::writer::probe_io_uring;
+pub(super) use self::writer::{DirectWriter, RING_RETRY_PAUSE, is_left_to_threads};
 use super::{SCRATCH_DIRECTORY, discard, storage_full_or};
 
 pub(super) const BLOCK: usize = size_of::<Block>();

@@ -54,8 +54,12 @@ impl Overwriter {
     }
 }
 
-/// A copy of `bytes` in whole blocks, within `buffer`.
-fn aligned<'a>(buffer: &'a mut Vec<u8>, bytes: &[u8]) -> &'a [u8] {
+/// `bytes` in whole, aligned blocks: a copy within `buffer`, unless they are such already, as large allocations often are.
+pub(super) fn aligned<'a>(buffer: &'a mut Vec<u8>, bytes: &'a [u8]) -> &'a [u8] {
+    if bytes.len().is_multiple_of(BLOCK) && bytes.as_ptr().addr().is_multiple_of(BLOCK) {
+        return bytes;
+    }
+
     let len = bytes.len().next_multiple_of(BLOCK);
     buffer.resize(buffer.len().max(len + BLOCK), 0);
     let start = buffer.as_ptr().addr().next_multiple_of(BLOCK) - buffer.as_ptr().addr();
@@ -67,7 +71,7 @@ fn aligned<'a>(buffer: &'a mut Vec<u8>, bytes: &[u8]) -> &'a [u8] {
 
 /// Opens a file so that every write is durable when it returns; without the page cache, where the file system can do
 /// that.
-fn open_direct(path: &Path) -> io::Result<File> {
+pub(super) fn open_direct(path: &Path) -> io::Result<File> {
     let file = match open_synchronous(path, libc::O_DIRECT) {
         Err(error) if Errno::from_io_error(&error).is_some_and(is_unsupported) => open_synchronous(path, 0),
         opened => opened,

@@ -14,7 +14,7 @@ use highwater_core::wal::WRITES_IN_FLIGHT_MAX;
 use super::direct::{self, SlabPool};
 use super::preallocator::Preallocator;
 use super::usage::Usage;
-use super::{DirectoryDisk, DiskWaits, FileIds, Overwriter, Syncer, Thread, storage_full_or};
+use super::{DirectoryDisk, DiskWaits, FileIds, Overwriter, Syncer, Thread, WalRing, storage_full_or};
 
 /// The storage that all shards of a broker share.
 pub trait Storage {
@@ -40,6 +40,8 @@ pub struct ShardStorage<D, S, O> {
     pub tail_syncers: Vec<S>,
     /// For its WAL threads: one for each write that may be in flight, or fewer.
     pub overwriters: Vec<O>,
+    /// What the shard tries before those threads.
+    pub wal_ring: Option<WalRing>,
 }
 
 /// Fsyncs files and directories; runs on a dedicated thread.
@@ -112,7 +114,8 @@ impl Storage for DataDirectory {
         let threads_max = 1 + disk.descriptors.spare_per_shard();
         let tail_syncers = repeat_with(syncer).take(TailSlot::COUNT.min(threads_max)).collect();
         let overwriters = repeat_with(overwriter).take(WRITES_IN_FLIGHT_MAX.min(threads_max)).collect();
-        ShardStorage { syncer: syncer(), disk, tail_syncers, overwriters }
+        let wal_ring = (threads_max > 1).then(|| WalRing::new(self.root.clone(), || waits.waiter(Thread::Wal)));
+        ShardStorage { syncer: syncer(), disk, tail_syncers, overwriters, wal_ring }
     }
 }
 

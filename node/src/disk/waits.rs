@@ -67,6 +67,8 @@ pub struct Waiter(Arc<Marker>);
 struct Marker {
     clock: Arc<Clock>,
     since: AtomicU64,
+    /// The last beat at which an asynchronous call was known to be unfinished. In the future for a blocking one.
+    until: AtomicU64,
 }
 
 /// Marks a thread as waiting until it is dropped.
@@ -85,7 +87,11 @@ pub struct Waited {
 impl DiskWaits {
     /// Another thread to watch.
     pub fn waiter(&self, thread: Thread) -> Waiter {
-        let waiter = Waiter(Arc::new(Marker { clock: Arc::clone(&self.clock), since: AtomicU64::new(NOT_WAITING) }));
+        let waiter = Waiter(Arc::new(Marker {
+            clock: Arc::clone(&self.clock),
+            since: AtomicU64::new(NOT_WAITING),
+            until: AtomicU64::new(u64::MAX),
+        }));
         lock(&self.waiters).push((thread, waiter.clone()));
         waiter
     }
@@ -112,9 +118,7 @@ impl DiskWaits {
 
         let mut waited = Waited::default();
         for (thread, waiter) in &*lock(&self.waiters) {
-            // `NOT_WAITING` lies in the future, so it gives zero.
-            let beats = now.saturating_sub(waiter.0.since.load(Ordering::Relaxed)).saturating_sub(1);
-            let beats = progress.unexcused(beats);
+            let beats = progress.unexcused(waiter.0.beats(now).saturating_sub(1));
             waited.all = waited.all.max(beats);
             if *thread == Thread::Shard {
                 waited.shards = waited.shards.max(beats);
@@ -150,6 +154,7 @@ impl Waiter {
     /// Marks the thread as waiting until the guard is dropped.
     pub fn wait(&self) -> Wait {
         self.0.since.store(self.0.clock.beat.load(Ordering::Relaxed), Ordering::Relaxed);
+        self.0.until.store(u64::MAX, Ordering::Relaxed);
         Wait(Arc::clone(&self.0))
     }
 }
@@ -161,10 +166,24 @@ impl Default for Waiter {
     }
 }
 
+impl Marker {
+    fn beats(&self, now: u64) -> u64 {
+        // `NOT_WAITING` lies in the future, so it gives zero.
+        now.min(self.until.load(Ordering::Relaxed)).saturating_sub(self.since.load(Ordering::Relaxed))
+    }
+}
+
+impl Wait {
+    /// Counts an asynchronous call up to now and no further, since its thread may be too busy to see it complete.
+    pub fn note_unfinished(&self) {
+        self.0.until.store(self.0.clock.beat.load(Ordering::Relaxed), Ordering::Relaxed);
+    }
+}
+
 impl Drop for Wait {
     fn drop(&mut self) {
-        let Marker { clock, since } = &*self.0;
-        let beats = clock.beat.load(Ordering::Relaxed).saturating_sub(since.load(Ordering::Relaxed));
+        let Marker { clock, since, .. } = &*self.0;
+        let beats = self.0.beats(clock.beat.load(Ordering::Relaxed));
         since.store(NOT_WAITING, Ordering::Relaxed);
         // Even the fastest call may span one beat.
         if beats > 1 {

@@ -131,7 +131,7 @@ pub async fn run<M: Machine, D>(
     report(Report::Opened(id));
     report(Report::Halted(
         id,
-        drive(machine, storage.syncer, storage.tail_syncers, storage.overwriters, context).await,
+        drive(machine, storage.syncer, storage.tail_syncers, storage.overwriters, storage.wal_ring, context).await,
     ));
 }
 
@@ -140,11 +140,12 @@ async fn drive<M: Machine, S: MakeDurable>(
     syncer: S,
     tail_syncers: Vec<S>,
     overwriters: Vec<impl OverwriteDurably>,
+    wal_ring: Option<WalRing>,
     context: ShardContext,
 ) -> Halt {
     let inbox = || context.peers[usize::from(context.id.0)].clone();
     let workers = SyncWorkers::start(context.id, syncer, tail_syncers, inbox())
-        .and_then(|syncs| Ok((syncs, WalWorkers::start(context.id, overwriters, inbox())?)));
+        .and_then(|syncs| Ok((syncs, WalWorkers::start(context.id, overwriters, wal_ring, inbox())?)));
     let workers = match workers {
         Ok(workers) => workers,
         Err(error) => {
@@ -223,6 +224,7 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
         tokio::select! {
             biased;
             () = self.context.inbox.receive(&mut self.messages, MESSAGES_PER_BATCH) => {}
+            () = self.overwrites.completed() => {}
             (connection, input) = self.peers.next() => self.batch.push(Input::Peer(connection, input)),
             () = frames.filled(), if !congested => {}
             () = tokio::time::sleep(CONGESTION_POLL), if congested => {}
@@ -232,6 +234,7 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
 
     /// Moves what is there into the batch: other threads first, since responses may wait for them.
     fn collect(&mut self) {
+        self.overwrites.take_completed(&mut self.batch);
         self.context.inbox.take(&mut self.messages, MESSAGES_PER_BATCH);
         for message in self.messages.drain(..) {
             match message {
@@ -269,9 +272,6 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
 
     /// Carries out what the machine has decided.
     fn deliver(&mut self) -> Option<Halt> {
-        for write in self.out.overwrites.drain(..) {
-            self.overwrites.request(write);
-        }
         for request in self.out.syncs.drain(..) {
             self.syncs.request(request);
         }
@@ -286,6 +286,10 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
         // After the shards, so that a service asks none about a partition that it does not know yet.
         if newest.is_some() {
             self.context.images.send_replace(newest);
+        }
+        // Submitting takes time, in which the other shards can work.
+        for write in self.out.overwrites.drain(..) {
+            self.overwrites.request(write);
         }
         for (connection, reply) in self.out.replies.drain(..) {
             match InProcessConnections::has_kind_of(connection) {

@@ -162,6 +162,19 @@ def direct_writes_survive_a_failing_io_uring(work: Path) -> None:
             node.check_records()
 
 
+def wal_writes_survive_a_failing_io_uring(work: Path) -> None:
+    """A shard's calls alternate between submitting a write and collecting it."""
+    for first_failure in (3, 4):
+        prefix = injecting("io_uring_enter", f"error=EBUSY:when={first_failure}+")
+        with mounted(work, make_image(work)) as disk, Node(disk, "log.write.ahead.bytes=262144", prefix=prefix) as node:
+            node.create_topic(2)
+            node.produce(40, record_bytes=100)
+            assert any((node.data / "write-ahead").iterdir()), "there is no WAL"
+            node.crash()
+            node.start()
+            node.check_records()
+
+
 def a_start_on_a_full_disk_keeps_direct_io(work: Path) -> None:
     with mounted(work, make_image(work)) as disk, Node(disk) as node:
         node.create_topic(1)
@@ -286,6 +299,7 @@ CASES = [
     preallocation_follows_the_free_space,
     appends_do_not_wait_for_fallocate,
     direct_writes_survive_a_failing_io_uring,
+    wal_writes_survive_a_failing_io_uring,
     a_start_on_a_full_disk_keeps_direct_io,
     linked_and_open_segments_keep_their_records,
     few_descriptors_reject_and_damage_nothing,

@@ -231,6 +231,7 @@ impl Storage for Below {
             syncer: lane(),
             tail_syncers: vec![lane(), lane()],
             overwriters: vec![lane(), lane(), lane()],
+            wal_ring: None,
         }
     }
 }

@@ -25,7 +25,7 @@ use crate::disk::{OpenFile, PARTS_PER_WRITE, Waiter, is_unsupported, storage_ful
 const IN_FLIGHT_MAX: u32 = 256;
 
 /// How long io_uring is not tried again after it has failed.
-const RING_RETRY_PAUSE: Duration = Duration::from_secs(10);
+pub const RING_RETRY_PAUSE: Duration = Duration::from_secs(10);
 
 /// How often a ring that has failed is checked for the writes that it had taken before.
 const RING_POLL_INTERVAL: Duration = Duration::from_micros(200);
@@ -122,11 +122,8 @@ impl DirectWriter {
         for (write, result) in writes.into_iter().zip(results) {
             match result {
                 Ok(written) if written == write.len() => {}
-                // The write was short, or the kernel lacked a worker thread or memory for it.
-                Ok(_) | Err(Errno::AGAIN | Errno::BUSY | Errno::CANCELED | Errno::INTR | Errno::NOMEM) => {
-                    remaining.push(write);
-                }
-                Err(errno) if is_unsupported(errno) => remaining.push(write),
+                Ok(_) => remaining.push(write),
+                Err(errno) if is_left_to_threads(errno) => remaining.push(write),
                 Err(errno) => return Err(errno.into()),
             }
         }
@@ -203,6 +200,11 @@ impl AlignedBlock {
         block.0[..bytes.len()].copy_from_slice(bytes);
         Arc::new(block)
     }
+}
+
+/// Whether io_uring does not support a write, or the kernel lacked a worker thread or memory for it.
+pub fn is_left_to_threads(errno: Errno) -> bool {
+    matches!(errno, Errno::AGAIN | Errno::BUSY | Errno::CANCELED | Errno::INTR | Errno::NOMEM) || is_unsupported(errno)
 }
 
 /// Checks that this process may use io_uring.

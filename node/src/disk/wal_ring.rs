@@ -1,0 +1,201 @@
+//! Submits WAL writes through io_uring from the shard's own thread, which saves waking another thread and being woken by it.
+//!
+//! It needs Linux 6.1, which lets the shard collect completions when it chooses. Before that, they would interrupt its
+//! other system calls. The threads take all writes for a while after a failure, and repeat those that were not made.
+//!
+//! Invariant: the bytes of a slot and of its write stay unchanged until the kernel has completed their write, or can no longer begin it.
+
+use std::fs::File;
+use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd};
+use std::path::PathBuf;
+use std::time::Instant;
+use std::{fmt, io};
+
+use highwater_core::disk::LogPath;
+use highwater_core::outbox::Overwrite;
+use highwater_core::wal::{BLOCK_BYTES, WRITES_IN_FLIGHT_MAX};
+use io_uring::{EnterFlags, IoUring, opcode, types};
+use rustix::io::Errno;
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+
+use super::direct::{RING_RETRY_PAUSE, is_left_to_threads};
+use super::overwriter::{aligned, open_direct};
+use super::waits::{Wait, Waiter};
+use super::{absolute, is_unsupported, storage_full_or};
+
+/// A shard's io_uring for its WAL. It is created with the first write, and then belongs to that thread.
+pub struct WalRing {
+    root: PathBuf,
+    queue: Option<Queue>,
+    failed_at: Option<Instant>,
+    /// The file that was written last.
+    open: Option<(LogPath, File)>,
+    slots: Vec<Slot>,
+}
+
+/// What has become of a write that was submitted.
+#[derive(Debug)]
+pub enum RingOutcome {
+    /// The write at this position is durable, or has failed.
+    Ended(u64, io::Result<()>),
+    /// It must be repeated in another way.
+    Declined(Overwrite),
+}
+
+struct Queue {
+    ring: IoUring,
+    /// An eventfd that the kernel signals for each completion. Only its edges are used, so it is never read.
+    signal: AsyncFd<OwnedFd>,
+}
+
+struct Slot {
+    blocks: Vec<u8>,
+    waiter: Waiter,
+    /// The write, padded to whole blocks, and its mark for the watchdog.
+    in_flight: Option<(Overwrite, Wait)>,
+}
+
+impl WalRing {
+    pub(super) fn new(root: PathBuf, new_waiter: impl Fn() -> Waiter) -> Self {
+        let slot = |_| Slot { blocks: Vec::new(), waiter: new_waiter(), in_flight: None };
+        Self { root, queue: None, failed_at: None, open: None, slots: (0..WRITES_IN_FLIGHT_MAX).map(slot).collect() }
+    }
+
+    /// Begins a write.
+    ///
+    /// # Errors
+    /// The write, if io_uring does not take it.
+    pub fn submit(&mut self, mut write: Overwrite) -> Result<(), Overwrite> {
+        let is_idle = self.slots.iter().all(|slot| slot.in_flight.is_none());
+        if self.failed_at.take_if(|at| is_idle && at.elapsed() >= RING_RETRY_PAUSE).is_some() {
+            self.queue = None;
+        }
+
+        let free = self.slots.iter().position(|slot| slot.in_flight.is_none());
+        let Some(index) = free.filter(|_| self.failed_at.is_none()) else { return Err(write) };
+
+        let wait = self.slots[index].waiter.wait();
+        if self.submit_from(index, &mut write).is_err() {
+            self.failed_at = Some(Instant::now());
+            return Err(write);
+        }
+        wait.note_unfinished();
+        self.slots[index].in_flight = Some((write, wait));
+        Ok(())
+    }
+
+    /// Waits until a write may have completed. Cancel-safe.
+    pub async fn completed(&mut self) {
+        let Some(Queue { ring, signal }) = &mut self.queue else { return std::future::pending().await };
+        while !ring.submission().taskrun() && ring.completion().is_empty() {
+            signal.readable().await.expect("the runtime outlives its shard").clear_ready();
+        }
+    }
+
+    /// The next write that has completed.
+    pub fn take_completed(&mut self) -> Option<RingOutcome> {
+        if self.queue.take_if(|queue| queue.collect().is_err()).is_some() {
+            self.failed_at = Some(Instant::now());
+        }
+        // Closing the ring has cancelled the writes that had not reached the device.
+        let Some(Queue { ring, .. }) = &mut self.queue else {
+            return self.slots.iter_mut().find_map(Slot::abandon).map(RingOutcome::Declined);
+        };
+
+        let Some(done) = ring.completion().next() else {
+            for (_, wait) in self.slots.iter().filter_map(|slot| slot.in_flight.as_ref()) {
+                wait.note_unfinished();
+            }
+            return None;
+        };
+
+        let (write, _) = self.slots[done.user_data() as usize].in_flight.take().expect("a write completes once");
+        Some(match usize::try_from(done.result()).map_err(|_| Errno::from_raw_os_error(-done.result())) {
+            Ok(written) if written == write.bytes.len() => RingOutcome::Ended(write.position, Ok(())),
+            Err(errno) if !is_left_to_threads(errno) => {
+                RingOutcome::Ended(write.position, Err(storage_full_or(errno.into())))
+            }
+            declined => {
+                if declined.is_err_and(is_unsupported) {
+                    self.failed_at = Some(Instant::now());
+                }
+                RingOutcome::Declined(write)
+            }
+        })
+    }
+
+    /// After an error the queue must not be used again: the entry may still be queued.
+    fn submit_from(&mut self, slot: usize, write: &mut Overwrite) -> io::Result<()> {
+        let Queue { ring, .. } = match &mut self.queue {
+            Some(queue) => queue,
+            none => none.insert(Queue::new()?),
+        };
+        let (_, file) = match &mut self.open {
+            Some(open) if open.0 == write.path => open,
+            other => other.insert((write.path.clone(), open_direct(&absolute(&self.root, &write.path))?)),
+        };
+
+        write.bytes.resize(write.bytes.len().next_multiple_of(BLOCK_BYTES as usize), 0);
+        let blocks = aligned(&mut self.slots[slot].blocks, &write.bytes);
+        let entry = opcode::Write::new(types::Fd(file.as_raw_fd()), blocks.as_ptr(), blocks.len() as u32);
+        // SAFETY: the bytes outlive the write, by the module's invariant. The kernel takes its own reference to the file.
+        let pushed = unsafe { ring.submission().push(&entry.offset(write.position).build().user_data(slot as u64)) };
+        pushed.expect("each entry is submitted before the next");
+
+        if ring.submit()? == 1 { Ok(()) } else { Err(io::ErrorKind::WouldBlock.into()) }
+    }
+}
+
+impl fmt::Debug for WalRing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("WalRing")
+    }
+}
+
+impl Queue {
+    fn new() -> io::Result<Self> {
+        let ring = IoUring::builder()
+            .setup_single_issuer()
+            .setup_defer_taskrun()
+            .setup_taskrun_flag()
+            .build(WRITES_IN_FLIGHT_MAX as u32)?;
+
+        // SAFETY: the call takes no memory.
+        let descriptor = unsafe { libc::eventfd(0, libc::EFD_CLOEXEC | libc::EFD_NONBLOCK) };
+        if descriptor < 0 {
+            return Err(io::Error::last_os_error());
+        }
+        // SAFETY: the descriptor is new, so nothing else owns it.
+        let signal = unsafe { OwnedFd::from_raw_fd(descriptor) };
+        ring.submitter().register_eventfd(descriptor)?;
+
+        // SAFETY: an `OwnedFd` keeps its one descriptor open.
+        let signal = unsafe { AsyncFd::register_with_interest(signal, Interest::READABLE) }?;
+        Ok(Self { ring, signal })
+    }
+
+    /// Makes the kernel post the completions that it has.
+    fn collect(&mut self) -> io::Result<()> {
+        if self.ring.submission().taskrun() {
+            // SAFETY: the call submits nothing and passes no memory.
+            unsafe { self.ring.submitter().enter::<libc::sigset_t>(0, 0, EnterFlags::GETEVENTS.bits(), None) }?;
+        }
+        Ok(())
+    }
+}
+
+impl Slot {
+    /// Gives up the write in flight. Its memory is leaked, since the kernel may still read it.
+    fn abandon(&mut self) -> Option<Overwrite> {
+        let (write, _) = self.in_flight.take()?;
+        std::mem::forget(std::mem::take(&mut self.blocks));
+        Some(Overwrite { bytes: write.bytes.leak().to_vec(), ..write })
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.abandon();
+    }
+}
