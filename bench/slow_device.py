@@ -33,7 +33,7 @@ SMALL = Load("Batches of 200 B", 200)
 LARGE = Load("Batches of 16 kB", 16_000)
 # By the number of brokers. The loads of a comparison are divided by its first.
 COMPARISONS = {
-    1: [[SMALL, LARGE, Load("Batches of 64 kB", 64_000)]],
+    1: [[SMALL, LARGE, Load("Batches of 64 kB", 64_000), Load("Batches of 160 kB", 160_000)]],
     3: [[replace(SMALL, acks="1"), SMALL], [replace(LARGE, acks="1"), LARGE]],
 }
 

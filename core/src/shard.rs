@@ -83,6 +83,7 @@ impl Shard {
             remote: config.remote(),
             write_ahead_bytes: config.log_write_ahead_bytes,
             write_ahead_bulk_bytes_per_s: config.log_write_ahead_bulk_bytes_per_s,
+            write_ahead_is_adaptive: config.log_write_ahead_is_adaptive,
             direct_io: config.direct_io.filter(|_| disk.has_direct_io()),
         };
         let peers = PeersConfig {

@@ -122,6 +122,8 @@ pub struct PartitionsConfig {
     pub write_ahead_bytes: u64,
     /// The broker's rate up to which large appends may use the WAL (`log.write.ahead.bulk.bytes.per.second`).
     pub write_ahead_bulk_bytes_per_s: u64,
+    /// Whether they also use it whenever that is measured to be faster.
+    pub write_ahead_is_adaptive: bool,
     /// The threshold of free disk space, and the reserve.
     pub space: SpaceConfig,
     /// The static settings of tiered storage.

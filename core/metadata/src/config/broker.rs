@@ -148,6 +148,8 @@ pub struct BrokerConfig {
     pub log_write_ahead_bytes: u64,
     /// `log.write.ahead.bulk.bytes.per.second`.
     pub log_write_ahead_bulk_bytes_per_s: u64,
+    /// Whether that key is unset, so that measurements decide too.
+    pub log_write_ahead_is_adaptive: bool,
     /// `log.disk.*`.
     pub space: SpaceConfig,
     /// `log.direct.io.*`; none if it is disabled.
@@ -330,6 +332,7 @@ impl BrokerConfig {
             log_retention_check_interval: Duration::from_millis(read.integer("log.retention.check.interval.ms")),
             log_write_ahead_bytes: read.integer("log.write.ahead.bytes"),
             log_write_ahead_bulk_bytes_per_s: read.integer("log.write.ahead.bulk.bytes.per.second"),
+            log_write_ahead_is_adaptive: !settings.contains_key("log.write.ahead.bulk.bytes.per.second"),
             space: SpaceConfig {
                 free_bytes_min: u64::try_from(read.integer::<i64>("log.disk.min.free.bytes")).ok(),
                 reserve_bytes: read.integer("log.disk.reserve.bytes"),

@@ -343,7 +343,8 @@ pub const LOG_KEYS: &[Key] = &[
         Check::AtLeast(0),
         "The broker's write rate up to which large batches use the WAL too, if syncs take 2 ms or more. They are then \
          acknowledged sooner, but written twice, so keep it below half of the disk's bandwidth. Each shard gets an \
-         equal share. With 0, only small batches use the WAL. Highwater's own key.",
+         equal share. With 0, only small batches use the WAL. Unless this key is set, large batches also use the WAL \
+         at higher rates while that is measured to be faster. Highwater's own key.",
     )
     .read_only(),
     Key::new(

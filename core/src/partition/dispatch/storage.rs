@@ -38,6 +38,7 @@ impl Partitions {
                 self.advance_leader(now, id, out);
             }
         }
+        self.durability.wal_mut().note_progress(now.mono, &self.replicas);
         self.durability.handle_synced(token, &mut self.replicas, out);
         self.apply_truncations(now, out);
         self.open_next_portion(now, out);
@@ -78,6 +79,7 @@ impl Partitions {
                 self.advance_leader(now, id, out);
             }
         }
+        self.durability.wal_mut().note_progress(now.mono, &self.replicas);
         self.durability.wal_mut().maybe_remove_marker(&mut self.replicas, out);
         self.replication.fetchers_mut().note_synced();
         self.apply_truncations(now, out);

@@ -62,12 +62,7 @@ impl Durability {
         let recovery_points =
             RecoveryPoints::open(disk, config.shard).map_err(|error| Halt::Damaged(error.to_string()))?;
         Ok(Self {
-            wal: Wal::new(
-                config.shard,
-                config.write_ahead_bytes,
-                config.write_ahead_bulk_bytes_per_s.div_ceil(config.shards.into()),
-                wal_salts,
-            ),
+            wal: Wal::new(config, wal_salts),
             truncations: Truncations::default(),
             recovery_points,
             checkpoints: CheckpointSchedule::new(now),
@@ -193,12 +188,13 @@ impl Durability {
     ) -> BTreeSet<PartitionId> {
         replicas.disk.end_tail_sync(slot);
         let (logs, latency) = replicas.lane.complete_tails(now, slot);
-        self.wal.note_sync(latency);
+        self.wal.note_tail_sync(now, latency);
         for id in &logs {
             if let Some(replica) = replicas.get_mut(*id) {
                 replica.log.mark_tail_synced();
             }
         }
+        self.wal.note_progress(now, replicas);
         logs
     }
 

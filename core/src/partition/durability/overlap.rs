@@ -11,10 +11,14 @@ impl RecentLatencies {
         self.0 = [self.0[1], latency];
     }
 
+    pub(super) fn round_trip(&self) -> Duration {
+        self.0[0].min(self.0[1])
+    }
+
     /// The pause that spreads `writes` over a round trip, so that a burst does not use up all of them. `None` on a
     /// device that is faster than `latency_min`, where overlapping would only cost CPU time.
     pub(super) fn spacing(&self, writes: usize, latency_min: Duration) -> Option<Duration> {
-        let latency = self.0[0].min(self.0[1]);
+        let latency = self.round_trip();
         (latency >= latency_min).then(|| latency / writes as u32)
     }
 }

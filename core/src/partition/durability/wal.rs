@@ -2,7 +2,7 @@
 //!
 //! WAL writes and fsyncs run independently, so an acknowledgement never waits for a checkpoint or for another log's new
 //! segment. An append that cannot use the WAL is fsynced in its segment (see `tails`): a large append, unless
-//! `policy` decides otherwise, the first append to a segment, or one that finds the WAL full.
+//! `policy` or `trial` decides otherwise, the first append to a segment, or one that finds the WAL full.
 //!
 //! When the WAL is half full, and once in every checkpoint interval, the shard flushes the logs that have data in it:
 //! 1. Their segments are fsynced.
@@ -15,6 +15,7 @@
 
 mod policy;
 mod retirement;
+mod trial;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -24,6 +25,7 @@ use policy::PolicyChooser;
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::Rng as _;
 use retirement::Retirement;
+use trial::{Append, WalTrial};
 
 use super::SyncLane;
 use super::overlap::RecentLatencies;
@@ -34,13 +36,14 @@ use crate::event::Event;
 use crate::ids::{PartitionId, ShardId, SyncToken};
 use crate::limits::{
     FLUSH_FILE_COST_BYTES, FLUSH_LOG_BYTES, FLUSH_PORTION_BYTES, SYNC_AT_ONCE_BYTES, WAL_TAIL_BYTES_MAX,
+    WAL_WRITE_BYTES_MAX,
 };
 use crate::log::{Tail, WritePolicy};
 use crate::measure::Histogram;
 use crate::outbox::{Outbox, SyncRequest};
-use crate::partition::halt_of;
 use crate::partition::replica::Counting;
 use crate::partition::replicas::Replicas;
+use crate::partition::{PartitionsConfig, halt_of};
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Reason};
 use crate::wal::{DIRECTORY, Place, PreallocatingWal, WRITES_IN_FLIGHT_MAX, WalFile};
@@ -48,9 +51,18 @@ use crate::wal::{DIRECTORY, Place, PreallocatingWal, WRITES_IN_FLIGHT_MAX, WalFi
 /// The duration of a WAL write from which the next ones overlap.
 const OVERLAP_LATENCY_MIN: Duration = Duration::from_micros(500);
 
-/// Under [`WritePolicy::Wal`], tails and the portions of a flush are this many times as large: the device takes longer
-/// for a round trip than for the bytes.
-const BULK_FACTOR: u64 = 32;
+/// How full the WAL is when a flush begins. Large appends would fill the other half before the flush ends.
+const FLUSH_FROM_PERCENT: u64 = 50;
+const BULK_FLUSH_FROM_PERCENT: u64 = 20;
+
+/// The longest tail under [`WritePolicy::Wal`]. A log that comes from its syncs brings the appends of a whole sync.
+const BULK_TAIL_BYTES_MAX: u64 = 3 * 1024 * 1024;
+
+/// Under that policy the portions of a flush are larger too: once for each such time that a WAL write takes, within
+/// these bounds. Otherwise their round trips would take longer than their bytes.
+const BULK_FLUSH_STEP: Duration = Duration::from_micros(250);
+const BULK_FLUSH_FACTOR_MIN: u64 = 4;
+const BULK_FLUSH_FACTOR_MAX: u64 = 32;
 
 /// The pieces that one step of the preallocation adds. The shard writes them to the page cache itself.
 const FILL_PIECES_MAX: u64 = 32;
@@ -72,6 +84,8 @@ pub(in crate::partition) struct Wal {
     /// Whether the last step of the preallocation lacked space, so that the next gets no fsync of its own.
     is_fill_stalled: bool,
     chooser: PolicyChooser,
+    /// `None` if the chooser decides alone.
+    trial: Option<WalTrial>,
     file: Option<WalFile>,
     /// The logs that wait for the next WAL write.
     appended: BTreeSet<PartitionId>,
@@ -111,11 +125,12 @@ struct FlushStep {
 }
 
 impl Wal {
-    /// A WAL of `size` bytes; 0 turns it off.
-    pub(super) fn new(shard: ShardId, size: u64, bulk_bytes_per_s: u64, salts: ChaCha12Rng) -> Self {
+    pub(super) fn new(config: &PartitionsConfig, salts: ChaCha12Rng) -> Self {
+        let size = config.write_ahead_bytes;
         let mut wal = Self {
-            template: (size > 0).then_some(Template { shard, size, salts }),
-            chooser: PolicyChooser::new(bulk_bytes_per_s),
+            template: (size > 0).then_some(Template { shard: config.shard, size, salts }),
+            chooser: PolicyChooser::new(config.write_ahead_bulk_bytes_per_s.div_ceil(config.shards.into())),
+            trial: (size > 0 && config.write_ahead_is_adaptive).then(WalTrial::default),
             ..Self::default()
         };
         wal.plan_next_file();
@@ -214,16 +229,53 @@ impl Wal {
         self.chooser.note_sync(latency);
     }
 
+    /// The same for a tail sync.
+    pub(super) fn note_tail_sync(&mut self, now: Instant, latency: Duration) {
+        self.note_sync(latency);
+        if let Some(trial) = &mut self.trial {
+            trial.note_tail_sync(now, latency);
+        }
+    }
+
+    /// Notes which appends a sync or a WAL write has made durable.
+    pub(in crate::partition) fn note_progress(&mut self, now: Instant, replicas: &Replicas) {
+        let Some(trial) = &mut self.trial else { return };
+        trial.note_progress(now, |id, end| {
+            replicas.get(id).is_some_and(|replica| replica.log.synced_offset() < end && end <= replica.log.end_offset())
+        });
+    }
+
+    fn policy(&self) -> WritePolicy {
+        if self.trial.as_ref().is_some_and(WalTrial::prefers_wal) { WritePolicy::Wal } else { self.chooser.policy() }
+    }
+
     /// Adds a log's new data to the next WAL write. Returns false if a sync must make it durable instead.
     fn maybe_append(&mut self, now: Instant, id: PartitionId, bytes: u64, replicas: &mut Replicas) -> bool {
         self.chooser.note_append(now, bytes);
-        let takes_bulk = self.chooser.policy() == WritePolicy::Wal;
+        let takes_bulk = self.policy() == WritePolicy::Wal;
         let is_usable = self.is_enabled && self.file.is_some() && self.retirement.is_none();
         let log = &mut replicas.get_mut(id).expect("it has just appended").log;
-        log.set_write_policy(if takes_bulk && !is_usable { WritePolicy::PerLog } else { self.chooser.policy() });
+        log.set_write_policy(if takes_bulk && !is_usable { WritePolicy::PerLog } else { self.policy() });
 
-        let fits = log.tail_len().is_some_and(|len| len <= self.scaled(WAL_TAIL_BYTES_MAX));
-        if fits && is_usable {
+        let tail_max = if takes_bulk { BULK_TAIL_BYTES_MAX } else { WAL_TAIL_BYTES_MAX };
+        let fits = log.tail_len().is_some_and(|len| len <= tail_max);
+        let uses_wal = fits && is_usable;
+        // A trial begins only when its WAL exists.
+        if let Some(trial) = self.trial.as_mut().filter(|_| is_usable || !takes_bulk) {
+            trial.note_append(
+                now,
+                &Append {
+                    partition: id,
+                    end: log.end_offset(),
+                    bytes,
+                    uses_wal,
+                    is_recycling: log.is_recycling(),
+                    is_above_rate: self.chooser.policy() == WritePolicy::Segments,
+                },
+            );
+        }
+
+        if uses_wal {
             self.appended.insert(id);
             return true;
         }
@@ -236,9 +288,13 @@ impl Wal {
         false
     }
 
-    /// A limit in bytes under the current policy.
+    /// A limit of a flush under the current policy.
     fn scaled(&self, bytes: u64) -> u64 {
-        if self.chooser.policy() == WritePolicy::Wal { bytes * BULK_FACTOR } else { bytes }
+        if self.policy() != WritePolicy::Wal {
+            return bytes;
+        }
+        let steps = self.recent_latencies.round_trip().as_nanos() / BULK_FLUSH_STEP.as_nanos();
+        bytes * (steps as u64).clamp(BULK_FLUSH_FACTOR_MIN, BULK_FLUSH_FACTOR_MAX)
     }
 
     /// Handles a disk error of an append. A segment stays open until it is fsynced, so a flush frees file descriptors
@@ -281,6 +337,10 @@ impl Wal {
                 }
                 self.submitted_at = now;
                 self.in_flight.insert(write.position, now);
+                // The other tails have more likely met the limit of one write than the end of the free space.
+                if write.bytes.len() as u64 + BULK_TAIL_BYTES_MAX > WAL_WRITE_BYTES_MAX {
+                    self.appended.extend(tails.drain(..).map(|(id, _)| id));
+                }
                 out.overwrites.push(write);
             }
             Ok(None) => {}
@@ -288,7 +348,11 @@ impl Wal {
             Err(error) => return out.halt(halt_of("cannot read the appended data for", DIRECTORY, error)),
         }
         tails.into_iter().for_each(|(id, _)| replicas.lane.tails.mark_awaited(id));
-        if file.is_filling_up() {
+
+        // In a small WAL, the write that ends a flush would otherwise begin the next one.
+        let used_percent = if file.has_needed_bytes() { file.used_percent() } else { 0 };
+        let limit = if self.policy() == WritePolicy::Wal { BULK_FLUSH_FROM_PERCENT } else { FLUSH_FROM_PERCENT };
+        if used_percent >= limit {
             self.maybe_begin_flush(&mut replicas.lane);
         }
     }
@@ -345,8 +409,8 @@ impl Wal {
     /// Preallocates another piece of the WAL file as part of `sync`, if an append wanted the WAL.
     pub(super) fn maybe_preallocate(&mut self, sync: &mut SyncRequest, disk: &mut DiskWithReserve, out: &mut Outbox) {
         let appends = std::mem::take(&mut self.missed_appends);
+        let factor = if self.policy() == WritePolicy::Wal { SLOW_FILL_FACTOR } else { 1 };
         let Some(unfilled) = self.unfilled.as_mut().filter(|_| appends > 0) else { return };
-        let factor = if self.chooser.policy() == WritePolicy::Wal { SLOW_FILL_FACTOR } else { 1 };
         let pieces = (1 + appends).min(FILL_PIECES_MAX) * factor;
 
         let files_before = sync.files.len();

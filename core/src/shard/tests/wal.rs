@@ -86,6 +86,30 @@ fn a_large_batch_uses_the_wal_once_syncs_are_slow() {
     assert!((0..25).any(|_| uses_wal(25)));
 }
 
+/// One block exceeded the threshold of a flush. So the write that ended one began the next, and a shutdown never ended.
+#[test]
+fn the_smallest_wal_comes_to_rest_on_a_slow_device() {
+    let mut world = World::with(MemoryDisk::new(), &[("log.write.ahead.bytes", "16384")]);
+    world.controller_decides(Request::Bootstrap { cluster_id: "test".to_owned(), founder: None });
+    world.start();
+    world.create_topic("t", 1);
+
+    for _ in 0..30 {
+        world.send(produce(-1, "t", 0, batch(&["a"])), 12);
+        for step in 0.. {
+            assert!(step < 20, "the writes do not end");
+            world.advance(Duration::from_millis(25));
+            if !world.out.overwrites.is_empty() {
+                end_newest_write(&mut world, Ok(()));
+            } else if let Some(sync) = world.out.syncs.pop() {
+                world.handle(Input::Synced { token: sync.token, result: Ok(()) });
+            } else {
+                break;
+            }
+        }
+    }
+}
+
 #[test]
 fn a_large_batch_waits_for_its_own_tail_sync_and_not_for_a_checkpoint() {
     let mut world = world();

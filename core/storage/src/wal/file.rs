@@ -162,9 +162,9 @@ impl WalFile {
         self.bytes_end > self.needed_from.number
     }
 
-    /// Whether half of the WAL is in use.
-    pub fn is_filling_up(&self) -> bool {
-        self.head.address - self.needed_from.address >= self.size / 2
+    /// How much of the WAL is in use.
+    pub fn used_percent(&self) -> u64 {
+        100 * (self.head.address - self.needed_from.address) / self.size
     }
 
     /// The place of the next write.
@@ -199,6 +199,8 @@ impl WalFile {
         let mut draft = Draft::new(self.free_bytes().min(WAL_WRITE_BYTES_MAX) as usize, self.in_flight.len());
         let released: Vec<_> =
             self.releasing.iter().copied().filter(|id| draft.release(&self.held[id].directory)).collect();
+
+        draft.allocate(tails.iter().map(|(_, tail)| Draft::entry_len(&tail.segment, tail.len)).sum());
         let mut taken = 0;
         for (_, tail) in tails.iter() {
             let Some(buffer) = draft.reserve(&tail.segment, tail.position, tail.len) else { break };

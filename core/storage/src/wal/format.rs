@@ -17,6 +17,7 @@
 
 use bytes::{Buf, BufMut};
 
+use super::BLOCK_BYTES;
 use crate::disk::LogPath;
 
 /// Bytes of a header.
@@ -63,6 +64,17 @@ impl Draft {
             draft.begin_entry(RELEASE, &LogPath::root().join(OVERLAPS).join(&in_flight.to_string()), 0);
         }
         Self { len_max, is_empty: true, ..draft }
+    }
+
+    /// Allocates whole blocks for so many more bytes, so that they are not moved as the write grows.
+    pub fn allocate(&mut self, bytes: usize) {
+        let capacity = (self.bytes.len() + bytes).min(self.len_max).next_multiple_of(BLOCK_BYTES as usize);
+        self.bytes.reserve_exact(capacity.saturating_sub(self.bytes.len()));
+    }
+
+    /// The length of an entry with bytes of a segment.
+    pub fn entry_len(segment: &LogPath, len: u32) -> usize {
+        size_of::<u8>() + size_of::<u16>() + segment.as_str().len() + size_of::<u64>() + size_of::<u32>() + len as usize
     }
 
     /// Whether it has no entry for a log.

@@ -233,7 +233,7 @@ fn one_sync_of_a_replay_covers_a_bounded_number_of_segments() {
 fn a_full_wal_accepts_nothing_until_a_write_has_advanced_its_tail() {
     let mut shard = Shard::new(5);
     assert_eq!([b"a", b"b", b"c"].map(|bytes| shard.write(bytes)), [Some(0), Some(1), Some(2)]);
-    assert!(shard.wal.is_filling_up());
+    assert!(shard.wal.used_percent() >= 50);
     let flushed = shard.wal.head();
     assert_eq!([b"d", b"e"].map(|bytes| shard.write(bytes)), [Some(3), None], "the last block is spare");
     shard.wal.free_before(flushed);

@@ -5,7 +5,7 @@
 //! So the WAL is better where round trips are slow and bandwidth is to spare.
 //!
 //! A device that is saturated is slow too, and writing twice would halve its throughput. Latencies cannot tell the two
-//! apart, so the rate is limited instead (`log.write.ahead.bulk.bytes.per.second`).
+//! apart, so this rule has a limit on the rate (`log.write.ahead.bulk.bytes.per.second`). `trial` covers other loads.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::log::WritePolicy;
 use crate::time::Instant;
 
 /// A device is slow after [`SLOW_SYNCS_MIN`] syncs in a row that take this long.
-const SLOW_SYNC: Duration = Duration::from_millis(2);
+pub(super) const SLOW_SYNC: Duration = Duration::from_millis(2);
 const SLOW_SYNCS_MIN: u32 = 8;
 
 /// A burst may exceed the rate by the bytes of so much time.
