@@ -297,12 +297,11 @@ impl FetchSessions {
         // An error is repeated until it clears.
         entry.last_sent = (!failed || planted::is(Bug::FailureToldOnce)).then_some(last_sent);
         entry.quiet_fetches = if news { 0 } else { entry.quiet_fetches.saturating_add(1) };
-        // A later fetch of the session has overtaken this one.
-        if let Some(id) = entry.idle_as {
-            session.resume(id);
-        }
+        // A later fetch of the session may have overtaken this one.
+        let is_idle = entry.idle_as.is_some();
+        session.is_resume_due |= is_idle;
         // As in Kafka, where the response that opens a session moves nothing.
-        if records && !is_full {
+        if records && !is_full && !is_idle {
             session.move_to_end(key);
         }
         is_full || news

@@ -135,6 +135,29 @@ fn a_change_of_the_acls_loses_no_wake_up() {
 }
 
 #[test]
+fn the_end_of_an_overtaken_fetch_loses_no_wake_up() {
+    let mut reader = Reader::consumer();
+    reader.request.session_epoch += 1;
+    let mut overtaken = FetchRequest { topics: fetch(&[(0, 1)], 0).topics, ..reader.request.clone() };
+    overtaken.topics[0].topic_id = Uuid(reader.topic.0);
+    overtaken.max_wait_ms = (WAIT * 4 + WAIT / 2).as_millis() as i32;
+
+    let frame = AnyRequest::from(overtaken).encode_frame(18, 0, None).unwrap().bytes.slice(4..);
+    let opened = ConnectionInput::Opened { listener: 0, peer: Ipv4Addr::LOCALHOST.into(), certificate: None };
+    for input in [opened, ConnectionInput::Frame(frame, None)] {
+        reader.world.handle(Input::Connection(ConnectionId(2), input));
+    }
+    reader.fetch_nothing(4);
+
+    reader.world.asked.push_back((0, ApiKey::Fetch, 18));
+    reader.begin_fetch();
+    reader.world.advance(WAIT / 2);
+    assert_eq!(reader.rows(), []);
+    reader.append(0);
+    assert!(!reader.rows()[0].records.is_empty());
+}
+
+#[test]
 fn the_deletion_of_an_idle_topic_ends_a_waiting_fetch() {
     let mut reader = Reader::consumer();
     reader.begin_fetch();
