@@ -76,7 +76,8 @@ public final class Production {
             case "fill" -> run(new Load(false, PATIENCE_NS, 0, Long.parseLong(words[2])));
             default -> {
                 long nanos = (long) (Double.parseDouble(words[2]) * 1e9);
-                return run(new Load(words[1].equals("transactions"), nanos, Double.parseDouble(words[3]), Long.MAX_VALUE));
+                double rate = Double.parseDouble(words[3]);
+                return run(new Load(words[1].equals("transactions"), nanos, rate, Long.MAX_VALUE));
             }
         }
         return "{}";

@@ -1,7 +1,7 @@
 //! Ways to make a round of batches durable, without a broker: `cargo bench -p highwater-bench --bench write_paths`.
 //!
-//! A round is what one producer has in flight: five batches of 16 KiB for each partition. The next begins when all of it
-//! is durable. The files are in `$TMPDIR`.
+//! A round is what one producer has in flight: five batches of 16 KiB for each partition. The next begins when all of
+//! it is durable. The files are in `$TMPDIR`.
 
 use std::fs::{self, File};
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};

@@ -1,7 +1,9 @@
-//! Lets a follower's shard reach the shard that has the same partitions on the leader, so that no fetch crosses threads.
+//! Lets a follower's shard reach the shard that has the same partitions on the leader, so that no fetch crosses
+//! threads.
 //!
 //! A connection's shard is chosen before its first byte, so the source port names it, as with ScyllaDB's shard-aware
-//! port. That is only a hint: behind a NAT, or between brokers with different numbers of shards, another shard serves it.
+//! port. That is only a hint: behind a NAT, or between brokers with different numbers of shards, another shard serves
+//! it.
 
 use highwater_client::Connector;
 

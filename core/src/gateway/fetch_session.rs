@@ -150,7 +150,8 @@ impl FetchSessions {
         Self { shard, shards, slots, sessions: BTreeMap::new(), next_id: 0, updates: Vec::new() }
     }
 
-    /// Applies a request to its session; returns the partitions that are not idle, in the order in which they are served.
+    /// Applies a request to its session; returns the partitions that are not idle, in the order in which they are
+    /// served.
     ///
     /// # Errors
     /// The session is not known, is at another epoch, names topics the other way, or has too many partitions.

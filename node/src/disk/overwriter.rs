@@ -54,7 +54,8 @@ impl Overwriter {
     }
 }
 
-/// `bytes` in whole, aligned blocks: a copy within `buffer`, unless they are such already, as large allocations often are.
+/// `bytes` in whole, aligned blocks: a copy within `buffer`, unless they are such already, as large allocations often
+/// are.
 pub(super) fn aligned<'a>(buffer: &'a mut Vec<u8>, bytes: &'a [u8]) -> &'a [u8] {
     if bytes.len().is_multiple_of(BLOCK) && bytes.as_ptr().addr().is_multiple_of(BLOCK) {
         return bytes;

@@ -1,9 +1,11 @@
-//! Submits WAL writes through io_uring from the shard's own thread, which saves waking another thread and being woken by it.
+//! Submits WAL writes through io_uring from the shard's own thread, which saves waking another thread and being woken
+//! by it.
 //!
 //! It needs Linux 6.1, which lets the shard collect completions when it chooses. Before that, they would interrupt its
 //! other system calls. The threads take all writes for a while after a failure, and repeat those that were not made.
 //!
-//! Invariant: the bytes of a slot and of its write stay unchanged until the kernel has completed their write, or can no longer begin it.
+//! Invariant: the bytes of a slot and of its write stay unchanged until the kernel has completed their write, or can no
+//! longer begin it.
 
 use std::fs::File;
 use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd};
@@ -139,7 +141,8 @@ impl WalRing {
         write.bytes.resize(write.bytes.len().next_multiple_of(BLOCK_BYTES as usize), 0);
         let blocks = aligned(&mut self.slots[slot].blocks, &write.bytes);
         let entry = opcode::Write::new(types::Fd(file.as_raw_fd()), blocks.as_ptr(), blocks.len() as u32);
-        // SAFETY: the bytes outlive the write, by the module's invariant. The kernel takes its own reference to the file.
+        // SAFETY: the bytes outlive the write, by the module's invariant. The kernel takes its own reference to the
+        // file.
         let pushed = unsafe { ring.submission().push(&entry.offset(write.position).build().user_data(slot as u64)) };
         pushed.expect("each entry is submitted before the next");
 

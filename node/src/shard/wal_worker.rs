@@ -1,5 +1,5 @@
-//! Performs a shard's WAL writes, through io_uring or else on threads. Those are separate from the fsync threads, so that
-//! an fsync of a thousand files delays no acknowledgement.
+//! Performs a shard's WAL writes, through io_uring or else on threads. Those are separate from the fsync threads, so
+//! that an fsync of a thousand files delays no acknowledgement.
 
 use std::io;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! The readers for whose fetch sessions a partition of this shard is [idle](SessionUpdate).
 //!
-//! Every mutable access to a replica with such readers is recorded (see `tracked_map`). After each input, those replicas
-//! are compared with what their readers know, so no change has to remember to wake them.
+//! Every mutable access to a replica with such readers is recorded (see `tracked_map`). After each input, those
+//! replicas are compared with what their readers know, so no change has to remember to wake them.
 //!
 //! A follower's fetches count for its idle partitions too. Their leaders learn the time of the last one only when they
 //! need it: when they change, and while the broker has no lease.
