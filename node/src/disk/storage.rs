@@ -113,8 +113,10 @@ impl Storage for DataDirectory {
         // Each keeps a descriptor open, so they may take only a small part of the limit.
         let threads_max = 1 + disk.descriptors.spare_per_shard();
         let tail_syncers = repeat_with(syncer).take(TailSlot::COUNT.min(threads_max)).collect();
-        let overwriters = repeat_with(overwriter).take(WRITES_IN_FLIGHT_MAX.min(threads_max)).collect();
-        let wal_ring = (threads_max > 1).then(|| WalRing::new(self.root.clone(), || waits.waiter(Thread::Wal)));
+        let writes_max = WRITES_IN_FLIGHT_MAX.min(threads_max);
+        let overwriters = repeat_with(overwriter).take(writes_max).collect();
+        let wal_ring =
+            (threads_max > 1).then(|| WalRing::new(self.root.clone(), writes_max, || waits.waiter(Thread::Wal)));
         ShardStorage { syncer: syncer(), disk, tail_syncers, overwriters, wal_ring }
     }
 }

@@ -31,8 +31,6 @@ pub struct WalRing {
     root: PathBuf,
     queue: Option<Queue>,
     failed_at: Option<Instant>,
-    /// The file that was written last.
-    open: Option<(LogPath, File)>,
     slots: Vec<Slot>,
 }
 
@@ -52,6 +50,8 @@ struct Queue {
 }
 
 struct Slot {
+    /// The file that was written last. A shared descriptor would report a writeback error to only one of its writes.
+    open: Option<(LogPath, File)>,
     blocks: Vec<u8>,
     waiter: Waiter,
     /// The write, padded to whole blocks, and its mark for the watchdog.
@@ -59,9 +59,9 @@ struct Slot {
 }
 
 impl WalRing {
-    pub(super) fn new(root: PathBuf, new_waiter: impl Fn() -> Waiter) -> Self {
-        let slot = |_| Slot { blocks: Vec::new(), waiter: new_waiter(), in_flight: None };
-        Self { root, queue: None, failed_at: None, open: None, slots: (0..WRITES_IN_FLIGHT_MAX).map(slot).collect() }
+    pub(super) fn new(root: PathBuf, slots: usize, new_waiter: impl Fn() -> Waiter) -> Self {
+        let slot = |_| Slot { open: None, blocks: Vec::new(), waiter: new_waiter(), in_flight: None };
+        Self { root, queue: None, failed_at: None, slots: (0..slots).map(slot).collect() }
     }
 
     /// Begins a write.
@@ -133,13 +133,14 @@ impl WalRing {
             Some(queue) => queue,
             none => none.insert(Queue::new()?),
         };
-        let (_, file) = match &mut self.open {
+        let Slot { open, blocks, .. } = &mut self.slots[slot];
+        let (_, file) = match open {
             Some(open) if open.0 == write.path => open,
             other => other.insert((write.path.clone(), open_direct(&absolute(&self.root, &write.path))?)),
         };
 
         write.bytes.resize(write.bytes.len().next_multiple_of(BLOCK_BYTES as usize), 0);
-        let blocks = aligned(&mut self.slots[slot].blocks, &write.bytes);
+        let blocks = aligned(blocks, &write.bytes);
         let entry = opcode::Write::new(types::Fd(file.as_raw_fd()), blocks.as_ptr(), blocks.len() as u32);
         // SAFETY: the bytes outlive the write, by the module's invariant. The kernel takes its own reference to the
         // file.
