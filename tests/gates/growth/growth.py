@@ -5,6 +5,7 @@ import socket
 import struct
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
@@ -26,7 +27,9 @@ SETTINGS = [
     "super.users=User:ANONYMOUS",
 ]
 IDLE_TOPICS, IDLE_TOPIC_PARTITIONS = 10, 300
-WRITE_ROUNDS, WRITES, WRITE_RATIO_MAX = 4, 200, 1.2
+WRITES, WRITE_RATIO_MAX = 1000, 1.2
+# A multiple of the intervals of a broker's frequent periodic work.
+PERIOD_S = 15
 FIND_COORDINATOR, CREATE_TOPICS, DELETE_TOPICS, CREATE_ACLS, DELETE_ACLS = 10, 19, 20, 30, 31
 PRODUCE, INCREMENTAL_ALTER_CONFIGS, CONSUMER_GROUP_HEARTBEAT = 0, 44, 68
 TIMEOUT_MS = struct.pack(">i", 600_000)
@@ -171,22 +174,30 @@ def measure(broker: Profiled, client: Client, before: int, size: int) -> dict[st
 
 
 def count_write(cluster: Cluster) -> int:
-    """The instructions of all brokers for one replicated write."""
+    """The instructions of all brokers for one replicated write, beyond those that they run without any."""
     client = Client(cluster[cluster.metadata().topics["busy"][0].leader].port)
     for broker in cluster:
         broker.control("--instr=on")
 
-    counts = []
-    for _ in range(WRITE_ROUNDS):
+    def count_periods(writes: int) -> tuple[int, int]:
+        began = time.monotonic()
         for broker in cluster:
             broker.control("--zero")
-        for _ in range(WRITES):
+        for _ in range(writes):
             client.produce("busy")
-        counts.append(sum(broker.take_count() for broker in cluster))
+
+        whole, part = divmod(time.monotonic() - began, PERIOD_S)
+        time.sleep(PERIOD_S - part)
+        return sum(broker.take_count() for broker in cluster), int(whole) + 1
+
+    # The first period has what is left of the topics' creation.
+    count_periods(1)
+    busy, busy_periods = count_periods(WRITES)
+    idle, idle_periods = count_periods(0)
 
     for broker in cluster:
         broker.control("--instr=off")
-    return min(counts) // WRITES
+    return (busy - idle * busy_periods // idle_periods) // WRITES
 
 
 def do_idle_partitions_tax_writes(binary: str) -> bool:
