@@ -97,7 +97,7 @@ class Load:
 
     def wait_for_progress(self):
         before = self.counts()
-        wait_for("every client makes progress",
+        wait_for(lambda: f"every client makes progress: {before}, and now {self.counts()}",
                  lambda: all(now >= then + STAGE_RECORDS for now, then in zip(self.counts(), before, strict=True)),
                  FINISH_S)
 
