@@ -50,6 +50,8 @@ pub struct Lifecycle {
     leaving: Leaving,
     /// The earliest end of a controlled shutdown. If its leaders stop too, a follower fetches their last records meanwhile.
     stays_until: Instant,
+    /// Since when no broker has been active, during a controlled shutdown.
+    all_inactive_since: Option<Instant>,
     pub lease: Lease,
 }
 
@@ -86,6 +88,7 @@ impl Lifecycle {
             next_at: now,
             leaving: Leaving::No,
             stays_until: now,
+            all_inactive_since: None,
             lease: Lease::new(config, now),
         }
     }
@@ -111,12 +114,8 @@ impl Lifecycle {
         self.learn(image);
         self.review_lease(now, image, is_active);
 
-        // If all brokers stop, nobody is left to hand over to, and soon no controller to say so.
-        if let Leaving::Until(end) = &mut self.leaving
-            && !image.brokers().any(|broker| image.is_active(broker.id))
-        {
-            *end = (*end).min(now + self.interval);
-        }
+        let are_all_inactive = self.leaving != Leaving::No && !image.brokers().any(|broker| image.is_active(broker.id));
+        self.all_inactive_since = are_all_inactive.then(|| self.all_inactive_since.unwrap_or(now));
 
         if self.is_waiting || self.next_at > now || !self.needs_request(image, is_active) {
             return None;
@@ -144,11 +143,14 @@ impl Lifecycle {
     /// When [`next_request`](Self::next_request) may return a request.
     pub fn poll_timeout(&self, image: &Image, is_active: bool) -> Option<Instant> {
         let sends = !self.is_waiting && self.needs_request(image, is_active);
-        let leaves = match self.leaving {
-            Leaving::Until(at) => Some(at),
-            Leaving::No | Leaving::Gone | Leaving::Reported => None,
-        };
-        sends.then_some(self.next_at).into_iter().chain(leaves).chain(self.lease.poll_timeout()).min()
+        sends.then_some(self.next_at).into_iter().chain(self.leaves_at()).chain(self.lease.poll_timeout()).min()
+    }
+
+    /// When the controlled shutdown that is in progress ends.
+    fn leaves_at(&self) -> Option<Instant> {
+        let Leaving::Until(end) = self.leaving else { return None };
+        // If all brokers stop, nobody is left to hand over to, and soon no controller to say so.
+        Some(self.all_inactive_since.map_or(end, |since| end.min(since + self.interval)))
     }
 
     /// Handles the controller's response. An error is the reason why this broker cannot be part of the cluster.
@@ -200,7 +202,7 @@ impl Lifecycle {
 
     /// Whether the broker may stop. Returns true only once.
     pub fn take_gone(&mut self, now: Instant) -> bool {
-        if matches!(self.leaving, Leaving::Until(at) if at <= now) {
+        if self.leaves_at().is_some_and(|at| at <= now) {
             self.leaving = Leaving::Gone;
         }
         let is_gone = self.leaving == Leaving::Gone;
@@ -370,6 +372,30 @@ mod tests {
         assert!(!lifecycle.is_stale(&applied));
         lifecycle.note_disk_wait(Instant(0), Duration::ZERO);
         assert!(!lifecycle.is_stale(&image));
+    }
+
+    #[test]
+    fn a_shutdown_ends_early_only_while_no_broker_is_active() {
+        let config = Arc::new(BrokerConfig::default());
+        let mut all_fenced = Image::new(config.clone());
+        for broker_id in [1, 2] {
+            let record = BrokerRecord { broker_id, is_fenced: true, ..BrokerRecord::default() };
+            all_fenced.apply(Offset(broker_id.into()), &Record::Broker(record));
+        }
+        let mut one_active = all_fenced.clone();
+        let change = BrokerChangeRecord { broker_id: 2, is_fenced: Some(false), ..Default::default() };
+        one_active.apply(Offset(3), &Record::BrokerChange(change));
+
+        for (later, is_gone) in [(&all_fenced, true), (&one_active, false)] {
+            let registration = BrokerRegistrationRequest { broker_id: 1, ..BrokerRegistrationRequest::default() };
+            let mut lifecycle = Lifecycle::new(registration, &config, Instant(0));
+            lifecycle.leave(Instant(0), &all_fenced);
+            lifecycle.next_request(Instant(0), &all_fenced, false);
+
+            let now = Instant(0) + config.broker_heartbeat_interval;
+            lifecycle.next_request(now, later, false);
+            assert_eq!(lifecycle.take_gone(now), is_gone);
+        }
     }
 
     #[test]
