@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn seeds_hold_and_repeat() {
-        for seed in [0, 1, 2, 3] {
+        for seed in [0, 1, 2, 3, 14] {
             let case = ServiceCase::of_seed(Service::Registry, seed, None);
             let outcome = case.run(None);
             assert!(outcome.violation.is_none(), "{:?}; replay it with: sim-services replay {seed}", outcome.violation);
@@ -173,7 +173,7 @@ mod tests {
         for (bug, seed, property) in [
             (Bug::UnconditionalAppend, 1, "UniqueId"),
             (Bug::UnconfirmedEnd, 2, "ReadYourWrites"),
-            (Bug::UnreplicatedAppend, 48, "UniqueId"),
+            (Bug::UnreplicatedAppend, 14, "UniqueId"),
         ] {
             let found = violated(&ServiceCase::of_seed(Service::Registry, seed, Some(bug)));
             assert_eq!(found, Some(property), "replay it with: sim-services replay {seed} --plant {bug}");
