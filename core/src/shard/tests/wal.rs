@@ -67,12 +67,17 @@ fn a_large_batch_is_synced_in_its_own_file_and_keeps_no_small_one_waiting() {
     assert_eq!(world.produced().len(), 1);
 }
 
-#[test]
-fn a_large_batch_uses_the_wal_once_syncs_are_slow() {
-    let mut world = World::with(MemoryDisk::new(), &[("log.write.ahead.bytes", "262144")]);
+fn one_partition_with_wal(bytes: &str) -> World {
+    let mut world = World::with(MemoryDisk::new(), &[("log.write.ahead.bytes", bytes)]);
     world.controller_decides(Request::Bootstrap { cluster_id: "test".to_owned(), founder: None });
     world.start();
     world.create_topic("t", 1);
+    world
+}
+
+#[test]
+fn a_large_batch_uses_the_wal_once_syncs_are_slow() {
+    let mut world = one_partition_with_wal("262144");
     let mut uses_wal = |sync_ms| {
         world.send(produce(-1, "t", 0, batch(&[&"large".repeat(10_000)])), 12);
         while !world.out.syncs.is_empty() {
@@ -89,10 +94,7 @@ fn a_large_batch_uses_the_wal_once_syncs_are_slow() {
 /// One block exceeded the threshold of a flush. So the write that ended one began the next, and a shutdown never ended.
 #[test]
 fn the_smallest_wal_comes_to_rest_on_a_slow_device() {
-    let mut world = World::with(MemoryDisk::new(), &[("log.write.ahead.bytes", "16384")]);
-    world.controller_decides(Request::Bootstrap { cluster_id: "test".to_owned(), founder: None });
-    world.start();
-    world.create_topic("t", 1);
+    let mut world = one_partition_with_wal("16384");
 
     for _ in 0..30 {
         world.send(produce(-1, "t", 0, batch(&["a"])), 12);
