@@ -71,6 +71,16 @@ def an_unrecognized_copy_has_one_warning(it: Capture) -> None:
     assert "export.plain" not in it.status()
 
 
+def a_copy_that_renames_an_excluded_column_has_a_warning(it: Capture) -> None:
+    it.fill("items", [1])
+    it.start({"column.exclude.list": ".*items.n", "table.include.list": f"{it.name}.items"})
+    it.expect("r1")
+    it.sql("CREATE TABLE _items_new (id int PRIMARY KEY, code int) SELECT id, n AS code FROM items",
+           "RENAME TABLE items TO _items_old, _items_new TO items", "DROP TABLE _items_old",
+           "UPDATE items SET code = 7")
+    it.expect_lasting("items.code is published")
+
+
 def unknown_ddl_stops_and_reveals_nothing(it: Capture) -> None:
     keys = {"column.exclude.list": f"{it.name}.items.n"}
     it.start(keys | {"schema.history.internal.skip.unparseable.ddl": False})
@@ -173,4 +183,5 @@ def a_lost_binlog_has_a_warning_after_new_offsets(it: Capture) -> None:
 CHECKS = [a_restore_from_a_dump_stops_and_reveals_nothing, unknown_ddl_stops_and_reveals_nothing,
           unlogged_ddl_is_noticed, a_changed_date_has_a_warning, a_default_is_read_in_the_zone_of_its_session,
           a_reset_is_noticed_after_a_purge, a_backup_table_and_a_reset_reveal_nothing,
-          a_lost_binlog_has_a_warning_after_new_offsets, an_unrecognized_copy_has_one_warning]
+          a_lost_binlog_has_a_warning_after_new_offsets, an_unrecognized_copy_has_one_warning,
+          a_copy_that_renames_an_excluded_column_has_a_warning]

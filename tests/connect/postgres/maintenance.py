@@ -109,6 +109,10 @@ def an_unrecognized_copy_has_one_warning(it: Capture) -> None:
     it.resume()
     it.expect_warnings("other", {"published public.brief.pin"})
 
+    it.sql("CREATE TABLE people (LIKE users); ALTER TABLE people DROP pin, ADD code text; "
+           "INSERT INTO people SELECT * FROM users")
+    it.expect_warnings("other", {"published public.brief.pin", "published public.people.code"})
+
 
 def a_key_that_can_lose_digits_has_a_warning(it: Capture) -> None:
     it.sql(f"""CREATE TABLE coarse (at timestamp(3) PRIMARY KEY); CREATE TABLE fine (at timestamp PRIMARY KEY);

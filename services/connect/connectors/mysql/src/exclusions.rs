@@ -23,13 +23,18 @@ impl Shared {
 
         let catalog = self.history.catalog();
         let Some(table) = catalog.last_known(name) else { return };
+        let mut columns = Vec::new();
         for column in &table.columns {
             let aliases = catalog.column_aliases(name, table, column);
-            let Some(origin) = aliases.iter().find(|alias| common.columns.excludes(alias)) else { continue };
-            for column_name in column.former_names.iter().chain([&column.name]) {
-                self.excluded_names.insert(column_name, origin);
+            let origin = aliases.into_iter().find(|alias| common.columns.excludes(alias));
+            if let Some(origin) = &origin {
+                for column_name in column.former_names.iter().chain([&column.name]) {
+                    self.excluded_names.insert(column_name, origin);
+                }
             }
+            columns.push((column.name.as_str(), origin));
         }
+        self.excluded_names.insert_table(&name.to_string(), columns);
     }
 }
 

@@ -137,7 +137,8 @@ impl Table {
     fn report_namesakes(&self, shared: &Shared) {
         if self.is_captured {
             let published = self.value_columns.iter().map(|index| self.definition.columns[*index].name.as_str());
-            shared.namesakes.report(&self.qualified_name, published, &shared.excluded_names);
+            let columns = self.definition.columns.iter().map(|column| column.name.as_str());
+            shared.namesakes.report(&self.qualified_name, columns, published, &shared.excluded_names);
         }
     }
 

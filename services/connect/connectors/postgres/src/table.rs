@@ -78,7 +78,8 @@ impl Table {
         table.build_schemas();
 
         let published = table.value.iter().map(|column| relation.columns[column.index].name.as_str());
-        shared.namesakes.report(&table.name(), published, &history.excluded_names);
+        let columns = relation.columns.iter().map(|column| column.name.as_str());
+        shared.namesakes.report(&table.name(), columns, published, &history.excluded_names);
 
         let has_own_key = settings.common.key_columns(&table.name()).is_none();
         let has_unique_rows = has_own_key || table.definitions.iter().any(|column| column.order_position.is_some());

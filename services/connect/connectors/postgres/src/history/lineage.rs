@@ -74,9 +74,13 @@ impl Entry {
     }
 
     pub(super) fn add_excluded_names(&self, names: &mut ExcludedNames, filter: &Filter) {
-        for (name, origin) in self.exclusions(filter) {
-            names.insert(&name, &origin);
+        let exclusions = self.exclusions(filter);
+        for (name, origin) in &exclusions {
+            names.insert(name, origin);
         }
+
+        let columns = self.shape.streamed().map(|column| (column.name.as_str(), exclusions.get(&column.name).cloned()));
+        names.insert_table(&self.shape.qualified_name(), columns);
     }
 
     fn has_had_name(&self, schema: &str, name: &str) -> bool {
