@@ -63,14 +63,17 @@ def a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once(it: Capture) -> No
 
 def a_rounded_key_hides_no_row_and_has_a_warning(it: Capture) -> None:
     """The snapshot took the old row for the one that the stream had inserted."""
-    keys = {"times": ("datetime(6)", "2020-01-01 00:00:00.00000"), "sums": ("decimal(30)", str(10**25))}
-    for table, (kind, stem) in keys.items():
-        it.sql(f"CREATE TABLE {table} (id {kind} PRIMARY KEY, n int)", f"INSERT INTO {table} VALUES ('{stem}1', 1)")
+    keys = {"times": ("datetime(6)", "'2020-01-01 00:00:00.000001'", "'2020-01-01 00:00:00.000002'"),
+            "sums": ("decimal(30)", str(10**25 + 1), str(10**25 + 2)),
+            "signs": ("varchar(1) CHARACTER SET cp932", "x'81e0'", "x'8790'")}
+    for table, (kind, old, _) in keys.items():
+        it.sql(f"CREATE TABLE {table} (id {kind} PRIMARY KEY, n int)", f"INSERT INTO {table} VALUES ({old}, 1)")
     it.sql("CREATE TABLE whole LIKE sums", "INSERT INTO whole VALUES (1, 1)")
+    it.sql("CREATE TABLE whole_signs LIKE signs", "INSERT INTO whole_signs VALUES (x'82a0', 1)")
     it.fill("items", range(ROWS))
     kill_in_table(it, "items", {"time.precision.mode": "connect", "decimal.handling.mode": "double"})
-    for table, (_, stem) in keys.items():
-        it.sql(f"INSERT INTO {table} VALUES ('{stem}2', 2)")
+    for table, (_, _, new) in keys.items():
+        it.sql(f"INSERT INTO {table} VALUES ({new}, 2)")
     it.worker.start()
 
     it.catch_up()

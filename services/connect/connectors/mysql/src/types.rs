@@ -41,9 +41,9 @@ pub struct RowType {
     pub warnings: Warnings,
     /// The columns whose dates are reported. A table may have a zero date in every row.
     reported: RefCell<BTreeSet<u32>>,
-    /// The ids of the primary key's columns whose fields have fewer digits.
+    /// The ids of the primary key's columns whose fields cannot tell all values apart.
     rounded_key: Vec<u32>,
-    /// Set once a key has lost digits.
+    /// Set once a key was rounded.
     reported_rounding: OnceCell<()>,
     name: TableName,
     table: TableDefinition,
@@ -86,7 +86,7 @@ impl RowType {
         })
     }
 
-    /// Whether a handling mode can give two rows the same values in the primary key.
+    /// Whether a handling mode or a character set can give two rows the same values in the primary key.
     pub fn may_round_key(&self) -> bool {
         !self.rounded_key.is_empty()
     }
@@ -184,24 +184,28 @@ impl RowType {
             self.warn_of_changed_date(column);
         }
         if self.may_round_key() {
-            self.maybe_warn_of_rounded_key(column, cell.as_ref());
+            self.maybe_warn_of_rounded_key(column, mapping, cell.as_ref());
         }
         mapping.value(cell)
     }
 
     #[cold]
-    fn maybe_warn_of_rounded_key(&self, column: &Column, cell: Option<&Cell<'_>>) {
-        let is_rounded = self.rounded_key.contains(&column.id) && cell.is_some_and(Cell::needs_full_precision);
+    fn maybe_warn_of_rounded_key(&self, column: &Column, mapping: &Mapping, cell: Option<&Cell<'_>>) {
+        let is_rounded = self.rounded_key.contains(&column.id) && cell.is_some_and(|cell| mapping.rounds(cell));
         if !is_rounded || self.reported_rounding.set(()).is_err() {
             return;
         }
 
         let subject = format!("keys of {}", self.name);
-        let mode = if column.ty.base == Base::Decimal { "decimal.handling.mode" } else { "time.precision.mode" };
+        let (loss, remedy) = match column.ty.base {
+            Base::Decimal => ("digits", "remove decimal.handling.mode"),
+            Base::Time | Base::DateTime => ("digits", "remove time.precision.mode"),
+            _ => ("the difference between two codes for one character", "convert the column to utf8mb4"),
+        };
         let message = format!(
-            "Some {subject} lose digits of {} in records, so copies merge any rows whose keys differ only there. If \
-             there can be such rows, remove {mode}, drop the copies, and run `highwater connect snapshot --replace` \
-             for the table. Then acknowledge this warning.",
+            "Some {subject} lose {loss} of {} in records, so copies merge any rows whose keys differ only there. If \
+             there can be such rows, {remedy}, drop the copies, and run `highwater connect snapshot --replace` for \
+             the table. Then acknowledge this warning.",
             column.name
         );
         self.warnings.raise_lasting(WarningKind::Other, &subject, message);

@@ -92,6 +92,24 @@ impl Charset {
         }
     }
 
+    /// Whether some characters have more than one code, as the NEC and IBM extensions of `cp932` do.
+    pub fn has_duplicate_codes(self) -> bool {
+        matches!(self, Self::Web(encoding, _) if [encoding_rs::SHIFT_JIS, encoding_rs::EUC_JP].contains(&encoding))
+    }
+
+    /// Whether other bytes are the usual code of this text. Of two values with the same text, that holds for at least one.
+    pub fn is_duplicate_code(self, bytes: &[u8]) -> bool {
+        let Self::Web(encoding, _) = self else { return false };
+        let text = encoding.decode_without_bom_handling(bytes).0;
+
+        // The full-width backslash is corrected to ASCII's.
+        let ascii_count = |text: &str| text.chars().filter(char::is_ascii).count();
+        let gains_ascii = self.decode(bytes.into()).is_some_and(|own| ascii_count(&own) > ascii_count(&text));
+        let (usual, _, has_no_usual_code) = encoding.encode(&text);
+        // The encoder lacks the three-byte codes of `ujis`, and that alone makes no duplicate.
+        gains_ascii || (*usual != *bytes && !(has_no_usual_code && encoding == encoding_rs::EUC_JP))
+    }
+
     /// `None` if the bytes are no text in this character set.
     pub fn decode(self, bytes: Cow<'_, [u8]>) -> Option<String> {
         match self {

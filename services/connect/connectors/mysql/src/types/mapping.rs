@@ -130,15 +130,20 @@ impl Mapping {
         is_zero(date) || (self.modes.adjusts_years && time::adjusted(date) != date)
     }
 
-    /// Whether the field has fewer digits than the column.
+    /// Whether the field has fewer digits than the column, or fewer codes for a character.
     pub fn may_round(&self) -> bool {
         match self.ty.base {
             Base::Time | Base::DateTime => {
                 self.modes.time == TimeMode::Connect && self.ty.scale > time::MILLISECOND_DIGITS
             }
             Base::Decimal => matches!(self.modes.decimal, DecimalMode::Double) && self.ty.length > f64::DIGITS,
-            _ => false,
+            base => base.is_text() && self.charset.has_duplicate_codes(),
         }
+    }
+
+    /// Whether a value of a column that [may round](Self::may_round) has the same field as another value.
+    pub fn rounds(&self, cell: &Cell<'_>) -> bool {
+        if let Cell::Bytes(bytes) = cell { self.charset.is_duplicate_code(bytes) } else { cell.needs_full_precision() }
     }
 
     /// The field's value for a cell, which is `None` if it could not be read.
