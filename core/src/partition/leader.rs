@@ -471,6 +471,12 @@ impl Leader {
         true
     }
 
+    /// Whether [`Self::maybe_shrink_isr`] or [`Self::maybe_end_recovery`] may have anything to propose.
+    pub(super) fn needs_lag_check(&self, now: Instant) -> bool {
+        let lags = |&replica: &BrokerId| replica != self.me && !self.is_caught_up_with(replica, now);
+        self.state().is_recovering || self.state().isr.iter().any(lags)
+    }
+
     /// Proposes an ISR without members that have not caught up for too long.
     pub(super) fn maybe_shrink_isr(&mut self, now: Instant, image: &Image) -> bool {
         let staying =

@@ -87,10 +87,13 @@ impl IsrChanges {
         if self.lag_check_due.is_none_or(|due| now < due) {
             return;
         }
-        let replicated = replicas.replicated();
-        self.lag_check_due = (!replicated.is_empty()).then(|| now + self.lag_max / 2);
+        let has_replicated = replicas.leaders.keys().any(|id| replicas.is_replicated(*id));
+        self.lag_check_due = has_replicated.then(|| now + self.lag_max / 2);
         let Some(image) = image else { return };
-        for id in replicated {
+
+        // A mutable access would have each idle partition compared with its readers again.
+        let lagging = replicas.leaders.iter().filter(|(_, leader)| leader.needs_lag_check(now));
+        for id in lagging.map(|(id, _)| *id).collect::<Vec<_>>() {
             let leader = replicas.leaders.get_mut(&id).expect("it was just listed");
             if leader.maybe_shrink_isr(now, image) || leader.maybe_end_recovery(now, image) {
                 self.due.insert(id);
