@@ -300,7 +300,11 @@ fn config<'a>(
     let drawn = options.configs.iter().map(|(key, value)| (*key, value.as_str()));
     let joins: Vec<_> = joins.into_iter().collect();
     let pairs = base.into_iter().chain(drawn).chain(joins).map(|(key, value)| (key, value, "drawn"));
-    Arc::new(BrokerConfig::from_pairs(pairs).expect("drawn options are valid"))
+    let mut config = BrokerConfig::from_pairs(pairs).expect("drawn options are valid");
+
+    // Setting the rate turns the trial of the WAL off, and no simulated load reaches the default rate.
+    config.log_write_ahead_is_adaptive = config.log_write_ahead_bulk_bytes_per_s > 0;
+    Arc::new(config)
 }
 
 impl Process {
