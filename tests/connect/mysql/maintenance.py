@@ -73,7 +73,7 @@ def an_unrecognized_copy_has_one_warning(it: Capture) -> None:
 
 def a_copy_that_renames_an_excluded_column_has_a_warning(it: Capture) -> None:
     it.fill("items", [1])
-    it.start({"column.exclude.list": ".*items.n", "table.include.list": f"{it.name}.items"})
+    it.start({"column.exclude.list": ".*items.n", "table.include.list": f"{it.name}.(items|marks)"})
     it.expect("r1")
     it.sql("CREATE TABLE _items_new (id int PRIMARY KEY, code int) SELECT id, n AS code FROM items",
            "RENAME TABLE items TO _items_old, _items_new TO items", "DROP TABLE _items_old",

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_connect_api::{Error, Result};
 
+pub use self::alteration::ROW_ID;
 use self::alteration::{Alteration, follow_renames};
 pub use self::definition::{
     Base, Column, ColumnType, Index, Literal, TableDefinition, TableName, Validity, is_same_name,

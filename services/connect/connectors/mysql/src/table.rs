@@ -6,7 +6,7 @@ use highwater_connect_capture::{Collection, Common};
 
 use crate::envelope::{Provenance, Sources};
 use crate::online_migration::originals;
-use crate::schema::{TableDefinition, TableName};
+use crate::schema::{ROW_ID, TableDefinition, TableName};
 use crate::shared::Shared;
 use crate::types::{Modes, RowType};
 
@@ -137,6 +137,8 @@ impl Table {
     fn report_namesakes(&self, shared: &Shared) {
         if self.is_captured {
             let published = self.value_columns.iter().map(|index| self.definition.columns[*index].name.as_str());
+            // The server fills a generated key itself.
+            let published = published.filter(|name| *name != ROW_ID);
             let columns = self.definition.columns.iter().map(|column| column.name.as_str());
             shared.namesakes.report(&self.qualified_name, columns, published, &shared.excluded_names);
         }

@@ -12,7 +12,7 @@ use crate::types;
 /// Both servers allow no more columns, and fewer indexes.
 const ELEMENTS_MAX: usize = 4096;
 /// The column of the primary key that MySQL generates for a table without one.
-const ROW_ID: &str = "my_row_id";
+pub const ROW_ID: &str = "my_row_id";
 
 /// A table while it is altered.
 pub struct Alteration<'a> {
