@@ -1,8 +1,6 @@
 //! Splits a connection for concurrent reads and writes, and reports the size of its send queue.
 //!
-//! Under `madsim` the send queue always appears empty.
-
-use std::io;
+//! Under `madsim`, and on macOS, the send queue always appears empty.
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -25,11 +23,11 @@ impl SendQueue {
     }
 
     /// Bytes that were written and that the peer has not acknowledged yet.
-    pub fn unacknowledged_bytes(self) -> io::Result<usize> {
+    pub fn unacknowledged_bytes(self) -> usize {
         let mut bytes: libc::c_int = 0;
         // SAFETY: the call writes one integer and changes nothing else, whatever the descriptor is.
         let result = unsafe { libc::ioctl(self.0, libc::TIOCOUTQ, &raw mut bytes) };
-        if result == 0 { Ok(usize::try_from(bytes).unwrap_or(0)) } else { Err(io::Error::last_os_error()) }
+        if result == 0 { usize::try_from(bytes).unwrap_or(0) } else { 0 }
     }
 }
 
@@ -39,7 +37,7 @@ impl SendQueue {
         Self()
     }
 
-    pub fn unacknowledged_bytes(self) -> io::Result<usize> {
-        Ok(0)
+    pub fn unacknowledged_bytes(self) -> usize {
+        0
     }
 }

@@ -246,11 +246,11 @@ async fn write_frames(
                     progress.report().await;
                 }
                 if frame.len() > PIECE_BYTES {
-                    unacknowledged = queue.unacknowledged_bytes()?;
+                    unacknowledged = queue.unacknowledged_bytes();
                 }
             }
             () = sleep(PROGRESS_INTERVAL), if unacknowledged > 0 => {
-                let before = std::mem::replace(&mut unacknowledged, queue.unacknowledged_bytes()?);
+                let before = std::mem::replace(&mut unacknowledged, queue.unacknowledged_bytes());
                 if unacknowledged < before {
                     progress.report().await;
                 }

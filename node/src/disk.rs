@@ -20,8 +20,6 @@ mod chunk;
 mod descriptor;
 mod device;
 mod direct;
-mod exclusive;
-mod mapping;
 mod moves;
 mod names;
 mod node;
@@ -60,7 +58,6 @@ pub use self::chunk::{CHUNK_BYTES, Chunk, ChunkId, LoadedChunk};
 pub use self::descriptor::Descriptors;
 use self::descriptor::{Descriptor, with_descriptor};
 pub use self::device::has_fast_commit;
-pub use self::direct::probe_io_uring;
 use self::direct::{DirectTail, SlabPool, Stager};
 pub(crate) use self::moves::complete_all as complete_moves;
 use self::names::Names;
@@ -189,7 +186,7 @@ impl DirectoryDisk {
         if active.is_some() || self.stager.is_none() {
             return Ok(active.cloned());
         }
-        let direct = direct::reopen(&*node.bytes.file()?).ok();
+        let direct = highwater_os::reopen_direct(&*node.bytes.file()?).ok();
         let Some(direct) = direct.filter(|direct| !self.descriptors.are_scarce(direct)) else { return Ok(None) };
         let tail = node.bytes.tail_or_new(node.len);
         tail.activate(&node.bytes, direct)?;
@@ -365,7 +362,7 @@ impl Disk for DirectoryDisk {
     }
 
     fn read_cached(&self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize> {
-        self.read_with(file, pos, out, cache::read_cached)
+        self.read_with(file, pos, out, highwater_os::read_cached)
     }
 
     fn truncate(&mut self, file: FileId, len: u64) -> io::Result<()> {
@@ -518,11 +515,6 @@ impl Disk for DirectoryDisk {
         let _waits = self.waiter.wait();
         self.has_direct_io() && self.node_mut(file).recycle()
     }
-}
-
-/// Whether a call that is only an optimization failed because the kernel, a sandbox or the file system lacks it.
-pub fn is_unsupported(errno: Errno) -> bool {
-    matches!(errno, Errno::NOSYS | Errno::OPNOTSUPP | Errno::INVAL | Errno::PERM | Errno::ACCESS)
 }
 
 /// A panic ends the process, so no lock is ever found poisoned.

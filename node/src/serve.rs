@@ -1,7 +1,6 @@
 //! `highwater serve`: from flags to a running broker, and from its end to an exit code.
 
 use std::fmt::Display;
-use std::fs;
 use std::io::{self, Write as _};
 use std::path::Path;
 use std::sync::Arc;
@@ -189,8 +188,16 @@ fn start(setup: Setup) -> Exit {
     }
 
     let controller_config = Arc::clone(&config);
-    let open_controller =
-        move |disk| ControllerShard::open(controller_config, Box::new(disk), seed()?, boot_id(), clock.now(), shards);
+    let open_controller = move |disk| {
+        ControllerShard::open(
+            controller_config,
+            Box::new(disk),
+            seed()?,
+            highwater_os::boot_id().map(BootId),
+            clock.now(),
+            shards,
+        )
+    };
     let open_shard = move |id| {
         let config = Arc::clone(&config);
         move |disk| Shard::open(id, shards, config, Box::new(disk), seed()?, clock.now())
@@ -215,16 +222,10 @@ fn open_storage(setup: &Setup) -> DataDirectory {
     let Some(direct) = setup.config.direct_io else { return storage };
     if let Err(reason) = storage.enable_direct_io(direct.cache_bytes, setup.data_shards) {
         slog::info!(log, "direct I/O is unavailable, so all appends use the page cache"; "reason" => reason);
-    } else if let Err(reason) = disk::probe_io_uring() {
+    } else if let Err(reason) = highwater_os::probe_io_uring() {
         slog::info!(log, "io_uring is unavailable, so direct I/O uses threads"; "reason" => %reason);
     }
     storage
-}
-
-/// The kernel's boot id, which containers see too.
-fn boot_id() -> Option<BootId> {
-    let text = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-    u128::from_str_radix(&text.trim().replace('-', ""), 16).ok().map(BootId)
 }
 
 /// Entropy for one start of a shard.
@@ -235,11 +236,12 @@ fn seed() -> Result<[u8; 32], Halt> {
 /// Connections and segments each hold a descriptor: take as many as the system allows.
 fn raise_descriptor_limit(log: &Logger) {
     let limit = getrlimit(Resource::Nofile);
-    if limit.current == limit.maximum {
+    let highest = highwater_os::descriptors_max();
+    if limit.current == highest {
         return;
     }
-    match setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }) {
-        Ok(()) => debug!(log, "file descriptor limit raised"; "limit" => limit.maximum),
+    match setrlimit(Resource::Nofile, Rlimit { current: highest, ..limit }) {
+        Ok(()) => debug!(log, "file descriptor limit raised"; "limit" => highest),
         Err(error) => {
             warn!(log, "cannot raise the file descriptor limit"; "limit" => limit.current, "reason" => %error)
         }

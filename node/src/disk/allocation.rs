@@ -11,8 +11,6 @@ use std::ops::{Range, RangeInclusive};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use rustix::fs::FallocateFlags;
-
 use super::descriptor::Descriptor;
 use super::direct::{BLOCK, block_start};
 use super::preallocator::Preallocator;
@@ -106,12 +104,12 @@ impl Allocation {
     pub fn append(&self, len: u64, parts: &[&[u8]]) -> io::Result<u64> {
         let _appending = lock(&self.appending);
         let file = self.descriptor.file_to_write()?;
-        let bytes = parts.iter().map(|part| part.len() as u64).sum();
+        let bytes: u64 = parts.iter().map(|part| part.len() as u64).sum();
 
         // Beyond the allocated blocks, XFS reserves up to the file's length again, and keeps that for minutes. It would
         // take the space that is left for offset commits and markers. A failure here shows again in the write.
         if lock(&self.state).outgrows_ration(len + bytes) {
-            let _ = rustix::fs::fallocate(&*file, FallocateFlags::KEEP_SIZE, len, bytes);
+            let _ = highwater_os::reserve(&file, len..len + bytes);
         }
 
         let end = write_all_at(&file, len, parts)?;
@@ -242,12 +240,12 @@ impl Allocation {
         let end = state.granted_end.next_multiple_of(BLOCK as u64);
         drop(state);
 
-        let flags = match kind {
-            Headroom::KeepSize => FallocateFlags::KEEP_SIZE,
-            Headroom::Padding => FallocateFlags::empty(),
+        let allocate = match kind {
+            Headroom::KeepSize => highwater_os::reserve,
+            Headroom::Padding => highwater_os::allocate,
         };
         if start < end {
-            rustix::fs::fallocate(self.descriptor.file()?, flags, start, end - start)?;
+            allocate(&*self.descriptor.file()?, start..end)?;
         }
         if kind == Headroom::Padding {
             lock(&self.state).padded_end = end;

@@ -4,15 +4,14 @@
 //! before a slice of old records is sent, as many bytes after it are read on another thread, and the next fetch finds
 //! them cached.
 
-use std::fs::File;
-use std::io::{self, IoSliceMut};
+use std::io;
 use std::os::unix::fs::FileExt as _;
 
 use bytes::Bytes;
 use highwater_core::disk::FileSlice;
-use rustix::io::ReadWriteFlags;
+use highwater_os::read_cached;
 
-use super::{OpenFile, Source, is_unsupported};
+use super::{OpenFile, Source};
 
 /// Maximum read-ahead after a slice.
 const READ_AHEAD_BYTES_MAX: u64 = 8 * 1024 * 1024;
@@ -62,18 +61,10 @@ pub fn prefetch(slice: &FileSlice) -> io::Result<()> {
     })
 }
 
-/// Reads from the page cache, or fails with [`io::ErrorKind::WouldBlock`]. Where the kernel cannot tell, it waits.
-pub(super) fn read_cached(file: &File, out: &mut [u8], pos: u64) -> io::Result<usize> {
-    match rustix::io::preadv2(file, &mut [IoSliceMut::new(out)], pos, ReadWriteFlags::NOWAIT) {
-        // Linux 5.9 and 5.10 may return 0 before the end of the file.
-        Ok(0) => file.read_at(out, pos),
-        Err(errno) if is_unsupported(errno) => file.read_at(out, pos),
-        read => Ok(read?),
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::fs::File;
+
     use highwater_core::disk::{Disk as _, LogPath, OpenMode};
 
     use super::*;
@@ -87,7 +78,7 @@ mod tests {
         let file = File::create(root.path().join("log")).unwrap();
         file.write_all_at(&vec![7; 7 * MIB as usize], 0).unwrap();
         file.sync_data().unwrap();
-        rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed).unwrap();
+        highwater_os::evict_all(&file);
         let mut disk = DirectoryDisk::new(root.path().to_owned(), FileIds::default());
         let opened = disk.open(&LogPath::root().join("log"), OpenMode::Existing).unwrap();
         let bytes = disk.pin(opened);

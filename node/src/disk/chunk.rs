@@ -1,34 +1,19 @@
 //! The unit of deep read-ahead: an aligned part of a file that has the size of a huge page.
 //!
-//! Most of the CPU time of a cold read goes into allocating and indexing small pages. A fault in a mapping with
-//! `MADV_HUGEPAGE` makes the kernel read a chunk into a single folio, with one request to the device. Where the kernel
-//! or the file system cannot do that, the chunk is read in small pages.
-//!
 //! Everything here is advice to the page cache, and changes no byte that a reader gets. So errors are left to the read
 //! that needs the bytes.
 
 use std::fs::File;
-use std::num::NonZeroU64;
-use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::FileExt as _;
-use std::ptr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use highwater_core::disk::Pin;
-use rustix::fs::{Advice, fadvise};
 
-use super::descriptor::{Descriptor, disable_atime};
+use super::descriptor::Descriptor;
 use super::{OpenFile, Source};
 
 /// The size of a chunk.
-pub const CHUNK_BYTES: u64 = 2 * 1024 * 1024;
-
-/// The kernel shortens a request for read-ahead to the device's limit, which is at least this by default.
-const ADVICE_BYTES: u64 = 128 * 1024;
-
-/// The size of the smallest page.
-const PAGE_BYTES: usize = 4096;
+pub const CHUNK_BYTES: u64 = highwater_os::HUGE_PAGE_BYTES;
 
 /// Identifies a chunk within the process. The chunks of a file sort by position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,9 +40,6 @@ pub struct LoadedChunk {
 /// Detects that a file has more than one reader: the end of its last requested chunk, or [`Self::SEVERAL`].
 #[derive(Debug, Default)]
 pub(super) struct Readers(AtomicU64);
-
-/// A mapping of one chunk, through which nothing is read.
-struct ChunkMapping(*mut libc::c_void);
 
 impl ChunkId {
     /// The chunk that holds a position. `None` for a simulated file, which is always in memory.
@@ -117,7 +99,7 @@ impl LoadedChunk {
         if let Some(descriptor) = self.descriptor.upgrade()
             && let Ok(file) = descriptor.file()
         {
-            let _ = fadvise(&*file, self.position, NonZeroU64::new(CHUNK_BYTES), Advice::DontNeed);
+            highwater_os::evict(&file, self.position..self.position + CHUNK_BYTES);
         }
     }
 }
@@ -142,81 +124,16 @@ impl Readers {
     }
 }
 
-impl ChunkMapping {
-    fn of(file: &File, position: u64) -> Option<Self> {
-        let position = libc::off_t::try_from(position).ok()?;
-
-        // The kernel counts the faults that miss for each open file, and reads single pages after a hundred.
-        let file = File::open(format!("/proc/self/fd/{}", file.as_raw_fd())).ok()?;
-        disable_atime(&file);
-
-        // SAFETY: a mapping at an address that the kernel chooses affects no other memory.
-        let address = unsafe {
-            libc::mmap(
-                ptr::null_mut(),
-                CHUNK_BYTES as usize,
-                libc::PROT_READ,
-                libc::MAP_SHARED,
-                file.as_raw_fd(),
-                position,
-            )
-        };
-        (address != libc::MAP_FAILED).then(|| Self(address))
-    }
-
-    /// Whether all its pages are cached. Unlike a read with `RWF_NOWAIT`, this starts no read-ahead in small pages.
-    fn is_cached(&self) -> bool {
-        // With larger pages, the kernel leaves the rest as it is.
-        let mut pages = [1; CHUNK_BYTES as usize / PAGE_BYTES];
-        // SAFETY: the range is this mapping, and `pages` has a byte for each of its pages.
-        let result = unsafe { libc::mincore(self.0, CHUNK_BYTES as usize, pages.as_mut_ptr()) };
-        result == 0 && pages.iter().all(|page| page & 1 == 1)
-    }
-
-    /// Faults the first page in. Where an access would raise `SIGBUS`, the advice only fails.
-    fn fault_as_huge_page(&self) {
-        // SAFETY: the ranges are inside this mapping, and the advice changes no contents.
-        unsafe {
-            libc::madvise(self.0, CHUNK_BYTES as usize, libc::MADV_HUGEPAGE);
-            // Otherwise the kernel reads the next chunk too, which a direct write may be changing.
-            libc::madvise(self.0, CHUNK_BYTES as usize, libc::MADV_RANDOM);
-            libc::madvise(self.0, PAGE_BYTES, libc::MADV_POPULATE_READ);
-        }
-    }
-}
-
-impl Drop for ChunkMapping {
-    fn drop(&mut self) {
-        // SAFETY: the range is this mapping, into which nothing refers.
-        unsafe { libc::munmap(self.0, CHUNK_BYTES as usize) };
-    }
-}
-
 /// Reads the chunk at `position` into the page cache. Returns whether it had to.
 fn load(file: &File, position: u64) -> bool {
-    let end = position + CHUNK_BYTES;
-    if !file.metadata().is_ok_and(|metadata| metadata.len() >= end) {
-        return false;
-    }
-
-    if let Some(mapping) = ChunkMapping::of(file, position) {
-        if mapping.is_cached() {
-            return false;
-        }
-        mapping.fault_as_huge_page();
-        if mapping.is_cached() {
-            return true;
-        }
-    }
-
-    for piece in (position..end).step_by(ADVICE_BYTES as usize) {
-        let _ = fadvise(file, piece, NonZeroU64::new(ADVICE_BYTES), Advice::WillNeed);
-    }
-    file.read_exact_at(&mut [0], end - 1).is_ok()
+    let is_whole = file.metadata().is_ok_and(|metadata| metadata.len() >= position + CHUNK_BYTES);
+    is_whole && highwater_os::load_huge_page(file, position)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::FileExt as _;
+
     use highwater_core::disk::{Disk as _, LogPath, OpenMode};
     use highwater_core::ids::FileId;
     use tempfile::TempDir;
@@ -230,7 +147,7 @@ mod tests {
         let file = File::create(root.path().join("log")).unwrap();
         file.write_all_at(&vec![7; 5 * CHUNK_BYTES as usize / 2], 0).unwrap();
         file.sync_data().unwrap();
-        fadvise(&file, 0, None, Advice::DontNeed).unwrap();
+        highwater_os::evict_all(&file);
 
         let mut disk = DirectoryDisk::new(root.path().to_owned(), FileIds::default());
         let opened = disk.open(&LogPath::root().join("log"), OpenMode::Existing).unwrap();

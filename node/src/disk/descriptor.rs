@@ -22,10 +22,10 @@ use std::sync::{Arc, Mutex, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use highwater_os::{Mapping, disable_atime};
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
-use super::mapping::Mapping;
 use super::{lock, removal};
 
 /// Maximum number of descriptors reserved for files.
@@ -370,11 +370,6 @@ fn evict() -> bool {
         has_closed |= candidate.is_some_and(|descriptor| descriptor.maybe_close());
     }
     has_closed
-}
-
-/// An update of the access time makes even a cached read wait for the journal. Only the file's owner may turn it off.
-pub(super) fn disable_atime(file: &File) {
-    let _ = rustix::fs::fcntl_setfl(file, rustix::fs::OFlags::NOATIME);
 }
 
 fn number(descriptor: &impl AsRawFd) -> u64 {

@@ -3,8 +3,8 @@
 //! Btrfs, ZFS, overlays and network file systems name no such device.
 
 use std::fs::{self, File};
-use std::os::unix::fs::{FileExt as _, MetadataExt as _};
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
 use std::time::Duration;
 
 use super::{SCRATCH_DIRECTORY, discard};
@@ -29,7 +29,7 @@ struct Completed {
 impl DeviceStatistics {
     /// The statistics of the device that holds `directory`.
     pub fn of(directory: &Path) -> Option<Self> {
-        Self::open(&sysfs_directory(directory)?.join("stat"))
+        Self::open(&highwater_os::sysfs_directory(directory)?.join("stat"))
     }
 
     fn open(path: &Path) -> Option<Self> {
@@ -61,7 +61,7 @@ impl Completed {
 ///
 /// Only root may read the superblock. But anyone may read the feature's counters, which an fsync advances.
 pub fn has_fast_commit(root: &Path) -> bool {
-    let Some(device) = sysfs_directory(root) else { return false };
+    let Some(device) = highwater_os::sysfs_directory(root) else { return false };
     let counters = Path::new("/proc/fs/ext4").join(device.file_name().unwrap_or_default()).join("fc_info");
     if !counters.exists() {
         return false;
@@ -74,11 +74,6 @@ pub fn has_fast_commit(root: &Path) -> bool {
     let counters = fs::read_to_string(counters).unwrap_or_default();
     let mut counters = counters.lines().filter_map(|line| line.split_once(' '));
     counters.any(|(count, name)| matches!(name, "commits" | "ineligible") && count != "0")
-}
-
-fn sysfs_directory(directory: &Path) -> Option<PathBuf> {
-    let device = fs::metadata(directory).ok()?.dev();
-    fs::canonicalize(format!("/sys/dev/block/{}:{}", rustix::fs::major(device), rustix::fs::minor(device))).ok()
 }
 
 #[cfg(test)]

@@ -14,32 +14,26 @@ mod writer;
 
 use std::fs::{self, File};
 use std::io;
-use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use highwater_core::disk::Block;
-use rustix::fs::{AtFlags, FallocateFlags, StatxFlags};
 
 pub use self::slabs::SlabPool;
 pub(super) use self::slabs::Stager;
 pub(super) use self::tail::{DirectTail, Location};
 use self::writer::AlignedBlock;
-pub use self::writer::probe_io_uring;
 pub(super) use self::writer::{DirectWriter, RING_RETRY_PAUSE, is_left_to_threads};
 use super::{SCRATCH_DIRECTORY, discard, storage_full_or};
 
 pub(super) const BLOCK: usize = size_of::<Block>();
-
-/// The magic numbers of ext4 and XFS. They overwrite in place, so a write to preallocated space cannot run out of it.
-const FILE_SYSTEMS: [rustix::fs::FsWord; 2] = [0xEF53, 0x5846_5342];
 
 /// Tries direct I/O in a data directory.
 ///
 /// # Errors
 /// Why it cannot be used.
 pub fn probe(root: &Path) -> Result<(), String> {
-    if !rustix::fs::statfs(root).is_ok_and(|found| FILE_SYSTEMS.contains(&found.f_type)) {
+    if !highwater_os::overwrites_in_place(root) {
         return Err("the file system is neither ext4 nor XFS".to_owned());
     }
     let directory = root.join(SCRATCH_DIRECTORY);
@@ -57,7 +51,7 @@ pub fn probe(root: &Path) -> Result<(), String> {
 
 fn write_first_block(path: &Path) -> io::Result<()> {
     let file = reopen_checked(&File::create(path)?)?;
-    rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, BLOCK as u64)?;
+    highwater_os::allocate(&file, 0..BLOCK as u64)?;
     file.write_all_at(&AlignedBlock::padded(&[]).0, 0)
 }
 
@@ -70,13 +64,9 @@ fn open_any_file(directory: &Path) -> io::Result<File> {
 }
 
 fn reopen_checked(file: &File) -> io::Result<File> {
-    let file = reopen(file)?;
+    let file = highwater_os::reopen_direct(file)?;
     // With `data=journal`, ext4 accepts the flag and uses the page cache all the same.
-    let stat = rustix::fs::statx(&file, "", AtFlags::EMPTY_PATH, StatxFlags::DIOALIGN);
-    if let Ok(stat) = stat
-        && stat.stx_mask & StatxFlags::DIOALIGN.bits() != 0
-        && !(1..=BLOCK).contains(&(stat.stx_dio_offset_align as usize))
-    {
+    if highwater_os::direct_alignment(&file).is_some_and(|bytes| !(1..=BLOCK).contains(&bytes)) {
         return Err(io::ErrorKind::Unsupported.into());
     }
     Ok(file)
@@ -85,12 +75,6 @@ fn reopen_checked(file: &File) -> io::Result<File> {
 /// The start of the block that holds `position`.
 pub(super) fn block_start(position: u64) -> u64 {
     position - position % BLOCK as u64
-}
-
-/// Another descriptor of an open file, whatever its name is now, whose writes are durable when they complete.
-pub(super) fn reopen(file: &File) -> io::Result<File> {
-    let path = format!("/proc/self/fd/{}", file.as_raw_fd());
-    File::options().write(true).custom_flags(libc::O_DIRECT | libc::O_DSYNC).open(path)
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use highwater_core::disk::LogPath;
 
-use super::exclusive::is_exclusive;
 use super::{OpenFile, storage_full_or, writeback};
 
 /// Maximum truncated bytes of a pinned file that the shard reads into memory. A deposed leader truncates its
@@ -70,7 +69,7 @@ impl Node {
         if let Some(tail) = self.bytes.tail() {
             tail.close_if_written();
         }
-        let Some(file) = self.bytes.file().ok().filter(|file| is_exclusive(file)) else { return false };
+        let Some(file) = self.bytes.file().ok().filter(|file| highwater_os::is_exclusive(file)) else { return false };
 
         // No other thread may change the length once it is read.
         self.bytes.allocation.release();

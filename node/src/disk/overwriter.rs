@@ -2,17 +2,17 @@
 
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use highwater_core::disk::LogPath;
 use highwater_core::outbox::Overwrite;
 use highwater_core::wal::BLOCK_BYTES;
+use highwater_os::{is_unsupported, open_durable, write_durably};
 use rustix::io::Errno;
 
+use super::absolute;
 use super::descriptor::with_descriptor;
 use super::waits::Waiter;
-use super::{absolute, is_unsupported};
 
 const BLOCK: usize = BLOCK_BYTES as usize;
 
@@ -43,11 +43,11 @@ impl Overwriter {
             other => other.insert((write.path.clone(), open_direct(&absolute(&self.root, &write.path))?)),
         };
         let blocks = aligned(&mut self.blocks, &write.bytes);
-        match file.write_all_at(blocks, write.position) {
+        match write_durably(file, blocks, write.position) {
             // Some file systems accept `O_DIRECT` and then reject the write, as do devices with larger blocks.
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
-                *file = open_synchronous(&absolute(&self.root, &write.path), 0)?;
-                file.write_all_at(blocks, write.position)
+                *file = open_buffered(&absolute(&self.root, &write.path))?;
+                write_durably(file, blocks, write.position)
             }
             written => written,
         }
@@ -70,21 +70,20 @@ pub(super) fn aligned<'a>(buffer: &'a mut Vec<u8>, bytes: &'a [u8]) -> &'a [u8] 
     blocks
 }
 
-/// Opens a file so that every write is durable when it returns; without the page cache, where the file system can do
-/// that.
+/// Opens a file for durable writes; without the page cache, where the file system can do that.
 pub(super) fn open_direct(path: &Path) -> io::Result<File> {
-    let file = match open_synchronous(path, libc::O_DIRECT) {
-        Err(error) if Errno::from_io_error(&error).is_some_and(is_unsupported) => open_synchronous(path, 0),
+    let file = match with_descriptor(|| open_durable(path, true)) {
+        Err(error) if Errno::from_io_error(&error).is_some_and(is_unsupported) => open_buffered(path),
         opened => opened,
     }?;
     // The zeros that the file was filled with would occupy the page cache, and each write would have to invalidate
     // some.
-    let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed);
+    highwater_os::evict_all(&file);
     Ok(file)
 }
 
-fn open_synchronous(path: &Path, flags: libc::c_int) -> io::Result<File> {
-    with_descriptor(|| File::options().write(true).custom_flags(libc::O_DSYNC | flags).open(path))
+fn open_buffered(path: &Path) -> io::Result<File> {
+    with_descriptor(|| open_durable(path, false))
 }
 
 #[cfg(test)]

@@ -17,9 +17,9 @@ use std::sync::mpsc::{self, Sender};
 use std::thread;
 
 use highwater_core::limits::RESERVE_FILE_BYTES;
+use highwater_os::Mapping;
 
 use super::descriptor::{Descriptors, with_descriptor};
-use super::mapping::Mapping;
 
 /// The length at which freeing a file takes milliseconds.
 const LARGE_BYTES: u64 = 8 * 1024 * 1024;

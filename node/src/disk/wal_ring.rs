@@ -1,14 +1,13 @@
 //! Submits WAL writes through io_uring from the shard's own thread, which saves waking another thread and being woken
 //! by it.
 //!
-//! It needs Linux 6.1, which lets the shard collect completions when it chooses. Before that, they would interrupt its
-//! other system calls. The threads take all writes for a while after a failure, and repeat those that were not made.
+//! The threads take all writes for a while after a failure, and repeat those that were not made.
 //!
 //! Invariant: the bytes of a slot and of its write stay unchanged until the kernel has completed their write, or can no
 //! longer begin it.
 
 use std::fs::File;
-use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::time::Instant;
 use std::{fmt, io};
@@ -16,15 +15,14 @@ use std::{fmt, io};
 use highwater_core::disk::LogPath;
 use highwater_core::outbox::Overwrite;
 use highwater_core::wal::{BLOCK_BYTES, WRITES_IN_FLIGHT_MAX};
-use io_uring::{EnterFlags, IoUring, opcode, types};
-use rustix::io::Errno;
+use highwater_os::{EventRing, is_unsupported};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
 use super::direct::{RING_RETRY_PAUSE, is_left_to_threads};
 use super::overwriter::{aligned, open_direct};
 use super::waits::{Wait, Waiter};
-use super::{absolute, is_unsupported, storage_full_or};
+use super::{absolute, storage_full_or};
 
 /// A shard's io_uring for its WAL. It is created with the first write, and then belongs to that thread.
 pub struct WalRing {
@@ -44,7 +42,7 @@ pub enum RingOutcome {
 }
 
 struct Queue {
-    ring: IoUring,
+    ring: EventRing,
     /// An eventfd that the kernel signals for each completion. Only its edges are used, so it is never read.
     signal: AsyncFd<OwnedFd>,
 }
@@ -90,30 +88,30 @@ impl WalRing {
     /// Waits until a write may have completed. Cancel-safe.
     pub async fn completed(&mut self) {
         let Some(Queue { ring, signal }) = &mut self.queue else { return std::future::pending().await };
-        while !ring.submission().taskrun() && ring.completion().is_empty() {
+        while !ring.has_completions() {
             signal.readable().await.expect("the runtime outlives its shard").clear_ready();
         }
     }
 
     /// The next write that has completed.
     pub fn take_completed(&mut self) -> Option<RingOutcome> {
-        if self.queue.take_if(|queue| queue.collect().is_err()).is_some() {
-            self.failed_at = Some(Instant::now());
-        }
-        // Closing the ring has cancelled the writes that had not reached the device.
-        let Some(Queue { ring, .. }) = &mut self.queue else {
+        let Some(Ok(completed)) = self.queue.as_mut().map(|queue| queue.ring.take_completed()) else {
+            // Closing the ring cancels the writes that have not reached the device.
+            if self.queue.take().is_some() {
+                self.failed_at = Some(Instant::now());
+            }
             return self.slots.iter_mut().find_map(Slot::abandon).map(RingOutcome::Declined);
         };
 
-        let Some(done) = ring.completion().next() else {
+        let Some((slot, result)) = completed else {
             for (_, wait) in self.slots.iter().filter_map(|slot| slot.in_flight.as_ref()) {
                 wait.note_unfinished();
             }
             return None;
         };
 
-        let (write, _) = self.slots[done.user_data() as usize].in_flight.take().expect("a write completes once");
-        Some(match usize::try_from(done.result()).map_err(|_| Errno::from_raw_os_error(-done.result())) {
+        let (write, _) = self.slots[slot].in_flight.take().expect("a write completes once");
+        Some(match result {
             Ok(written) if written == write.bytes.len() => RingOutcome::Ended(write.position, Ok(())),
             Err(errno) if !is_left_to_threads(errno) => {
                 RingOutcome::Ended(write.position, Err(storage_full_or(errno.into())))
@@ -141,13 +139,8 @@ impl WalRing {
 
         write.bytes.resize(write.bytes.len().next_multiple_of(BLOCK_BYTES as usize), 0);
         let blocks = aligned(blocks, &write.bytes);
-        let entry = opcode::Write::new(types::Fd(file.as_raw_fd()), blocks.as_ptr(), blocks.len() as u32);
-        // SAFETY: the bytes outlive the write, by the module's invariant. The kernel takes its own reference to the
-        // file.
-        let pushed = unsafe { ring.submission().push(&entry.offset(write.position).build().user_data(slot as u64)) };
-        pushed.expect("each entry is submitted before the next");
-
-        if ring.submit()? == 1 { Ok(()) } else { Err(io::ErrorKind::WouldBlock.into()) }
+        // SAFETY: the bytes outlive the write, by the module's invariant, and `submit` stops using a queue that fails.
+        unsafe { ring.submit(slot, file, blocks, write.position) }
     }
 }
 
@@ -159,33 +152,10 @@ impl fmt::Debug for WalRing {
 
 impl Queue {
     fn new() -> io::Result<Self> {
-        let ring = IoUring::builder()
-            .setup_single_issuer()
-            .setup_defer_taskrun()
-            .setup_taskrun_flag()
-            .build(WRITES_IN_FLIGHT_MAX as u32)?;
-
-        // SAFETY: the call takes no memory.
-        let descriptor = unsafe { libc::eventfd(0, libc::EFD_CLOEXEC | libc::EFD_NONBLOCK) };
-        if descriptor < 0 {
-            return Err(io::Error::last_os_error());
-        }
-        // SAFETY: the descriptor is new, so nothing else owns it.
-        let signal = unsafe { OwnedFd::from_raw_fd(descriptor) };
-        ring.submitter().register_eventfd(descriptor)?;
-
+        let (ring, signal) = EventRing::new(WRITES_IN_FLIGHT_MAX as u32)?;
         // SAFETY: an `OwnedFd` keeps its one descriptor open.
         let signal = unsafe { AsyncFd::register_with_interest(signal, Interest::READABLE) }?;
         Ok(Self { ring, signal })
-    }
-
-    /// Makes the kernel post the completions that it has.
-    fn collect(&mut self) -> io::Result<()> {
-        if self.ring.submission().taskrun() {
-            // SAFETY: the call submits nothing and passes no memory.
-            unsafe { self.ring.submitter().enter::<libc::sigset_t>(0, 0, EnterFlags::GETEVENTS.bits(), None) }?;
-        }
-        Ok(())
     }
 }
 

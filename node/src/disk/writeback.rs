@@ -9,15 +9,14 @@
 use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::os::fd::AsRawFd as _;
 use std::sync::mpsc::{self, SyncSender};
 use std::sync::{Arc, LazyLock, Mutex, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rustix::io::Errno;
+use highwater_os::begin_writeback as begin;
 
-use super::{OpenFile, is_unsupported, lock};
+use super::{OpenFile, lock};
 
 /// A multiple of the largest folio, so that no append has to wait for one that is being written.
 const STEP_BYTES: u64 = 2 * 1024 * 1024;
@@ -59,25 +58,10 @@ pub(super) fn pause() {
 
 /// Writes a range and waits for it. An error counts as a failed fsync, since the next one would not report it.
 pub(super) fn complete(file: &File, range: Range<u64>) -> io::Result<()> {
-    sync_file_range(file, range, libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER)
+    highwater_os::complete_writeback(file, range)
 }
 
 /// Submits all dirty pages of a file, so that several files are written concurrently before their fsyncs.
 pub(super) fn begin_all(file: &File) -> io::Result<()> {
     begin(file, 0..0)
-}
-
-/// Waits only while the device's queue is full. An empty range reaches to the end of the file.
-fn begin(file: &File, range: Range<u64>) -> io::Result<()> {
-    sync_file_range(file, range, libc::SYNC_FILE_RANGE_WRITE)
-}
-
-fn sync_file_range(file: &File, range: Range<u64>, flags: libc::c_uint) -> io::Result<()> {
-    let (start, len) = (range.start.cast_signed(), (range.end - range.start).cast_signed());
-    // SAFETY: the call takes a descriptor, which is open for as long as `file` lives, and no memory.
-    let result = unsafe { libc::sync_file_range(file.as_raw_fd(), start, len, flags) };
-    match (result != 0).then(io::Error::last_os_error) {
-        Some(error) if !Errno::from_io_error(&error).is_some_and(is_unsupported) => Err(error),
-        _ => Ok(()),
-    }
 }

@@ -22,7 +22,6 @@ use bytes::Bytes;
 use highwater_remote::names::CLAIMS;
 use highwater_remote::store::{NAMES_MAX, Operation, StoreError, StoreResponse, StoreResult, WHOLE_OBJECT_BYTES_MAX};
 use highwater_s3::is_url_part;
-use rustix::fs::{Advice, fadvise};
 use tokio::sync::Semaphore;
 
 use crate::BLOCKING_THREADS_MAX;
@@ -260,8 +259,8 @@ fn write(mut file: File, parts: &[Bytes]) -> io::Result<()> {
     }
     file.sync_all()?;
 
-    // The page cache is needed for local segments. The hint may be unsupported.
-    _ = fadvise(&file, 0, None, Advice::DontNeed);
+    // The page cache is needed for local segments.
+    highwater_os::evict_all(&file);
     Ok(())
 }
 

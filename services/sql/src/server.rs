@@ -90,7 +90,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     }
 
     // A huge page is resident as a whole. With many queries, the unused parts take an eighth of the memory budget.
-    if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
+    if let Err(error) = highwater_os::disable_huge_pages() {
         warn!(log, "cannot disable transparent huge pages, so memory may exceed its budget: {}", error);
     }
 

@@ -11,7 +11,7 @@ const F_SETSIG: libc::c_int = 10;
 ///
 /// The kernel grants a write lease only to a file's sole opener. Where it grants none, as for a file of another user,
 /// the result is false.
-pub(super) fn is_exclusive(file: &File) -> bool {
+pub fn is_exclusive(file: &File) -> bool {
     // SAFETY: these commands take an integer and no memory, and the descriptor is open.
     let set = |command, value: libc::c_int| unsafe { libc::fcntl(file.as_raw_fd(), command, value) == 0 };
 

@@ -13,7 +13,7 @@ static MAPPINGS: AtomicUsize = AtomicUsize::new(0);
 
 /// An inaccessible mapping of a file's first page.
 #[derive(Debug)]
-pub(super) struct Mapping(*mut libc::c_void);
+pub struct Mapping(*mut libc::c_void);
 
 impl Mapping {
     /// `None` if there are too many mappings, or the file cannot be mapped.

@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 
 use highwater_client_machine::Address;
 use highwater_wire::Uuid;
-use rustix::rand::GetRandomFlags;
 use serde::{Deserialize, Serialize};
 
 use super::process;
@@ -244,10 +243,7 @@ fn random_id() -> Result<String, CliError> {
 }
 
 fn random<const N: usize>() -> Result<[u8; N], CliError> {
-    let mut bytes = [0; N];
-    let filled = rustix::rand::getrandom(&mut bytes, GetRandomFlags::empty());
-    filled.map_err(|error| CliError::Failed(format!("cannot read random bytes: {error}")))?;
-    Ok(bytes)
+    highwater_entropy::seed().map_err(|error| CliError::Failed(format!("cannot read random bytes: {error}")))
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use std::time::Duration;
 use highwater_http::Method;
 use highwater_http_client::Endpoint;
 use highwater_security::Secret;
-use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal};
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -52,9 +52,7 @@ impl Program {
         command.env_remove("HIGHWATER_BOOTSTRAP").env_remove("HIGHWATER_CLIENT_CONFIG");
         command.env_remove("HIGHWATER_JOIN").env_remove("HIGHWATER_IDENTITY");
         command.envs(token.as_ref().map(|token| ("HIGHWATER_JOIN", token.expose())));
-
-        // SAFETY: the closure makes one system call and allocates nothing, as is required between fork and exec.
-        unsafe { command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::TERM))?)) };
+        highwater_os::end_with_parent(command.as_std_mut());
 
         let child = command.process_group(0).spawn().map_err(failed(&format!("start {}", path.display())))?;
         Ok(Self { name, child, log, probe })

@@ -102,13 +102,13 @@ impl Journal {
 
     /// Makes the logs durable, and then lists them.
     pub fn save(&mut self) -> io::Result<()> {
-        rustix::fs::syncfs(&self.directory)?;
+        highwater_os::sync_file_system(&self.directory)?;
         self.write()
     }
 
     /// Makes all durable, and ends the journal. One flush leaves little for the syncs of thousands of files.
     pub fn finish(&mut self) -> io::Result<()> {
-        rustix::fs::syncfs(&self.directory)?;
+        highwater_os::sync_file_system(&self.directory)?;
         sync_tree(&self.data)?;
         fs::remove_file(self.data.join(FILE))
     }

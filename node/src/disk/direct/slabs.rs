@@ -150,8 +150,7 @@ impl HugePage {
         // SAFETY: an anonymous mapping at an address that the kernel chooses affects no other memory.
         let mapped = unsafe { libc::mmap(ptr::null_mut(), 2 * SLAB_BYTES, access, kind, -1, 0) };
         let page = NonNull::new(mapped.cast()).filter(|_| mapped != libc::MAP_FAILED).map(Self)?;
-        // SAFETY: the range is inside the mapping, and the advice changes no contents. Small pages work too.
-        unsafe { libc::madvise(page.slice(&(0..SLAB_BYTES)).cast(), SLAB_BYTES, libc::MADV_HUGEPAGE) };
+        highwater_os::prefer_huge_pages(page.slice(&(0..SLAB_BYTES)));
         Some(page)
     }
 

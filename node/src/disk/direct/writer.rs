@@ -6,20 +6,18 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::fs::File;
 use std::io::{self, IoSlice};
-use std::os::fd::AsRawFd as _;
 use std::sync::{Arc, mpsc};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use highwater_core::disk::{Block, Pin};
-use io_uring::{IoUring, opcode, types};
+use highwater_os::{BatchRing, VectoredWrite, is_unsupported};
 use rustix::io::Errno;
 
 use super::BLOCK;
 use crate::disk::pool::Pool;
 use crate::disk::window::Window;
-use crate::disk::{OpenFile, PARTS_PER_WRITE, Waiter, is_unsupported, storage_full_or, write_all_at};
+use crate::disk::{OpenFile, PARTS_PER_WRITE, Waiter, storage_full_or, write_all_at};
 
 /// Writes of one shard that are in flight together.
 const IN_FLIGHT_MAX: u32 = 256;
@@ -27,12 +25,9 @@ const IN_FLIGHT_MAX: u32 = 256;
 /// How long io_uring is not tried again after it has failed.
 pub const RING_RETRY_PAUSE: Duration = Duration::from_secs(10);
 
-/// How often a ring that has failed is checked for the writes that it had taken before.
-const RING_POLL_INTERVAL: Duration = Duration::from_micros(200);
-
 /// A shard's submission queue and threads, each created when it is first needed.
 pub struct DirectWriter {
-    ring: Option<IoUring>,
+    ring: Option<BatchRing>,
     ring_failed_at: Option<Instant>,
     threads: Pool,
 }
@@ -114,8 +109,9 @@ impl DirectWriter {
             return Ok(writes);
         }
         let mut results = vec![Err(Errno::AGAIN); writes.len()];
-        let ring = self.ring.take().or_else(|| IoUring::new(IN_FLIGHT_MAX).ok());
-        self.ring = ring.and_then(|ring| submit(ring, &writes, &mut results));
+        let ring = self.ring.take().or_else(|| BatchRing::new(IN_FLIGHT_MAX).ok());
+        let vectored: Vec<_> = writes.iter().map(Write::vectored).collect();
+        self.ring = ring.and_then(|ring| ring.write(&vectored, &mut results));
         self.ring_failed_at = self.ring.is_none().then(Instant::now);
 
         let mut remaining = Vec::new();
@@ -184,6 +180,10 @@ impl Write {
         Some(front)
     }
 
+    fn vectored(&self) -> VectoredWrite<'_> {
+        VectoredWrite { file: &self.file, position: self.position, parts: self.parts().map(IoSlice::new).collect() }
+    }
+
     fn len(&self) -> usize {
         self.parts().map(<[u8]>::len).sum()
     }
@@ -205,46 +205,6 @@ impl AlignedBlock {
 /// Whether io_uring does not support a write, or the kernel lacked a worker thread or memory for it.
 pub fn is_left_to_threads(errno: Errno) -> bool {
     matches!(errno, Errno::AGAIN | Errno::BUSY | Errno::CANCELED | Errno::INTR | Errno::NOMEM) || is_unsupported(errno)
-}
-
-/// Checks that this process may use io_uring.
-///
-/// # Errors
-/// Why it may not.
-pub fn probe_io_uring() -> io::Result<()> {
-    // A sandbox may allow the one system call and forbid the other.
-    IoUring::new(1)?.submit().map(drop)
-}
-
-/// Submits writes, waits for those that the kernel takes, and sets their `results`. Returns the ring unless it has
-/// failed: closing it is the only way to withdraw the other writes.
-fn submit(mut ring: IoUring, writes: &[Write], results: &mut [Result<usize, Errno>]) -> Option<IoUring> {
-    let slices: Vec<Vec<_>> = writes.iter().map(|write| write.parts().map(IoSlice::new).collect()).collect();
-    for (index, (write, slices)) in writes.iter().zip(&slices).enumerate() {
-        let entry = opcode::Writev::new(types::Fd(write.file.as_raw_fd()), slices.as_ptr().cast(), slices.len() as u32);
-        // SAFETY: `IoSlice` has the layout of `iovec`. The descriptor, the slices and their bytes outlive the loop
-        // below, which ends only when the kernel has completed every entry that it will ever take. A panic aborts the
-        // process.
-        let pushed = unsafe { ring.submission().push(&entry.offset(write.position).build().user_data(index as u64)) };
-        pushed.expect("the queue is empty, and has an entry for each write");
-    }
-
-    let mut pending = writes.len();
-    let mut has_failed = false;
-    while pending > 0 {
-        if has_failed {
-            thread::sleep(RING_POLL_INTERVAL);
-        } else if ring.submit_and_wait(pending).is_err_and(|error| error.kind() != io::ErrorKind::Interrupted) {
-            has_failed = true;
-            pending -= ring.submission().len();
-        }
-        for done in ring.completion() {
-            let result = usize::try_from(done.result()).map_err(|_| Errno::from_raw_os_error(-done.result()));
-            results[done.user_data() as usize] = result;
-            pending -= 1;
-        }
-    }
-    (!has_failed).then_some(ring)
 }
 
 #[cfg(test)]

@@ -1,22 +1,22 @@
 //! Sockets: the only place that reads, writes and sends files by descriptor.
 
-use std::fs::File;
 use std::io::{self, IoSlice};
 use std::net::{TcpListener as StdListener, TcpStream as StdStream};
-use std::os::unix::fs::FileExt as _;
+use std::os::fd::{AsFd as _, BorrowedFd};
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use highwater_core::disk::FileSlice;
+use highwater_os::send_file;
 use rustix::io::Errno;
-use rustix::net::{SendAncillaryBuffer, SendFlags, sockopt};
+use rustix::net::sockopt;
 use tokio::io::{AsyncRead as _, AsyncReadExt as _, Interest, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::open_sockets::Listed;
-use crate::disk::{OpenFile, Source, is_unsupported};
+use crate::disk::{OpenFile, Source};
 use crate::host::SendError;
 
 /// A bound listener that is not accepting yet.
@@ -31,8 +31,6 @@ const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// Unacknowledged probes that end the connection.
 const KEEPALIVE_PROBES: u32 = 6;
-/// Bytes that one call copies where `sendfile` is not available.
-const COPY_BYTES_MAX: usize = 64 * 1024;
 
 /// Begins to accept on an address.
 ///
@@ -82,10 +80,7 @@ impl Socket {
 
     /// Writes some of `slices`; with `more`, the kernel may wait for what follows before it sends a last small packet.
     pub fn poll_write(&self, cx: &mut Context<'_>, slices: &[IoSlice<'_>], more: bool) -> Poll<io::Result<usize>> {
-        let flags = SendFlags::NOSIGNAL | if more { SendFlags::MORE } else { SendFlags::empty() };
-        self.poll_send(cx, |socket| {
-            Ok(rustix::net::sendmsg(socket, slices, &mut SendAncillaryBuffer::default(), flags)?)
-        })
+        self.poll_send(cx, |socket| highwater_os::send(socket, slices, more))
     }
 
     /// Sends some bytes of a file. `more` is as for [`Self::poll_write`], but `sendfile` has no such flag.
@@ -118,28 +113,16 @@ impl Socket {
     fn poll_send(
         &self,
         cx: &mut Context<'_>,
-        mut send: impl FnMut(&TcpStream) -> io::Result<usize>,
+        mut send: impl FnMut(BorrowedFd<'_>) -> io::Result<usize>,
     ) -> Poll<io::Result<usize>> {
         loop {
             ready!(self.0.poll_write_ready(cx))?;
-            match self.0.try_io(Interest::WRITABLE, || send(&self.0)) {
+            match self.0.try_io(Interest::WRITABLE, || send(self.0.as_fd())) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 other => return Poll::Ready(other),
             }
         }
-    }
-}
-
-/// Sends some of the `len` bytes at `pos`, through a buffer if the kernel or the file system lacks `sendfile`.
-fn send_file(socket: &TcpStream, file: &File, pos: u64, len: usize) -> io::Result<usize> {
-    match rustix::fs::sendfile(socket, file, Some(&mut { pos }), len) {
-        Err(errno) if is_unsupported(errno) => {
-            let mut bytes = vec![0; len.min(COPY_BYTES_MAX)];
-            let read = file.read_at(&mut bytes, pos)?;
-            Ok(rustix::net::send(socket, &bytes[..read], SendFlags::NOSIGNAL)?)
-        }
-        sent => Ok(sent?),
     }
 }
 
