@@ -2,58 +2,56 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Class, Event, Kind, Lane, LaneId, Outcome, Timeline, Violation, Who};
+pub use highwater_timeline::*;
+
 use crate::history::{self, Detail, History, NEVER, Operation};
 use crate::report::{Example, Report, Tally};
 
 /// How long an event takes where a history does not say when anything was.
 const EVENT_NS: i64 = 1_000_000;
 
-impl Timeline {
-    /// Adds the client operations of a history, and the first anomaly of its report.
-    ///
-    /// The run began at `began`, by the clock of the history. `client_of` maps a process to its client, since some
-    /// clients take a new process name after a failure.
-    pub fn add_history(
-        &mut self,
-        (history, report): (&History, &Report),
-        began: i64,
-        client_of: impl Fn(&str) -> &str,
-    ) {
-        let wrong = report.anomalies.first().and_then(|tally| Some((tally, tally.examples.first()?)));
-        let proof: BTreeSet<u32> = wrong
-            .iter()
-            .flat_map(|(_, example)| &example.operations)
-            .flat_map(|operation| operation.lines.first().copied())
-            .collect();
-        let mut lanes = BTreeMap::new();
-        let (mut ends_at, mut concerned, mut subjects) = (0, BTreeSet::new(), BTreeSet::new());
-        for (id, operation) in history.operations() {
-            if operation.completed == NEVER && is_read_only(operation) {
-                continue;
-            }
-            let name = client_of(history.process(operation.process));
-            let lane =
-                *lanes.entry(name).or_insert_with(|| self.add_lane(Lane { name: name.to_owned(), of: Who::Client }));
-            let mut event = event_of(history, operation, lane, began);
-            event.text = history.describe(id, &[]).what;
-            if proof.contains(&operation.invoked) {
-                ends_at = ends_at.max(event.until.unwrap_or(event.at));
-                concerned.insert(lane);
-                subjects.extend(event.subjects.iter().cloned());
-                // The operations of the proof must not be evicted by the others.
-                self.add_to(Class::Rare, event);
-            } else {
-                self.add(event);
-            }
+/// Adds the client operations of a history, and the first anomaly of its report.
+///
+/// The run began at `began`, by the clock of the history. `client_of` maps a process to its client, since some
+/// clients take a new process name after a failure.
+pub fn add_history(
+    timeline: &mut Timeline,
+    (history, report): (&History, &Report),
+    began: i64,
+    client_of: impl Fn(&str) -> &str,
+) {
+    let wrong = report.anomalies.first().and_then(|tally| Some((tally, tally.examples.first()?)));
+    let proof: BTreeSet<u32> = wrong
+        .iter()
+        .flat_map(|(_, example)| &example.operations)
+        .flat_map(|operation| operation.lines.first().copied())
+        .collect();
+    let mut lanes = BTreeMap::new();
+    let (mut ends_at, mut concerned, mut subjects) = (0, BTreeSet::new(), BTreeSet::new());
+    for (id, operation) in history.operations() {
+        if operation.completed == NEVER && is_read_only(operation) {
+            continue;
         }
-        if let Some((tally, example)) = wrong {
-            self.violated(Violation {
-                lanes: concerned.into_iter().collect(),
-                subjects: subjects.into_iter().collect(),
-                ..violation_of(ends_at, tally, example)
-            });
+        let name = client_of(history.process(operation.process));
+        let lane =
+            *lanes.entry(name).or_insert_with(|| timeline.add_lane(Lane { name: name.to_owned(), of: Who::Client }));
+        let mut event = event_of(history, operation, lane, began);
+        event.text = history.describe(id, &[]).what;
+        if proof.contains(&operation.invoked) {
+            ends_at = ends_at.max(event.until.unwrap_or(event.at));
+            concerned.insert(lane);
+            subjects.extend(event.subjects.iter().cloned());
+            timeline.add_evidence(event);
+        } else {
+            timeline.add(event);
         }
+    }
+    if let Some((tally, example)) = wrong {
+        timeline.violated(Violation {
+            lanes: concerned.into_iter().collect(),
+            subjects: subjects.into_iter().collect(),
+            ..violation_of(ends_at, tally, example)
+        });
     }
 }
 
@@ -95,5 +93,40 @@ fn violation_of(at: u64, tally: &Tally, example: &Example) -> Violation {
         details: operations.join("\n"),
         lanes: Vec::new(),
         subjects: Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_page_of_a_history_opens_at_its_first_anomaly() {
+        let history = r#"
+        {"process":"writer 1.0","type":"invoke","f":"send","value":[["send","a",1]],"time":1000}
+        {"process":"writer 1.0","type":"ok","f":"send","value":[["send","a",[0,1]]],"time":1010}
+        {"process":"writer 1.1","type":"invoke","f":"send","value":[["send","b",7]],"time":1015}
+        {"process":"reader","type":"invoke","f":"poll","value":[["poll"]],"time":1020}
+        {"process":"reader","type":"ok","f":"poll","value":[["poll",{"a":[[0,2]]}]],"time":1030}
+        {"process":"reader","type":"invoke","f":"poll","value":[["poll"]],"time":1040}
+    "#;
+        let history = crate::format::read(history.as_bytes()).unwrap();
+        let report = crate::check(&history, crate::Options::default());
+        let mut timeline = Timeline::new("a run");
+        add_history(&mut timeline, (&history, &report), 1000, |process| {
+            process.trim_end_matches(".0").trim_end_matches(".1")
+        });
+        let mut page = Vec::new();
+        timeline.write_html(&mut page).unwrap();
+        let page = String::from_utf8(page).unwrap();
+        for expected in [
+            r#""lanes":[["writer 1","client"],["reader","client"]]"#,
+            // The poll without a response is omitted.
+            r#""at":[0,15,5],"lasting":[10,0,10],"lane":[0,0,1]"#,
+            r#""result":[1,3,1]"#,
+            r#""violation":{"at":30,"property":"inconsistent-offsets""#,
+        ] {
+            assert!(page.contains(expected), "{expected}: {page}");
+        }
     }
 }

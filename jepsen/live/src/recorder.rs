@@ -78,7 +78,7 @@ impl Recorder {
         let timeline = &mut self.state().timeline;
         timeline.command = command;
         timeline.about = format!("{} client operations", history.len());
-        timeline.add_history((history, report), self.began, client_of);
+        highwater_jepsen::timeline::add_history(timeline, (history, report), self.began, client_of);
         let mut out = BufWriter::new(File::create(path)?);
         timeline.write_html(&mut out)?;
         out.flush()

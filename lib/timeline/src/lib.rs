@@ -27,11 +27,12 @@
 //! | `ends_at` | when the run ended |
 //! | `violation` | `null`, or `{at, property, meaning, witness, details, lanes, subjects}` |
 
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
 mod broker_log;
 mod event;
 mod event_buffer;
 mod json;
-mod operations;
 mod tables;
 
 use std::io::{self, Write};
@@ -51,7 +52,7 @@ pub const OPERATIONS_MAX: usize = 100_000;
 /// The most messages, syncs and high watermark changes that are kept.
 pub const FREQUENT_MAX: usize = 200_000;
 
-/// See the [module](self).
+/// The lanes and events of one run.
 #[derive(Debug)]
 pub struct Timeline {
     /// What was run, such as `Seed 21`.
@@ -114,6 +115,11 @@ impl Timeline {
     /// Adds an event. One without an end lasts until [`Self::end`], or until the run is over.
     pub fn add(&mut self, event: Event) -> Begun {
         self.add_to(Class::of(event.kind), event)
+    }
+
+    /// Adds an event that shows a violation. The other events of its kind do not evict it.
+    pub fn add_evidence(&mut self, event: Event) -> Begun {
+        self.add_to(Class::Rare, event)
     }
 
     fn add_to(&mut self, class: Class, event: Event) -> Begun {

@@ -1,5 +1,5 @@
 "use strict";
-// The run as data: columns of events, by time. The head of jepsen/src/timeline/mod.rs says what the page's JSON holds.
+// The run as data: columns of events, by time. The head of lib/timeline/src/lib.rs says what the page's JSON holds.
 
 const run = (() => {
   const raw = JSON.parse(document.getElementById("run").textContent);

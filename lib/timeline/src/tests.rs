@@ -92,29 +92,3 @@ fn events_evict_those_of_their_class_only() {
     assert!(timeline.end(down, 7).is_some_and(|event| event.kind == Kind::Down));
     assert!(json(&page(&timeline)).contains(r#""left_out":{"count":1,"before":2}"#));
 }
-
-#[test]
-fn the_page_of_a_history_opens_at_its_first_anomaly() {
-    let history = r#"
-        {"process":"writer 1.0","type":"invoke","f":"send","value":[["send","a",1]],"time":1000}
-        {"process":"writer 1.0","type":"ok","f":"send","value":[["send","a",[0,1]]],"time":1010}
-        {"process":"writer 1.1","type":"invoke","f":"send","value":[["send","b",7]],"time":1015}
-        {"process":"reader","type":"invoke","f":"poll","value":[["poll"]],"time":1020}
-        {"process":"reader","type":"ok","f":"poll","value":[["poll",{"a":[[0,2]]}]],"time":1030}
-        {"process":"reader","type":"invoke","f":"poll","value":[["poll"]],"time":1040}
-    "#;
-    let history = crate::format::read(history.as_bytes()).unwrap();
-    let report = crate::check(&history, crate::Options::default());
-    let mut timeline = Timeline::new("a run");
-    timeline.add_history((&history, &report), 1000, |process| process.trim_end_matches(".0").trim_end_matches(".1"));
-    let page = page(&timeline);
-    for expected in [
-        r#""lanes":[["writer 1","client"],["reader","client"]]"#,
-        // The poll without a response is omitted.
-        r#""at":[0,15,5],"lasting":[10,0,10],"lane":[0,0,1]"#,
-        r#""result":[1,3,1]"#,
-        r#""violation":{"at":30,"property":"inconsistent-offsets""#,
-    ] {
-        assert!(json(&page).contains(expected), "{expected}: {}", json(&page));
-    }
-}
