@@ -59,6 +59,8 @@ enum Command {
     /// Benchmark the produce and consume performance of Highwater or any Kafka-compatible cluster.
     #[command(subcommand)]
     Bench(bench::Command),
+    /// Run your own application under faults, and report the records that it loses, duplicates or reorders.
+    Test(Box<highwater_cli_test::Args>),
     /// Print the list of metrics, a Grafana dashboard or Prometheus alerting rules.
     #[command(subcommand)]
     Metrics(metrics::Command),
@@ -140,6 +142,7 @@ pub fn run() -> ExitCode {
         Some(Command::Restore(args)) => cli::report(backup::restore(&args)),
         Some(Command::Bucket(command)) => cli::report(bucket::run(&command)),
         Some(Command::Bench(command)) => cli::report(cli::wait_for(bench::run(command))),
+        Some(Command::Test(args)) => return highwater_cli_test::run(&args),
         Some(Command::Metrics(command)) => cli::report(metrics::run(&command)),
         Some(Command::Connect(_)) => cli::report(hand_over::run("highwater-connect")),
         Some(Command::Sql(_)) => cli::report(hand_over::run("highwater-sql")),

@@ -57,6 +57,7 @@ pub use self::dev::{build_command, find_program};
 use self::error::CliError;
 pub use self::group::reset::{Scope, Targets, commit_request, parse_scope};
 pub use self::offsets::{offsets, required_offsets};
+pub use self::schema::codec::SchemaCodec;
 pub use self::size::format_size;
 pub use self::timestamp::format_timestamp;
 pub use self::topic::metadata as topic_metadata;

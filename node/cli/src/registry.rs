@@ -16,7 +16,7 @@ use super::options::usage;
 pub type Registry = RegistryClient<Connection>;
 
 /// The transport to that registry.
-pub struct Connection(Endpoint);
+pub struct Connection(pub Endpoint);
 
 /// The flag that names a registry.
 #[derive(Clone, Debug, clap::Args)]

@@ -16,8 +16,9 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 
-pub(crate) use self::local::free_port;
+pub use self::local::{LocalCluster, free_port};
 pub(crate) use self::process::last_line;
+pub use self::status::voters;
 use super::error::CliError;
 use super::options::ClientOptions;
 

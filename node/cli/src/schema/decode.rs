@@ -14,7 +14,7 @@ use crate::options::ClientOptions;
 use crate::registry::{Registry, RegistryOption};
 
 /// The text of the schemas that are kept.
-const CACHE_BYTES_MAX: usize = 16 << 20;
+pub(super) const CACHE_BYTES_MAX: usize = 16 << 20;
 
 /// The schema flags of `consume`.
 #[derive(Debug, clap::Args)]

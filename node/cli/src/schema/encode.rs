@@ -153,6 +153,12 @@ impl RecordEncoder {
     }
 }
 
+/// Registers the schema in a file, and returns an encoder of plain JSON.
+pub(super) fn register_file(registry: &Registry, subject: &str, path: PathBuf) -> Result<FramingEncoder, CliError> {
+    let (id, closure) = Source::File(path).fetch(subject, registry)?;
+    framing_encoder(id, &closure, None, JsonForm::Plain)
+}
+
 fn framing_encoder(
     id: i32,
     closure: &Closure,

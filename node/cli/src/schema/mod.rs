@@ -1,5 +1,6 @@
 //! `schema register|get|list|check|diff|delete|config`, and the schemas of `produce` and `consume`.
 
+pub mod codec;
 pub mod decode;
 mod diff;
 pub mod encode;

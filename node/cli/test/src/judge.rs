@@ -1,0 +1,335 @@
+//! Compares a round's output with the reference.
+//!
+//! A missing record counts as lost only if nothing else can stand for it. Where records differ instead, the output may
+//! just depend on the instance or the time, so the result is undecided.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{Result, Undecided};
+
+/// Of a record in a message.
+pub const CHARACTERS_MAX: usize = 200;
+
+const ADVICE: &str = "Name a field that varies with --ignore, or the one that identifies a record with --id. Use \
+    --last-value for a topic of updates, --dead-letters for one of failed records, --output to compare fewer topics, \
+    --settle if output comes late, and --reset or {dir} if the application keeps state between runs.";
+
+/// The committed records of the compared topics.
+#[derive(Default)]
+pub struct Output {
+    /// Partition by partition, each in order. No topic is empty.
+    pub topics: BTreeMap<String, Vec<OutputRecord>>,
+    /// The records that the application has openly given up on.
+    pub dead_letters: usize,
+}
+
+#[derive(Clone)]
+pub struct OutputRecord {
+    pub partition: i32,
+    pub key: Option<String>,
+    /// What identifies it.
+    pub text: String,
+}
+
+/// The output without faults.
+pub struct Reference {
+    pub output: Output,
+    /// The topics of which only each key's last value is compared.
+    pub tables: BTreeSet<String>,
+}
+
+/// What is demanded of one round, beside losing nothing.
+#[derive(Clone, Copy)]
+pub struct Demands {
+    pub once: bool,
+    pub order: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Lost,
+    Duplicated,
+    Reordered,
+    WrongResult,
+    CheckFailed,
+    Stuck,
+}
+
+#[derive(Debug)]
+pub struct Finding {
+    pub kind: Kind,
+    pub summary: String,
+    /// The topic and the text of the output record whose story is told.
+    pub witness: Option<(String, String)>,
+}
+
+/// How one topic differs from the reference. The records are in the order of the topic that has them.
+#[derive(Default)]
+struct Difference<'a> {
+    missing: Vec<&'a OutputRecord>,
+    repeated: Vec<&'a OutputRecord>,
+    unknown: Vec<&'a OutputRecord>,
+    /// The expected and the actual last record of the keys that end with an unknown one.
+    changed: Vec<[&'a OutputRecord; 2]>,
+}
+
+impl Reference {
+    /// Checks that a second round without faults has the same output.
+    pub fn confirm(&self, second: &Output, order: bool) -> Result<()> {
+        for (topic, difference) in self.differences(second) {
+            let Difference { missing, repeated, unknown, changed } = &difference;
+            let [first, other] = match changed.first() {
+                Some(pair) => pair.map(Some),
+                None => [missing.first().copied(), unknown.first().or(repeated.first()).copied()],
+            };
+            if first.or(other).is_some() {
+                return Err(Undecided(format!(
+                    "Two runs without faults, which got the input's partitions in opposite orders, differ in {topic}.\n\
+                     Only in the first:  {}\nOnly in the second: {}\n{ADVICE}",
+                    first.map_or("nothing".to_owned(), shown),
+                    other.map_or("nothing".to_owned(), shown),
+                )));
+            }
+        }
+        if order { self.confirm_order(second) } else { Ok(()) }
+    }
+
+    pub fn judge(&self, actual: &Output, demands: Demands) -> Result<Option<Finding>> {
+        let differences = self.differences(actual);
+        let letters = actual.dead_letters.saturating_sub(self.output.dead_letters);
+        let unknown = differences.iter().find_map(|(topic, found)| Some((*topic, *found.unknown.first()?)));
+
+        if let Some((topic, found)) = differences.iter().find(|(_, found)| found.missing.len() > letters) {
+            let first = found.missing[0];
+            let summary = format!("{topic} lacks {}, such as {}.", count(found.missing.len()), shown(first));
+            return match unknown {
+                Some((other, record)) => {
+                    Err(Undecided(format!("{summary} But {} is new in {other}.\n{ADVICE}", shown(record))))
+                }
+                None if letters > 0 => Err(Undecided(format!("{summary} There are {letters} dead letters for them."))),
+                None => Ok(Some(Finding::new(Kind::Lost, summary, topic, first))),
+            };
+        }
+
+        for (topic, found) in &differences {
+            if let Some(finding) = self.judge_surplus(topic, found, demands.once, letters)? {
+                return Ok(Some(finding));
+            }
+        }
+        Ok(if demands.order && letters == 0 { self.reordering(actual) } else { None })
+    }
+
+    fn judge_surplus(
+        &self,
+        topic: &str,
+        found: &Difference<'_>,
+        once: bool,
+        letters: usize,
+    ) -> Result<Option<Finding>> {
+        if let Some(first) = found.repeated.first().filter(|_| once) {
+            let summary = format!("{topic} repeats {}, such as {}.", count(found.repeated.len()), shown(first));
+            return Ok(Some(Finding::new(Kind::Duplicated, summary, topic, first)));
+        }
+
+        let is_table = self.tables.contains(topic);
+        if let Some([expected, last]) = found.changed.first().filter(|_| once || is_table) {
+            let summary = format!("A key of {topic} ends with {} instead of {}.", shown(last), shown(expected));
+            if once && letters == 0 {
+                return Ok(Some(Finding::new(Kind::WrongResult, summary, topic, last)));
+            }
+            let doubt = "Repeated input or a dead letter may explain that. If neither may, use --expect exactly-once.";
+            return Err(Undecided(format!("{summary} {doubt}")));
+        }
+
+        match found.unknown.first().filter(|_| once) {
+            Some(record) => Err(Undecided(format!("{} is new in {topic}.\n{ADVICE}", shown(record)))),
+            None => Ok(None),
+        }
+    }
+
+    fn confirm_order(&self, second: &Output) -> Result<()> {
+        let reason = if let Some(finding) = self.reordering(second) {
+            format!("it varies without faults, as when a key's input is in several partitions. {}", finding.summary)
+        } else if !self.streams().flat_map(|(_, records)| sequences(records).into_values()).any(|key| key.len() > 1) {
+            "no output key has two records in one partition.".to_owned()
+        } else {
+            return Ok(());
+        };
+        Err(Undecided(format!("The order cannot be judged: {reason} --key gives the input its keys.")))
+    }
+
+    fn differences<'a>(&'a self, actual: &'a Output) -> BTreeMap<&'a str, Difference<'a>> {
+        let topics: BTreeSet<_> = self.output.topics.keys().chain(actual.topics.keys()).collect();
+        let compare = |topic| {
+            let of = if self.tables.contains(topic) { Difference::of_table } else { Difference::of_stream };
+            (topic, of(self.output.records(topic), actual.records(topic)))
+        };
+        topics.into_iter().map(String::as_str).map(compare).collect()
+    }
+
+    fn streams(&self) -> impl Iterator<Item = (&String, &Vec<OutputRecord>)> {
+        self.output.topics.iter().filter(|(topic, _)| !self.tables.contains(*topic))
+    }
+
+    fn reordering(&self, actual: &Output) -> Option<Finding> {
+        for (topic, records) in self.streams() {
+            let actual = sequences(actual.records(topic));
+            for (key, expected) in sequences(records) {
+                let ranks: BTreeMap<_, _> = expected.iter().map(|record| &record.text).zip(0_usize..).collect();
+                let found = actual.get(key).into_iter().flatten().filter_map(|record| ranks.get(&record.text));
+                if let Some(pair) = found.collect::<Vec<_>>().windows(2).find(|pair| pair[0] > pair[1]) {
+                    let late = expected[*pair[1]];
+                    let summary = format!("In {topic}, {} comes after {}.", shown(late), shown(expected[*pair[0]]));
+                    return Some(Finding::new(Kind::Reordered, summary, topic, late));
+                }
+            }
+        }
+        None
+    }
+}
+
+impl Output {
+    fn records(&self, topic: &str) -> &[OutputRecord] {
+        self.topics.get(topic).map_or(&[], Vec::as_slice)
+    }
+}
+
+impl<'a> Difference<'a> {
+    fn of_stream(expected: &'a [OutputRecord], actual: &'a [OutputRecord]) -> Self {
+        let known: BTreeSet<_> = expected.iter().map(|record| &record.text).collect();
+        let (repeated, unknown) =
+            surplus(actual, expected).into_iter().partition(|record| known.contains(&record.text));
+
+        let mut changed = Self::of_table(expected, actual).changed;
+        changed.retain(|[_, last]| last.key.is_some() && !known.contains(&last.text));
+        Self { missing: surplus(expected, actual), repeated, unknown, changed }
+    }
+
+    fn of_table(expected: &'a [OutputRecord], actual: &'a [OutputRecord]) -> Self {
+        let last_of_keys = |records: &'a [OutputRecord]| {
+            records.iter().map(|record| (&record.key, record)).collect::<BTreeMap<_, _>>()
+        };
+        let mut actual = last_of_keys(actual);
+
+        let mut difference = Self::default();
+        for (key, expected) in last_of_keys(expected) {
+            match actual.remove(key) {
+                None => difference.missing.push(expected),
+                Some(last) if last.text != expected.text => difference.changed.push([expected, last]),
+                Some(_) => {}
+            }
+        }
+        Self { unknown: actual.into_values().collect(), ..difference }
+    }
+}
+
+impl Finding {
+    fn new(kind: Kind, summary: String, topic: &str, witness: &OutputRecord) -> Self {
+        Self { kind, summary, witness: Some((topic.to_owned(), witness.text.clone())) }
+    }
+}
+
+impl Kind {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Lost => "lost",
+            Self::Duplicated => "duplicated",
+            Self::Reordered => "reordered",
+            Self::WrongResult => "wrong result",
+            Self::CheckFailed => "check failed",
+            Self::Stuck => "stuck",
+        }
+    }
+}
+
+/// The records that are left when each of `others` has cancelled an equal one.
+fn surplus<'a>(records: &'a [OutputRecord], others: &[OutputRecord]) -> Vec<&'a OutputRecord> {
+    let mut unmatched: BTreeMap<&str, usize> = BTreeMap::new();
+    for other in others {
+        *unmatched.entry(&other.text).or_default() += 1;
+    }
+
+    let mut surplus = Vec::new();
+    for record in records {
+        match unmatched.get_mut(record.text.as_str()) {
+            Some(count @ 1..) => *count -= 1,
+            Some(0) | None => surplus.push(record),
+        }
+    }
+    surplus
+}
+
+/// The first appearance of each record, by key. A key in several partitions has no order.
+fn sequences(records: &[OutputRecord]) -> BTreeMap<&str, Vec<&OutputRecord>> {
+    let mut by_key: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+    let mut seen = BTreeSet::new();
+    for record in records {
+        if let Some(key) = &record.key
+            && seen.insert((record.partition, key, &record.text))
+        {
+            by_key.entry(key).or_default().push(record);
+        }
+    }
+    by_key.retain(|_, records| records.iter().all(|record| record.partition == records[0].partition));
+    by_key
+}
+
+fn shown(record: &OutputRecord) -> String {
+    highwater_terminal::sanitize::one_line(&format!("{:.CHARACTERS_MAX$}", record.text))
+}
+
+pub fn count(records: usize) -> String {
+    format!("{records} record{}", if records == 1 { "" } else { "s" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each word is a record whose key is its first letter. `!` is a dead letter.
+    fn output(words: &str) -> Output {
+        let record = |word: &str| OutputRecord { partition: 0, key: Some(word[..1].to_owned()), text: word.to_owned() };
+        let records = words.split(' ').filter(|word| *word != "!").map(record).collect();
+        Output { topics: [("out".to_owned(), records)].into(), dead_letters: words.matches('!').count() }
+    }
+
+    fn reference(flags: &str) -> Reference {
+        let tables = flags.contains("table").then(|| "out".to_owned()).into_iter().collect();
+        Reference { output: output("a1 b1 a2 a3"), tables }
+    }
+
+    #[test]
+    fn a_difference_is_a_violation_only_if_nothing_else_explains_it() {
+        for (actual, flags, expected) in [
+            ("b1 a1 a2 a3", "once order", "passed"),
+            ("a1 b1 a3", "", "lost"),
+            ("a1 b1 a3 a3", "", "lost"),
+            ("a1 b1 a9 a3", "", "undecided"),
+            ("a1 b1 ! a3", "once order", "passed"),
+            ("a1 b1 !", "", "undecided"),
+            ("a1 a2 a1 a2 a3 b1", "order", "passed"),
+            ("a1 a2 a2 a3 b1", "once", "duplicated"),
+            ("a1 a3 a2 b1", "once", "passed"),
+            ("a1 a3 a2 a3 b1", "order", "reordered"),
+            ("a1 a2 a3 a4 b1", "", "passed"),
+            ("a1 a2 a3 a4 b1", "once", "wrong result"),
+            ("a0 a1 a2 a3 b1", "once", "undecided"),
+            ("a0 a3 a3 b1", "table once", "passed"),
+            ("a3 a2 b1", "table once", "wrong result"),
+            ("a4 b1", "table", "undecided"),
+            ("a3", "table", "lost"),
+        ] {
+            let demands = Demands { once: flags.contains("once"), order: flags.contains("order") };
+            let judged = reference(flags).judge(&output(actual), demands);
+            let verdict = judged.map_or("undecided", |finding| finding.map_or("passed", |found| found.kind.name()));
+            assert_eq!(verdict, expected, "{actual} with {flags}");
+        }
+    }
+
+    #[test]
+    fn a_reference_needs_two_runs_that_agree() {
+        let agrees = |second, order| reference("").confirm(&output(second), order).is_ok();
+        assert!(agrees("b1 a1 a2 a3", true) && agrees("b1 a2 a1 a3", false));
+        assert!(!agrees("b1 a2 a1 a3", true) && !agrees("a1 a2 a3", false) && !agrees("b1 b1 a1 a2 a3", false));
+    }
+}

@@ -1,0 +1,146 @@
+//! Arms each fault, writes input until an instance triggers it, and does what the proxy cannot.
+
+use std::time::{Duration, Instant};
+
+use super::{Round, TICK};
+use crate::Result;
+use crate::cluster::{BROKERS, FIRST_BROKER};
+use crate::history::{Actor, Entry, Event};
+use crate::injector::Injector;
+use crate::schedule::{Fault, Step};
+
+/// The portions that are written for one trigger, and the time between them. Not every record has output.
+const TRIGGER_PORTIONS: usize = 3;
+const TRIGGER_INTERVAL: Duration = Duration::from_millis(700);
+
+/// Longer than the default of `auto.commit.interval.ms`.
+const COMMIT_WAIT: Duration = Duration::from_millis(6500);
+/// How long a rebalance or a restart is awaited, beyond the usual duration of a round.
+const RECOVERY_WAIT: Duration = Duration::from_secs(10);
+/// How long a broker is down, and how far a zombie's successor gets ahead.
+const OUTAGE: Duration = Duration::from_secs(1);
+
+impl Round<'_> {
+    /// Returns whether any fault was triggered.
+    pub(super) async fn inject_all(&mut self, steps: &[Step]) -> Result<bool> {
+        let mut has_fired = false;
+        for step in steps {
+            if has_fired {
+                self.await_stable(self.recovery_wait()).await?;
+            }
+            if step.fault == Fault::CrashBroker {
+                self.cluster.await_voters().await?;
+            }
+            for _ in 0..step.after {
+                self.feed_portion().await?;
+                self.await_processing().await?;
+            }
+
+            self.shared.injector.replace(Injector::armed(*step, self.feeder.ends.clone()));
+            if let Some(victim) = self.await_trigger().await? {
+                has_fired |= self.complete(*step, victim).await?;
+            }
+            self.shared.injector.take();
+        }
+        Ok(has_fired)
+    }
+
+    async fn await_trigger(&mut self) -> Result<Option<usize>> {
+        let victim = |round: &Self| round.shared.injector.borrow().victim();
+        for portion in 1..=TRIGGER_PORTIONS {
+            self.feed_portion().await?;
+            let timeout = if portion < TRIGGER_PORTIONS { TRIGGER_INTERVAL } else { self.recovery_wait() };
+            if self.wait_until("waiting for the fault's trigger", timeout, |round| victim(round).is_some()).await? {
+                break;
+            }
+        }
+
+        while self.shared.injector.borrow().owes_signal() {
+            tokio::time::sleep(TICK).await;
+        }
+        Ok(victim(self))
+    }
+
+    /// Returns whether the fault has taken effect.
+    async fn complete(&mut self, step: Step, victim: usize) -> Result<bool> {
+        match step.fault {
+            Fault::HoldOutputKill | Fault::KillAfterCommit | Fault::KillBeforeCommit => self.await_kill(victim).await?,
+            Fault::Zombie => self.replace_zombie(victim).await?,
+            Fault::Rebalance => self.end_session(victim).await,
+            Fault::Terminate => self.await_exit(victim, Instant::now()).await?,
+            Fault::CrashBroker => {
+                self.crash_broker(FIRST_BROKER + 1 + usize::from(step.variant) % (BROKERS - 1)).await?
+            }
+            Fault::MoveLeaders => {
+                self.note_fault(Actor::Test, "gives every partition a new leader");
+                return self.admin.move_leaders().await;
+            }
+            Fault::LoseResponse | Fault::LoseCommitResponse | Fault::RejectProduce | Fault::FailProduce => {
+                // More output can then overtake a retry.
+                self.feed_portion().await?;
+                self.await_processing().await?;
+            }
+        }
+        Ok(true)
+    }
+
+    /// Lets the proxy kill an instance at its commit. One that commits nothing is killed all the same.
+    async fn await_kill(&mut self, victim: usize) -> Result<()> {
+        let Some(process) = self.instances[victim - 1].process.clone() else { return Ok(()) };
+        self.wait_until("waiting for a commit", COMMIT_WAIT, |_| process.is_killed()).await?;
+        self.shared.kill(victim, &process);
+        process.finish();
+        Ok(())
+    }
+
+    async fn replace_zombie(&mut self, victim: usize) -> Result<()> {
+        let (paused_at, partition) = {
+            let entries = &self.shared.traffic.borrow().history.entries;
+            let last_fetch = entries.iter().rfind(|entry| fetcher(entry) == Some(victim));
+            (entries.len(), last_fetch.and_then(|entry| entry.event.partition()).cloned())
+        };
+        self.end_session(victim).await;
+        self.feed_portion().await?;
+
+        let is_takeover = |entry: &Entry| {
+            fetcher(entry).is_some_and(|other| other != victim) && entry.event.partition() == partition.as_ref()
+        };
+        let is_replaced =
+            |round: &Self| round.shared.traffic.borrow().history.entries[paused_at..].iter().any(is_takeover);
+        self.wait_until("waiting for a successor", self.recovery_wait(), is_replaced).await?;
+        self.pause("waiting for a successor", OUTAGE).await?;
+
+        if let Some(process) = &self.instances[victim - 1].process {
+            process.resume();
+            self.note_fault(Actor::Instance(victim), "continues");
+        }
+        self.pause("waiting for the zombie", OUTAGE).await
+    }
+
+    async fn end_session(&mut self, victim: usize) {
+        self.note_fault(Actor::Instance(victim), "is removed from its group, as after a session timeout");
+        self.evict(victim).await;
+    }
+
+    async fn crash_broker(&mut self, broker: usize) -> Result<()> {
+        self.cluster.kill(broker);
+        self.note_fault(Actor::Broker(broker), "is killed");
+        self.pause("a broker is down", OUTAGE).await?;
+
+        self.cluster.spawn(broker)?;
+        self.shared.note(Actor::Broker(broker), Event::Lifecycle("starts".to_owned()));
+        self.feed_portion().await?;
+        self.cluster.wait_until(async || self.admin.is_healthy().await).await
+    }
+
+    fn recovery_wait(&self) -> Duration {
+        RECOVERY_WAIT + self.plan.usual_duration
+    }
+}
+
+fn fetcher(entry: &Entry) -> Option<usize> {
+    match (entry.actor, &entry.event) {
+        (Actor::Instance(number), Event::Fetch(..)) => Some(number),
+        _ => None,
+    }
+}
