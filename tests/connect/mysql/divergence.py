@@ -91,6 +91,7 @@ def an_excluded_column_stays_hidden_when_renamed(it):
         it.fill("items", [2])
     it.catch_up()
     assert [event["after"] for event in it.events()] == [{"id": 1}, {"id": 2}]
+    assert "_items_old was" not in it.status()
 
 
 def columns_with_one_field_name_fail(it):

@@ -98,7 +98,8 @@ impl Emitter<'_> {
             Change::Renamed { from, to } => {
                 // An online migration replaces a table with a copy that has the same rows.
                 let is_swap = all.iter().any(|other| matches!(other, Change::Renamed { from, .. } if from == to));
-                let is_migration = is_swap && is_ghost(&from.table);
+                let is_set_aside = is_migrated(from, all) && is_migration_leftover(&to.table);
+                let is_migration = is_swap && is_ghost(&from.table) || is_set_aside;
                 let last_change = all.iter().rfind(|other| tables_of(other).contains(&to));
                 let is_temporary = matches!(last_change, Some(Change::Renamed { from, .. }) if from == to);
                 if !is_migration && !is_temporary && !self.shared.history.unread().contains(to) {
