@@ -180,8 +180,13 @@ class Cluster:
         with contextlib.ExitStack() as kept:
             if case.backlog_bytes:
                 self.fill(kept.enter_context(self.topic(case, name=BACKLOG)), case.backlog_bytes)
+            shared = self.steady_topic(case, configs) if case.is_steady else None
+            if case.warm_up_s:
+                shared = kept.enter_context(self.topic(case, configs))
+                self.ask("bench", "write", shared, "--warm-up", 0, "--seconds", case.warm_up_s, *case.flags, *flags)
+                self.await_calm()
             for _ in range(self.options.pairs):
-                with contextlib.nullcontext(self.steady_topic(case, configs)) if case.is_steady else self.topic(case, configs) as topic:
+                with contextlib.nullcontext(shared) if shared else self.topic(case, configs) as topic:
                     row = self.measure(topic, case, flags)
                 self.await_calm()
                 yield row

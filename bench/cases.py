@@ -19,6 +19,8 @@ class Case:
     flush: str = None
     # All rounds write to one topic, whose retention deletes as much as they add. Otherwise each has a new one.
     is_steady: bool = False
+    # All rounds write to one topic, which has had this load for so long before. Kafka is slow on a large new topic.
+    warm_up_s: int = 0
     # Kafka is also measured with flush.messages=1.
     has_synced_kafka: bool = False
     has_neighbour: bool = False
@@ -48,7 +50,7 @@ class Case:
 
 def beside_neighbour(partitions):
     says = f"1,000 records/s, {partitions:,} partition{'s' * (partitions > 1)}, a neighbour fsyncs 60 MB/s"
-    return Case(says, LATENCY, ("--rate", 1000), partitions, has_neighbour=True)
+    return Case(says, LATENCY, ("--rate", 1000), partitions, has_neighbour=True, warm_up_s=20 * (partitions >= 1000))
 
 
 def read_at_tail(groups):
@@ -71,6 +73,7 @@ CASES = {
     "overload": Case("Overload: 300 MB in flight", BULK, FLOOD + ("--batch-bytes", 1_000_000, "--producers", 5), clients=10),
     "read-back": Case("Reading 4 GB right after writing it", ("read MB/s", "CPU s/GB"), read_back_bytes=4e9),
     "quiet": Case("2,000 records/s and a consumer", LATENCY + END_TO_END, ("--rate", 2000, "--end-to-end")),
+    "single-records": Case("2,000 single records/s", LATENCY + ("CPU s/GB",), ("--rate", 2000)),
     "half-load": Case("Half load", LATENCY, (), is_half_of_peak=True),
     "tail-1": read_at_tail(1),
     "tail-10": read_at_tail(10),
@@ -80,8 +83,8 @@ CASES = {
     "100-partitions": Case("100 partitions", BULK, partitions=100),
     "1000-partitions": Case("1,000 partitions", BULK + ("memory MiB",), partitions=1000),
     "java-1000": Case("Java's producer, 1,000 partitions", BULK, JAVA_DEFAULTS, partitions=1000, is_java=True),
-    "10000-partitions": Case("10,000 partitions", BULK, partitions=10_000),
-    "replicated-fresh": Case("Three brokers", BULK, brokers=3),
+    "10000-partitions": Case("10,000 partitions", BULK, partitions=10_000, warm_up_s=40),
+    "replicated-fresh": Case("Three brokers", BULK, brokers=3, warm_up_s=10),
     "java-replicated": Case("Three brokers, Java's producer", BULK, JAVA_DEFAULTS, brokers=3, is_java=True),
     "replicated-15000": Case("Three brokers, 15,000 records/s", LATENCY, ("--rate", 15000), brokers=3),
     "bulk": Case("Short retention: one producer", BULK, is_steady=True, has_synced_kafka=True),
