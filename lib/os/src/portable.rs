@@ -89,9 +89,16 @@ pub fn has_flag(pid: Pid, flag: &str, value: &OsStr) -> bool {
     String::from_utf8_lossy(&listed.stdout).replace('\n', " ").contains(&format!(" {flag} {} ", value.display()))
 }
 
-/// Finds none.
-pub fn processes_with_variable(_entry: &str) -> Vec<Pid> {
-    Vec::new()
+/// Asks `ps`, which prints the environment after the arguments.
+pub fn processes_with_variable(entry: &str) -> Vec<Pid> {
+    let Ok(listed) = Command::new("ps").args(["axeww", "-o", "pid=", "-o", "args="]).output() else {
+        return Vec::new();
+    };
+    let text = String::from_utf8_lossy(&listed.stdout);
+    let marked = text.lines().filter(|line| line.split(' ').any(|word| word == entry));
+    marked
+        .filter_map(|line| Pid::from_raw(line.split_whitespace().next()?.parse().ok().filter(|id| *id > 0)?))
+        .collect()
 }
 
 /// Does nothing, so the children of a process that is killed keep running.

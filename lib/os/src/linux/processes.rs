@@ -64,15 +64,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_is_known_by_a_flag_until_it_ends() {
+    fn a_process_is_known_by_a_flag_and_a_variable_until_it_ends() {
         for has_flag in [has_flag, crate::portable::has_flag] {
             let mut command = Command::new("sh");
             command.args(["-c", "echo; read line", "--data", "/x/1/data", "--set"]);
+            let id = std::process::id();
+            command.env("CHILD_OF", id.to_string());
             let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
             child.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
             let pid = Pid::from_child(&child);
             let is_over = |data: &str| has_flag(pid, "--data", data.as_ref());
 
+            for find in [processes_with_variable, crate::portable::processes_with_variable] {
+                assert_eq!(find(&format!("CHILD_OF={id}")), [pid]);
+            }
             assert!(is_over("/x/1/data"));
             assert!(!is_over("/x/1") && !is_over("--set"));
             child.wait().unwrap();
