@@ -17,7 +17,7 @@ function showVerdict() {
   const verdict = document.getElementById("verdict");
   const { violation } = run;
   if (!violation) {
-    verdict.replaceChildren(make("h2", "", "Every property held."), make("p", "", "The last faults and leader changes are listed below."));
+    verdict.replaceChildren(make("h2", "", "No violation was found."), make("p", "", "The last faults and leader changes are listed below."));
     return;
   }
   verdict.className = "violated";

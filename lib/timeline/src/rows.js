@@ -94,6 +94,7 @@ function arrangeBroker(lane, of) {
 
 /// What has failed, or may have, lies on top, so that it is seen however far away it is.
 function arrangeClient(lane, of) {
+  for (const events of pack(of[KIND.fault], FAULT_ROWS_MAX)) addRows(lane, 15, { events, style: "bar" });
   const top = layout.height;
   const rows = pack(of[KIND.operation], OPERATION_ROWS_MAX);
   for (const events of rows.length > 0 ? rows : [[]]) {
