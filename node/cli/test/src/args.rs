@@ -42,18 +42,21 @@ pub struct Args {
     /// Compare output records by this field alone.
     #[arg(long, value_name = "PATH", value_parser = FieldPath::parse, help_heading = "Verdict")]
     pub(crate) id: Option<FieldPath>,
-    /// Compare output records without this field, such as a timestamp; repeatable.
+    /// Compare output records without this field, such as created_at or lines.*.id; repeatable.
     #[arg(long, value_name = "PATH", value_parser = FieldPath::parse, conflicts_with = "id", help_heading = "Verdict")]
     pub(crate) ignore: Vec<FieldPath>,
     /// Compare only each key's last value in this topic, as in a compacted one; repeatable.
     #[arg(long, value_name = "TOPIC", help_heading = "Verdict")]
     pub(crate) last_value: Vec<String>,
-    /// A topic of dead letters, each of which stands for one missing output record.
+    /// A topic of dead letters; repeatable. Output may be missing if a letter has its id.
     #[arg(long, value_name = "TOPIC", help_heading = "Verdict")]
-    pub(crate) dead_letters: Option<String>,
+    pub(crate) dead_letters: Vec<String>,
     /// A shell command that exits with 0 if the effects outside Kafka are right for the whole input.
     #[arg(long, value_name = "COMMAND", help_heading = "Verdict")]
     pub(crate) check: Option<String>,
+    /// Compare no topic, and leave the results to --check.
+    #[arg(long, requires = "check", conflicts_with_all = ["output", "expect"], help_heading = "Verdict")]
+    pub(crate) check_only: bool,
     /// How long the output must stay unchanged before it counts as complete.
     #[arg(long, value_name = "SECONDS", default_value = "1", value_parser = parse_seconds, help_heading = "Verdict")]
     pub(crate) settle: Duration,
@@ -143,9 +146,18 @@ impl FieldPath {
     }
 
     pub fn erase_in(&self, value: &mut Value) {
-        if let Some(field) = value.pointer_mut(&self.0) {
-            *field = "...".into();
+        erase(value, &self.0);
+    }
+}
+
+/// `*` stands for every element of an array.
+fn erase(value: &mut Value, pointer: &str) {
+    if let Some((array, rest)) = pointer.split_once("/*") {
+        for element in value.pointer_mut(array).and_then(Value::as_array_mut).into_iter().flatten() {
+            erase(element, rest);
         }
+    } else if let Some(field) = value.pointer_mut(pointer) {
+        *field = "...".into();
     }
 }
 

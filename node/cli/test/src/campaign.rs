@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 use highwater_terminal::sanitize::printable;
 use highwater_text::text_file;
 
+use crate::args::Promise;
 use crate::input::{self, InputRecord};
-use crate::judge::{Kind, Reference, count};
+use crate::judge::{Demands, Kind, Reference, count};
 use crate::report::{Case, Report, Verdict};
-use crate::round::{self, Ending, Outcome, Plan, Script};
+use crate::round::{self, Ending, Outcome, Pass, Plan, Script};
 use crate::schedule::{self, Fault, Step};
 use crate::traffic::{Habits, Hazard};
 use crate::{Args, Result, UNDECIDED, Undecided, VIOLATED};
@@ -26,6 +27,10 @@ struct Campaign<'a> {
     habits: Habits,
     usual_duration: Duration,
     warned: BTreeSet<Hazard>,
+    /// The faults and the demands of the rounds that have passed.
+    passes: Vec<(Vec<Step>, Demands)>,
+    /// See [`Plan::is_patient`].
+    is_patient: bool,
 }
 
 /// Returns the exit code.
@@ -44,6 +49,8 @@ pub async fn run(args: &Args) -> Result<u8> {
         habits: Habits::default(),
         usual_duration: Duration::ZERO,
         warned: BTreeSet::new(),
+        passes: Vec::new(),
+        is_patient: false,
     };
     let code = campaign.run(&rounds).await?;
     say(&format!("The logs, junit.xml and timeline.html are in {}.", args.report.display()));
@@ -68,13 +75,19 @@ impl Campaign<'_> {
         let began = Instant::now();
         let verdict = self.learn_reference().await.map_or_else(Verdict::Undecided, |()| Verdict::Passed);
         self.add_case("without faults", began, verdict)?;
-        if self.reference.is_none() {
-            return self.conclude();
-        }
+        let Some(reference) = &self.reference else { return self.conclude() };
+        let rounds = schedule::for_each_topic(rounds, |fault| match self.args.replay {
+            None if fault.hits_output() => reference.targets.len(),
+            None if fault.hits_stage() => 1 + reference.stages.len(),
+            None | Some(_) => 1,
+        });
+        self.report.write_schedule(&rounds)?;
 
-        for (number, steps) in (1..).zip(rounds) {
-            let name = format!("{number}/{} {}", rounds.len(), schedule::name_of(steps));
+        for (number, steps) in (1..).zip(&rounds) {
             let applicable: Vec<_> = steps.iter().copied().filter(|step| self.obstacle(step.fault).is_none()).collect();
+            let faults = schedule::name_of(if applicable.is_empty() { steps } else { &applicable });
+            let name = format!("{number}/{} {faults}", rounds.len());
+
             let began = Instant::now();
             let verdict = match self.obstacle(steps[0].fault).filter(|_| applicable.is_empty()) {
                 Some(obstacle) => Verdict::Skipped(obstacle),
@@ -84,8 +97,7 @@ impl Campaign<'_> {
             let violated = if let Verdict::Violated(story) = &verdict { Some(story.kind) } else { None };
             self.add_case(&name, began, verdict)?;
             if let Some(kind) = violated {
-                self.shrink(applicable, kind).await?;
-                return Ok(VIOLATED);
+                return self.follow_up(applicable, kind).await;
             }
         }
         self.conclude()
@@ -94,8 +106,15 @@ impl Campaign<'_> {
     async fn learn_reference(&mut self) -> Result<()> {
         let reference = self.run_reference("reference 1", false).await?;
         let second = self.run_reference("reference 2", true).await?;
-        reference.confirm(&second.output, self.args.expects(crate::args::Promise::Ordered))?;
+        reference.confirm(&second.output, self.args.expects(Promise::Ordered))?;
 
+        self.describe(&reference)?;
+        self.reference = Some(reference);
+        Ok(())
+    }
+
+    /// Prints what is compared. Fails if a flag seems to name the wrong topic.
+    fn describe(&self, reference: &Reference) -> Result<()> {
         let topics = &reference.output.topics;
         if let Some(topic) = self.args.last_value.iter().find(|topic| !topics.contains_key(*topic)) {
             return Err(Undecided(format!("--last-value names {topic}, in which there is no output to compare.")));
@@ -107,8 +126,20 @@ impl Campaign<'_> {
             let manner = if reference.tables.contains(topic) { ", compared by each key's last value" } else { "" };
             say(&format!("Output: {} in {topic}{manner}", count(topics.get(topic).map_or(0, Vec::len))));
         }
-        self.reference = Some(reference);
-        Ok(())
+        if let Some(topic) = reference.topic_with_equal_records() {
+            say(&format!("Warning: {topic} has equal records, so a duplicate can hide a loss. Use distinct input."));
+        }
+
+        let is_other = |topic: &&String| !topics.contains_key(*topic) && !self.args.dead_letters.contains(topic);
+        let others: Vec<_> = self.habits.written_topics.iter().filter(is_other).map(String::as_str).collect();
+        if others.is_empty() {
+            return Ok(());
+        }
+        say(&format!("Not compared: {}. If any has results, name it with --output.", others.join(", ")));
+        match self.args.output.iter().find(|topic| !topics.contains_key(*topic)) {
+            Some(empty) => Err(Undecided(format!("--output names {empty}, but the application writes other topics."))),
+            None => Ok(()),
+        }
     }
 
     async fn run_reference(&mut self, name: &str, is_reversed: bool) -> Result<Reference> {
@@ -119,7 +150,7 @@ impl Campaign<'_> {
 
         let advice = if is_reversed { "\nThe first run has passed, so the application may need --reset." } else { "" };
         match outcome.ending? {
-            Ending::Passed(reference) => Ok(reference),
+            Ending::Passed(pass) => Ok(pass.results),
             Ending::Violated(story) => Err(Undecided(format!("It fails without faults. {}{advice}", story.summary))),
             Ending::Skipped => unreachable!("only a fault can be skipped"),
         }
@@ -129,7 +160,7 @@ impl Campaign<'_> {
     fn obstacle(&self, fault: Fault) -> Option<&'static str> {
         match fault {
             Fault::HoldOutputKill | Fault::LoseResponse | Fault::FailProduce | Fault::RejectProduce => {
-                (!self.habits.produces).then_some("the application produces nothing")
+                self.habits.written_topics.is_empty().then_some("the application produces nothing")
             }
             Fault::KillBeforeCommit | Fault::KillAfterCommit | Fault::LoseCommitResponse => {
                 (!self.habits.commits).then_some("the application commits no offsets")
@@ -147,10 +178,22 @@ impl Campaign<'_> {
         }
         let story = match outcome.ending {
             Ok(Ending::Violated(story)) => story,
-            Ok(Ending::Passed(_)) => return Ok(Verdict::Passed),
+            Ok(Ending::Passed(pass)) => {
+                self.passes.push((steps.to_vec(), pass.demands));
+                return Ok(Verdict::Passed);
+            }
             Ok(Ending::Skipped) => return Ok(Verdict::Skipped("no request has triggered it")),
             Err(undecided) => return Ok(Verdict::Undecided(undecided)),
         };
+
+        let mut new_topics = outcome.traffic.habits.written_topics.difference(&self.habits.written_topics);
+        if let Some(topic) = new_topics.find(|topic| !self.args.dead_letters.contains(topic))
+            && matches!(story.kind, Kind::Lost | Kind::CheckFailed)
+        {
+            let doubt =
+                format!("But the application has written to {topic}. If that counts, name it with --dead-letters.");
+            return Ok(Verdict::Undecided(Undecided(format!("{}\n{doubt}", story.summary))));
+        }
 
         // Output without input may come from a timer, and any failure from state that earlier rounds have left.
         let has_surplus = matches!(story.kind, Kind::Duplicated | Kind::WrongResult) && !story.is_traced;
@@ -163,18 +206,40 @@ impl Campaign<'_> {
         Ok(Verdict::Undecided(Undecided(format!("{}\nBut it also fails without faults: {doubt}", story.summary))))
     }
 
-    /// Drops the steps that the violation does not need, and counts how often the rest repeats it.
-    async fn shrink(&mut self, mut steps: Vec<Step>, kind: Kind) -> Result<()> {
-        let replays = self.args.replays;
+    /// Returns the exit code after a violation.
+    async fn follow_up(&mut self, steps: Vec<Step>, kind: Kind) -> Result<u8> {
         self.report.write_schedule(std::slice::from_ref(&steps))?;
-        say(&format!(
-            "To repeat it, use --replay {} instead of --seed and --faults.",
-            self.report.schedule().display()
-        ));
-        if replays == 0 {
-            return Ok(());
+        let schedule = self.report.schedule();
+        say(&format!("To repeat it, use --replay {} instead of --seed and --faults.", schedule.display()));
+
+        let may_be_late = matches!(kind, Kind::Lost | Kind::CheckFailed | Kind::WrongResult);
+        if may_be_late {
+            say("If the application recovers such records later, as an outbox does, give it that time with --settle.");
+        }
+        if self.args.replays == 0 {
+            return Ok(VIOLATED);
         }
 
+        if may_be_late && let Some(delay) = self.measure_delay(&steps).await? {
+            let reason = format!("The missing results arrived late in a replay. Use --settle {}.", delay.as_secs());
+            let case = self.report.cases.pop().expect("the violation has a case");
+            self.report.add(Case { verdict: Verdict::Undecided(Undecided(reason)), ..case })?;
+            return self.conclude();
+        }
+        self.shrink(steps, kind).await?;
+        Ok(VIOLATED)
+    }
+
+    /// Repeats a round with a longer wait, and returns how late its results are, if they are only late.
+    async fn measure_delay(&mut self, steps: &[Step]) -> Result<Option<Duration>> {
+        self.is_patient = true;
+        let outcome = self.run_round("replay with a longer wait", Script::Faults(steps)).await?;
+        self.is_patient = false;
+        Ok(if let Ok(Ending::Passed(Pass { delay, .. })) = outcome.ending { delay } else { None })
+    }
+
+    /// Drops the steps that the violation does not need, and counts how often the rest repeats it.
+    async fn shrink(&mut self, mut steps: Vec<Step>, kind: Kind) -> Result<()> {
         for index in (0..steps.len()).rev() {
             let fewer = [&steps[..index], &steps[index + 1..]].concat();
             if !fewer.is_empty() && self.reproduces("shrinking", &fewer, kind).await? {
@@ -183,6 +248,7 @@ impl Campaign<'_> {
             }
         }
 
+        let replays = self.args.replays;
         let mut failures = 0;
         for number in 1..=replays {
             failures += u8::from(self.reproduces(&format!("replay {number}"), &steps, kind).await?);
@@ -201,8 +267,15 @@ impl Campaign<'_> {
 
     async fn run_round(&mut self, name: &str, script: Script<'_>) -> Result<Outcome> {
         let reference = self.reference.as_ref();
-        let plan =
-            Plan { args: self.args, input: &self.input, name, script, reference, usual_duration: self.usual_duration };
+        let plan = Plan {
+            args: self.args,
+            input: &self.input,
+            name,
+            script,
+            reference,
+            usual_duration: self.usual_duration,
+            is_patient: self.is_patient,
+        };
         let outcome = round::run(plan, &self.report.scratch()).await;
         self.report.write_logs(name, &outcome.logs)?;
 
@@ -227,27 +300,43 @@ impl Campaign<'_> {
 
     /// The exit code of a run without a violation.
     fn conclude(&mut self) -> Result<u8> {
-        // The first case is the reference.
-        let passed = self.report.cases.iter().skip(1).filter(|case| matches!(case.verdict, Verdict::Passed)).count();
-        let has_output = self.reference.as_ref().is_some_and(|reference| !reference.output.topics.is_empty());
-        let gap = if passed == 0 {
-            Some("No fault was injected.")
-        } else {
-            (!has_output && self.args.check.is_none()).then_some(
-                "The application got through its input after every fault, but it has no output to compare. Judge its \
-                 effects with --check, or name a topic that it both writes and reads with --output.",
-            )
-        };
-        if let Some(gap) = gap.filter(|_| self.report.first_undecided().is_none()) {
-            self.add_case("results", Instant::now(), Verdict::Undecided(Undecided(gap.to_owned())))?;
+        if let Some(gap) = self.gap().filter(|_| self.report.first_undecided().is_none()) {
+            self.add_case("results", Instant::now(), Verdict::Undecided(Undecided(gap)))?;
         }
 
         if let Some(reason) = self.report.first_undecided() {
             say(&format!("\nUNDECIDED: {reason}\n"));
             return Ok(UNDECIDED);
         }
+
+        // The first case is the reference.
+        let passed = self.passes.len();
         say(&format!("\nPASSED: {passed} of {} rounds had faults, and none a violation.", self.report.cases.len() - 1));
         Ok(0)
+    }
+
+    /// What the user has asked for, and no round has checked.
+    fn gap(&self) -> Option<String> {
+        let was_injected = |fault| self.passes.iter().flat_map(|(steps, _)| steps).any(|step| step.fault == fault);
+        if let Some(fault) = self.args.faults.iter().find(|fault| !was_injected(**fault)) {
+            return Some(format!("The fault {fault} was skipped."));
+        }
+
+        let has_output = self.reference.as_ref().is_some_and(|reference| !reference.output.topics.is_empty());
+        let mut demands = self.passes.iter().map(|(_, demands)| demands);
+        let gap = if self.passes.is_empty() {
+            "No fault was injected."
+        } else if !has_output && self.args.check.is_none() {
+            "The application got through its input after every fault, but it has no output to compare. Judge its \
+             effects with --check, or name a topic that it both writes and reads with --output."
+        } else if self.args.expects(Promise::Idempotent) && !demands.clone().any(|demands| demands.once) {
+            "Each round had a restart or a rebalance, so none shows that it is idempotent. Add the fault lose-response."
+        } else if self.args.expects(Promise::Ordered) && !demands.any(|demands| demands.order) {
+            "The order is not judged after fail-produce. Add another fault."
+        } else {
+            return None;
+        };
+        Some(gap.to_owned())
     }
 }
 

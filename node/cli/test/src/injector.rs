@@ -17,6 +17,8 @@ pub struct Injector {
     step: Option<Step>,
     /// Where the fresh records of each input partition begin.
     fresh_from: Offsets,
+    /// The topic whose batches are hit, or `None` for any.
+    target: Option<String>,
     victim: Option<usize>,
     /// Whether the victim of a fault that follows a fetch has yet to get its signal.
     owes_signal: bool,
@@ -37,8 +39,9 @@ pub enum Action {
 }
 
 impl Injector {
-    pub fn armed(step: Step, fresh_from: Offsets) -> Self {
-        Self { step: Some(step), fresh_from, ..Self::default() }
+    pub fn armed(step: Step, fresh_from: Offsets, targets: &[String]) -> Self {
+        let target = targets.iter().cycle().nth(step.variant.into()).cloned();
+        Self { step: Some(step), fresh_from, target, ..Self::default() }
     }
 
     /// The instance that has triggered the fault.
@@ -48,7 +51,7 @@ impl Injector {
 
     pub fn handle_writes(&mut self, instance: usize, writes: &[Write]) -> Action {
         let Some(Step { fault, .. }) = self.step else { return Action::Forward };
-        let produces = matches!(writes.first(), Some(Write::Produce(..)));
+        let produces = writes.iter().any(|write| self.is_for_target(write));
         let ends_transaction = matches!(writes, [Write::EndTransaction { commits: true }]);
         let commits = self.commits_fresh_input(instance, writes);
 
@@ -104,12 +107,25 @@ impl Injector {
         }
     }
 
+    fn is_for_target(&self, write: &Write) -> bool {
+        matches!(write, Write::Produce((topic, _), _) if self.target.as_ref().is_none_or(|target| target == topic))
+    }
+
     fn is_fresh(&self, partition: &Partition, end: i64) -> bool {
         self.fresh_from.get(partition).is_some_and(|from| end > *from)
     }
 }
 
 impl Fault {
+    pub fn hits_output(self) -> bool {
+        matches!(self, Self::HoldOutputKill | Self::LoseResponse | Self::FailProduce | Self::RejectProduce)
+    }
+
+    /// Whether it is repeated for the commits or fetches of each stage of an application.
+    pub fn hits_stage(self) -> bool {
+        matches!(self, Self::KillBeforeCommit | Self::KillAfterCommit | Self::LoseCommitResponse | Self::Zombie)
+    }
+
     fn follows_fetch(self) -> bool {
         matches!(self, Self::Zombie | Self::Rebalance | Self::Terminate | Self::MoveLeaders | Self::CrashBroker)
     }
@@ -132,7 +148,8 @@ mod tests {
     }
 
     fn check(fault: Fault, script: Vec<(usize, Write, Action)>) {
-        let mut injector = Injector::armed(Step { fault, after: 1, variant: 0 }, [(orders(), 10)].into());
+        let targets = ["audit", "invoices"].map(str::to_owned);
+        let mut injector = Injector::armed(Step { fault, after: 1, variant: 3 }, [(orders(), 10)].into(), &targets);
         for (number, (instance, write, expected)) in script.into_iter().enumerate() {
             assert_eq!(injector.handle_writes(instance, &[write]), expected, "request {number}");
         }
@@ -142,6 +159,7 @@ mod tests {
     fn only_the_holder_is_killed_and_only_for_a_commit_of_fresh_input() {
         let output = || Write::Produce(("invoices".to_owned(), 0), Default::default());
         let script = vec![
+            (1, Write::Produce(("audit".to_owned(), 0), Default::default()), Action::Forward),
             (1, output(), Action::Hold),
             (2, output(), Action::Forward),
             (2, Write::Commit(orders(), 11), Action::Forward),

@@ -1,7 +1,9 @@
 //! The records of the input files.
 
 use std::path::Path;
+use std::time::UNIX_EPOCH;
 
+use highwater_base::time::WallMs;
 use highwater_client_machine::partition_of_key;
 use highwater_text::text_file;
 
@@ -18,6 +20,8 @@ pub struct InputRecord {
     pub partition: Partition,
     pub key: Option<String>,
     pub value: String,
+    /// The same for all records and rounds, so that no fault moves a record into another window.
+    pub timestamp: WallMs,
     /// `FILE:LINE`.
     pub place: String,
 }
@@ -28,9 +32,10 @@ pub fn read(args: &Args) -> Result<Vec<InputRecord>> {
         return Err(Undecided(format!("--schema names the topic {topic}, which no --input has")));
     }
 
+    let timestamp = WallMs(UNIX_EPOCH.elapsed()?.as_millis().try_into()?);
     let mut ranked = Vec::new();
     for (topic, path) in &args.input {
-        let records = read_file(args, topic, path)?;
+        let records = read_file(args, topic, path, timestamp)?;
         let count = records.len();
         ranked.extend(records.into_iter().enumerate().map(|(index, record)| (index * RECORDS_MAX / count, record)));
     }
@@ -43,7 +48,7 @@ pub fn read(args: &Args) -> Result<Vec<InputRecord>> {
     Ok(ranked.into_iter().map(|(_, record)| record).collect())
 }
 
-fn read_file(args: &Args, topic: &str, path: &str) -> Result<Vec<InputRecord>> {
+fn read_file(args: &Args, topic: &str, path: &str, timestamp: WallMs) -> Result<Vec<InputRecord>> {
     let text = text_file::read(Path::new(path), FILE_BYTES_MAX)
         .map_err(|error| Undecided(format!("cannot read {path}: {error}")))?;
     let is_json = args.key.is_some() || [".jsonl", ".ndjson", ".json"].iter().any(|ending| path.ends_with(ending));
@@ -59,7 +64,13 @@ fn read_file(args: &Args, topic: &str, path: &str) -> Result<Vec<InputRecord>> {
 
         let key = if is_json { key_of_json(args, line, &place)? } else { None };
         let index = key.as_ref().map_or(records.len() % partitions, |key| partition_of_key(key.as_bytes(), partitions));
-        records.push(InputRecord { partition: (topic.to_owned(), index as i32), key, value: line.to_owned(), place });
+        records.push(InputRecord {
+            partition: (topic.to_owned(), index as i32),
+            key,
+            value: line.to_owned(),
+            timestamp,
+            place,
+        });
     }
     if records.is_empty() { Err(Undecided(format!("{path} has no records"))) } else { Ok(records) }
 }

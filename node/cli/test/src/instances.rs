@@ -75,6 +75,12 @@ impl Instance {
         Ok(())
     }
 
+    /// Fails if a signal has not reached the instance, which then had no fault.
+    pub fn check_relay(&self) -> Result<()> {
+        let failure = self.process.as_ref().and_then(|process| process.relay_failure.get());
+        failure.map_or(Ok(()), |output| Err(Undecided(format!("The command of --signal failed.{output}"))))
+    }
+
     /// Returns true once after its process has ended, and kills that one's children.
     pub fn reap(&mut self) -> bool {
         let Some(status) = self.process.as_ref().and_then(|process| process.status()) else { return false };

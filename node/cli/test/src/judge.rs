@@ -12,7 +12,8 @@ pub const CHARACTERS_MAX: usize = 200;
 
 const ADVICE: &str = "Name a field that varies with --ignore, or the one that identifies a record with --id. Use \
     --last-value for a topic of updates, --dead-letters for one of failed records, --output to compare fewer topics, \
-    --settle if output comes late, and --reset or {dir} if the application keeps state between runs.";
+    --settle if output comes late, --check-only if it depends on the time, \
+    and --reset or {dir} if the application keeps state between runs.";
 
 /// The committed records of the compared topics.
 #[derive(Default)]
@@ -20,7 +21,7 @@ pub struct Output {
     /// Partition by partition, each in order. No topic is empty.
     pub topics: BTreeMap<String, Vec<OutputRecord>>,
     /// The records that the application has openly given up on.
-    pub dead_letters: usize,
+    pub dead_letters: Vec<String>,
 }
 
 #[derive(Clone)]
@@ -36,6 +37,10 @@ pub struct Reference {
     pub output: Output,
     /// The topics of which only each key's last value is compared.
     pub tables: BTreeSet<String>,
+    /// The topics that faults are aimed at: those that are compared, and those that the application reads again.
+    pub targets: Vec<String>,
+    /// The latter alone. Each is the input of a later stage.
+    pub stages: Vec<String>,
 }
 
 /// What is demanded of one round, beside losing nothing.
@@ -91,22 +96,28 @@ impl Reference {
                 )));
             }
         }
+        if distinct(&second.dead_letters) != distinct(&self.output.dead_letters) {
+            return Err(Undecided("Two runs without faults have different numbers of dead letters.".to_owned()));
+        }
         if order { self.confirm_order(second) } else { Ok(()) }
     }
 
     pub fn judge(&self, actual: &Output, demands: Demands) -> Result<Option<Finding>> {
-        let differences = self.differences(actual);
-        let letters = actual.dead_letters.saturating_sub(self.output.dead_letters);
+        let mut differences = self.differences(actual);
+        let letters = distinct(&actual.dead_letters).saturating_sub(distinct(&self.output.dead_letters));
+        let excused = if letters > 0 { self.excuse(&mut differences, &actual.dead_letters, letters) } else { 0 };
         let unknown = differences.iter().find_map(|(topic, found)| Some((*topic, *found.unknown.first()?)));
 
-        if let Some((topic, found)) = differences.iter().find(|(_, found)| found.missing.len() > letters) {
+        if let Some((topic, found)) = differences.iter().find(|(_, found)| !found.missing.is_empty()) {
             let first = found.missing[0];
             let summary = format!("{topic} lacks {}, such as {}.", count(found.missing.len()), shown(first));
             return match unknown {
                 Some((other, record)) => {
                     Err(Undecided(format!("{summary} But {} is new in {other}.\n{ADVICE}", shown(record))))
                 }
-                None if letters > 0 => Err(Undecided(format!("{summary} There are {letters} dead letters for them."))),
+                None if letters > excused => {
+                    Err(Undecided(format!("{summary} There are new dead letters, but none that clearly has its id.")))
+                }
                 None => Ok(Some(Finding::new(Kind::Lost, summary, topic, first))),
             };
         }
@@ -116,7 +127,39 @@ impl Reference {
                 return Ok(Some(finding));
             }
         }
-        Ok(if demands.order && letters == 0 { self.reordering(actual) } else { None })
+        Ok(self.judge_letters(actual, demands.once).or_else(|| self.reordering(actual).filter(|_| demands.order)))
+    }
+
+    /// A topic in which a duplicate could hide the loss of an equal record.
+    pub fn topic_with_equal_records(&self) -> Option<&String> {
+        let has_equal = |records: &[OutputRecord]| distinct(records.iter().map(|record| &record.text)) < records.len();
+        self.streams().find(|(_, records)| has_equal(records)).map(|(topic, _)| topic)
+    }
+
+    /// Removes the missing records for which there is a dead letter, and counts them. Such a letter has a word, as an id
+    /// is, that only missing records have.
+    fn excuse(
+        &self,
+        differences: &mut BTreeMap<&str, Difference<'_>>,
+        letters: &[String],
+        new_letters: usize,
+    ) -> usize {
+        let usual: BTreeSet<_> = self.output.dead_letters.iter().flat_map(|letter| words(letter)).collect();
+        let mut excused = 0;
+        for (topic, found) in differences {
+            let missing: BTreeSet<_> = found.missing.iter().map(|record| &record.text).collect();
+            let present = self.output.records(topic).iter().filter(|record| !missing.contains(&record.text));
+            let common: BTreeSet<_> = present.flat_map(|record| words(&record.text)).collect();
+
+            let mut ids: BTreeSet<_> = letters.iter().flat_map(|letter| words(letter)).collect();
+            ids.retain(|word| !usual.contains(word) && !common.contains(word));
+            let has_letter = |record: &OutputRecord| !words(&record.text).is_disjoint(&ids);
+            // Otherwise some word is no id.
+            if found.missing.iter().filter(|record| has_letter(record)).count() <= new_letters {
+                excused += found.missing.extract_if(.., |record| has_letter(record)).count();
+            }
+        }
+        excused
     }
 
     fn judge_surplus(
@@ -131,8 +174,7 @@ impl Reference {
             return Ok(Some(Finding::new(Kind::Duplicated, summary, topic, first)));
         }
 
-        let is_table = self.tables.contains(topic);
-        if let Some([expected, last]) = found.changed.first().filter(|_| once || is_table) {
+        if let Some([expected, last]) = found.changed.first() {
             let summary = format!("A key of {topic} ends with {} instead of {}.", shown(last), shown(expected));
             if once && letters == 0 {
                 return Ok(Some(Finding::new(Kind::WrongResult, summary, topic, last)));
@@ -141,10 +183,21 @@ impl Reference {
             return Err(Undecided(format!("{summary} {doubt}")));
         }
 
-        match found.unknown.first().filter(|_| once) {
+        match found.unknown.first() {
             Some(record) => Err(Undecided(format!("{} is new in {topic}.\n{ADVICE}", shown(record)))),
             None => Ok(None),
         }
+    }
+
+    /// Letters often have a time or an error's text, so only their numbers are compared.
+    fn judge_letters(&self, actual: &Output, once: bool) -> Option<Finding> {
+        let [expected, actual] = [&self.output, actual].map(|output| &output.dead_letters);
+        let (kind, summary) = match distinct(expected).checked_sub(distinct(actual))? {
+            0 if once && actual.len() > expected.len() => (Kind::Duplicated, "Some dead letters are repeated.".into()),
+            0 => return None,
+            missing => (Kind::Lost, format!("The dead letters lack {}.", count(missing))),
+        };
+        Some(Finding { kind, summary, witness: None })
     }
 
     fn confirm_order(&self, second: &Output) -> Result<()> {
@@ -274,6 +327,15 @@ fn sequences(records: &[OutputRecord]) -> BTreeMap<&str, Vec<&OutputRecord>> {
     by_key
 }
 
+fn distinct<'a>(texts: impl IntoIterator<Item = &'a String>) -> usize {
+    BTreeSet::from_iter(texts).len()
+}
+
+/// The words of a record, by which it is related to others.
+pub fn words(text: &str) -> BTreeSet<String> {
+    text.split(|character: char| !character.is_alphanumeric() && character != '-').map(str::to_lowercase).collect()
+}
+
 fn shown(record: &OutputRecord) -> String {
     highwater_terminal::sanitize::one_line(&format!("{:.CHARACTERS_MAX$}", record.text))
 }
@@ -286,16 +348,18 @@ pub fn count(records: usize) -> String {
 mod tests {
     use super::*;
 
-    /// Each word is a record whose key is its first letter. `!` is a dead letter.
+    /// Each word is a record whose key is its first letter. `!` begins a dead letter.
     fn output(words: &str) -> Output {
         let record = |word: &str| OutputRecord { partition: 0, key: Some(word[..1].to_owned()), text: word.to_owned() };
-        let records = words.split(' ').filter(|word| *word != "!").map(record).collect();
-        Output { topics: [("out".to_owned(), records)].into(), dead_letters: words.matches('!').count() }
+        let records = words.split(' ').filter(|word| !word.starts_with('!')).map(record).collect();
+        let dead_letters = words.split(' ').filter_map(|word| word.strip_prefix('!')).map(str::to_owned).collect();
+        Output { topics: [("out".to_owned(), records)].into(), dead_letters }
     }
 
     fn reference(flags: &str) -> Reference {
         let tables = flags.contains("table").then(|| "out".to_owned()).into_iter().collect();
-        Reference { output: output("a1 b1 a2 a3"), tables }
+        let words = if flags.contains("letter") { "a1 b1 a2 a3 !x" } else { "a1 b1 a2 a3" };
+        Reference { output: output(words), tables, targets: Vec::new(), stages: Vec::new() }
     }
 
     #[test]
@@ -305,13 +369,18 @@ mod tests {
             ("a1 b1 a3", "", "lost"),
             ("a1 b1 a3 a3", "", "lost"),
             ("a1 b1 a9 a3", "", "undecided"),
-            ("a1 b1 ! a3", "once order", "passed"),
-            ("a1 b1 !", "", "undecided"),
+            ("a1 b1 !a2 a3 !x", "letter once order", "passed"),
+            ("a3 b1 !a2 a1 !x", "letter order", "reordered"),
+            ("a1 b1 !a2 !x", "letter", "lost"),
+            ("a1 b1 a3 !x !x", "letter", "lost"),
+            ("a1 b1 a3 !x !y", "letter", "undecided"),
+            ("a1 b1 a2 a3 !x !x", "letter once", "duplicated"),
+            ("a1 b1 a2 a3", "letter", "lost"),
             ("a1 a2 a1 a2 a3 b1", "order", "passed"),
             ("a1 a2 a2 a3 b1", "once", "duplicated"),
             ("a1 a3 a2 b1", "once", "passed"),
             ("a1 a3 a2 a3 b1", "order", "reordered"),
-            ("a1 a2 a3 a4 b1", "", "passed"),
+            ("a1 a2 a3 a4 b1", "", "undecided"),
             ("a1 a2 a3 a4 b1", "once", "wrong result"),
             ("a0 a1 a2 a3 b1", "once", "undecided"),
             ("a0 a3 a3 b1", "table once", "passed"),

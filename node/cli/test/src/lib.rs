@@ -41,6 +41,7 @@ use std::process::ExitCode;
 
 use highwater_program::signals::Signals;
 use highwater_terminal::sanitize::printable;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 pub use self::args::Args;
 
@@ -66,6 +67,10 @@ impl<E: std::error::Error> From<E> for Undecided {
 
 /// Runs the subcommand to its exit code.
 pub fn run(args: &Args) -> ExitCode {
+    // Each connection of the application takes two descriptors, and macOS begins with 256.
+    let _ =
+        setrlimit(Resource::Nofile, Rlimit { current: highwater_os::descriptors_max(), ..getrlimit(Resource::Nofile) });
+
     let ended = highwater_cli::block_on(async {
         let mut signals = Signals::listen()?;
         // Dropping the campaign ends its processes.

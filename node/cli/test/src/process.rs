@@ -4,7 +4,7 @@
 //! when its standard input closes, as it does even if this process is killed. A daemon that leaves the group is found by
 //! a variable in its environment.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
 use std::io::{self, PipeReader, Read as _};
 use std::os::unix::process::CommandExt as _;
@@ -37,6 +37,8 @@ pub struct Process {
     /// A shell command that passes `{signal}` on, as into a container.
     relay: Option<String>,
     is_killed: Cell<bool>,
+    /// The output of the relay, if it has failed.
+    pub relay_failure: OnceCell<String>,
 }
 
 /// The end of the standard output and error of some processes.
@@ -54,7 +56,15 @@ impl Process {
         let guard =
             shell(GUARD).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0).spawn()?;
         let child = command.process_group(guard.id().cast_signed()).spawn()?.into();
-        Ok(Self { child, guard, mark: format!("{MARK_VARIABLE}={mark}"), reader, relay, is_killed: Cell::new(false) })
+        Ok(Self {
+            child,
+            guard,
+            mark: format!("{MARK_VARIABLE}={mark}"),
+            reader,
+            relay,
+            is_killed: Cell::new(false),
+            relay_failure: OnceCell::new(),
+        })
     }
 
     /// How the command itself has ended, if it has.
@@ -62,9 +72,9 @@ impl Process {
         self.child.borrow_mut().try_wait().ok().flatten()
     }
 
-    /// Whether its children have ended too, as far as they share its output.
+    /// Whether its children have ended too.
     pub fn is_gone(&self) -> bool {
-        self.status().is_some() && self.reader.is_finished()
+        self.has_closed_output() && highwater_os::processes_with_variable(&self.mark).is_empty()
     }
 
     pub fn is_killed(&self) -> bool {
@@ -81,7 +91,7 @@ impl Process {
     /// Kills what is left, and waits until the log has all output.
     pub fn finish(&self) {
         self.kill();
-        block_until(LAST_OUTPUT_TIMEOUT, || self.is_gone());
+        block_until(LAST_OUTPUT_TIMEOUT, || self.has_closed_output());
     }
 
     pub fn terminate(&self) {
@@ -97,12 +107,27 @@ impl Process {
         self.send(Signal::CONT, "CONT");
     }
 
+    fn run_relay(&self, script: &str) {
+        let log = Log::default();
+        let status = Self::spawn(shell(script), &log, None).ok().and_then(|relay| {
+            block_until(RELAY_TIMEOUT, || relay.has_closed_output());
+            relay.status()
+        });
+
+        // It also fails for a container that has ended.
+        if !status.is_some_and(|status| status.success()) && self.status().is_none() {
+            let _ = self.relay_failure.set(log.excerpt());
+        }
+    }
+
+    fn has_closed_output(&self) -> bool {
+        self.status().is_some() && self.reader.is_finished()
+    }
+
     /// The guard is not reaped before the drop, so no other group can have its id.
     fn send(&self, signal: Signal, name: &str) {
         if let Some(relay) = &self.relay {
-            if let Ok(relaying) = Self::spawn(shell(&relay.replace("{signal}", name)), &Log::default(), None) {
-                block_until(RELAY_TIMEOUT, || relaying.status().is_some());
-            }
+            self.run_relay(&relay.replace("{signal}", name));
             if signal != Signal::KILL {
                 return;
             }

@@ -21,7 +21,7 @@ use crate::cluster::Cluster;
 use crate::history::{Actor, Event};
 use crate::input::InputRecord;
 use crate::instances::{Instance, Placeholders};
-use crate::judge::{Finding, Reference};
+use crate::judge::{Demands, Finding, Reference};
 use crate::process::{Log, Process};
 use crate::proxy::Shared;
 use crate::schedule::Step;
@@ -51,6 +51,8 @@ pub struct Plan<'a> {
     pub reference: Option<&'a Reference>,
     /// How long a round without faults takes. A slow application gets more time for everything.
     pub usual_duration: Duration,
+    /// Whether missing results are awaited for half of the timeout.
+    pub is_patient: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -73,11 +75,17 @@ pub struct Outcome {
 }
 
 pub enum Ending {
-    /// With its output.
-    Passed(Reference),
+    Passed(Pass),
     /// None of its faults was triggered.
     Skipped,
     Violated(Story),
+}
+
+pub struct Pass {
+    pub results: Reference,
+    pub demands: Demands,
+    /// How long committed results were missing, if an ordinary round would have given up on them.
+    pub delay: Option<Duration>,
 }
 
 /// The fields are dropped in this order, so the application ends before its folder is deleted.
@@ -94,6 +102,10 @@ struct Round<'a> {
     topics: Topics<'a>,
     /// The groups' count of changes when the input began.
     changes_at_start: u64,
+    /// The records that were written before any input. Each restart repeats them.
+    startup_records: BTreeSet<String>,
+    /// See [`Pass::delay`].
+    delay: Option<Duration>,
     progress: Progress,
 }
 
@@ -130,6 +142,8 @@ impl<'a> Round<'a> {
             topics: Topics::new(plan.args, codec),
             reset: None,
             changes_at_start: 0,
+            startup_records: BTreeSet::new(),
+            delay: None,
             progress: Progress::alone(),
             plan,
             shared,
@@ -142,6 +156,7 @@ impl<'a> Round<'a> {
     async fn run(&mut self) -> Result<Ending> {
         self.prepare().await?;
         self.await_start().await?;
+        self.note_startup_records().await?;
 
         if let Script::Faults(steps) = self.plan.script
             && !self.inject_all(steps).await?
@@ -152,7 +167,11 @@ impl<'a> Round<'a> {
 
         match self.drain().await? {
             Some(finding) => Ok(Ending::Violated(self.story_of(finding))),
-            None => Ok(Ending::Passed(self.as_reference().await?)),
+            None => Ok(Ending::Passed(Pass {
+                results: self.as_reference().await?,
+                demands: self.demands(),
+                delay: self.delay,
+            })),
         }
     }
 
@@ -250,6 +269,7 @@ impl<'a> Round<'a> {
         self.check_volume()?;
 
         for index in 0..self.instances.len() {
+            self.instances[index].check_relay()?;
             if self.instances[index].reap() {
                 self.evict(index + 1).await;
                 let transactional_ids = self.shared.traffic.borrow_mut().handle_exit(index + 1);
@@ -324,6 +344,13 @@ impl<'a> Round<'a> {
                 tables.insert(topic.clone());
             }
         }
-        Ok(Reference { output, tables })
+
+        let traffic = self.shared.traffic.borrow();
+        let written = || traffic.habits.written_topics.iter().cloned();
+        let stages: Vec<_> = written().filter(|topic| traffic.groups.reads(topic)).collect();
+        let has_results =
+            |topic: &String| output.topics.contains_key(topic) || self.plan.args.dead_letters.contains(topic);
+        let targets = written().filter(|topic| has_results(topic) || stages.contains(topic)).collect();
+        Ok(Reference { output, tables, targets, stages })
     }
 }

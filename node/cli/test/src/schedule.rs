@@ -51,7 +51,7 @@ pub struct Step {
     pub fault: Fault,
     /// The portions of input that the application gets first.
     pub after: u8,
-    /// The milliseconds between a fetch and a signal, or the choice of a broker.
+    /// The milliseconds between a fetch and a signal, or the choice of a broker or a topic.
     pub variant: u8,
 }
 
@@ -71,6 +71,18 @@ pub fn draw(seed: u64, chosen: &[Fault]) -> Vec<Vec<Step>> {
 
     let mut step = |fault| Step { fault, after: 1 + (rng.next_u32() % 2) as u8, variant: (rng.next_u32() % 30) as u8 };
     rounds.into_iter().map(|faults| faults.into_iter().map(&mut step).collect()).collect()
+}
+
+/// Repeats each round of a single fault with consecutive variants, one for each of the topics that the fault can hit.
+pub fn for_each_topic(rounds: &[Vec<Step>], topics_of: impl Fn(Fault) -> usize) -> Vec<Vec<Step>> {
+    let mut all = Vec::new();
+    for steps in rounds {
+        let is_mixed = steps.iter().any(|step| step.fault != steps[0].fault);
+        for shift in (0..=u8::MAX).take(if is_mixed { 1 } else { topics_of(steps[0].fault).max(1) }) {
+            all.push(steps.iter().map(|step| Step { variant: step.variant.wrapping_add(shift), ..*step }).collect());
+        }
+    }
+    all
 }
 
 /// The name of a round, such as `zombie+rebalance`.

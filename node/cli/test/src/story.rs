@@ -1,6 +1,6 @@
 //! Explains a finding by what has happened to one record, and names the usual remedy.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use highwater_terminal::sanitize::one_line;
 use crate::Partition;
 use crate::history::{Actor, Entry, Event, Fate, Write};
 use crate::input::InputRecord;
-use crate::judge::{CHARACTERS_MAX, Finding, Kind};
+use crate::judge::{CHARACTERS_MAX, Finding, Kind, words};
 use crate::topics::RecordDecoder;
 use crate::traffic::{Habits, Hazard, Traffic};
 
@@ -44,6 +44,8 @@ struct Narrator<'a> {
     /// What became of each batch that had its output.
     sends: Vec<Fate>,
     is_aborted: bool,
+    /// Whether an instance was killed, paused or removed from its group.
+    has_victim: bool,
     /// Later commits cover it too, and say nothing new.
     is_committed: bool,
     /// The instances that have it in a transaction, and whether that has its offset.
@@ -111,7 +113,10 @@ impl Narrator<'_> {
                 self.in_transaction.remove(actor);
                 true
             }
-            Event::Fault(_) => true,
+            Event::Fault(_) => {
+                self.has_victim |= matches!(actor, Actor::Instance(_));
+                true
+            }
             Event::Note(_) => false,
         };
         is_told.then(|| event.to_string())
@@ -151,7 +156,7 @@ impl Narrator<'_> {
     fn remedy(&self, kind: Kind, habits: &Habits) -> &'static str {
         let has = |hazard| habits.hazards.contains(&hazard);
         let last_send = self.sends.last().copied();
-        let was_retried = self.fetches <= 1 && self.sends.len() > 1;
+        let was_retried = self.fetches <= 1 && self.sends.len() > 1 && !self.has_victim;
         match kind {
             Kind::Lost | Kind::Stuck if self.is_aborted => {
                 "After aborting a transaction, seek back to the committed offsets. The consumer does not rewind itself."
@@ -184,17 +189,20 @@ impl Narrator<'_> {
             }
             Kind::CheckFailed => "Commit an offset only after the effects of every record before it are durable.",
             Kind::Stuck => {
-                "Look at the instances' logs. After an error that a client cannot recover from, create it again or exit."
+                "Read the producer's errors, and after one that a client cannot recover from, create it again or exit. \
+                 The instances' logs may show where they wait."
             }
         }
     }
 }
 
 fn remedy_for_repeats(habits: &Habits) -> &'static str {
-    if !habits.has_transactions {
+    if habits.shares {
+        "A share group delivers at least once. Make the readers of the output ignore repeated ids."
+    } else if !habits.has_transactions {
         "Write the output and the input's offsets in one transaction. In Kafka Streams, set \
          processing.guarantee=exactly_once_v2."
-    } else if !habits.commits_in_transactions {
+    } else if habits.has_plain_commits {
         "Send the offsets to the transaction, instead of committing them with the consumer."
     } else if habits.hazards.contains(&Hazard::NoGeneration) {
         Hazard::NoGeneration.text()
@@ -232,10 +240,6 @@ fn most_similar<'a>(output: &str, input: &[Written<'a>]) -> Option<Written<'a>> 
     let best = scores.iter().max()?;
     let mut matches = input.iter().zip(&scores).filter(|(_, score)| *score == best);
     matches.next().filter(|_| matches.next().is_none()).map(|(record, _)| *record)
-}
-
-fn words(text: &str) -> BTreeSet<String> {
-    text.split(|character: char| !character.is_alphanumeric() && character != '-').map(str::to_lowercase).collect()
 }
 
 /// The last record that the first victim had fetched.

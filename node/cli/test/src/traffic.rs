@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use highwater_client_machine::admin::topics::names_by_id;
 use highwater_wire::records::Batches;
-use highwater_wire::{AnyRequest, AnyResponse, FetchResponse, Records, ShareFetchResponse, Uuid};
+use highwater_wire::{AnyRequest, AnyResponse, FetchResponse, Isolation, Records, ShareFetchResponse, Uuid};
 
 pub use self::groups::{Groups, Member, Protocol};
 use crate::history::{Actor, Event, History, Write};
@@ -27,10 +27,9 @@ pub struct Traffic {
     pub requested: BTreeMap<usize, Offsets>,
     /// The end of what any instance has fetched.
     pub fetched: Offsets,
-    pub written_topics: BTreeSet<String>,
     pub written_bytes: usize,
     /// The records that members of share groups have rejected.
-    pub rejections: usize,
+    pub rejections: BTreeSet<(Partition, i64)>,
     /// The instance that has last initialized each transactional id.
     transactional_ids: BTreeMap<String, usize>,
     topic_names: BTreeMap<Uuid, String>,
@@ -41,11 +40,12 @@ pub struct Traffic {
 pub struct Habits {
     pub libraries: BTreeSet<String>,
     pub hazards: BTreeSet<Hazard>,
-    pub produces: bool,
+    pub written_topics: BTreeSet<String>,
     pub commits: bool,
     pub joins: bool,
+    pub shares: bool,
     pub has_transactions: bool,
-    pub commits_in_transactions: bool,
+    pub has_plain_commits: bool,
 }
 
 /// Something that is worth a warning, even if no round fails.
@@ -58,6 +58,8 @@ pub enum Hazard {
     SharedTransactionalId,
     CommitBeyondFetch,
     UncommittedEnd,
+    ReadsAborted,
+    NeverRejoins,
 }
 
 impl Traffic {
@@ -70,13 +72,25 @@ impl Traffic {
             }
             AnyRequest::SaslHandshake(_) => self.note_hazard(Hazard::NotPlaintext),
             AnyRequest::InitProducerId(init) => self.note_producer(instance, init.transactional_id.clone()),
+            AnyRequest::OffsetFetch(fetch) => {
+                let topics = fetch.topics.iter().flatten().map(|topic| topic.name.clone());
+                self.groups.note_lookup(&fetch.group_id, topics.collect());
+                for group in &fetch.groups {
+                    let topics = group.topics.iter().flatten().map(|topic| self.name_of(&topic.name, topic.topic_id));
+                    self.groups.note_lookup(&group.group_id, topics.collect());
+                }
+            }
             AnyRequest::Fetch(fetch) => {
+                if self.habits.has_transactions && fetch.isolation_level == Isolation::ReadUncommitted.code() {
+                    self.note_hazard(Hazard::ReadsAborted);
+                }
                 for topic in &fetch.topics {
                     let rows = topic.partitions.iter().map(|row| (row.partition, row.fetch_offset));
                     self.note_requested(instance, &self.name_of(&topic.topic, topic.topic_id), rows);
                 }
             }
             AnyRequest::ShareFetch(fetch) => {
+                self.habits.shares = true;
                 for topic in &fetch.topics {
                     let rows = topic.partitions.iter().map(|row| (row.partition_index, 0));
                     self.note_requested(instance, &self.name_of("", topic.topic_id), rows);
@@ -141,6 +155,7 @@ impl Traffic {
     }
 
     fn note_requested(&mut self, instance: usize, topic: &str, rows: impl Iterator<Item = (i32, i64)>) {
+        self.groups.note_fetch(topic);
         let requested = self.requested.entry(instance).or_default();
         requested.extend(rows.map(|(index, offset)| ((topic.to_owned(), index), offset)));
     }
@@ -159,11 +174,12 @@ impl Traffic {
         fetched
     }
 
-    fn acquired_in(&self, response: &ShareFetchResponse) -> Vec<(Partition, Range<i64>)> {
+    fn acquired_in(&mut self, response: &ShareFetchResponse) -> Vec<(Partition, Range<i64>)> {
         let mut acquired = Vec::new();
         for topic in &response.responses {
             for row in &topic.partitions {
                 let partition = (self.name_of("", topic.topic_id), row.partition_index);
+                self.groups.changes += u64::from(row.acquired_records.iter().any(|range| range.delivery_count > 1));
                 let ranges = row.acquired_records.iter().map(|range| range.first_offset..range.last_offset + 1);
                 acquired.extend(ranges.map(|offsets| (partition.clone(), offsets)));
             }
@@ -199,6 +215,14 @@ impl Hazard {
             Self::CommitBeyondFetch => {
                 "A committed offset lies beyond the records that were fetched, so a restart skips some. Commit the last \
                  processed offset plus one."
+            }
+            Self::ReadsAborted => {
+                "A transactional application also reads aborted input, of which this test has none. Set \
+                 isolation.level=read_committed."
+            }
+            Self::NeverRejoins => {
+                "An instance has not come back after its fault. It may hang or fail to start, while the others do its work. \
+                 Try --instances 1."
             }
             Self::UncommittedEnd => {
                 "The application does not commit the end of its input, so each round has to wait until it is quiet. If \

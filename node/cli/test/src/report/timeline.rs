@@ -15,8 +15,18 @@ pub fn of_round(name: &str, title: &str, outcome: &Outcome) -> Timeline {
     let history = &outcome.traffic.history;
     let actors: BTreeSet<_> = history.entries.iter().map(|entry| entry.actor).chain([Actor::Test]).collect();
     let lanes: BTreeMap<_, _> = actors.into_iter().map(|actor| (actor, timeline.add_lane(lane_of(actor)))).collect();
+
+    // A request that is held is drawn until its instance is killed.
+    let mut held = Vec::new();
     for entry in &history.entries {
-        timeline.add(event_of(entry, lanes[&entry.actor]));
+        let begun = timeline.add(event_of(entry, lanes[&entry.actor]));
+        if let Event::Write(_, Fate::Withheld) = entry.event {
+            held.push(begun);
+        } else if let Event::Fault(_) = entry.event {
+            for request in held.drain(..) {
+                timeline.end(request, nanoseconds(entry.at));
+            }
+        }
     }
     timeline.ended(nanoseconds(history.began.elapsed()));
 

@@ -46,13 +46,13 @@ impl Round<'_> {
     pub(super) async fn drain(&mut self) -> Result<Option<Finding>> {
         let args = self.plan.args;
         let patience = args.timeout.max(3 * self.plan.usual_duration) + args.settle;
-        let grace = if self.plan.reference.is_some() { GRACE } else { REFERENCE_GRACE }.min(args.timeout / 2);
         if let Script::Control(duration) = self.plan.script {
             self.pause("waiting for late output", duration).await?;
         }
 
         let began = Instant::now();
         let mut progress_at = began;
+        let mut consumed_at = began;
         let mut judge_at = began;
         let mut last = Standing::default();
         while began.elapsed() < TIMEOUTS_MAX * patience {
@@ -63,11 +63,12 @@ impl Round<'_> {
             }
             if standing.consumed != last.consumed {
                 self.forget_exits();
+                consumed_at = Instant::now();
             }
             last = standing;
 
             let quiet = progress_at.elapsed();
-            let is_overdue = quiet > args.settle + grace;
+            let is_overdue = quiet > args.settle + self.grace();
             let seems_done =
                 standing.is_committed || self.has_fetched_input() && (is_overdue || self.needs_only_output());
             if seems_done && standing.is_stable && quiet > args.settle && Instant::now() >= judge_at {
@@ -77,26 +78,56 @@ impl Round<'_> {
                     return verdict;
                 } else if standing.is_committed && is_overdue {
                     return self.judge_after_shutdown(verdict).await;
+                } else if standing.is_committed && quiet > args.settle + GRACE {
+                    self.delay = self.delay.max(Some(quiet + JUDGING_INTERVAL));
                 }
                 judge_at = Instant::now() + JUDGING_INTERVAL;
             }
-            if quiet > patience || self.crashing(EXITS_MAX).is_some() {
+
+            // A crash loop may write at each start. After a fault it may also end, as when a lease expires.
+            let is_crashing = self.crashing(EXITS_MAX).is_some();
+            if quiet > patience || is_crashing && (self.plan.reference.is_none() || consumed_at.elapsed() > patience) {
                 return self.judge_stall(quiet, standing).await;
             }
         }
         Err(Undecided("The application does not stop writing. Name the topics of its results with --output.".into()))
     }
 
+    pub(super) async fn note_startup_records(&mut self) -> Result<()> {
+        if self.has_written() {
+            self.standing().await?;
+            self.startup_records = self.output().topics.into_values().flatten().map(|record| record.text).collect();
+        }
+        Ok(())
+    }
+
     pub(super) fn output(&self) -> Output {
-        let mut output = Output { dead_letters: self.shared.traffic.borrow().rejections, ..Output::default() };
-        for ((topic, _), log) in self.topics.partitions.iter().filter(|(_, log)| !log.records.is_empty()) {
-            if self.plan.args.dead_letters.as_ref() == Some(topic) {
-                output.dead_letters += log.records.len();
+        let rejections = &self.shared.traffic.borrow().rejections;
+        let rejected =
+            self.feeder.written().filter(|(record, offset)| rejections.contains(&(record.partition.clone(), *offset)));
+        let mut output = Output::default();
+        output.dead_letters.extend(rejected.map(|(record, _)| record.value.clone()));
+        for (partition, offset) in rejections.iter().filter(|((topic, _), _)| !self.plan.args.is_input(topic)) {
+            let record = self.topics.partitions.get(partition).and_then(|log| log.records.get(offset));
+            output.dead_letters.extend(record.map(|record| record.text.clone()));
+        }
+
+        for ((topic, _), log) in &self.topics.partitions {
+            let records = log.records.values().filter(|record| !self.startup_records.contains(&record.text)).cloned();
+            if self.plan.args.dead_letters.contains(topic) {
+                output.dead_letters.extend(records.map(|record| record.text));
             } else if self.is_compared(topic) {
-                output.topics.entry(topic.clone()).or_default().extend(log.records.values().cloned());
+                output.topics.entry(topic.clone()).or_default().extend(records);
             }
         }
+        output.topics.retain(|_, records| !records.is_empty());
         output
+    }
+
+    fn grace(&self) -> Duration {
+        let usual = if self.plan.reference.is_some() { GRACE } else { REFERENCE_GRACE };
+        let longest = self.plan.args.timeout / 2;
+        if self.plan.is_patient { longest } else { usual.min(longest) }
     }
 
     fn is_compared(&self, topic: &String) -> bool {
@@ -105,7 +136,7 @@ impl Round<'_> {
             return args.output.contains(topic);
         }
         let is_internal = topic.ends_with("-changelog") || self.shared.traffic.borrow().groups.reads(topic);
-        !is_internal && !args.is_input(topic)
+        !is_internal && !args.is_input(topic) && !args.check_only
     }
 
     fn forget_exits(&mut self) {
@@ -168,15 +199,15 @@ impl Round<'_> {
     /// The topics that the application writes, as results or for itself to read.
     fn followed_topics(&self) -> BTreeSet<String> {
         let traffic = self.shared.traffic.borrow();
-        let has_letters = |topic| self.plan.args.dead_letters.as_ref() == Some(topic);
-        let written = traffic.written_topics.iter();
+        let has_letters = |topic| self.plan.args.dead_letters.contains(topic);
+        let written = traffic.habits.written_topics.iter();
         written
             .filter(|topic| self.is_compared(topic) || traffic.groups.reads(topic) || has_letters(*topic))
             .cloned()
             .collect()
     }
 
-    fn demands(&self) -> Demands {
+    pub(super) fn demands(&self) -> Demands {
         let args = self.plan.args;
         let is_undisturbed = self.shared.traffic.borrow().groups.changes == self.changes_at_start;
         // Batches that are in flight overtake one that fails for good, and its input has to be processed again.
@@ -228,7 +259,23 @@ impl Round<'_> {
         let has_failed_check =
             |verdict: &Result<_>| matches!(verdict, Ok(Some(Finding { kind: Kind::CheckFailed, .. })));
         let after = self.judge().await;
-        if has_failed_check(&before) && has_failed_check(&after) { before } else { after }
+        match (has_failed_check(&before), has_failed_check(&after)) {
+            (_, false) => after,
+            (true, true) => before,
+            (false, true) => before.and(Err(Undecided("Output came only at the shutdown. Raise --settle.".to_owned()))),
+        }
+    }
+
+    /// A topic that the application has written for itself, which it does not do without faults.
+    fn retry_topic(&self) -> Option<String> {
+        let stages = &self.plan.reference?.stages;
+        let traffic = self.shared.traffic.borrow();
+        traffic
+            .habits
+            .written_topics
+            .iter()
+            .find(|topic| traffic.groups.reads(topic) && !stages.contains(topic))
+            .cloned()
     }
 
     async fn judge_stall(&mut self, quiet: Duration, standing: Standing) -> Result<Option<Finding>> {
@@ -236,18 +283,24 @@ impl Round<'_> {
             return Err(Undecided("The brokers have not recovered, so the application could not finish.".to_owned()));
         }
 
+        if let Some(topic) = self.retry_topic().filter(|_| self.crashing(EXITS_MAX).is_none()) {
+            return Err(Undecided(format!(
+                "Retries in {topic} may still be waiting. Set --timeout above their delay."
+            )));
+        }
+
         let state = if !standing.is_stable {
             "a transaction is open"
         } else if !self.has_fetched_input() {
             "some input is not fetched"
         } else {
-            "some input is not committed"
+            "some records are not committed"
         };
         let mut summary = match self.crashing(EXITS_MAX) {
             Some(Instance { number, exits, log, .. }) => {
                 format!("Instance {number} has ended {exits} times without any progress.{}", log.excerpt())
             }
-            None => format!("There was no progress for {} s, and {state}.", quiet.as_secs()),
+            None => format!("There was no progress for {} s (--timeout), and {state}.", quiet.as_secs()),
         };
 
         let mut witness = None;

@@ -3,11 +3,13 @@
 use std::time::{Duration, Instant};
 
 use super::{Round, TICK};
-use crate::Result;
 use crate::cluster::{BROKERS, FIRST_BROKER};
 use crate::history::{Actor, Entry, Event};
 use crate::injector::Injector;
+use crate::judge::Reference;
 use crate::schedule::{Fault, Step};
+use crate::traffic::Hazard;
+use crate::{Offsets, Result};
 
 /// The portions that are written for one trigger, and the time between them. Not every record has output.
 const TRIGGER_PORTIONS: usize = 3;
@@ -36,13 +38,35 @@ impl Round<'_> {
                 self.await_processing().await?;
             }
 
-            self.shared.injector.replace(Injector::armed(*step, self.feeder.ends.clone()));
+            self.shared.injector.replace(self.injector_for(*step));
             if let Some(victim) = self.await_trigger().await? {
                 has_fired |= self.complete(*step, victim).await?;
+                self.shared.injector.take();
+                self.await_return(victim).await?;
+            } else {
+                self.shared.injector.take();
             }
-            self.shared.injector.take();
         }
         Ok(has_fired)
+    }
+
+    fn injector_for(&self, step: Step) -> Injector {
+        let Reference { targets, stages, .. } = self.plan.reference.expect("faults follow the reference");
+        let stage = stages.get(usize::from(step.variant) % (stages.len() + 1)).filter(|_| step.fault.hits_stage());
+
+        let traffic = self.shared.traffic.borrow();
+        let fresh_from = if let Some(stage) = stage {
+            let partitions = traffic.requested.values().flat_map(Offsets::keys).filter(|(topic, _)| topic == stage);
+            partitions
+                .map(|partition| (partition.clone(), traffic.fetched.get(partition).copied().unwrap_or(0)))
+                .collect()
+        } else if step.fault == Fault::HoldOutputKill && !stages.is_empty() {
+            // The first commit may be that of another stage, so none ends the wait.
+            Offsets::new()
+        } else {
+            self.feeder.ends.clone()
+        };
+        Injector::armed(step, fresh_from, targets)
     }
 
     async fn await_trigger(&mut self) -> Result<Option<usize>> {
@@ -82,6 +106,24 @@ impl Round<'_> {
             }
         }
         Ok(true)
+    }
+
+    /// Another instance could finish the input alone, and hide one that fails to recover.
+    async fn await_return(&mut self, victim: usize) -> Result<()> {
+        let has_returned = |round: &Self| {
+            let traffic = round.shared.traffic.borrow();
+            if traffic.habits.joins {
+                traffic.groups.has_member(victim)
+            } else {
+                traffic.requested.contains_key(&victim)
+            }
+        };
+
+        self.tick("waiting for the instance").await?;
+        if !self.wait_until("waiting for the instance", self.recovery_wait(), has_returned).await? {
+            self.shared.traffic.borrow_mut().note_hazard(Hazard::NeverRejoins);
+        }
+        Ok(())
     }
 
     /// Lets the proxy kill an instance at its commit. One that commits nothing is killed all the same.

@@ -113,8 +113,8 @@ impl Round<'_> {
         self.shared.traffic.borrow().has_fetched(&self.feeder.ends)
     }
 
-    fn has_written(&self) -> bool {
-        self.shared.traffic.borrow().habits.produces
+    pub(super) fn has_written(&self) -> bool {
+        !self.shared.traffic.borrow().habits.written_topics.is_empty()
     }
 
     async fn feed(&mut self, records_max: usize) -> Result<()> {
@@ -138,7 +138,7 @@ fn encode(sources: &[&InputRecord], schemas: &[(String, String)], codec: &Schema
     }
 
     let mut records = Vec::new();
-    for InputRecord { partition: (topic, index), key, value, place } in sources {
+    for InputRecord { partition: (topic, index), key, value, timestamp, place } in sources {
         let value = match encoders.get(topic) {
             Some(encoder) => encoder
                 .encode(value.as_bytes())
@@ -150,7 +150,8 @@ fn encode(sources: &[&InputRecord], schemas: &[(String, String)], codec: &Schema
             partition: Some(PartitionIndex(*index)),
             key: key.clone().map(Into::into),
             value: Some(value.into()),
-            ..NewRecord::default()
+            timestamp: Some(*timestamp),
+            headers: Vec::new(),
         });
     }
     Ok(records)

@@ -7,13 +7,15 @@ use highwater_wire::{AnyRequest, AnyResponse, ConsumerProtocolSubscription};
 #[derive(Default)]
 pub struct Groups {
     pub by_name: BTreeMap<String, Group>,
-    /// Counts the joins, new assignments and restarts.
+    /// Counts the joins, new assignments, restarts, and redeliveries of share groups.
     pub changes: u64,
     /// The groups that existed when the input began, once it has.
     established: Option<BTreeSet<String>>,
     members: BTreeMap<usize, BTreeSet<Member>>,
     /// The instances that wait for an assignment in a classic group.
     joining: BTreeSet<usize>,
+    /// By topic, the groups whose offsets in it were looked up since its last fetch.
+    lookups: BTreeMap<String, BTreeSet<String>>,
 }
 
 #[derive(Clone, Default)]
@@ -56,6 +58,10 @@ impl Groups {
         self.established.as_ref().is_none_or(|established| established.contains(group))
     }
 
+    pub fn has_member(&self, instance: usize) -> bool {
+        self.members.contains_key(&instance)
+    }
+
     pub fn take_members(&mut self, instance: usize) -> BTreeSet<Member> {
         self.changes += 1;
         self.members.remove(&instance).unwrap_or_default()
@@ -69,6 +75,21 @@ impl Groups {
         let group = self.by_name.entry(group.to_owned()).or_default();
         group.topics.extend(topics);
         group
+    }
+
+    /// A consumer with a pattern, or with its own assignment, names its topics only when it looks up their offsets.
+    pub(super) fn note_lookup(&mut self, group: &str, topics: Vec<String>) {
+        for topic in topics {
+            self.subscribe(group, []);
+            self.lookups.entry(topic).or_default().insert(group.to_owned());
+        }
+    }
+
+    /// A lookup without a fetch, or of another group than the reader's, may come from a monitor of lag.
+    pub(super) fn note_fetch(&mut self, topic: &str) {
+        for group in self.lookups.remove(topic).filter(|_| !self.reads(topic)).unwrap_or_default() {
+            self.subscribe(&group, [topic.to_owned()]);
+        }
     }
 
     /// Returns whether the request is that of a member.
@@ -86,14 +107,6 @@ impl Groups {
             }
             AnyRequest::ShareGroupHeartbeat(beat) => {
                 self.subscribe(&beat.group_id, beat.subscribed_topic_names.clone().unwrap_or_default()).is_share = true;
-            }
-            // A consumer that assigns its partitions itself names its group only here, until it commits.
-            AnyRequest::OffsetFetch(fetch) => {
-                let groups = fetch.groups.iter().map(|row| &row.group_id).chain([&fetch.group_id]);
-                for group in groups.filter(|group| !group.is_empty()) {
-                    self.subscribe(group, []);
-                }
-                return false;
             }
             _ => return false,
         }

@@ -75,7 +75,6 @@ impl Traffic {
     }
 
     fn add_batches(&mut self, request: &ProduceRequest, writes: &mut Vec<Write>) {
-        self.habits.produces = true;
         self.habits.has_transactions |= request.transactional_id.as_ref().is_some_and(|id| !id.is_empty());
         if request.acks != ACKS_ALL {
             self.note_hazard(Hazard::WeakAcks);
@@ -91,11 +90,12 @@ impl Traffic {
                 self.written_bytes += batch.len();
                 writes.push(Write::Produce((name.clone(), row.index), batch.clone()));
             }
-            self.written_topics.insert(name);
+            self.habits.written_topics.insert(name);
         }
     }
 
     fn add_commits(&mut self, request: &OffsetCommitRequest, writes: &mut Vec<Write>) {
+        self.habits.has_plain_commits = true;
         for topic in &request.topics {
             for row in &topic.partitions {
                 let partition = (self.name_of(&topic.name, topic.topic_id), row.partition_index);
@@ -106,7 +106,6 @@ impl Traffic {
     }
 
     fn add_transactional_commits(&mut self, request: &TxnOffsetCommitRequest, writes: &mut Vec<Write>) {
-        self.habits.commits_in_transactions = true;
         if request.generation_id < 0 && self.habits.joins {
             self.note_hazard(Hazard::NoGeneration);
         }
@@ -128,16 +127,18 @@ impl Traffic {
     }
 
     fn add_acks(&mut self, topic: Uuid, index: i32, batches: &[AcknowledgementBatch], writes: &mut Vec<Write>) {
+        let partition = (self.name_of("", topic), index);
+        let fetched_end = self.fetched.get(&partition).copied().unwrap_or(0);
         for batch in batches {
-            let offsets = batch.first_offset..batch.last_offset.saturating_add(1);
-            let count = |kind: AcknowledgeType| match batch.acknowledge_types[..] {
-                // A single type applies to the whole range.
-                [only] if only == kind as i8 => offsets.clone().count(),
-                ref types => types.iter().filter(|other| **other == kind as i8).count(),
-            };
-            self.rejections = self.rejections.saturating_add(count(AcknowledgeType::Reject));
-            if count(AcknowledgeType::Accept) > 0 {
-                writes.push(Write::Acknowledge((self.name_of("", topic), index), offsets));
+            let offsets = batch.first_offset.max(0)..batch.last_offset.saturating_add(1).min(fetched_end);
+            // A single type applies to the whole range.
+            for (offset, kind) in offsets.clone().zip(batch.acknowledge_types.iter().cycle()) {
+                if *kind == AcknowledgeType::Reject as i8 {
+                    self.rejections.insert((partition.clone(), offset));
+                }
+            }
+            if batch.acknowledge_types.contains(&(AcknowledgeType::Accept as i8)) {
+                writes.push(Write::Acknowledge(partition.clone(), offsets));
             }
         }
     }

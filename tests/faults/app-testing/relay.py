@@ -1,0 +1,100 @@
+"""Copies `orders` to `copies`, correctly unless an argument asks for a bug. Other arguments pick its protocols."""
+
+import json
+import os
+import sys
+import time
+from pathlib import Path
+
+from confluent_kafka import Consumer, Producer, ShareConsumer
+
+TRAITS = set(sys.argv[1:])
+SOURCE = os.environ.get("FROM", "orders")
+NAME = f"{SOURCE}-{os.environ['INSTANCE']}"
+BROKERS = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
+
+
+def new_consumer():
+    if "share" in TRAITS:
+        return ShareConsumer(BROKERS | {"group.id": SOURCE, "fetch.wait.max.ms": 100})
+    keys = {"group.id": SOURCE, "enable.auto.commit": False}
+    keys["group.protocol"] = "consumer" if "kip-848" in TRAITS else "classic"
+    return Consumer(BROKERS | keys | ({"group.instance.id": NAME} if "static" in TRAITS else {}))
+
+
+def poll(consumer):
+    # A call of `consume` that waits may return records from before a rebalance.
+    polled = consumer.poll(0.2) if "share" in TRAITS else consumer.consume(100, 0)
+    time.sleep(0 if polled else 0.02)
+    return [record for record in polled if not record.error()]
+
+
+def commit(consumer):
+    return consumer.commit_sync() if "share" in TRAITS else consumer.commit(asynchronous=False)
+
+
+def copy(producer, records):
+    if "ledger" in TRAITS:
+        with Path(os.environ["LEDGER"]).open("ab", buffering=0) as ledger:
+            ledger.write(b"".join(record.value() + b"\n" for record in records))
+        return
+
+    if "audits" in TRAITS:
+        for record in records:
+            producer.produce("audit", record.value(), on_delivery=lambda error, _: error and os._exit(1))
+        producer.flush()
+
+    errors = []
+    for record in records:
+        value = record.value()
+        if "stamps" in TRAITS:
+            value = json.dumps(json.loads(value) | {"at": time.time()})
+        producer.produce(os.environ.get("TO", "copies"), value, record.key(), on_delivery=lambda error, _: errors.append(error))
+        if "not-idempotent" in TRAITS:
+            time.sleep(0.01)
+    producer.flush()
+
+    while any(errors) and "hangs" in TRAITS:
+        time.sleep(1)
+    assert "ignores-errors" in TRAITS or not any(errors), errors
+
+
+def copy_in_transaction(consumer, producer, records):
+    positions = consumer.position(consumer.assignment())
+    member = consumer.consumer_group_metadata()
+    producer.begin_transaction()
+    copy(producer, records)
+    if "plain-commits" not in TRAITS:
+        producer.send_offsets_to_transaction(positions, member)
+    producer.commit_transaction()
+    if "plain-commits" in TRAITS:
+        commit(consumer)
+
+
+def main():
+    if "transactions" in TRAITS:
+        producer = Producer(BROKERS | {"transactional.id": NAME})
+        producer.init_transactions()
+    else:
+        producer = Producer(BROKERS | {"enable.idempotence": "not-idempotent" not in TRAITS})
+    if "greets" in TRAITS:
+        greeter = Producer(BROKERS)
+        greeter.produce("events", "started")
+        greeter.flush()
+    consumer = new_consumer()
+    consumer.subscribe([SOURCE])
+
+    while True:
+        if not (records := poll(consumer)):
+            continue
+        if "transactions" in TRAITS:
+            copy_in_transaction(consumer, producer, records)
+        elif "commits-first" in TRAITS:
+            commit(consumer)
+            copy(producer, records)
+        else:
+            copy(producer, records)
+            commit(consumer)
+
+
+main()
