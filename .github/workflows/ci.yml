@@ -41,3 +41,21 @@ jobs:
       # The suites need root for network namespaces and loop devices.
       - name: Run .ci/run
         run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run ${{ matrix.argument }}
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Install Rust
+        run: |
+          rustup toolchain install 1.95.0 --profile minimal
+          rustup default 1.95.0
+      - name: Build the wheel and the npm package
+        run: |
+          cargo build --locked --bin highwater
+          packaging/build --binary target/debug/highwater
+      - name: Install them, and run the manual's examples
+        run: python3 tests/packaging/test-packages/main.py target/packages
