@@ -85,18 +85,26 @@ pub async fn run(args: &Args) -> Result<(), CliError> {
     }
 }
 
+/// Asks for elections in some partitions, or in all.
+pub fn election_request(
+    election: Election,
+    partitions: Option<&BTreeSet<TopicPartition>>,
+    timeout_ms: i32,
+) -> ElectLeadersRequest {
+    let topic_partitions = partitions.map(|partitions| {
+        let topics = admin::by_topic(partitions.iter().map(|partition| (partition, partition.index.0))).into_iter();
+        topics.map(|(topic, partitions)| TopicPartitions { topic, partitions }).collect()
+    });
+    ElectLeadersRequest { election_type: election as i8, topic_partitions, timeout_ms }
+}
+
 /// Holds elections in some partitions, or in all. Returns those that needed one, each with its error if it failed.
 pub async fn elect(
     admin: &mut Admin,
     election: Election,
     partitions: Option<&BTreeSet<TopicPartition>>,
 ) -> Result<Vec<(TopicPartition, Option<ErrorCode>)>, CliError> {
-    let topic_partitions = partitions.map(|partitions| {
-        let topics = admin::by_topic(partitions.iter().map(|partition| (partition, partition.index.0))).into_iter();
-        topics.map(|(topic, partitions)| TopicPartitions { topic, partitions }).collect()
-    });
-    let request =
-        ElectLeadersRequest { election_type: election as i8, topic_partitions, timeout_ms: admin.timeout_ms() };
+    let request = election_request(election, partitions, admin.timeout_ms());
     let response = admin.call(Target::Any, request, |response| response.error_code).await?;
     check("elect leaders", response.error_code, &None)?;
     let mut outcomes = Vec::new();

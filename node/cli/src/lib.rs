@@ -54,6 +54,7 @@ use highwater_program::exit::Exit;
 
 pub use self::config_flag::spell_out_config;
 pub use self::dev::{build_command, find_program};
+pub use self::election::{Election, election_request};
 use self::error::CliError;
 pub use self::group::reset::{Scope, Targets, commit_request, parse_scope};
 pub use self::offsets::{offsets, required_offsets};

@@ -15,7 +15,7 @@ const PRODUCT_FOLDERS: [&str; 4] = ["client", "services", "node", "jepsen"];
 const ADMIN_API: &str = "client/machine/src/admin";
 
 /// The APIs of connections, records and group members that have more than one implementation.
-const NOT_ADMIN: [ApiKey; 7] = [
+const NOT_ADMIN: [ApiKey; 10] = [
     ApiKey::ApiVersions,
     ApiKey::Produce,
     ApiKey::Fetch,
@@ -23,6 +23,9 @@ const NOT_ADMIN: [ApiKey; 7] = [
     ApiKey::SyncGroup,
     ApiKey::Heartbeat,
     ApiKey::LeaveGroup,
+    ApiKey::ConsumerGroupHeartbeat,
+    ApiKey::ShareGroupHeartbeat,
+    ApiKey::ShareAcknowledge,
 ];
 
 #[test]

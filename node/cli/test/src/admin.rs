@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use highwater_base::ids::{BrokerId, PartitionIndex};
 use highwater_cli::error::{CliError, check};
+use highwater_cli::{Election, election_request};
 use highwater_client::Session;
 use highwater_client_machine::admin::configs::{self, Resource};
 use highwater_client_machine::admin::{
@@ -13,8 +14,8 @@ use highwater_client_machine::admin::{
 use highwater_client_machine::{Address, ClientConfig, Command, Completion, NewRecord, Target, TopicPartition};
 use highwater_wire::leave_group::MemberIdentity;
 use highwater_wire::{
-    ConsumerGroupHeartbeatRequest, ElectLeadersRequest, ErrorCode, FetchRequest, FetchResponse, FindCoordinatorRequest,
-    Isolation, LeaveGroupRequest, MetadataResponse, ShareAcknowledgeRequest, ShareGroupHeartbeatRequest,
+    ConsumerGroupHeartbeatRequest, ErrorCode, FetchRequest, FetchResponse, FindCoordinatorRequest, Isolation,
+    LeaveGroupRequest, MetadataResponse, ShareAcknowledgeRequest, ShareGroupHeartbeatRequest,
 };
 
 use crate::cluster::{BROKERS, FIRST_BROKER};
@@ -165,7 +166,7 @@ impl Admin {
         let targets = targets.iter().map(|(partition, replicas)| (partition, Some(replicas.clone())));
         self.0.call(Target::Controller, partitions::reassign(targets, TIMEOUT_MS)).await?;
 
-        let preferred = ElectLeadersRequest { topic_partitions: None, ..Default::default() };
+        let preferred = election_request(Election::Preferred, None, TIMEOUT_MS);
         let elected = self.0.call(Target::Controller, preferred).await?.replica_election_results;
         Ok(elected.iter().flat_map(|topic| &topic.partition_result).any(|row| row.error_code == 0))
     }
