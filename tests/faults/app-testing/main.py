@@ -76,7 +76,8 @@ def orders(who="c"):
 
 def start(folder, arguments):
     defaults = "" if "--replay" in arguments else f"--seed {SEED} --replays 0"
-    words = shlex.split(f"test --input orders=orders.jsonl --key who --env INSTANCE={{instance}} {defaults} {arguments}")
+    common = "test --input orders=orders.jsonl --key who --env INSTANCE={instance}"
+    words = shlex.split(f"{common} {defaults} {arguments}")
     return subprocess.Popen([os.environ["HIGHWATER"], *words], cwd=folder, stdout=subprocess.PIPE,
                             stderr=subprocess.STDOUT, encoding="utf-8")
 

@@ -10,6 +10,7 @@ from confluent_kafka import Consumer, Producer, ShareConsumer
 
 TRAITS = set(sys.argv[1:])
 SOURCE = os.environ.get("FROM", "orders")
+TARGET = os.environ.get("TO", "copies")
 NAME = f"{SOURCE}-{os.environ['INSTANCE']}"
 BROKERS = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
 
@@ -49,7 +50,7 @@ def copy(producer, records):
         value = record.value()
         if "stamps" in TRAITS:
             value = json.dumps(json.loads(value) | {"at": time.time()})
-        producer.produce(os.environ.get("TO", "copies"), value, record.key(), on_delivery=lambda error, _: errors.append(error))
+        producer.produce(TARGET, value, record.key(), on_delivery=lambda error, _: errors.append(error))
         if "not-idempotent" in TRAITS:
             time.sleep(0.01)
     producer.flush()
