@@ -7,8 +7,9 @@
 //!   before then.
 
 use highwater_core::controller::stored_data_keys;
-use highwater_core::ids::{Offset, TopicId};
-use highwater_core::log::inspect;
+use highwater_core::disk::{Disk, read_file};
+use highwater_core::ids::{BrokerId, Offset, TopicId};
+use highwater_core::log::inspect::{self, Finding};
 
 use super::Simulation;
 use super::damage::logs;
@@ -53,12 +54,23 @@ impl Simulation {
                 let Some(topic) = newest.topic_by_id(id.topic) else { continue };
                 let keys = topic.keys.as_ref().map(|keys| keys.of_partition(id.index));
                 let found = inspect::verify(&mut disk, &dir, Offset(0), keys.as_ref(), |_| {});
-                let is_encrypted = found.as_ref().is_ok_and(|found| {
-                    found.encrypted == found.batches && found.findings.iter().all(|finding| finding.bytes == 0)
-                });
+
+                // A stray directory, as on an old copy of a disk, is never recovered, and so keeps its padding.
+                let is_stray =
+                    newest.partition(id).is_some_and(|row| !row.replicas.contains(&BrokerId(index as i32 + 1)));
+                let is_empty = |finding: &Finding| finding.bytes == 0 || is_stray && is_padding(&mut disk, finding);
+                let is_encrypted = found
+                    .as_ref()
+                    .is_ok_and(|found| found.encrypted == found.batches && found.findings.iter().all(is_empty));
                 self.oracle
                     .require(is_encrypted, "SealedAtRest", || format!("{dir} of broker {}: {found:?}", index + 1));
             }
         }
     }
+}
+
+/// Whether a file has only zeros from a finding on.
+fn is_padding(disk: &mut dyn Disk, finding: &Finding) -> bool {
+    let bytes = read_file(disk, &finding.file, finding.position + finding.bytes).ok().flatten();
+    bytes.is_some_and(|bytes| bytes[finding.position as usize..].iter().all(|byte| *byte == 0))
 }
