@@ -26,8 +26,11 @@ pub fn add_history(
         .flat_map(|(_, example)| &example.operations)
         .flat_map(|operation| operation.lines.first().copied())
         .collect();
+
     let mut lanes = BTreeMap::new();
-    let (mut ends_at, mut concerned, mut subjects) = (0, BTreeSet::new(), BTreeSet::new());
+    let mut ends_at = 0;
+    let mut concerned = BTreeSet::new();
+    let mut subjects = BTreeSet::new();
     for (id, operation) in history.operations() {
         if operation.completed == NEVER && is_read_only(operation) {
             continue;
@@ -46,6 +49,7 @@ pub fn add_history(
             timeline.add(event);
         }
     }
+
     if let Some((tally, example)) = wrong {
         timeline.violated(Violation {
             lanes: concerned.into_iter().collect(),

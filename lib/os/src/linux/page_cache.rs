@@ -80,7 +80,9 @@ pub fn load_huge_page(file: &File, position: u64) -> bool {
 }
 
 fn sync_file_range(file: &File, range: Range<u64>, flags: libc::c_uint) -> io::Result<()> {
-    let (start, len) = (range.start.cast_signed(), (range.end - range.start).cast_signed());
+    let start = range.start.cast_signed();
+    let len = (range.end - range.start).cast_signed();
+
     // SAFETY: the call takes a descriptor, which is open for as long as `file` lives, and no memory.
     let result = unsafe { libc::sync_file_range(file.as_raw_fd(), start, len, flags) };
     match (result != 0).then(io::Error::last_os_error) {
