@@ -186,7 +186,7 @@ def killed_leader(queue: Queue, client: str) -> None:
             members.finish(records)
 
             queue.cluster.start(broker)
-            queue.cluster.run("cluster", "health", "--wait", str(READY_S))
+            queue.cluster.run("cluster", "health", "--wait", str(READY_S), "--disk-used-max", "100")
             deliveries = members.deliveries[before:]
             accepted = [each for each in deliveries if each.value.startswith("a") or each.delivery_count > 1]
             check_same(set(map(identity, deliveries)), map(identity, records))

@@ -39,7 +39,7 @@ class TieredCluster(Cluster):
 
     def await_health(self) -> None:
         self.wait_for_brokers()
-        self.cli("cluster health --wait 120")
+        self.cli("cluster health --wait 120 --disk-used-max 100")
 
     def await_point(self) -> None:
         """Returns when the next restore point has been stored."""
