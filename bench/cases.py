@@ -74,6 +74,7 @@ CASES = {
     "read-back": Case("Reading 4 GB right after writing it", ("read MB/s", "CPU s/GB"), read_back_bytes=4e9),
     "quiet": Case("2,000 records/s and a consumer", LATENCY + END_TO_END, ("--rate", 2000, "--end-to-end")),
     "single-records": Case("2,000 single records/s", LATENCY + ("CPU s/GB",), ("--rate", 2000)),
+    "single-records-1": Case("2,000 single records/s, one partition", LATENCY + ("CPU s/GB",), ("--rate", 2000), partitions=1),
     "half-load": Case("Half load", LATENCY, (), is_half_of_peak=True),
     "tail-1": read_at_tail(1),
     "tail-10": read_at_tail(10),

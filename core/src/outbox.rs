@@ -21,6 +21,7 @@ pub use crate::client::PeerInput;
 use crate::disk::FileSlice;
 use crate::event::Event;
 use crate::gateway::AuthenticationFailure;
+use crate::gateway::ReleasedConnection;
 use crate::ids::{ConnectionId, JobId, ShardId, SyncToken, Ticket};
 use crate::measure::{Answered, Measures};
 use crate::message::ShardMessage;
@@ -121,6 +122,10 @@ pub enum ConnectionInput {
     OpenedInProcess,
     /// One whole request frame, without its length prefix, and when its first byte was read, if the driver knows.
     Frame(Bytes, Option<Instant>),
+    /// The driver wants to follow a [`Flow::PreferShard`]. No frame follows until [`Outbox::released`] has the response.
+    Release,
+    /// Another shard has released the connection. This takes the place of `Opened`.
+    Adopt(Box<ReleasedConnection>),
     /// The connection was closed by either end. Nothing follows.
     Closed,
 }
@@ -146,6 +151,8 @@ pub struct Outbox {
     pub store: Vec<StoreRequest>,
     /// Changes of how connections are read.
     pub flow: Vec<(ConnectionId, Flow)>,
+    /// One response for each [`ConnectionInput::Release`]: the connection's state, or `None` if it has to stay.
+    pub released: Vec<(ConnectionId, Option<Box<ReleasedConnection>>)>,
     /// The broker must stop; the first reason counts.
     pub halt: Option<Halt>,
     /// Events for logs and metrics.
@@ -171,6 +178,7 @@ impl Outbox {
             && self.validations.is_empty()
             && self.store.is_empty()
             && self.flow.is_empty()
+            && self.released.is_empty()
             && self.halt.is_none()
             && self.events.is_empty()
             && self.measures.is_empty()
@@ -232,6 +240,8 @@ pub enum Flow {
     FromNode,
     /// The client holds locks that end with the connection, so it may be idle for so much longer than others.
     AllowIdle(Duration),
+    /// The connection would wake fewer threads on this other shard. A driver may ignore that.
+    PreferShard(ShardId),
     /// Send what is queued, then close.
     Close(CloseReason),
 }

@@ -29,6 +29,7 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 use crate::acceptor::{Acceptor, Bound};
+use crate::connection::ConnectionCounts;
 use crate::disk::{DiskWaits, Storage};
 use crate::disk_watch::DiskWatch;
 use crate::exit::Exit;
@@ -142,6 +143,7 @@ struct Broker {
     progress: Progress,
     acceptor: Rc<Acceptor>,
     accepting: Vec<AbortHandle>,
+    connection_counts: ConnectionCounts,
     disk_waits: Arc<DiskWaits>,
     /// Whether it accepts clients, and was not asked to stop.
     is_serving: Arc<AtomicBool>,
@@ -205,6 +207,7 @@ impl Broker {
         let broker = Self {
             audit: SharedJournal::new(Journal::new(setup.log.clone(), has_audit_topic)),
             acceptor,
+            connection_counts: ConnectionCounts::new(senders.len()),
             inboxes: senders,
             reports,
             reporter,
@@ -273,6 +276,7 @@ impl Broker {
                 unsynced_bytes_max: setup.config.queued_max_unsynced_bytes,
                 disk_waits: Arc::clone(&self.disk_waits),
                 backlog_percent: setup.config.fetch_backlog_disk_percent,
+                counts: self.connection_counts.clone(),
                 audit: self.audit.clone(),
             },
             log: setup.log.new(slog::o!("shard" => id.0)),

@@ -140,6 +140,7 @@ impl Gateway {
             began: now.mono,
             read,
             parts: Cell::default(),
+            sole_owner: Cell::default(),
         };
         self.serve_or_defer(now, id, caller, request, out);
     }

@@ -76,6 +76,8 @@ pub(super) struct Caller {
     pub(super) read: Duration,
     /// The latency breakdown, if the request wrote records.
     pub(super) parts: Cell<Option<Parts>>,
+    /// The shard that owns all partitions which the request wrote to, if one does.
+    pub(super) sole_owner: Cell<Option<ShardId>>,
 }
 
 impl Caller {
@@ -100,6 +102,7 @@ impl Caller {
             began: now,
             read: Duration::ZERO,
             parts: Cell::default(),
+            sole_owner: Cell::default(),
         }
     }
 

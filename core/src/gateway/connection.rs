@@ -11,6 +11,7 @@ use std::net::IpAddr;
 use highwater_security::sasl::Identity;
 
 use super::audit::History;
+use super::handover::Locality;
 use crate::ids::ConnectionId;
 use crate::limits;
 use crate::outbox::{CloseReason, Flow, Outbox, Reply};
@@ -42,6 +43,7 @@ pub(super) struct Connection {
     /// Whether it came through the listener between nodes, and has sent no IdentifyBroker.
     pub(super) is_unidentified: bool,
     pub(super) history: History,
+    pub(super) locality: Locality,
     first: u64,
     queue: VecDeque<Pending>,
     /// The number of unanswered multiplexed requests, and their bytes.
@@ -82,6 +84,7 @@ impl Connection {
             is_unidentified: false,
             accepted_at: None,
             history: History::default(),
+            locality: Locality::default(),
             first: 0,
             queue: VecDeque::new(),
             multiplexed: (0, 0),
@@ -102,6 +105,11 @@ impl Connection {
     /// Whether a request is unanswered.
     pub(super) fn is_waiting(&self) -> bool {
         !self.queue.is_empty() || self.multiplexed.0 > 0
+    }
+
+    /// Whether it only waits for its client's next request.
+    pub(super) fn is_idle(&self) -> bool {
+        self.is_open() && !self.paused && !self.is_waiting()
     }
 
     /// Records a request of `bytes` bytes; pauses the connection when it has too much in progress.

@@ -30,6 +30,7 @@ mod find_coordinator;
 mod forwarding;
 mod gather;
 mod groups;
+mod handover;
 mod idle_partitions;
 mod isolation;
 mod log_dirs;
@@ -63,6 +64,7 @@ use connection::{Connection, Slot};
 use deferred::Deferred;
 pub use fair_queue::{FairQueue, QueuePosition};
 use fetch_session::FetchSessions;
+pub use handover::ReleasedConnection;
 pub use highwater_base::frame::{FrameError, FrameReader};
 use highwater_wire::describe_activity::ActivitySample;
 use highwater_wire::{AnyRequest, AnyResponse};
@@ -92,13 +94,12 @@ use crate::unconfirmed::UnconfirmedLeaders;
 
 /// The connections of one shard and the requests in progress on them.
 pub struct Gateway {
+    shard: ShardId,
     shards: u16,
     config: Arc<BrokerConfig>,
     image: Arc<Image>,
     /// Whether the image is a committed one. Until then only other brokers are served.
     is_adopted: bool,
-    /// Whether this shard reports what concerns the whole node.
-    is_first_shard: bool,
     /// Whether other brokers have taken over from this one, and the image cannot show it.
     is_image_stale: bool,
     /// With their bytes in progress, as [`Self::check`] has counted them.
@@ -160,10 +161,10 @@ impl Gateway {
     pub fn new(shard: ShardId, shards: u16, config: Arc<BrokerConfig>, seed: &[u8]) -> Self {
         let slots = (config.max_incremental_fetch_session_cache_slots as usize).div_ceil(usize::from(shards));
         Self {
+            shard,
             shards,
             image: Arc::new(Image::new(Arc::clone(&config))),
             is_adopted: false,
-            is_first_shard: shard == ShardId(1),
             is_image_stale: false,
             backpressure: Backpressure::new(config.queued_max_unsynced_bytes),
             config,
@@ -197,7 +198,7 @@ impl Gateway {
     /// Follows the metadata.
     pub fn adopt(&mut self, now: Now, image: Arc<Image>, out: &mut Outbox) {
         let has_other_quotas = !image.access().has_quotas_of(self.image.access());
-        if self.is_first_shard && authorization::is_unenforced(&image) && !authorization::is_unenforced(&self.image) {
+        if self.is_first_shard() && authorization::is_unenforced(&image) && !authorization::is_unenforced(&self.image) {
             out.events.push(Event::Access(AccessEvent::Unenforced));
         }
         let before = std::mem::replace(&mut self.image, image);
@@ -243,6 +244,8 @@ impl Gateway {
             ConnectionInput::Frame(frame, since) => {
                 self.handle_frame(now, id, &frame, now.mono - since.unwrap_or(now.mono), out)
             }
+            ConnectionInput::Release => out.released.push((id, self.release_connection(id))),
+            ConnectionInput::Adopt(released) => self.adopt_connection(*released, out),
             ConnectionInput::Closed if self.backpressure.postpone_close(id) => {}
             ConnectionInput::Closed => self.handle_closed(now, &[id].into(), out),
         }
@@ -371,6 +374,11 @@ impl Gateway {
         for connection in self.connections.values_mut() {
             connection.close(CloseReason::Stopping, out);
         }
+    }
+
+    /// Whether this shard reports what concerns the whole node.
+    fn is_first_shard(&self) -> bool {
+        self.shard == ShardId(1)
     }
 
     /// Its state in numbers.
@@ -516,8 +524,11 @@ impl Gateway {
         let (reply, closing) = outcome.into_reply(caller);
         connection.finish(slot, reply.map(|reply| Reply { answered, ..reply }), out);
         self.bytes_in_progress -= before - connection.bytes_in_progress();
+
         if let Some(reason) = closing.or(redirect) {
             self.close(id, reason, out);
+        } else if let Some(owner) = connection.locality.note(caller) {
+            self.maybe_propose_handover(id, owner, out);
         }
     }
 

@@ -179,7 +179,12 @@ impl ProduceCall {
         let (acks, deadline) = (self.acks, context.now.mono + timeout);
         assert!(unjudged.is_none(), "no batch is written without its verdict");
         let batches = batches.into_iter().map(|(index, partition, batch)| (index, partition, (partition, batch)));
-        for (shard, (indexes, batches)) in by_owner(batches, context.shards) {
+        let owners = by_owner(batches, context.shards);
+        if owners.len() == 1 {
+            context.caller.sole_owner.set(owners.keys().next().copied());
+        }
+
+        for (shard, (indexes, batches)) in owners {
             let request = match is_conditional {
                 true => PartitionRequest::ProduceAt { deadline, batches: batches.into_iter().map(at_offset).collect() },
                 false => PartitionRequest::Produce { acks, deadline, batches, transaction: transaction.clone() },

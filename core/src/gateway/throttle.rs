@@ -93,6 +93,11 @@ impl Throttle {
         wait
     }
 
+    /// Whether a quota has applied to a request of this connection.
+    pub(super) fn has_account(&self, id: ConnectionId) -> bool {
+        self.inherited.contains_key(&id)
+    }
+
     /// Forgets a connection that is gone.
     pub(super) fn close(&mut self, id: ConnectionId) {
         self.inherited.remove(&id);

@@ -44,6 +44,7 @@ mod followers;
 mod full_disk;
 mod groups;
 mod groups_bad_input;
+mod handover;
 mod idle_sessions;
 mod in_process;
 mod internal_listener;

@@ -6,11 +6,13 @@ use std::task::Waker;
 use std::time::Duration;
 
 use highwater_client::tls::RevocationCheck;
+use highwater_core::gateway::ReleasedConnection;
 use highwater_core::outbox::{CloseReason, Flow, Reply};
 use tokio::time::Instant;
 
 use super::backlog::Backlog;
 use super::budget::Reservation;
+use super::handover::{Departure, Handover, Placement};
 use super::writer::Writer;
 
 /// One connection, as its shard's loop sees it.
@@ -31,7 +33,9 @@ pub struct Link {
     pub(super) reservation: RefCell<Option<Reservation>>,
     task: RefCell<Option<Waker>>,
     /// Present if the peer has presented a certificate.
-    revocation: Option<RevocationCheck>,
+    revocation: RefCell<Option<RevocationCheck>>,
+    placement: Placement,
+    pub(super) handover: RefCell<Option<Handover>>,
 }
 
 /// Why the broker closes a connection.
@@ -53,7 +57,12 @@ pub enum Closing {
 
 impl Link {
     /// A connection on which nothing has happened yet.
-    pub fn new(is_authenticated: bool, revocation: Option<RevocationCheck>, backlog: Rc<Backlog>) -> Self {
+    pub fn new(
+        is_authenticated: bool,
+        revocation: Option<RevocationCheck>,
+        backlog: Rc<Backlog>,
+        placement: Placement,
+    ) -> Self {
         Self {
             writer: RefCell::new(Writer::new(backlog)),
             paused: Cell::new(false),
@@ -64,7 +73,9 @@ impl Link {
             idle_allowance: Cell::default(),
             reservation: RefCell::new(None),
             task: RefCell::new(None),
-            revocation,
+            revocation: RefCell::new(revocation),
+            placement,
+            handover: RefCell::new(None),
         }
     }
 
@@ -82,11 +93,30 @@ impl Link {
             Flow::Authenticated => self.is_authenticated.set(true),
             Flow::FromNode => self.is_from_node.set(true),
             Flow::AllowIdle(allowance) => return self.idle_allowance.set(allowance),
+            Flow::PreferShard(shard) => {
+                if self.handover.borrow().is_none() {
+                    self.handover.replace(self.placement.try_other(shard).map(Handover::Proposed));
+                }
+            }
             Flow::Close(reason) => {
                 self.closing.borrow_mut().get_or_insert(Closing::Core(reason));
             }
         }
         self.wake();
+    }
+
+    /// Handles the gateway's response to a requested handover. Without a state, the connection stays.
+    pub fn handle_released(&self, state: Option<Box<ReleasedConnection>>) {
+        let Some(Handover::Requested(placement)) = self.handover.take() else {
+            unreachable!("a gateway releases a connection only on request")
+        };
+        self.handover.replace(state.map(|state| Handover::Released(Departure { placement, state })));
+        self.wake();
+    }
+
+    /// Removes the revocation check of a connection that leaves for another shard.
+    pub fn take_revocation(&self) -> Option<RevocationCheck> {
+        self.revocation.take()
     }
 
     /// Closes the connection if nothing has moved on it since `limit`.
@@ -105,7 +135,7 @@ impl Link {
 
     /// Closes the connection if the peer was revoked.
     pub fn close_if_revoked(&self) {
-        if self.revocation.as_ref().is_some_and(RevocationCheck::is_revoked) {
+        if self.revocation.borrow().as_ref().is_some_and(RevocationCheck::is_revoked) {
             self.close_now(Closing::Revoked);
         }
     }

@@ -8,10 +8,11 @@
 //! * A connection between frames holds no buffer: all connections of a shard share one. With TLS, rustls keeps 4 KiB.
 //! * One turn of the task reads at most `BYTES_PER_TURN`.
 //! * A frame that holds a reservation is read to its end even during a pause, since others may wait for its memory.
-//! * The machine receives `Opened` first and `Closed` last, each exactly once.
+//! * The machine receives `Opened` or `Adopt` first, and `Closed` last unless the connection moves to another shard.
 
 mod backlog;
 mod budget;
+mod handover;
 mod handshake;
 mod link;
 mod read_ahead;
@@ -36,6 +37,8 @@ use tokio::time::Instant;
 pub use self::backlog::Backlog;
 pub use self::budget::FrameBudgets;
 use self::budget::Reservation;
+use self::handover::Handover;
+pub use self::handover::{ConnectionCounts, Departure};
 pub use self::handshake::{Established, HandshakeError, HandshakeOutcome, accept_tls};
 pub use self::link::{Closing, Link};
 pub use self::stream::Stream;
@@ -117,34 +120,33 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Serves the connection until it ends, and returns why. `first` holds the bytes that were already read.
-    pub async fn run(mut self, first: BytesMut) -> Ended {
+    /// Serves the connection until it ends or leaves for another shard. `first` holds the bytes that were already read.
+    pub async fn run(&mut self, first: BytesMut) -> Result<Departure, Ended> {
         let taken = self.take(&first);
         drop(first);
-        let ended = match taken {
+        let outcome = match taken {
             Ok(()) => poll_fn(|cx| self.poll(cx)).await,
-            Err(error) => error.into(),
+            Err(error) => Err(error.into()),
         };
-        self.frames.push(self.id, ConnectionInput::Closed);
-        ended
+        if outcome.is_err() {
+            self.frames.push(self.id, ConnectionInput::Closed);
+        }
+        outcome
     }
 
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Ended> {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<Departure, Ended>> {
         self.link.register(cx.waker());
         if self.link.is_from_node.get() {
             self.permit = None;
         }
-        match self.poll_serve(cx) {
-            Poll::Ready(Ok(never)) => match never {},
-            Poll::Ready(Err(ended)) => {
-                self.stream.send_close_notify(cx);
-                Poll::Ready(ended)
-            }
-            Poll::Pending => Poll::Pending,
+        let outcome = ready!(self.poll_serve(cx));
+        if outcome.is_err() {
+            self.stream.send_close_notify(cx);
         }
+        Poll::Ready(outcome)
     }
 
-    fn poll_serve(&mut self, cx: &mut Context<'_>) -> Poll<Result<std::convert::Infallible, Ended>> {
+    fn poll_serve(&mut self, cx: &mut Context<'_>) -> Poll<Result<Departure, Ended>> {
         let sent = self.poll_send(cx)?;
         if let Some(closing) = &*self.link.closing.borrow() {
             let may_flush = matches!(closing, Closing::Core(_));
@@ -153,6 +155,10 @@ impl Connection {
             }
             return Poll::Ready(Err(closing.clone().into()));
         }
+        if let Some(departure) = ready!(self.poll_handover(sent.is_ready())) {
+            return Poll::Ready(Ok(departure));
+        }
+
         let mut read = 0;
         while self.may_read(cx) {
             read += ready!(self.poll_read(cx))?;
@@ -162,6 +168,23 @@ impl Connection {
                 break;
             }
         }
+        Poll::Pending
+    }
+
+    /// Advances a handover. It is pending while the connection must not be read.
+    fn poll_handover(&self, has_sent_all: bool) -> Poll<Option<Departure>> {
+        let is_between_frames = self.frame_since.is_none();
+        let waiting = match self.link.handover.take() {
+            Some(Handover::Proposed(placement)) if has_sent_all && is_between_frames => {
+                self.frames.push(self.id, ConnectionInput::Release);
+                Handover::Requested(placement)
+            }
+            // A busy connection is not held up for a handover. The gateway will propose it again.
+            Some(Handover::Proposed(_)) | None => return Poll::Ready(None),
+            Some(Handover::Released(departure)) if has_sent_all => return Poll::Ready(Some(departure)),
+            Some(waiting @ (Handover::Requested(_) | Handover::Released(_))) => waiting,
+        };
+        self.link.handover.replace(Some(waiting));
         Poll::Pending
     }
 

@@ -23,6 +23,17 @@ pub enum Stream {
 }
 
 impl Stream {
+    /// Moves the socket to this thread's event loop.
+    pub fn register_here(self) -> io::Result<Self> {
+        match self {
+            Self::Plain(socket) => socket.register_here().map(Self::Plain),
+            Self::Tls(mut tls) => {
+                tls.get_mut().0.register_here()?;
+                Ok(Self::Tls(tls))
+            }
+        }
+    }
+
     /// Reads some of what is there into `buffer`; 0 means that the peer sends nothing more.
     pub fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
         match self {

@@ -14,10 +14,13 @@ use crate::host::Socket;
 /// Bytes that are read at once.
 const READ_BYTES: usize = 128 * 1024;
 
+const HAS_SOCKET: &str = "a connection that cannot be registered is dropped";
+
 /// The side of a connection below TLS.
 #[derive(Debug)]
 pub struct Wire {
-    socket: Socket,
+    /// `None` only if [`Self::register_here`] has failed.
+    socket: Option<Socket>,
     ahead: BytesMut,
     /// Whether more is about to be written, so that a last small packet may wait for it.
     pub(super) has_more: bool,
@@ -26,19 +29,25 @@ pub struct Wire {
 impl Wire {
     /// A socket from which nothing was read yet.
     pub fn new(socket: Socket) -> Self {
-        Self { socket, ahead: BytesMut::new(), has_more: false }
+        Self { socket: Some(socket), ahead: BytesMut::new(), has_more: false }
     }
 
     /// The socket, and what was read ahead of it.
     pub fn into_parts(self) -> (Socket, BytesMut) {
-        (self.socket, self.ahead)
+        (self.socket.expect(HAS_SOCKET), self.ahead)
+    }
+
+    /// Moves the socket to this thread's event loop. It does so in place, because a TLS stream cannot be reassembled.
+    pub fn register_here(&mut self) -> io::Result<()> {
+        self.socket = self.socket.take().map(Socket::register_here).transpose()?;
+        Ok(())
     }
 
     /// The bytes that come next, without taking them; none at the end of the stream.
     pub fn poll_ahead(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<&[u8]>> {
         if self.ahead.is_empty() {
             let mut buffer = BytesMut::with_capacity(READ_BYTES);
-            ready!(self.socket.poll_read_into(cx, &mut buffer, READ_BYTES))?;
+            ready!(self.socket.as_mut().expect(HAS_SOCKET).poll_read_into(cx, &mut buffer, READ_BYTES))?;
             self.ahead = buffer;
         }
         Poll::Ready(Ok(&self.ahead))
@@ -68,7 +77,7 @@ impl AsyncWrite for Wire {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.socket.poll_write(cx, slices, self.has_more)
+        self.socket.as_ref().expect(HAS_SOCKET).poll_write(cx, slices, self.has_more)
     }
 
     fn is_write_vectored(&self) -> bool {

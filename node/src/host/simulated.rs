@@ -117,6 +117,11 @@ impl Socket {
         Ok(Self { handed: RefCell::new(handed), full: RefCell::new(None) })
     }
 
+    /// Does nothing, since all simulated threads have one event loop.
+    pub fn register_here(self) -> io::Result<Self> {
+        Ok(self)
+    }
+
     /// Reads some of what is there into `buffer`; 0 means that the peer sends nothing more.
     pub fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
         let handed = self.handed.get_mut();

@@ -12,19 +12,20 @@ use std::time::Duration;
 use bytes::BytesMut;
 use highwater_audit::{Interface, Record};
 use highwater_audit_shared::SharedJournal;
-use highwater_client::Clock;
-use highwater_core::gateway::{FrameError, FrameReader};
-use highwater_core::ids::ConnectionId;
+use highwater_client::tls::RevocationCheck;
+use highwater_core::gateway::{FrameError, FrameReader, ReleasedConnection};
+use highwater_core::ids::{ConnectionId, ShardId};
 use highwater_core::outbox::{ConnectionInput, Flow, Halt, Reply};
 use slog::{Logger, debug, info, warn};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use super::ShardContext;
 use super::frames::FrameQueue;
-use super::inbox::Accepted;
+use super::inbox::{Accepted, InboxSender, Message};
 use crate::connection::{
-    self, Backlog, Closing, Connection, Ended, Established, FrameBudgets, HandshakeError, HandshakeOutcome, Link,
-    Scratch, SocketTimes,
+    self, Backlog, Closing, Connection, ConnectionCounts, Departure, Ended, Established, FrameBudgets, HandshakeError,
+    HandshakeOutcome, Link, Scratch, SocketTimes, Stream,
 };
 use crate::disk::DiskWaits;
 use crate::host::{SendError, Socket};
@@ -53,6 +54,8 @@ pub struct ConnectionConfig {
     pub backlog_percent: u32,
     /// The node's audit log.
     pub audit: SharedJournal,
+    /// The connections of all shards.
+    pub counts: ConnectionCounts,
 }
 
 /// How often idle and slow connections are looked for.
@@ -66,7 +69,10 @@ const HANDSHAKE_MARK: [u8; 2] = [0x16, 0x03];
 /// The connections of one shard. A clone is another handle to them.
 #[derive(Clone)]
 pub struct Connections {
-    config: ConnectionConfig,
+    shard: ShardId,
+    /// The inboxes of all shards, by shard id.
+    inboxes: Rc<[InboxSender]>,
+    config: Rc<ConnectionConfig>,
     open: Rc<Table>,
     frames: Rc<FrameQueue>,
     scratch: Scratch,
@@ -85,6 +91,7 @@ struct Table {
 }
 
 /// What is known of a connection before a byte of it is read.
+#[derive(Debug)]
 struct Arrival {
     id: ConnectionId,
     listener: usize,
@@ -93,15 +100,37 @@ struct Arrival {
     log: Logger,
 }
 
+/// A connection on its way from one shard to another.
+#[derive(Debug)]
+pub struct HandedOver {
+    arrival: Arrival,
+    stream: Stream,
+    revocation: Option<RevocationCheck>,
+    departure: Departure,
+}
+
 impl Connections {
     /// No connections yet.
-    pub fn new(config: ConnectionConfig, clock: Clock, log: Logger) -> Self {
+    pub fn new(context: &ShardContext) -> Self {
+        let config = Rc::new(context.connections.clone());
+        let log = context.log.clone();
         let open = Rc::new(Table::default());
         let budgets = FrameBudgets::new(config.unsynced_bytes_max);
         tokio::task::spawn_local(sweep(Rc::downgrade(&open), config.idle_max));
-        let times = Rc::new(SocketTimes::new(clock, log.clone()));
+        let times = Rc::new(SocketTimes::new(context.clock, log.clone()));
         let backlog = Rc::new(Backlog::new(Arc::clone(&config.disk_waits), config.backlog_percent));
-        Self { config, open, frames: Rc::default(), scratch: connection::scratch(), budgets, backlog, times, log }
+        Self {
+            shard: context.id,
+            inboxes: context.peers.as_slice().into(),
+            config,
+            open,
+            frames: Rc::default(),
+            scratch: connection::scratch(),
+            budgets,
+            backlog,
+            times,
+            log,
+        }
     }
 
     /// The send latency of their responses.
@@ -127,7 +156,7 @@ impl Connections {
     /// Takes over an accepted connection.
     pub fn open(&self, accepted: Accepted) {
         let Accepted { id, socket, listener, peer, permit } = accepted;
-        let log = self.log.new(slog::o!("connection" => id.0, "peer" => peer.to_string()));
+        let log = self.log_of(id, peer);
         let socket = match Socket::new(socket) {
             Ok(socket) => socket,
             Err(error) => return debug!(log, "connection lost before it was served"; "reason" => %error),
@@ -139,42 +168,88 @@ impl Connections {
         }
     }
 
+    /// Takes over a connection from another shard.
+    pub fn adopt(&self, HandedOver { mut arrival, stream, revocation, departure }: HandedOver) {
+        arrival.log = self.log_of(arrival.id, arrival.peer);
+        let stream = match stream.register_here() {
+            Ok(stream) => stream,
+            Err(error) => return debug!(arrival.log, "connection ended"; "reason" => %error),
+        };
+        debug!(arrival.log, "connection moved to the shard of its partitions");
+
+        let is_authenticated = true;
+        let link = Link::new(is_authenticated, revocation, Rc::clone(&self.backlog), departure.placement);
+        // A connection that keeps moving could miss the sweeps of both shards.
+        link.close_if_revoked();
+        self.frames.push(arrival.id, ConnectionInput::Adopt(departure.state));
+        self.spawn(arrival, link, stream, BytesMut::new());
+    }
+
+    fn log_of(&self, id: ConnectionId, peer: IpAddr) -> Logger {
+        self.log.new(slog::o!("connection" => id.0, "peer" => peer.to_string()))
+    }
+
     fn serve(&self, arrival: Arrival, Established { stream, first, certificate, revocation }: Established) {
-        let Arrival { id, listener, peer, permit, log } = arrival;
-        let link = Rc::new(Link::new(!self.config.has_sasl[listener], revocation, Rc::clone(&self.backlog)));
+        let Arrival { id, listener, peer, .. } = arrival;
+        let placement = self.config.counts.place(self.shard);
+        let link = Link::new(!self.config.has_sasl[listener], revocation, Rc::clone(&self.backlog), placement);
         if self.config.is_internal[listener] {
             link.flow(Flow::FromNode);
         }
-        self.open.links.borrow_mut().insert(id, Rc::clone(&link));
         self.frames.push(id, ConnectionInput::Opened { listener, peer, certificate });
-        let connection = Connection {
-            id,
+        self.spawn(arrival, link, stream, first);
+    }
+
+    /// Starts the task of a connection.
+    fn spawn(&self, mut arrival: Arrival, link: Link, stream: Stream, first: BytesMut) {
+        let link = Rc::new(link);
+        self.open.links.borrow_mut().insert(arrival.id, Rc::clone(&link));
+        let mut connection = Connection {
+            id: arrival.id,
             stream,
             reader: FrameReader::new(self.config.request_bytes_max),
             link,
             frames: Rc::clone(&self.frames),
             scratch: Rc::clone(&self.scratch),
-            permit,
+            permit: arrival.permit.take(),
             budgets: self.budgets.clone(),
             is_producing: false,
             last_frame_len: 0,
             frame_since: None,
             times: Rc::clone(&self.times),
         };
-        let table = Rc::clone(&self.open);
+
+        let connections = self.clone();
         tokio::task::spawn_local(async move {
-            let ended = connection.run(first).await;
-            table.links.borrow_mut().remove(&id);
-            table.closed.notify_one();
-            match ended {
-                Ended::BadFrame(error) => info!(log, "connection closed"; "reason" => explain(error)),
-                Ended::Here(Closing::Revoked) => info!(log, "connection closed"; "reason" => %ended),
-                Ended::Send(SendError::File(error)) => drop(table.failure.borrow_mut().get_or_insert(error)),
-                Ended::ByClient | Ended::Here(_) | Ended::Io(_) | Ended::Send(SendError::Socket(_)) => {
-                    debug!(log, "connection ended"; "reason" => %ended);
-                }
+            let outcome = connection.run(first).await;
+            connections.open.links.borrow_mut().remove(&arrival.id);
+            connections.open.closed.notify_one();
+            match outcome {
+                Ok(departure) => connections.hand_over(arrival, connection, departure),
+                Err(ended) => connections.report_end(&arrival.log, ended),
             }
         });
+    }
+
+    fn hand_over(&self, arrival: Arrival, connection: Connection, departure: Departure) {
+        let inbox = &self.inboxes[usize::from(departure.placement.shard().0)];
+        inbox.send(Message::HandedOver(Box::new(HandedOver {
+            arrival: Arrival { permit: connection.permit, ..arrival },
+            stream: connection.stream,
+            revocation: connection.link.take_revocation(),
+            departure,
+        })));
+    }
+
+    fn report_end(&self, log: &Logger, ended: Ended) {
+        match ended {
+            Ended::BadFrame(error) => info!(log, "connection closed"; "reason" => explain(error)),
+            Ended::Here(Closing::Revoked) => info!(log, "connection closed"; "reason" => %ended),
+            Ended::Send(SendError::File(error)) => drop(self.open.failure.borrow_mut().get_or_insert(error)),
+            Ended::ByClient | Ended::Here(_) | Ended::Io(_) | Ended::Send(SendError::Socket(_)) => {
+                debug!(log, "connection ended"; "reason" => %ended);
+            }
+        }
     }
 
     async fn handshake_and_serve(self, arrival: Arrival, socket: Socket, tls: ListenerTls) {
@@ -213,6 +288,13 @@ impl Connections {
     pub fn flow(&self, connection: ConnectionId, flow: Flow) {
         if let Some(link) = self.open.links.borrow().get(&connection) {
             link.flow(flow);
+        }
+    }
+
+    /// Continues a handover, unless the connection has ended meanwhile.
+    pub fn handle_released(&self, connection: ConnectionId, state: Option<Box<ReleasedConnection>>) {
+        if let Some(link) = self.open.links.borrow().get(&connection) {
+            link.handle_released(state);
         }
     }
 

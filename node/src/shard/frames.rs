@@ -89,7 +89,11 @@ impl FrameQueue {
 fn bytes_of(input: &ConnectionInput) -> &[u8] {
     match input {
         ConnectionInput::Frame(frame, _) => frame,
-        ConnectionInput::Opened { .. } | ConnectionInput::OpenedInProcess | ConnectionInput::Closed => &[],
+        ConnectionInput::Opened { .. }
+        | ConnectionInput::OpenedInProcess
+        | ConnectionInput::Release
+        | ConnectionInput::Adopt(_)
+        | ConnectionInput::Closed => &[],
     }
 }
 

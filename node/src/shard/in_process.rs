@@ -118,7 +118,7 @@ impl InProcessConnections {
     pub(super) fn flow(&mut self, id: ConnectionId, flow: &Flow) {
         match flow {
             Flow::Pause | Flow::Resume => self.deliver(id, Delivery::Paused(*flow == Flow::Pause)),
-            Flow::Authenticated | Flow::FromNode | Flow::AllowIdle(_) => {}
+            Flow::Authenticated | Flow::FromNode | Flow::AllowIdle(_) | Flow::PreferShard(_) => {}
             Flow::Close(_) => _ = self.0.remove(&id),
         }
     }

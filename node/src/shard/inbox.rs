@@ -14,6 +14,7 @@ use highwater_core::measure::Measures;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::sync::oneshot;
 
+use super::connections::HandedOver;
 use super::in_process::Delivery;
 use crate::host::Handed;
 use crate::limits::ConnectionPermit;
@@ -28,6 +29,8 @@ pub enum Message {
     Input(Input),
     /// A connection that this shard owns from now on.
     Accepted(Accepted),
+    /// A connection that another shard has served so far.
+    HandedOver(Box<HandedOver>),
     /// A connection from a service in this process, and where its responses go.
     OpenedInProcess(ConnectionId, UnboundedSender<Delivery>),
     /// A request for the machine's counters.

@@ -179,7 +179,7 @@ struct Shard<M, S, O> {
 
 impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
     fn new(machine: M, context: ShardContext, (syncs, overwrites): (SyncWorkers<S>, WalWorkers<O>)) -> Self {
-        let connections = Connections::new(context.connections.clone(), context.clock, context.log.clone());
+        let connections = Connections::new(&context);
         let mut peers = PeerConnections::new(context.dialer.clone());
         peers.affinity = context.id.0.checked_sub(1).map(|index| Affinity { index, shards: context.data_shards() });
         Self {
@@ -240,6 +240,7 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
             match message {
                 Message::Input(input) => self.batch.push(input),
                 Message::Accepted(accepted) => self.connections.open(accepted),
+                Message::HandedOver(connection) => self.connections.adopt(*connection),
                 Message::OpenedInProcess(id, replies) => self.batch.push(self.in_process.open(id, replies)),
                 Message::Measure(asker) => {
                     self.measuring.push_back(asker);
@@ -305,6 +306,9 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
                 true => self.in_process.flow(connection, &flow),
                 false => self.connections.flow(connection, flow),
             }
+        }
+        for (connection, state) in self.out.released.drain(..) {
+            self.connections.handle_released(connection, state);
         }
         for (id, job) in std::mem::take(&mut self.out.jobs) {
             self.start_job(id, job);

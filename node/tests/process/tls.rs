@@ -96,6 +96,16 @@ fn records_of_any_size_come_back_as_they_were_written_in_both_versions() {
 }
 
 #[test]
+fn producers_of_small_records_move_to_the_shard_of_their_partition() {
+    let fixture = Fixture::new(&["num.shards=3", "log.level=debug"]);
+    let run = |line: &str| finish(fixture.command("", &line.split(' ').collect::<Vec<_>>()), "");
+    assert_ok(&run("topic create t --partitions 1"));
+
+    assert_ok(&run("bench write t --producers 6 --rate 60 --seconds 5 --warm-up 0 --end-to-end"));
+    fixture.broker.wait_for_log("connection moved to the shard of its partitions");
+}
+
+#[test]
 fn a_client_believes_only_the_certificates_that_it_should() {
     let pki = Pki::new("authority");
     let keystore = pki.sign(&params("broker", &["broker.example"])).pem();

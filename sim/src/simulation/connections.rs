@@ -235,7 +235,7 @@ impl Simulation {
                     self.read(id, &bytes);
                 }
             }
-            Flow::Authenticated | Flow::FromNode | Flow::AllowIdle(_) => {}
+            Flow::Authenticated | Flow::FromNode | Flow::AllowIdle(_) | Flow::PreferShard(_) => {}
             Flow::Close(_) => self.close_by_broker(id),
         }
     }

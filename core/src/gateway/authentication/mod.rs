@@ -46,7 +46,8 @@ pub(super) struct Authenticator {
     signing_keys: BTreeMap<String, Arc<dyn SigningKeys>>,
 }
 
-struct Session {
+/// The SASL state of one connection.
+pub(super) struct Session {
     stage: Stage,
     /// The result of the last successful authentication.
     admitted: Option<(Identity, Mechanism)>,
@@ -153,6 +154,22 @@ impl Authenticator {
         self.deadlines.clear(id);
         let Stage::Exchanging(method, exchange) = self.sessions.remove(&id)?.stage else { return None };
         Some(AuthenticationFailure::Unproven(method.mechanism, exchange.failure()?))
+    }
+
+    /// Whether a connection has yet to finish authenticating or reauthenticating.
+    pub(super) fn is_in_progress(&self, id: ConnectionId) -> bool {
+        self.sessions.get(&id).is_some_and(|session| !matches!(session.stage, Stage::In { .. }))
+    }
+
+    /// Removes the session of an authenticated connection that moves to another shard.
+    pub(super) fn release(&mut self, id: ConnectionId) -> Option<Session> {
+        assert!(self.deadlines.clear(id).is_none(), "only an unfinished authentication has a deadline");
+        self.sessions.remove(&id)
+    }
+
+    /// Takes over a session from another shard.
+    pub(super) fn adopt(&mut self, id: ConnectionId, session: Session) {
+        self.sessions.insert(id, session);
     }
 
     /// Takes the keys by which a listener checks bearer tokens from now on.

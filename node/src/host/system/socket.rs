@@ -58,6 +58,14 @@ impl Socket {
         socket.try_map(TcpStream::from_std).map(Self)
     }
 
+    /// Moves the socket from another thread's event loop to this thread's.
+    ///
+    /// # Errors
+    /// It cannot be registered with the runtime.
+    pub fn register_here(self) -> io::Result<Self> {
+        self.0.try_map(|socket| TcpStream::from_std(socket.into_std()?)).map(Self)
+    }
+
     /// Reads what is there into `buffer`; 0 means that the peer sends nothing more.
     pub fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
         let mut buffer = ReadBuf::new(buffer);
