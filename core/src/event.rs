@@ -304,7 +304,7 @@ pub enum Event {
         /// How long it took.
         took: Duration,
         /// The latency breakdown, if the request wrote records.
-        parts: Option<crate::measure::Parts>,
+        parts: Option<crate::measure::ProduceLatency>,
     },
     /// A shard's WAL is preallocated. From now on one write makes small appends to all of its logs durable.
     WalReady,

@@ -9,7 +9,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use highwater_base::latency::Parts;
+pub use highwater_base::latency::ProduceLatency;
+/// The name under which this type was released.
+pub use highwater_base::latency::ProduceLatency as Parts;
 use highwater_wire::ApiKey;
 
 use crate::disk::space::SpaceReport;
@@ -96,8 +98,8 @@ pub struct RequestTimes {
     pub by_api: BTreeMap<ApiKey, Histogram>,
     /// From then until the socket had taken the response. Only a driver knows that, and fills it in.
     pub sends: BTreeMap<ApiKey, Histogram>,
-    /// The parts of produce requests that wrote something, in the order of [`Parts::NAMES`].
-    pub produce_parts: [Histogram; Parts::NAMES.len()],
+    /// The parts of produce requests that wrote something, in the order of [`ProduceLatency::NAMES`].
+    pub produce_parts: [Histogram; ProduceLatency::NAMES.len()],
     /// How long queued requests have waited for admission.
     pub admission_waits: Histogram,
     /// The throttle times of producers that wrote faster than their partitions committed.
@@ -228,7 +230,7 @@ impl Measures {
 }
 
 impl RequestTimes {
-    pub(crate) fn note(&mut self, api: ApiKey, took: Duration, parts: Option<Parts>) {
+    pub(crate) fn note(&mut self, api: ApiKey, took: Duration, parts: Option<ProduceLatency>) {
         self.by_api.entry(api).or_default().note(took);
         if let Some(parts) = parts {
             self.produce_parts.iter_mut().zip(parts.times()).for_each(|(times, took)| times.note(took));

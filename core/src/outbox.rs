@@ -67,8 +67,8 @@ pub enum Input {
         /// An error means that the page cache is unknown: the broker halts.
         result: io::Result<()>,
     },
-    /// The [`Overwrite`] at this position is durable. After an error the broker halts.
-    Overwritten(u64, io::Result<()>),
+    /// The [WAL write](Overwrite) at this position is durable. After an error the broker halts.
+    WalWritten(u64, io::Result<()>),
     /// A job that this shard asked for has ended.
     JobDone {
         /// The job's id.

@@ -342,7 +342,7 @@ impl Machine for Shard {
             }
             Input::Shard(from, message) => self.handle_message(now, from, message, out),
             Input::Synced { token, result } => self.partitions.handle_synced(now, token, result, out),
-            Input::Overwritten(position, result) => self.partitions.handle_overwritten(now, position, result, out),
+            Input::WalWritten(position, result) => self.partitions.handle_wal_written(now, position, result, out),
             Input::JobDone { job, output } => match *output {
                 JobOutput::CredentialsChecked(step) => self.gateway.handle_credentials_checked(now, job, step, out),
                 output => self.partitions.handle_job(now, job, output, out),

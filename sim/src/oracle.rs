@@ -124,7 +124,7 @@ pub struct Oracle {
     /// What was written in transactions.
     pub ledger: ledger::Ledger,
     /// What the share groups have done.
-    pub shares: shares::Shares,
+    pub shares: shares::ShareGroupOracle,
     /// The object store, and what was uploaded to it.
     pub tiers: tiers::Tiers,
     images: Images,
@@ -187,7 +187,7 @@ impl Oracle {
             groups: options.groups.iter().map(GroupHistory::new).collect(),
             library: options.library.as_ref().map(|_| LibraryGroup::default()),
             ledger: ledger::Ledger::default(),
-            shares: options.shares.as_ref().map(shares::Shares::new).unwrap_or_default(),
+            shares: options.shares.as_ref().map(shares::ShareGroupOracle::new).unwrap_or_default(),
             tiers: tiers::Tiers::new(options.tiers.is_some()),
             images: Images::default(),
             decisions: decisions::Decisions::default(),

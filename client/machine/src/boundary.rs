@@ -216,7 +216,7 @@ pub enum Completion {
     },
     /// The broker's latency breakdown of a produce request, if [`wants_parts`](super::ProducerConfig::wants_parts) is
     /// set.
-    Timed(highwater_base::latency::Parts),
+    Timed(highwater_base::latency::ProduceLatency),
     /// Records of an assigned partition, in offset order, each at most once for each `Assign`.
     Fetched {
         /// The partition.

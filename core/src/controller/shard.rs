@@ -682,7 +682,7 @@ impl Machine for ControllerShard {
             | Input::Stored(..)
             | Input::Validated(..)
             | Input::JobDone { .. }
-            | Input::Overwritten(..) => {
+            | Input::WalWritten(..) => {
                 unreachable!("the controller has no connections, no jobs and no WAL")
             }
         };

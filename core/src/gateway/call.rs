@@ -26,7 +26,7 @@ use crate::disk::FileSlice;
 use crate::event::{AccessEvent, Requester};
 use crate::group::{Client, GroupCall, GroupClientRequest};
 use crate::ids::{BrokerId, ConnectionId, PartitionId, ShardId, Ticket};
-use crate::measure::Parts;
+use crate::measure::ProduceLatency;
 use crate::message::{PartitionRequest, QuorumRequest, ShardMessage};
 use crate::metadata::Image;
 use crate::outbox::{CloseReason, Outbox, Part, Reply};
@@ -75,7 +75,7 @@ pub(super) struct Caller {
     /// How long the request had been arriving by then.
     pub(super) read: Duration,
     /// The latency breakdown, if the request wrote records.
-    pub(super) parts: Cell<Option<Parts>>,
+    pub(super) parts: Cell<Option<ProduceLatency>>,
     /// The shard that owns all partitions which the request wrote to, if one does.
     pub(super) sole_owner: Cell<Option<ShardId>>,
 }

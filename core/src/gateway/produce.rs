@@ -23,7 +23,7 @@ use super::validation;
 use crate::ids::{ConnectionId, Offset, PartitionId, Ticket};
 use crate::limits;
 use crate::log::RecordError;
-use crate::measure::Parts;
+use crate::measure::ProduceLatency;
 use crate::message::{Acks, InTransaction, PartitionRequest, ProduceOutcome, ProduceRejection, Produced};
 use crate::metadata::validation::{ProducedBatch, ValidationRequest, Verdict};
 use crate::metadata::{Image, Topic};
@@ -242,7 +242,7 @@ impl ProduceCall {
         let responses = self.named.into_iter().map(respond).collect();
         let endpoints = leaders.endpoints(context);
         let node_endpoints = endpoints.map(|(node_id, host, port, rack)| NodeEndpoint { node_id, host, port, rack });
-        let told = parts.filter(|_| self.wants_parts).into_iter().flat_map(Parts::times);
+        let told = parts.filter(|_| self.wants_parts).into_iter().flat_map(ProduceLatency::times);
         let parts_us = told.map(|took| i32::try_from(took.as_micros()).unwrap_or(i32::MAX)).collect();
         ProduceResponse { responses, node_endpoints: node_endpoints.collect(), parts_us, ..Default::default() }.into()
     }
@@ -262,11 +262,11 @@ fn accepts(gather: &mut Gather<ProduceOutcome>, index: usize, verdict: Verdict, 
 }
 
 /// The latency breakdown of a request that ends now; `None` if it wrote nothing.
-fn parts(context: &Context<'_>, outcomes: &[ProduceOutcome]) -> Option<Parts> {
+fn parts(context: &Context<'_>, outcomes: &[ProduceOutcome]) -> Option<ProduceLatency> {
     let last = |step: fn(&Produced) -> Instant| outcomes.iter().flatten().map(step).max();
     let (taken_at, written_at) = (last(|batch| batch.taken_at)?, last(|batch| batch.written_at)?);
     let counted_at = last(|batch| batch.counted_at)?.max(written_at);
-    Some(Parts {
+    Some(ProduceLatency {
         read: context.caller.read,
         queue: taken_at - context.caller.began,
         log: written_at - taken_at,

@@ -68,7 +68,7 @@ use restore_points::RestorePoints;
 pub use restore_points::{PieceJob, PieceRead};
 pub use rpc::{BrokerRpc, RpcPurpose};
 use scrubber::Scrubber;
-use share::Shares;
+use share::SharePartitions;
 pub use share::{ShareJob, ShareJobOutput};
 use tiering::Tiering;
 pub use tiering::{Tier, TierJob, TierJobOutput};
@@ -144,7 +144,7 @@ pub struct Partitions {
     cleaning: Cleaning,
     scrubber: Scrubber,
     coordinators: HostedCoordinators,
-    shares: Shares,
+    shares: SharePartitions,
     tiering: Tiering,
     restore_points: RestorePoints,
     requests: Requests,
@@ -225,7 +225,7 @@ impl Partitions {
             cleaning: Cleaning::new(&config, now.mono),
             scrubber: Scrubber::new(config.scrub, Secret::FirstScrubbed.stream(seed).next_u64(), now.mono),
             coordinators: HostedCoordinators::new(Arc::clone(&config.groups), config.transactions, seed),
-            shares: Shares::default(),
+            shares: SharePartitions::default(),
             tiering: Tiering::new(&config, Secret::ObjectNames.stream(seed), now.mono),
             restore_points: RestorePoints::new(Secret::RestorePoints.stream(seed)),
             requests: Requests::default(),
@@ -278,7 +278,7 @@ impl Partitions {
         self.respond_to_deletions(now, out);
         self.run_coordinators(now, out);
         if self.shares.poll_timeout().is_some_and(|(due, _)| due <= now.mono) {
-            self.with_shares(now, out, Shares::handle_timeout);
+            self.with_shares(now, out, SharePartitions::handle_timeout);
         }
         if self.readiness == Readiness::Ready {
             self.compaction().handle_timeout(now, out);
@@ -303,7 +303,7 @@ impl Partitions {
         self.report_unreplicated(out);
         self.reject_unverified(now, out);
         if !self.shares.is_empty() {
-            self.with_shares(now, out, Shares::stop);
+            self.with_shares(now, out, SharePartitions::stop);
         }
         self.coordinators.stop(out);
         self.with_restore_points(now, out, |points, _| points.stop());

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// The latency breakdown of a produce request. With several batches, each stage ends with the last one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Parts {
+pub struct ProduceLatency {
     /// From its first byte until a gateway took it.
     pub read: Duration,
     /// From then until the shard that owns the partition took the batch.
@@ -18,7 +18,7 @@ pub struct Parts {
     pub replication: Duration,
 }
 
-impl Parts {
+impl ProduceLatency {
     /// The stages' names, as shown to users.
     pub const NAMES: [&str; 5] = ["read", "queue", "log", "sync", "replication"];
 
@@ -38,7 +38,7 @@ impl Parts {
     }
 }
 
-impl fmt::Display for Parts {
+impl fmt::Display for ProduceLatency {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let named = Self::NAMES.iter().zip(self.times()).map(|(name, took)| format!("{name} {took:.1?}"));
         f.write_str(&named.collect::<Vec<_>>().join(", "))

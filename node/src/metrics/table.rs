@@ -9,7 +9,7 @@ use highwater_audit_shared::SharedJournal;
 use highwater_core::client::admin::share_groups::Backlog;
 use highwater_core::disk::space::{SpaceLevel, SpaceReport};
 use highwater_core::ids::{PartitionId, TopicId};
-use highwater_core::measure::{Gauge, LogMeasures, Measures, Parts, ShareCounters, ShareMeasures, Traffic};
+use highwater_core::measure::{Gauge, LogMeasures, Measures, ProduceLatency, ShareCounters, ShareMeasures, Traffic};
 use highwater_core::metadata::Image;
 use highwater_core::metadata::racks::{RackRisks, Subject};
 use highwater_metrics::{Family, Kind};
@@ -114,7 +114,7 @@ pub const METRICS: &[Metric] = &[
         &["part"],
         "Produce latency by stage: read, queue, log, sync or replication.",
         |it, out| {
-            let parts = Parts::NAMES.iter().zip(&it.measures.requests.produce_parts);
+            let parts = ProduceLatency::NAMES.iter().zip(&it.measures.requests.produce_parts);
             parts.for_each(|(part, times)| out.put_times(&[part], times));
         },
     ),

@@ -65,7 +65,7 @@ impl<O: OverwriteDurably> WalWorkers<O> {
     pub fn take_completed(&mut self, batch: &mut Vec<Input>) {
         while let Some(outcome) = self.ring.as_mut().and_then(WalRing::take_completed) {
             match outcome {
-                RingOutcome::Ended(position, result) => batch.push(Input::Overwritten(position, result)),
+                RingOutcome::Ended(position, result) => batch.push(Input::WalWritten(position, result)),
                 RingOutcome::Declined(write) => self.write_on_thread(write),
             }
         }
@@ -94,7 +94,7 @@ impl<O: OverwriteDurably> WalWorkers<O> {
             while let Some(write) = received.recv().await {
                 let result = overwriter.overwrite(&write).await;
                 unfinished.fetch_sub(1, Ordering::Relaxed);
-                inbox.send(Message::Input(Input::Overwritten(write.position, result)));
+                inbox.send(Message::Input(Input::WalWritten(write.position, result)));
             }
         })?;
         self.workers.push(worker);

@@ -85,7 +85,7 @@ impl Machine for Echo {
             | Input::Stored(..)
             | Input::Validated(..)
             | Input::Shard(..)
-            | Input::Overwritten(..)
+            | Input::WalWritten(..)
             | Input::JobDone { .. }
             | Input::DiskWait(_)
             | Input::Measure => {}

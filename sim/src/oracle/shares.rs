@@ -45,7 +45,7 @@ pub const LETTERS: &str = "dlq.jobs";
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub struct Shares {
+pub struct ShareGroupOracle {
     groups: Vec<ShareGroupOptions>,
     /// Each record that was sent and the time of that, by the number with which its value begins.
     produced: Vec<(Record, SimTime)>,
@@ -101,7 +101,7 @@ struct Queue {
 /// A violated property, and the evidence.
 type Failure = (&'static str, String);
 
-impl Shares {
+impl ShareGroupOracle {
     pub(super) fn new(options: &ShareOptions) -> Self {
         let is_compacted = options.cleanup == Cleanup::Compaction;
         let of_group = |group| (0..options.partitions).map(move |partition| ((group, partition), Queue::default()));

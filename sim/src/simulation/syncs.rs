@@ -125,7 +125,7 @@ impl Simulation {
         }
         self.trace.event(self.queue.now(), if is_ok { "written ahead" } else { "round failed" }, shard.0.into());
         self.trace.record(|recorder| recorder.sync_ends(self.queue.now(), index, (shard, wal_token(position)), is_ok));
-        self.push_input(index, shard, Input::Overwritten(position, result));
+        self.push_input(index, shard, Input::WalWritten(position, result));
     }
 
     /// Puts `what` off for as long as the disk hangs; false if it does not.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_base::ids::Offset;
-use highwater_base::latency::Parts;
+use highwater_base::latency::ProduceLatency;
 use highwater_base::time::{Instant, WallMs};
 use highwater_wire::api_versions::ApiVersionsRequest;
 use highwater_wire::produce::{
@@ -86,9 +86,9 @@ pub(super) fn find_result(response: &ProduceResponse, batch: &SentBatch) -> Opti
 }
 
 /// The request's latency breakdown, if the response has one.
-pub(super) fn parts(response: &ProduceResponse) -> Option<Parts> {
+pub(super) fn parts(response: &ProduceResponse) -> Option<ProduceLatency> {
     let micros = response.parts_us.first_chunk()?;
-    Some(Parts::of(micros.map(|micros| Duration::from_micros(micros.unsigned_abs().into()))))
+    Some(ProduceLatency::of(micros.map(|micros| Duration::from_micros(micros.unsigned_abs().into()))))
 }
 
 fn result_of(row: &PartitionProduceResponse) -> PartitionResult {

@@ -7,7 +7,7 @@ use crate::message::{PartitionResponse, ShareRequest};
 use crate::outbox::Outbox;
 use crate::partition::Partitions;
 use crate::partition::requests::{Caller, respond};
-use crate::partition::share::{Host, Shares};
+use crate::partition::share::{Host, SharePartitions};
 use crate::time::Now;
 
 impl Partitions {
@@ -16,7 +16,7 @@ impl Partitions {
         &mut self,
         now: Now,
         out: &mut Outbox,
-        step: impl FnOnce(&mut Shares, &mut Host<'_>),
+        step: impl FnOnce(&mut SharePartitions, &mut Host<'_>),
     ) {
         let Self { shares, image, replicas, requests, traffic, jobs, cleaning, .. } = self;
         let image = image.as_deref().expect("the caller has checked that there is an image");

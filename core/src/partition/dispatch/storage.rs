@@ -65,7 +65,7 @@ impl Partitions {
     }
 
     /// Handles the completion of the WAL write at `position`.
-    pub fn handle_overwritten(&mut self, now: Now, position: u64, result: io::Result<()>, out: &mut Outbox) {
+    pub fn handle_wal_written(&mut self, now: Now, position: u64, result: io::Result<()>, out: &mut Outbox) {
         match result {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::StorageFull => {

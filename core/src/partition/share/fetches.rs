@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use highwater_wire::ErrorCode;
 
-use super::{Host, Queue, QueueId, RequestId, Shares, Timer, respond};
+use super::{Host, Queue, QueueId, RequestId, SharePartitions, Timer, respond};
 use crate::ids::{Offset, PartitionId};
 use crate::message::{Acquired, ShareFetch, ShareMember, ShareResponse, ShareSessionId};
 use crate::partition::leader::LeadershipCheck;
@@ -31,7 +31,7 @@ pub(super) struct Fetch {
     deadline: Instant,
 }
 
-impl Shares {
+impl SharePartitions {
     pub(super) fn begin_fetch(&mut self, host: &mut Host<'_>, caller: Caller, request: ShareFetch) {
         let mut queues = Vec::with_capacity(request.partitions.len());
         let mut errors = Vec::new();

@@ -13,7 +13,7 @@ use highwater_wire::records::{BatchBuilder, BatchHeader, Compression, Record, re
 use highwater_wire::{AnyRequest, AnyResponse, CreateTopicsRequest, ErrorCode, ProduceRequest, Uuid};
 
 use super::runs::{Cause, Run, State};
-use super::{Host, Hosted, QueueId, Shares};
+use super::{Host, Hosted, QueueId, SharePartitions};
 use crate::config::{Configurer, DEAD_LETTERS_ENABLE, TopicConfig};
 use crate::event::ShareWarning;
 use crate::ids::{BrokerId, PartitionIndex};
@@ -51,7 +51,7 @@ impl Letters {
     }
 }
 
-impl Shares {
+impl SharePartitions {
     /// The groups whose letters cannot be written, and why.
     pub fn blocked_letters(&self) -> Vec<(String, String)> {
         let waiting = self.queues.values().filter(|hosted| hosted.queue.dead_runs().next().is_some());

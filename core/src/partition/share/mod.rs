@@ -14,7 +14,7 @@
 //! | `reader` | jobs that read the log, and the memory of their chunks |
 //! | `letters` | dead letters |
 //!
-//! Invariants, asserted by [`Shares::check`]:
+//! Invariants, asserted by [`SharePartitions::check`]:
 //! * Only partitions that are led here have queues.
 //! * Every waiting request has a deadline.
 
@@ -84,7 +84,7 @@ type RequestId = u64;
 
 /// See the [module](self).
 #[derive(Default)]
-pub(super) struct Shares {
+pub(super) struct SharePartitions {
     queues: BTreeMap<QueueId, Box<Hosted>>,
     groups: BTreeMap<GroupId, Group>,
     dirty: BTreeSet<QueueId>,
@@ -154,7 +154,7 @@ enum Timer {
     Writer(GroupId),
 }
 
-impl Shares {
+impl SharePartitions {
     pub fn handle_request(&mut self, host: &mut Host<'_>, caller: Caller, request: ShareRequest) {
         match request {
             ShareRequest::Fetch(request) => self.begin_fetch(host, caller, request),

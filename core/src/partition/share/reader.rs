@@ -7,7 +7,7 @@ use std::ops::Range;
 use highwater_wire::{ErrorCode, Isolation};
 
 use super::chunk::{CHUNK_BYTES, Chunk, ChunkRead};
-use super::{Host, Hosted, QueueId, Shares};
+use super::{Host, Hosted, QueueId, SharePartitions};
 use crate::config::OffsetReset;
 use crate::disk::{CacheMiss, FileSlice};
 use crate::ids::{JobId, Offset};
@@ -79,7 +79,7 @@ impl ShareJob {
     }
 }
 
-impl Shares {
+impl SharePartitions {
     pub fn handle_job(&mut self, host: &mut Host<'_>, job: JobId, output: io::Result<ShareJobOutput>) {
         let id = self.reads.running.remove(&job).expect("a job ends once");
         // Those in line go first, or a busy queue would keep its job.

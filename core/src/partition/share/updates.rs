@@ -9,7 +9,7 @@ use highwater_wire::redrive_records::RedriveOutcome;
 use highwater_wire::share_acknowledge::AcknowledgementBatch;
 
 use super::journal::{Entry, Mark};
-use super::{Host, QueueId, RequestId, Shares, Timer, respond};
+use super::{Host, QueueId, RequestId, SharePartitions, Timer, respond};
 use crate::group::GroupId;
 use crate::ids::PartitionId;
 use crate::message::{ShareAcknowledgements, ShareResponse};
@@ -33,7 +33,7 @@ pub(super) struct Update {
 /// A partition of a request, and the mark that it waits for.
 type Row = (PartitionId, Result<(QueueId, Mark), ErrorCode>);
 
-impl Shares {
+impl SharePartitions {
     pub(super) fn acknowledge(&mut self, host: &mut Host<'_>, caller: Caller, request: &ShareAcknowledgements) {
         let ShareAcknowledgements { member, is_closing, partitions } = request;
         let mut apply = |partition, batches: &[AcknowledgementBatch]| {

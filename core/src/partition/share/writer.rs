@@ -8,7 +8,7 @@ use std::time::Duration;
 use highwater_wire::update_share_state::{StateResult, StateUpdate};
 use highwater_wire::{AnyResponse, ErrorCode, UpdateShareStateRequest, Uuid};
 
-use super::{Host, QueueId, Shares, Timer};
+use super::{Host, QueueId, SharePartitions, Timer};
 use crate::event::ShareWarning;
 use crate::group::GroupId;
 use crate::ids::LeaderEpoch;
@@ -41,7 +41,7 @@ pub(super) struct Writer {
     halvings: u32,
 }
 
-impl Shares {
+impl SharePartitions {
     pub(super) fn maybe_schedule_write(&mut self, now: Instant, id: QueueId) {
         let hosted = &self.queues[&id];
         if hosted.state_id != 0 && !hosted.queue.journal.has_unsent() {

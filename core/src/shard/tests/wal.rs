@@ -21,7 +21,7 @@ fn end_write(world: &mut World) {
 
 fn end_newest_write(world: &mut World, result: std::io::Result<()>) {
     let write = world.out.overwrites.pop().unwrap();
-    world.handle(Input::Overwritten(write.position, result));
+    world.handle(Input::WalWritten(write.position, result));
 }
 
 #[test]
@@ -260,7 +260,7 @@ fn a_slow_request_says_where_its_time_went_and_tells_a_client_that_asks() {
     world.shard.note_handled(world.now.mono + 2 * log);
     world.advance(log + sync);
     end_write(&mut world);
-    let parts = Some(crate::measure::Parts { read, log, sync, ..Default::default() });
+    let parts = Some(crate::measure::ProduceLatency { read, log, sync, ..Default::default() });
     let slow =
         Event::SlowRequest { api: ApiKey::Produce, client_id: "test".to_owned(), took: read + log + sync, parts };
     assert_eq!(world.events.last(), Some(&slow));

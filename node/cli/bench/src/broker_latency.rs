@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use highwater_base::latency::Parts;
+use highwater_base::latency::ProduceLatency;
 
 /// The stage timings of one or more requests.
 #[derive(Default)]
 pub struct BrokerLatency {
     requests: u32,
-    sums: [Duration; Parts::NAMES.len()],
-    slowest: Parts,
+    sums: [Duration; ProduceLatency::NAMES.len()],
+    slowest: ProduceLatency,
 }
 
 /// The milliseconds of each part.
@@ -23,7 +23,7 @@ pub struct Row {
 
 impl BrokerLatency {
     /// Adds a request.
-    pub fn note(&mut self, parts: Parts) {
+    pub fn note(&mut self, parts: ProduceLatency) {
         self.requests = self.requests.saturating_add(1);
         self.sums.iter_mut().zip(parts.times()).for_each(|(sum, took)| *sum += took);
         self.slowest = std::cmp::max_by_key(self.slowest, parts, |parts| parts.total());
@@ -31,13 +31,14 @@ impl BrokerLatency {
 
     /// The JSON form.
     pub fn row(&self) -> Row {
-        let in_ms =
-            |parts: Parts| Parts::NAMES.into_iter().zip(parts.times().map(|took| took.as_secs_f64() * 1e3)).collect();
+        let in_ms = |parts: ProduceLatency| {
+            ProduceLatency::NAMES.into_iter().zip(parts.times().map(|took| took.as_secs_f64() * 1e3)).collect()
+        };
         Row { mean_ms: in_ms(self.mean()), slowest_ms: in_ms(self.slowest) }
     }
 
-    fn mean(&self) -> Parts {
-        Parts::of(self.sums.map(|sum| sum / self.requests))
+    fn mean(&self) -> ProduceLatency {
+        ProduceLatency::of(self.sums.map(|sum| sum / self.requests))
     }
 }
 

@@ -142,7 +142,7 @@ impl DirectTail {
             (state.partial.clone(), state.len)
         };
         let mut slices: Vec<_> = [&*partial].iter().chain(parts).map(|part| IoSlice::new(part)).collect();
-        let mut bytes = Parts::new(&mut slices);
+        let mut bytes = SliceReader::new(&mut slices);
         let len = block_start(before) + bytes.remaining() as u64;
         let mut staged = Vec::new();
         while bytes.remaining() >= BLOCK {
@@ -291,16 +291,16 @@ impl Flush<'_> {
 }
 
 /// Slices that are read one after the other.
-struct Parts<'a, 'b>(&'a mut [IoSlice<'b>]);
+struct SliceReader<'a, 'b>(&'a mut [IoSlice<'b>]);
 
-impl<'a, 'b> Parts<'a, 'b> {
+impl<'a, 'b> SliceReader<'a, 'b> {
     fn new(mut slices: &'a mut [IoSlice<'b>]) -> Self {
         IoSlice::advance_slices(&mut slices, 0);
         Self(slices)
     }
 }
 
-impl Buf for Parts<'_, '_> {
+impl Buf for SliceReader<'_, '_> {
     fn remaining(&self) -> usize {
         self.0.iter().map(|slice| slice.len()).sum()
     }

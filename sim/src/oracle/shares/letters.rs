@@ -10,7 +10,7 @@ use std::time::Duration;
 use highwater_wire::records::Record;
 use highwater_wire::share_acknowledge::AcknowledgeType;
 
-use super::{JOBS, Job, Shares};
+use super::{JOBS, Job, ShareGroupOracle};
 use crate::clock::SimTime;
 use crate::oracle::Violation;
 
@@ -22,7 +22,7 @@ const HARMLESS_SKEW: Duration = Duration::from_secs(30 * 60);
 /// The headers that the broker has added, without their prefix.
 type Headers = BTreeMap<String, String>;
 
-impl Shares {
+impl ShareGroupOracle {
     pub(super) fn judge_letter(&mut self, mut letter: Record, at: SimTime) -> Result<(), Violation> {
         let mut headers = Headers::new();
         for (name, value) in letter.headers.extract_if(.., |(name, _)| name.starts_with(HEADER_PREFIX)) {

@@ -6,14 +6,14 @@
 //! Property:
 //! * **ShareFinished**: a group that has drained such a partition has got each record of the surviving log.
 
-use super::{Job, Outcome, Shares};
+use super::{Job, Outcome, ShareGroupOracle};
 use crate::clock::SimTime;
 use crate::oracle::Violation;
 
 /// The group that an operator may reset.
 pub const RESET_GROUP: usize = 0;
 
-impl Shares {
+impl ShareGroupOracle {
     /// The request for the reset is sent.
     pub fn begin_reset(&mut self, now: SimTime) {
         self.reset = Some(now..SimTime::NEVER);
