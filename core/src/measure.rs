@@ -9,9 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use highwater_base::latency::ProduceLatency;
-/// The name under which this type was released.
-pub use highwater_base::latency::ProduceLatency as Parts;
+pub use highwater_base::latency::{Parts, ProduceLatency};
 use highwater_wire::ApiKey;
 
 use crate::disk::space::SpaceReport;
