@@ -23,7 +23,7 @@ use crate::ids::{BrokerId, ConnectionId, ShardId};
 use crate::message::ShardMessage;
 use crate::metadata::Image;
 use crate::outbox::{Halt, Input, JobOutput, Machine, Outbox};
-use crate::partition::{FetchLane, FetchNumber, Partitions, PartitionsConfig, RpcPurpose, Scope};
+use crate::partition::{FetchLane, FetchNumber, Partitions, PartitionsConfig, PartitionsInput, RpcPurpose, Scope};
 use crate::peer::{Peer, PeerEvent, Peers, PeersConfig};
 use crate::replicated::{Asker, Origin};
 use crate::time::{Instant, Now, Reason};
@@ -132,7 +132,7 @@ impl Shard {
     fn handle_message(&mut self, now: Now, from: ShardId, message: ShardMessage, out: &mut Outbox) {
         match message {
             ShardMessage::PartitionRequest { ticket, request } => {
-                self.partitions.handle_request(now, from, ticket, request, out);
+                self.partitions.handle(now, PartitionsInput::Request(from, ticket, request), out);
             }
             ShardMessage::PartitionResponse { ticket, response } => {
                 self.gateway.handle_partitions(now, ticket, response, out);
@@ -142,7 +142,7 @@ impl Shard {
             }
             ShardMessage::GroupRequest { ticket, partition, ask } => {
                 let origin = Origin::client(from, ticket);
-                self.partitions.handle_group_request(now, origin, partition, ask, out);
+                self.partitions.handle(now, PartitionsInput::GroupRequest(origin, partition, ask), out);
             }
             ShardMessage::GroupResponse { ticket, response } => {
                 self.gateway.handle_group(now, ticket, *response, out);
@@ -155,12 +155,15 @@ impl Shard {
                 self.gateway.handle_share(now, ticket, ShareInput::Session(reply), out);
             }
             ShardMessage::TxnRequest { ticket, partition, ask } => {
-                self.partitions.handle_txn_request(now, Origin::client(from, ticket), partition, *ask, out);
+                let origin = Origin::client(from, ticket);
+                self.partitions.handle(now, PartitionsInput::TxnRequest(origin, partition, *ask), out);
             }
             ShardMessage::TxnResponse { ticket, response } => self.gateway.handle_txn(now, ticket, response, out),
             ShardMessage::ControllerResponse { asker, response, unadopted } => match asker {
                 Asker::Gateway(ticket) => self.gateway.handle_controller(now, ticket, *response, unadopted, out),
-                Asker::Partitions(ticket) => self.partitions.handle_controller(now, ticket, *response, out),
+                Asker::Partitions(ticket) => {
+                    self.partitions.handle(now, PartitionsInput::ControllerResponse(ticket, *response), out)
+                }
                 Asker::Node => unreachable!("the node asks from the controller's shard"),
             },
             ShardMessage::QuotaUsed(used) => self.gateway.handle_quota_use(now, used),
@@ -170,8 +173,10 @@ impl Shard {
             ShardMessage::Fallback { broker, is_used } => self.gateway.handle_fallback(broker, is_used),
             ShardMessage::UnconfirmedElsewhere(partitions) => self.gateway.handle_unconfirmed_elsewhere(partitions),
             ShardMessage::Unconfirmed(partitions) => self.gateway.handle_unconfirmed(from, partitions),
-            ShardMessage::ReadsBucket(is_reading) => self.partitions.handle_bucket_reader(from, is_reading),
-            ShardMessage::SpaceLevel(level) => self.partitions.handle_space_level(now, level, out),
+            ShardMessage::ReadsBucket(is_reading) => {
+                self.partitions.handle(now, PartitionsInput::ReadsBucket(from, is_reading), out)
+            }
+            ShardMessage::SpaceLevel(level) => self.partitions.handle(now, PartitionsInput::SpaceLevel(level), out),
             ShardMessage::Image(image) => self.adopt(now, image, out),
             ShardMessage::NotController { ticket } => self.gateway.handle_not_controller(now, ticket, out),
             ShardMessage::QuorumResponse { ticket, response } => {
@@ -194,7 +199,7 @@ impl Shard {
         } else if self.id == ShardId(1) && image.access().credentials().len() == 0 {
             self.report_lack_of_users(out);
         }
-        self.partitions.adopt(now, &image, out);
+        self.partitions.handle(now, PartitionsInput::Image(Arc::clone(&image)), out);
         let offset = image.offset();
         self.gateway.adopt(now, image, out);
         out.shards.push((ShardId::CONTROLLER, ShardMessage::ImageAdopted { offset }));
@@ -212,7 +217,7 @@ impl Shard {
     }
 
     fn handle_lease(&mut self, now: Now, is_expired: bool, out: &mut Outbox) {
-        self.partitions.handle_lease(now, is_expired);
+        self.partitions.handle(now, PartitionsInput::LeaseExpired(is_expired), out);
         self.gateway.handle_lease(is_expired);
         if is_expired && self.id == ShardId(1) {
             self.survey = Some(LeaderSurvey::new(self.config.node_id, now.mono));
@@ -262,12 +267,12 @@ impl Shard {
     ) {
         for event in step(&mut self.leaders[lane as usize], out) {
             match event {
-                PeerEvent::Answered((leader, number), answer) => match answer.decode::<FetchRequest>() {
-                    Ok(response) => self.partitions.handle_fetched(now, leader, number, response, out),
-                    Err(_) => self.partitions.handle_fetch_failed(now, leader, number),
-                },
+                PeerEvent::Answered((leader, number), answer) => {
+                    let response = answer.decode::<FetchRequest>().ok();
+                    self.partitions.handle(now, PartitionsInput::Fetched(leader, number, response), out);
+                }
                 PeerEvent::Lost { purpose: (leader, number), .. } => {
-                    self.partitions.handle_fetch_failed(now, leader, number);
+                    self.partitions.handle(now, PartitionsInput::Fetched(leader, number, None), out);
                 }
                 // The leader may close that connection because it is idle.
                 PeerEvent::Broken(_) if lane == FetchLane::CatchUp => {}
@@ -307,7 +312,9 @@ impl Shard {
                     }
                 }
                 Some((RpcPurpose::ProducerIds, _)) => {}
-                Some((purpose, response)) => self.partitions.handle_rpc_response(now, purpose, response, out),
+                Some((purpose, response)) => {
+                    self.partitions.handle(now, PartitionsInput::RpcResponse(purpose, response), out)
+                }
             }
         }
     }
@@ -341,16 +348,18 @@ impl Machine for Shard {
                 self.on_lane(now, lane, out, |peers, out| peers.handle(now.mono, id, input, out));
             }
             Input::Shard(from, message) => self.handle_message(now, from, message, out),
-            Input::Synced { token, result } => self.partitions.handle_synced(now, token, result, out),
-            Input::WalWritten(position, result) => self.partitions.handle_wal_written(now, position, result, out),
+            Input::Synced { token, result } => self.partitions.handle(now, PartitionsInput::Synced(token, result), out),
+            Input::WalWritten(position, result) => {
+                self.partitions.handle(now, PartitionsInput::WalWritten(position, result), out)
+            }
             Input::JobDone { job, output } => match *output {
                 JobOutput::CredentialsChecked(step) => self.gateway.handle_credentials_checked(now, job, step, out),
-                output => self.partitions.handle_job(now, job, output, out),
+                output => self.partitions.handle(now, PartitionsInput::JobDone(job, output), out),
             },
             Input::SigningKeys { listener, keys } => self.gateway.set_signing_keys(listener, keys),
             Input::Validator(validator) => self.gateway.set_validator(validator),
             Input::Validated(ticket, verdicts) => self.gateway.handle_validated(now, ticket, verdicts, out),
-            Input::Stored(id, result) => self.partitions.handle_stored(now, id, *result, out),
+            Input::Stored(id, result) => self.partitions.handle(now, PartitionsInput::Stored(id, *result), out),
             Input::Timeout => {
                 self.gateway.handle_timeout(now, out);
                 for lane in FetchLane::ALL {
@@ -358,7 +367,7 @@ impl Machine for Shard {
                 }
                 self.rpc_sender.handle_timeout(now.mono, out);
                 self.maybe_survey_leaders(now, out);
-                self.partitions.handle_timeout(now, out);
+                self.partitions.handle(now, PartitionsInput::Timeout, out);
             }
             Input::Activity(samples) => return self.gateway.set_activity(samples),
             Input::Measure => {
@@ -368,7 +377,7 @@ impl Machine for Shard {
             }
             Input::Stop => {
                 self.gateway.handle_stop(now, out);
-                self.partitions.handle_stop(now, out);
+                self.partitions.handle(now, PartitionsInput::Stop, out);
             }
         }
         self.fetch(now, out);

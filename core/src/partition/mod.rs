@@ -22,6 +22,7 @@
 //! Invariants, asserted by [`Partitions::check`]:
 //! * A partition is led, or followed, or its log is being removed, or its log could not be opened for lack of space.
 //! * Appended data waits for a WAL write or an fsync until it is durable.
+//! * Between inputs, no woken fetch is left to evaluate, except followers' fetches, which wait for the next timeout.
 
 mod assignment;
 mod cleaning;
@@ -31,6 +32,7 @@ mod damage;
 mod dispatch;
 mod durability;
 mod follower;
+mod input;
 mod inspect;
 mod leader;
 #[cfg(planted)]
@@ -56,6 +58,7 @@ use cleaning::Cleaning;
 use coordinators::HostedCoordinators;
 use durability::Durability;
 pub use highwater_storage::directory;
+pub use input::PartitionsInput;
 pub use inspect::ReplicaView;
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
@@ -202,8 +205,7 @@ enum Readiness {
 }
 
 impl Partitions {
-    /// Creates a shard's partitions. No log is opened before [`adopt`](Self::adopt). All random values derive from
-    /// `seed`.
+    /// Creates a shard's partitions. No log is opened before the first image. All random values derive from `seed`.
     ///
     /// # Errors
     /// The recovery points cannot be read.
@@ -236,8 +238,8 @@ impl Partitions {
         })
     }
 
-    /// When [`handle_timeout`](Self::handle_timeout) is due next. With unsynced data that is at once, or shortly if
-    /// more data is expected.
+    /// When [`PartitionsInput::Timeout`] is due next. With unsynced data that is at once, or shortly if more data is
+    /// expected.
     pub fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         if self.readiness == Readiness::Stopped {
             return None;
@@ -258,7 +260,7 @@ impl Partitions {
     }
 
     /// Runs everything that is due.
-    pub fn handle_timeout(&mut self, now: Now, out: &mut Outbox) {
+    fn handle_timeout(&mut self, now: Now, out: &mut Outbox) {
         self.requests.produces.handle_timeout(now.mono, out);
         self.requests.confirmations.handle_timeout(now.mono, out);
         if self.cleaning.maybe_check_retention(now, self.image.as_deref(), &mut self.replicas, out) {
@@ -292,11 +294,10 @@ impl Partitions {
         }
         self.durability.submit_due(now.mono, &mut self.replicas, out);
         self.requests.watches.handle_timeout();
-        self.respond_to_changed_watches(now, out);
     }
 
     /// Fsyncs all logs and their recovery points, then halts with [`Halt::Stopped`].
-    pub fn handle_stop(&mut self, now: Now, out: &mut Outbox) {
+    fn handle_stop(&mut self, now: Now, out: &mut Outbox) {
         self.cleaning.stop_compaction(&mut self.replicas, out);
         self.readiness = Readiness::Stopping { passes_left: 2, passed: None };
         self.durability.begin_stop();
@@ -318,6 +319,7 @@ impl Partitions {
     /// The same, given that the replicas outside of `scope` have been checked in their current state.
     pub fn check_within(&self, scope: Scope) {
         self.requests.produces.check();
+        self.requests.watches.check();
         self.durability.wal().check(self.readiness == Readiness::Ready);
         self.coordinators.check(|id| self.replicas.leaders.contains_key(&id));
         self.shares.check(|id| self.replicas.leaders.contains_key(&id));

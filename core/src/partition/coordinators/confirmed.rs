@@ -19,9 +19,7 @@ pub(super) struct Unconfirmed<M: Coordinator> {
 }
 
 impl HostedCoordinators {
-    /// Like [`Self::handle_call`], but only after a check that no other broker coordinates. Returns whether it started
-    /// a check: the caller must then respond to the followers' woken fetches.
-    #[must_use]
+    /// Like [`Self::handle_call`], but only after a check that no other broker coordinates.
     pub(super) fn handle_confirmed_call<M: Coordinator>(
         &mut self,
         now: Now,
@@ -30,23 +28,22 @@ impl HostedCoordinators {
         must_wait: bool,
         host: &mut Host<'_>,
         out: &mut Outbox,
-    ) -> bool {
+    ) {
         let is_stopping = self.is_stopping;
         let all = M::hosted_mut(self);
         let Some(hosting) = all.by_partition.get_mut(&id).filter(|hosting| hosting.is_live() && !is_stopping) else {
             self.handle_call::<M>(now, id, incoming, must_wait, host, out);
-            return false;
+            return;
         };
         if hosting.unconfirmed.len() >= COORDINATOR_REQUESTS_MAX {
             respond::<M>(incoming.0, M::error_response(&incoming.1, ErrorCode::CoordinatorNotAvailable), out);
-            return false;
+            return;
         }
         let leader = host.replicas.leaders.get_mut(&id).expect("only partitions that are led have a coordinator");
         let (check, deadline) = (leader.leadership_checks.begin(), now.mono + M::timeout(&all.config));
         hosting.unconfirmed.push_back(Unconfirmed { check, deadline, incoming, must_wait });
         host.commit.wake_followers(leader);
         self.release_confirmed::<M>(now, id, host, out);
-        true
     }
 
     /// Serves the reads whose leadership check is complete.

@@ -30,8 +30,7 @@ impl HostedCoordinators {
         GroupRequest::Call { origin, entropy: self.entropy(), client, call }
     }
 
-    /// Handles a request that is not part of a transaction. Returns whether it started a leadership check.
-    #[must_use]
+    /// Handles a request that is not part of a transaction.
     pub(in crate::partition) fn handle_group_request(
         &mut self,
         now: Now,
@@ -40,13 +39,12 @@ impl HostedCoordinators {
         must_wait: bool,
         host: &mut Host<'_>,
         out: &mut Outbox,
-    ) -> bool {
+    ) {
         let requires_stable = matches!(call_of(&incoming.1), GroupCall::OffsetFetch { requires_stable: true, .. });
         if requires_stable && !planted::is(Bug::ReadWithoutRollCall) {
             return self.handle_confirmed_call::<GroupCoordinator>(now, id, incoming, must_wait, host, out);
         }
         self.handle_call::<GroupCoordinator>(now, id, incoming, must_wait, host, out);
-        false
     }
 
     /// Commits or rejects transactional offsets, according to the verdict of their verification.

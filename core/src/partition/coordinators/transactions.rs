@@ -45,8 +45,7 @@ pub(in crate::partition) struct EarlyCall {
 }
 
 impl HostedCoordinators {
-    /// Handles a request to the transaction coordinator of a partition. Returns whether it started a leadership check.
-    #[must_use]
+    /// Handles a request to the transaction coordinator of a partition.
     pub(in crate::partition) fn handle_txn_request(
         &mut self,
         now: Now,
@@ -55,10 +54,10 @@ impl HostedCoordinators {
         (id, call): (TransactionalId, TxnCall),
         host: &mut Host<'_>,
         out: &mut Outbox,
-    ) -> bool {
+    ) {
         if self.lacks_partition_of(&call) {
             respond::<TxnCoordinator>(origin, Err(ErrorCode::CoordinatorLoadInProgress), out);
-            return false;
+            return;
         }
         let decision = self.live_txn(partition).and_then(|machine| machine.decision_of(&id));
         let may_wait = self.early.calls.len() < UNCOMMITTED_DECISIONS_MAX && !self.is_stopping;
@@ -72,9 +71,8 @@ impl HostedCoordinators {
                 deadline: now.mono + TRANSACTION_END_WAIT_MAX,
                 incoming,
             }),
-            Some(_) | None => return self.handle_txn_call(now, partition, incoming, host, out),
+            Some(_) | None => self.handle_txn_call(now, partition, incoming, host, out),
         }
-        false
     }
 
     /// Takes the calls that waited for the markers of a decision.
@@ -91,19 +89,18 @@ impl HostedCoordinators {
         Some(call)
     }
 
-    /// Handles a call that no longer waits for markers. Returns whether it started a leadership check.
-    #[must_use]
+    /// Handles a call that no longer waits for markers.
     pub(in crate::partition) fn resume_call(
         &mut self,
         now: Now,
         call: EarlyCall,
         host: &mut Host<'_>,
         out: &mut Outbox,
-    ) -> bool {
-        self.handle_txn_call(now, call.partition, call.incoming, host, out)
+    ) {
+        self.handle_txn_call(now, call.partition, call.incoming, host, out);
     }
 
-    /// Handles a call that waits for no markers. Returns whether it started a leadership check.
+    /// Handles a call that waits for no markers.
     pub(in crate::partition) fn handle_txn_call(
         &mut self,
         now: Now,
@@ -111,17 +108,16 @@ impl HostedCoordinators {
         incoming: (Origin, TxnRequest),
         host: &mut Host<'_>,
         out: &mut Outbox,
-    ) -> bool {
+    ) {
         if self.hold.applies_to(&incoming.1) {
             self.hold.calls.push_back((id, incoming));
-            return false;
+            return;
         }
         let decision = self.live_txn(id).map(|machine| machine.decide(host.clocks.agreed(now), &incoming.1));
         if decision.is_some_and(|decision| decision.records.is_empty()) {
             return self.handle_confirmed_call::<TxnCoordinator>(now, id, incoming, false, host, out);
         }
         self.handle_call::<TxnCoordinator>(now, id, incoming, false, host, out);
-        false
     }
 
     /// Whether a call names a partition that is not in this shard's image yet. It would count as deleted, and get no

@@ -21,7 +21,7 @@ use crate::time::Now;
 
 impl Partitions {
     /// Applies an image to the partitions that have changed. The first call recovers every log of the shard.
-    pub fn adopt(&mut self, now: Now, image: &Arc<Image>, out: &mut Outbox) {
+    pub(super) fn adopt(&mut self, now: Now, image: &Arc<Image>, out: &mut Outbox) {
         let mut changed = match &self.image {
             Some(before) => image.partitions_changed_since(before),
             None => image.topics().flat_map(Topic::partition_ids).collect(),
@@ -86,7 +86,6 @@ impl Partitions {
         self.with_restore_points(now, out, |points, host| points.adopt(host));
         self.advance_tiering(now, out);
         self.respond_to_deletions(now, out);
-        self.respond_to_changed_watches(now, out);
     }
 
     /// Retries the logs that could not be opened for lack of space, and hands over those that still cannot.

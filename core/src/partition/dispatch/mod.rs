@@ -1,7 +1,7 @@
 //! The inputs of [`Partitions`], grouped by their source.
 //!
 //! The parts of a shard do not own each other. Each handler here calls the parts that its input concerns, in order, and
-//! lends each of them what it needs. This file has the steps that several handlers share.
+//! lends each of them what it needs. This file has the entry point, and the steps that several handlers share.
 
 mod metadata;
 mod replication;
@@ -14,16 +14,48 @@ mod storage;
 mod tiering;
 mod transactions;
 
-use super::Partitions;
 use super::cleaning::Compaction;
 use super::commit::CommitPath;
 use super::coordinators::{Host, HostedCoordinators};
 use super::requests::{Reader, Watches};
+use super::{Partitions, PartitionsInput};
 use crate::ids::PartitionId;
 use crate::outbox::Outbox;
 use crate::time::Now;
 
 impl Partitions {
+    /// Handles an input, and then responds to the waiting fetches that it has woken.
+    pub fn handle(&mut self, now: Now, input: PartitionsInput, out: &mut Outbox) {
+        match input {
+            PartitionsInput::Request(from, ticket, request) => self.handle_request(now, from, ticket, request, out),
+            PartitionsInput::GroupRequest(origin, id, ask) => self.handle_group_request(now, origin, id, ask, out),
+            PartitionsInput::TxnRequest(origin, id, call) => self.handle_txn_request(now, origin, id, call, out),
+
+            PartitionsInput::Fetched(leader, number, Some(response)) => {
+                self.handle_fetched(now, leader, number, response, out);
+            }
+            PartitionsInput::Fetched(leader, number, None) => self.handle_fetch_failed(now, leader, number),
+            PartitionsInput::RpcResponse(purpose, response) => self.handle_rpc_response(now, purpose, response, out),
+            PartitionsInput::ControllerResponse(ticket, response) => self.handle_controller(now, ticket, response, out),
+
+            PartitionsInput::Synced(token, result) => self.handle_synced(now, token, result, out),
+            PartitionsInput::WalWritten(position, result) => self.handle_wal_written(now, position, result, out),
+            PartitionsInput::JobDone(job, output) => self.handle_job(now, job, output, out),
+            PartitionsInput::Stored(id, result) => self.handle_stored(now, id, result, out),
+
+            PartitionsInput::Image(image) => self.adopt(now, &image, out),
+            PartitionsInput::LeaseExpired(is_expired) => self.handle_lease(now, is_expired),
+            PartitionsInput::SpaceLevel(level) => self.handle_space_level(now, level, out),
+            PartitionsInput::ReadsBucket(shard, is_reading) => self.handle_bucket_reader(shard, is_reading),
+
+            PartitionsInput::Timeout => self.handle_timeout(now, out),
+            PartitionsInput::Stop => self.handle_stop(now, out),
+        }
+
+        // Handlers only mark fetches as woken, so that a fetch is evaluated once however many of its partitions change.
+        self.respond_to_changed_watches(now, out);
+    }
+
     /// Advances a leader's high watermark, and releases everything that waited for it.
     fn advance_leader(&mut self, now: Now, id: PartitionId, out: &mut Outbox) {
         let (coordinators, mut host) = self.coordinators();
@@ -46,7 +78,7 @@ impl Partitions {
         self.cleaning.apply_retention(now, id, self.image.as_deref(), &mut self.replicas, out);
     }
 
-    pub(super) fn respond_to_changed_watches(&mut self, now: Now, out: &mut Outbox) {
+    fn respond_to_changed_watches(&mut self, now: Now, out: &mut Outbox) {
         let (watches, mut reader) = self.watches();
         watches.respond_to_changed(now, &mut reader, out);
     }

@@ -12,8 +12,8 @@ use crate::partition::{Assignment, FetchNumber, Partitions, Readiness, ReplicaFe
 use crate::time::Now;
 
 impl Partitions {
-    /// The fetch requests to send to leaders now. Each must end in [`Self::handle_fetched`] or
-    /// [`Self::handle_fetch_failed`].
+    /// The fetch requests to send to leaders now. Each must end in a
+    /// [`Fetched`](crate::partition::PartitionsInput::Fetched).
     pub fn poll_fetches(&mut self, now: Now) -> Vec<ReplicaFetch> {
         let Some(image) = self.image.as_ref().filter(|_| self.readiness == Readiness::Ready) else { return Vec::new() };
         while let Some(id) = self.replicas.damage_changed.pop_first() {
@@ -23,7 +23,7 @@ impl Partitions {
     }
 
     /// Handles a leader's response to a fetch request.
-    pub fn handle_fetched(
+    pub(super) fn handle_fetched(
         &mut self,
         now: Now,
         leader: BrokerId,
@@ -46,21 +46,26 @@ impl Partitions {
                 Some(FollowUp::DeleteSegments) => self.apply_retention(now, id, out),
             }
         }
-        self.respond_to_changed_watches(now, out);
     }
 
     /// Handles a fetch request that will get no response.
-    pub fn handle_fetch_failed(&mut self, now: Now, leader: BrokerId, number: FetchNumber) {
+    pub(super) fn handle_fetch_failed(&mut self, now: Now, leader: BrokerId, number: FetchNumber) {
         self.replication.fetchers_mut().handle_failure(now.mono, leader, number);
     }
 
     /// Handles the expiry or the renewal of the broker's lease from the controller.
-    pub fn handle_lease(&mut self, now: Now, is_expired: bool) {
+    pub(super) fn handle_lease(&mut self, now: Now, is_expired: bool) {
         self.replication.isolation_mut().handle_lease(now.mono, is_expired);
     }
 
     /// Handles the controller's response to AlterPartition or AlterRemoteStorage.
-    pub fn handle_controller(&mut self, now: Now, ticket: Ticket, response: ControllerResponse, out: &mut Outbox) {
+    pub(super) fn handle_controller(
+        &mut self,
+        now: Now,
+        ticket: Ticket,
+        response: ControllerResponse,
+        out: &mut Outbox,
+    ) {
         if let ControllerResponse::AlterRemoteStorage(_) = response {
             self.tiering.handle_controller(ticket);
             return self.advance_tiering(now, out);
@@ -75,7 +80,6 @@ impl Partitions {
                 self.advance_leader(now, id, out);
             }
         }
-        self.respond_to_changed_watches(now, out);
     }
 
     pub(in crate::partition) fn fetch_applier(&mut self) -> FetchApplier<'_> {

@@ -23,7 +23,7 @@ type Marker = (PartitionId, Option<LeaderEpoch>, TransactionEnd);
 
 impl Partitions {
     /// Handles a request from the gateway on the shard `from`.
-    pub fn handle_request(
+    pub(super) fn handle_request(
         &mut self,
         now: Now,
         from: ShardId,
@@ -93,7 +93,6 @@ impl Partitions {
                 respond(caller, PartitionResponse::LogDirs { sizes, remote, space, blocked_letters }, out);
             }
         }
-        self.respond_to_changed_watches(now, out);
     }
 
     /// Tells the fetch sessions which of their idle partitions have changed. Must follow every input.

@@ -48,9 +48,7 @@ impl Partitions {
 
         for (id, incoming) in self.coordinators.set_commit_hold(self.restore_points.holds_commits()) {
             let (coordinators, mut host) = self.coordinators();
-            if coordinators.handle_txn_call(now, id, incoming, &mut host, out) {
-                self.respond_to_changed_watches(now, out);
-            }
+            coordinators.handle_txn_call(now, id, incoming, &mut host, out);
         }
         Some(result)
     }

@@ -7,7 +7,8 @@ use crate::partition::{BrokerRpc, Partitions, RpcPurpose};
 use crate::time::Now;
 
 impl Partitions {
-    /// The inter-broker requests to send now. Each must end in [`Self::handle_rpc_response`].
+    /// The inter-broker requests to send now. Each must end in an
+    /// [`RpcResponse`](crate::partition::PartitionsInput::RpcResponse).
     pub fn poll_rpcs(&mut self, now: Now, out: &mut Outbox) -> Vec<BrokerRpc> {
         let mut rpcs = self.shares.take_rpcs();
         self.restore_points.poll_rpcs(&mut rpcs);
@@ -15,12 +16,14 @@ impl Partitions {
             self.deliver_markers(now, &mut rpcs, out);
             self.request_verifications(now, &mut rpcs, out);
         }
+
+        // A transaction that is complete appends to its coordinator's log, which may have consumers.
         self.respond_to_changed_watches(now, out);
         rpcs
     }
 
     /// Handles the response to an inter-broker request. `None` if the request has failed.
-    pub fn handle_rpc_response(
+    pub(super) fn handle_rpc_response(
         &mut self,
         now: Now,
         purpose: RpcPurpose,

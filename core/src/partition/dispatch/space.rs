@@ -9,7 +9,7 @@ use crate::time::Now;
 
 impl Partitions {
     /// Adopts the level that the controller's shard has decided.
-    pub fn handle_space_level(&mut self, now: Now, level: SpaceLevel, out: &mut Outbox) {
+    pub(super) fn handle_space_level(&mut self, now: Now, level: SpaceLevel, out: &mut Outbox) {
         if level > self.replicas.disk.level() {
             self.replicas.release_unused_space();
         }

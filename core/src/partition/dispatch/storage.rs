@@ -17,7 +17,7 @@ use crate::wal;
 
 impl Partitions {
     /// Handles the completion of an fsync.
-    pub fn handle_synced(&mut self, now: Now, token: SyncToken, result: io::Result<()>, out: &mut Outbox) {
+    pub(super) fn handle_synced(&mut self, now: Now, token: SyncToken, result: io::Result<()>, out: &mut Outbox) {
         if SyncPostponed::matches(&result) {
             if let Err(error) = self.replicas.disk.postpone_sync(now.mono, token) {
                 out.halt(cannot_reserve(error));
@@ -48,7 +48,6 @@ impl Partitions {
         self.compaction().handle_synced(now, is_ready, out);
         self.maybe_become_ready(out);
         self.maybe_finish_stop(now, out);
-        self.respond_to_changed_watches(now, out);
     }
 
     fn handle_tails_synced(&mut self, now: Now, slot: TailSlot, out: &mut Outbox) {
@@ -61,11 +60,10 @@ impl Partitions {
         self.respond_to_deletions(now, out);
         self.maybe_become_ready(out);
         self.maybe_finish_stop(now, out);
-        self.respond_to_changed_watches(now, out);
     }
 
     /// Handles the completion of the WAL write at `position`.
-    pub fn handle_wal_written(&mut self, now: Now, position: u64, result: io::Result<()>, out: &mut Outbox) {
+    pub(super) fn handle_wal_written(&mut self, now: Now, position: u64, result: io::Result<()>, out: &mut Outbox) {
         match result {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::StorageFull => {
@@ -85,11 +83,10 @@ impl Partitions {
         self.apply_truncations(now, out);
         self.respond_to_deletions(now, out);
         self.maybe_finish_stop(now, out);
-        self.respond_to_changed_watches(now, out);
     }
 
     /// Handles the result of a background job.
-    pub fn handle_job(&mut self, now: Now, job: JobId, output: JobOutput, out: &mut Outbox) {
+    pub(super) fn handle_job(&mut self, now: Now, job: JobId, output: JobOutput, out: &mut Outbox) {
         match output {
             JobOutput::FoundTimestamp(found) => {
                 self.requests.searches.handle_found(job, found, &mut self.replicas, out)

@@ -12,7 +12,7 @@ use crate::time::{Instant, Now};
 
 impl Partitions {
     /// Handles the result of a request to the object store.
-    pub fn handle_stored(&mut self, now: Now, id: StoreId, result: StoreResult, out: &mut Outbox) {
+    pub(super) fn handle_stored(&mut self, now: Now, id: StoreId, result: StoreResult, out: &mut Outbox) {
         if matches!(id.user, StoreUser::Points | StoreUser::Pieces) {
             self.with_restore_points(now, out, |points, host| points.handle_stored(host, id, result));
             return;
@@ -33,7 +33,7 @@ impl Partitions {
     }
 
     /// Handles that another shard has begun or ceased to read from the bucket.
-    pub fn handle_bucket_reader(&mut self, shard: ShardId, is_reading: bool) {
+    pub(super) fn handle_bucket_reader(&mut self, shard: ShardId, is_reading: bool) {
         self.replicas.cache.handle_announcement(shard, is_reading);
     }
 
@@ -87,6 +87,8 @@ impl Partitions {
             }
         }
         self.requests.searches.resume(now.mono, &woken, &mut self.replicas, &mut self.jobs, out);
+
+        // The woken fetches may ask the cache for more blocks, so they are served before it sends its requests.
         self.respond_to_changed_watches(now, out);
         self.replicas.cache.send_due(now.mono, &mut out.store);
 

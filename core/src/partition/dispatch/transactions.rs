@@ -1,7 +1,4 @@
 //! Requests to coordinators, transactional writes, and the inter-broker requests that transactions need.
-//!
-//! A call to a coordinator may start a leadership check, which needs an immediate response to the followers' waiting
-//! fetches. The handlers here send those responses before they take the next call.
 
 use highwater_wire::{AddPartitionsToTxnResponse, ErrorCode};
 
@@ -18,7 +15,7 @@ use crate::txn::{TransactionalId, TxnCall};
 
 impl Partitions {
     /// Handles a client's request to the group coordinator of a partition.
-    pub fn handle_group_request(
+    pub(super) fn handle_group_request(
         &mut self,
         now: Now,
         origin: Origin,
@@ -39,13 +36,11 @@ impl Partitions {
             );
         }
         let (coordinators, mut host) = self.coordinators();
-        if coordinators.handle_group_request(now, id, (origin, request), must_wait, &mut host, out) {
-            self.respond_to_changed_watches(now, out);
-        }
+        coordinators.handle_group_request(now, id, (origin, request), must_wait, &mut host, out);
     }
 
     /// Handles a request to the transaction coordinator of a partition.
-    pub fn handle_txn_request(
+    pub(super) fn handle_txn_request(
         &mut self,
         now: Now,
         origin: Origin,
@@ -54,9 +49,7 @@ impl Partitions {
         out: &mut Outbox,
     ) {
         let (coordinators, mut host) = self.coordinators();
-        if coordinators.handle_txn_request(now, origin, partition, call, &mut host, out) {
-            self.respond_to_changed_watches(now, out);
-        }
+        coordinators.handle_txn_request(now, origin, partition, call, &mut host, out);
     }
 
     /// Starts the coordinator of a partition whose leader epoch has begun here, if its topic has coordinators.
@@ -97,9 +90,7 @@ impl Partitions {
 
     fn resume_txn_call(&mut self, now: Now, call: EarlyCall, out: &mut Outbox) {
         let (coordinators, mut host) = self.coordinators();
-        if coordinators.resume_call(now, call, &mut host, out) {
-            self.respond_to_changed_watches(now, out);
-        }
+        coordinators.resume_call(now, call, &mut host, out);
     }
 
     /// Writes at once if the producer's transaction is open in the partition, and otherwise after verification.

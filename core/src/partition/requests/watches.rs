@@ -104,6 +104,11 @@ impl Watches {
         }
     }
 
+    /// Asserts that the last input has left no woken watch behind.
+    pub(in crate::partition) fn check(&self) {
+        assert!(self.changed.is_empty(), "a woken fetch is evaluated before the next input, which may never come");
+    }
+
     fn insert(&mut self, id: WatchId, watch: Watch) {
         let replaced = self.watches.insert(id, watch);
         assert!(replaced.is_none(), "a ticket is used once");

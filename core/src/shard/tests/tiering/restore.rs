@@ -16,6 +16,7 @@ use crate::ids::{RaftId, Ticket};
 use crate::message::{PartitionRequest, PartitionResponse};
 use crate::metadata::record::{CredentialRecord, Record as MetadataRecord};
 use crate::metadata::remote::RESTORE_EPOCH_STEP;
+use crate::partition::PartitionsInput;
 use crate::remote::point::RestorePoint;
 use crate::remote::point::step::{Plan, Report, Step, StepRequest, Target};
 use crate::restore::{
@@ -204,7 +205,7 @@ impl Tiered {
     fn step(&mut self, step: Step) -> Report {
         let request = PartitionRequest::RestorePoint(Arc::new(StepRequest { token: 1, step: Some(step) }));
         let world = &mut self.world;
-        world.shard.partitions.handle_request(world.now, SHARD, Ticket(0), request, &mut world.out);
+        world.shard.partitions.handle(world.now, PartitionsInput::Request(SHARD, Ticket(0), request), &mut world.out);
         let Some((_, ShardMessage::PartitionResponse { response: PartitionResponse::RestorePoint(report), .. })) =
             world.out.shards.pop()
         else {
