@@ -183,7 +183,9 @@ impl<M: Coordinator> Coordinators<M> {
     }
 
     fn note_image(&mut self) {
-        self.by_partition.values_mut().for_each(|hosting| hosting.image_is_new = true);
+        for hosting in self.by_partition.values_mut() {
+            hosting.image_is_new = true;
+        }
     }
 
     fn poll_timeout(&self) -> Option<(Instant, Reason)> {
@@ -348,7 +350,9 @@ impl HostedCoordinators {
         for request in hosting.pending.values() {
             hosting.hosted.refuse(request, Refusal::Deposed);
         }
-        hosting.hosted.take_released().into_iter().for_each(|(origin, response)| respond::<M>(origin, response, out));
+        for (origin, response) in hosting.hosted.take_released() {
+            respond::<M>(origin, response, out);
+        }
     }
 
     /// Begins shutdown. Requests that wait for other group members fail; those that are decided still get their
@@ -368,7 +372,9 @@ impl HostedCoordinators {
             for (_, request) in pending.extract_if(.., |origin, _| !parked.contains(origin)) {
                 hosted.refuse(&request, Refusal::Stopping);
             }
-            hosted.take_released().into_iter().for_each(|(origin, response)| respond::<M>(origin, response, out));
+            for (origin, response) in hosted.take_released() {
+                respond::<M>(origin, response, out);
+            }
         }
     }
 
@@ -427,7 +433,10 @@ impl HostedCoordinators {
         if let Err(unwritten) = decided {
             let retry_at = now.mono + COORDINATOR_RETRY;
             match trigger {
-                Trigger::Image => (hosting.image_is_new, hosting.image_retry_at) = (true, retry_at),
+                Trigger::Image => {
+                    hosting.image_is_new = true;
+                    hosting.image_retry_at = retry_at;
+                }
                 Trigger::Client(_) | Trigger::Own => hosting.retry_at = retry_at,
             }
             handle_append_failure(id, unwritten, host.replicas, out);
@@ -466,7 +475,8 @@ impl MachineLog for LeaderLog<'_> {
     fn append(&mut self, batch: &Bytes, now: Now) -> Result<Offset, AppendFailure> {
         match self.disk.for_purpose(Purpose::Coordination, |disk| self.leader.append_internal(disk, batch, now)) {
             Ok(appended) => {
-                (self.appended, self.rolled) = (batch.len() as u64, appended.rolled);
+                self.appended = batch.len() as u64;
+                self.rolled = appended.rolled;
                 Ok(appended.base_offset)
             }
             Err(AppendRejection::NotEnoughReplicas | AppendRejection::ReplicaFull(_)) => {

@@ -94,7 +94,8 @@ impl Replicas {
             damage.offsets = Some(hull(before.as_ref().unwrap_or(offsets), offsets));
         }
         if is_new || damage.offsets != before {
-            let (offsets, has_others) = (damage.offsets.clone(), replica.state.replicas.len() > 1);
+            let offsets = damage.offsets.clone();
+            let has_others = replica.state.replicas.len() > 1;
             out.events.push(event(id, replica, IntegrityEvent::Damaged { offsets, reason, has_others }));
         }
         replica.damage = Some(damage);

@@ -198,7 +198,8 @@ impl Follower {
         if target.leader_only || target.replica.is_some() || may_be_tiered || is_behind_bucket || self.is_cut_off {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        let (high_watermark, end) = (self.replica.high_watermark, self.replica.log.end_offset());
+        let high_watermark = self.replica.high_watermark;
+        let end = self.replica.log.end_offset();
         // The leader may already have exposed this offset, so it is not out of range.
         if refuses("Fetch above a follower's high watermark", target.offset > high_watermark && target.offset <= end) {
             return Err(ErrorCode::OffsetNotAvailable);

@@ -281,7 +281,9 @@ impl Leader {
         }
         for queue in [&mut self.waiting_for_local_log, &mut self.waiting_for_watermark] {
             let newly = queue.range_mut(before.advanced(1)..=counted).flat_map(|(_, parked)| parked);
-            newly.for_each(|parked| parked.produced.counted_at = now);
+            for parked in newly {
+                parked.produced.counted_at = now;
+            }
         }
     }
 
@@ -609,7 +611,8 @@ impl Leader {
         assert_eq!(self.state().leader, Some(self.me), "the metadata names this broker as the leader");
         self.pending.check(&self.state().replicas);
         let lowest = |queue: &BTreeMap<Offset, Vec<Parked>>| queue.keys().next().copied();
-        let (high_watermark, counted) = (self.high_watermark(), self.replica.counted());
+        let high_watermark = self.high_watermark();
+        let counted = self.replica.counted();
         assert!(lowest(&self.waiting_for_watermark).is_none_or(|end| end > high_watermark), "released on progress");
         assert!(lowest(&self.waiting_for_local_log).is_none_or(|end| end > counted), "released on progress");
     }

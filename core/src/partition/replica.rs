@@ -181,8 +181,7 @@ impl Replica {
 
     /// Clamps the high watermark to the log after a truncation.
     pub(super) fn lower_high_watermark(&mut self) {
-        let (start, end) = (self.log.start_offset(), self.log.end_offset());
-        self.high_watermark = self.high_watermark.clamp(start, end);
+        self.high_watermark = self.high_watermark.clamp(self.log.start_offset(), self.log.end_offset());
     }
 
     /// Asserts the invariants in the module's head.

@@ -171,7 +171,9 @@ impl Scrubber {
         let id = pass.id;
         let Some((replica, disk)) = replicas.on_disk(id) else { return };
         let Some(corruption) = replica.log.continue_scrub(disk, &mut pass.scrub, done) else { return };
-        self.passes().filter(|pass| pass.id == id).for_each(|pass| pass.is_clean = false);
+        for pass in self.passes().filter(|pass| pass.id == id) {
+            pass.is_clean = false;
+        }
         report(id, corruption, replicas, truncations, out);
     }
 

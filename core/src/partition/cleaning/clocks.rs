@@ -95,7 +95,8 @@ impl Clocks {
             let before = WallMs(expected.0.saturating_add(self.behind_ms(Now { wall: expected, ..now })));
             self.before_jump_back = Some((Now { wall: before, ..now }, now.mono));
         }
-        (self.own, self.ahead_since) = (Some(now), None);
+        self.own = Some(now);
+        self.ahead_since = None;
         now.wall
     }
 }

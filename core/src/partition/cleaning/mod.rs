@@ -64,7 +64,9 @@ impl Cleaning {
             return false;
         }
         self.retention_due = now.mono + self.retention_check_interval;
-        replicas.ids().into_iter().for_each(|id| self.apply_retention(now, id, image, replicas, out));
+        for id in replicas.ids() {
+            self.apply_retention(now, id, image, replicas, out);
+        }
         true
     }
 

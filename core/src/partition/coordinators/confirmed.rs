@@ -40,7 +40,8 @@ impl HostedCoordinators {
             return;
         }
         let leader = host.replicas.leaders.get_mut(&id).expect("only partitions that are led have a coordinator");
-        let (check, deadline) = (leader.leadership_checks.begin(), now.mono + M::timeout(&all.config));
+        let check = leader.leadership_checks.begin();
+        let deadline = now.mono + M::timeout(&all.config);
         hosting.unconfirmed.push_back(Unconfirmed { check, deadline, incoming, must_wait });
         host.commit.wake_followers(leader);
         self.release_confirmed::<M>(now, id, host, out);

@@ -26,7 +26,9 @@ impl<M: Coordinator> Deposed<M> {
     pub(super) fn respond(&mut self, now: Now, request: &M::Request, out: &mut Outbox) {
         _ = self.hosted.handle(&mut self.log, now, request);
         self.hosted.commit(self.log.0);
-        self.hosted.take_released().into_iter().for_each(|(origin, response)| respond::<M>(origin, response, out));
+        for (origin, response) in self.hosted.take_released() {
+            respond::<M>(origin, response, out);
+        }
     }
 }
 

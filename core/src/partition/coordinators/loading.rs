@@ -31,7 +31,8 @@ impl HostedCoordinators {
 
     fn begin_one<M: Coordinator>(&mut self, now: Now, id: PartitionId, host: &mut Host<'_>, out: &mut Outbox) {
         let leader = host.replicas.leaders.get(&id).expect("checked by the caller");
-        let (next, end) = (leader.replica.log.start_offset(), leader.replica.log.end_offset());
+        let next = leader.replica.log.start_offset();
+        let end = leader.replica.log.end_offset();
         let image = self.image.clone().expect("leadership comes from an image");
         let hosted = M::hosted_mut(self);
         let hosting = Hosting {
@@ -76,7 +77,8 @@ impl HostedCoordinators {
             }
         };
         assert!(replay.end > *next, "a read below the end finds a batch");
-        (*next, *expected) = (replay.end, None);
+        *next = replay.end;
+        *expected = None;
         *skipped += replay.skipped;
         hosting.hosted.replay(&replay.records);
         self.continue_loading::<M>(now, id, host, out);

@@ -55,7 +55,8 @@ impl HostedCoordinators {
     /// Starts the deliveries for a coordinator's committed decisions.
     pub(super) fn begin_deliveries(&mut self, id: PartitionId) {
         let Some(hosting) = self.transactions.by_partition.get(&id).filter(|hosting| hosting.is_live()) else { return };
-        let (machine, committed) = (hosting.hosted.machine(), hosting.hosted.committed());
+        let machine = hosting.hosted.machine();
+        let committed = hosting.hosted.committed();
         // Deliveries begin in log order, so those that wait for a leader are not visited again.
         let newest = self.deliveries.all.range((id, Offset(0))..=(id, Offset(i64::MAX))).next_back();
         let from = newest.map_or(Offset(0), |((_, decision), _)| Offset(decision.0 + 1));

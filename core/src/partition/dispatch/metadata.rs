@@ -125,7 +125,8 @@ impl Partitions {
         let new_epoch = leader.state().leader_epoch != state.leader_epoch;
         let has_shrunk = !leader.state().isr.is_subset(&state.isr);
         if leader.state().isr != state.isr {
-            let (topic, isr) = (state.topic.to_string(), state.isr.iter().copied().collect());
+            let topic = state.topic.to_string();
+            let isr = state.isr.iter().copied().collect();
             out.events.push(Event::IsrChanged { partition: id, topic, isr });
         }
         let rejected = leader.adopt(state, now.mono);

@@ -249,7 +249,8 @@ impl Partitions {
         if requests::must_start_over(target, self.image.as_deref(), &self.replicas) {
             return;
         }
-        let (Some(leader), Some(image)) = (self.replicas.leaders.get_mut(&id), &self.image) else { return };
+        let Some(leader) = self.replicas.leaders.get_mut(&id) else { return };
+        let Some(image) = &self.image else { return };
         if !leader.handle_follower_fetch(now.mono, image, target) {
             return;
         }
@@ -268,7 +269,8 @@ impl Partitions {
                 continue;
             }
             let id = target.partition;
-            let (Some(leader), Some(image)) = (self.replicas.leaders.get_mut(&id), &self.image) else { continue };
+            let Some(leader) = self.replicas.leaders.get_mut(&id) else { continue };
+            let Some(image) = &self.image else { continue };
             if leader.handle_sync_report(target) {
                 self.replication.isr_changes_mut().handle_follower_progress(now.mono, id, image, leader);
                 self.advance_leader(now, id, out);
@@ -278,7 +280,8 @@ impl Partitions {
 
     fn advance_repairs(&mut self, now: Now, target: &FetchTarget) {
         let id = target.partition;
-        let (Some(leader), Some(image)) = (self.replicas.leaders.get_mut(&id), &self.image) else { return };
+        let Some(leader) = self.replicas.leaders.get_mut(&id) else { return };
+        let Some(image) = &self.image else { return };
         match leader.handle_damage_report(now.mono, image, target) {
             None => {}
             Some(RepairStep::Verify) => self.replicas.suspect(id, WHOLE_LOG),

@@ -42,7 +42,9 @@ impl Partitions {
         self.durability.handle_synced(token, &mut self.replicas, out);
         self.apply_truncations(now, out);
         self.open_next_portion(now, out);
-        done.waiters.into_iter().for_each(|caller| self.requests.deletions.mark_synced(caller));
+        for caller in done.waiters {
+            self.requests.deletions.mark_synced(caller);
+        }
         self.respond_to_deletions(now, out);
         let is_ready = self.readiness == Readiness::Ready;
         self.compaction().handle_synced(now, is_ready, out);

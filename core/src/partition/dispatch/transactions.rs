@@ -130,7 +130,9 @@ impl Partitions {
         for key in verification.keys() {
             let resolved = self.requests.verifications.resolve(verification, key, &codes, &self.replicas);
             let Some((writes, verdict)) = resolved else { continue };
-            writes.into_iter().for_each(|write| self.finish_write(now, key, write, verdict, out));
+            for write in writes {
+                self.finish_write(now, key, write, verdict, out);
+            }
         }
     }
 

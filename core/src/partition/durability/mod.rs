@@ -127,7 +127,9 @@ impl Durability {
             self.wal.flush_periodically(&mut replicas.lane);
         }
         let logs = replicas.ids();
-        self.checkpoints.take_turn(&logs).iter().for_each(|id| replicas.checkpoint(now, *id, out));
+        for id in self.checkpoints.take_turn(&logs) {
+            replicas.checkpoint(now, *id, out);
+        }
     }
 
     /// Submits the WAL write and the syncs that are due.

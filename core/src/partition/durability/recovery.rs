@@ -67,13 +67,13 @@ impl Durability {
     ) -> Result<(), Halt> {
         let root = LogPath::root().join(directory::PARTITIONS);
         let entries = replicas.disk.list(&root).map_err(|error| halt_of("cannot list", root.as_str(), error))?;
-        let (shard, shards) = (config.shard, config.shards);
-        let is_owned = |id: PartitionId| ShardId::owner_of(id, shards) == shard;
+        let is_owned = |id: PartitionId| ShardId::owner_of(id, config.shards) == config.shard;
         let on_disk: BTreeSet<PartitionId> = entries.iter().filter_map(|entry| directory::parse(&entry.name)).collect();
         // The controller manages the recovery point of the metadata log.
         let is_here = |id: PartitionId| is_owned(id) || on_disk.contains(&id);
         self.recovery_points.retain(|id| id != METADATA_PARTITION && is_here(id));
-        let (mut renamed, mut kept) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
+        let mut renamed = BTreeMap::<_, Vec<_>>::new();
+        let mut kept = BTreeMap::new();
         for entry in entries {
             let Some(id) = directory::parse(&entry.name).filter(|id| is_owned(*id)) else { continue };
             let path = root.join(&entry.name);

@@ -191,7 +191,8 @@ impl Truncations {
         start: LogStart,
     ) {
         let removal = self.removals.get_mut(&id).expect("the caller began the removal");
-        (removal.assignment, removal.start) = (Some(assignment), Some(start));
+        removal.assignment = Some(assignment);
+        removal.start = Some(start);
     }
 
     /// Updates the assignment of a partition whose log is being removed. `None` if it has left this broker.
@@ -291,7 +292,8 @@ impl Truncation {
         }
         replica.lower_high_watermark();
         replica.truncate_damage();
-        let (to, topic) = (replica.log.end_offset(), replica.state.topic.to_string());
+        let to = replica.log.end_offset();
+        let topic = replica.state.topic.to_string();
         out.events.push(Event::ReplicaTruncated { partition: id, topic, from, to });
         replicas.truncated_records += from.0.abs_diff(to.0);
         replicas.lane.mark_dirty(id);

@@ -164,7 +164,9 @@ impl Wal {
 
     /// Makes the next WAL write release a log that is fully fsynced or removed.
     pub(super) fn release(&mut self, id: PartitionId) {
-        self.file.iter_mut().for_each(|file| file.release(id));
+        if let Some(file) = &mut self.file {
+            file.release(id);
+        }
     }
 
     /// Whether the release of a log is requested, but not durable yet.
@@ -190,7 +192,9 @@ impl Wal {
 
     pub(in crate::partition) fn check(&self, is_ready: bool) {
         assert_eq!(self.is_enabled, is_ready, "the WAL takes appends exactly while the shard is ready");
-        self.file.iter().for_each(WalFile::check);
+        if let Some(file) = &self.file {
+            file.check();
+        }
     }
 
     /// Schedules the WAL write or the sync that makes a leader's append of `bytes` durable.
@@ -347,7 +351,9 @@ impl Wal {
             Err(error) if is_resource_exhausted(&error) => {}
             Err(error) => return out.halt(halt_of("cannot read the appended data for", DIRECTORY, error)),
         }
-        tails.into_iter().for_each(|(id, _)| replicas.lane.tails.mark_awaited(id));
+        for (id, _) in tails {
+            replicas.lane.tails.mark_awaited(id);
+        }
 
         // In a small WAL, the write that ends a flush would otherwise begin the next one.
         let used_percent = if file.has_needed_bytes() { file.used_percent() } else { 0 };
@@ -397,7 +403,8 @@ impl Wal {
 
     /// Makes the next fsync cover another portion of the logs, and the recovery points of the previous portion.
     pub(super) fn continue_flush(&mut self, mut rest: Flush, lane: &mut SyncLane) {
-        let (mut synced, mut bytes) = (Vec::new(), 0);
+        let mut synced = Vec::new();
+        let mut bytes = 0;
         while let Some(id) = rest.unsynced.pop_if(|_| bytes < self.scaled(FLUSH_PORTION_BYTES)) {
             bytes += FLUSH_FILE_COST_BYTES + self.unflushed_bytes.remove(&id).unwrap_or(0);
             lane.mark_dirty(id);
@@ -436,7 +443,9 @@ impl Wal {
         self.continue_retirement(token, replicas, out);
         let FlushStep { rest, synced, .. } = self.flushing.take_if(|step| step.awaited == token)?;
         if synced.is_empty() {
-            self.file.iter_mut().for_each(|file| file.free_before(rest.place));
+            if let Some(file) = &mut self.file {
+                file.free_before(rest.place);
+            }
             self.maybe_remove_marker(replicas, out);
             return None;
         }

@@ -77,7 +77,8 @@ impl Pending {
 
     pub(super) fn propose(&mut self, proposal: Proposal) {
         assert!(self.proposal.is_none(), "one proposal at a time");
-        (self.proposal, self.is_due) = (Some(proposal), true);
+        self.proposal = Some(proposal);
+        self.is_due = true;
     }
 
     /// The proposal, if it is to be sent now.
@@ -132,7 +133,8 @@ impl Pending {
                 ProposalStatus::Resolved
             }
             _ => {
-                (self.is_ambiguous, self.is_due) = (true, true);
+                self.is_ambiguous = true;
+                self.is_due = true;
                 ProposalStatus::Unknown
             }
         }

@@ -52,14 +52,17 @@ impl Repairs {
     /// A scrub has passed over the leader's whole log.
     pub(in crate::partition) fn finish_verification(&mut self, is_intact: bool) {
         let verifying = self.damaged.values_mut().filter(|stage| **stage == Stage::Verifying);
-        verifying.for_each(|stage| *stage = if is_intact { Stage::Verified } else { Stage::Waiting });
+        for stage in verifying {
+            *stage = if is_intact { Stage::Verified } else { Stage::Waiting };
+        }
     }
 
     /// Records that a follower is sent records from `offset`. Returns true if that is the second time: it may have
     /// rejected them as corrupt.
     pub(in crate::partition) fn note_sent(&mut self, follower: BrokerId, offset: Offset) -> bool {
         let (last, times) = self.sent.entry(follower).or_insert((offset, 0));
-        (*last, *times) = (offset, if *last == offset { times.saturating_add(1) } else { 1 });
+        *times = if *last == offset { times.saturating_add(1) } else { 1 };
+        *last = offset;
         *times == 2
     }
 

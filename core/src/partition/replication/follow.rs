@@ -95,7 +95,8 @@ impl FetchApplier<'_> {
         data: &PartitionData,
         out: &mut Outbox,
     ) -> Option<FollowUp> {
-        let (epoch, end) = (LeaderEpoch(data.diverging_epoch.epoch), Offset(data.diverging_epoch.end_offset));
+        let epoch = LeaderEpoch(data.diverging_epoch.epoch);
+        let end = Offset(data.diverging_epoch.end_offset);
         if sent.last_fetched_epoch.is_none_or(|last| epoch > last) {
             let reason =
                 format!("the leader reports a divergence in epoch {epoch}, in which this replica has no records");

@@ -186,9 +186,10 @@ impl IsrChanges {
         let retried = std::mem::replace(&mut self.retries, later);
         self.due.extend(retried.into_iter().map(|(_, id)| id));
         let Some(image) = image.filter(|_| !self.due.is_empty()) else { return };
-        let (mut request, mut proposals, mut reports) = (AlterPartitionRequest::default(), Vec::new(), Vec::new());
-        request.broker_id = self.broker.0;
-        request.broker_epoch = image.broker(self.broker).map_or(-1, |broker| broker.epoch);
+        let broker_epoch = image.broker(self.broker).map_or(-1, |broker| broker.epoch);
+        let mut request = AlterPartitionRequest { broker_id: self.broker.0, broker_epoch, topics: Vec::new() };
+        let mut proposals = Vec::new();
+        let mut reports = Vec::new();
         for id in std::mem::take(&mut self.due) {
             if let Some(partition) = image.partition(id).filter(|partition| partition.awaits_log_of(self.broker)) {
                 let Some(report) = log_report::report(self.broker, id, partition, replicas) else {
@@ -217,7 +218,8 @@ impl IsrChanges {
         self.next = Ticket(ticket.0 + 1);
         self.in_flight.insert(ticket, proposals);
         self.reports_in_flight.insert(ticket, reports);
-        let (asker, request) = (Asker::Partitions(ticket), Box::new(ControllerRequest::AlterPartition(request)));
+        let asker = Asker::Partitions(ticket);
+        let request = Box::new(ControllerRequest::AlterPartition(request));
         out.shards.push((ShardId::CONTROLLER, ShardMessage::ControllerRequest { asker, request, is_forwarded: false }));
     }
 }
@@ -225,7 +227,8 @@ impl IsrChanges {
 /// A leader's proposal, if it has one to send: a retry may be left over from an earlier one.
 fn attempt(id: PartitionId, leader: &mut Leader) -> Option<(PartitionData, SentProposal)> {
     let proposal = leader.take_attempt()?;
-    let (leader_epoch, partition_epoch) = (leader.state().leader_epoch, proposal.partition_epoch);
+    let leader_epoch = leader.state().leader_epoch;
+    let partition_epoch = proposal.partition_epoch;
     let member = |(broker, epoch): (&BrokerId, &i64)| BrokerState { broker_id: broker.0, broker_epoch: *epoch };
     let mut data = PartitionData {
         partition_index: id.index.0,

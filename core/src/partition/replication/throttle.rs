@@ -100,8 +100,14 @@ pub(in crate::partition) struct Throttles {
 
 impl Throttles {
     pub(super) fn new(broker: BrokerId, shards: u16) -> Self {
-        let (led, followed) = Default::default();
-        Self { broker, shards, leading: Throttle::default(), following: Throttle::default(), led, followed }
+        Self {
+            broker,
+            shards,
+            leading: Throttle::default(),
+            following: Throttle::default(),
+            led: BTreeSet::new(),
+            followed: BTreeSet::new(),
+        }
     }
 
     /// When [`Self::handle_timeout`] is due.
@@ -119,8 +125,11 @@ impl Throttles {
         fetchers: &mut ReplicaFetchers,
     ) {
         let (leading, following) = image.replication_rates();
-        changed.iter().for_each(|id| self.classify(image, *id));
-        let (leaders, followers) = (self.sharers(&self.led), self.sharers(&self.followed));
+        for id in changed {
+            self.classify(image, *id);
+        }
+        let leaders = self.sharers(&self.led);
+        let followers = self.sharers(&self.followed);
         if self.leading.set_rate(leading / leaders) {
             wake_throttled(replicas, watches);
         }

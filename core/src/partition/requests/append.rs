@@ -61,7 +61,8 @@ impl Appender {
         // Without a response there is no retry to wait for.
         admit(now, leader, header.as_ref().filter(|_| acks != Acks::None))?;
 
-        let (codecs, end) = (&mut self.codecs, leader.replica.log.end_offset());
+        let codecs = &mut self.codecs;
+        let end = leader.replica.log.end_offset();
         let accepted = match replicas.full_peers.iter().find(|peer| leader.state().isr.contains(peer)) {
             Some(peer) => Err(AppendRejection::ReplicaFull(*peer)),
             None => replicas

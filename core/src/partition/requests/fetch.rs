@@ -84,7 +84,9 @@ impl<'a> Reader<'a> {
 
     /// Whether a fetch would neither tell the reader anything nor have any effect here.
     pub(super) fn is_up_to_date(&self, now: Now, IdleTarget { target, log_start_offset }: &IdleTarget) -> bool {
-        let (Ok((replica, end)), Some(image)) = (self.readable(now, target), self.image) else { return false };
+        let Ok((replica, end)) = self.readable(now, target) else { return false };
+        let Some(image) = self.image else { return false };
+
         let has_all_records = end == target.offset && replica.high_watermark == target.offset;
         let is_settled =
             |follower: &FetchingReplica| self.replicas.leaders[&target.partition].is_settled_with(follower, image);
@@ -249,7 +251,8 @@ impl PendingRead {
     }
 
     fn push(&mut self, outcome: ReadOutcome) {
-        (self.bytes, self.misses) = (self.bytes + outcome.bytes(), 0);
+        self.bytes += outcome.bytes();
+        self.misses = 0;
         self.outcomes.push(outcome);
     }
 }

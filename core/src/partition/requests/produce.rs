@@ -61,7 +61,9 @@ impl Produces {
     /// Records `now` as the time at which the newest requests were written.
     pub(in crate::partition) fn note_written(&mut self, now: Instant) {
         let newest = std::mem::replace(&mut self.untimed, self.next)..;
-        self.pending.range_mut(newest).for_each(|(_, pending)| pending.written_at = now);
+        for (_, pending) in self.pending.range_mut(newest) {
+            pending.written_at = now;
+        }
     }
 
     /// Records an outcome, and responds if it is the last. An outcome after the deadline is dropped.

@@ -178,7 +178,9 @@ impl ReplicaFetchers {
 
     /// Makes the loops report the progress of a sync or a WAL write that has completed.
     pub(in crate::partition) fn note_synced(&mut self) {
-        self.by_leader.values_mut().for_each(Fetcher::note_synced);
+        for fetcher in self.by_leader.values_mut() {
+            fetcher.note_synced();
+        }
     }
 
     fn with(&mut self, partition: PartitionId, change: impl FnOnce(&mut Fetcher)) {
