@@ -38,11 +38,15 @@ impl<'a> CommitPath<'a> {
         out: &mut Outbox,
     ) -> bool {
         replicas.clear_shortage(out);
+
+        // Followers fetch the batch before it is durable here, so that their syncs overlap with the leader's.
         let leader = replicas.leaders.get(&id).expect("it has just appended");
         self.wake_followers(leader);
+
         if leader.replica.bytes_since_checkpoint >= CHECKPOINT_BYTES {
             replicas.checkpoint(now, id, out);
         }
+
         let counting = replicas.leaders[&id].replica.counting();
         match counting {
             Counting::Synced => self.wal.schedule_produced(now.mono, id, bytes, replicas),

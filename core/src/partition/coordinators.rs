@@ -280,6 +280,7 @@ impl HostedCoordinators {
         if let Some(deposed) = M::hosted_mut(self).deposed.get_mut(&id) {
             return deposed.respond(now, &request, out);
         }
+
         // After a failed write the log's tail is unknown, so nothing may be appended to it.
         let is_ending = self.is_stopping || out.halt.is_some();
         let known = M::hosted(self).by_partition.get(&id);
@@ -294,6 +295,7 @@ impl HostedCoordinators {
             }
             Some(_) => None,
         };
+
         let response = match error {
             Some(error) => Some(M::error_response(&request, error)),
             None => known.filter(|_| !must_wait).and_then(|hosting| hosting.read(&request)),
@@ -315,11 +317,13 @@ impl HostedCoordinators {
         if hosted.poll_timeout().is_none_or(|(at, _)| at > now.mono) {
             return;
         }
+
         let timeout = M::timeout(&hosted.config);
         for hosting in hosted.by_partition.values_mut() {
             hosting.expire_uncommitted(now.mono, timeout, out);
             hosting.reject_unconfirmed(|deadline| deadline <= now.mono, out);
         }
+
         let is_due = |hosting: &Hosting<M>| hosting.next_decision().is_some_and(|(at, _)| at <= now.mono);
         let all = hosted.by_partition.iter();
         let due: Vec<PartitionId> = all.filter(|(_, hosting)| is_due(hosting)).map(|(&id, _)| id).collect();
@@ -417,6 +421,7 @@ impl HostedCoordinators {
         let hosting = M::hosted_mut(self).by_partition.get_mut(&id).expect("checked by the caller");
         let Hosting { hosted, pending, .. } = hosting;
         let leader = host.replicas.leaders.get_mut(&id).expect("only partitions that are led have a coordinator");
+
         let mut log = LeaderLog { leader, disk: &mut host.replicas.disk, appended: 0, rolled: None };
         let decided = match trigger {
             Trigger::Client(origin) => {
@@ -425,11 +430,13 @@ impl HostedCoordinators {
             }
             Trigger::Image | Trigger::Own => hosted.handle(&mut log, now, &request),
         };
+
         let LeaderLog { appended, rolled, .. } = log;
         if let Some(base_offset) = rolled {
             out.events.push(Event::SegmentRolled { partition: id, base_offset });
         }
         out.events.append(&mut hosted.machine_mut().take_events());
+
         if let Err(unwritten) = decided {
             let retry_at = now.mono + COORDINATOR_RETRY;
             match trigger {
@@ -443,6 +450,7 @@ impl HostedCoordinators {
         } else if appended > 0 && host.commit.after_append(now, id, appended, host.replicas, out) {
             self.handle_commit(now, id, host, out);
         }
+
         self.release_committed::<M>(id, host.replicas, out);
     }
 }

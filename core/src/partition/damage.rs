@@ -93,11 +93,13 @@ impl Replicas {
         if let Some(offsets) = &offsets {
             damage.offsets = Some(hull(before.as_ref().unwrap_or(offsets), offsets));
         }
+
         if is_new || damage.offsets != before {
             let offsets = damage.offsets.clone();
             let has_others = replica.state.replicas.len() > 1;
             out.events.push(event(id, replica, IntegrityEvent::Damaged { offsets, reason, has_others }));
         }
+
         replica.damage = Some(damage);
         self.damage_changed.insert(id);
         if is_new && offsets.is_none() {

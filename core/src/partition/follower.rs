@@ -94,9 +94,12 @@ impl Follower {
         if !log.is_truncation_synced() && !planted::is(Bug::AppendBeforeTruncationSync) {
             return None;
         }
+
+        // The leader detects a divergence by the epoch of the last record.
         let last = end.0.checked_sub(1).and_then(|last| log.epoch_at(Offset(last)));
         #[cfg(planted)]
         let last = last.filter(|_| !(self.has_same_leader && planted::is(Bug::TruncationSkippedForSameLeader)));
+
         Some(Position {
             leader_epoch: self.replica.state.leader_epoch,
             offset: end,
@@ -198,6 +201,7 @@ impl Follower {
         if target.leader_only || target.replica.is_some() || may_be_tiered || is_behind_bucket || self.is_cut_off {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
+
         let high_watermark = self.replica.high_watermark;
         let end = self.replica.log.end_offset();
         // The leader may already have exposed this offset, so it is not out of range.

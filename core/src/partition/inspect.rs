@@ -54,6 +54,7 @@ impl Partitions {
                 .map(Leader::high_watermark),
             bytes: replica.log.size_bytes(),
         };
+
         let count = |is: fn(&Replica) -> bool| self.replicas.iter().filter(|(_, replica)| is(replica)).count();
         let integrity = [
             (Gauge::DamagedReplicas, count(|replica| replica.damage().is_some())),
@@ -63,6 +64,7 @@ impl Partitions {
             (Gauge::RemoteCacheBytes, self.replicas.cache.bytes() as usize),
             (Gauge::RemoteProblems, self.remote_status(now).map_or(0, |status| status.problems.len())),
         ];
+
         Measures {
             gauges: self.gauges().into_iter().chain(integrity).chain(remote).collect(),
             scrubbed_bytes: self.scrubber.bytes(),

@@ -112,6 +112,7 @@ impl Leader {
             waiting_for_watermark: BTreeMap::new(),
             waiting_for_local_log: BTreeMap::new(),
         };
+
         leader.followers.reset(now, others(&leader.replica.state, me));
         leader.advance_high_watermark(now);
         leader
@@ -156,6 +157,7 @@ impl Leader {
             self.pending.settle(state.partition_epoch);
             self.followers.keep(now, others);
         }
+
         self.replica.state = state;
         if new_epoch { self.take_parked() } else { Vec::new() }
     }
@@ -181,6 +183,7 @@ impl Leader {
         if refuses("Produce below the minimum ISR", acks == Acks::All && self.is_under_minimum()) {
             return Err(AppendRejection::NotEnoughReplicas);
         }
+
         let epoch = self.state().leader_epoch;
         let appended = self.replica.log.append_as_leader(disk, codecs, epoch, batch, now)?;
         self.replica.bytes_since_checkpoint += batch.len() as u64;
@@ -192,6 +195,7 @@ impl Leader {
         if acks != Acks::All && !appended.duplicate {
             self.commit_lag.note_append(now.mono, batch.len() as u64, self.replica.log.end_offset());
         }
+
         Ok(self.accept(now.mono, appended, acks, caller))
     }
 
@@ -224,6 +228,8 @@ impl Leader {
         };
         let appended = Appended { log_start_offset: self.replica.start_offset(), ..appended };
         let parked = Parked { produce, index, produced: produced(now, &appended, throttle_time) };
+
+        // A duplicate has the offsets of the original batch, and waits for them too: they may not be committed yet.
         let is_parked = !(appended.duplicate && planted::is(Bug::DuplicateAnsweredAtOnce))
             && self.maybe_park(acks, appended.last_offset.advanced(1), parked);
         Acceptance { response: (!is_parked).then_some(parked.produced), rolled: appended.rolled }
@@ -268,6 +274,7 @@ impl Leader {
         self.advance_high_watermark(now);
         let counted = self.replica.counted();
         self.note_counted(now, counted);
+
         let mut released = release(&mut self.waiting_for_local_log, counted);
         released.append(&mut release(&mut self.waiting_for_watermark, self.replica.high_watermark));
         released
@@ -295,6 +302,7 @@ impl Leader {
         if self.is_under_minimum() && !planted::is(Bug::HighWatermarkBelowMinimum) {
             return;
         }
+
         let Some(offset) = self.reached(now).filter(|&offset| offset > self.replica.high_watermark) else { return };
         assert!(offset <= self.replica.log.end_offset(), "a replica cannot be ahead of its leader's log");
         self.replica.high_watermark = offset;
@@ -341,11 +349,14 @@ impl Leader {
     /// Records a follower's position from its fetch. Returns whether the fetch counts.
     pub(super) fn handle_follower_fetch(&mut self, now: Instant, image: &Image, target: &FetchTarget) -> bool {
         let Some(replica) = &target.replica else { return false };
+
+        // A fetch offset proves what the follower has only if its log matches this one, in this leader epoch.
         let is_current = target.current_leader_epoch == Some(self.state().leader_epoch);
         let counts = is_current && self.replica.position(target).is_ok();
         if !counts && !planted::is(Bug::FollowerAtOldEpochCounts) {
             return false;
         }
+
         let leader_end = self.replica.log.end_offset();
         let is_noted = self.followers.note_fetch(now, image, replica, target.offset, leader_end);
         if is_noted {
@@ -454,14 +465,17 @@ impl Leader {
         if !self.pending.is_free(now) {
             return false;
         }
+
         // A member must have every record that this leader or an earlier one may have exposed.
         let has_enough = |end: Offset| {
             end >= self.replica.high_watermark && (end >= self.epoch_start || planted::is(Bug::JoinsBeforeEpochStart))
         };
+
         // Deletions did not wait for a replica that was offline. If elected, it would expose the deleted records again.
         let start = Some(self.replica.start_offset());
         let has_deleted =
             |replica| self.followers.log_start_of(replica) >= start || planted::is(Bug::JoinsWithDeletedRecords);
+
         let joins = |&(replica, end): &(BrokerId, Offset)| {
             !self.state().isr.contains(&replica) && has_enough(end) && has_deleted(replica)
         };
@@ -508,6 +522,7 @@ impl Leader {
         if !is_awaited || self.is_under_minimum() || !self.pending.is_free(now) {
             return false;
         }
+
         let have_synced = self.reached(now).is_some_and(|end| end >= self.epoch_start);
         if have_synced {
             let proposal = self.proposal_of(self.state().isr.clone(), image);
@@ -610,6 +625,7 @@ impl Leader {
         self.replica.check();
         assert_eq!(self.state().leader, Some(self.me), "the metadata names this broker as the leader");
         self.pending.check(&self.state().replicas);
+
         let lowest = |queue: &BTreeMap<Offset, Vec<Parked>>| queue.keys().next().copied();
         let high_watermark = self.high_watermark();
         let counted = self.replica.counted();

@@ -214,10 +214,12 @@ impl Partitions {
             DiskWithReserve::open(disk, config.shard, config.shards, config.space).map_err(cannot_reserve)?;
         disk.create_dir(&LogPath::root().join(directory::PARTITIONS))
             .map_err(|error| halt_of("cannot create", directory::PARTITIONS, error))?;
+
         let durability = Durability::open(&config, &mut disk, Secret::Salt.stream(seed), now.mono)?;
         let cache = Cache::new(config.remote.cache_bytes, config.shards, config.remote.request_timeout);
         let mut replicas = Replicas::new(disk, cache, Secret::Serials.stream(seed));
         replicas.lane.mark_directory(LogPath::root());
+
         Ok(Self {
             image: None,
             readiness: Readiness::Waiting,
@@ -263,6 +265,7 @@ impl Partitions {
     fn handle_timeout(&mut self, now: Now, out: &mut Outbox) {
         self.requests.produces.handle_timeout(now.mono, out);
         self.requests.confirmations.handle_timeout(now.mono, out);
+
         if self.cleaning.maybe_check_retention(now, self.image.as_deref(), &mut self.replicas, out) {
             self.report_hanging(out);
         }
@@ -274,14 +277,17 @@ impl Partitions {
                 out.halt(cannot_reserve(error));
             }
         }
+
         let image = self.image.as_deref();
         self.replication.handle_timeout(now.mono, image, &mut self.replicas, &mut self.requests.watches, out);
         self.replication.maybe_check_isolation(now.mono, &mut self.replicas, &mut self.requests, out);
         self.respond_to_deletions(now, out);
+
         self.run_coordinators(now, out);
         if self.shares.poll_timeout().is_some_and(|(due, _)| due <= now.mono) {
             self.with_shares(now, out, SharePartitions::handle_timeout);
         }
+
         if self.readiness == Readiness::Ready {
             self.compaction().handle_timeout(now, out);
             self.scrubber.handle_timeout(now.mono, &mut self.replicas, &mut self.jobs, out);
@@ -292,6 +298,8 @@ impl Partitions {
         if self.restore_points.poll_timeout().is_some_and(|(due, _)| due <= now.mono) {
             self.with_restore_points(now, out, RestorePoints::handle_timeout);
         }
+
+        // Syncs and followers' fetches come last, so that they cover what the steps above have appended.
         self.durability.submit_due(now.mono, &mut self.replicas, out);
         self.requests.watches.handle_timeout();
     }
@@ -302,12 +310,14 @@ impl Partitions {
         self.readiness = Readiness::Stopping { passes_left: 2, passed: None };
         self.durability.begin_stop();
         self.report_unreplicated(out);
+
         self.reject_unverified(now, out);
         if !self.shares.is_empty() {
             self.with_shares(now, out, SharePartitions::stop);
         }
         self.coordinators.stop(out);
         self.with_restore_points(now, out, |points, _| points.stop());
+
         self.maybe_finish_stop(now, out);
     }
 
@@ -324,6 +334,7 @@ impl Partitions {
         self.coordinators.check(|id| self.replicas.leaders.contains_key(&id));
         self.shares.check(|id| self.replicas.leaders.contains_key(&id));
         self.replication.check();
+
         for (id, leader) in self.replicas.leaders.within(scope) {
             assert!(!self.replicas.followers.contains_key(id), "a partition is led or followed");
             leader.check();
@@ -394,6 +405,8 @@ impl Partitions {
             self.readiness = Readiness::Ready;
             self.durability.wal_mut().set_enabled(true);
             out.events.push(Event::Ready);
+
+            // An election may be waiting to learn how much of a log this broker has recovered.
             let image = self.image.as_deref().expect("logs are recovered with the first image");
             let closed = self.replicas.unopened.keys().copied().chain(self.durability.truncations().removals());
             self.replication.isr_changes_mut().report_logs(self.replicas.ids().into_iter().chain(closed), image);
@@ -405,6 +418,8 @@ impl Partitions {
         if !self.replicas.lane.is_idle() || !self.durability.wal().is_idle() {
             return;
         }
+
+        // After the last pass the segments have everything, so the WAL is no longer needed.
         if passes_left == 0 {
             if !self.durability.wal_mut().remove(&mut self.replicas, out) {
                 return;
@@ -413,6 +428,8 @@ impl Partitions {
             out.shards.push((ShardId::CONTROLLER, ShardMessage::Stopped));
             return out.halt(Halt::Stopped);
         }
+
+        // One sync covers only a portion of the logs, because their files stay open until it completes.
         let mut logs = self.replicas.ids();
         let are_many = logs.len() > limits::STOP_PORTION_LOGS;
         logs.retain(|id| Some(*id) > passed);
@@ -423,6 +440,8 @@ impl Partitions {
             true => Readiness::Stopping { passes_left: passes_left - 1, passed: None },
             false => Readiness::Stopping { passes_left, passed: logs.last().copied() },
         };
+
+        // A checkpoint takes three fsyncs. With many logs, it is faster to recover the short tails at the next start.
         for id in logs {
             let replica = self.replicas.get_mut(id).expect("it was just listed");
             match are_many && replica.bytes_since_checkpoint < limits::STOP_CHECKPOINT_BYTES_MIN {
@@ -430,6 +449,8 @@ impl Partitions {
                 false => self.replicas.checkpoint(now, id, out),
             }
         }
+
+        // A completed sync calls this method again, so there must be one even if the shard has no logs.
         self.replicas.lane.mark_directory(LogPath::root());
     }
 

@@ -132,6 +132,7 @@ impl Scrubber {
             self.round_due = now + self.config.interval;
             Round::begin(now, replicas.ids(), self.rotation)
         });
+
         let budget = self.config.bytes_per_second.clamp(SCRUB_STEP_BYTES_MIN, SCRUB_STEP_BYTES_MAX);
         loop {
             if let Some(job) = round.pass.as_mut().and_then(|pass| pass.step(budget, replicas, jobs, out)) {
@@ -143,6 +144,7 @@ impl Scrubber {
             let Some(id) = round.remaining.pop() else { break };
             round.pass = Pass::begin(id, WHOLE_LOG, replicas);
         }
+
         out.events.push(Event::Scrubbed { bytes: round.bytes });
         self.round = None;
         None
@@ -162,15 +164,18 @@ impl Scrubber {
         if done.bytes() == 0 {
             self.backoff_until = now + BACKOFF;
         }
+
         if let Some(round) = self.round.as_mut().filter(|round| round.pass.as_ref().is_some_and(|it| it.awaits(job))) {
             round.bytes += done.bytes();
             // A step costs a disk operation, however small it is.
             round.resumes_at = now + self.config.pause(done.bytes().max(SCRUB_STEP_BYTES_MIN));
         }
+
         let Some(pass) = self.passes().find(|pass| pass.awaits(job)) else { return };
         let id = pass.id;
         let Some((replica, disk)) = replicas.on_disk(id) else { return };
         let Some(corruption) = replica.log.continue_scrub(disk, &mut pass.scrub, done) else { return };
+
         for pass in self.passes().filter(|pass| pass.id == id) {
             pass.is_clean = false;
         }

@@ -109,6 +109,7 @@ impl Cleaner {
 
     fn begin(&mut self, now: Now, resources: &mut Resources<'_>, out: &mut Outbox) {
         let now = resources.clocks.agreed(now);
+
         let mut best: Option<(PartitionId, Cleanable)> = None;
         let candidates = resources.replicas.iter().filter(|(_, replica)| has_work(now, replica));
         for id in candidates.map(|(id, _)| id).collect::<Vec<_>>() {
@@ -119,6 +120,7 @@ impl Cleaner {
             }
         }
         let Some((id, cleanable)) = best else { return };
+
         let CleanerConfig { dedupe_buffer_bytes, io_buffer_bytes, .. } = self.config;
         let limits = CompactionLimits {
             map_bytes_max: dedupe_buffer_bytes,
@@ -127,6 +129,7 @@ impl Cleaner {
             tombstones_until: tombstones_until(now, id, resources.replicas),
             clock_behind_ms: resources.clocks.behind_ms(now),
         };
+
         let (replica, disk) = resources.replicas.on_disk(id).expect("checked by the caller");
         match disk
             .for_purpose(Purpose::Coordination, |disk| replica.log.begin_compaction(disk, &cleanable, limits, now))
@@ -147,6 +150,7 @@ impl Cleaner {
         if resources.truncations.contains(id) {
             return None;
         }
+
         let replicas = &mut *resources.replicas;
         let (replica, disk) = replicas.on_disk(id)?;
         match disk.for_purpose(Purpose::Coordination, |disk| replica.log.roll_for_compaction(disk, now)) {
@@ -160,9 +164,11 @@ impl Cleaner {
                 return None;
             }
         }
+
         if replicas.get_mut(id)?.log.awaits_checkpoint() {
             replicas.checkpoint_for(Purpose::Coordination, now, id, out);
         }
+
         let replica = replicas.get_mut(id)?;
         self.awaits_sync |= replica.log.is_checkpoint_pending();
         worth_compacting(now, replica)
@@ -212,6 +218,7 @@ impl Cleaner {
         }
         resources.replicas.lane.mark_dirty(id);
         let (replica, disk) = resources.replicas.on_disk(id).expect("checked by the caller");
+
         let resume = now.mono + done.as_ref().map_or(Duration::ZERO, |done| self.config.pause(done.bytes()));
         match disk.for_purpose(Purpose::Coordination, |disk| replica.log.continue_compaction(disk, done)) {
             Ok(CompactionProgress::Step(step)) if resume > now.mono => {

@@ -92,15 +92,18 @@ impl Cleaning {
         if is_time_known {
             replica.log.note_time(now);
         }
+
         let replaced_before = disk.unsynced_replacements();
         let removed = disk.for_purpose(Purpose::Cleanup, |disk| {
             if decides { replica.apply_retention(disk, now) } else { replica.remove_deleted(disk) }
         });
+
         // On a full disk, retention may stop halfway and continue after a sync.
         let has_paused = disk.unsynced_replacements() > replaced_before;
         if replica.log.awaits_flush() || has_paused {
             replicas.lane.mark_dirty(id);
         }
+
         match removed {
             Ok(removed) if removed.is_empty() => {}
             Ok(removed) => {

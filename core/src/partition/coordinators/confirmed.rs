@@ -39,11 +39,14 @@ impl HostedCoordinators {
             respond::<M>(incoming.0, M::error_response(&incoming.1, ErrorCode::CoordinatorNotAvailable), out);
             return;
         }
+
         let leader = host.replicas.leaders.get_mut(&id).expect("only partitions that are led have a coordinator");
         let check = leader.leadership_checks.begin();
         let deadline = now.mono + M::timeout(&all.config);
         hosting.unconfirmed.push_back(Unconfirmed { check, deadline, incoming, must_wait });
         host.commit.wake_followers(leader);
+
+        // A partition without followers confirms the check at once.
         self.release_confirmed::<M>(now, id, host, out);
     }
 

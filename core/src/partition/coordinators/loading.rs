@@ -33,6 +33,7 @@ impl HostedCoordinators {
         let leader = host.replicas.leaders.get(&id).expect("checked by the caller");
         let next = leader.replica.log.start_offset();
         let end = leader.replica.log.end_offset();
+
         let image = self.image.clone().expect("leadership comes from an image");
         let hosted = M::hosted_mut(self);
         let hosting = Hosting {
@@ -46,6 +47,7 @@ impl HostedCoordinators {
             pause_detector: PauseDetector::default(),
         };
         hosted.by_partition.insert(id, hosting);
+
         self.continue_loading::<M>(now, id, host, out);
     }
 
@@ -62,9 +64,12 @@ impl HostedCoordinators {
         let id = hosted.loads.remove(&job).expect("a job ends once");
         let Some(hosting) = hosted.by_partition.get_mut(&id) else { return };
         let Phase::Loading { next, job: expected, skipped, .. } = &mut hosting.phase else { return };
+
+        // The job may belong to the coordinator of an earlier leader epoch.
         if *expected != Some(job) {
             return;
         }
+
         let replay = match loaded {
             Ok(replay) => replay,
             Err(ReplayError::Io(error)) => return host.replicas.handle_log_error(id, "cannot load", error, out),
@@ -76,6 +81,7 @@ impl HostedCoordinators {
                 return out.halt(Halt::Damaged(format!("cannot use partition {id} of {}: {unusable}", M::TOPIC)));
             }
         };
+
         assert!(replay.end > *next, "a read below the end finds a batch");
         *next = replay.end;
         *expected = None;
@@ -94,6 +100,7 @@ impl HostedCoordinators {
         if *next >= *end || planted::is(Bug::ServeBeforeLoaded) {
             return self.go_live::<M>(now, id, skipped, host, out);
         }
+
         let leader = host.replicas.leaders.get(&id).expect("only partitions that are led have a coordinator");
         // Compaction or DeleteRecords may have advanced the log start offset meanwhile.
         let from = (*next).max(leader.replica.log.start_offset());
@@ -105,6 +112,7 @@ impl HostedCoordinators {
         if read.slices.is_empty() {
             return self.go_live::<M>(now, id, skipped, host, out);
         }
+
         let load = host.jobs.issue();
         *job = Some(load);
         hosted.loads.insert(load, id);

@@ -57,6 +57,7 @@ impl HostedCoordinators {
         let Some(hosting) = self.transactions.by_partition.get(&id).filter(|hosting| hosting.is_live()) else { return };
         let machine = hosting.hosted.machine();
         let committed = hosting.hosted.committed();
+
         // Deliveries begin in log order, so those that wait for a leader are not visited again.
         let newest = self.deliveries.all.range((id, Offset(0))..=(id, Offset(i64::MAX))).next_back();
         let from = newest.map_or(Offset(0), |((_, decision), _)| Offset(decision.0 + 1));
@@ -89,6 +90,7 @@ impl HostedCoordinators {
         let marker = self.marker_of(id);
         let image = self.image.as_ref().expect("leadership comes from an image");
         let delivery = self.deliveries.all.get_mut(&key).expect("it was due");
+
         // A topic that was deleted needs no marker.
         delivery.remaining = delivery.remaining.iter().filter(|name| image.partition_named(*name).is_some()).collect();
         for (to, topics) in by_leader(image, &delivery.remaining) {
@@ -96,6 +98,7 @@ impl HostedCoordinators {
             rpcs.push(BrokerRpc { to, request: request.into(), purpose: RpcPurpose::Markers(id) });
             delivery.pending += 1;
         }
+
         if delivery.is_done() {
             return self.complete(now, key, host, out);
         }
@@ -116,12 +119,14 @@ impl HostedCoordinators {
         let is_current = replicas.leaders.get(&key.0).is_some_and(|leader| leader.state().leader_epoch == epoch);
         let deliveries = &mut self.deliveries;
         let Some(delivery) = deliveries.all.get_mut(&key).filter(|_| is_current) else { return };
+
         let completed = response.as_ref().map(completed).unwrap_or_default();
         delivery.remaining = delivery.remaining.iter().filter(|name| !completed.contains(*name)).collect();
         delivery.pending -= 1;
         if delivery.pending > 0 {
             return;
         }
+
         if !delivery.is_done() && !planted::is(Bug::MarkersNotRetried) {
             return deliveries.postpone(now.mono, key);
         }

@@ -59,6 +59,7 @@ impl HostedCoordinators {
             respond::<TxnCoordinator>(origin, Err(ErrorCode::CoordinatorLoadInProgress), out);
             return;
         }
+
         let decision = self.live_txn(partition).and_then(|machine| machine.decision_of(&id));
         let may_wait = self.early.calls.len() < UNCOMMITTED_DECISIONS_MAX && !self.is_stopping;
         let is_read_only = matches!(call, TxnCall::Look);
@@ -113,6 +114,8 @@ impl HostedCoordinators {
             self.hold.calls.push_back((id, incoming));
             return;
         }
+
+        // A call that appends nothing has no commit to prove that this broker still coordinates.
         let decision = self.live_txn(id).map(|machine| machine.decide(host.clocks.agreed(now), &incoming.1));
         if decision.is_some_and(|decision| decision.records.is_empty()) {
             return self.handle_confirmed_call::<TxnCoordinator>(now, id, incoming, false, host, out);

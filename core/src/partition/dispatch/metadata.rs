@@ -1,6 +1,6 @@
 //! Metadata images: which logs the shard opens, leads, follows, reconfigures and removes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
@@ -29,17 +29,65 @@ impl Partitions {
         if let Some(halt) = missing_master_key(image, &changed).filter(|_| self.config.is_broker) {
             return out.halt(halt);
         }
+
         self.coordinators.adopt(image);
         self.shares.adopt(image);
         let peers = image.brokers().map(|broker| broker.id).filter(|id| *id != self.config.broker);
         self.replicas.full_peers = peers.filter(|id| image.is_disk_full(*id)).collect();
         let before = self.image.replace(Arc::clone(image));
+
         // Logs that could not be opened are retried with every image.
         changed.extend(self.replicas.unopened.keys());
         let assigned = Assignment::of(image, &changed, &self.config);
         for &id in &changed {
             self.tiering.assign(now.mono, id, assigned.get(&id).is_some_and(|assigned| assigned.state.tier.is_some()));
         }
+        self.remove_unassigned(now, image, &changed, &assigned, out);
+
+        // Only the first image shows which directories belong to partitions that left while the broker was down.
+        if self.readiness == Readiness::Waiting
+            && let Err(halt) = self.durability.reconcile_directories(&assigned, &self.config, &mut self.replicas, out)
+        {
+            return out.halt(halt);
+        }
+
+        let hosted: Vec<_> = assigned.keys().copied().collect();
+        self.apply_assignments(now, assigned, out);
+
+        // The shard becomes ready when a sync completes, so it needs one even if it has no logs.
+        if self.readiness == Readiness::Waiting {
+            self.readiness = Readiness::Recovered;
+            self.replicas.lane.mark_directory(LogPath::root().join(directory::PARTITIONS));
+        }
+        if self.readiness == Readiness::Ready {
+            self.replication.isr_changes_mut().report_logs(hosted.into_iter(), image);
+        }
+
+        self.replication.adopt_rates(image, &changed, &self.replicas, &mut self.requests.watches);
+        self.cleaning.adopt(image.cleaner(self.config.shards), now.mono);
+
+        // A broker that is fenced or has restarted affects the ISRs of partitions that have not changed themselves.
+        let reviewed = match before.is_none_or(|before| image.have_brokers_changed_since(&before)) {
+            true => self.replicas.replicated(),
+            false => changed.into_iter().filter(|id| self.replicas.is_replicated(*id)).collect(),
+        };
+        self.review_followers(now, &reviewed, image, out);
+
+        self.tiering.follow_generation(&self.config, image, out);
+        self.with_restore_points(now, out, |points, host| points.adopt(host));
+        self.advance_tiering(now, out);
+        self.respond_to_deletions(now, out);
+    }
+
+    /// Removes the replicas of the `changed` partitions that are no longer `assigned` to this shard.
+    fn remove_unassigned(
+        &mut self,
+        now: Now,
+        image: &Image,
+        changed: &BTreeSet<PartitionId>,
+        assigned: &BTreeMap<PartitionId, Assignment>,
+        out: &mut Outbox,
+    ) {
         let stays = |id: &PartitionId| image.partition(*id).is_some() && planted::is(Bug::MovedReplicaKept);
         for &id in changed.iter().filter(|id| !assigned.contains_key(id) && !stays(id)) {
             if self.replicas.get_mut(id).is_some() || self.durability.truncations().is_removing(id) {
@@ -51,16 +99,15 @@ impl Partitions {
             }
         }
         self.replicas.unopened.retain(|id, _| assigned.contains_key(id));
-        if self.readiness == Readiness::Waiting
-            && let Err(halt) = self.durability.reconcile_directories(&assigned, &self.config, &mut self.replicas, out)
-        {
-            return out.halt(halt);
-        }
-        let hosted: Vec<_> = assigned.keys().copied().collect();
+    }
+
+    /// Updates the open replicas among `assigned`, and opens the others.
+    fn apply_assignments(&mut self, now: Now, assigned: BTreeMap<PartitionId, Assignment>, out: &mut Outbox) {
         #[cfg(planted)]
         let assigned = crate::partition::planted::maybe_hashed(assigned);
         for (id, assignment) in assigned {
             if self.durability.truncations().is_removing(id) {
+                // The new log is created when the removal of the old one has finished.
                 self.durability.truncations_mut().reassign(id, Some(assignment));
             } else if self.replicas.leaders.contains_key(&id) || self.replicas.followers.contains_key(&id) {
                 self.reassign(now, id, assignment, out);
@@ -68,24 +115,6 @@ impl Partitions {
                 self.open_partition(now, id, assignment, out);
             }
         }
-        if self.readiness == Readiness::Waiting {
-            self.readiness = Readiness::Recovered;
-            self.replicas.lane.mark_directory(LogPath::root().join(directory::PARTITIONS));
-        }
-        if self.readiness == Readiness::Ready {
-            self.replication.isr_changes_mut().report_logs(hosted.into_iter(), image);
-        }
-        self.replication.adopt_rates(image, &changed, &self.replicas, &mut self.requests.watches);
-        self.cleaning.adopt(image.cleaner(self.config.shards), now.mono);
-        let reviewed = match before.is_none_or(|before| image.have_brokers_changed_since(&before)) {
-            true => self.replicas.replicated(),
-            false => changed.into_iter().filter(|id| self.replicas.is_replicated(*id)).collect(),
-        };
-        self.review_followers(now, &reviewed, image, out);
-        self.tiering.follow_generation(&self.config, image, out);
-        self.with_restore_points(now, out, |points, host| points.adopt(host));
-        self.advance_tiering(now, out);
-        self.respond_to_deletions(now, out);
     }
 
     /// Retries the logs that could not be opened for lack of space, and hands over those that still cannot.
@@ -101,6 +130,7 @@ impl Partitions {
     fn reassign(&mut self, now: Now, id: PartitionId, assignment: Assignment, out: &mut Outbox) {
         let Assignment { state, log, keys } = assignment;
         self.replicas.reconfigure(id, log, keys);
+
         let is_led = self.replicas.leaders.contains_key(&id);
         let leads = state.leader == Some(self.config.broker);
         if *self.replicas.state_of(id) == state {
@@ -112,6 +142,7 @@ impl Partitions {
         if !leads || epoch_step > 1 || epoch_step == 1 && planted::is(Bug::ShareEpochEndsLocks) {
             self.end_shares(now, id, out);
         }
+
         match (is_led, leads) {
             (true, true) => self.keep_leading(now, id, state, out),
             (true, false) => self.become_follower(id, state, out),
@@ -129,12 +160,15 @@ impl Partitions {
             let isr = state.isr.iter().copied().collect();
             out.events.push(Event::IsrChanged { partition: id, topic, isr });
         }
+
         let rejected = leader.adopt(state, now.mono);
         self.requests.watches.mark_changed(&leader.replica.watchers);
         self.requests.produces.reject(rejected, ErrorCode::NotLeaderOrFollower, out);
         if new_epoch {
             self.begin_epoch(now, id, out);
         }
+
+        // The high watermark may have waited only for a member that has now left the ISR.
         if !(has_shrunk && planted::is(Bug::HighWatermarkStuckAfterShrink)) {
             self.replicas.lane.mark_dirty(id);
             self.advance_leader(now, id, out);
@@ -144,12 +178,15 @@ impl Partitions {
     /// Turns a leader into a follower, keeping its log.
     fn become_follower(&mut self, id: PartitionId, state: PartitionState, out: &mut Outbox) {
         self.end_coordinator(id, out);
+
+        // The next leader may lack the parked batches, so their producers must retry there.
         let mut leader = self.replicas.leaders.remove(&id).expect("checked by the caller");
         let parked = leader.take_parked();
         match !parked.is_empty() && planted::is(Bug::ParkedAcrossEpochs) {
             true => self.requests.produces.release(parked, out),
             false => self.requests.produces.reject(parked, ErrorCode::NotLeaderOrFollower, out),
         }
+
         let mut replica = leader.into_replica();
         self.requests.watches.mark_changed(&replica.watchers);
         if !planted::is(Bug::EpochNotEnded) {
@@ -161,11 +198,15 @@ impl Partitions {
 
     /// Turns a follower into the leader, keeping its log.
     pub(super) fn become_leader(&mut self, now: Now, id: PartitionId, state: PartitionState, out: &mut Outbox) {
+        // A leader never truncates: from now on the other replicas must match its log.
         self.durability.truncations_mut().cancel(id);
+
         let mut replica = self.replicas.followers.remove(&id).expect("checked by the caller").into_replica();
         self.requests.watches.mark_changed(&replica.watchers);
         replica.state = state;
         self.begin_leading(now, id, replica, out);
+
+        // A tiered replica does not lead yet if its log must first restart at the bucket's end.
         if self.replicas.leaders.contains_key(&id) {
             self.advance_leader(now, id, out);
         }
@@ -183,6 +224,8 @@ impl Partitions {
         if is_same {
             return;
         }
+
+        // A pending truncation is from the previous leader epoch. The next fetch finds any divergence again.
         self.requests.watches.mark_changed(&follower.replica.watchers);
         self.durability.truncations_mut().cancel(id);
         self.follow_leader(id, out);
@@ -190,6 +233,9 @@ impl Partitions {
 
     fn begin_leading(&mut self, now: Now, id: PartitionId, mut replica: Replica, out: &mut Outbox) {
         self.replication.fetchers_mut().remove(id);
+
+        // A tiered log that does not continue the bucket must restart at the bucket's end. The replica remains a
+        // follower until the producers' state for that offset has been read.
         if let Some(pointer) = replica.required_restart() {
             if let Some(start) = self.tiering.restarts.start(now.mono, pointer, &mut self.replicas.cache) {
                 self.replace_log(id, replica, start, out);
@@ -205,6 +251,7 @@ impl Partitions {
         if self.replicas.is_replicated(id) {
             self.replication.isr_changes_mut().schedule_lag_check(now.mono);
         }
+
         self.replicas.lane.mark_dirty(id);
         self.begin_epoch(now, id, out);
     }
@@ -243,6 +290,7 @@ impl Partitions {
             self.replicas.unopened.insert(id, assignment);
             return;
         }
+
         match self.durability.open_log(now, id, &assignment, at, &mut self.replicas, out) {
             // The log was lost, or was removed without its recovery point being reset.
             Ok(None) => self.durability.truncations_mut().begin_removal(
@@ -256,6 +304,7 @@ impl Partitions {
                 // The partition may still be listed for a retry.
                 self.replicas.unopened.remove(&id);
                 self.replicas.lane.mark_directory(LogPath::root().join(directory::PARTITIONS));
+
                 let leads = assignment.state.leader == Some(self.config.broker);
                 let replica = Replica::new(log, assignment.state);
                 self.replicas.lane.mark_dirty(id);
@@ -270,6 +319,7 @@ impl Partitions {
                     && error.kind() == io::ErrorKind::QuotaExceeded
                     && self.durability.portions_mut().cut_short() =>
             {
+                // File descriptors have run out. The portion now counts as full, so this call defers the log.
                 self.open_partition_at(now, id, assignment, at, out);
             }
             Err(OpenLogError::Io { error, .. }) if is_resource_exhausted(&error) => {
@@ -300,6 +350,7 @@ impl Partitions {
         if self.durability.truncations().is_removing(id) {
             return self.durability.truncations_mut().reassign(id, None);
         }
+
         let replica = match (self.replicas.leaders.remove(&id), self.replicas.followers.remove(&id)) {
             (Some(mut leader), _) => {
                 self.requests.produces.reject(leader.take_parked(), ErrorCode::NotLeaderOrFollower, out);
@@ -310,11 +361,13 @@ impl Partitions {
         };
         self.requests.watches.mark_changed(&replica.watchers);
         out.events.push(Event::ReplicaLeft { partition: id, topic: replica.state.topic.to_string() });
+
         #[cfg(planted)]
         if self.keeps_for_namesake(id, out) {
             return replica.log.into_inner().close(&mut self.replicas.disk);
         }
         self.remove_log(id, replica.log.into_inner(), out);
+
         let is_reassigned = || self.image.as_ref().is_some_and(|image| image.partition(id).is_some());
         if is_reassigned() && planted::is(Bug::PointOutlivesLog) {
             self.durability.abandon_removal(id);

@@ -33,11 +33,13 @@ impl Partitions {
     ) {
         #[cfg(planted)]
         self.maybe_apply_late(now, leader, &response, out);
+
         for row in self.replication.fetchers_mut().handle_response(now.mono, leader, number, response) {
             // After a failed write the log's tail is unknown, so nothing may be appended to it.
             if out.halt.is_some() || self.readiness != Readiness::Ready {
                 continue;
             }
+
             let id = row.partition;
             match self.fetch_applier().apply(now, row, out) {
                 None => {}
@@ -70,6 +72,7 @@ impl Partitions {
             self.tiering.handle_controller(ticket);
             return self.advance_tiering(now, out);
         }
+
         let ControllerResponse::AlterPartition(response) = response else {
             unreachable!("partitions send the controller no other request")
         };

@@ -115,8 +115,10 @@ impl Partitions {
         transaction: Option<&InTransaction>,
         out: &mut Outbox,
     ) {
+        // Only the wait for other replicas can time out. Otherwise a client would resend what the leader has stored.
         let deadline = Some(deadline).filter(|_| acks == Acks::All);
         let produce = self.requests.produces.begin(caller, batches.len(), deadline);
+
         for (index, (partition, bytes)) in batches.into_iter().enumerate() {
             let waiter = (produce, index);
             let header =
@@ -132,6 +134,8 @@ impl Partitions {
                     None
                 }
             };
+
+            // A batch without an outcome is parked in its leader, or was passed to `write_in_transaction`.
             if let Some(outcome) = outcome {
                 self.requests.produces.complete(produce, index, outcome, out);
             }
@@ -203,10 +207,12 @@ impl Partitions {
             Ok(appended) => appended,
             Err(code) => return Some(Err(code.into())),
         };
+
         if let Some(offset) = appended.offset {
             self.requests.verifications.note_marker(id, end);
             self.coordinators.note_marker(id, offset, end, out);
         }
+
         let result = requests::finish_append(id, appended.accepted, &mut self.replicas, self.durability.wal_mut(), out);
         if result.is_ok() {
             self.after_append(now, id, BatchHeader::LEN, out);
@@ -215,9 +221,12 @@ impl Partitions {
     }
 
     fn handle_probe(&mut self, now: Now, caller: Caller, watch: Watch, stays: bool, out: &mut Outbox) {
+        // A follower's fetch is also its acknowledgement. It counts first, so that the probe sees the new high
+        // watermark.
         for target in watch.targets.iter().filter(|target| target.replica.is_some()) {
             self.handle_follower_fetch(now, target, out);
         }
+
         let (watches, mut reader) = self.watches();
         watches.handle_probe(now, caller, watch, stays, &mut reader, out);
     }
@@ -246,6 +255,8 @@ impl Partitions {
             self.record_clock(now, broker, wall);
         }
         self.advance_repairs(now, target);
+
+        // The position of a log that is about to be discarded must not count.
         if requests::must_start_over(target, self.image.as_deref(), &self.replicas) {
             return;
         }
@@ -255,9 +266,12 @@ impl Partitions {
             return;
         }
         self.replication.isr_changes_mut().handle_follower_progress(now.mono, id, image, leader);
+
+        // The running compaction could drop tombstones that this follower has yet to fetch.
         if leader.replica.log.drops_tombstones_from(target.offset) {
             self.cleaning.stop_compaction_of(id, &mut self.replicas, out);
         }
+
         self.advance_leader(now, id, out);
         self.respond_to_deletions(now, out);
     }
@@ -309,6 +323,7 @@ impl Partitions {
             (id, start)
         };
         let rows = targets.iter().map(delete).collect();
+
         self.requests.deletions.insert(caller, deadline, rows);
         self.replicas.lane.notify_after_sync(caller);
         self.advance_tiering(now, out);

@@ -24,6 +24,7 @@ impl Partitions {
             }
             return;
         }
+
         self.replication.fetchers_mut().note_synced();
         if let Err(error) = result {
             return self.halt_on_write_failure("cannot sync", "the data directory", error, out);
@@ -31,6 +32,8 @@ impl Partitions {
         if let Some(slot) = TailSlot::of(token) {
             return self.handle_tails_synced(now, slot, out);
         }
+
+        // The leader's own synced offset limits the high watermark, so a sync can commit records.
         let done = self.durability.complete_sync(now.mono, token, &mut self.replicas);
         for (id, offset) in done.reached {
             self.durability.mark_synced(id, offset, &mut self.replicas);
@@ -39,13 +42,16 @@ impl Partitions {
             }
         }
         self.durability.wal_mut().note_progress(now.mono, &self.replicas);
+
         self.durability.handle_synced(token, &mut self.replicas, out);
         self.apply_truncations(now, out);
         self.open_next_portion(now, out);
+
         for caller in done.waiters {
             self.requests.deletions.mark_synced(caller);
         }
         self.respond_to_deletions(now, out);
+
         let is_ready = self.readiness == Readiness::Ready;
         self.compaction().handle_synced(now, is_ready, out);
         self.maybe_become_ready(out);
@@ -58,6 +64,7 @@ impl Partitions {
                 self.advance_leader(now, id, out);
             }
         }
+
         self.open_next_portion(now, out);
         self.respond_to_deletions(now, out);
         self.maybe_become_ready(out);
@@ -73,6 +80,7 @@ impl Partitions {
             }
             Err(error) => return self.halt_on_write_failure("cannot write to", wal::DIRECTORY, error, out),
         }
+
         for (id, tail) in self.durability.wal_mut().complete_write(now.mono, position) {
             self.durability.wal_mut().mark_written(id, &tail, &mut self.replicas);
             if self.replicas.leaders.contains_key(&id) {
@@ -82,6 +90,8 @@ impl Partitions {
         self.durability.wal_mut().note_progress(now.mono, &self.replicas);
         self.durability.wal_mut().maybe_remove_marker(&mut self.replicas, out);
         self.replication.fetchers_mut().note_synced();
+
+        // A truncation may have waited for this write to release its log from the WAL.
         self.apply_truncations(now, out);
         self.respond_to_deletions(now, out);
         self.maybe_finish_stop(now, out);
@@ -169,6 +179,7 @@ impl Partitions {
                 self.replication.fetchers_mut().back_off(now.mono, id);
             }
         }
+
         for (id, removal) in prepared.removals {
             self.finish_removal(now, id, removal, out);
         }
@@ -178,6 +189,7 @@ impl Partitions {
         if !self.durability.finish_removal(id, &removal, &mut self.replicas, out) {
             return;
         }
+
         let Some((assignment, start)) = removal.into_replacement() else { return };
         let topic = assignment.state.topic.to_string();
         self.open_partition_at(now, id, assignment, &start.clone().unwrap_or_default(), out);

@@ -17,6 +17,7 @@ impl Partitions {
             self.with_restore_points(now, out, |points, host| points.handle_stored(host, id, result));
             return;
         }
+
         self.with_tiering(now, out, |tiering, host| match id.user {
             StoreUser::Claim => tiering.handle_claim_result(host, id, result),
             StoreUser::Lease => tiering.handle_lease_result(host, id, result),

@@ -25,6 +25,8 @@ impl Partitions {
     ) {
         let must_wait = ask.is_behind;
         let request = self.coordinators.group_request(origin, ask);
+
+        // Offsets that are committed in a transaction need the same verification as its batches.
         if let Some((producer, transaction)) = request.transaction() {
             let transaction = transaction.clone();
             return self.write_in_transaction(
@@ -35,6 +37,7 @@ impl Partitions {
                 out,
             );
         }
+
         let (coordinators, mut host) = self.coordinators();
         coordinators.handle_group_request(now, id, (origin, request), must_wait, &mut host, out);
     }
@@ -159,6 +162,7 @@ impl Partitions {
                 return coordinators.commit_verified(now, key.0, (origin, request), verdict, &mut host, out);
             }
         };
+
         let is_unknown = Verifications::is_unknown(key, &self.replicas);
         let outcome = match self.requests.verifications.check_batch(key, sequence, verdict, is_unknown, &self.replicas)
         {

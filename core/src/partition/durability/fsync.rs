@@ -121,6 +121,7 @@ impl SyncLane {
         self.directories.extend(directories);
         self.submitted_at = now;
         self.is_awaited = false;
+
         let token = self.next_token;
         self.next_token = SyncToken(token.0 + 1);
         let timed_from = (!files.is_empty()).then_some(now);

@@ -123,6 +123,7 @@ impl Durability {
         if self.portions.has_deferred() {
             return;
         }
+
         if self.checkpoints.is_first_turn() {
             self.wal.flush_periodically(&mut replicas.lane);
         }
@@ -218,11 +219,15 @@ impl Durability {
         let releases_space = replicas.take_release_due() || self.is_stopping;
         let marked = replicas.lane.take_dirty();
         let unrecorded = replicas.lane.tails.take_unrecorded(now);
+
         for &id in marked.union(&unrecorded) {
             let Some((replica, disk)) = replicas.on_disk(id) else { continue };
+
+            // A recovery point is what earlier syncs have reached: it may get to the disk before this sync's data does.
             if !self.truncations.contains(id) {
                 points.push((id, replica.log.flushed_offset()));
             }
+
             if replica.log.wants_spares()
                 && !releases_space
                 && let Err(error) = self.spares.maybe_enable(disk, &mut directories)
@@ -235,9 +240,12 @@ impl Durability {
                 return out.halt(halt_of("cannot prepare a sync of", replica.log.dir().as_str(), error));
             }
             self.spares.record(id, replica.log.spare_bytes());
+
+            // Otherwise the recovery points would add an fsync to a sync of direct appends.
             if replica.log.depends_on_sync() {
                 self.recovery_points.bypass_page_cache();
             }
+
             // The log's next tail sync would have to wait for this one's write to the segment.
             if !marked.contains(&id) && replica.log.is_left_to_tail_syncs() {
                 continue;
@@ -247,6 +255,7 @@ impl Durability {
             directories.append(&mut dirty.directories);
             reached.push((id, dirty.upto));
         }
+
         // The recovery point of a log is lowered before the log is truncated.
         for (id, limit) in self.truncations.recovery_point_limits() {
             let flushed = replicas.get_mut(id).map_or(limit, |replica| replica.log.flushed_offset());
@@ -258,6 +267,7 @@ impl Durability {
             false => self.truncations.postpone(now),
         }
         self.recovery_points.add_dirty(&replicas.disk, &mut files, &mut directories);
+
         let mut sync = replicas.lane.submit(now, files, directories, reached);
         self.wal.maybe_preallocate(&mut sync, &mut replicas.disk, out);
         replicas.disk.begin_sync();
@@ -284,6 +294,7 @@ impl Durability {
         let Some(replica) = replicas.get_mut(id) else { return };
         let before = replica.log.flushed_offset();
         replica.log.mark_synced(offset);
+
         // The log now has data to lose. Another fsync records a recovery point, by which a loss can be detected.
         let needs_point = before == Offset(0) && offset > before && !self.truncations.contains(id);
         if needs_point || replica.log.awaits_sync() {
@@ -300,6 +311,8 @@ impl Durability {
             self.record_points(&points, &mut replicas.disk, out);
             self.wal.continue_flush(flush, &mut replicas.lane);
         }
+
+        // The WAL must release a log before its truncation, or recovery would write the truncated records back.
         for id in self.truncations.mark_synced() {
             if self.wal.holds(id) && !planted::is(Bug::CutWhileHeld) {
                 self.wal.release(id);

@@ -30,12 +30,15 @@ impl Durability {
         let path = directory::path_of(topic, id);
         #[cfg(planted)]
         crate::partition::planted::maybe_inherit(&path, &mut replicas.disk);
+
         let recovery_point = self.recovery_points.get(id).unwrap_or(Offset(0));
         let io = |error| OpenLogError::Io { dir: path.clone(), error };
         if !replicas.exists(&path).map_err(io)? {
+            // Recovery would report a new log as damaged, because it ends below the old recovery point.
             if recovery_point > Offset(0) {
                 return Ok(None);
             }
+
             let config = assignment.log.clone();
             let purpose = if is_internal(topic) { Purpose::Coordination } else { Purpose::Records };
             return replicas
@@ -44,6 +47,7 @@ impl Durability {
                 .map(Some)
                 .map_err(io);
         }
+
         let (log, recovery) = Log::open(&mut replicas.disk, path.clone(), assignment.log.clone(), recovery_point, now)?;
         self.portions.count(&log, recovery);
         out.events.push(Event::LogRecovered {
@@ -69,9 +73,11 @@ impl Durability {
         let entries = replicas.disk.list(&root).map_err(|error| halt_of("cannot list", root.as_str(), error))?;
         let is_owned = |id: PartitionId| ShardId::owner_of(id, config.shards) == config.shard;
         let on_disk: BTreeSet<PartitionId> = entries.iter().filter_map(|entry| directory::parse(&entry.name)).collect();
+
         // The controller manages the recovery point of the metadata log.
         let is_here = |id: PartitionId| is_owned(id) || on_disk.contains(&id);
         self.recovery_points.retain(|id| id != METADATA_PARTITION && is_here(id));
+
         let mut renamed = BTreeMap::<_, Vec<_>>::new();
         let mut kept = BTreeMap::new();
         for entry in entries {
@@ -83,6 +89,8 @@ impl Durability {
                 kept.insert(id, path);
             }
         }
+
+        // A renamed directory is left from a removal that did not finish.
         for (id, renamed) in renamed {
             // The recovery point may still describe the renamed log, so it is reset first.
             if self.recovery_points.get(id).is_some() && !kept.contains_key(&id) {
@@ -93,12 +101,15 @@ impl Durability {
                 replicas.remove_directory(&path).map_err(|error| halt_of("cannot remove", path.as_str(), error))?;
             }
         }
+
+        // A recovery point without a log must be reset, or it would apply to a new log if the partition returned.
         for id in self.recovery_points.claimed().collect::<Vec<_>>() {
             let is_gone = !kept.contains_key(&id) && !assigned.contains_key(&id) && !self.truncations.is_removing(id);
             if is_gone && is_owned(id) {
                 self.truncations.begin_removal(id, None, Vec::new(), &mut replicas.lane);
             }
         }
+
         kept.retain(|id, _| !assigned.contains_key(id));
         self.remove_unassigned(kept, config, replicas, out)
     }
@@ -116,11 +127,13 @@ impl Durability {
         if directories.is_empty() {
             return Ok(());
         }
+
         let since = match RecoveryPoints::member_since(&mut replicas.disk) {
             Ok(since) => since.filter(|_| config.is_broker),
             Err(RecoveryPointsError::Io(error)) => return Err(halt_of("cannot read", "the recovery points", error)),
             Err(error @ RecoveryPointsError::Damaged(_)) => return Err(Halt::Damaged(error.to_string())),
         };
+
         for (id, directory) in directories {
             let path = directory.as_str().to_owned();
             let has_left = since.is_some_and(|since| self.recovery_points.is_recorded_since(id, since));

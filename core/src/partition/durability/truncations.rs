@@ -125,6 +125,7 @@ impl Truncations {
             out.jobs.push((job, Job::ScanForRollback(Box::new(scan))));
             return Ok(());
         }
+
         // The next fetch may show a divergence in an older epoch.
         follower.scanned_in = None;
         let end = follower.replica.log.prepare_truncation(&mut replicas.disk, offset)?;
@@ -290,8 +291,10 @@ impl Truncation {
                 return false;
             }
         }
+
         replica.lower_high_watermark();
         replica.truncate_damage();
+
         let to = replica.log.end_offset();
         let topic = replica.state.topic.to_string();
         out.events.push(Event::ReplicaTruncated { partition: id, topic, from, to });

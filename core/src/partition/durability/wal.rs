@@ -208,6 +208,8 @@ impl Wal {
         if self.maybe_append(now, id, bytes, replicas) {
             return;
         }
+
+        // A large direct append fills its blocks well enough, so its sync does not linger for more.
         if bytes >= SYNC_AT_ONCE_BYTES && replicas.leaders[&id].replica.log.depends_on_sync() {
             replicas.lane.tails.mark_awaited(id);
         } else {
@@ -264,6 +266,7 @@ impl Wal {
         let tail_max = if takes_bulk { BULK_TAIL_BYTES_MAX } else { WAL_TAIL_BYTES_MAX };
         let fits = log.tail_len().is_some_and(|len| len <= tail_max);
         let uses_wal = fits && is_usable;
+
         // A trial begins only when its WAL exists.
         if let Some(trial) = self.trial.as_mut().filter(|_| is_usable || !takes_bulk) {
             trial.note_append(
@@ -283,6 +286,8 @@ impl Wal {
             self.appended.insert(id);
             return true;
         }
+
+        // The WAL file is preallocated on demand, one step with each full sync.
         if (fits || takes_bulk) && self.is_enabled && self.unfilled.is_some() {
             self.missed_appends += 1;
             if !self.is_fill_stalled {
@@ -327,6 +332,7 @@ impl Wal {
     pub(super) fn maybe_submit_write(&mut self, now: Instant, replicas: &mut Replicas, out: &mut Outbox) {
         let is_due = self.poll_timeout().is_some_and(|(due, _)| due <= now) && out.halt.is_none();
         let Some(file) = self.file.as_mut().filter(|_| is_due) else { return };
+
         let mut tails = Vec::new();
         for id in std::mem::take(&mut self.appended) {
             match replicas.get_mut(id).and_then(|replica| replica.log.tail()) {
@@ -334,6 +340,7 @@ impl Wal {
                 None => replicas.lane.tails.mark_awaited(id),
             }
         }
+
         match file.begin_write(&replicas.disk, &mut tails) {
             Ok(Some(write)) => {
                 for (id, tail) in file.newest_tails() {
@@ -341,6 +348,7 @@ impl Wal {
                 }
                 self.submitted_at = now;
                 self.in_flight.insert(write.position, now);
+
                 // The other tails have more likely met the limit of one write than the end of the free space.
                 if write.bytes.len() as u64 + BULK_TAIL_BYTES_MAX > WAL_WRITE_BYTES_MAX {
                     self.appended.extend(tails.drain(..).map(|(id, _)| id));
@@ -351,6 +359,8 @@ impl Wal {
             Err(error) if is_resource_exhausted(&error) => {}
             Err(error) => return out.halt(halt_of("cannot read the appended data for", DIRECTORY, error)),
         }
+
+        // The tails that are left are not in the write, so they need a sync of their segments.
         for (id, _) in tails {
             replicas.lane.tails.mark_awaited(id);
         }
@@ -375,6 +385,8 @@ impl Wal {
     pub(in crate::partition) fn mark_written(&mut self, id: PartitionId, tail: &Tail, replicas: &mut Replicas) {
         let Some(replica) = replicas.get_mut(id) else { return };
         replica.log.mark_durable_in_wal(tail);
+
+        // A log with much data in the WAL is fsynced on its own, to keep the portions of the next flush small.
         let unflushed_max = self.scaled(FLUSH_LOG_BYTES);
         let unflushed = self.unflushed_bytes.entry(id).or_default();
         *unflushed += u64::from(tail.len);
@@ -441,6 +453,7 @@ impl Wal {
             out.events.push(Event::WalReady);
         }
         self.continue_retirement(token, replicas, out);
+
         let FlushStep { rest, synced, .. } = self.flushing.take_if(|step| step.awaited == token)?;
         if synced.is_empty() {
             if let Some(file) = &mut self.file {

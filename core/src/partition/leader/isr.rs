@@ -117,6 +117,7 @@ impl Pending {
         if !self.proposal.as_ref().is_some_and(is_current) {
             return ProposalStatus::Resolved;
         }
+
         match response {
             // Newer metadata is on its way: with this change, or with another that came before it.
             ErrorCode::None

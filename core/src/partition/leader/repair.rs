@@ -92,10 +92,12 @@ impl Leader {
         if !self.is_from_follower(image, target, follower) {
             return None;
         }
+
         if follower.damaged_in.is_none() {
             self.repairs.damaged.remove(&follower.broker);
             return (is_damaged && self.maybe_hand_over(now, image, follower.broker)).then_some(RepairStep::Propose);
         }
+
         let may_begin =
             !self.replica.has_corrupt_batches() && self.can_spare(follower.broker) && features::has_hardening(image);
         let stage = self.repairs.damaged.entry(follower.broker).or_insert(Stage::Waiting);
@@ -105,6 +107,7 @@ impl Leader {
             Stage::Waiting | Stage::Verifying => Stage::Verifying,
             Stage::Verified => Stage::Verified,
         };
+
         if self.must_discard_damaged(image, target) {
             return None;
         }

@@ -66,6 +66,7 @@ impl FetchApplier<'_> {
         if sent.offset != follower.replica.log.end_offset() {
             return None;
         }
+
         match ErrorCode::try_from(data.error_code).unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None => {}
             ErrorCode::OffsetOutOfRange if data.log_start_offset >= 0 => {
@@ -80,6 +81,7 @@ impl FetchApplier<'_> {
                 return None;
             }
         }
+
         if data.diverging_epoch.end_offset >= 0 {
             return self.follow_divergence(now, id, &sent, &data, out);
         }
@@ -103,9 +105,11 @@ impl FetchApplier<'_> {
             self.report_unusable(now, id, reason, out);
             return None;
         }
+
         let follower = &self.replicas.followers[&id];
         let offset = follower.divergence(epoch, end);
         let log = &follower.replica.log;
+
         // The state before a dropped tombstone or marker cannot be restored. Only an unclean election goes back so far.
         if offset < log.tombstones_from() || offset < log.start_offset() && !planted::is(Bug::CutBelowStart) {
             return Some(FollowUp::Restart(Offset(data.log_start_offset.max(0)).into()));
@@ -129,6 +133,7 @@ impl FetchApplier<'_> {
         };
         #[cfg(planted)]
         let records = crate::partition::planted::maybe_swap(records);
+
         // An empty log has no epoch, so the leader detects no divergence. Yet it may start inside one of the leader's
         // batches.
         if sent.offset == sent.log_start_offset
@@ -138,6 +143,7 @@ impl FetchApplier<'_> {
             let at = Offset(data.log_start_offset.clamp(0, first.base_offset));
             return Some(FollowUp::Restart(at.into()));
         }
+
         let history = History::from_wire(data.history);
         // The leader takes an empty log for a new one, which needs none of the markers that it has dropped.
         if sent.offset < history.tombstones_from
@@ -146,6 +152,7 @@ impl FetchApplier<'_> {
         {
             return Some(FollowUp::Restart(sent.offset.into()));
         }
+
         if !records.is_empty() {
             let is_usable = self.follow_tombstones(now, id, sent, &history, out)
                 && self.append_fetched(now, id, &records, &history, out);
@@ -159,15 +166,18 @@ impl FetchApplier<'_> {
         self.fetchers.set_lane(id, follower.choose_lane(self.broker, Offset(data.high_watermark)), sent.leader_epoch);
         let received = (records.len() as u64, Offset(data.high_watermark));
         self.throttles.record_received(now.mono, id, received, self.replicas, self.fetchers);
+
         let follower = self.replicas.followers.get_mut(&id).expect("checked by the caller");
         if follower.follow_high_watermark(Offset(data.high_watermark)) {
             self.watches.mark_changed(&follower.replica.watchers);
         }
-        match self
-            .replicas
-            .disk
-            .for_purpose(Purpose::Cleanup, |disk| follower.follow_log_start(disk, Offset(data.log_start_offset)))
-        {
+        self.follow_log_start(now, id, Offset(data.log_start_offset), out)
+    }
+
+    /// Adopts the leader's log start offset, up to the follower's high watermark.
+    fn follow_log_start(&mut self, now: Now, id: PartitionId, start: Offset, out: &mut Outbox) -> Option<FollowUp> {
+        let follower = self.replicas.followers.get_mut(&id).expect("checked by the caller");
+        match self.replicas.disk.for_purpose(Purpose::Cleanup, |disk| follower.follow_log_start(disk, start)) {
             Ok(false) => None,
             Ok(true) => {
                 self.replicas.lane.mark_dirty(id);
@@ -220,10 +230,13 @@ impl FetchApplier<'_> {
         let before = follower.replica.log.end_offset();
         let purpose = purpose_of(records, &follower.replica.state, self.broker);
         let appended = self.replicas.disk.for_purpose(purpose, |disk| follower.append(disk, records, history));
+
+        // An append that fails may still have added some of its batches, so the log end offset decides.
         let needs_sync = follower.replica.log.end_offset() > before && follower.replica.counting() == Counting::Synced;
         if needs_sync {
             self.wal.schedule_fetched(now.mono, id, records.len() as u64, self.replicas);
         }
+
         match appended {
             Ok(appended) => {
                 self.after_append(now, id, &appended, out);

@@ -112,6 +112,8 @@ impl IsrChanges {
         let leader = replicas.leaders.get_mut(&id).expect("checked by the caller");
         leader.is_stopping = !image.is_active(self.broker);
         leader.refresh_followers(image);
+
+        // A leader has one proposal at a time, so this is an order of priority.
         let is_proposed = leader.maybe_drop_from_isr(now, image)
             || leader.maybe_expand_isr(now, image)
             || leader.maybe_end_recovery(now, image)
@@ -186,6 +188,7 @@ impl IsrChanges {
         let retried = std::mem::replace(&mut self.retries, later);
         self.due.extend(retried.into_iter().map(|(_, id)| id));
         let Some(image) = image.filter(|_| !self.due.is_empty()) else { return };
+
         let broker_epoch = image.broker(self.broker).map_or(-1, |broker| broker.epoch);
         let mut request = AlterPartitionRequest { broker_id: self.broker.0, broker_epoch, topics: Vec::new() };
         let mut proposals = Vec::new();
@@ -200,11 +203,13 @@ impl IsrChanges {
                 reports.push(id);
                 continue;
             }
+
             if replicas.unopened.contains_key(&id)
                 && let Some(handover) = hand_over_unopened(self.broker, id, image)
             {
                 push(&mut request, id, handover);
             }
+
             let Some((data, sent)) = replicas.leaders.get_mut(&id).and_then(|leader| attempt(id, leader)) else {
                 continue;
             };
@@ -214,6 +219,7 @@ impl IsrChanges {
         if request.topics.is_empty() {
             return;
         }
+
         let ticket = self.next;
         self.next = Ticket(ticket.0 + 1);
         self.in_flight.insert(ticket, proposals);
@@ -229,6 +235,7 @@ fn attempt(id: PartitionId, leader: &mut Leader) -> Option<(PartitionData, SentP
     let proposal = leader.take_attempt()?;
     let leader_epoch = leader.state().leader_epoch;
     let partition_epoch = proposal.partition_epoch;
+
     let member = |(broker, epoch): (&BrokerId, &i64)| BrokerState { broker_id: broker.0, broker_epoch: *epoch };
     let mut data = PartitionData {
         partition_index: id.index.0,
@@ -243,6 +250,7 @@ fn attempt(id: PartitionId, leader: &mut Leader) -> Option<(PartitionData, SentP
         Some(Repair::HandOver(successor)) => data.successor = successor.0,
         Some(Repair::Evict(follower)) => data.evicted = follower.0,
     }
+
     Some((data, SentProposal { partition: id, leader_epoch, partition_epoch, is_repair: proposal.repair.is_some() }))
 }
 

@@ -28,6 +28,7 @@ pub(super) fn report(
         // The election does not wait for a replica that has no open log, and need not be complete.
         None => LogRange { end_offset: 0, ..LogRange::default() },
     };
+
     Some(PartitionData {
         partition_index: id.index.0,
         leader_epoch: partition.leader_epoch.0,

@@ -57,6 +57,7 @@ impl Appender {
             // After a failed write the log's tail is unknown, so nothing may be appended to it.
             return Err(ErrorCode::KafkaStorageError.into());
         }
+
         let header = BatchHeader::parse(bytes).ok();
         // Without a response there is no retry to wait for.
         admit(now, leader, header.as_ref().filter(|_| acks != Acks::None))?;
@@ -69,6 +70,8 @@ impl Appender {
                 .disk
                 .for_purpose(Purpose::Records, |disk| leader.append(disk, codecs, bytes, acks, waiter, now)),
         };
+
+        // A retried batch is accepted without being appended again, so only the growth of the log counts as traffic.
         let traffic = traffic.entry(id.topic).or_default();
         match leader.replica.log.end_offset().0 - end.0 {
             0 => traffic.refused += u64::from(accepted.is_err()),
@@ -77,12 +80,14 @@ impl Appender {
                 traffic.bytes_in += bytes.len() as u64;
             }
         }
+
         let mut result = finish_append(id, accepted, replicas, wal, out);
 
         let Some(leader) = replicas.leaders.get_mut(&id) else { return result };
         if let Err(rejection) = &mut result {
             leader.last_retriable_error.review(now.mono, rejection);
         }
+
         // The header of a corrupt batch says nothing about its producer.
         let is_retried =
             |rejection: &ProduceRejection| rejection.code.retriable() && rejection.code != ErrorCode::CorruptMessage;
@@ -133,6 +138,7 @@ pub(in crate::partition) fn append_marker(
     if !is_current || is_blocked {
         return Err(ErrorCode::NotLeaderOrFollower);
     }
+
     let offset = leader.replica.log.end_offset();
     let accepted =
         replicas.disk.for_purpose(Purpose::Coordination, |disk| leader.append_marker(disk, &end, waiter, now));
@@ -187,6 +193,7 @@ fn rejection(rejected: AppendRejection, log_start: Offset) -> Result<ProduceReje
         }
         AppendRejection::Log(error) => error,
     };
+
     // Kafka reports the log start offset, unless it rejects the batch for its framing, checksum or size.
     let is_framing_error = matches!(
         error,
@@ -196,6 +203,7 @@ fn rejection(rejected: AppendRejection, log_start: Offset) -> Result<ProduceReje
             | AppendError::RecordListTooLarge(_)
     );
     let log_start_offset = log_start_offset.filter(|_| !is_framing_error);
+
     let (code, message, records) = match error {
         AppendError::CorruptMessage(message) => (ErrorCode::CorruptMessage, message, Vec::new()),
         AppendError::NotOneBatch(message) => (ErrorCode::InvalidRecord, message, Vec::new()),

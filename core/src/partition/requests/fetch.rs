@@ -78,6 +78,7 @@ impl<'a> Reader<'a> {
             respond(caller, PartitionResponse::Probed(outcomes), out);
             return false;
         };
+
         self.continue_read(now, PendingRead::new(caller, Some(budget.max_bytes)), Cow::Borrowed(&watch.targets), out);
         true
     }
@@ -113,6 +114,7 @@ impl<'a> Reader<'a> {
             }
             (None, None) => return Err(self.replicas.absent(id)),
         };
+
         let is_held_back =
             |reader| self.replicas.leaders.get(&id).is_some_and(|it| self.throttles.is_held_back(now.mono, it, reader));
         let end = match &target.replica {
@@ -121,6 +123,7 @@ impl<'a> Reader<'a> {
             None if !planted::is(Bug::FetchToLogEnd) => replica.visible_end(target.isolation),
             Some(_) | None => replica.log.end_offset(),
         };
+
         if target.replica.is_none() && replica.is_offline() {
             return Err(ErrorCode::KafkaStorageError);
         }
@@ -175,9 +178,12 @@ impl<'a> Reader<'a> {
     /// Reads the `targets` that have no outcome yet and responds, unless it must wait for a prefetch first.
     fn continue_read(&mut self, now: Now, mut read: PendingRead, targets: Cow<'_, [FetchTarget]>, out: &mut Outbox) {
         while let Some(target) = targets.get(read.outcomes.len()) {
+            // After too many cache misses the read blocks, so that the fetch completes even if pages keep being
+            // evicted.
             self.replicas.disk.set_nonblocking(read.misses < CACHE_MISSES_MAX);
             let outcome = self.read(now, &read.within_budget(target), out);
             self.replicas.disk.set_nonblocking(false);
+
             match outcome {
                 Ok(outcome) if outcome.code == ErrorCode::OffsetMovedToTieredStorage => {
                     read.push(self.with_producers(target, outcome, &read.outcomes, out));
@@ -191,6 +197,7 @@ impl<'a> Reader<'a> {
                 }
             }
         }
+
         respond(read.caller, PartitionResponse::Read(read.outcomes), out);
     }
 
@@ -207,20 +214,11 @@ impl<'a> Reader<'a> {
             },
             Err(code) => Ok(ReadOutcome::refused(code)),
         };
+
         let outcome = match read {
             Ok(outcome) => {
                 if let Some(reader) = target.replica {
-                    if let Some(leader) = self.replicas.leaders.get_mut(&target.partition) {
-                        self.throttles.record_sent(now.mono, &leader.replica, reader.broker, outcome.bytes());
-                        leader.leadership_checks.mark_responded(reader.broker);
-                        if outcome.code == ErrorCode::OffsetMovedToTieredStorage {
-                            leader.note_sent_to_tail(reader.broker);
-                        }
-                        if outcome.bytes() > 0 && leader.repairs.note_sent(reader.broker, target.offset) {
-                            let from = target.offset.max(leader.replica.log.start_offset());
-                            self.replicas.suspect(target.partition, from..from.advanced(1));
-                        }
-                    }
+                    self.note_follower_read(now, reader.broker, target, &outcome);
                 } else if outcome.bytes() > 0 {
                     self.traffic.entry(target.partition.topic).or_default().bytes_out += outcome.bytes();
                 }
@@ -228,15 +226,35 @@ impl<'a> Reader<'a> {
             }
             Err(ReadError::OutOfRange { .. }) => unreachable!("the replica has validated the range"),
             Err(ReadError::Io(error)) => {
-                let error = error.downcast::<CacheMiss>().map_or_else(Ok, Err)?;
+                let error = match error.downcast::<CacheMiss>() {
+                    Ok(miss) => return Err(miss),
+                    Err(error) => error,
+                };
                 self.replicas.handle_log_error(target.partition, "cannot read", error, out);
                 ReadOutcome::refused(ErrorCode::KafkaStorageError)
             }
         };
+
         if outcome.code == ErrorCode::KafkaStorageError && target.replica.is_none() {
             self.replicas.take_offline(target.partition, out);
         }
         Ok(outcome)
+    }
+
+    /// Records a response to a follower in the throttle and in the partition's leader.
+    fn note_follower_read(&mut self, now: Now, follower: BrokerId, target: &FetchTarget, outcome: &ReadOutcome) {
+        let Some(leader) = self.replicas.leaders.get_mut(&target.partition) else { return };
+        self.throttles.record_sent(now.mono, &leader.replica, follower, outcome.bytes());
+        leader.leadership_checks.mark_responded(follower);
+        if outcome.code == ErrorCode::OffsetMovedToTieredStorage {
+            leader.note_sent_to_tail(follower);
+        }
+
+        // A follower that fetches the same records again may have rejected them as corrupt, so they are scrubbed here.
+        if outcome.bytes() > 0 && leader.repairs.note_sent(follower, target.offset) {
+            let from = target.offset.max(leader.replica.log.start_offset());
+            self.replicas.suspect(target.partition, from..from.advanced(1));
+        }
     }
 }
 
@@ -314,10 +332,13 @@ impl Replica {
                     Some(_) => self.log.read(disk, from, end, target.bytes_max, target.at_least_one)?,
                     None => self.log.read_for_consumer(disk, from, end, target.bytes_max, target.at_least_one)?,
                 };
+
+                // The consumer drops aborted records itself, and needs the list of their transactions for that.
                 if target.isolation == Isolation::ReadCommitted && self.log.aborted_between(from, end).next().is_some()
                 {
                     outcome.aborted = self.log.aborted_between(from, self.log.end_of(disk, &read)?).collect();
                 }
+
                 let origin = Some((target.partition, from));
                 outcome.records = read.slices.into_iter().map(|slice| FileSlice { origin, ..slice }).collect();
                 if target.replica.is_some() {
@@ -355,6 +376,8 @@ impl Replica {
     /// Validates the leader epoch, last fetched epoch and offset of `target`.
     pub(in crate::partition) fn position(&self, target: &FetchTarget) -> Result<(), InvalidPosition> {
         self.check_epoch(target.current_leader_epoch).map_err(InvalidPosition::Rejected)?;
+
+        // The logs have diverged if this one lacks the reader's last epoch, or ends that epoch before the fetch offset.
         if let Some(last) = target.last_fetched_epoch {
             let (epoch, end) = self.end_offset_for_epoch(last).ok_or(InvalidPosition::OUT_OF_RANGE)?;
             let epoch = if epoch != last && planted::is(Bug::EpochEndWithoutEpoch) { last } else { epoch };
@@ -362,6 +385,7 @@ impl Replica {
                 return Err(InvalidPosition::Diverges(epoch, end));
             }
         }
+
         // A follower's log begins with a whole batch.
         let is_follower = target.replica.is_some();
         let start = if is_follower { self.log.start_batch_offset() } else { self.start_offset() };

@@ -79,6 +79,7 @@ impl Leader {
         if let Err(code) = self.replica.check_epoch(target.current_leader_epoch) {
             return Ok(Lookup::Done(Err(code)));
         }
+
         let at = |offset: Option<Offset>| {
             let found = offset.map(|offset| listed(offset, self.replica.epoch_at(offset)));
             Ok(Lookup::Done(Ok(found.unwrap_or(ListedOffset::NONE))))
@@ -98,6 +99,7 @@ impl Leader {
             timestamp if timestamp < 0 => return Ok(Lookup::Done(Err(ErrorCode::UnsupportedVersion))),
             timestamp => timestamp,
         };
+
         Ok(match self.replica.find_timestamp(now, disk, cache, timestamp)? {
             Ok(TimestampAnswer::Search(search)) => Lookup::Search(search),
             Ok(TimestampAnswer::NotFound) => Lookup::Done(self.visible(None, target.isolation)),

@@ -51,6 +51,7 @@ impl Produces {
         assert!(batches > 0, "a gateway asks only shards that own something of the request");
         let id = self.next;
         self.next = ProduceId(id.0 + 1);
+
         let outcomes = vec![None; batches];
         let pending = Pending { caller, deadline, outcomes, missing: batches, written_at: Instant::default() };
         self.pending.insert(id, pending);
@@ -78,6 +79,7 @@ impl Produces {
         let slot = &mut pending.outcomes[index];
         assert!(slot.is_none(), "a batch has one outcome");
         *slot = Some(outcome);
+
         pending.missing -= 1;
         if pending.missing == 0 {
             self.finish(id, out);
@@ -118,6 +120,7 @@ impl Produces {
         if let Some(at) = pending.deadline {
             self.deadlines.remove(&(at, id));
         }
+
         let timed_out = || Err(ProduceRejection::from(ErrorCode::RequestTimedOut));
         let timed = |batch: Produced| Produced { written_at: batch.written_at.max(pending.written_at), ..batch };
         let outcomes =

@@ -121,10 +121,14 @@ impl Verifications {
     ) -> Option<(Vec<TxnWrite>, Result<(), ErrorCode>)> {
         let Waiting { writes, valid_in } = self.waiting.remove(&key)?;
         self.writes -= writes.len();
+
         let code = name_of(id, replicas).and_then(|name| codes.get(&name).copied());
         let verdict = standing(key, replicas).and(verdict(code));
+
+        // The transaction may have ended since the coordinator's response, by a marker here or under another leader.
         let is_valid = replicas.leaders.get(&id).map(|leader| leader.state().leader_epoch) == valid_in;
         let verdict = verdict.and(if is_valid { Ok(()) } else { Err(TRY_AGAIN) });
+
         if verification.transaction.adds_partition && standing(key, replicas) == Ok(ProducerTxnStatus::Unknown) {
             // Such a producer starts each transaction at sequence 0.
             self.record_rejected(key, 0);

@@ -80,6 +80,7 @@ impl Attempt {
             pending: BTreeMap::new(),
             uploaded: BTreeMap::new(),
         };
+
         for (broker, plan) in plans {
             attempt.call(now, broker, Step::Prepare(plan));
         }

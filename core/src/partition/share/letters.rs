@@ -88,6 +88,7 @@ impl SharePartitions {
         if !self.queues.contains_key(&id) {
             return;
         }
+
         let hosted = self.touch(id);
         let offsets = hosted.letters.sent.take().expect("a request gets one response");
         match response.and_then(error_of).unwrap_or(ErrorCode::NetworkException) {

@@ -288,6 +288,7 @@ impl Hosted {
                 }
             }
         };
+
         self.queue.restart_at(start.0);
         Ok(None)
     }

@@ -140,6 +140,7 @@ impl SharePartitions {
             let hosted = self.hosted(id);
             let changes = if hosted.state_id == 0 { Vec::new() } else { hosted.queue.journal.send(budget) };
             budget -= changes.len().max(1);
+
             ids.push(id);
             updates.push(StateUpdate {
                 topic_id: Uuid(id.0.topic.0),

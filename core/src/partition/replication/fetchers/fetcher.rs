@@ -279,8 +279,10 @@ impl Fetcher {
                 return Vec::new();
             }
         }
+
         self.responded_at = Some(now);
         self.continue_session(is_full, response.session_id);
+
         let mut rows = Vec::new();
         for topic in response.responses {
             let topic_id = TopicId(topic.topic_id.0);
@@ -288,6 +290,8 @@ impl Fetcher {
                 let partition = PartitionId { topic: topic_id, index: PartitionIndex(data.partition_index) };
                 let Some(entry) = self.partitions.get_mut(&partition) else { continue };
                 let Some(sent) = entry.sent_in_epoch() else { continue };
+
+                // Applying the response may change the partition's position, which the next fetch must then carry.
                 self.changed.insert(partition);
                 if let Records::Inline(records) = &data.records
                     && !records.is_empty()
@@ -310,6 +314,7 @@ impl Fetcher {
 
     fn continue_session(&mut self, is_full: bool, id: i32) {
         if is_full {
+            // The id 0 means that the leader has created no session, so the next fetch is a full one again.
             self.session = Session { id, epoch: i32::from(id != 0) };
         } else if id == self.session.id {
             self.session.epoch = self.session.epoch.checked_add(1).unwrap_or(1);
@@ -352,6 +357,7 @@ fn topics(named: Vec<(PartitionId, Position)>, bytes_max: i32) -> Vec<FetchTopic
         if topics.last().is_none_or(|last| last.topic_id != topic_id) {
             topics.push(FetchTopic { topic_id, ..FetchTopic::default() });
         }
+
         let topic = topics.last_mut().expect("pushed above, if it was not there");
         topic.partitions.push(FetchPartition {
             partition: id.index.0,

@@ -126,12 +126,14 @@ impl Queue {
             if range.due_ms != 0 && !planted::is(Bug::ShareBackoffForgotten) {
                 run.due = instant_of(now, range.due_ms).min(now.mono + wait_max);
             }
+
             // A scan is needed only for a key, or for the timestamp before the first delivery.
             if !self.config.orders_by_key && (run.deliveries > 0 || self.config.delay.is_zero()) {
                 run.key = Key::Unordered;
             }
             self.enter(now.mono, range.first, run, range.status);
         }
+
         self.end = Some(end);
     }
 
