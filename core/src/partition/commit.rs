@@ -14,7 +14,7 @@ use crate::limits::CHECKPOINT_BYTES;
 use crate::outbox::Outbox;
 use crate::time::Now;
 
-/// See the [module](self).
+/// The parts of a shard that a leader's append needs until it is committed and acknowledged.
 pub(super) struct CommitPath<'a> {
     wal: &'a mut Wal,
     watches: &'a mut Watches,

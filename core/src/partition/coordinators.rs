@@ -101,7 +101,7 @@ struct Hosting<M: Coordinator> {
     unconfirmed: VecDeque<confirmed::Unconfirmed<M>>,
     /// Whether the state machine has yet to receive the newest image.
     image_is_new: bool,
-    /// When to retry that, after a failed append.
+    /// When to pass it the image again, after a failed append.
     image_retry_at: Instant,
     /// Timeouts are delayed until then: after a failed append, or after a pause of the process.
     retry_at: Instant,

@@ -79,7 +79,7 @@ impl Follower {
 
     /// The position to fetch from. `None` until the log's start and any truncation are durable enough to count: the
     /// leader treats everything below the log start as deleted. The same holds for the log's end, unless the leader
-    /// knows of fetches ahead.
+    /// supports fetching ahead of syncs.
     pub(super) fn position(&self, image: &Image, me: BrokerId) -> Option<Position> {
         let log = &self.replica.log;
         let end = log.end_offset();

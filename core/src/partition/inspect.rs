@@ -50,7 +50,7 @@ impl Partitions {
                 .replicas
                 .leaders
                 .get(&partition)
-                .filter(|it| it.is_caught_up())
+                .filter(|leader| leader.is_caught_up())
                 .map(Leader::high_watermark),
             bytes: replica.log.size_bytes(),
         };

@@ -118,7 +118,7 @@ impl Leader {
         leader
     }
 
-    /// Gives up the replica, for a change of role.
+    /// Returns the replica, for a change of role.
     pub(super) fn into_replica(self) -> Replica {
         assert!(
             self.waiting_for_watermark.is_empty() && self.waiting_for_local_log.is_empty(),
@@ -406,8 +406,8 @@ impl Leader {
         self.followers.lowest_end(now, timeout.max(self.lag_max))
     }
 
-    /// Whether a follower may hold something wrong that this log has nothing left to correct with. Electable replicas
-    /// (`elr` and the ISR) never do, because the high watermark has waited for them.
+    /// Whether a follower must discard its log, because fetching could not make it match this one. Electable replicas
+    /// (`elr` and the ISR) never have to, because the high watermark has waited for them.
     pub(super) fn must_start_over(&self, target: &FetchTarget, elr: &[BrokerId]) -> bool {
         let Some(reader) = &target.replica else { return false };
         let elr = if elr.contains(&reader.broker) && planted::is(Bug::EligibleStartsOver) { &[] } else { elr };

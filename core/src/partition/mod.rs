@@ -326,7 +326,7 @@ impl Partitions {
         self.check_within(Scope::All);
     }
 
-    /// The same, given that the replicas outside of `scope` have been checked in their current state.
+    /// Asserts the invariants of all parts, but only of the replicas in `scope`.
     pub fn check_within(&self, scope: Scope) {
         self.requests.produces.check();
         self.requests.watches.check();

@@ -30,7 +30,7 @@ use crate::planted::{self, Bug};
 use crate::remote::cache::Cache;
 use crate::time::Now;
 
-/// See the [module](self).
+/// A shard's open replicas, with their disk and the changes that wait for an fsync.
 pub(super) struct Replicas {
     pub(super) disk: DiskWithReserve,
     /// What was read from tiered storage.
@@ -42,7 +42,7 @@ pub(super) struct Replicas {
     pub(super) lane: SyncLane,
     /// The offsets that are to be scrubbed at once.
     pub(super) suspects: BTreeMap<PartitionId, Range<Offset>>,
-    /// The replicas whose leaders have yet to be told that damage was found, or is gone.
+    /// The replicas whose next fetch must report that damage was found, or is gone.
     pub(super) damage_changed: BTreeSet<PartitionId>,
     /// The other brokers whose disks are full.
     pub(super) full_peers: Vec<BrokerId>,
@@ -93,7 +93,7 @@ impl Replicas {
         led.or_else(|| Some(&self.followers.get(&id)?.replica))
     }
 
-    /// The same, to change it.
+    /// A partition's replica, for a change. Its idle readers are compared with it again afterwards.
     pub(super) fn get_mut(&mut self, id: PartitionId) -> Option<&mut Replica> {
         self.on_disk(id).map(|(replica, _)| replica)
     }
@@ -141,7 +141,7 @@ impl Replicas {
         self.leaders.keys().copied().filter(|id| self.is_replicated(*id)).collect()
     }
 
-    /// Whether a partition is one of those.
+    /// Whether a partition is led here, and its ISR may change.
     pub(super) fn is_replicated(&self, id: PartitionId) -> bool {
         self.leaders.get(&id).is_some_and(|leader| leader.state().replicas.len() > 1 || leader.state().is_recovering)
     }
@@ -172,7 +172,7 @@ impl Replicas {
         self.checkpoint_for(purpose, now, id, out);
     }
 
-    /// The same for a checkpoint that is more urgent, because freeing space depends on it.
+    /// Checkpoints an open log with the disk space that `purpose` may use, for when freeing space depends on it.
     pub(super) fn checkpoint_for(&mut self, purpose: Purpose, now: Now, id: PartitionId, out: &mut Outbox) {
         self.lane.mark_dirty(id);
         let (replica, disk) = self.on_disk(id).expect("only open logs are checkpointed");
@@ -222,7 +222,7 @@ impl Replicas {
         }
     }
 
-    /// Whether the sync that is being prepared must do that.
+    /// Whether the sync that is being prepared must release preallocated space and spare files.
     pub(super) fn take_release_due(&mut self) -> bool {
         std::mem::take(&mut self.is_release_due) || self.shortage.is_some()
     }

@@ -28,7 +28,7 @@ use crate::time::{Instant, Reason};
 /// The pause after a step that made no progress.
 const BACKOFF: Duration = Duration::from_millis(100);
 
-/// See the [module](self).
+/// Reads a shard's logs in the background, to find corruption before a consumer does.
 pub(super) struct Scrubber {
     config: ScrubConfig,
     in_flight: Option<JobId>,
@@ -165,7 +165,9 @@ impl Scrubber {
             self.backoff_until = now + BACKOFF;
         }
 
-        if let Some(round) = self.round.as_mut().filter(|round| round.pass.as_ref().is_some_and(|it| it.awaits(job))) {
+        if let Some(round) =
+            self.round.as_mut().filter(|round| round.pass.as_ref().is_some_and(|pass| pass.awaits(job)))
+        {
             round.bytes += done.bytes();
             // A step costs a disk operation, however small it is.
             round.resumes_at = now + self.config.pause(done.bytes().max(SCRUB_STEP_BYTES_MIN));

@@ -20,7 +20,7 @@ pub enum Scope {
     Changed,
 }
 
-/// See the [module](self).
+/// A map by partition that records which entries were accessed mutably, and so may have changed.
 pub(super) struct TrackedMap<V> {
     entries: BTreeMap<PartitionId, V>,
     changes: Changes,

@@ -20,7 +20,7 @@ use crate::metadata::Image;
 use crate::outbox::Outbox;
 use crate::time::{Instant, Now, Reason};
 
-/// See the [module](self).
+/// The retention and compaction of a shard's logs, and the clock that both use.
 pub(super) struct Cleaning {
     cleaner: Cleaner,
     clocks: Clocks,

@@ -13,7 +13,7 @@ use crate::replicated::{AppendFailure, Hosted, MachineLog};
 use crate::time::Now;
 use crate::txn::TxnCoordinator;
 
-/// See the [module](self).
+/// A coordinator that wrongly keeps serving after its partition has got another leader.
 pub(super) struct Deposed<M: Coordinator> {
     hosted: Hosted<M>,
     log: Nowhere,

@@ -38,7 +38,7 @@ pub(in crate::partition) trait Coordinator: StateMachine + Sized {
     /// The shard's coordinators of this kind.
     fn hosted(all: &HostedCoordinators) -> &Coordinators<Self>;
 
-    /// The same, mutably.
+    /// The shard's coordinators of this kind, for a change.
     fn hosted_mut(all: &mut HostedCoordinators) -> &mut Coordinators<Self>;
 
     /// Creates an empty coordinator. It is ready once it has handled its log and then [`LOADED`](Self::LOADED).

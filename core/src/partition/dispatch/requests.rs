@@ -95,13 +95,13 @@ impl Partitions {
         }
     }
 
-    /// Tells the fetch sessions which of their idle partitions have changed. Must follow every input.
+    /// Reports to the fetch sessions which of their idle partitions have changed. Must follow every input.
     pub fn wake_idle_readers(&mut self, now: Now, out: &mut Outbox) {
         let (watches, mut reader) = self.watches();
         watches.idle.wake_changed(now, &mut reader, out);
     }
 
-    /// See [`Machine::note_handled`](crate::outbox::Machine::note_handled).
+    /// Records when the driver finished the last input, for the metrics of the produce requests in it.
     pub fn note_handled(&mut self, now: Instant) {
         self.requests.produces.note_written(now);
     }

@@ -4,7 +4,7 @@ use crate::ids::PartitionId;
 use crate::limits::{CHECKPOINT_INTERVAL, CHECKPOINT_TURNS};
 use crate::time::Instant;
 
-/// See the [module](self).
+/// When a shard's next periodic checkpoints are due, and which of its logs they cover.
 pub(super) struct CheckpointSchedule {
     due: Instant,
     /// Which of the [`CHECKPOINT_TURNS`] is next.

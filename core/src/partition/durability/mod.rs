@@ -37,7 +37,7 @@ use crate::outbox::{Halt, Outbox, SyncRequest};
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now, Reason};
 
-/// See the [module](self).
+/// Turns a shard's unsynced changes into fsyncs and WAL writes, and keeps its logs' recovery points.
 pub(super) struct Durability {
     wal: Wal,
     truncations: Truncations,

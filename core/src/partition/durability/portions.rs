@@ -9,7 +9,7 @@ use crate::ids::PartitionId;
 use crate::limits::RECOVERY_PORTION_LOGS;
 use crate::log::{Log, Recovery};
 
-/// See the [module](self).
+/// Counts the logs recovered since the last sync, and defers the rest so that file descriptors do not run out.
 pub(in crate::partition) struct RecoveryPortions {
     /// This shard's share of [`RECOVERY_PORTION_LOGS`].
     logs_max: usize,

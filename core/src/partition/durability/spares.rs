@@ -12,7 +12,7 @@ use crate::disk::space::Purpose;
 use crate::disk::{LogPath, is_resource_exhausted};
 use crate::ids::PartitionId;
 
-/// See the [module](self).
+/// The disk space that a shard's logs may keep in spare segment files for direct I/O.
 pub(super) struct SpareBudget {
     free: u64,
     /// The bytes of each log that had spares at its last sync.

@@ -80,7 +80,7 @@ impl TailSyncs {
         self.deferred.insert(id);
     }
 
-    /// A full sync has completed.
+    /// Adds the deferred logs to the next sync, after a full sync has completed.
     pub(super) fn resume_deferred(&mut self) {
         for id in std::mem::take(&mut self.deferred) {
             self.mark_awaited(id);

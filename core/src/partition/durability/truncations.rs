@@ -268,8 +268,11 @@ impl Truncations {
     pub(super) fn take_prepared(&mut self, is_held: impl Fn(PartitionId) -> bool) -> Prepared {
         let is_prepared = |id: &PartitionId, preparation| preparation == Preparation::Synced && !is_held(*id);
         Prepared {
-            truncations: self.truncations.extract_if(.., |id, it| is_prepared(id, it.preparation)).collect(),
-            removals: self.removals.extract_if(.., |id, it| is_prepared(id, it.preparation)).collect(),
+            truncations: self
+                .truncations
+                .extract_if(.., |id, truncation| is_prepared(id, truncation.preparation))
+                .collect(),
+            removals: self.removals.extract_if(.., |id, removal| is_prepared(id, removal.preparation)).collect(),
         }
     }
 }

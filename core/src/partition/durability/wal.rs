@@ -55,11 +55,12 @@ const OVERLAP_LATENCY_MIN: Duration = Duration::from_micros(500);
 const FLUSH_FROM_PERCENT: u64 = 50;
 const BULK_FLUSH_FROM_PERCENT: u64 = 20;
 
-/// The longest tail under [`WritePolicy::Wal`]. A log that comes from its syncs brings the appends of a whole sync.
+/// The longest tail under [`WritePolicy::Wal`]. A log that switches to the WAL brings all that it appended
+/// during its last sync.
 const BULK_TAIL_BYTES_MAX: u64 = 3 * 1024 * 1024;
 
-/// Under that policy the portions of a flush are larger too: once for each such time that a WAL write takes, within
-/// these bounds. Otherwise their round trips would take longer than their bytes.
+/// Under [`WritePolicy::Wal`], a flush's portions are multiplied by the latency of a WAL write in these steps, within
+/// the bounds below. Otherwise round trips would take longer than the transfers.
 const BULK_FLUSH_STEP: Duration = Duration::from_micros(250);
 const BULK_FLUSH_FACTOR_MIN: u64 = 4;
 const BULK_FLUSH_FACTOR_MAX: u64 = 32;
@@ -217,7 +218,7 @@ impl Wal {
         }
     }
 
-    /// The same for a follower, whose sync never lingers.
+    /// Schedules the WAL write or the sync that makes a follower's append of `bytes` durable. The sync never lingers.
     pub(in crate::partition) fn schedule_fetched(
         &mut self,
         now: Instant,
@@ -235,7 +236,7 @@ impl Wal {
         self.chooser.note_sync(latency);
     }
 
-    /// The same for a tail sync.
+    /// Notes the duration of a tail sync, which also counts for the trial.
     pub(super) fn note_tail_sync(&mut self, now: Instant, latency: Duration) {
         self.note_sync(latency);
         if let Some(trial) = &mut self.trial {
@@ -297,7 +298,7 @@ impl Wal {
         false
     }
 
-    /// A limit of a flush under the current policy.
+    /// Scales a byte limit of a flush, which is higher while large appends use the WAL.
     fn scaled(&self, bytes: u64) -> u64 {
         if self.policy() != WritePolicy::Wal {
             return bytes;
@@ -349,7 +350,7 @@ impl Wal {
                 self.submitted_at = now;
                 self.in_flight.insert(write.position, now);
 
-                // The other tails have more likely met the limit of one write than the end of the free space.
+                // This write is near its size limit, so the WAL probably has space for the other tails in the next one.
                 if write.bytes.len() as u64 + BULK_TAIL_BYTES_MAX > WAL_WRITE_BYTES_MAX {
                     self.appended.extend(tails.drain(..).map(|(id, _)| id));
                 }

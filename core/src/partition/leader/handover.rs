@@ -24,7 +24,8 @@ pub(in crate::partition) fn successors(
     let is_leaving = move |partition: &Partition, broker| {
         !image.takes_records(broker)
             || planned.is_some()
-                && (partition.removing.contains(&broker) || image.broker(broker).is_some_and(|it| it.is_drained))
+                && (partition.removing.contains(&broker)
+                    || image.broker(broker).is_some_and(|broker| broker.is_drained))
     };
     let is_due = planned.is_some() || image.is_disk_full(leader);
     let others =

@@ -29,7 +29,7 @@ pub(in super::super) struct Proposal {
     pub(in super::super) repair: Option<Repair>,
 }
 
-/// A change that only the leader can tell to be safe. Both begin a new leader epoch.
+/// A change whose safety only the leader can verify. Either kind begins a new leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in super::super) enum Repair {
     /// This ISR member is to lead: as planned, or because the leader is damaged or has a full disk.
@@ -65,7 +65,7 @@ impl Pending {
         self.proposal.as_ref()
     }
 
-    /// Members that may be in the ISR already.
+    /// Whether a replica is in the proposed ISR, and so may be a member already.
     pub(super) fn contains(&self, replica: BrokerId) -> bool {
         self.proposal.as_ref().is_some_and(|proposal| proposal.isr.contains_key(&replica))
     }
@@ -101,7 +101,7 @@ impl Pending {
         }
     }
 
-    /// Forgets everything: another leader epoch began.
+    /// Drops the proposal and the backoff, at the start of a leader epoch.
     pub(super) fn clear(&mut self) {
         *self = Self::default();
     }

@@ -27,7 +27,7 @@ pub(in super::super) struct LeadershipChecks {
 struct Confirmation {
     /// The newest check at the time of the last response to the follower.
     responded: LeadershipCheck,
-    /// The same, for the last response after which the follower has fetched again.
+    /// The newest check at the time of the last response after which the follower has fetched again.
     confirmed: LeadershipCheck,
 }
 

@@ -106,7 +106,7 @@ impl Followers {
         for (&replica, progress) in &mut self.by_id {
             let broker = image.broker(replica);
             progress.position = progress.position.filter(|position| {
-                broker.is_none_or(|it| it.epoch <= position.broker_epoch || planted::is(Bug::EarlierLifeCounts))
+                broker.is_none_or(|broker| broker.epoch <= position.broker_epoch || planted::is(Bug::EarlierLifeCounts))
             });
             progress.is_eligible = progress.position.is_some() && image.is_active(replica);
             progress.is_disk_full = image.is_disk_full(replica);

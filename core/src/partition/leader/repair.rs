@@ -4,7 +4,7 @@
 //!
 //! 1. The leader verifies its own log, so that the follower does not give up the last intact copy of a batch.
 //! 2. The controller removes the follower from the ISR and the ELR, and begins a new leader epoch.
-//! 3. The leader answers the follower's next fetch with OFFSET_OUT_OF_RANGE, so that it discards its log.
+//! 3. The leader responds to the follower's next fetch with OFFSET_OUT_OF_RANGE, so that it discards its log.
 //!
 //! Invariants:
 //! * A follower discards its log only outside the ISR and the ELR, and only in a leader epoch in which no fetch from

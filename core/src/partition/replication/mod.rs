@@ -28,7 +28,7 @@ use crate::metadata::features::CapabilityLevel;
 use crate::outbox::Outbox;
 use crate::time::{Instant, Now, Reason};
 
-/// See the [module](self).
+/// A shard's part in replication: fetch loops for its followers, ISR changes for its leaders, and throttles.
 pub(super) struct Replication {
     broker: BrokerId,
     fetchers: ReplicaFetchers,

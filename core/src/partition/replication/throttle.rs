@@ -94,7 +94,7 @@ pub(in crate::partition) struct Throttles {
     following: Throttle,
     /// The throttled partitions that the broker leads, on all of its shards.
     led: BTreeSet<(ShardId, PartitionId)>,
-    /// Those that it follows.
+    /// The throttled partitions that the broker follows, on all of its shards.
     followed: BTreeSet<(ShardId, PartitionId)>,
 }
 
@@ -207,7 +207,7 @@ fn wake_throttled(replicas: &Replicas, watches: &mut Watches) {
 }
 
 fn resume_throttled(replicas: &Replicas, fetchers: &mut ReplicaFetchers) {
-    for (&id, follower) in replicas.followers.iter().filter(|(_, it)| it.replica.state.throttled.follower) {
+    for (&id, follower) in replicas.followers.iter().filter(|(_, follower)| follower.replica.state.throttled.follower) {
         if follower.replica.state.leader.is_some() {
             fetchers.resume(id);
         }

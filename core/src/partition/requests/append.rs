@@ -59,7 +59,7 @@ impl Appender {
         }
 
         let header = BatchHeader::parse(bytes).ok();
-        // Without a response there is no retry to wait for.
+        // A producer with `acks=0` never retries, so its batch is not deferred.
         admit(now, leader, header.as_ref().filter(|_| acks != Acks::None))?;
 
         let codecs = &mut self.codecs;

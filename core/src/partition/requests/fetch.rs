@@ -83,7 +83,7 @@ impl<'a> Reader<'a> {
         true
     }
 
-    /// Whether a fetch would neither tell the reader anything nor have any effect here.
+    /// Whether a fetch would neither return anything new nor have any effect here.
     pub(super) fn is_up_to_date(&self, now: Now, IdleTarget { target, log_start_offset }: &IdleTarget) -> bool {
         let Ok((replica, end)) = self.readable(now, target) else { return false };
         let Some(image) = self.image else { return false };
@@ -115,8 +115,9 @@ impl<'a> Reader<'a> {
             (None, None) => return Err(self.replicas.absent(id)),
         };
 
-        let is_held_back =
-            |reader| self.replicas.leaders.get(&id).is_some_and(|it| self.throttles.is_held_back(now.mono, it, reader));
+        let is_held_back = |reader| {
+            self.replicas.leaders.get(&id).is_some_and(|leader| self.throttles.is_held_back(now.mono, leader, reader))
+        };
         let end = match &target.replica {
             // A throttled follower gets the partition's offsets, but no records.
             Some(reader) if is_held_back(reader.broker) => target.offset,

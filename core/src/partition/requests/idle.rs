@@ -57,7 +57,7 @@ impl IdleReaders {
         }
     }
 
-    /// Wakes the sessions for which the replicas that were accessed have news.
+    /// Wakes the sessions that are no longer up to date with a replica that was accessed.
     pub fn wake_changed(&mut self, now: Now, reader: &mut Reader<'_>, out: &mut Outbox) {
         self.unreviewed.extend(reader.replicas.take_accessed());
 
@@ -79,7 +79,7 @@ impl IdleReaders {
         }
     }
 
-    /// Tells all leaders when their followers have last fetched.
+    /// Records in all leaders when their followers have last fetched.
     pub fn count_fetches(&self, replicas: &mut Replicas) {
         for same in self.readers.values().flatten().filter(|same| same.idle.target.replica.is_some()) {
             for key in &same.sessions {

@@ -32,7 +32,7 @@ pub struct StepId {
     broker: BrokerId,
 }
 
-/// See the [module](self).
+/// One attempt to take a restore point: its remaining steps, and the leaders that have yet to do the current one.
 pub(super) struct Attempt {
     token: u64,
     /// The point, as far as it is known.

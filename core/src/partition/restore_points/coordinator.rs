@@ -58,7 +58,7 @@ pub(super) struct PointStatus {
     pub(super) problem: Option<String>,
 }
 
-/// See the [module](self).
+/// Schedules, stores and expires the restore points of a cluster.
 pub(super) struct Coordinator {
     random: ChaCha12Rng,
     store: StoreClient<Purpose>,

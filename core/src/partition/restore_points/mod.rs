@@ -138,7 +138,7 @@ impl RestorePoints {
         }
     }
 
-    /// Handles the response to one of those. `None` if the request has failed.
+    /// Handles the response to an inter-broker request. `None` if the request has failed.
     pub(super) fn handle_response(&mut self, host: &mut Host<'_>, id: StepId, response: Option<AnyResponse>) {
         if let Some(roles) = &mut self.roles {
             roles.coordinator.handle_response(host, id, response);

@@ -29,7 +29,7 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of ended attempts whose delayed requests are recognized.
 const ENDED_MAX: usize = 16;
 
-/// See the [module](self).
+/// A shard's state in one attempt to take a restore point, for the partitions that it leads.
 pub(super) struct Participant {
     session: Option<Session>,
     ended: VecDeque<u64>,

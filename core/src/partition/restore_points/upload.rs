@@ -23,10 +23,10 @@ use crate::remote::store::{Operation, StoreClient, StoreId, StoreResult, StoreUs
 /// No further piece is read while so many are being stored.
 const REQUESTS_MAX: usize = 16;
 
-/// The same for their size, in extents.
+/// No further piece is read while those being stored have the size of so many extents.
 const BUFFERED_EXTENTS_MAX: u64 = 2;
 
-/// See the [module](self).
+/// Uploads the log tails that a shard has pinned for a restore point.
 pub(super) struct Uploader {
     pub(super) store: StoreClient<Put>,
     /// The bytes in its requests, including those of cancelled uploads.

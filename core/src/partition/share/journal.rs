@@ -9,7 +9,7 @@ use highwater_wire::update_share_state::StateRange;
 /// A place in a journal: the number of entries before it.
 pub(super) type Mark = u64;
 
-/// See the [module](self).
+/// The state changes of a share partition that its group's coordinator has not confirmed yet.
 #[derive(Debug, Default)]
 pub(super) struct Journal {
     entries: VecDeque<Entry>,

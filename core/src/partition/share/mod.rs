@@ -82,7 +82,7 @@ pub struct QueueId(PartitionId, u64);
 /// The number of a waiting request, in the order of arrival.
 type RequestId = u64;
 
-/// See the [module](self).
+/// The share partitions that a shard leads, with one queue for each share group and partition.
 #[derive(Default)]
 pub(super) struct SharePartitions {
     queues: BTreeMap<QueueId, Box<Hosted>>,

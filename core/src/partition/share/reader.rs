@@ -82,7 +82,7 @@ impl ShareJob {
 impl SharePartitions {
     pub fn handle_job(&mut self, host: &mut Host<'_>, job: JobId, output: io::Result<ShareJobOutput>) {
         let id = self.reads.running.remove(&job).expect("a job ends once");
-        // Those in line go first, or a busy queue would keep its job.
+        // Queues that are already waiting go first, or a busy queue would keep its job.
         while self.reads.running.len() < JOBS_MAX
             && let Some(next) = self.reads.line.pop_front()
         {

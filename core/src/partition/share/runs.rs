@@ -73,7 +73,7 @@ pub(super) struct Counts {
     pub blocked: i64,
 }
 
-/// See the [module](self).
+/// The unfinished records of a share partition, as runs of consecutive offsets in the same state.
 #[derive(Debug, Default)]
 pub(super) struct Runs {
     by_offset: BTreeMap<i64, Run>,

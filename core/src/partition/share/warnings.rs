@@ -8,7 +8,7 @@ use crate::time::Instant;
 
 const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// See the [module](self).
+/// The rate limit on the warnings of one share partition.
 #[derive(Debug, Default)]
 pub(super) struct Warnings {
     recent: Vec<(Discriminant<ShareWarning>, Instant)>,

@@ -16,7 +16,7 @@ use crate::metadata::features::has_tiered_storage;
 use crate::remote::names;
 use crate::remote::store::{Operation, StoreClient, StoreId, StoreResult, StoreUser};
 
-/// See the [module](self).
+/// The state of the cluster's claim on its bucket, as one shard knows it.
 pub(super) struct Claim {
     pub store: StoreClient<Step>,
     /// The generation that this shard has chosen. Retries keep it, so they leave no further claims.

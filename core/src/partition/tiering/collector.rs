@@ -26,7 +26,7 @@ use crate::time::Instant;
 /// The objects that wait for their deletion. A sweep finds those that exceed it.
 const GARBAGE_MAX: usize = 100_000;
 
-/// See the [module](self).
+/// The garbage collector of tiered storage, which deletes the objects that nothing refers to.
 pub(super) struct Collector {
     pub store: StoreClient<Step>,
     garbage: VecDeque<Garbage>,

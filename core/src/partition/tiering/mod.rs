@@ -9,7 +9,7 @@
 //! | `replica` | a replica's view of both tiers |
 //! | `restarts` | a new leader that is behind the bucket |
 //! | `collector`, `sweep`, `permit` | deleting objects that nothing refers to |
-//! | `problems` | what the operator is told |
+//! | `problems` | the failures that are reported to the operator |
 //!
 //! The invariants are in `docs/contributing/tiered-storage.md`. Sources: KIP-405, KIP-1023.
 
@@ -71,7 +71,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(8);
 /// The ticket of this part's requests to the controller.
 const TICKET: Ticket = Ticket(0);
 
-/// See the [module](self).
+/// A shard's part in tiered storage: uploads, local retention, and the deletion of objects.
 pub(super) struct Tiering {
     /// The tiered partitions with a replica on this shard.
     partitions: BTreeSet<PartitionId>,

@@ -14,7 +14,7 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 /// A failure that has not recurred for so long is over. That is longer than a request with its retries takes by default.
 const EXPIRY: Duration = Duration::from_secs(150);
 
-/// See the [module](self).
+/// The current failure of each task of tiered storage that has one.
 #[derive(Default)]
 pub(super) struct Problems(BTreeMap<TieringTask, Problem>);
 

@@ -17,7 +17,7 @@ use crate::time::Instant;
 /// A lost root must not keep a partition offline. By default, Java's producer gives up a batch after this time.
 const WAIT_MAX: Duration = Duration::from_mins(2);
 
-/// See the [module](self).
+/// The new leaders that wait for the producers' state from the bucket, to restart their logs at its end.
 #[derive(Default)]
 pub(in crate::partition) struct Restarts {
     deadlines: BTreeMap<PartitionId, Instant>,

@@ -14,7 +14,7 @@ use crate::remote::names;
 use crate::remote::store::{NAMES_MAX, Operation};
 use crate::time::Instant;
 
-/// See the [module](self).
+/// One search for the objects of a partition that its manifest does not refer to.
 pub(super) struct Sweep {
     pub pointer: Arc<RemoteLog>,
     /// The offset of the image that had the pointer.

@@ -41,7 +41,7 @@ const REQUESTS_MAX: usize = 64;
 /// The pointers in one request to the controller.
 const PROPOSALS_MAX: usize = 1000;
 
-/// See the [module](self).
+/// The uploads of the tiered partitions that a shard leads.
 pub(super) struct Uploads {
     pub store: StoreClient<Put>,
     pub pacer: Pacer,

@@ -24,7 +24,7 @@ const BURST: Duration = Duration::from_millis(250);
 /// WAL. A flood would otherwise begin there.
 const OBSERVATION: Duration = Duration::from_millis(500);
 
-/// See the [module](self).
+/// Decides from sync latencies and the append rate whether a shard's large appends use the WAL.
 #[derive(Default)]
 pub(super) struct PolicyChooser {
     /// The shard's share of the rate; 0 leaves the choice to each log.

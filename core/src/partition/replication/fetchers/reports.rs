@@ -1,4 +1,4 @@
-//! Sync reports: how a follower tells its leader of a completed sync while its fetch is parked there.
+//! Sync reports: how a follower notifies its leader of a completed sync while its fetch is parked there.
 //!
 //! A report repeats positions of the fetch in flight, with higher synced offsets. It follows that fetch on the same
 //! connection, so the leader handles it at once, and its empty response arrives together with the fetch's.

@@ -49,7 +49,7 @@ const MEMBER_ACTIVE_MAX: Duration = Duration::from_secs(10);
 /// lost its coordinator keeps them.
 const MEMBER_SILENCE_MAX: Duration = Duration::from_secs(5);
 
-/// See the [module](self).
+/// The delivery state of one share group's records in one partition, on that partition's leader.
 #[derive(Debug)]
 pub(super) struct Queue {
     pub config: Arc<ShareGroupConfig>,
