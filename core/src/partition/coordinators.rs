@@ -216,8 +216,8 @@ impl<M: Coordinator> Hosting<M> {
     }
 
     fn poll_timeout(&self, timeout: Duration) -> Option<(Instant, Reason)> {
-        let late = self.hosted.waiting_since().map(|since| (since + timeout, "an answer that is not replicated"));
-        let unconfirmed = self.unconfirmed.front().map(|read| (read.deadline, "a roll call of followers"));
+        let late = self.hosted.waiting_since().map(|since| (since + timeout, "uncommitted coordinator write"));
+        let unconfirmed = self.unconfirmed.front().map(|read| (read.deadline, "coordinator leadership check"));
         // Most coordinators have no request in progress.
         if late.is_none() && unconfirmed.is_none() {
             return self.next_decision();

@@ -69,7 +69,7 @@ impl Partitions {
             gauges: self.gauges().into_iter().chain(integrity).chain(remote).collect(),
             scrubbed_bytes: self.scrubber.bytes(),
             truncated_records: self.replicas.truncated_records,
-            syncs: self.replicas.lane.latencies().clone(),
+            syncs: self.replicas.syncs.latencies().clone(),
             wal_writes: self.durability.wal().latencies().clone(),
             traffic: self.traffic.clone(),
             logs: self.replicas.iter().map(log).collect(),

@@ -27,7 +27,7 @@ use bytes::Bytes;
 use commit_lag::CommitLag;
 use highwater_wire::ErrorCode;
 use highwater_wire::records::Codecs;
-use isr::Pending;
+use isr::PendingProposal;
 pub(super) use isr::{Proposal, ProposalStatus, Repair};
 use last_error::LastRetriableError;
 pub(super) use leadership_check::LeadershipCheck;
@@ -67,7 +67,7 @@ pub(super) struct Leader {
     leader_acked_end: Offset,
     commit_lag: CommitLag,
     followers: Followers,
-    pending: Pending,
+    pending: PendingProposal,
     waiting_for_watermark: BTreeMap<Offset, Vec<Parked>>,
     waiting_for_local_log: BTreeMap<Offset, Vec<Parked>>,
 }
@@ -108,7 +108,7 @@ impl Leader {
             leader_acked_end: Offset(0),
             commit_lag: CommitLag::default(),
             followers: Followers::default(),
-            pending: Pending::default(),
+            pending: PendingProposal::default(),
             waiting_for_watermark: BTreeMap::new(),
             waiting_for_local_log: BTreeMap::new(),
         };
@@ -154,8 +154,8 @@ impl Leader {
             self.repairs.begin_epoch();
             self.followers.begin_next_epoch(now, others, self.epoch_start);
         } else {
-            self.pending.settle(state.partition_epoch);
-            self.followers.keep(now, others);
+            self.pending.drop_superseded(state.partition_epoch);
+            self.followers.update_within_epoch(now, others);
         }
 
         self.replica.state = state;
@@ -462,7 +462,7 @@ impl Leader {
 
     /// Proposes a larger ISR if a follower has caught up and may join. Returns whether there is a proposal to send.
     pub(super) fn maybe_expand_isr(&mut self, now: Instant, image: &Image) -> bool {
-        if !self.pending.is_free(now) {
+        if !self.pending.may_propose(now) {
             return false;
         }
 
@@ -508,7 +508,7 @@ impl Leader {
 
     /// Proposes the unchanged ISR, to report that this broker has recovered from an unclean election.
     pub(super) fn maybe_end_recovery(&mut self, now: Instant, image: &Image) -> bool {
-        let is_due = self.state().is_recovering && self.pending.is_free(now);
+        let is_due = self.state().is_recovering && self.pending.may_propose(now);
         if is_due {
             self.propose(self.state().isr.clone(), image);
         }
@@ -519,7 +519,7 @@ impl Leader {
     /// switch to fsync began this epoch, so the followers' positions in it are fsynced offsets.
     pub(super) fn maybe_report_synced(&mut self, now: Instant, image: &Image) -> bool {
         let is_awaited = self.state().is_cached && self.state().counting == Counting::Synced;
-        if !is_awaited || self.is_under_minimum() || !self.pending.is_free(now) {
+        if !is_awaited || self.is_under_minimum() || !self.pending.may_propose(now) {
             return false;
         }
 
@@ -538,7 +538,7 @@ impl Leader {
     }
 
     fn propose_only(&mut self, staying: BTreeSet<BrokerId>, now: Instant, image: &Image) -> bool {
-        let is_due = self.pending.is_free(now) && staying.len() < self.state().isr.len();
+        let is_due = self.pending.may_propose(now) && staying.len() < self.state().isr.len();
         if is_due {
             self.propose(staying, image);
         }

@@ -218,7 +218,7 @@ impl Partitions {
         let durability = Durability::open(&config, &mut disk, Secret::Salt.stream(seed), now.mono)?;
         let cache = Cache::new(config.remote.cache_bytes, config.shards, config.remote.request_timeout);
         let mut replicas = Replicas::new(disk, cache, Secret::Serials.stream(seed));
-        replicas.lane.mark_directory(LogPath::root());
+        replicas.syncs.mark_directory(LogPath::root());
 
         Ok(Self {
             image: None,
@@ -248,7 +248,7 @@ impl Partitions {
         }
         let is_ready = self.readiness == Readiness::Ready;
         earliest(&[
-            self.durability.poll_timeout(&self.replicas.lane),
+            self.durability.poll_timeout(&self.replicas.syncs),
             self.replicas.disk.poll_timeout(),
             self.replication.poll_timeout(is_ready),
             self.cleaning.poll_timeout(is_ready),
@@ -401,7 +401,7 @@ impl Partitions {
     }
 
     fn maybe_become_ready(&mut self, out: &mut Outbox) {
-        if self.readiness == Readiness::Recovered && self.replicas.lane.is_idle() {
+        if self.readiness == Readiness::Recovered && self.replicas.syncs.is_idle() {
             self.readiness = Readiness::Ready;
             self.durability.wal_mut().set_enabled(true);
             out.events.push(Event::Ready);
@@ -415,7 +415,7 @@ impl Partitions {
 
     fn maybe_finish_stop(&mut self, now: Now, out: &mut Outbox) {
         let Readiness::Stopping { passes_left, passed } = self.readiness else { return };
-        if !self.replicas.lane.is_idle() || !self.durability.wal().is_idle() {
+        if !self.replicas.syncs.is_idle() || !self.durability.wal().is_idle() {
             return;
         }
 
@@ -445,13 +445,13 @@ impl Partitions {
         for id in logs {
             let replica = self.replicas.get_mut(id).expect("it was just listed");
             match are_many && replica.bytes_since_checkpoint < limits::STOP_CHECKPOINT_BYTES_MIN {
-                true => self.replicas.lane.mark_dirty(id),
+                true => self.replicas.syncs.mark_dirty(id),
                 false => self.replicas.checkpoint(now, id, out),
             }
         }
 
         // A completed sync calls this method again, so there must be one even if the shard has no logs.
-        self.replicas.lane.mark_directory(LogPath::root());
+        self.replicas.syncs.mark_directory(LogPath::root());
     }
 
     fn is_stopping(&self) -> bool {

@@ -42,7 +42,7 @@ impl Partitions {
         let keeps = is_deleted && planted::is(Bug::NamesakeTakesLog);
         if keeps {
             self.cleaning.stop_compaction_of(id, &mut self.replicas, out);
-            self.durability.truncations_mut().begin_removal(id, None, Vec::new(), &mut self.replicas.lane);
+            self.durability.truncations_mut().begin_removal(id, None, Vec::new(), &mut self.replicas.syncs);
         }
         keeps
     }

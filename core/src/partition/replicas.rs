@@ -12,7 +12,7 @@ use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::Rng as _;
 
 use super::damage::WHOLE_LOG;
-use super::durability::SyncLane;
+use super::durability::SyncQueue;
 use super::follower::Follower;
 use super::leader::Leader;
 use super::replica::{PartitionState, Replica};
@@ -39,7 +39,7 @@ pub(super) struct Replicas {
     pub(super) followers: TrackedMap<Follower>,
     /// Partitions whose logs could not be opened for lack of disk space or file descriptors.
     pub(super) unopened: BTreeMap<PartitionId, Assignment>,
-    pub(super) lane: SyncLane,
+    pub(super) syncs: SyncQueue,
     /// The offsets that are to be scrubbed at once.
     pub(super) suspects: BTreeMap<PartitionId, Range<Offset>>,
     /// The replicas whose next fetch must report that damage was found, or is gone.
@@ -65,7 +65,7 @@ impl Replicas {
             leaders: TrackedMap::new(),
             followers: TrackedMap::new(),
             unopened: BTreeMap::new(),
-            lane: SyncLane::default(),
+            syncs: SyncQueue::default(),
             suspects: BTreeMap::new(),
             damage_changed: BTreeSet::new(),
             full_peers: Vec::new(),
@@ -122,11 +122,11 @@ impl Replicas {
     /// # Errors
     /// The partition is not led here, or its leader is [unconfirmed](crate::unconfirmed).
     pub(super) fn leader(&self, id: PartitionId) -> Result<&Leader, ErrorCode> {
-        self.leaders.get(&id).filter(|leader| !leader.is_unconfirmed).ok_or_else(|| self.absent(id))
+        self.leaders.get(&id).filter(|leader| !leader.is_unconfirmed).ok_or_else(|| self.error_for_absent(id))
     }
 
     /// The error for a request that needs a leader or replica which is not here.
-    pub(super) fn absent(&self, id: PartitionId) -> ErrorCode {
+    pub(super) fn error_for_absent(&self, id: PartitionId) -> ErrorCode {
         if self.unopened.contains_key(&id) { ErrorCode::KafkaStorageError } else { ErrorCode::NotLeaderOrFollower }
     }
 
@@ -155,7 +155,7 @@ impl Replicas {
         set_keys(&mut replica.log, keys, &mut self.serials);
         if *replica.log.config() != config {
             replica.log.set_config(config);
-            self.lane.mark_dirty(id);
+            self.syncs.mark_dirty(id);
         }
     }
 
@@ -174,7 +174,7 @@ impl Replicas {
 
     /// Checkpoints an open log with the disk space that `purpose` may use, for when freeing space depends on it.
     pub(super) fn checkpoint_for(&mut self, purpose: Purpose, now: Now, id: PartitionId, out: &mut Outbox) {
-        self.lane.mark_dirty(id);
+        self.syncs.mark_dirty(id);
         let (replica, disk) = self.on_disk(id).expect("only open logs are checkpointed");
         if let Err(error) = disk.for_purpose(purpose, |disk| replica.checkpoint(disk, now)) {
             self.handle_io_error(id, "cannot write the checkpoint of", error, out);
@@ -217,7 +217,7 @@ impl Replicas {
     pub(super) fn release_unused_space(&mut self) {
         let releasing = self.iter().filter(|(_, replica)| replica.log.has_unused_space());
         for id in releasing.map(|(id, _)| id).collect::<Vec<_>>() {
-            self.lane.mark_dirty(id);
+            self.syncs.mark_dirty(id);
             self.is_release_due = true;
         }
     }

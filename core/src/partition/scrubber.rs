@@ -235,7 +235,7 @@ fn report(id: PartitionId, found: Corruption, replicas: &mut Replicas, truncatio
     let Some((replica, disk)) = replicas.on_disk(id).filter(|_| !truncations.contains(id)) else { return };
     // Later records get a segment of their own, or finding them would lead over the corrupt batch.
     match replica.log.close_segments_before(disk, end) {
-        Ok(_) => replicas.lane.mark_dirty(id),
+        Ok(_) => replicas.syncs.mark_dirty(id),
         Err(error) => replicas.handle_io_error(id, "cannot roll a segment of", error, out),
     }
 }

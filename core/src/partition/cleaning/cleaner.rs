@@ -157,7 +157,7 @@ impl Cleaner {
             Ok(None) => {}
             Ok(Some(base_offset)) => {
                 out.events.push(Event::SegmentRolled { partition: id, base_offset });
-                replicas.lane.mark_dirty(id);
+                replicas.syncs.mark_dirty(id);
             }
             Err(error) => {
                 replicas.handle_io_error(id, "cannot roll a segment of", error, out);
@@ -216,7 +216,7 @@ impl Cleaner {
         if resources.replicas.get_mut(id).is_none() {
             return;
         }
-        resources.replicas.lane.mark_dirty(id);
+        resources.replicas.syncs.mark_dirty(id);
         let (replica, disk) = resources.replicas.on_disk(id).expect("checked by the caller");
 
         let resume = now.mono + done.as_ref().map_or(Duration::ZERO, |done| self.config.pause(done.bytes()));

@@ -101,13 +101,13 @@ impl Cleaning {
         // On a full disk, retention may stop halfway and continue after a sync.
         let has_paused = disk.unsynced_replacements() > replaced_before;
         if replica.log.awaits_flush() || has_paused {
-            replicas.lane.mark_dirty(id);
+            replicas.syncs.mark_dirty(id);
         }
 
         match removed {
             Ok(removed) if removed.is_empty() => {}
             Ok(removed) => {
-                replicas.lane.mark_dirty(id);
+                replicas.syncs.mark_dirty(id);
                 for RemovedSegment { base_offset, bytes } in removed {
                     out.events.push(Event::SegmentDeleted { partition: id, base_offset, bytes });
                 }

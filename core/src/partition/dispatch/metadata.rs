@@ -57,7 +57,7 @@ impl Partitions {
         // The shard becomes ready when a sync completes, so it needs one even if it has no logs.
         if self.readiness == Readiness::Waiting {
             self.readiness = Readiness::Recovered;
-            self.replicas.lane.mark_directory(LogPath::root().join(directory::PARTITIONS));
+            self.replicas.syncs.mark_directory(LogPath::root().join(directory::PARTITIONS));
         }
         if self.readiness == Readiness::Ready {
             self.replication.isr_changes_mut().report_logs(hosted.into_iter(), image);
@@ -170,7 +170,7 @@ impl Partitions {
 
         // The high watermark may have waited only for a member that has now left the ISR.
         if !(has_shrunk && planted::is(Bug::HighWatermarkStuckAfterShrink)) {
-            self.replicas.lane.mark_dirty(id);
+            self.replicas.syncs.mark_dirty(id);
             self.advance_leader(now, id, out);
         }
     }
@@ -218,7 +218,7 @@ impl Partitions {
         let is_same = (known.leader, known.leader_epoch) == (state.leader, state.leader_epoch);
         if known.counting != state.counting {
             // Data that is only in the page cache may now need an fsync to count.
-            self.replicas.lane.mark_dirty(id);
+            self.replicas.syncs.mark_dirty(id);
         }
         follower.adopt(state);
         if is_same {
@@ -252,13 +252,13 @@ impl Partitions {
             self.replication.isr_changes_mut().schedule_lag_check(now.mono);
         }
 
-        self.replicas.lane.mark_dirty(id);
+        self.replicas.syncs.mark_dirty(id);
         self.begin_epoch(now, id, out);
     }
 
     fn begin_following(&mut self, id: PartitionId, replica: Replica, out: &mut Outbox) {
         self.replicas.followers.insert(id, Follower::new(replica));
-        self.replicas.lane.mark_dirty(id);
+        self.replicas.syncs.mark_dirty(id);
         self.follow_leader(id, out);
     }
 
@@ -297,17 +297,17 @@ impl Partitions {
                 id,
                 Some(assignment),
                 Vec::new(),
-                &mut self.replicas.lane,
+                &mut self.replicas.syncs,
             ),
             Ok(Some(mut log)) => {
                 self.replicas.set_keys(&mut log, assignment.keys);
                 // The partition may still be listed for a retry.
                 self.replicas.unopened.remove(&id);
-                self.replicas.lane.mark_directory(LogPath::root().join(directory::PARTITIONS));
+                self.replicas.syncs.mark_directory(LogPath::root().join(directory::PARTITIONS));
 
                 let leads = assignment.state.leader == Some(self.config.broker);
                 let replica = Replica::new(log, assignment.state);
-                self.replicas.lane.mark_dirty(id);
+                self.replicas.syncs.mark_dirty(id);
                 if leads {
                     self.begin_leading(now, id, replica, out);
                 } else {

@@ -43,7 +43,7 @@ impl Partitions {
             PartitionRequest::DescribeProducers(ids) => {
                 let describe = |id| {
                     let producers = self.replicas.get_mut(id).map(|replica| replica.log.describe_producers());
-                    producers.ok_or_else(|| self.replicas.absent(id))
+                    producers.ok_or_else(|| self.replicas.error_for_absent(id))
                 };
                 respond(caller, PartitionResponse::Producers(ids.into_iter().map(describe).collect()), out);
             }
@@ -325,7 +325,7 @@ impl Partitions {
         let rows = targets.iter().map(delete).collect();
 
         self.requests.deletions.insert(caller, deadline, rows);
-        self.replicas.lane.notify_after_sync(caller);
+        self.replicas.syncs.notify_after_sync(caller);
         self.advance_tiering(now, out);
     }
 }

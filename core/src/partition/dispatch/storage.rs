@@ -156,7 +156,7 @@ impl Partitions {
 
     /// Opens the next portion of the logs that a starting shard has deferred, once the previous one is synced.
     fn open_next_portion(&mut self, now: Now, out: &mut Outbox) {
-        let is_due = self.readiness == Readiness::Recovered && self.replicas.lane.is_idle();
+        let is_due = self.readiness == Readiness::Recovered && self.replicas.syncs.is_idle();
         if !is_due || !self.durability.portions_mut().begin_next() {
             return;
         }

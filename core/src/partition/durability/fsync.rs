@@ -22,7 +22,7 @@ use crate::time::Instant;
 
 /// What a shard's next fsync must cover, and the fsync in flight.
 #[derive(Default)]
-pub(in crate::partition) struct SyncLane {
+pub(in crate::partition) struct SyncQueue {
     pub(super) tails: TailSyncs,
     dirty: BTreeSet<PartitionId>,
     directories: BTreeSet<LogPath>,
@@ -48,7 +48,7 @@ pub(in crate::partition) struct InFlight {
     pub(in crate::partition) waiters: Vec<Caller>,
 }
 
-impl SyncLane {
+impl SyncQueue {
     /// The durations of fsyncs.
     pub(in crate::partition) fn latencies(&self) -> &Histogram {
         &self.latencies

@@ -1,6 +1,6 @@
 //! Makes a shard's logs durable: fsyncs, the WAL, recovery points, checkpoints and crash-safe truncation.
 //!
-//! Other parts mark logs as dirty in the [`SyncLane`] or hand appends to the [`Wal`]. [`Durability`] turns both into
+//! Other parts mark logs as dirty in the [`SyncQueue`] or hand appends to the [`Wal`]. [`Durability`] turns both into
 //! disk requests, and records in the logs how far each completed request reached.
 //!
 //! Invariant: a recovery point never exceeds the offset up to which its log's segments are fsynced.
@@ -18,7 +18,7 @@ mod wal;
 use std::collections::BTreeSet;
 
 use checkpoints::CheckpointSchedule;
-pub(super) use fsync::SyncLane;
+pub(super) use fsync::SyncQueue;
 use portions::RecoveryPortions;
 use rand_chacha::ChaCha12Rng;
 use spares::SpareBudget;
@@ -105,9 +105,9 @@ impl Durability {
         self.recovery_points.get(id)
     }
 
-    pub(super) fn poll_timeout(&self, lane: &SyncLane) -> Option<(Instant, Reason)> {
-        let sync = lane.due().map(|due| (due, "sync"));
-        let tail_sync = lane.tail_sync_due().map(|due| (due, "sync"));
+    pub(super) fn poll_timeout(&self, syncs: &SyncQueue) -> Option<(Instant, Reason)> {
+        let sync = syncs.due().map(|due| (due, "sync"));
+        let tail_sync = syncs.tail_sync_due().map(|due| (due, "sync"));
         let checkpoint = Some((self.checkpoints.due(), "checkpoint"));
         earliest(&[self.wal.poll_timeout(), self.truncations.poll_timeout(), sync, tail_sync, checkpoint])
     }
@@ -125,7 +125,7 @@ impl Durability {
         }
 
         if self.checkpoints.is_first_turn() {
-            self.wal.flush_periodically(&mut replicas.lane);
+            self.wal.flush_periodically(&mut replicas.syncs);
         }
         let logs = replicas.ids();
         for id in self.checkpoints.take_turn(&logs) {
@@ -138,15 +138,15 @@ impl Durability {
         out.syncs.extend(replicas.disk.take_sync_retry(now));
         self.truncations.maybe_retry(now, replicas, out);
         if let Some(reserve) = replicas.disk.take_dirty() {
-            replicas.lane.mark_directory(reserve);
+            replicas.syncs.mark_directory(reserve);
         }
         self.wal.maybe_submit_write(now, replicas, out);
 
         // The full sync goes first, because it cannot begin during the tail sync.
-        let are_tails_due = replicas.lane.tail_sync_due().is_some_and(|due| due <= now);
-        let mut tails = if are_tails_due { replicas.lane.tails.take_pending(now) } else { BTreeSet::new() };
+        let are_tails_due = replicas.syncs.tail_sync_due().is_some_and(|due| due <= now);
+        let mut tails = if are_tails_due { replicas.syncs.tails.take_pending(now) } else { BTreeSet::new() };
         self.retain_tails(&mut tails, replicas);
-        if replicas.lane.due().is_some_and(|due| due <= now) {
+        if replicas.syncs.due().is_some_and(|due| due <= now) {
             self.submit_sync(now, replicas, out);
             self.retain_tails(&mut tails, replicas);
         }
@@ -160,10 +160,10 @@ impl Durability {
         logs.retain(|&id| {
             match replicas.get_mut(id).map_or(SyncNeed::Nothing, |replica| replica.log.sync_need()) {
                 SyncNeed::Tail if !self.truncations.contains(id) => return true,
-                SyncNeed::Tail | SyncNeed::Full => replicas.lane.mark_dirty(id),
-                SyncNeed::Undecided => replicas.lane.tails.defer(id),
-                // A start or a shutdown that waits for the lane to be idle continues only after a sync.
-                SyncNeed::Nothing if !self.wal.is_enabled() => replicas.lane.mark_dirty(id),
+                SyncNeed::Tail | SyncNeed::Full => replicas.syncs.mark_dirty(id),
+                SyncNeed::Undecided => replicas.syncs.tails.defer(id),
+                // A start or a shutdown that waits for the sync queue to be idle continues only after a sync.
+                SyncNeed::Nothing if !self.wal.is_enabled() => replicas.syncs.mark_dirty(id),
                 SyncNeed::Nothing => {}
             }
             false
@@ -178,7 +178,7 @@ impl Durability {
                 return out.halt(halt_of("cannot prepare a sync of", replica.log.dir().as_str(), error));
             }
         }
-        let slot = replicas.lane.tails.submit(logs);
+        let slot = replicas.syncs.tails.submit(logs);
         out.syncs.push(SyncRequest { token: slot.token(), files, directories: Vec::new() });
     }
 
@@ -190,7 +190,7 @@ impl Durability {
         replicas: &mut Replicas,
     ) -> BTreeSet<PartitionId> {
         replicas.disk.end_tail_sync(slot);
-        let (logs, latency) = replicas.lane.complete_tails(now, slot);
+        let (logs, latency) = replicas.syncs.complete_tails(now, slot);
         self.wal.note_tail_sync(now, latency);
         for id in &logs {
             if let Some(replica) = replicas.get_mut(*id) {
@@ -204,7 +204,7 @@ impl Durability {
     /// Completes the full sync in flight. Each of its logs must be passed to [`Self::mark_synced`].
     pub(super) fn complete_sync(&mut self, now: Instant, token: SyncToken, replicas: &mut Replicas) -> fsync::InFlight {
         replicas.disk.end_sync();
-        let done = replicas.lane.complete(now, token);
+        let done = replicas.syncs.complete(now, token);
         if let Some(submitted_at) = done.timed_from {
             self.wal.note_sync(now - submitted_at);
         }
@@ -217,8 +217,8 @@ impl Durability {
         let mut reached = Vec::new();
         let mut points = Vec::new();
         let releases_space = replicas.take_release_due() || self.is_stopping;
-        let marked = replicas.lane.take_dirty();
-        let unrecorded = replicas.lane.tails.take_unrecorded(now);
+        let marked = replicas.syncs.take_dirty();
+        let unrecorded = replicas.syncs.tails.take_unrecorded(now);
 
         for &id in marked.union(&unrecorded) {
             let Some((replica, disk)) = replicas.on_disk(id) else { continue };
@@ -268,7 +268,7 @@ impl Durability {
         }
         self.recovery_points.add_dirty(&replicas.disk, &mut files, &mut directories);
 
-        let mut sync = replicas.lane.submit(now, files, directories, reached);
+        let mut sync = replicas.syncs.submit(now, files, directories, reached);
         self.wal.maybe_preallocate(&mut sync, &mut replicas.disk, out);
         replicas.disk.begin_sync();
         out.syncs.push(sync);
@@ -298,7 +298,7 @@ impl Durability {
         // The log now has data to lose. Another fsync records a recovery point, by which a loss can be detected.
         let needs_point = before == Offset(0) && offset > before && !self.truncations.contains(id);
         if needs_point || replica.log.awaits_sync() {
-            replicas.lane.mark_dirty(id);
+            replicas.syncs.mark_dirty(id);
         }
     }
 
@@ -309,7 +309,7 @@ impl Durability {
             let point = |id| Some((id, replicas.get_mut(id)?.log.flushed_offset()));
             let points: Vec<_> = synced.into_iter().filter_map(point).collect();
             self.record_points(&points, &mut replicas.disk, out);
-            self.wal.continue_flush(flush, &mut replicas.lane);
+            self.wal.continue_flush(flush, &mut replicas.syncs);
         }
 
         // The WAL must release a log before its truncation, or recovery would write the truncated records back.

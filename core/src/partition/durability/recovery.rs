@@ -34,7 +34,7 @@ impl Durability {
         let recovery_point = self.recovery_points.get(id).unwrap_or(Offset(0));
         let io = |error| OpenLogError::Io { dir: path.clone(), error };
         if !replicas.exists(&path).map_err(io)? {
-            // Recovery would report a new log as damaged, because it ends below the old recovery point.
+            // The recovery point describes the lost log, so it must be durably reset before a new log is created.
             if recovery_point > Offset(0) {
                 return Ok(None);
             }
@@ -94,7 +94,7 @@ impl Durability {
         for (id, renamed) in renamed {
             // The recovery point may still describe the renamed log, so it is reset first.
             if self.recovery_points.get(id).is_some() && !kept.contains_key(&id) {
-                self.truncations.begin_removal(id, assigned.get(&id).cloned(), renamed, &mut replicas.lane);
+                self.truncations.begin_removal(id, assigned.get(&id).cloned(), renamed, &mut replicas.syncs);
                 continue;
             }
             for path in renamed {
@@ -106,7 +106,7 @@ impl Durability {
         for id in self.recovery_points.claimed().collect::<Vec<_>>() {
             let is_gone = !kept.contains_key(&id) && !assigned.contains_key(&id) && !self.truncations.is_removing(id);
             if is_gone && is_owned(id) {
-                self.truncations.begin_removal(id, None, Vec::new(), &mut replicas.lane);
+                self.truncations.begin_removal(id, None, Vec::new(), &mut replicas.syncs);
             }
         }
 

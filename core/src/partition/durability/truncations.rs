@@ -18,7 +18,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use super::SyncLane;
+use super::SyncQueue;
 use crate::disk::{Disk, LogPath, is_resource_exhausted};
 use crate::event::{Event, IntegrityEvent};
 use crate::ids::{JobId, Offset, PartitionId};
@@ -130,7 +130,7 @@ impl Truncations {
         follower.scanned_in = None;
         let end = follower.replica.log.prepare_truncation(&mut replicas.disk, offset)?;
         self.truncations.insert(id, Truncation { offset, end, preparation: Preparation::Written });
-        replicas.lane.mark_dirty(id);
+        replicas.syncs.mark_dirty(id);
         Ok(())
     }
 
@@ -163,7 +163,7 @@ impl Truncations {
         replicas: &mut Replicas,
         out: &mut Outbox,
     ) {
-        self.begin_removal(id, None, Vec::new(), &mut replicas.lane);
+        self.begin_removal(id, None, Vec::new(), &mut replicas.syncs);
         let removal = self.removals.get_mut(&id).expect("it has just begun");
         removal.unrenamed = Some(path.clone());
         if !removal.rename_directory(replicas, out) {
@@ -177,11 +177,11 @@ impl Truncations {
         id: PartitionId,
         assignment: Option<Assignment>,
         directories: Vec<LogPath>,
-        lane: &mut SyncLane,
+        syncs: &mut SyncQueue,
     ) {
         self.truncations.remove(&id);
         self.removals.insert(id, Removal { assignment, directories, ..Removal::default() });
-        lane.mark_dirty(id);
+        syncs.mark_dirty(id);
     }
 
     /// Requests an empty log that starts at `start`, once the pending removal is finished.
@@ -225,7 +225,7 @@ impl Truncations {
 
     /// When [`Self::maybe_retry`] has work.
     pub(super) fn poll_timeout(&self) -> Option<(Instant, Reason)> {
-        self.retry_at.map(|at| (at, "cut on a full disk"))
+        self.retry_at.map(|at| (at, "truncation on a full disk"))
     }
 
     /// Repeats the renames and the fsync that a full disk has prevented, if that is due.
@@ -234,7 +234,7 @@ impl Truncations {
             return;
         }
         for id in self.truncations.keys().chain(self.removals.keys()) {
-            replicas.lane.mark_dirty(*id);
+            replicas.syncs.mark_dirty(*id);
         }
         for removal in self.removals.values_mut() {
             if !removal.rename_directory(replicas, out) {
@@ -302,7 +302,7 @@ impl Truncation {
         let topic = replica.state.topic.to_string();
         out.events.push(Event::ReplicaTruncated { partition: id, topic, from, to });
         replicas.truncated_records += from.0.abs_diff(to.0);
-        replicas.lane.mark_dirty(id);
+        replicas.syncs.mark_dirty(id);
         true
     }
 }
@@ -322,7 +322,7 @@ impl Removal {
             return false;
         }
 
-        replicas.lane.mark_directory(LogPath::root().join(directory::PARTITIONS));
+        replicas.syncs.mark_directory(LogPath::root().join(directory::PARTITIONS));
         self.unrenamed = None;
         self.directories.push(renamed);
         true

@@ -27,7 +27,7 @@ use rand_chacha::rand_core::Rng as _;
 use retirement::Retirement;
 use trial::{Append, WalTrial};
 
-use super::SyncLane;
+use super::SyncQueue;
 use super::overlap::RecentLatencies;
 use crate::disk::is_resource_exhausted;
 use crate::disk::reserve::DiskWithReserve;
@@ -179,11 +179,11 @@ impl Wal {
     pub(super) fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         let file = self.file.as_ref().filter(|_| self.retirement.is_none())?;
         if !file.is_writing() {
-            return (!self.appended.is_empty() || file.has_metadata_to_write()).then_some((Instant(0), "round"));
+            return (!self.appended.is_empty() || file.has_metadata_to_write()).then_some((Instant(0), "WAL write"));
         }
 
         let spacing = self.recent_latencies.spacing(WRITES_IN_FLIGHT_MAX, OVERLAP_LATENCY_MIN)?;
-        (file.may_write() && !self.appended.is_empty()).then(|| (self.submitted_at + spacing, "round"))
+        (file.may_write() && !self.appended.is_empty()).then(|| (self.submitted_at + spacing, "WAL write"))
     }
 
     /// Whether no WAL write is due or in flight.
@@ -212,9 +212,9 @@ impl Wal {
 
         // A large direct append fills its blocks well enough, so its sync does not linger for more.
         if bytes >= SYNC_AT_ONCE_BYTES && replicas.leaders[&id].replica.log.depends_on_sync() {
-            replicas.lane.tails.mark_awaited(id);
+            replicas.syncs.tails.mark_awaited(id);
         } else {
-            replicas.lane.tails.mark_appended(id, bytes);
+            replicas.syncs.tails.mark_appended(id, bytes);
         }
     }
 
@@ -227,7 +227,7 @@ impl Wal {
         replicas: &mut Replicas,
     ) {
         if !self.maybe_append(now, id, bytes, replicas) {
-            replicas.lane.tails.mark_awaited(id);
+            replicas.syncs.tails.mark_awaited(id);
         }
     }
 
@@ -292,7 +292,7 @@ impl Wal {
         if (fits || takes_bulk) && self.is_enabled && self.unfilled.is_some() {
             self.missed_appends += 1;
             if !self.is_fill_stalled {
-                replicas.lane.await_next();
+                replicas.syncs.await_next();
             }
         }
         false
@@ -318,13 +318,13 @@ impl Wal {
     ) {
         if error.kind() == io::ErrorKind::QuotaExceeded {
             // A failed roll may have written the index, which holds a descriptor too.
-            replicas.lane.mark_dirty(id);
+            replicas.syncs.mark_dirty(id);
             // Logs with `flush=page-cache` would keep theirs until the next checkpoint.
             let cached = replicas.iter().filter(|(_, replica)| replica.counting() == Counting::Written);
             for id in cached.map(|(id, _)| id).collect::<Vec<_>>() {
-                replicas.lane.mark_dirty(id);
+                replicas.syncs.mark_dirty(id);
             }
-            self.maybe_begin_flush(&mut replicas.lane);
+            self.maybe_begin_flush(&mut replicas.syncs);
         }
         replicas.handle_io_error(id, "cannot append to", error, out);
     }
@@ -338,7 +338,7 @@ impl Wal {
         for id in std::mem::take(&mut self.appended) {
             match replicas.get_mut(id).and_then(|replica| replica.log.tail()) {
                 Some(tail) => tails.extend((tail.len > 0).then_some((id, tail))),
-                None => replicas.lane.tails.mark_awaited(id),
+                None => replicas.syncs.tails.mark_awaited(id),
             }
         }
 
@@ -363,14 +363,14 @@ impl Wal {
 
         // The tails that are left are not in the write, so they need a sync of their segments.
         for (id, _) in tails {
-            replicas.lane.tails.mark_awaited(id);
+            replicas.syncs.tails.mark_awaited(id);
         }
 
         // In a small WAL, the write that ends a flush would otherwise begin the next one.
         let used_percent = if file.has_needed_bytes() { file.used_percent() } else { 0 };
         let limit = if self.policy() == WritePolicy::Wal { BULK_FLUSH_FROM_PERCENT } else { FLUSH_FROM_PERCENT };
         if used_percent >= limit {
-            self.maybe_begin_flush(&mut replicas.lane);
+            self.maybe_begin_flush(&mut replicas.syncs);
         }
     }
 
@@ -393,37 +393,37 @@ impl Wal {
         *unflushed += u64::from(tail.len);
         if *unflushed >= unflushed_max {
             self.unflushed_bytes.remove(&id);
-            replicas.lane.mark_dirty(id);
+            replicas.syncs.mark_dirty(id);
         }
     }
 
     /// Starts a flush if the WAL holds any data. Until a write is marked as obsolete, damage to it counts as data loss.
-    pub(super) fn flush_periodically(&mut self, lane: &mut SyncLane) {
+    pub(super) fn flush_periodically(&mut self, syncs: &mut SyncQueue) {
         if self.file.as_ref().is_some_and(WalFile::has_needed_bytes) && !planted::is(Bug::FlushedWalWritesNeeded) {
-            self.maybe_begin_flush(lane);
+            self.maybe_begin_flush(syncs);
         }
     }
 
     /// Starts to flush the logs that have data in the WAL, unless a flush is running.
-    fn maybe_begin_flush(&mut self, lane: &mut SyncLane) {
+    fn maybe_begin_flush(&mut self, syncs: &mut SyncQueue) {
         let Some(file) = self.file.as_ref().filter(|_| self.flushing.is_none() && self.retirement.is_none()) else {
             return;
         };
         let unsynced = file.held().filter(|_| !planted::is(Bug::RingFreedBeforeSync)).collect();
         self.unflushed_bytes.retain(|id, _| file.holds(*id));
-        self.continue_flush(Flush { place: file.head(), unsynced }, lane);
+        self.continue_flush(Flush { place: file.head(), unsynced }, syncs);
     }
 
     /// Makes the next fsync cover another portion of the logs, and the recovery points of the previous portion.
-    pub(super) fn continue_flush(&mut self, mut rest: Flush, lane: &mut SyncLane) {
+    pub(super) fn continue_flush(&mut self, mut rest: Flush, syncs: &mut SyncQueue) {
         let mut synced = Vec::new();
         let mut bytes = 0;
         while let Some(id) = rest.unsynced.pop_if(|_| bytes < self.scaled(FLUSH_PORTION_BYTES)) {
             bytes += FLUSH_FILE_COST_BYTES + self.unflushed_bytes.remove(&id).unwrap_or(0);
-            lane.mark_dirty(id);
+            syncs.mark_dirty(id);
             synced.push(id);
         }
-        self.flushing = Some(FlushStep { rest, synced, awaited: lane.await_next() });
+        self.flushing = Some(FlushStep { rest, synced, awaited: syncs.await_next() });
     }
 
     /// Preallocates another piece of the WAL file as part of `sync`, if an append wanted the WAL.
@@ -479,7 +479,7 @@ impl Wal {
         if let Some(file) = &mut self.file
             && let Some(directory) = file.remove_marker(&mut replicas.disk)?
         {
-            replicas.lane.mark_directory(directory);
+            replicas.syncs.mark_directory(directory);
             return Ok(false);
         }
         let Self { unfilled, file, .. } = std::mem::take(self);

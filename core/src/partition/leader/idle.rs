@@ -10,7 +10,7 @@ use crate::time::Instant;
 
 impl Leader {
     /// Whether a follower is in sync, and nothing waits for its next fetch or is retried by it.
-    pub(in crate::partition) fn is_settled_with(&self, follower: &FetchingReplica, image: &Image) -> bool {
+    pub(in crate::partition) fn may_be_idle_for(&self, follower: &FetchingReplica, image: &Image) -> bool {
         let state = self.state();
         let is_in_sync = state.isr.contains(&follower.broker)
             && self.followers.broker_epoch_of(follower.broker) == Some(follower.broker_epoch)

@@ -40,7 +40,7 @@ pub(in super::super) enum Repair {
 
 /// A partition's unresolved ISR proposal.
 #[derive(Debug, Default)]
-pub(super) struct Pending {
+pub(super) struct PendingProposal {
     proposal: Option<Proposal>,
     /// Whether an attempt is due: the first, or a retry after an inconclusive response.
     is_due: bool,
@@ -60,7 +60,7 @@ pub(in super::super) enum ProposalStatus {
     Unknown,
 }
 
-impl Pending {
+impl PendingProposal {
     pub(super) fn proposal(&self) -> Option<&Proposal> {
         self.proposal.as_ref()
     }
@@ -71,7 +71,7 @@ impl Pending {
     }
 
     /// Whether something can be proposed now.
-    pub(super) fn is_free(&self, now: Instant) -> bool {
+    pub(super) fn may_propose(&self, now: Instant) -> bool {
         self.proposal.is_none() && now >= self.backoff_until
     }
 
@@ -95,7 +95,7 @@ impl Pending {
     }
 
     /// Drops the proposal once the metadata has a newer partition epoch.
-    pub(super) fn settle(&mut self, partition_epoch: PartitionEpoch) {
+    pub(super) fn drop_superseded(&mut self, partition_epoch: PartitionEpoch) {
         if self.proposal.take_if(|proposal| partition_epoch > proposal.partition_epoch).is_some() {
             self.is_ambiguous = false;
         }
@@ -166,14 +166,14 @@ mod tests {
     /// leader retried forever, and the follower never rejoined the ISR.
     #[test]
     fn a_proposal_with_a_member_that_has_started_again_is_dropped() {
-        let (mut pending, now) = (Pending::default(), Instant::default());
+        let (mut pending, now) = (PendingProposal::default(), Instant::default());
         pending.propose(proposal(7));
         assert_eq!(pending.handle_response(now, BASE, ErrorCode::RequestTimedOut), ProposalStatus::Unknown);
         assert_eq!(pending.handle_response(now, BASE, ErrorCode::IneligibleReplica), ProposalStatus::Unknown);
         pending.drop_outdated(|broker| Some(if broker == BrokerId(2) { 7 } else { 5 }));
-        assert!(!pending.is_free(now), "it may still be accepted");
+        assert!(!pending.may_propose(now), "it may still be accepted");
         pending.drop_outdated(|broker| Some(if broker == BrokerId(2) { 9 } else { 5 }));
-        assert!(pending.is_free(now));
+        assert!(pending.may_propose(now));
         pending.propose(proposal(9));
         let late = pending.handle_response(now, BASE, ErrorCode::IneligibleReplica);
         assert_eq!(late, ProposalStatus::Unknown, "it may be the answer to the other proposal");

@@ -90,7 +90,7 @@ impl Followers {
     }
 
     /// Updates the followers within a leader epoch. One that has left the ISR must fetch again before it can rejoin.
-    pub(super) fn keep(&mut self, now: Instant, replicas: impl Iterator<Item = (BrokerId, bool)>) {
+    pub(super) fn update_within_epoch(&mut self, now: Instant, replicas: impl Iterator<Item = (BrokerId, bool)>) {
         let known = std::mem::take(&mut self.by_id);
         self.reset(now, replicas);
         for (replica, progress) in &mut self.by_id {

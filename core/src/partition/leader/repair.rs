@@ -160,10 +160,10 @@ impl Leader {
     }
 
     fn maybe_propose_repair(&mut self, now: Instant, image: &Image, isr: BTreeSet<BrokerId>, repair: Repair) -> bool {
-        let is_free = self.pending.is_free(now);
-        if is_free {
+        let may_propose = self.pending.may_propose(now);
+        if may_propose {
             self.pending.propose(Proposal { repair: Some(repair), ..self.proposal_of(isr, image) });
         }
-        is_free
+        may_propose
     }
 }

@@ -180,12 +180,12 @@ impl FetchApplier<'_> {
         match self.replicas.disk.for_purpose(Purpose::Cleanup, |disk| follower.follow_log_start(disk, start)) {
             Ok(false) => None,
             Ok(true) => {
-                self.replicas.lane.mark_dirty(id);
+                self.replicas.syncs.mark_dirty(id);
                 Some(FollowUp::DeleteSegments)
             }
             Err(error) => {
                 // The log start offset may have advanced anyway, and fetching waits until that is durable.
-                self.replicas.lane.mark_dirty(id);
+                self.replicas.syncs.mark_dirty(id);
                 self.fetchers.back_off(now.mono, id);
                 self.replicas.handle_io_error(id, "cannot delete records of", error, out);
                 None
@@ -212,7 +212,7 @@ impl FetchApplier<'_> {
                 self.replicas.handle_io_error(id, "cannot record the dropped tombstones of", error, out);
             }
         }
-        self.replicas.lane.mark_dirty(id);
+        self.replicas.syncs.mark_dirty(id);
         false
     }
 

@@ -16,7 +16,7 @@ pub(super) fn report(
 ) -> Option<PartitionData> {
     let log = match replicas.followers.get(&id).map(|follower| &follower.replica.log) {
         Some(log) if log.synced_offset() < log.end_offset() || !log.is_start_synced() => {
-            replicas.lane.mark_dirty(id);
+            replicas.syncs.mark_dirty(id);
             return None;
         }
         Some(log) => LogRange {

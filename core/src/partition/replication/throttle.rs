@@ -128,8 +128,8 @@ impl Throttles {
         for id in changed {
             self.classify(image, *id);
         }
-        let leaders = self.sharers(&self.led);
-        let followers = self.sharers(&self.followed);
+        let leaders = self.count_shards_with(&self.led);
+        let followers = self.count_shards_with(&self.followed);
         if self.leading.set_rate(leading / leaders) {
             wake_throttled(replicas, watches);
         }
@@ -153,7 +153,7 @@ impl Throttles {
     }
 
     /// How many of the broker's shards have one of these partitions; 1 if none has.
-    fn sharers(&self, throttled: &BTreeSet<(ShardId, PartitionId)>) -> u64 {
+    fn count_shards_with(&self, throttled: &BTreeSet<(ShardId, PartitionId)>) -> u64 {
         let lowest = PartitionId { topic: TopicId(0), index: PartitionIndex(0) };
         let has_any = |shard: &ShardId| throttled.range((*shard, lowest)..).next().is_some_and(|(of, _)| of == shard);
         (1..=self.shards).map(ShardId).filter(has_any).count().max(1) as u64
@@ -169,13 +169,13 @@ impl Throttles {
     /// Whether the leader must send no records to the follower `reader` for now.
     pub(in crate::partition) fn is_held_back(&self, now: Instant, leader: &Leader, reader: BrokerId) -> bool {
         self.leading.is_closed
-            && is_slowed(leader.state().throttled.leader, &leader.replica, reader)
+            && counts_towards_rate(leader.state().throttled.leader, &leader.replica, reader)
             && !leader.is_joining(reader, now)
     }
 
     /// Counts the bytes that the leader's `replica` sends to the follower `reader`.
     pub(in crate::partition) fn record_sent(&mut self, now: Instant, replica: &Replica, reader: BrokerId, bytes: u64) {
-        if bytes > 0 && is_slowed(replica.state.throttled.leader, replica, reader) {
+        if bytes > 0 && counts_towards_rate(replica.state.throttled.leader, replica, reader) {
             self.leading.take(now, bytes);
         }
     }
@@ -191,7 +191,7 @@ impl Throttles {
     ) {
         let Some(follower) = replicas.followers.get(&id) else { return };
         let replica = &follower.replica;
-        if bytes > 0 && is_slowed(replica.state.throttled.follower, replica, self.broker) {
+        if bytes > 0 && counts_towards_rate(replica.state.throttled.follower, replica, self.broker) {
             let must_wait = self.following.take(now, bytes);
             if must_wait && replica.log.end_offset() < leader_watermark {
                 fetchers.pause_until(id, self.following.free_at);
@@ -215,7 +215,7 @@ fn resume_throttled(replicas: &Replicas, fetchers: &mut ReplicaFetchers) {
 }
 
 /// Whether bytes for `reader` count towards the rate.
-fn is_slowed(is_throttled: bool, replica: &Replica, reader: BrokerId) -> bool {
+fn counts_towards_rate(is_throttled: bool, replica: &Replica, reader: BrokerId) -> bool {
     is_throttled && (!replica.state.isr.contains(&reader) || planted::is(Bug::MembersThrottled))
 }
 

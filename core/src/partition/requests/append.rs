@@ -52,7 +52,7 @@ impl Appender {
         out: &mut Outbox,
     ) -> Result<Option<Produced>, ProduceRejection> {
         let Batch { partition: id, bytes, acks, waiter } = batch;
-        let Some(leader) = replicas.leaders.get_mut(&id) else { return Err(replicas.absent(id).into()) };
+        let Some(leader) = replicas.leaders.get_mut(&id) else { return Err(replicas.error_for_absent(id).into()) };
         if out.halt.is_some() {
             // After a failed write the log's tail is unknown, so nothing may be appended to it.
             return Err(ErrorCode::KafkaStorageError.into());
@@ -133,7 +133,7 @@ pub(in crate::partition) fn append_marker(
     is_blocked: bool,
     replicas: &mut Replicas,
 ) -> Result<MarkerAppend, ErrorCode> {
-    let Some(leader) = replicas.leaders.get_mut(&id) else { return Err(replicas.absent(id)) };
+    let Some(leader) = replicas.leaders.get_mut(&id) else { return Err(replicas.error_for_absent(id)) };
     let is_current = epoch.is_none_or(|epoch| epoch == leader.state().leader_epoch);
     if !is_current || is_blocked {
         return Err(ErrorCode::NotLeaderOrFollower);

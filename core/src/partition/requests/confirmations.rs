@@ -38,7 +38,9 @@ impl Confirmations {
         out: &mut Outbox,
     ) {
         let id = target.partition;
-        let Some(leader) = replicas.leaders.get_mut(&id) else { return finish(caller, Err(replicas.absent(id)), out) };
+        let Some(leader) = replicas.leaders.get_mut(&id) else {
+            return finish(caller, Err(replicas.error_for_absent(id)), out);
+        };
         let queue = self.0.entry(id).or_default();
         if queue.len() >= CONFIRMATIONS_MAX {
             return finish(caller, Err(ErrorCode::OffsetNotAvailable), out);

@@ -89,11 +89,11 @@ pub(in crate::partition) fn delete_records(
     out: &mut Outbox,
 ) -> Result<Offset, ErrorCode> {
     let Some(leader) = replicas.leaders.get_mut(&id).filter(|leader| !leader.is_unconfirmed) else {
-        return Err(replicas.absent(id));
+        return Err(replicas.error_for_absent(id));
     };
     match replicas.disk.for_purpose(Purpose::Cleanup, |disk| leader.delete_records_before(disk, offset)) {
         Ok(start) => {
-            replicas.lane.mark_dirty(id);
+            replicas.syncs.mark_dirty(id);
             watches.mark_appended(&leader.replica.watchers);
             Ok(start)
         }
@@ -115,7 +115,7 @@ fn outcome(
 ) -> Option<Result<Offset, ErrorCode>> {
     let Ok(start) = row else { return Some(row) };
     let (Some(leader), Some(image)) = (replicas.leaders.get(&id), image) else {
-        return Some(Err(replicas.absent(id)));
+        return Some(Err(replicas.error_for_absent(id)));
     };
     let elr = image.partition(id).map_or(&[][..], |partition| &partition.elr);
     match leader.low_watermark(image, elr).filter(|low| *low >= start) {

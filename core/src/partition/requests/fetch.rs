@@ -89,14 +89,14 @@ impl<'a> Reader<'a> {
         let Some(image) = self.image else { return false };
 
         let has_all_records = end == target.offset && replica.high_watermark == target.offset;
-        let is_settled =
-            |follower: &FetchingReplica| self.replicas.leaders[&target.partition].is_settled_with(follower, image);
+        let may_be_idle =
+            |follower: &FetchingReplica| self.replicas.leaders[&target.partition].may_be_idle_for(follower, image);
 
         (has_all_records || planted::is(Bug::IdleMissesAppend))
             && (replica.start_offset() == *log_start_offset || planted::is(Bug::IdleMissesDeletion))
             && replica.position(target).is_ok()
             && target.nearby.is_none_or(|_| !self.replicas.leaders.contains_key(&target.partition))
-            && target.replica.as_ref().is_none_or(is_settled)
+            && target.replica.as_ref().is_none_or(may_be_idle)
     }
 
     /// The replica that serves `target`, and the offset up to which it may be read.
@@ -112,7 +112,7 @@ impl<'a> Reader<'a> {
                 follower.admit(target)?;
                 &follower.replica
             }
-            (None, None) => return Err(self.replicas.absent(id)),
+            (None, None) => return Err(self.replicas.error_for_absent(id)),
         };
 
         let is_held_back = |reader| {

@@ -208,7 +208,7 @@ impl Searches {
         let id = row.target.partition;
         let lookup = match replicas.leaders.get(&id) {
             Some(leader) => leader.list_offset(now, &replicas.disk, &mut replicas.cache, &row.target),
-            None => Ok(Lookup::Done(Err(replicas.absent(id)))),
+            None => Ok(Lookup::Done(Err(replicas.error_for_absent(id)))),
         };
         match lookup.unwrap_or_else(|error| Lookup::Done(Err(replicas.handle_read_error(id, error, out)))) {
             Lookup::Done(listed) => self.complete(row, listed, out),

@@ -87,7 +87,7 @@ impl Verifications {
         is_stopping: bool,
         replicas: &Replicas,
     ) -> Option<(TxnWrite, Result<(), ErrorCode>)> {
-        let verdict = match standing(key, replicas) {
+        let verdict = match txn_status(key, replicas) {
             Err(code) => Err(code),
             Ok(ProducerTxnStatus::InTransaction) if !self.waiting.contains_key(&key) => Ok(()),
             Ok(_) if !transaction.adds_partition && planted::is(Bug::ProduceUnverified) => Ok(()),
@@ -123,13 +123,13 @@ impl Verifications {
         self.writes -= writes.len();
 
         let code = name_of(id, replicas).and_then(|name| codes.get(&name).copied());
-        let verdict = standing(key, replicas).and(verdict(code));
+        let verdict = txn_status(key, replicas).and(verdict(code));
 
         // The transaction may have ended since the coordinator's response, by a marker here or under another leader.
         let is_valid = replicas.leaders.get(&id).map(|leader| leader.state().leader_epoch) == valid_in;
         let verdict = verdict.and(if is_valid { Ok(()) } else { Err(TRY_AGAIN) });
 
-        if verification.transaction.adds_partition && standing(key, replicas) == Ok(ProducerTxnStatus::Unknown) {
+        if verification.transaction.adds_partition && txn_status(key, replicas) == Ok(ProducerTxnStatus::Unknown) {
             // Such a producer starts each transaction at sequence 0.
             self.record_rejected(key, 0);
         }
@@ -144,7 +144,7 @@ impl Verifications {
 
     /// Whether the log has no state for the producer, so that it would accept any sequence number.
     pub(in crate::partition) fn is_unknown(key: WriterKey, replicas: &Replicas) -> bool {
-        standing(key, replicas) == Ok(ProducerTxnStatus::Unknown)
+        txn_status(key, replicas) == Ok(ProducerTxnStatus::Unknown)
     }
 
     /// Checks whether a batch with this verdict may be appended.
@@ -221,9 +221,9 @@ impl Verification {
     }
 }
 
-fn standing((id, producer): WriterKey, replicas: &Replicas) -> Result<ProducerTxnStatus, ErrorCode> {
-    let standing = replicas.leader(id)?.replica.log.txn_status_of(producer);
-    if standing == ProducerTxnStatus::Fenced { Err(ErrorCode::InvalidProducerEpoch) } else { Ok(standing) }
+fn txn_status((id, producer): WriterKey, replicas: &Replicas) -> Result<ProducerTxnStatus, ErrorCode> {
+    let status = replicas.leader(id)?.replica.log.txn_status_of(producer);
+    if status == ProducerTxnStatus::Fenced { Err(ErrorCode::InvalidProducerEpoch) } else { Ok(status) }
 }
 
 fn name_of(id: PartitionId, replicas: &Replicas) -> Option<(&str, i32)> {

@@ -29,7 +29,7 @@ pub(super) fn evict(host: &mut Host<'_>, id: PartitionId, pressure: Pressure) ->
         return replica.log.has_deleted_segments();
     }
 
-    host.replicas.lane.mark_dirty(id);
+    host.replicas.syncs.mark_dirty(id);
     if let Err(error) = apply(host, id, &plan) {
         host.replicas.handle_io_error(id, "cannot delete uploaded segments of", error, host.out);
     }

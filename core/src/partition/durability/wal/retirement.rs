@@ -41,11 +41,11 @@ impl Wal {
         }
 
         for id in std::mem::take(&mut self.appended) {
-            replicas.lane.mark_dirty(id);
+            replicas.syncs.mark_dirty(id);
         }
         // A running flush does not cover the newest writes.
         self.flushing = None;
-        self.maybe_begin_flush(&mut replicas.lane);
+        self.maybe_begin_flush(&mut replicas.syncs);
         self.retirement = Some(Retirement::Flush);
     }
 
@@ -63,11 +63,11 @@ impl Wal {
         let is_flushed = self.retirement == Some(Retirement::Flush) && self.flushing.is_none();
         let Some(file) = self.file.as_mut().filter(|file| is_flushed && !file.is_writing()) else { return };
         match file.remove_marker(&mut replicas.disk) {
-            Ok(Some(directory)) => replicas.lane.mark_directory(directory),
+            Ok(Some(directory)) => replicas.syncs.mark_directory(directory),
             Ok(None) => {}
             Err(error) => return halt_on_error(Err(error), out),
         }
-        self.retirement = Some(Retirement::Marker(replicas.lane.await_next()));
+        self.retirement = Some(Retirement::Marker(replicas.syncs.await_next()));
     }
 
     /// Takes the step that has waited for this sync.
@@ -92,8 +92,8 @@ impl Wal {
         let open = replicas.disk.open(file.path(), OpenMode::Existing).ok();
         file.remove(&mut replicas.disk)?;
 
-        replicas.lane.mark_directory(file.path().parent().expect("a WAL lies in a directory"));
-        self.retirement = Some(Retirement::File(replicas.lane.await_next(), open));
+        replicas.syncs.mark_directory(file.path().parent().expect("a WAL lies in a directory"));
+        self.retirement = Some(Retirement::File(replicas.syncs.await_next(), open));
         Ok(())
     }
 }
