@@ -208,13 +208,17 @@ pub struct Histogram {
 impl Measures {
     /// Adds another shard's.
     pub fn add(&mut self, mut other: Self) {
-        other.gauges.into_iter().for_each(|(gauge, value)| *self.gauges.entry(gauge).or_default() += value);
+        for (gauge, value) in other.gauges {
+            *self.gauges.entry(gauge).or_default() += value;
+        }
         self.requests.add(&other.requests);
         self.syncs.add(&other.syncs);
         self.wal_writes.add(&other.wal_writes);
         self.scrubbed_bytes += other.scrubbed_bytes;
         self.truncated_records += other.truncated_records;
-        other.traffic.into_iter().for_each(|(topic, traffic)| self.traffic.entry(topic).or_default().add(traffic));
+        for (topic, traffic) in other.traffic {
+            self.traffic.entry(topic).or_default().add(traffic);
+        }
         self.space = self.space.or(other.space);
         self.restore_point_age = self.restore_point_age.or(other.restore_point_age);
         self.logs.append(&mut other.logs);
@@ -231,15 +235,21 @@ impl RequestTimes {
     pub(crate) fn note(&mut self, api: ApiKey, took: Duration, parts: Option<ProduceLatency>) {
         self.by_api.entry(api).or_default().note(took);
         if let Some(parts) = parts {
-            self.produce_parts.iter_mut().zip(parts.times()).for_each(|(times, took)| times.note(took));
+            for (times, took) in self.produce_parts.iter_mut().zip(parts.times()) {
+                times.note(took);
+            }
         }
     }
 
     fn add(&mut self, other: &Self) {
         for (sum, more) in [(&mut self.by_api, &other.by_api), (&mut self.sends, &other.sends)] {
-            more.iter().for_each(|(api, times)| sum.entry(*api).or_default().add(times));
+            for (api, times) in more {
+                sum.entry(*api).or_default().add(times);
+            }
         }
-        self.produce_parts.iter_mut().zip(&other.produce_parts).for_each(|(sum, times)| sum.add(times));
+        for (sum, times) in self.produce_parts.iter_mut().zip(&other.produce_parts) {
+            sum.add(times);
+        }
         self.admission_waits.add(&other.admission_waits);
         self.commit_lag_throttles.add(&other.commit_lag_throttles);
     }
@@ -268,7 +278,9 @@ impl Histogram {
     }
 
     fn add(&mut self, other: &Self) {
-        self.counts.iter_mut().zip(other.counts).for_each(|(count, more)| *count += more);
+        for (count, more) in self.counts.iter_mut().zip(other.counts) {
+            *count += more;
+        }
         self.sum += other.sum;
     }
 }

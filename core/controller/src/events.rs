@@ -164,7 +164,8 @@ fn of_record(image: &Image, record: &Record) -> Option<ControllerEvent> {
 
 /// The event for a new or rewrapped data key of an existing topic.
 fn of_data_key(image: &Image, record: &DataKeyRecord) -> Option<ControllerEvent> {
-    let (topic, version) = (image.topic_by_id(record.topic_id.into())?, KeyVersion(record.version));
+    let topic = image.topic_by_id(record.topic_id.into())?;
+    let version = KeyVersion(record.version);
     if version > topic.keys.as_ref()?.newest() {
         return Some(ControllerEvent::DataKeyAdded { topic: topic.name.to_string(), version });
     }
@@ -213,7 +214,8 @@ pub(super) fn of_rejection(
         }
         (ControllerRequest::BrokerHeartbeat(request), ControllerResponse::BrokerHeartbeat(response)) => {
             let is_stale = response.error_code == ErrorCode::StaleBrokerEpoch.code();
-            let (broker, broker_epoch) = (BrokerId(request.broker_id), request.broker_epoch);
+            let broker = BrokerId(request.broker_id);
+            let broker_epoch = request.broker_epoch;
             is_stale.then_some(ControllerEvent::StaleBrokerRefused { broker, broker_epoch })
         }
         _ => None,

@@ -274,7 +274,8 @@ impl Image {
 
     /// The partition with this topic's name and index.
     pub fn partition_named(&self, (topic, index): (&str, i32)) -> Option<(PartitionId, &Partition)> {
-        let (topic, index) = (self.topic(topic)?, PartitionIndex(index));
+        let topic = self.topic(topic)?;
+        let index = PartitionIndex(index);
         Some((PartitionId { topic: topic.id, index }, topic.partition(index)?))
     }
 
@@ -429,7 +430,8 @@ impl Image {
     }
 
     fn apply_topic(&mut self, record: &TopicRecord) {
-        let (id, name) = (TopicId::from(record.topic_id), Arc::<str>::from(record.name.as_str()));
+        let id = TopicId::from(record.topic_id);
+        let name = Arc::<str>::from(record.name.as_str());
         assert!(!self.topics.contains_key(&id), "topic id {id} is used once");
         assert!(self.colliding_topic(&name).is_none(), "topic name {name} collides with none");
         self.collision_keys.insert_mut(collision_key(&name).into(), id);
@@ -448,7 +450,8 @@ impl Image {
     }
 
     fn apply_partition(&mut self, record: &PartitionRecord) {
-        let (partition, index) = (Partition::from(record), PartitionIndex(record.index));
+        let partition = Partition::from(record);
+        let index = PartitionIndex(record.index);
         partition.check();
         let mut topic = self.known_topic(record.topic_id.into()).clone();
         if let Some(before) = topic.partition(index) {

@@ -69,7 +69,8 @@ pub struct TopicKeys {
 impl TopicKeys {
     /// Applies a record.
     pub fn apply(&mut self, record: &DataKeyRecord, masters: &MasterKeys) {
-        let (version, unwrapped) = (KeyVersion(record.version), Arc::make_mut(&mut self.unwrapped));
+        let version = KeyVersion(record.version);
+        let unwrapped = Arc::make_mut(&mut self.unwrapped);
         match record.unwrap(masters) {
             Some(key) => unwrapped.insert(version, key),
             None => unwrapped.remove(&version),

@@ -80,7 +80,9 @@ impl Entity {
     /// # Errors
     /// Why the components are not a valid entity.
     pub fn from_parts<'a>(parts: impl Iterator<Item = (&'a str, Option<&'a str>)>) -> Result<Self, &'static str> {
-        let (mut user, mut client_id, mut address) = (None, None, None);
+        let mut user = None;
+        let mut client_id = None;
+        let mut address = None;
         for (kind, name) in parts {
             let part = match kind {
                 Self::USER => &mut user,

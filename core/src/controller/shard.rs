@@ -263,7 +263,8 @@ impl ControllerShard {
 
     /// Reconciles the identity file with the log. Bootstraps a cluster if there is none to join.
     fn bootstrap_or_check(&mut self, now: Now, found: Option<Identity>) -> Result<(), Halt> {
-        let (image, config) = (Arc::clone(self.host.machine().image()), Arc::clone(&self.config));
+        let image = Arc::clone(self.host.machine().image());
+        let config = Arc::clone(&self.config);
         if found.as_ref() != Some(&self.identity) {
             self.write_identity()?;
         }
@@ -280,7 +281,8 @@ impl ControllerShard {
         if image.cluster_id().is_empty() && self.host.is_active_controller() {
             self.name_cluster(now)?;
         } else if !image.cluster_id().is_empty() && image.cluster_id() != self.identity.cluster_id {
-            let (found, wanted) = (image.cluster_id().to_owned(), self.identity.cluster_id.clone());
+            let found = image.cluster_id().to_owned();
+            let wanted = self.identity.cluster_id.clone();
             return Err(IdentityError::OtherCluster { found, wanted }.into());
         }
         Ok(())
@@ -305,7 +307,8 @@ impl ControllerShard {
             self.cluster.set_cluster_id(&Uuid(draw_id(&mut self.random)).to_string());
         }
         self.store_cluster_id()?;
-        let (cluster_id, founder) = (self.identity.cluster_id.clone(), Some(self.host.quorum().id()));
+        let cluster_id = self.identity.cluster_id.clone();
+        let founder = Some(self.host.quorum().id());
         self.host.handle(&mut self.disk, now, Request::Bootstrap { cluster_id: cluster_id.clone(), founder })?;
         self.events.push(Event::ClusterBootstrapped { cluster_id });
         Ok(())

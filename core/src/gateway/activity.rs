@@ -17,7 +17,8 @@ impl Gateway {
 }
 
 pub(super) fn describe(context: &Context<'_>, request: &DescribeActivityRequest) -> DescribeActivityResponse {
-    let (topic, group) = (request.topic.as_deref(), request.group.as_deref());
+    let topic = request.topic.as_deref();
+    let group = request.group.as_deref();
     let has_totals = context.may(Operation::Describe, Resource::CLUSTER);
     let select = |(at, sample): (usize, &Arc<ActivitySample>)| {
         let is_newest = at + 1 == context.activity.len();

@@ -272,7 +272,8 @@ fn decode(frame: &Bytes, principal: &Principal) -> Result<(RequestHeader, Decode
         HeaderError::UnknownApi { key, version } => CloseReason::Unsupported { key, version },
         HeaderError::Malformed(error) => malformed(error),
     })?;
-    let (api, version) = (header.api, header.version);
+    let api = header.api;
+    let version = header.version;
     let asker = if *principal == Principal::Node { Asker::Brokers } else { Asker::Clients };
     if !api_versions::served_to(asker, api).is_some_and(|versions| versions.contains(&version)) {
         return match api {

@@ -110,7 +110,8 @@ impl Context<'_> {
 /// Whether this node serves clients without an authorizer, although the cluster has ACLs, or users that cannot even
 /// authenticate here.
 pub(super) fn is_unenforced(image: &Image) -> bool {
-    let (config, access) = (image.broker_config(), image.access());
+    let config = image.broker_config();
+    let access = image.access();
     let for_clients = || config.listeners.iter().enumerate().filter(|(index, _)| !config.is_internal(*index));
     let ignores_users = access.credentials().len() > 0 && for_clients().all(|(_, it)| !it.protocol.has_sasl());
     image.authorizer().is_none() && for_clients().next().is_some() && (access.acls().count() > 0 || ignores_users)

@@ -71,7 +71,8 @@ fn rows(
     resource: &DescribeConfigsResource,
     detail: Detail<'_>,
 ) -> Result<Vec<DescribeConfigsResourceResult>, (ErrorCode, String)> {
-    let (image, name) = (context.image, resource.resource_name.as_str());
+    let image = context.image;
+    let name = resource.resource_name.as_str();
     let allowed = context.require_for_configs(Operation::DescribeConfigs, resource.resource_type, name);
     allowed.map_err(|code| (code, code.description().to_owned()))?;
     match resource.resource_type {

@@ -202,7 +202,8 @@ fn described_topic(
     begin: PartitionIndex,
     room: usize,
 ) -> (DescribeTopicPartitionsResponseTopic, Option<Cursor>) {
-    let (image, resource) = (context.image, Resource::topic(name));
+    let image = context.image;
+    let resource = Resource::topic(name);
     let refuse = |code: ErrorCode, topic_authorized_operations| DescribeTopicPartitionsResponseTopic {
         error_code: code.code(),
         name: Some(name.to_owned()),

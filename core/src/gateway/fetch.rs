@@ -331,7 +331,9 @@ struct ResponseBuilder {
 impl ResponseBuilder {
     fn new(session: SessionUse, isolation: Isolation) -> Self {
         let response = FetchResponse { session_id: session.id(), ..Default::default() };
-        let (records, topics, leaders) = (Vec::new(), BTreeMap::new(), NewLeaders::default());
+        let records = Vec::new();
+        let topics = BTreeMap::new();
+        let leaders = NewLeaders::default();
         Self { response, records, topics, leaders, isolation }
     }
 

@@ -287,7 +287,8 @@ impl FetchSessions {
         let Some(session) = self.sessions.get_mut(&used.id()) else { return is_full };
         let Some(entry) = session.partitions.get_mut(key) else { return is_full };
         let last_sent = LastSent { high_watermark: outcome.high_watermark, log_start_offset: outcome.log_start_offset };
-        let (failed, records) = (outcome.code != ErrorCode::None, !outcome.records.is_empty());
+        let failed = outcome.code != ErrorCode::None;
+        let records = !outcome.records.is_empty();
         // A divergence is repeated until the reader truncates, and a preferred replica until it fetches from there.
         let is_sent_away = outcome.diverging_epoch.is_some() || outcome.preferred_replica.is_some();
         let news = records

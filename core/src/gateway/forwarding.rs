@@ -68,7 +68,9 @@ impl ControllerCall {
         use ControllerResponse as Answer;
         let mut answer = self.answer.expect("only complete requests end");
         if let Answer::CreateTopics(created) = &mut answer {
-            created.topics.iter_mut().for_each(|topic| maybe_hide_configs(context, topic));
+            for topic in &mut created.topics {
+                maybe_hide_configs(context, topic);
+            }
         }
         for part in self.withheld {
             match (&mut answer, part) {
@@ -260,7 +262,9 @@ fn screen_deletion(context: &mut Context<'_>, request: &mut DeleteTopicsRequest)
         ControllerResponse::DeleteTopics(answer) => answer.responses.first_mut(),
         _ => None,
     });
-    rows.for_each(|row| maybe_name(context, row));
+    for row in rows {
+        maybe_name(context, row);
+    }
     answers
 }
 
@@ -312,7 +316,9 @@ fn maybe_hide_configs(context: &Context<'_>, topic: &mut CreatableTopicResult) {
 /// Charges created or deleted partitions. A client over its quota is rejected if its version supports that, and
 /// throttled otherwise.
 fn charge(context: &mut Context<'_>, partitions: usize) -> Result<(), ErrorCode> {
-    let (now, access, caller) = (context.now.mono, context.image.access(), context.caller);
+    let now = context.now.mono;
+    let access = context.image.access();
+    let caller = context.caller;
     let is_strict = is_rejected_for_mutations(caller) == Some(true);
     let debt = context.throttle.charge_mutations(now, access, caller, 0);
     if is_strict && !debt.is_zero() {

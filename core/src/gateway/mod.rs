@@ -439,7 +439,8 @@ impl Gateway {
             self.bytes_in_progress -= connection.as_ref().map_or(0, |connection| connection.bytes_in_progress());
             self.backpressure.close(id);
             if let Some((reason, connection)) = self.authenticator.close(id).zip(connection) {
-                let (listener, peer) = (self.config.listeners[connection.listener].name.clone(), connection.peer);
+                let listener = self.config.listeners[connection.listener].name.clone();
+                let peer = connection.peer;
                 out.events.push(Event::Access(AccessEvent::AuthenticationFailed { listener, peer, reason }));
             }
             self.throttle.close(id);
@@ -517,7 +518,8 @@ impl Gateway {
         let redirect = self.should_ask_elsewhere(now.mono, id, &outcome).then_some(CloseReason::Isolated);
         let connection = self.connections.get_mut(&id).expect("calls end with their connection");
         if let Outcome::ActAs(identity, peer) = &outcome {
-            (connection.identity, connection.peer) = (Some(identity.clone()), *peer);
+            connection.identity = Some(identity.clone());
+            connection.peer = *peer;
             connection.has_agent = true;
         }
         let before = connection.bytes_in_progress();

@@ -56,7 +56,8 @@ const OFFSET_NOT_AVAILABLE_VERSION: i16 = 5;
 impl OffsetsCall {
     /// Asks for offsets by timestamp.
     pub(super) fn list(context: &mut Context<'_>, request: ListOffsetsRequest) -> Self {
-        let (version, index_of) = (context.version, |partition: &ListOffsetsPartition| partition.partition_index);
+        let version = context.version;
+        let index_of = |partition: &ListOffsetsPartition| partition.partition_index;
         let isolation = Isolation::from_code(request.isolation_level);
         let mut wanted = request.topics.iter().flat_map(|topic| &topic.partitions);
         let is_confirmed = matches!((wanted.next(), wanted.next()), (Some(it), None) if it.timestamp == CONFIRMED_LATEST)

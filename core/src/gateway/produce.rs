@@ -129,7 +129,8 @@ impl ProduceCall {
         let held = self.held.as_mut().expect("a request is held until it has its verdicts");
         let Unjudged { ticket, places, .. } = held.unjudged.take().expect("verdicts come once");
         context.tickets.redeem(ticket);
-        let (mut places, mut verdicts) = (places.into_iter().peekable(), verdicts.into_iter());
+        let mut places = places.into_iter().peekable();
+        let mut verdicts = verdicts.into_iter();
         held.batches.retain(|(index, _, bytes)| {
             let verdict = places.next_if_eq(index).map(|_| verdicts.next().unwrap_or(Verdict::Unknown));
             accepts(&mut self.gather, *index, verdict.unwrap_or(Verdict::Valid), bytes)
@@ -153,7 +154,8 @@ impl ProduceCall {
         context: &mut Context<'_>,
         batches: &mut Vec<(usize, PartitionId, Bytes)>,
     ) -> Option<Unjudged> {
-        let (mut places, mut unknown) = (Vec::new(), Vec::new());
+        let mut places = Vec::new();
+        let mut unknown = Vec::new();
         batches.retain(|(index, partition, bytes)| {
             let topic = context.image.topic_by_id(partition.topic).expect("the partition exists");
             let Some(rules) = topic.config.schema_validation else { return true };
@@ -176,7 +178,8 @@ impl ProduceCall {
 
     fn send(&mut self, context: &mut Context<'_>, unsent: Unsent) {
         let Unsent { batches, timeout, transaction, is_conditional, unjudged } = unsent;
-        let (acks, deadline) = (self.acks, context.now.mono + timeout);
+        let acks = self.acks;
+        let deadline = context.now.mono + timeout;
         assert!(unjudged.is_none(), "no batch is written without its verdict");
         let batches = batches.into_iter().map(|(index, partition, batch)| (index, partition, (partition, batch)));
         let owners = by_owner(batches, context.shards);
@@ -264,7 +267,8 @@ fn accepts(gather: &mut Gather<ProduceOutcome>, index: usize, verdict: Verdict, 
 /// The latency breakdown of a request that ends now; `None` if it wrote nothing.
 fn parts(context: &Context<'_>, outcomes: &[ProduceOutcome]) -> Option<ProduceLatency> {
     let last = |step: fn(&Produced) -> Instant| outcomes.iter().flatten().map(step).max();
-    let (taken_at, written_at) = (last(|batch| batch.taken_at)?, last(|batch| batch.written_at)?);
+    let taken_at = last(|batch| batch.taken_at)?;
+    let written_at = last(|batch| batch.written_at)?;
     let counted_at = last(|batch| batch.counted_at)?.max(written_at);
     Some(ProduceLatency {
         read: context.caller.read,

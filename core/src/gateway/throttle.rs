@@ -113,7 +113,8 @@ impl Throttle {
         caller: &Caller,
         records_bytes: u64,
     ) -> Duration {
-        let (asked, answered) = (caller.request_bytes as f64, records_bytes as f64);
+        let asked = caller.request_bytes as f64;
+        let answered = records_bytes as f64;
         let bytes = match caller.api {
             ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => return Duration::ZERO,
             ApiKey::Produce => self.charge(now, quota_of(access, caller, QuotaKind::ProducedBytes), asked),

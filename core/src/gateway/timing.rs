@@ -19,7 +19,9 @@ impl Gateway {
     /// Counts a request that is answered now, and reports it if it was slow. Returns what the driver times its response
     /// by.
     pub(super) fn note_time(&mut self, now: Instant, caller: &Caller, out: &mut Outbox) -> Answered {
-        let (api, took, parts) = (caller.api, caller.read + (now - caller.began), caller.parts.get());
+        let api = caller.api;
+        let took = caller.read + (now - caller.began);
+        let parts = caller.parts.get();
         self.requests.note(api, took, parts);
         if api == ApiKey::Produce && !caller.pause.get().is_zero() {
             self.requests.commit_lag_throttles.note(caller.pause.get());

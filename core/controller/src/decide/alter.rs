@@ -192,7 +192,8 @@ fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, mut after: Configs, s
     let set = changed.into_iter().map(|(key, value)| (key, Some(value)));
     let unchanged = draft.image().clone();
     let only = if let ConfigOwner::Topic(id) = &owner { Some(TopicId::from(*id)) } else { None };
-    let (mut is_about_leaders, mut is_about_flush) = (false, false);
+    let mut is_about_leaders = false;
+    let mut is_about_flush = false;
     for (key, value) in removed.chain(set) {
         is_about_leaders |= LEADER_KEYS.contains(&key.as_str());
         is_about_flush |= FLUSH_KEYS.contains(&key.as_str());

@@ -57,12 +57,15 @@ pub(super) fn advance(draft: &mut Draft) {
         let Ok(transition) = towards(Transition::new(image, topic, partition), target) else { continue };
         begun.extend(transition.finish().map(|after| Record::Partition(after.to_record(topic.id, index))));
     }
-    begun.into_iter().for_each(|record| draft.push(record));
+    for record in begun {
+        draft.push(record);
+    }
 }
 
 /// Whether the decision has changed a broker, or a partition with a replica on a drained one.
 fn may_unblock(draft: &Draft, drained: &[BrokerId]) -> bool {
-    let (before, after) = (draft.before(), draft.image());
+    let before = draft.before();
+    let after = draft.image();
     let is_draining = |partition: &Partition| partition.replicas.iter().any(|replica| drained.contains(replica));
     let states = |id| [before.partition(id), after.partition(id)].into_iter().flatten();
     after.have_brokers_changed_since(before)

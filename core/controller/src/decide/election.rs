@@ -72,7 +72,8 @@ fn all(image: &Image) -> Vec<TopicPartitions> {
 }
 
 fn elect(draft: &mut Draft, name: &str, index: i32, election: Election) -> Result<(), ApiError> {
-    let (image, index) = (draft.image(), PartitionIndex(index));
+    let image = draft.image();
+    let index = PartitionIndex(index);
     let found = image.topic(name).and_then(|topic| Some((topic, topic.partition(index)?)));
     let unknown =
         || ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("partition {name}-{index} does not exist"));

@@ -97,7 +97,9 @@ fn grow(draft: &mut Draft, topic: &str, wanted: usize) {
         let Ok(transition) = towards(Transition::new(image, topic, partition), target) else { continue };
         begun.extend(transition.finish().map(|after| Record::Partition(after.to_record(topic.id, index))));
     }
-    begun.into_iter().for_each(|record| draft.push(record));
+    for record in begun {
+        draft.push(record);
+    }
 }
 
 fn grown(image: &Image, partition: &Partition, wanted: usize, load: &Load) -> Vec<BrokerId> {

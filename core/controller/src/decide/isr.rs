@@ -54,7 +54,8 @@ fn alter(
     id: TopicId,
     proposal: &PartitionData,
 ) -> Result<PartitionResult, ErrorCode> {
-    let (image, index) = (draft.image(), PartitionIndex(proposal.partition_index));
+    let image = draft.image();
+    let index = PartitionIndex(proposal.partition_index);
     let topic = image.topic_by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
     let partition = topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     check_epochs(partition, leader, proposal)?;
@@ -78,14 +79,16 @@ fn note_log(
     id: TopicId,
     report: &PartitionData,
 ) -> Result<PartitionResult, ErrorCode> {
-    let (image, index) = (draft.image(), PartitionIndex(report.partition_index));
+    let image = draft.image();
+    let index = PartitionIndex(report.partition_index);
     let topic = image.topic_by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
     let partition = topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     if report.leader_epoch != partition.leader_epoch.0 {
         return Err(ErrorCode::FencedLeaderEpoch);
     }
     if partition.awaits_log_of(broker) {
-        let (start, end) = (Offset(report.log.start_offset), Offset(report.log.end_offset));
+        let start = Offset(report.log.start_offset);
+        let end = Offset(report.log.end_offset);
         let last_epoch = (report.log.last_epoch >= 0).then_some(LeaderEpoch(report.log.last_epoch));
         let transition = Transition::new(image, topic, partition);
         if let Some(after) = transition.with_log(ReportedLog { broker, start, end, last_epoch }).finish() {

@@ -68,7 +68,9 @@ fn shared_master_key(image: &Image) -> Result<&MasterKey, ApiError> {
 pub(super) fn advance(draft: &mut Draft) {
     let records = rewrapped(draft.image());
     if !records.is_empty() {
-        records.into_iter().for_each(|record| draft.push(Record::DataKey(record)));
+        for record in records {
+            draft.push(Record::DataKey(record));
+        }
         retire(draft);
     }
 }

@@ -128,9 +128,11 @@ impl StateMachine for Controller {
     type View = Arc<Image>;
 
     fn decide(&self, now: Now, request: &Request) -> Decision<Self> {
-        let (wall, now) = (now.wall, now.mono);
+        let wall = now.wall;
+        let now = now.mono;
         let mut draft = Draft::new(&self.image);
-        let (mut replies, mut soft) = (Vec::new(), Vec::new());
+        let mut replies = Vec::new();
+        let mut soft = Vec::new();
         match request {
             Request::Bootstrap { cluster_id, founder } => {
                 registration::decide_bootstrap(&mut draft, cluster_id, *founder);

@@ -49,7 +49,8 @@ fn add_partitions(
 ) -> Result<(), ApiError> {
     let image = draft.image();
     let topic = image.topic(&wanted.name).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    let (id, count) = (topic.id, topic.partition_count());
+    let id = topic.id;
+    let count = topic.partition_count();
     let added = added_count(topic, wanted.count)?;
     audit_topic::check_partitions(&topic.name, count + added)?;
     schemas_topic::check_partitions(&topic.name, count + added)?;

@@ -84,7 +84,8 @@ pub(super) fn list(image: &Image, request: &ListPartitionReassignmentsRequest) -
 }
 
 fn alter(draft: &mut Draft, name: &str, wanted: &ReassignablePartition, may_resize: bool) -> Result<(), ApiError> {
-    let (image, index) = (draft.image(), PartitionIndex(wanted.partition_index));
+    let image = draft.image();
+    let index = PartitionIndex(wanted.partition_index);
     let found = image.topic(name).and_then(|topic| Some((topic, topic.partition(index)?)));
     let unknown =
         || ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("partition {name}-{index} does not exist"));

@@ -173,7 +173,8 @@ fn next_node_id(image: &Image, roster: &Roster) -> Result<i32, ApiError> {
 
 /// The node that `invited` should contact to join: this one, or else a running broker.
 fn join_contact(image: &Image, invited: BrokerId) -> Result<(&NodeKey, Address), ApiError> {
-    let (config, roster) = (image.broker_config(), image.roster());
+    let config = image.broker_config();
+    let roster = image.roster();
     let own = config.internal_listener().map(|listener| {
         (config.node_id, Address { host: listener.advertised_host.clone(), port: listener.advertised_port })
     });
@@ -193,7 +194,8 @@ fn join_contact(image: &Image, invited: BrokerId) -> Result<(&NodeKey, Address),
 }
 
 fn check_admission(image: &Image, now_ms: i64, key: &NodeKey) -> Result<(), ApiError> {
-    let (roster, node) = (image.roster(), BrokerId(key.node_id));
+    let roster = image.roster();
+    let node = BrokerId(key.node_id);
     if key.key_hash.len() != HASH_BYTES || key.node_id < 0 {
         return Err(denied("the request is malformed".to_owned()));
     }

@@ -381,7 +381,9 @@ pub(super) fn transition_within(
     );
     let records: Vec<_> = records.collect();
     let count = records.len();
-    records.into_iter().for_each(|record| draft.push(Record::Partition(record)));
+    for record in records {
+        draft.push(Record::Partition(record));
+    }
     count
 }
 
@@ -417,7 +419,8 @@ pub(super) fn first_state(
     retain_if_enough(&mut partition.isr, partition.isr_min, None, |member| image.takes_records(member));
     partition.leader = partition.isr.iter().copied().min_by_key(|member| image.is_disk_full(*member));
     if partition.isr.len() < partition.isr_min {
-        let (replicas, isr) = (partition.replicas.iter(), &partition.isr);
+        let replicas = partition.replicas.iter();
+        let isr = &partition.isr;
         partition.elr = replicas.copied().filter(|replica| !isr.contains(replica)).collect();
     }
     partition.to_record(topic.id, index)

@@ -71,7 +71,8 @@ pub(super) fn to_batch(entry: &Entry, now: Now) -> Bytes {
 
 /// All entries that a log holds, in order.
 pub(super) fn read_all(log: &Log, disk: &dyn Disk) -> Result<Vec<Entry>, EntryError> {
-    let (mut from, end) = (log.start_offset(), log.end_offset());
+    let mut from = log.start_offset();
+    let end = log.end_offset();
     let mut entries = Vec::new();
     while from < end {
         let read = log.read(disk, from, end, READ_BYTES, true)?;

@@ -189,7 +189,8 @@ impl Quorum {
     /// # Errors
     /// An I/O error.
     pub fn save_snapshot(&mut self, disk: &mut dyn Disk, now: Now, payload: Bytes) -> io::Result<()> {
-        (self.log_bytes, self.erasure.snapshot_due) = (0, 0);
+        self.log_bytes = 0;
+        self.erasure.snapshot_due = 0;
         if payload.len() > QUORUM_SNAPSHOT_BYTES_MAX {
             return Ok(());
         }

@@ -218,7 +218,9 @@ impl Journal {
             dirty.directories.push(self.log.dir().clone());
         }
         self.submitted_changes = self.changes;
-        let (changes, commit, snapshot) = (self.changes, self.written_commit, self.written_snapshot);
+        let changes = self.changes;
+        let commit = self.written_commit;
+        let snapshot = self.written_snapshot;
         self.submitted.push_back(Submitted { log_upto, changes, commit, snapshot });
         Some(dirty)
     }

@@ -172,7 +172,8 @@ impl Members {
     pub(super) fn plan(&self, own: RaftId, requested: &[MemberChange]) -> Result<Bytes, MemberChangeError> {
         let mut voters: BTreeSet<u64> = self.configuration.voters.iter().copied().collect();
         let mut ids: BTreeSet<RaftId> = self.known.keys().copied().collect();
-        let (mut changes, mut members) = (Vec::new(), Vec::new());
+        let mut changes = Vec::new();
+        let mut members = Vec::new();
         for request in requested {
             let (kind, id) = self.check_change(request)?;
             changes.push(SingleChange { kind: kind as i32, raft_id: id.0 });
@@ -260,8 +261,10 @@ impl Configuration {
         let set = |ids: &[u64]| ids.iter().copied().collect::<BTreeSet<_>>();
         let lists = [&self.voters, &self.learners, &self.voters_outgoing, &self.learners_next];
         let are_sets = lists.iter().all(|ids| set(ids).len() == ids.len() && !ids.contains(&0));
-        let (voters, learners) = (set(&self.voters), set(&self.learners));
-        let (outgoing, next) = (set(&self.voters_outgoing), set(&self.learners_next));
+        let voters = set(&self.voters);
+        let learners = set(&self.learners);
+        let outgoing = set(&self.voters_outgoing);
+        let next = set(&self.learners_next);
         are_sets
             && !voters.is_empty()
             && voters.is_disjoint(&learners)

@@ -119,7 +119,8 @@ impl Quorum {
 
     fn send(&mut self, messages: Vec<eraftpb::Message>) {
         for message in messages {
-            let (to, is_snapshot) = (message.to, message.get_msg_type() == MessageType::MsgSnapshot);
+            let to = message.to;
+            let is_snapshot = message.get_msg_type() == MessageType::MsgSnapshot;
             if self.messages.len() < QUORUM_MESSAGES_UNSENT_MAX {
                 self.messages.push((RaftId(to), wire::encode(message)));
             }

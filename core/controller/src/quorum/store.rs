@@ -144,7 +144,8 @@ impl Storage for Store {
             return Err(StorageError::Compacted.into());
         }
         let max_size = max_size.into().unwrap_or(u64::MAX);
-        let (mut size, mut entries) = (0, Vec::new());
+        let mut size = 0;
+        let mut entries = Vec::new();
         for entry in self.after(low - 1).take_while(|entry| entry.index < high) {
             size += entry.data.len() as u64;
             if size > max_size && !entries.is_empty() {

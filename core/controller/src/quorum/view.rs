@@ -43,7 +43,8 @@ pub struct EntryView<'a> {
 impl Quorum {
     /// The current state; `None` if this node is not a member.
     pub fn look(&self) -> Option<QuorumView> {
-        let (raft, store) = (&self.node.raft, self.node.store());
+        let raft = &self.node.raft;
+        let store = self.node.store();
         let start = store.start();
         let last = store.last();
         self.is_member().then(|| QuorumView {

@@ -36,7 +36,8 @@ pub(super) fn decide(draft: &mut Draft<'_>, request: &GroupRequest) {
 /// Starts a rebalance in loaded groups that need one: those above the current size limit, where the first members to
 /// rejoin stay, and those whose rebalance after a downgrade was interrupted by a failover.
 fn rebalance_loaded(draft: &mut Draft<'_>) {
-    let (coordinator, size_max) = (draft.coordinator, draft.config().max_size);
+    let coordinator = draft.coordinator;
+    let size_max = draft.config().max_size;
     for (id, group) in coordinator.groups() {
         let Some(recorded) = &group.recorded else { continue };
         let reason = match recorded.members.len() {

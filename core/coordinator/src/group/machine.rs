@@ -101,14 +101,16 @@ impl Group {
     /// Its status; `None` if it never had members.
     pub fn standing(&self) -> Option<Standing> {
         if let Some(consumer) = &self.consumer {
-            let (state, members) = (consumer.state().name(), consumer.member_count());
+            let state = consumer.state().name();
+            let members = consumer.member_count();
             return Some(Standing { protocol: "consumer", state, generation: consumer.epoch, members });
         }
         if let Some(share) = &self.share {
             return Some(share.standing());
         }
         let classic = self.classic.as_ref()?;
-        let (state, members) = (classic.state.name(), classic.member_count());
+        let state = classic.state.name();
+        let members = classic.member_count();
         Some(Standing { protocol: "classic", state, generation: classic.generation, members })
     }
 
@@ -393,7 +395,10 @@ impl GroupCoordinator {
     }
 
     fn remove_consumer(&mut self, id: &str) {
-        self.change(id, |group| (group.consumer, group.seen) = (None, None));
+        self.change(id, |group| {
+            group.consumer = None;
+            group.seen = None;
+        });
         self.timers.cancel_group(&id.into());
         self.remove_if_vacant(id);
     }

@@ -53,8 +53,9 @@ fn member_id(name: &str, entropy: u128) -> MemberId {
     let end = name.floor_char_boundary(MEMBER_NAME_BYTES_MAX);
     let id = Uuid(entropy).0;
     let part = |shift: u32, digits: u32| id >> shift & ((1 << (4 * digits)) - 1);
-    let (a, b, c, d, e) = (part(96, 8), part(80, 4), part(64, 4), part(48, 4), part(0, 12));
-    format!("{}-{a:08x}-{b:04x}-{c:04x}-{d:04x}-{e:012x}", &name[..end]).into()
+    let uuid =
+        format!("{:08x}-{:04x}-{:04x}-{:04x}-{:012x}", part(96, 8), part(80, 4), part(64, 4), part(48, 4), part(0, 12));
+    format!("{}-{uuid}", &name[..end]).into()
 }
 
 /// Converts a timeout from a request. A negative one becomes zero.

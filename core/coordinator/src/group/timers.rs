@@ -90,7 +90,9 @@ impl Timers {
         let of_group = |key: &TimerKey| matches!(key, TimerKey::Group(id, _) if id == group);
         let later = self.deadlines.range((Bound::Included(first), Bound::Unbounded));
         let keys: Vec<TimerKey> = later.map(|(key, _)| key).take_while(|key| of_group(key)).cloned().collect();
-        keys.iter().for_each(|key| self.cancel(key));
+        for key in &keys {
+            self.cancel(key);
+        }
     }
 
     /// The earliest deadline.

@@ -56,7 +56,9 @@ pub(super) fn translate(pattern: &str) -> Result<String, ErrorCode> {
         match after.next() {
             Some('Q') => {
                 let (quoted, end) = after.as_str().split_once(r"\E").unwrap_or((after.as_str(), ""));
-                quoted.chars().for_each(|char| push_literal(&mut translated, char));
+                for char in quoted.chars() {
+                    push_literal(&mut translated, char);
+                }
                 after = end.chars();
             }
             Some(kind @ ('p' | 'P')) => {

@@ -82,12 +82,14 @@ impl AccessConfig {
         listeners: &[Listener],
         internal: &str,
     ) -> Result<Self, Refusal> {
-        let (mut logins, mut node_login) = (BTreeMap::new(), None);
+        let mut logins = BTreeMap::new();
+        let mut node_login = None;
         for listener in listeners {
             let mut login = LoginConfig::read(settings, listener)?;
             if listener.protocol.has_sasl() && listener.name.eq_ignore_ascii_case(internal) {
                 let own = node_login.insert(read_inter_broker_credentials(settings, listener)?);
-                let (mechanisms, session_max) = (vec![own.mechanism], BTreeMap::new());
+                let mechanisms = vec![own.mechanism];
+                let session_max = BTreeMap::new();
                 login = LoginConfig { mechanisms, session_max, bearer: None, users: BTreeMap::new(), ..login };
             }
             logins.insert(listener.name.clone(), login);

@@ -114,8 +114,8 @@ impl HttpConfig {
             }
             Some(shared) => urls.iter().map(|url| HttpListener::parse(url, shared)).collect::<Result<_, _>>()?,
         };
-        let (has_rest_proxy, text) =
-            (read.boolean("http.rest.proxy.enable"), |key| read.maybe_text(key).filter(|text| !text.is_empty()));
+        let has_rest_proxy = read.boolean("http.rest.proxy.enable");
+        let text = |key| read.maybe_text(key).filter(|text| !text.is_empty());
         let console = (has_rest_proxy && read.boolean("http.console.enable")).then(|| ConsoleConfig {
             is_read_only: read.boolean("http.console.read.only"),
             connect_url: text("http.console.connect.url"),

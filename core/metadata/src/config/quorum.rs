@@ -83,9 +83,11 @@ impl BrokerConfig {
         let is_internal = |it: &&mut Listener| it.name.eq_ignore_ascii_case(&self.inter_broker_listener_name);
         for listener in self.listeners.iter_mut().filter(is_internal).filter(|it| it.advertised_host.is_empty()) {
             let Some(ListedNode { address, .. }) = own else { break };
-            (listener.advertised_host, listener.advertised_port) = (address.host.clone(), address.port);
+            listener.advertised_host = address.host.clone();
+            listener.advertised_port = address.port;
         }
-        (self.controller_quorum_nodes, self.controller_quorum_bootstrap_servers) = (nodes, servers);
+        self.controller_quorum_nodes = nodes;
+        self.controller_quorum_bootstrap_servers = servers;
 
         // The delay lets other nodes reach one that has lost its disk. These settings say that there are none.
         let is_alone = self.is_only_voter() && self.offsets_topic.replication_factor == 1;
@@ -186,7 +188,8 @@ pub(super) fn read_listeners<F: Fn(&str) -> Option<Value>>(
     read: &Reader<F>,
     settings: &Configs,
 ) -> Result<Vec<Listener>, Refusal> {
-    let (written, advertised) = (read.list("listeners"), read.list("advertised.listeners"));
+    let written = read.list("listeners");
+    let advertised = read.list("advertised.listeners");
     let protocols = protocols(read, settings, &written);
     let parse = |listeners: &[String]| {
         parse_listeners(listeners, &advertised, &protocols).map_err(|(key, reason)| {
@@ -209,7 +212,8 @@ pub(super) fn read_listeners<F: Fn(&str) -> Option<Value>>(
     let Listener { host, advertised_host, .. } = named(&of_brokers).unwrap_or(&listeners[0]).clone();
     let mut listeners = parse(&[written, vec![format!("{name}://:0")]].concat())?;
     let added = listeners.last_mut().expect("it was just added");
-    (added.host, added.advertised_host) = (host, advertised_host);
+    added.host = host;
+    added.advertised_host = advertised_host;
     Ok(listeners)
 }
 
@@ -229,7 +233,8 @@ pub(super) fn drop_spare_listeners<F: Fn(&str) -> Option<Value>>(
 
 /// The protocol map. As in Kafka, controller listeners use PLAINTEXT if the map is not set and no listener is secured.
 fn protocols<F: Fn(&str) -> Option<Value>>(read: &Reader<F>, settings: &Configs, listeners: &[String]) -> String {
-    let (map, names) = (read.text(PROTOCOLS), read.list(NAMES));
+    let map = read.text(PROTOCOLS);
+    let names = read.list(NAMES);
     let is_secured = |entry: &String| {
         let name = entry.split(':').next().unwrap_or_default().to_ascii_uppercase();
         SecurityProtocol::named(&name).is_some_and(|protocol| protocol != SecurityProtocol::Plaintext)

@@ -46,7 +46,8 @@ impl SchemaValidation {
             let position = STRATEGIES.iter().position(|known| *known == name).expect("it passed its check");
             Some([TopicName, RecordName, TopicRecordName][position])
         };
-        let (key, value) = (strategy(KEY_VALIDATION, KEY_STRATEGY), strategy(VALUE_VALIDATION, VALUE_STRATEGY));
+        let key = strategy(KEY_VALIDATION, KEY_STRATEGY);
+        let value = strategy(VALUE_VALIDATION, VALUE_STRATEGY);
         key.or(value).map(|_| Self { key, value, checks_payload: read.boolean(PAYLOAD_VALIDATION) })
     }
 }

@@ -110,7 +110,8 @@ impl Access {
     }
 
     pub(super) fn apply_credential(&mut self, record: &CredentialRecord) {
-        let ((hash, credential), user) = (record.read().expect(KNOWN), Arc::<str>::from(record.user.as_str()));
+        let (hash, credential) = record.read().expect(KNOWN);
+        let user = Arc::<str>::from(record.user.as_str());
         match (hash, &credential) {
             (Hash::Sha512, Some(_)) if record.supersedes_sha256 => self.newer_in_sha512.insert_mut(Arc::clone(&user)),
             (Hash::Sha256, Some(_)) | (Hash::Sha512, None) => drop(self.newer_in_sha512.remove_mut(&user)),

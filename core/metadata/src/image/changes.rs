@@ -12,7 +12,8 @@ impl Image {
     /// The partitions that are new, gone or changed since `before`, or whose logs are configured differently. Images
     /// that share nothing differ in all.
     pub fn partitions_changed_since(&self, before: &Self) -> BTreeSet<PartitionId> {
-        let (mut topics, mut changed) = (BTreeSet::new(), BTreeSet::new());
+        let mut topics = BTreeSet::new();
+        let mut changed = BTreeSet::new();
         for touched in self.journal.since(&before.journal) {
             match touched {
                 Touched::Everything => topics.extend(self.topics.keys().chain(before.topics.keys()).copied()),

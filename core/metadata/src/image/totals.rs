@@ -20,7 +20,9 @@ pub(super) struct Totals {
 impl Totals {
     /// Adds or removes a topic with its partitions and keys.
     pub(super) fn set_topic(&mut self, topic: &Topic, is_added: bool) {
-        topic.partitions().for_each(|(_, partition)| self.set_partition(partition, is_added));
+        for (_, partition) in topic.partitions() {
+            self.set_partition(partition, is_added);
+        }
         self.set_keys(topic, is_added);
     }
 
@@ -60,7 +62,9 @@ impl Totals {
 
     fn set_partition(&mut self, partition: &Partition, is_added: bool) {
         partition.replicas_after().take(1).for_each(|broker| self.preferred_leaders.set(broker, is_added));
-        partition.replicas_after().for_each(|broker| self.replicas.set(broker, is_added));
+        for broker in partition.replicas_after() {
+            self.replicas.set(broker, is_added);
+        }
     }
 }
 

@@ -210,7 +210,8 @@ impl Cluster {
     }
 
     fn targets_of_leader(&self, now: Now, host: &QuorumHost) -> BTreeSet<Address> {
-        let (quorum, members) = (host.quorum(), host.quorum().members());
+        let quorum = host.quorum();
+        let members = host.quorum().members();
         if quorum.leading_term().is_none() || members.iter().all(|member| host.is_reachable(member.id(), now)) {
             return BTreeSet::new();
         }

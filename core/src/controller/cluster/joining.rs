@@ -48,7 +48,8 @@ impl Joining {
 
     /// Sends the next request to a node that is known to lead, and at `at` if that is given.
     pub fn redirect(&mut self, leader: BrokerId, at: Option<Instant>) {
-        (self.whom, self.next_at) = (Some(Peer::Broker(leader)), at.unwrap_or(self.next_at));
+        self.whom = Some(Peer::Broker(leader));
+        self.next_at = at.unwrap_or(self.next_at);
     }
 
     /// The next request, if one is due, and its recipient: the leader, or else `anyone`. `founder` is the first node of
@@ -64,7 +65,8 @@ impl Joining {
         }
         let whom = self.whom.or(anyone)?;
         self.is_waiting = true;
-        (self.asked_at, self.next_at) = (now, now + RETRY);
+        self.asked_at = now;
+        self.next_at = now + RETRY;
         let founder_raft_id = founder.map_or(0, |founder| founder.0 as i64);
         Some((whom, JoinQuorumRequest { founder_raft_id, ..self.request.clone() }))
     }

@@ -165,7 +165,8 @@ impl Lifecycle {
         match response {
             ControllerResponse::BrokerRegistration(response) => match code_of(response.error_code) {
                 ErrorCode::None => {
-                    (self.epoch, self.last_rejection) = (Some(response.broker_epoch), None);
+                    self.epoch = Some(response.broker_epoch);
+                    self.last_rejection = None;
                     self.next_at = now;
                 }
                 ErrorCode::InconsistentClusterId => {
@@ -217,7 +218,8 @@ impl Lifecycle {
         let was_hung = std::mem::replace(&mut self.is_disk_hung, wait >= self.session);
         let has_changed = was_hung != self.is_disk_hung;
         if has_changed {
-            (self.next_at, self.is_replaced) = (now, false);
+            self.next_at = now;
+            self.is_replaced = false;
         }
         has_changed
     }

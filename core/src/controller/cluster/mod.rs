@@ -271,7 +271,8 @@ impl Cluster {
         if let Some(address) = sender.address.as_ref().filter(|_| is_trusted) {
             self.moved.note(quorum.members(), sender.broker, Some(from), address);
         }
-        (self.last_sender, self.contacted_at) = (Some(sender), now.mono);
+        self.last_sender = Some(sender);
+        self.contacted_at = now.mono;
         self.lifecycle.lease.note_contact(now.mono);
         request.messages.into_iter().try_for_each(|message| local.host.step(local.disk, now, from, message))?;
         let rack = self.racks.report(local.host.quorum());
@@ -590,7 +591,8 @@ impl Cluster {
     }
 
     fn join(&mut self, now: Now, local: &mut Local<'_>, out: &mut Outbox) -> Result<(), Halt> {
-        let (wants_to_join, anyone) = (self.wants_to_join(local.host), self.anyone());
+        let wants_to_join = self.wants_to_join(local.host);
+        let anyone = self.anyone();
         let founder = local.host.view().founder();
         let joining = self.joining.as_mut().filter(|_| wants_to_join);
         let next = joining.and_then(|joining| joining.next(now.mono, anyone, founder));

@@ -56,7 +56,8 @@ impl Probes {
         self.targets.retain(|address, _| addresses.contains(address));
         for address in addresses {
             self.targets.entry(address).or_insert_with(|| {
-                (self.next_slot, self.next_at) = (self.next_slot.wrapping_add(1), now);
+                self.next_slot = self.next_slot.wrapping_add(1);
+                self.next_at = now;
                 Target { slot: BrokerId(self.next_slot), is_waiting: false, outcome: Err("no response".into()) }
             });
         }
@@ -124,7 +125,8 @@ impl Probes {
             };
             let Some(target) = self.targets.get_mut(&address) else { continue };
             self.responses.extend(outcome.as_ref().ok().map(|response| (address, response.clone())));
-            (target.is_waiting, target.outcome) = (false, outcome);
+            target.is_waiting = false;
+            target.outcome = outcome;
         }
     }
 }

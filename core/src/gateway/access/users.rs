@@ -24,7 +24,9 @@ pub(in crate::gateway) fn describe_users(
     }
     let access = context.image.access();
     let mut times_named: BTreeMap<&str, usize> = BTreeMap::new();
-    named().for_each(|user| *times_named.entry(user).or_default() += 1);
+    for user in named() {
+        *times_named.entry(user).or_default() += 1;
+    }
     if times_named.is_empty() {
         times_named.extend(access.credentials().map(|(user, _)| (user, 1)));
     }

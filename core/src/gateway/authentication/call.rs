@@ -28,7 +28,8 @@ pub(in crate::gateway) fn handshake(context: &mut Context<'_>, request: &SaslHan
         error_code: code.code(),
         mechanisms: enabled.iter().map(Mechanism::to_string).collect(),
     };
-    let (now, is_bare) = (context.now.mono, context.version < FRAMED_VERSION);
+    let now = context.now.mono;
+    let is_bare = context.version < FRAMED_VERSION;
     let Some((id, session)) = session(context) else { return answer(ErrorCode::IllegalSaslState).into() };
     let is_as_before = |wanted: &Mechanism| session.admitted.as_ref().is_none_or(|(_, before)| before == wanted);
     let Some(mechanism) = Mechanism::named(&request.mechanism).filter(|it| enabled.contains(it) && is_as_before(it))

@@ -87,7 +87,8 @@ impl GroupsCall {
                 };
             let exists = |one: &OffsetCommitRequestPartition| has_partition(found, one.partition_index);
             let (known, missing) = topic.partitions.into_iter().partition::<Vec<_>, _>(exists);
-            let (name, topic_id) = (found.name.to_string(), Uuid(found.id.0));
+            let name = found.name.to_string();
+            let topic_id = Uuid(found.id.0);
             if !missing.is_empty() {
                 let topic = OffsetCommitRequestTopic { name: name.clone(), topic_id, partitions: missing };
                 refused.push(refuse_commit(topic, ErrorCode::UnknownTopicOrPartition));

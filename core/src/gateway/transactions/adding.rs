@@ -35,7 +35,8 @@ impl TransactionsCall {
             context.require(Operation::ClusterAction, Resource::CLUSTER).map_err(refuse)?;
         }
         let transactions = if is_broker { request.transactions } else { vec![only_transaction(request)] };
-        let (mut answers, mut asked) = (Gather::new(transactions.len()), Vec::new());
+        let mut answers = Gather::new(transactions.len());
+        let mut asked = Vec::new();
         for (index, transaction) in transactions.into_iter().enumerate() {
             let producer = Producer::new(transaction.producer_id, transaction.producer_epoch);
             let partitions =

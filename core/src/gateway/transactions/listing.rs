@@ -22,7 +22,8 @@ const PASSING_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
 impl TransactionsCall {
     /// Describes transactional ids, each once.
     pub(in crate::gateway) fn describe(context: &mut Context<'_>, request: DescribeTransactionsRequest) -> Self {
-        let (mut ids, mut seen) = (request.transactional_ids, BTreeSet::new());
+        let mut ids = request.transactional_ids;
+        let mut seen = BTreeSet::new();
         ids.retain(|id| seen.insert(id.clone()));
         let mut answers = Gather::new(ids.len());
         for (index, id) in ids.iter().enumerate() {

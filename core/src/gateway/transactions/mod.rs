@@ -125,7 +125,9 @@ impl TransactionsCall {
             Some(Err(code)) => (*code, Producer::NONE),
             Some(Ok(_)) | None => (ErrorCode::None, Producer::NONE),
         };
-        let (error_code, producer_id, producer_epoch) = (error.code(), producer.id.0, producer.epoch.0);
+        let error_code = error.code();
+        let producer_id = producer.id.0;
+        let producer_epoch = producer.epoch.0;
         match self.asked {
             Asked::Init(request) => {
                 if let (Some(id), [Ok(TxnReply::Aborting)]) = (&request.transactional_id, &answers[..]) {
@@ -165,8 +167,8 @@ impl TransactionsCall {
                 (id, TxnCall::Init { timeout_ms: request.transaction_timeout_ms, current, spare })
             }
             (Asked::End(request), Ok(spare)) => {
-                let (producer, control) =
-                    (Producer::new(request.producer_id, request.producer_epoch), ControlType::of(request.committed));
+                let producer = Producer::new(request.producer_id, request.producer_epoch);
+                let control = ControlType::of(request.committed);
                 (
                     &request.transactional_id,
                     TxnCall::End { producer, control, bumps_epoch: context.version >= BUMPING_VERSION, spare },

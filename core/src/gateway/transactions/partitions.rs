@@ -133,7 +133,8 @@ fn spread<T, O, E: From<ErrorCode>>(
     targets: Vec<Result<(PartitionId, T), ErrorCode>>,
     request: fn(Vec<T>) -> PartitionRequest,
 ) -> Gather<Result<O, E>> {
-    let (mut outcomes, mut found) = (Gather::new(targets.len()), Vec::new());
+    let mut outcomes = Gather::new(targets.len());
+    let mut found = Vec::new();
     for (index, target) in targets.into_iter().enumerate() {
         match target {
             Ok((id, target)) => found.push((index, id, target)),

@@ -109,7 +109,9 @@ impl Classic<'_, '_> {
     /// Checks the group's size limits. An existing member that no longer fits is removed, so that the rebalance can
     /// complete.
     fn accept(&mut self, join: &Join<'_>) -> Result<(), ErrorCode> {
-        let (group, id, size_max) = (&self.group, join.request.member_id.as_str(), self.draft.config().max_size);
+        let group = &self.group;
+        let id = join.request.member_id.as_str();
+        let size_max = self.draft.config().max_size;
         let member = group.member(id);
         let fits = match group.state {
             State::Empty => true,
@@ -248,7 +250,10 @@ impl Classic<'_, '_> {
         if let Some(origin) = member.sync {
             self.draft.reply(origin, GroupResponse::SyncGroup(sync_error(error)));
         }
-        self.group.update(id, |member| (member.join, member.sync) = (None, None));
+        self.group.update(id, |member| {
+            member.join = None;
+            member.sync = None;
+        });
     }
 }
 

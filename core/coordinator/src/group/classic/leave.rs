@@ -30,7 +30,8 @@ impl Classic<'_, '_> {
     }
 
     fn leave_one(&mut self, identity: &MemberIdentity) -> Result<MemberId, ErrorCode> {
-        let (id, instance_id) = (identity.member_id.as_str(), identity.group_instance_id.as_deref());
+        let id = identity.member_id.as_str();
+        let instance_id = identity.group_instance_id.as_deref();
         let id = match instance_id {
             // An administrator removes a static member by its instance id alone.
             _ if id.is_empty() => {
@@ -63,7 +64,8 @@ impl Classic<'_, '_> {
             None => return,
         }
         self.remove_member(id);
-        let (group, member) = (GroupId::clone(&self.id), MemberId::clone(id));
+        let group = GroupId::clone(&self.id);
+        let member = MemberId::clone(id);
         self.draft.event(GroupEvent::MemberRemoved { group, member, reason: SESSION_EXPIRED.into() });
         self.rebalance_after_removal(&format!("{id} was removed: {SESSION_EXPIRED}"));
     }

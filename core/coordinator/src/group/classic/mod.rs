@@ -138,7 +138,9 @@ impl ClassicGroup {
     pub fn of_consumers(members: Vec<Member>, generation: i32, now: WallMs) -> Self {
         let mut group = Self { generation, protocol_type: Some(CONSUMER_PROTOCOL_TYPE.into()), ..Self::new(now) };
         group.leader = members.first().map(|member| Arc::clone(&member.id));
-        members.into_iter().for_each(|member| group.put(member));
+        for member in members {
+            group.put(member);
+        }
         group.protocol = group.select_protocol();
         group.subscribed_topics = group.read_subscriptions();
         group.state = State::Stable;

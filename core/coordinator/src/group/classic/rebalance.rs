@@ -135,7 +135,10 @@ impl Classic<'_, '_> {
                 let response = self.group.generation_response(&member.id);
                 self.draft.reply(origin, GroupResponse::JoinGroup(response));
             }
-            self.group.update(&member.id, |member| (member.join, member.is_new) = (None, false));
+            self.group.update(&member.id, |member| {
+                member.join = None;
+                member.is_new = false;
+            });
             self.restart_session(&member.id, member.session_timeout);
             self.group.pending_sync.insert_mut(MemberId::clone(&member.id));
         }

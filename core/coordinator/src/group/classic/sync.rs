@@ -55,7 +55,10 @@ impl Classic<'_, '_> {
         let members: Vec<_> = self.group.members().cloned().collect();
         for member in &members {
             let assignment = assignments.get(&*member.id).copied().cloned().unwrap_or_default();
-            self.group.update(&member.id, |member| (member.assignment, member.sync) = (assignment, None));
+            self.group.update(&member.id, |member| {
+                member.assignment = assignment;
+                member.sync = None;
+            });
         }
         self.group.move_to(State::Stable, self.draft.now.wall);
         self.record();

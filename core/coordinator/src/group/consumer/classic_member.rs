@@ -195,7 +195,8 @@ impl ConsumerGroup {
     }
 
     fn find_leaving(&self, identity: &MemberIdentity) -> Result<MemberId, ErrorCode> {
-        let (id, instance_id) = (identity.member_id.as_str(), identity.group_instance_id.as_deref());
+        let id = identity.member_id.as_str();
+        let instance_id = identity.group_instance_id.as_deref();
         let member = match instance_id {
             // An administrator removes a static member by its instance id alone.
             Some(instance_id) if id.is_empty() => self.static_member(instance_id).ok_or(ErrorCode::UnknownMemberId)?,

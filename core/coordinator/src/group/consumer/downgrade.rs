@@ -22,7 +22,8 @@ impl Consumer<'_, '_> {
     /// Converts the group to a classic one, with or without an immediate rebalance.
     pub(super) fn downgrade(&mut self, with_rebalance: bool) {
         let members: Vec<_> = self.group.members().cloned().collect();
-        let (generation, image) = (self.group.epoch, self.draft.coordinator.image());
+        let generation = self.group.epoch;
+        let image = self.draft.coordinator.image();
         let converted = members.iter().filter_map(|member| {
             let classic = member.classic.as_ref()?;
             Some(Member {

@@ -204,7 +204,8 @@ impl Consumer<'_, '_> {
     fn replace(&mut self, former: &Arc<ConsumerMember>, id: &str) -> ConsumerMember {
         let target = self.group.target(&former.id);
         let mut member = ConsumerMember { id: id.into(), ..ConsumerMember::clone(former) };
-        (member.epoch, member.previous_epoch) = (0, 0);
+        member.epoch = 0;
+        member.previous_epoch = 0;
         self.remove(&former.id);
         self.record_metadata(&member);
         self.record_target(&member.id, &target);
@@ -264,7 +265,8 @@ impl Consumer<'_, '_> {
 
     /// Removes a member. The tombstone of its metadata comes last, so that nothing of it remains.
     pub(super) fn remove(&mut self, id: &MemberId) {
-        let (group_id, member_id) = (self.id.to_string(), id.to_string());
+        let group_id = self.id.to_string();
+        let member_id = id.to_string();
         let key = ConsumerGroupCurrentMemberAssignmentKey { group_id: group_id.clone(), member_id: member_id.clone() };
         self.record(GroupRecord::ConsumerGroupCurrentMemberAssignment(key, None));
         let key = ConsumerGroupTargetAssignmentMemberKey { group_id: group_id.clone(), member_id: member_id.clone() };

@@ -101,7 +101,8 @@ impl ConsumerMember {
 
     /// Moves to an epoch and remembers the one before.
     pub fn move_to(&mut self, epoch: i32) {
-        (self.previous_epoch, self.epoch) = (self.epoch, epoch);
+        self.previous_epoch = self.epoch;
+        self.epoch = epoch;
     }
 
     /// The member, updated from its metadata record.

@@ -206,7 +206,8 @@ impl ConsumerGroup {
     pub fn apply(&mut self, record: &GroupRecord) {
         match record {
             GroupRecord::ConsumerGroupMetadata(_, Some(value)) => {
-                (self.epoch, self.metadata_hash) = (value.epoch, value.metadata_hash);
+                self.epoch = value.epoch;
+                self.metadata_hash = value.metadata_hash;
             }
             GroupRecord::ConsumerGroupMemberMetadata(key, Some(value)) => {
                 let member = self.known(&key.member_id).with_metadata(value);
@@ -316,8 +317,12 @@ impl ConsumerGroup {
             assert_eq!(instance, Some(instance_id), "a static name leads to its member");
         }
         let mut totals = Totals::default();
-        self.members().for_each(|member| totals.set_member(member, &self.target(&member.id), true));
-        self.targets.values().for_each(|target| totals.set_target(target, true));
+        for member in self.members() {
+            totals.set_member(member, &self.target(&member.id), true);
+        }
+        for target in self.targets.values() {
+            totals.set_target(target, true);
+        }
         assert_eq!(self.totals, totals, "the totals are those of all members");
         let mut targeted = BTreeSet::new();
         for (member, target) in &self.targets {

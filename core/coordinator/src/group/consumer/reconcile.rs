@@ -79,7 +79,8 @@ fn next_step(group: &ConsumerGroup, member: &ConsumerMember, image: &Image, repo
 
 /// Adds the partitions of unsubscribed topics to a revocation in progress.
 fn revoke_unsubscribed(member: &ConsumerMember, wanted: &BTreeSet<TopicId>) -> ConsumerMember {
-    let (mut assigned, mut revoking) = (Owned::clone(&member.assigned), Owned::clone(&member.revoking));
+    let mut assigned = Owned::clone(&member.assigned);
+    let mut revoking = Owned::clone(&member.revoking);
     for (topic, partitions) in assigned.extract_if(.., |topic, _| !wanted.contains(topic)) {
         revoking.entry(topic).or_default().extend(partitions);
     }
@@ -98,7 +99,8 @@ fn compute_next(
     let is_target = |topic: &TopicId, index: &i32| {
         wanted.contains(topic) && target.get(topic).is_some_and(|all| all.contains(index))
     };
-    let (mut assigned, mut revoking) = (Owned::new(), Owned::new());
+    let mut assigned = Owned::new();
+    let mut revoking = Owned::new();
     for (topic, partitions) in &*member.assigned {
         for (index, epoch) in partitions {
             let part = if is_target(topic, index) { &mut assigned } else { &mut revoking };

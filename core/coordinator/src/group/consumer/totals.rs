@@ -62,9 +62,11 @@ impl Totals {
 
     /// The partitions of these topics that are in no target. `None` if a target has any other partition.
     pub fn untargeted(&self, partition_counts: &BTreeMap<TopicId, i32>) -> Option<Vec<(TopicId, i32)>> {
-        let (mut steps, mut free) = (self.steps.iter().peekable(), Vec::new());
+        let mut steps = self.steps.iter().peekable();
+        let mut free = Vec::new();
         for (&topic, &count) in partition_counts {
-            let (mut from, mut targets) = (0, 0);
+            let mut from = 0;
+            let mut targets = 0;
             while let Some(((_, at), step)) = steps.next_if(|((of, _), _)| *of == topic) {
                 let at = i32::try_from(*at).ok().filter(|at| (0..=count).contains(at))?;
                 if targets == 0 {

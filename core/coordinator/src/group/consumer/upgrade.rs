@@ -50,7 +50,9 @@ pub(super) fn upgrade<'d, 'c>(
 
 impl Consumer<'_, '_> {
     fn adopt(&mut self, members: Vec<ConsumerMember>, epoch: i32) {
-        members.iter().for_each(|member| self.record_metadata(member));
+        for member in &members {
+            self.record_metadata(member);
+        }
         let key = ConsumerGroupMetadataKey { group_id: self.id.to_string() };
         // The topics that the classic leader saw are unknown, so a hash of 0 forces a new assignment.
         let value = ConsumerGroupMetadataValue { epoch, metadata_hash: 0 };

@@ -30,7 +30,9 @@ pub(in crate::group) fn fetch(
         None => fetch_all(offsets, &known.image),
     };
     if requires_stable {
-        topics.iter_mut().for_each(|topic| withhold_unstable(known, &request.group_id, topic));
+        for topic in &mut topics {
+            withhold_unstable(known, &request.group_id, topic);
+        }
     }
     OffsetFetchResponseGroup { group_id: request.group_id.clone(), topics, error_code: 0 }
 }

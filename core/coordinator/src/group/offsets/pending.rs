@@ -45,7 +45,9 @@ impl PendingOffsets {
         }
         let key = key_of(key);
         let overtaken: Vec<_> = self.writers(&key).filter(|(_, at)| *at < offset).collect();
-        overtaken.into_iter().for_each(|(producer, _)| self.remove(&key, producer));
+        for (producer, _) in overtaken {
+            self.remove(&key, producer);
+        }
     }
 
     /// Whether a transaction may still change an offset.

@@ -72,7 +72,8 @@ fn sweep_group(draft: &mut Draft<'_>, sweep: Sweep, id: &GroupId, group: &Group,
         // The tombstones of one share group may fill the decision.
         return !share::remove_deleted_topics(draft, id);
     }
-    let (image, now) = (draft.coordinator.image(), draft.now.wall);
+    let image = draft.coordinator.image();
+    let now = draft.now.wall;
     // A tombstone would supersede a pending transactional commit.
     let pending = &draft.coordinator.known().pending;
     let expires = sweep == Sweep::Expired;

@@ -19,7 +19,9 @@ pub(in crate::group::consumer) fn rebalance(
     target_of: impl Fn(&str) -> Arc<Assignment>,
 ) -> BTreeMap<MemberId, Assignment> {
     let mut balance = Balance { loads, changed: BTreeMap::new(), target_of };
-    free.into_iter().for_each(|partition| balance.give(partition));
+    for partition in free {
+        balance.give(partition);
+    }
     while let Some(partition) = balance.take_excess() {
         balance.give(partition);
     }

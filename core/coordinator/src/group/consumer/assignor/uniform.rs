@@ -75,7 +75,9 @@ impl Balance {
         }
         let mut subscribed_classes = BTreeMap::<TopicId, Vec<usize>>::new();
         for (topics, class) in numbers {
-            topics.iter().for_each(|topic| subscribed_classes.entry(*topic).or_default().push(class));
+            for topic in topics.iter() {
+                subscribed_classes.entry(*topic).or_default().push(class);
+            }
         }
         Self { owners: BTreeMap::new(), loads: vec![0; class_of.len()], class_of, classes, subscribed_classes }
     }
