@@ -165,7 +165,7 @@ impl QuorumHost {
         records: &[Record],
     ) -> Result<(), Halt> {
         let bootstrapped = self.quorum.bootstrap(disk, now, member, encode(records));
-        bootstrapped.map_err(|error| self.io("cannot bootstrap a quorum in", error))?;
+        bootstrapped.map_err(|error| self.io_halt("cannot bootstrap a quorum in", error))?;
         self.catch_up(disk, now)
     }
 
@@ -197,7 +197,7 @@ impl QuorumHost {
     pub fn handle(&mut self, disk: &mut dyn Disk, now: Now, request: Request) -> Result<(), Halt> {
         if let Request::Ask { origin, request, .. } = &request
             && self.is_active_controller()
-            && self.handle_about_quorum(disk, now, *origin, request)?
+            && self.handle_quorum_request(disk, now, *origin, request)?
         {
             return Ok(());
         }
@@ -214,7 +214,7 @@ impl QuorumHost {
     }
 
     /// Handles a request about the quorum itself. Returns false if the request is left to the state machine.
-    fn handle_about_quorum(
+    fn handle_quorum_request(
         &mut self,
         disk: &mut dyn Disk,
         now: Now,
@@ -273,7 +273,7 @@ impl QuorumHost {
         };
         let stepped = self.quorum.step(disk, now, from, message, is_usable);
         self.followers.record_contact(&self.quorum, from, now);
-        self.after(disk, now, stepped)
+        self.catch_up_after(disk, now, stepped)
     }
 
     /// Proposes a membership change; see [`Quorum::propose_members`]. A leader that would cease to be a voter starts a
@@ -288,7 +288,7 @@ impl QuorumHost {
         changes: &[MemberChange],
     ) -> Result<Result<(), MemberChangeError>, Halt> {
         let asked =
-            self.quorum.propose_members(disk, now, changes).map_err(|error| self.io("cannot write to", error))?;
+            self.quorum.propose_members(disk, now, changes).map_err(|error| self.io_halt("cannot write to", error))?;
         self.catch_up(disk, now)?;
         if asked == Err(MemberChangeError::Transferring) {
             self.transfer(disk, now)?;
@@ -310,7 +310,7 @@ impl QuorumHost {
         let best = others.max_by_key(|(id, matched)| (is_reachable(*id), has_space(*id), *matched));
         let Some((to, _)) = best else { return Ok(()) };
         let asked = self.quorum.transfer(disk, now, to);
-        self.after(disk, now, asked)
+        self.catch_up_after(disk, now, asked)
     }
 
     /// Reports that a member is unreachable; see [`Quorum::report_unreachable`].
@@ -319,7 +319,7 @@ impl QuorumHost {
     /// As [`Self::handle`].
     pub fn report_unreachable(&mut self, disk: &mut dyn Disk, now: Now, to: RaftId) -> Result<(), Halt> {
         let reported = self.quorum.report_unreachable(disk, now, to);
-        self.after(disk, now, reported)
+        self.catch_up_after(disk, now, reported)
     }
 
     /// Reports that an established connection to a broker broke, which suggests that its process has ended.
@@ -333,7 +333,7 @@ impl QuorumHost {
         let members: Vec<_> = self.quorum.members().of_broker(broker).map(Member::id).collect();
         for member in members {
             let reported = self.quorum.report_broken(disk, now, member);
-            self.after(disk, now, reported)?;
+            self.catch_up_after(disk, now, reported)?;
         }
         Ok(())
     }
@@ -358,7 +358,7 @@ impl QuorumHost {
     /// As [`Self::handle`].
     pub fn handle_timeout(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         let ticked = self.quorum.handle_timeout(disk, now);
-        self.after(disk, now, ticked)?;
+        self.catch_up_after(disk, now, ticked)?;
         self.tick_voter_change(disk, now)?;
         self.maybe_erase(disk, now)?;
         if let Some(due) = self.decision_due().filter(|due| *due <= now.mono) {
@@ -390,7 +390,7 @@ impl QuorumHost {
     /// As [`Self::handle`].
     pub fn handle_synced(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         let synced = self.quorum.handle_synced(disk, now);
-        self.after(disk, now, synced)
+        self.catch_up_after(disk, now, synced)
     }
 
     /// Whether no response is parked and all writes are durable.
@@ -404,7 +404,7 @@ impl QuorumHost {
     /// An I/O error.
     pub fn checkpoint(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         let saved = self.quorum.checkpoint(disk, now);
-        saved.map_err(|error| self.io("cannot write a checkpoint in", error))
+        saved.map_err(|error| self.io_halt("cannot write a checkpoint in", error))
     }
 
     /// Makes this member the only voter, after the others are permanently lost. All entries of its log take effect,
@@ -426,7 +426,7 @@ impl QuorumHost {
             self.apply_payload(&mut machine, index, payload)?;
         }
         let forced = self.quorum.force_single_voter(disk, now, encode(&to_records(machine.image())));
-        forced.map_err(|error| self.io("cannot write a snapshot in", error))?;
+        forced.map_err(|error| self.io_halt("cannot write a snapshot in", error))?;
         let own = self.quorum.id();
         let lost = self.quorum.members().iter().filter(|member| member.id() != own).cloned().collect();
         Ok((lost, self.quorum.last_index() - applied))
@@ -464,22 +464,25 @@ impl QuorumHost {
         if !records.is_empty() {
             match self.quorum.propose(disk, now, encode(&records)) {
                 Ok(index) => apply(&mut self.machine, index, &records),
-                Err(ProposeError::Io(error)) => return Err(self.io("cannot append to", error)),
+                Err(ProposeError::Io(error)) => return Err(self.io_halt("cannot append to", error)),
                 Err(ProposeError::NotLeader) => return Ok(Err(Refusal::Deposed)),
                 Err(ProposeError::Busy) => return Ok(Err(Refusal::Busy)),
                 Err(ProposeError::TooLarge) => return Ok(Err(Refusal::TooLarge)),
                 Err(ProposeError::DiskFull) => return Ok(Err(Refusal::DiskFull)),
             }
         }
-        soft.into_iter().for_each(|soft| self.machine.absorb(soft));
+        for change in soft {
+            self.machine.absorb(change);
+        }
         if let Request::Ask { request, .. } = request {
             self.events.extend(events::of_rejection(request, &replies).map(HostEvent::Controller));
         }
         Ok(Ok(Decided { index: self.quorum.last_index(), replies, events }))
     }
 
-    fn after(&mut self, disk: &mut dyn Disk, now: Now, done: io::Result<()>) -> Result<(), Halt> {
-        done.map_err(|error| self.io("cannot write to", error))?;
+    /// Halts if a call of the quorum has failed, and otherwise applies its effects.
+    fn catch_up_after(&mut self, disk: &mut dyn Disk, now: Now, done: io::Result<()>) -> Result<(), Halt> {
+        done.map_err(|error| self.io_halt("cannot write to", error))?;
         self.catch_up(disk, now)
     }
 
@@ -490,24 +493,24 @@ impl QuorumHost {
                 self.step_down();
             }
             for committed in self.quorum.take_committed() {
-                self.take_committed(committed)?;
+                self.apply_committed(committed)?;
             }
             self.release();
             self.complete_voter_change();
             if self.term.is_none() && self.quorum.leading_term().is_some() {
                 self.step_up(now)?;
             }
-            self.follow_leader();
+            self.note_last_leader();
             self.events.extend(self.quorum.take_events().into_iter().map(HostEvent::Quorum));
             if !self.quorum.wants_snapshot() {
                 return Ok(());
             }
             let saved = self.quorum.save_snapshot(disk, now, encode(&self.view.to_records()));
-            saved.map_err(|error| self.io("cannot write a snapshot in", error))?;
+            saved.map_err(|error| self.io_halt("cannot write a snapshot in", error))?;
         }
     }
 
-    fn follow_leader(&mut self) {
+    fn note_last_leader(&mut self) {
         let leader = self.quorum.standing().leader.and_then(|leader| self.quorum.members().member(leader));
         self.last_leader = leader.map(Member::broker).or(self.last_leader);
     }
@@ -544,12 +547,14 @@ impl QuorumHost {
             });
         }
         let Decision { soft, .. } = machine.decide(now, &Request::BeginTerm { last_active: self.last_leader });
-        soft.into_iter().for_each(|soft| machine.absorb(soft));
+        for change in soft {
+            machine.absorb(change);
+        }
         self.machine = machine;
         Ok(())
     }
 
-    fn take_committed(&mut self, committed: Committed) -> Result<(), Halt> {
+    fn apply_committed(&mut self, committed: Committed) -> Result<(), Halt> {
         match committed {
             Committed::Entry { index, payload } if self.term.is_none() => {
                 let mut machine = Controller::at(Arc::clone(&self.view));
@@ -558,7 +563,7 @@ impl QuorumHost {
                 self.machine = machine;
             }
             // A leader has already applied the entries that it appended.
-            Committed::Entry { index, .. } => self.show(index),
+            Committed::Entry { index, .. } => self.publish(index),
             Committed::Snapshot { index, payload } => {
                 assert!(self.term.is_none(), "a leader's log has no gap");
                 let records = decode(&payload).map_err(|error| self.unusable(index, &error))?;
@@ -571,7 +576,7 @@ impl QuorumHost {
     }
 
     /// Publishes the state at `index`, which is now committed, on the leader.
-    fn show(&mut self, index: u64) {
+    fn publish(&mut self, index: u64) {
         while let Some(parked) = self.parked.pop_front_if(|parked| parked.index <= index) {
             self.view = parked.view;
             self.released.extend(parked.replies);
@@ -602,7 +607,7 @@ impl QuorumHost {
         Halt::Damaged(format!("cannot use the record at offset {index} of {}: {error}", self.quorum.dir()))
     }
 
-    fn io(&self, action: &'static str, error: io::Error) -> Halt {
+    fn io_halt(&self, action: &'static str, error: io::Error) -> Halt {
         let dir = self.quorum.dir();
         // A truncation reads older entries, and so may find corruption.
         if is_corruption(&error) && !planted::is(Bug::CorruptionWithoutRemedy) {

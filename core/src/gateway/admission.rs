@@ -103,6 +103,8 @@ impl Gateway {
             .ok_or(CloseReason::TooManyConnections)
     }
 
+    /// Decodes a frame, checks that its connection may send that API, and serves the request. `read` is the time that
+    /// the driver took to read the frame.
     pub(super) fn handle_frame(&mut self, now: Now, id: ConnectionId, frame: &Bytes, read: Duration, out: &mut Outbox) {
         let Some(connection) = self.connections.get(&id).filter(|connection| connection.is_open()) else { return };
         let listener = connection.listener;
@@ -139,7 +141,7 @@ impl Gateway {
             pause: Cell::default(),
             began: now.mono,
             read,
-            parts: Cell::default(),
+            latency: Cell::default(),
             sole_owner: Cell::default(),
         };
         self.serve_or_defer(now, id, caller, request, out);
@@ -147,7 +149,7 @@ impl Gateway {
 
     /// Counts a request as in progress, and gives it its place among the responses.
     pub(super) fn take_slot(&mut self, id: ConnectionId, caller: &Caller, out: &mut Outbox) -> Sender {
-        let connection = self.connections.get_mut(&id).expect(IS_THERE);
+        let connection = self.connections.get_mut(&id).expect(CONNECTION_EXISTS);
         let begin = if is_multiplexed(caller) { Connection::begin_multiplexed } else { Connection::begin };
         let sender = Sender::Connection(id, begin(connection, caller.request_bytes, out));
         self.bytes_in_progress += caller.request_bytes;
@@ -202,7 +204,7 @@ impl Gateway {
     pub(super) fn mute(&mut self, now: Instant, id: ConnectionId, pause: Duration, out: &mut Outbox) {
         if !pause.is_zero() {
             self.throttle.muted.set(id, now + pause);
-            self.connections.get_mut(&id).expect(IS_THERE).mute(true, out);
+            self.connections.get_mut(&id).expect(CONNECTION_EXISTS).mute(true, out);
         }
     }
 
@@ -211,7 +213,7 @@ impl Gateway {
         // Collected first, because serving a deferred request may mute its connection again.
         let due: Vec<_> = std::iter::from_fn(|| self.throttle.muted.take_due(until)).collect();
         for id in due {
-            self.connections.get_mut(&id).expect(IS_THERE).mute(false, out);
+            self.connections.get_mut(&id).expect(CONNECTION_EXISTS).mute(false, out);
             self.serve_deferred(now, id, out);
         }
     }
@@ -239,7 +241,7 @@ impl Gateway {
 
     /// Closes a connection after its pending responses, and reports the reason.
     pub(super) fn close(&mut self, id: ConnectionId, reason: CloseReason, out: &mut Outbox) {
-        let connection = self.connections.get_mut(&id).expect(IS_THERE);
+        let connection = self.connections.get_mut(&id).expect(CONNECTION_EXISTS);
         out.events.push(match reason.clone() {
             CloseReason::Login(reason) => {
                 let listener = self.config.listeners[connection.listener].name.clone();
@@ -251,7 +253,7 @@ impl Gateway {
     }
 }
 
-const IS_THERE: &str = "calls and alarms end with their connection";
+const CONNECTION_EXISTS: &str = "calls and alarms end with their connection";
 
 /// A frame that can be answered.
 pub(super) enum Decoded {

@@ -144,7 +144,7 @@ impl Gateway {
     pub(super) fn admit_or_queue(&mut self, now: Now, id: ConnectionId, request: Queued, out: &mut Outbox) {
         if self.backpressure.must_wait(id, &request) {
             self.backpressure.push(id, request);
-            self.connections.get_mut(&id).expect(IS_THERE).hold(true, out);
+            self.connections.get_mut(&id).expect(CONNECTION_EXISTS).hold(true, out);
         } else {
             self.admit(now, request, out);
         }
@@ -175,7 +175,7 @@ impl Gateway {
         } else if queue.is_closed {
             self.handle_closed(now, &[id].into(), out);
         } else {
-            self.connections.get_mut(&id).expect(IS_THERE).hold(false, out);
+            self.connections.get_mut(&id).expect(CONNECTION_EXISTS).hold(false, out);
         }
     }
 
@@ -188,7 +188,7 @@ impl Gateway {
     }
 }
 
-const IS_THERE: &str = "a queue ends with its connection";
+const CONNECTION_EXISTS: &str = "a queue ends with its connection";
 
 /// Whether a request counts towards the limit, and waits for it.
 ///

@@ -75,7 +75,7 @@ pub(super) struct Caller {
     /// How long the request had been arriving by then.
     pub(super) read: Duration,
     /// The latency breakdown, if the request wrote records.
-    pub(super) parts: Cell<Option<ProduceLatency>>,
+    pub(super) latency: Cell<Option<ProduceLatency>>,
     /// The shard that owns all partitions which the request wrote to, if one does.
     pub(super) sole_owner: Cell<Option<ShardId>>,
 }
@@ -101,7 +101,7 @@ impl Caller {
             pause: Cell::default(),
             began: now,
             read: Duration::ZERO,
-            parts: Cell::default(),
+            latency: Cell::default(),
             sole_owner: Cell::default(),
         }
     }

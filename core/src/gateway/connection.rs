@@ -44,10 +44,12 @@ pub(super) struct Connection {
     pub(super) is_unidentified: bool,
     pub(super) history: History,
     pub(super) locality: Locality,
+    /// The slot number of the front of `queue`.
     first: u64,
     queue: VecDeque<Pending>,
-    /// The number of unanswered multiplexed requests, and their bytes.
-    multiplexed: (usize, usize),
+    /// The number of unanswered multiplexed requests.
+    multiplexed_requests: usize,
+    multiplexed_bytes: usize,
     bytes_in_progress: usize,
     paused: bool,
     /// Not to be read until its queued produce requests are admitted.
@@ -87,7 +89,8 @@ impl Connection {
             locality: Locality::default(),
             first: 0,
             queue: VecDeque::new(),
-            multiplexed: (0, 0),
+            multiplexed_requests: 0,
+            multiplexed_bytes: 0,
             bytes_in_progress: 0,
             paused: false,
             held: false,
@@ -104,7 +107,7 @@ impl Connection {
 
     /// Whether a request is unanswered.
     pub(super) fn is_waiting(&self) -> bool {
-        !self.queue.is_empty() || self.multiplexed.0 > 0
+        !self.queue.is_empty() || self.multiplexed_requests > 0
     }
 
     /// Whether it only waits for its client's next request.
@@ -123,7 +126,8 @@ impl Connection {
 
     /// The same for a request whose response waits for no other.
     pub(super) fn begin_multiplexed(&mut self, bytes: usize, out: &mut Outbox) -> Slot {
-        self.multiplexed = (self.multiplexed.0 + 1, self.multiplexed.1 + bytes);
+        self.multiplexed_requests += 1;
+        self.multiplexed_bytes += bytes;
         self.bytes_in_progress += bytes;
         self.adjust_flow(out);
         Slot::Multiplexed { request_bytes: bytes }
@@ -162,7 +166,8 @@ impl Connection {
                 pending.state = reply.map_or(State::Silent, State::Answered);
             }
             Slot::Multiplexed { request_bytes } => {
-                self.multiplexed = (self.multiplexed.0 - 1, self.multiplexed.1 - request_bytes);
+                self.multiplexed_requests -= 1;
+                self.multiplexed_bytes -= request_bytes;
                 self.bytes_in_progress -= request_bytes;
                 out.replies.extend(reply.map(|reply| (self.id, reply)));
             }
@@ -211,7 +216,7 @@ impl Connection {
     /// Whether the connection has more in progress than a `part`-th of what it may.
     fn is_over(&self, part: usize) -> bool {
         self.queue.len() > limits::CONNECTION_REQUESTS_MAX / part
-            || self.multiplexed.0 > limits::MULTIPLEXED_REQUESTS_MAX / part
+            || self.multiplexed_requests > limits::MULTIPLEXED_REQUESTS_MAX / part
             || self.bytes_in_progress > limits::CONNECTION_REQUEST_BYTES_MAX / part
     }
 
@@ -221,7 +226,11 @@ impl Connection {
         assert!(first.is_none_or(|pending| matches!(pending.state, State::Waiting)), "ready answers are sent");
         assert!(self.paused || !(self.held || self.muted || self.is_over(1)), "a connection over its limit is paused");
         let bytes: usize = self.queue.iter().map(|pending| pending.request_bytes).sum();
-        assert_eq!(bytes + self.multiplexed.1, self.bytes_in_progress, "bytes in progress are those of the requests");
+        assert_eq!(
+            bytes + self.multiplexed_bytes,
+            self.bytes_in_progress,
+            "bytes in progress are those of the requests"
+        );
     }
 }
 

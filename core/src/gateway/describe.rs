@@ -172,16 +172,16 @@ pub(super) fn topic_partitions(
         Box::new(named.into_iter().filter(|name| *name >= from))
     };
     let limit = usize::try_from(request.response_partition_limit).unwrap_or(0);
-    let mut room = limit.clamp(1, limits::DESCRIBED_PARTITIONS_MAX);
+    let mut remaining = limit.clamp(1, limits::DESCRIBED_PARTITIONS_MAX);
     let mut response = DescribeTopicPartitionsResponse::default();
     for name in names {
         let begin = PartitionIndex(if name == from { first } else { 0 });
-        if room == 0 {
+        if remaining == 0 {
             response.next_cursor = Some(Cursor { topic_name: name.to_owned(), partition_index: begin.0 });
             break;
         }
-        let (topic, cursor) = described_topic(context, name, begin, room);
-        room -= topic.partitions.len();
+        let (topic, cursor) = described_topic(context, name, begin, remaining);
+        remaining -= topic.partitions.len();
         response.topics.push(topic);
         if cursor.is_some() {
             response.next_cursor = cursor;
@@ -200,7 +200,7 @@ fn described_topic(
     context: &Context<'_>,
     name: &str,
     begin: PartitionIndex,
-    room: usize,
+    remaining: usize,
 ) -> (DescribeTopicPartitionsResponseTopic, Option<Cursor>) {
     let image = context.image;
     let resource = Resource::topic(name);
@@ -220,7 +220,7 @@ fn described_topic(
     };
     let leader = |index, partition| context.leader_in(PartitionId { topic: topic.id, index }, partition);
     let mut rest = topic.partitions_from(begin);
-    let partitions = rest.by_ref().take(room).map(|(index, partition)| DescribeTopicPartitionsResponsePartition {
+    let partitions = rest.by_ref().take(remaining).map(|(index, partition)| DescribeTopicPartitionsResponsePartition {
         error_code: leader_code(leader(index, partition)).code(),
         partition_index: index.0,
         leader_id: leader_id(leader(index, partition)),

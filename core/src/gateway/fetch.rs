@@ -191,8 +191,9 @@ impl FetchCall {
         let Phase::Probing { found, .. } = &self.phase else { return };
         let Some(known) = found.iter().copied().collect::<Option<Vec<ProbeOutcome>>>() else { return };
         let bytes_max = |row: &Row| row.target.map_or(0, |target| target.bytes_max);
-        let is_time = self.deadline.is_none() || !self.omits_idle && self.rows.iter().all(|row| row.target.is_err());
-        if is_time || self.budget.is_met(self.rows.iter().map(bytes_max).zip(known.iter().copied())) {
+        let is_wait_over =
+            self.deadline.is_none() || !self.omits_idle && self.rows.iter().all(|row| row.target.is_err());
+        if is_wait_over || self.budget.is_met(self.rows.iter().map(bytes_max).zip(known.iter().copied())) {
             return self.read(context, known);
         }
         if known.iter().any(|outcome| matches!(outcome, ProbeOutcome::Watermark(_))) {
@@ -211,7 +212,7 @@ impl FetchCall {
         let grants = self.grants(&known, 0);
         let first = grants.iter().find(|(_, grant)| grant.at_least_one);
         let first = first.map(|(row, grant)| FirstRead { row: *row, bytes_max: grant.bytes_max });
-        ask_for(context, &mut gather, grants, |shard| Some(probes[&shard]));
+        request_records(context, &mut gather, grants, |shard| Some(probes[&shard]));
         self.phase = Phase::Reading { gather, known, first };
     }
 
@@ -287,7 +288,7 @@ impl FetchCall {
         let mut grants = self.grants(known, overrun);
         grants.retain(|(row, grant)| *row != first.row && gather.outcome(*row).bytes() > grant.bytes_max);
         let Phase::Reading { gather, .. } = &mut self.phase else { unreachable!("looked at above") };
-        ask_for(context, gather, grants, |_| None);
+        request_records(context, gather, grants, |_| None);
     }
 
     /// Whether everything that is needed for the response has come.
@@ -308,7 +309,7 @@ impl FetchCall {
         let Phase::Reading { gather, .. } = self.phase else { unreachable!("only complete fetches end") };
         let mut builder = ResponseBuilder::new(self.session, self.fetcher.isolation);
         for (row, outcome) in self.rows.into_iter().zip(gather.finish()) {
-            if context.sessions.tell(self.session, &row.key, &outcome) {
+            if context.sessions.note_outcome(self.session, &row.key, &outcome) {
                 builder.push(context, row, outcome);
             } else if let Ok(target) = row.target {
                 context.sessions.maybe_make_idle(self.session.id(), context.call, &row.key, target);
@@ -341,7 +342,7 @@ impl ResponseBuilder {
         let (topic, partition_index) = row.key;
         let len = outcome.bytes();
         // As Kafka has it: a list for who reads committed records only, and where there is no such partition.
-        let has_list = match outcome.code {
+        let lists_aborted = match outcome.code {
             ErrorCode::None => self.isolation == Isolation::ReadCommitted,
             code => matches!(
                 code,
@@ -354,7 +355,7 @@ impl ResponseBuilder {
             high_watermark: outcome.high_watermark.0,
             last_stable_offset: outcome.last_stable_offset.0,
             log_start_offset: outcome.log_start_offset.0,
-            aborted_transactions: has_list.then_some(outcome.aborted),
+            aborted_transactions: lists_aborted.then_some(outcome.aborted),
             preferred_read_replica: outcome.preferred_replica.map_or(-1, |replica| replica.0),
             history: outcome.history.into_wire(),
             ..Default::default()
@@ -412,7 +413,7 @@ fn forward_sync_report(context: &mut Context<'_>, rows: &[Row]) {
 }
 
 /// Asks the owners of rows for records, in place of the probes that are out.
-fn ask_for(
+fn request_records(
     context: &mut Context<'_>,
     gather: &mut Gather<ReadOutcome>,
     grants: Vec<(usize, FetchTarget)>,

@@ -220,7 +220,7 @@ impl FetchSessions {
     }
 
     fn open(&mut self, request: &SessionRequest, now: Instant) -> i32 {
-        if !self.make_room(now, request.is_follower) {
+        if !self.make_space(now, request.is_follower) {
             return 0;
         }
         let mut session = Session {
@@ -267,7 +267,7 @@ impl FetchSessions {
 
     /// Followers have their own slots. Without a session their partitions are served in a fixed order, and under load
     /// the last ones would never be replicated.
-    fn make_room(&mut self, now: Instant, is_follower: bool) -> bool {
+    fn make_space(&mut self, now: Instant, is_follower: bool) -> bool {
         if self.sessions.len() < self.slots || self.of_kind(is_follower).count() < self.slots {
             return true;
         }
@@ -281,7 +281,7 @@ impl FetchSessions {
     }
 
     /// Whether an incremental response must include a partition with this outcome. Records it as sent.
-    pub(super) fn tell(&mut self, used: SessionUse, key: &PartitionKey, outcome: &ReadOutcome) -> bool {
+    pub(super) fn note_outcome(&mut self, used: SessionUse, key: &PartitionKey, outcome: &ReadOutcome) -> bool {
         let is_full = matches!(used, SessionUse::Full { .. });
         // A reader whose session is closed or evicted has no use for its changes.
         let Some(session) = self.sessions.get_mut(&used.id()) else { return is_full };
@@ -290,10 +290,10 @@ impl FetchSessions {
         let failed = outcome.code != ErrorCode::None;
         let records = !outcome.records.is_empty();
         // A divergence is repeated until the reader truncates, and a preferred replica until it fetches from there.
-        let is_sent_away = outcome.diverging_epoch.is_some() || outcome.preferred_replica.is_some();
+        let is_redirected = outcome.diverging_epoch.is_some() || outcome.preferred_replica.is_some();
         let news = records
             || failed
-            || is_sent_away
+            || is_redirected
             || entry.last_sent != Some(last_sent)
             || entry.wanted.lacks(last_sent) && !planted::is(Bug::LackNotTold);
         // An error is repeated until it clears.
@@ -491,15 +491,15 @@ mod tests {
         let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
         let id = opened(&mut sessions);
         let used = SessionUse::Incremental { id };
-        assert!(sessions.tell(used, &key(0), &outcome(3)), "the first answer is news");
-        assert!(!sessions.tell(used, &key(0), &outcome(3)));
-        assert!(sessions.tell(used, &key(0), &outcome(4)), "the high watermark moved");
-        assert!(sessions.tell(used, &key(0), &with_records(4)), "records are news");
+        assert!(sessions.note_outcome(used, &key(0), &outcome(3)), "the first answer is news");
+        assert!(!sessions.note_outcome(used, &key(0), &outcome(3)));
+        assert!(sessions.note_outcome(used, &key(0), &outcome(4)), "the high watermark moved");
+        assert!(sessions.note_outcome(used, &key(0), &with_records(4)), "records are news");
         for _ in 0..2 {
             let failed = ReadOutcome { code: ErrorCode::OffsetOutOfRange, ..outcome(4) };
-            assert!(sessions.tell(used, &key(0), &failed), "failures are repeated");
+            assert!(sessions.note_outcome(used, &key(0), &failed), "failures are repeated");
         }
-        assert!(sessions.tell(used, &key(0), &outcome(4)), "the end of a failure is news");
+        assert!(sessions.note_outcome(used, &key(0), &outcome(4)), "the end of a failure is news");
     }
 
     /// A reader whose log has diverged gets the divergence in every response.
@@ -507,12 +507,12 @@ mod tests {
     fn a_divergence_is_told_for_as_long_as_it_lasts() {
         let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
         let used = SessionUse::Incremental { id: opened(&mut sessions) };
-        sessions.tell(used, &key(0), &outcome(3));
+        sessions.note_outcome(used, &key(0), &outcome(3));
         let diverging = ReadOutcome { diverging_epoch: Some((LeaderEpoch(0), Offset(2))), ..outcome(3) };
         for _ in 0..2 {
-            assert!(sessions.tell(used, &key(0), &diverging));
+            assert!(sessions.note_outcome(used, &key(0), &diverging));
         }
-        assert!(!sessions.tell(used, &key(0), &outcome(3)), "and no longer");
+        assert!(!sessions.note_outcome(used, &key(0), &outcome(3)), "and no longer");
     }
 
     /// A Java consumer closes its session while a fetch of it waits, and took all partitions in the response for an
@@ -523,8 +523,11 @@ mod tests {
         let id = opened(&mut sessions);
         let (used, _) = sessions.begin(request(id, 1, Vec::new()), NOW).unwrap();
         sessions.begin(request(id, FINAL_EPOCH, Vec::new()), NOW).unwrap();
-        assert!(!sessions.tell(used, &key(0), &with_records(3)));
-        assert!(sessions.tell(SessionUse::Full { id }, &key(0), &outcome(3)), "a full fetch is answered in full");
+        assert!(!sessions.note_outcome(used, &key(0), &with_records(3)));
+        assert!(
+            sessions.note_outcome(SessionUse::Full { id }, &key(0), &outcome(3)),
+            "a full fetch is answered in full"
+        );
     }
 
     /// A follower was told the high watermark together with a divergence, and took note of the divergence. It went on
@@ -537,11 +540,11 @@ mod tests {
         let knows = |high_watermark| Wanted { high_watermark: Offset(high_watermark), ..wanted(3) };
         sessions.begin(request(id, 1, vec![(key(0), knows(0))]), NOW).unwrap();
         for _ in 0..2 {
-            assert!(sessions.tell(used, &key(0), &outcome(3)));
+            assert!(sessions.note_outcome(used, &key(0), &outcome(3)));
         }
         let started = Wanted { log_start_offset: Offset(0), ..knows(3) };
         sessions.begin(request(id, 2, vec![(key(0), started)]), NOW).unwrap();
-        assert!(!sessions.tell(used, &key(0), &outcome(3)));
+        assert!(!sessions.note_outcome(used, &key(0), &outcome(3)));
     }
 
     #[test]
@@ -557,7 +560,7 @@ mod tests {
     fn a_partition_that_got_records_is_served_last_next_time() {
         let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
         let id = opened(&mut sessions);
-        sessions.tell(SessionUse::Incremental { id }, &key(0), &with_records(3));
+        sessions.note_outcome(SessionUse::Incremental { id }, &key(0), &with_records(3));
         let (_, order) = sessions.begin(request(id, 1, Vec::new()), NOW).unwrap();
         assert_eq!(order.iter().map(|((_, index), _)| *index).collect::<Vec<_>>(), [1, 0]);
     }
@@ -567,7 +570,7 @@ mod tests {
     fn a_partition_that_got_records_when_its_session_was_opened_keeps_its_place() {
         let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
         let id = opened(&mut sessions);
-        sessions.tell(SessionUse::Full { id }, &key(0), &with_records(3));
+        sessions.note_outcome(SessionUse::Full { id }, &key(0), &with_records(3));
         let (_, order) = sessions.begin(request(id, 1, Vec::new()), NOW).unwrap();
         assert_eq!(order.iter().map(|((_, index), _)| *index).collect::<Vec<_>>(), [0, 1]);
     }

@@ -211,10 +211,10 @@ impl Gateway {
         }
         self.rpcs.extend(self.producer_ids.prefetch(self.config.node_id, &before, &self.image));
         if has_other_quotas {
-            self.throttle.forgive();
+            self.throttle.reset_accounts();
             self.unmute(now, Instant(u64::MAX), out);
         }
-        if !self.suspected.settle(now.mono, &before, &self.image) {
+        if !self.suspected.handle_image(now.mono, &before, &self.image) {
             return;
         }
         let waiting = self.calls.iter().filter(|(_, call)| matches!(call.work, Work::Metadata(_)));
@@ -419,12 +419,15 @@ impl Gateway {
         }
     }
 
+    /// Starts a call for an admitted request.
     fn begin(&mut self, now: Now, sender: Sender, caller: Caller, request: AnyRequest, out: &mut Outbox) {
         let id = self.next_call;
         self.next_call = CallId(id.0 + 1);
         let audit = self.begin_audit(&caller, &request);
         match Work::begin(&mut self.context(now, id, &caller, out), request) {
-            Ok(work) => self.settle(now, id, Box::new(Call { sender, caller, work, audit, deadline: None }), out),
+            Ok(work) => {
+                self.finish_or_park(now, id, Box::new(Call { sender, caller, work, audit, deadline: None }), out)
+            }
             Err(outcome) => {
                 self.end_audit(audit, &caller, &outcome, out);
                 self.finish(now, sender, &caller, outcome, out);
@@ -470,14 +473,14 @@ impl Gateway {
         let mut context = self.context(now, id, &call.caller, out);
         step(&mut call.work, &mut context);
         let sender = call.sender;
-        self.settle(now, id, call, out);
+        self.finish_or_park(now, id, call, out);
         if let Sender::Connection(connection, _) = sender {
             self.release(now, connection, out);
         }
     }
 
     /// Responds to a complete call, or keeps an incomplete one.
-    fn settle(&mut self, now: Now, id: CallId, mut call: Box<Call>, out: &mut Outbox) {
+    fn finish_or_park(&mut self, now: Now, id: CallId, mut call: Box<Call>, out: &mut Outbox) {
         let deadline = call.work.deadline();
         if deadline != call.deadline {
             self.deadlines.extend(deadline.map(|at| (at, id)));
@@ -497,6 +500,7 @@ impl Gateway {
         self.finish(now, sender, &caller, outcome, out);
     }
 
+    /// Frees what a complete call holds, charges its quotas, and passes its response to the sender.
     fn finish(&mut self, now: Now, sender: Sender, caller: &Caller, mut outcome: Outcome, out: &mut Outbox) {
         let (id, slot) = match sender {
             Sender::Connection(id, slot) => (id, slot),

@@ -79,7 +79,7 @@ impl OffsetsCall {
                 }
             },
             |_, partition, wanted| {
-                let current_leader_epoch = believed_epoch(wanted.current_leader_epoch);
+                let current_leader_epoch = parse_leader_epoch(wanted.current_leader_epoch);
                 Ok(ListOffsetsTarget { partition, timestamp: wanted.timestamp, current_leader_epoch, isolation })
             },
             |targets| match is_confirmed {
@@ -99,7 +99,7 @@ impl OffsetsCall {
                 Ok(EpochEndTarget {
                     partition,
                     leader_epoch,
-                    current_leader_epoch: believed_epoch(wanted.current_leader_epoch),
+                    current_leader_epoch: parse_leader_epoch(wanted.current_leader_epoch),
                 })
             };
         let asked = Asked::begin(
@@ -249,7 +249,7 @@ fn is_known_timestamp(timestamp: i64, version: i16) -> bool {
 
 /// The leader's epoch as a client believes it to be, where −1 stands for "not known". What is below that was an epoch
 /// once, as Kafka sees it, other than in a fetch.
-fn believed_epoch(value: i32) -> Option<LeaderEpoch> {
+fn parse_leader_epoch(value: i32) -> Option<LeaderEpoch> {
     (value != -1).then_some(LeaderEpoch(value))
 }
 

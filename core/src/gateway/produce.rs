@@ -52,7 +52,7 @@ pub(super) struct ProduceCall {
     named: Vec<(TopicRef, Vec<i32>)>,
     acks: Acks,
     /// Whether the response is to say where the time went.
-    wants_parts: bool,
+    wants_latency: bool,
     gather: Gather<ProduceOutcome>,
     /// The batches, while they are held for schema validation.
     held: Option<Box<Unsent>>,
@@ -65,14 +65,15 @@ struct Unsent {
     /// How long they may wait for replication.
     timeout: Duration,
     transaction: Option<InTransaction>,
+    /// Whether each batch is appended only if its base offset is the log end offset.
     is_conditional: bool,
-    unjudged: Option<Unjudged>,
+    pending_verdicts: Option<PendingVerdicts>,
 }
 
 /// The batches whose verdict has been requested.
-struct Unjudged {
+struct PendingVerdicts {
     ticket: Ticket,
-    places: Vec<usize>,
+    positions: Vec<usize>,
     deadline: Instant,
 }
 
@@ -81,17 +82,17 @@ impl ProduceCall {
     /// their own error.
     pub(super) fn begin(context: &mut Context<'_>, request: ProduceRequest) -> Self {
         let is_conditional = request.acks == ACKS_ALL_AT_BASE_OFFSET && context.caller.is_node();
-        let (acks, is_valid) = match request.acks {
+        let (acks, is_acks_valid) = match request.acks {
             0 => (Acks::None, true),
             1 => (Acks::Leader, true),
             -1 => (Acks::All, true),
             _ if is_conditional => (Acks::All, request.transactional_id.is_none()),
             _ => (Acks::Leader, false),
         };
-        let may_transact = require_transaction(context, &request);
+        let transaction_access = require_transaction(context, &request);
         let total = request.topic_data.iter().map(|topic| topic.partition_data.len()).sum();
         let named = Vec::with_capacity(request.topic_data.len());
-        let mut call = Self { named, acks, wants_parts: request.wants_parts, gather: Gather::new(total), held: None };
+        let mut call = Self { named, acks, wants_latency: request.wants_parts, gather: Gather::new(total), held: None };
         let mut batches = Vec::with_capacity(total);
         let mut index = 0;
         for topic in request.topic_data {
@@ -99,8 +100,8 @@ impl ProduceCall {
             let mut named = Vec::with_capacity(topic.partition_data.len());
             for data in topic.partition_data {
                 named.push(data.index);
-                match may_transact.map_err(Into::into).and_then(|()| batch_for(context, &reference, data)) {
-                    Ok(_) if !is_valid => call.gather.set(index, Err(ErrorCode::InvalidRequiredAcks.into())),
+                match transaction_access.map_err(Into::into).and_then(|()| batch_for(context, &reference, data)) {
+                    Ok(_) if !is_acks_valid => call.gather.set(index, Err(ErrorCode::InvalidRequiredAcks.into())),
                     Ok((partition, batch)) => batches.push((index, partition, batch)),
                     Err(rejection) => call.gather.set(index, Err(rejection)),
                 }
@@ -108,12 +109,12 @@ impl ProduceCall {
             }
             call.named.push((reference, named));
         }
-        let timeout = wait(request.timeout_ms);
+        let timeout = replication_timeout(request.timeout_ms);
         let adds_partition = context.version >= ADDS_PARTITIONS_VERSION;
         let transaction = request.transactional_id.map(|id| InTransaction { id: id.into(), adds_partition });
-        let unjudged = call.validate(context, &mut batches);
-        let unsent = Unsent { batches, timeout, transaction, is_conditional, unjudged };
-        let must_wait = |id: &ConnectionId| unsent.unjudged.is_some() || context.validation.is_holding(*id);
+        let pending_verdicts = call.validate(context, &mut batches);
+        let unsent = Unsent { batches, timeout, transaction, is_conditional, pending_verdicts };
+        let must_wait = |id: &ConnectionId| unsent.pending_verdicts.is_some() || context.validation.is_holding(*id);
         match context.caller.connection.filter(must_wait) {
             Some(connection) => {
                 context.validation.hold(connection, context.call);
@@ -127,13 +128,13 @@ impl ProduceCall {
     /// Takes the requested verdicts. Batches beyond the last verdict fail with a retriable error.
     pub(super) fn handle_verdicts(&mut self, context: &mut Context<'_>, verdicts: Vec<Verdict>) {
         let held = self.held.as_mut().expect("a request is held until it has its verdicts");
-        let Unjudged { ticket, places, .. } = held.unjudged.take().expect("verdicts come once");
+        let PendingVerdicts { ticket, positions, .. } = held.pending_verdicts.take().expect("verdicts come once");
         context.tickets.redeem(ticket);
-        let mut places = places.into_iter().peekable();
+        let mut positions = positions.into_iter().peekable();
         let mut verdicts = verdicts.into_iter();
         held.batches.retain(|(index, _, bytes)| {
-            let verdict = places.next_if_eq(index).map(|_| verdicts.next().unwrap_or(Verdict::Unknown));
-            accepts(&mut self.gather, *index, verdict.unwrap_or(Verdict::Valid), bytes)
+            let verdict = positions.next_if_eq(index).map(|_| verdicts.next().unwrap_or(Verdict::Unknown));
+            apply_verdict(&mut self.gather, *index, verdict.unwrap_or(Verdict::Valid), bytes)
         });
     }
 
@@ -145,7 +146,7 @@ impl ProduceCall {
 
     /// When it stops waiting for verdicts.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        Some(self.held.as_ref()?.unjudged.as_ref()?.deadline)
+        Some(self.held.as_ref()?.pending_verdicts.as_ref()?.deadline)
     }
 
     /// Removes the batches that fail schema validation, and requests the verdicts that this shard cannot give.
@@ -153,8 +154,8 @@ impl ProduceCall {
         &mut self,
         context: &mut Context<'_>,
         batches: &mut Vec<(usize, PartitionId, Bytes)>,
-    ) -> Option<Unjudged> {
-        let mut places = Vec::new();
+    ) -> Option<PendingVerdicts> {
+        let mut positions = Vec::new();
         let mut unknown = Vec::new();
         batches.retain(|(index, partition, bytes)| {
             let topic = context.image.topic_by_id(partition.topic).expect("the partition exists");
@@ -162,9 +163,9 @@ impl ProduceCall {
             let batch = ProducedBatch { topic: Arc::clone(&topic.name), rules, bytes: bytes.clone() };
             let verdict = context.validation.validate(&batch);
             if verdict != Verdict::Unknown {
-                return accepts(&mut self.gather, *index, verdict, bytes);
+                return apply_verdict(&mut self.gather, *index, verdict, bytes);
             }
-            places.push(*index);
+            positions.push(*index);
             unknown.push(batch);
             true
         });
@@ -173,14 +174,15 @@ impl ProduceCall {
         }
         let ticket = context.tickets.issue(context.call);
         context.out.validations.push(ValidationRequest { ticket, batches: unknown });
-        Some(Unjudged { ticket, places, deadline: context.now.mono + limits::VALIDATION_WAIT_MAX })
+        Some(PendingVerdicts { ticket, positions, deadline: context.now.mono + limits::VALIDATION_WAIT_MAX })
     }
 
+    /// Sends one message to each shard that owns some of the partitions.
     fn send(&mut self, context: &mut Context<'_>, unsent: Unsent) {
-        let Unsent { batches, timeout, transaction, is_conditional, unjudged } = unsent;
+        let Unsent { batches, timeout, transaction, is_conditional, pending_verdicts } = unsent;
         let acks = self.acks;
         let deadline = context.now.mono + timeout;
-        assert!(unjudged.is_none(), "no batch is written without its verdict");
+        assert!(pending_verdicts.is_none(), "no batch is written without its verdict");
         let batches = batches.into_iter().map(|(index, partition, batch)| (index, partition, (partition, batch)));
         let owners = by_owner(batches, context.shards);
         if owners.len() == 1 {
@@ -215,38 +217,33 @@ impl ProduceCall {
     /// The outcome of a complete request. With `acks=0` a failure closes the connection, the only way to signal it.
     pub(super) fn end(self, context: &Context<'_>) -> Outcome {
         let mut outcomes = self.gather.finish().into_iter();
-        let parts = parts(context, outcomes.as_slice());
-        context.caller.parts.set(parts);
+
+        // The gateway reads these two when it records the request's metrics and throttles its connection.
+        let latency = latency_breakdown(context, outcomes.as_slice());
+        context.caller.latency.set(latency);
         let throttle_time = outcomes.as_slice().iter().flatten().map(|batch| batch.throttle_time).max();
         context.caller.pause.set(throttle_time.unwrap_or_default());
         if self.acks == Acks::None {
-            let refused = outcomes.find_map(Result::err);
-            return refused.map_or(Outcome::Silent, |rejection| {
+            let first_rejection = outcomes.find_map(Result::err);
+            return first_rejection.map_or(Outcome::Silent, |rejection| {
                 Outcome::Close(CloseReason::UnansweredError(rejection.code.name().to_owned()))
             });
         }
         let mut leaders = NewLeaders::default();
-        let respond = |(topic, partitions): (TopicRef, Vec<i32>)| {
-            let rows = partitions.into_iter().zip(outcomes.by_ref()).map(|(index, outcome)| {
-                let mut row = row(index, outcome);
-                if row.error_code == ErrorCode::TransactionAbortable.code() && context.version < ABORTABLE_VERSION {
-                    row.error_code = ErrorCode::InvalidTxnState.code();
-                }
-                let is_moved = row.error_code == ErrorCode::NotLeaderOrFollower.code();
-                if is_moved && context.version >= CURRENT_LEADER_VERSION {
-                    row.current_leader = current_leader(context, &mut leaders, &topic, index);
-                }
-                row
-            });
-            let partition_responses = rows.collect();
+        let mut responses = Vec::with_capacity(self.named.len());
+        for (topic, partitions) in self.named {
+            let partition_responses = partitions
+                .into_iter()
+                .zip(outcomes.by_ref())
+                .map(|(index, outcome)| partition_response(context, &mut leaders, &topic, index, outcome))
+                .collect();
             let (name, topic_id) = topic.into_wire();
-            TopicProduceResponse { name, topic_id, partition_responses }
-        };
-        let responses = self.named.into_iter().map(respond).collect();
+            responses.push(TopicProduceResponse { name, topic_id, partition_responses });
+        }
         let endpoints = leaders.endpoints(context);
         let node_endpoints = endpoints.map(|(node_id, host, port, rack)| NodeEndpoint { node_id, host, port, rack });
-        let told = parts.filter(|_| self.wants_parts).into_iter().flat_map(ProduceLatency::times);
-        let parts_us = told.map(|took| i32::try_from(took.as_micros()).unwrap_or(i32::MAX)).collect();
+        let durations = latency.filter(|_| self.wants_latency).into_iter().flat_map(ProduceLatency::times);
+        let parts_us = durations.map(|duration| i32::try_from(duration.as_micros()).unwrap_or(i32::MAX)).collect();
         ProduceResponse { responses, node_endpoints: node_endpoints.collect(), parts_us, ..Default::default() }.into()
     }
 }
@@ -260,12 +257,14 @@ pub(super) fn partitions(request: &ProduceRequest, version: i16, image: &Image) 
 }
 
 /// Whether a batch may be written. If not, its rejection is recorded.
-fn accepts(gather: &mut Gather<ProduceOutcome>, index: usize, verdict: Verdict, batch: &[u8]) -> bool {
-    validation::rejection(verdict, batch).map(|rejection| gather.set(index, Err(rejection))).is_none()
+fn apply_verdict(gather: &mut Gather<ProduceOutcome>, index: usize, verdict: Verdict, batch: &[u8]) -> bool {
+    let Some(rejection) = validation::rejection(verdict, batch) else { return true };
+    gather.set(index, Err(rejection));
+    false
 }
 
 /// The latency breakdown of a request that ends now; `None` if it wrote nothing.
-fn parts(context: &Context<'_>, outcomes: &[ProduceOutcome]) -> Option<ProduceLatency> {
+fn latency_breakdown(context: &Context<'_>, outcomes: &[ProduceOutcome]) -> Option<ProduceLatency> {
     let last = |step: fn(&Produced) -> Instant| outcomes.iter().flatten().map(step).max();
     let taken_at = last(|batch| batch.taken_at)?;
     let written_at = last(|batch| batch.written_at)?;
@@ -280,7 +279,7 @@ fn parts(context: &Context<'_>, outcomes: &[ProduceOutcome]) -> Option<ProduceLa
 }
 
 /// How long the client lets a request wait.
-fn wait(timeout_ms: i32) -> Duration {
+fn replication_timeout(timeout_ms: i32) -> Duration {
     Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0)).min(limits::REPLICATION_WAIT_MAX)
 }
 
@@ -300,6 +299,7 @@ fn require_transaction(context: &Context<'_>, request: &ProduceRequest) -> Resul
     context.require(Operation::Write, Resource::transactional_id(id))
 }
 
+/// Resolves a partition of the request, checks that the caller may write to it, and returns its batch.
 fn batch_for(
     context: &Context<'_>,
     topic: &TopicRef,
@@ -342,7 +342,28 @@ fn is_zstd(batch: &[u8]) -> bool {
     BatchHeader::parse(batch).is_ok_and(|header| header.compression() == Ok(Compression::Zstd))
 }
 
-fn row(index: i32, outcome: ProduceOutcome) -> PartitionProduceResponse {
+/// One partition's part of the response, in the terms of the request's version.
+fn partition_response(
+    context: &Context<'_>,
+    leaders: &mut NewLeaders,
+    topic: &TopicRef,
+    index: i32,
+    outcome: ProduceOutcome,
+) -> PartitionProduceResponse {
+    let mut response = outcome_to_wire(index, outcome);
+    if response.error_code == ErrorCode::TransactionAbortable.code() && context.version < ABORTABLE_VERSION {
+        response.error_code = ErrorCode::InvalidTxnState.code();
+    }
+
+    // The hint saves the client a Metadata request after a failover.
+    let is_moved = response.error_code == ErrorCode::NotLeaderOrFollower.code();
+    if is_moved && context.version >= CURRENT_LEADER_VERSION {
+        response.current_leader = current_leader(context, leaders, topic, index);
+    }
+    response
+}
+
+fn outcome_to_wire(index: i32, outcome: ProduceOutcome) -> PartitionProduceResponse {
     match outcome {
         Ok(produced) => PartitionProduceResponse {
             index,

@@ -40,7 +40,7 @@ impl SuspectedBrokers {
     }
 
     /// Drops the brokers that the image has fenced. Returns whether any broker was suspected.
-    pub(super) fn settle(&mut self, now: Instant, before: &Image, image: &Image) -> bool {
+    pub(super) fn handle_image(&mut self, now: Instant, before: &Image, image: &Image) -> bool {
         let was_any = !self.suspected.is_empty();
         self.failed.retain(|_, until| *until > now);
         for (broker, _) in self.suspected.extract_if(.., |broker, _| !image.is_unfenced(*broker)) {

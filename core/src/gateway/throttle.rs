@@ -155,7 +155,7 @@ impl Throttle {
     }
 
     /// Resets all accounts, because the quotas have changed.
-    pub(super) fn forgive(&mut self) {
+    pub(super) fn reset_accounts(&mut self) {
         self.accounts.clear();
         self.inherited.clear();
         self.unshared.0.clear();
@@ -186,7 +186,7 @@ impl Throttle {
 
     fn pay(&mut self, now: Instant, account: Account, cost: Duration) -> Duration {
         if self.accounts.len() >= QUOTA_ACCOUNTS_MAX {
-            self.make_room();
+            self.evict_accounts();
         }
         let burst = burst(account.1);
         let until = self.accounts.entry(account).or_insert(now);
@@ -195,7 +195,7 @@ impl Throttle {
     }
 
     /// Forgets the half of the accounts that owe least.
-    fn make_room(&mut self) {
+    fn evict_accounts(&mut self) {
         let mut paid: Vec<Instant> = self.accounts.values().copied().collect();
         let middle = *paid.select_nth_unstable(QUOTA_ACCOUNTS_MAX / 2).1;
         self.accounts.retain(|_, until| *until > middle);

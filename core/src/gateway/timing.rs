@@ -21,7 +21,7 @@ impl Gateway {
     pub(super) fn note_time(&mut self, now: Instant, caller: &Caller, out: &mut Outbox) -> Answered {
         let api = caller.api;
         let took = caller.read + (now - caller.began);
-        let parts = caller.parts.get();
+        let parts = caller.latency.get();
         self.requests.note(api, took, parts);
         if api == ApiKey::Produce && !caller.pause.get().is_zero() {
             self.requests.commit_lag_throttles.note(caller.pause.get());

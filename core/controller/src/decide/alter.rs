@@ -184,7 +184,9 @@ fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, mut after: Configs, s
         audit_topic::check_configs(name, &before, &after)?;
         schemas_topic::check_configs(draft.image(), name, &before, &after)?;
         let topic = draft.image().topic_by_id(id).expect("it was found by its name");
-        keys::next_key(draft.image(), topic, &after, seed)?.into_iter().for_each(|key| draft.push(key));
+        if let Some(key) = keys::next_key(draft.image(), topic, &after, seed)? {
+            draft.push(key);
+        }
     }
     let missing = || ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("topic {name} does not exist"));
     let owner = owner.in_record().ok_or_else(missing)?;

@@ -37,7 +37,7 @@ pub(super) fn decide_heartbeat(
         let is_disk_full = Some(request.is_disk_full);
         apply_change(draft, BrokerChangeRecord { broker_id: id.0, is_disk_full, ..Default::default() });
     }
-    change(draft, &before, is_caught_up, request);
+    apply_requested_state(draft, &before, is_caught_up, request);
     if !request.offline_log_dirs.is_empty() {
         handover::skip(draft, id);
     }
@@ -49,11 +49,11 @@ pub(super) fn decide_heartbeat(
         liveness.have_all_reached(draft.image(), since, id)
             && ![draft.before(), draft.image()].iter().any(|image| handover::is_pending(image, id))
     };
-    let may_go = broker.stopping_since.is_none_or(is_replaced) || planted::is(Bug::GoesBeforeOthersKnow);
+    let may_stop = broker.stopping_since.is_none_or(is_replaced) || planted::is(Bug::GoesBeforeOthersKnow);
     let response = BrokerHeartbeatResponse {
         is_caught_up,
         is_fenced: broker.is_fenced,
-        should_shut_down: request.want_shut_down && (broker.is_fenced || may_go),
+        should_shut_down: request.want_shut_down && (broker.is_fenced || may_stop),
         ..Default::default()
     };
     (response, Some(contact))
@@ -65,7 +65,7 @@ pub(super) fn reject_heartbeat(code: ErrorCode) -> BrokerHeartbeatResponse {
 }
 
 /// Moves a broker to the state that its heartbeat requests.
-fn change(draft: &mut Draft, broker: &Broker, is_caught_up: bool, request: &BrokerHeartbeatRequest) {
+fn apply_requested_state(draft: &mut Draft, broker: &Broker, is_caught_up: bool, request: &BrokerHeartbeatRequest) {
     let same = BrokerChangeRecord { broker_id: broker.id.0, ..Default::default() };
     let changed = match (broker.is_fenced, request.want_fence, request.want_shut_down) {
         (true, false, false) if is_caught_up => BrokerChangeRecord { is_fenced: Some(false), ..same },
@@ -81,12 +81,12 @@ fn change(draft: &mut Draft, broker: &Broker, is_caught_up: bool, request: &Brok
 
 /// Fences the brokers whose sessions have expired. They are fenced together, since each one that was in sync until now
 /// has all acknowledged records.
-pub(super) fn decide_fencing(draft: &mut Draft, silent: &[BrokerId]) {
-    for broker in silent {
+pub(super) fn decide_fencing(draft: &mut Draft, brokers: &[BrokerId]) {
+    for broker in brokers {
         let fenced = BrokerChangeRecord { broker_id: broker.0, is_fenced: Some(true), ..Default::default() };
         draft.push(Record::BrokerChange(fenced));
     }
-    if !silent.is_empty() {
+    if !brokers.is_empty() {
         transition_all(draft, |_, _| true, |transition| transition);
     }
 }

@@ -124,10 +124,14 @@ fn check_members(
     proposal: &PartitionData,
 ) -> Result<(), ErrorCode> {
     let isr: Vec<_> = members(proposal).collect();
-    let is_twice = isr.iter().enumerate().any(|(at, member)| isr[..at].contains(member));
+    let has_duplicates = isr.iter().enumerate().any(|(at, member)| isr[..at].contains(member));
     let are_replicas = isr.iter().all(|member| partition.replicas.contains(member));
     let recovers = proposal.leader_recovery_state != 0;
-    if is_twice || !are_replicas || !isr.contains(&leader) || recovers && (!partition.is_recovering || isr.len() > 1) {
+    if has_duplicates
+        || !are_replicas
+        || !isr.contains(&leader)
+        || recovers && (!partition.is_recovering || isr.len() > 1)
+    {
         return Err(ErrorCode::InvalidRequest);
     }
     if proposal.is_synced && !partition.elr.is_empty() {
@@ -153,8 +157,8 @@ fn members(proposal: &PartitionData) -> impl Iterator<Item = BrokerId> {
 }
 
 /// The partition state for the response to the leader.
-fn outcome(index: PartitionIndex, asked: BrokerId, partition: &Partition) -> PartitionResult {
-    let code = if partition.leader == Some(asked) { ErrorCode::None } else { ErrorCode::NewLeaderElected };
+fn outcome(index: PartitionIndex, proposer: BrokerId, partition: &Partition) -> PartitionResult {
+    let code = if partition.leader == Some(proposer) { ErrorCode::None } else { ErrorCode::NewLeaderElected };
     PartitionResult {
         partition_index: index.0,
         error_code: code.code(),

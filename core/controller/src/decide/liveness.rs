@@ -100,7 +100,7 @@ impl Liveness {
     }
 
     /// The brokers whose sessions have expired.
-    pub fn silent(&self, image: &Image, now: Instant) -> Vec<BrokerId> {
+    pub fn expired_sessions(&self, image: &Image, now: Instant) -> Vec<BrokerId> {
         self.watched(image).filter(|(_, last_contact)| last_contact.deadline <= now).map(|(broker, _)| broker).collect()
     }
 
@@ -111,10 +111,11 @@ impl Liveness {
 
     /// The next deadline, and its reason.
     pub fn poll_timeout(&self, image: &Image) -> Option<(Instant, Reason)> {
-        let silence = self.watched(image).map(|(_, last_contact)| (last_contact.deadline, "a broker's session")).min();
+        let session_expiry =
+            self.watched(image).map(|(_, last_contact)| (last_contact.deadline, "a broker's session")).min();
         // A single broker already leads all that it can.
         let balance = self.balance_at.filter(|_| image.brokers().nth(1).is_some());
-        silence
+        session_expiry
             .into_iter()
             .chain(balance.map(|at| (at, "balance of leaders")))
             .chain(self.handovers.poll_timeout())
@@ -188,15 +189,15 @@ mod tests {
     /// fenced, or that broker would remain the leader of partitions that no process serves.
     #[test]
     fn a_controller_that_is_no_broker_any_more_misses_the_one_that_it_was() {
-        let silent = |is_broker| {
+        let expired_sessions = |is_broker| {
             let config = BrokerConfig { is_broker, ..BrokerConfig::default() };
             let record = BrokerRecord { broker_id: config.node_id.0, ..BrokerRecord::default() };
             let mut image = Image::new(Arc::new(config));
             image.apply(Offset(1), &Record::Broker(record));
             let mut liveness = Liveness::default();
             liveness.absorb(begin_term(&image, Instant(0)));
-            liveness.silent(&image, deadline(&image, Instant(0))).len()
+            liveness.expired_sessions(&image, deadline(&image, Instant(0))).len()
         };
-        assert_eq!([true, false].map(silent), [0, 1]);
+        assert_eq!([true, false].map(expired_sessions), [0, 1]);
     }
 }

@@ -195,8 +195,9 @@ impl StateMachine for Controller {
 }
 
 impl Controller {
+    /// Fences the brokers whose sessions have expired, ends overdue handovers, and elects preferred leaders if due.
     fn decide_timeout(&self, draft: &mut Draft, now: Instant) -> Option<Soft> {
-        brokers::decide_fencing(draft, &self.liveness.silent(&self.image, now));
+        brokers::decide_fencing(draft, &self.liveness.expired_sessions(&self.image, now));
         self.liveness.handovers.decide_timeout(draft, now);
         if !self.liveness.is_balance_due(now) {
             return None;

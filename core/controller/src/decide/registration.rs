@@ -284,7 +284,7 @@ pub(super) fn decide_registration(draft: &mut Draft, registration: &Registration
                 false if is_unverified && transition.before().replicas.len() > 1 => transition.unverified(id),
                 false => transition,
             };
-            if is_leader && !planted::is(Bug::EpochResumed) { transition.in_new_term() } else { transition }
+            if is_leader && !planted::is(Bug::EpochResumed) { transition.in_new_leader_epoch() } else { transition }
         },
     );
     epoch

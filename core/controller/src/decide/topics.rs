@@ -195,7 +195,9 @@ fn create_topic(
     let id = new_topic_id(draft.image(), entropy);
     let key = keys::first_key(draft.image(), id, &configs, seed)?;
     draft.push(Record::Topic(TopicRecord { topic_id: id.into(), name: topic.name.clone() }));
-    key.into_iter().for_each(|key| draft.push(key));
+    if let Some(key) = key {
+        draft.push(key);
+    }
     for (key, value) in configs {
         let owner = Some(ConfigOwner::Topic(id.into()));
         draft.push(Record::Config(ConfigRecord { owner, key, value: Some(value) }));

@@ -48,8 +48,10 @@ pub(super) struct Transition<'a> {
     before: &'a Partition,
     after: Partition,
     election: Election,
+    /// A replica that has lost acknowledged data, and must not join the ELR.
     lost: Option<BrokerId>,
-    is_new_term: bool,
+    /// Whether the leader epoch advances even if the leader stays.
+    needs_new_leader_epoch: bool,
     /// Whether the leader waits for a new partition epoch, even if the member that it proposes is left out.
     is_expansion: bool,
     /// Whether a planned change of leader waits for the leader's confirmation.
@@ -67,7 +69,7 @@ impl<'a> Transition<'a> {
             after,
             election: Election::Keep,
             lost: None,
-            is_new_term: false,
+            needs_new_leader_epoch: false,
             is_expansion: false,
             may_wait: true,
         }
@@ -144,7 +146,7 @@ impl<'a> Transition<'a> {
     /// leader epoch tells which records followers have received since.
     pub fn cached(mut self) -> Self {
         self.after.is_cached = true;
-        self.in_new_term()
+        self.in_new_leader_epoch()
     }
 
     /// Marks that the ISR has fsynced all acknowledged records.
@@ -154,8 +156,8 @@ impl<'a> Transition<'a> {
     }
 
     /// Forces a new leader epoch: the leader may have lost what it promised in the old one.
-    pub fn in_new_term(mut self) -> Self {
-        self.is_new_term = true;
+    pub fn in_new_leader_epoch(mut self) -> Self {
+        self.needs_new_leader_epoch = true;
         self
     }
 
@@ -174,8 +176,8 @@ impl<'a> Transition<'a> {
     /// The resulting state; `None` if nothing changes.
     pub fn finish(mut self) -> Option<Partition> {
         self.after.successor = self.planned_successor();
-        self.retire();
-        self.maybe_complete();
+        self.shrink_isr();
+        self.maybe_complete_reassignment();
         self.after.isr_min = minimum(self.image, self.topic, &self.after);
         let is_clean = self.elect();
         self.after.elr = if is_clean { self.eligible() } else { Vec::new() };
@@ -187,14 +189,16 @@ impl<'a> Transition<'a> {
             // A replica that lost its log is elected last.
             None => self.before.leader.or(self.before.last_known_leader).filter(|last| self.lost != Some(*last)),
         };
-        let has_lost_replica = self.before.replicas.iter().any(|replica| !self.after.replicas.contains(replica));
-        let is_new_term = self.after.leader != self.before.leader
+        let has_removed_replica = self.before.replicas.iter().any(|replica| !self.after.replicas.contains(replica));
+        let needs_new_leader_epoch = self.after.leader != self.before.leader
             || self.after.leader.is_some()
-                && (self.is_new_term || has_lost_replica && !planted::is(Bug::SameTermAfterMove) || !is_clean);
-        if !is_new_term && !self.is_expansion && self.after == *self.before {
+                && (self.needs_new_leader_epoch
+                    || has_removed_replica && !planted::is(Bug::SameTermAfterMove)
+                    || !is_clean);
+        if !needs_new_leader_epoch && !self.is_expansion && self.after == *self.before {
             return None;
         }
-        if is_new_term {
+        if needs_new_leader_epoch {
             self.after.leader_epoch = LeaderEpoch(next(self.before.leader_epoch.0));
         }
         self.after.partition_epoch = PartitionEpoch(next(self.before.partition_epoch.0));
@@ -214,8 +218,8 @@ impl<'a> Transition<'a> {
         if active_successor == self.after.replicas.first().copied() {
             immediate.election = Election::Preferred;
         }
-        immediate.retire();
-        immediate.maybe_complete();
+        immediate.shrink_isr();
+        immediate.maybe_complete_reassignment();
 
         let successor = immediate.best(&immediate.after.isr).filter(|best| *best != leader)?;
         (features::has_handovers(self.image) && !planted::is(Bug::HandoverSkipped)).then_some(successor)
@@ -227,7 +231,7 @@ impl<'a> Transition<'a> {
     }
 
     /// Removes fenced, stopping and full brokers from the ISR.
-    fn retire(&mut self) {
+    fn shrink_isr(&mut self) {
         let image = self.image;
         self.after.isr.retain(|member| image.is_unfenced(*member));
         self.maybe_drop_unassigned();
@@ -259,7 +263,7 @@ impl<'a> Transition<'a> {
     /// Completes a reassignment whose new replicas are in sync, if the remaining ISR meets both the old and the new
     /// minimum. Otherwise a partition that shrinks from three replicas to two could drop a complete replica and keep
     /// one that is about to be lost.
-    fn maybe_complete(&mut self) {
+    fn maybe_complete_reassignment(&mut self) {
         if !self.after.is_reassigning() || self.after.successor.is_some() {
             return;
         }
@@ -283,7 +287,7 @@ impl<'a> Transition<'a> {
         }
         let eligible = self.eligible();
         let is_clean = !self.candidates(&eligible).is_empty();
-        let leader = if is_clean { self.best(&self.verified(&eligible)) } else { self.any() };
+        let leader = if is_clean { self.best(&self.verified(&eligible)) } else { self.unclean_leader() };
         self.after.leader = leader;
         self.after.isr = leader.into_iter().collect();
         self.after.is_recovering |= leader.is_some() && !is_clean;
@@ -291,7 +295,7 @@ impl<'a> Transition<'a> {
     }
 
     /// The leader for an unclean election, if one is allowed. The last leader is preferred.
-    fn any(&self) -> Option<BrokerId> {
+    fn unclean_leader(&self) -> Option<BrokerId> {
         let is_allowed = self.election == Election::Unclean || self.topic.config.unclean_leader_election_enable;
         let candidates = self.candidates(&self.after.replicas);
         let last = self.before.leader.or(self.before.last_known_leader).filter(|last| self.lost != Some(*last));
@@ -300,6 +304,7 @@ impl<'a> Transition<'a> {
             .filter(|_| is_allowed || planted::is(Bug::UncleanElection))
     }
 
+    /// Those of `brokers` that are neither fenced nor shutting down.
     fn candidates(&self, brokers: &[BrokerId]) -> Vec<BrokerId> {
         brokers.iter().copied().filter(|broker| self.image.is_active(*broker)).collect()
     }
@@ -307,7 +312,7 @@ impl<'a> Transition<'a> {
     /// The best leader among `candidates`.
     fn best(&self, candidates: &[BrokerId]) -> Option<BrokerId> {
         let rank = |broker: &BrokerId| {
-            let is_wanted = self.image.broker(*broker).is_some_and(|broker| !broker.is_drained);
+            let is_undrained = self.image.broker(*broker).is_some_and(|broker| !broker.is_drained);
             let is_preferred = self.election == Election::Preferred && self.after.replicas.first() == Some(broker);
             let is_leader = self.before.leader == Some(*broker);
             let place = self.after.replicas.iter().position(|replica| replica == broker);
@@ -315,7 +320,7 @@ impl<'a> Transition<'a> {
                 Reverse(self.image.is_active(*broker)),
                 Reverse(self.election == Election::Successor(*broker)),
                 self.image.is_disk_full(*broker) && self.staying_leader() != Some(*broker),
-                Reverse(is_wanted),
+                Reverse(is_undrained),
                 Reverse(is_preferred),
                 Reverse(is_leader),
                 place,

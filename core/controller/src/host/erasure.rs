@@ -25,7 +25,7 @@ impl QuorumHost {
         let Some(offset) = self.unerased().filter(|_| self.erase_at <= now.mono) else { return Ok(()) };
         self.erase_at = now.mono + ERASURE_INTERVAL;
         let erased = self.quorum.erase_before(disk, now, offset.0.unsigned_abs());
-        if erased.map_err(|error| self.io("cannot erase keys in", error))? {
+        if erased.map_err(|error| self.io_halt("cannot erase keys in", error))? {
             self.erased = Some(offset);
             self.events.push(HostEvent::KeysErased { offset });
         }

@@ -106,9 +106,7 @@ impl HardState {
     }
 
     pub fn into_raft(self) -> eraftpb::HardState {
-        let mut state = eraftpb::HardState::default();
-        (state.term, state.vote, state.commit) = (self.term, self.vote, self.commit);
-        state
+        eraftpb::HardState { term: self.term, vote: self.vote, commit: self.commit, ..Default::default() }
     }
 }
 

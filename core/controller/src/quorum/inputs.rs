@@ -36,8 +36,7 @@ impl Quorum {
         if self.node.raft.uncommitted_size() + payload.len() > QUORUM_UNCOMMITTED_BYTES_MAX {
             return Err(ProposeError::Busy);
         }
-        let mut entry = Entry::default();
-        (entry.index, entry.term, entry.data) = (self.last_index() + 1, term, payload.clone());
+        let entry = Entry { index: self.last_index() + 1, term, data: payload.clone(), ..Entry::default() };
         match self.journal.append_ahead(disk, now, &entry) {
             None => return Err(if self.journal.is_full() { ProposeError::DiskFull } else { ProposeError::Busy }),
             Some(Err(AppendError::Full(_))) => return Err(ProposeError::DiskFull),

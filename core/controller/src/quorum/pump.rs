@@ -79,12 +79,12 @@ impl Quorum {
             self.journal.push(Write::HardState(state));
         }
         let mut messages = ready.take_persisted_messages();
-        let at_once = ready.take_messages();
+        let immediate = ready.take_messages();
         let is_term_durable = !has_term && self.journal.is_term_durable();
-        if is_term_durable || !at_once.is_empty() && planted::is(Bug::MessagesBeforeTerm) {
-            self.send(at_once);
+        if is_term_durable || !immediate.is_empty() && planted::is(Bug::MessagesBeforeTerm) {
+            self.send(immediate);
         } else {
-            messages.extend(at_once);
+            messages.extend(immediate);
         }
         self.journal.push(Write::Mark(Mark { ready: ready.number(), messages, has_term }));
         self.held.extend(ready.take_committed_entries().into_iter().map(Held::Entry));

@@ -189,7 +189,9 @@ impl GroupCoordinator {
     /// Asserts the module's invariants, except the one about replay. Slow: for tests and the simulator.
     pub fn check(&self) {
         self.timers.check();
-        self.known.share_pages.values().for_each(Pages::check);
+        for pages in self.known.share_pages.values() {
+            pages.check();
+        }
         for (id, group) in self.groups() {
             if let Some(share) = &group.share {
                 assert!(group.recorded.is_none() && group.consumer.is_none(), "{id} is of one protocol");
@@ -390,7 +392,11 @@ impl GroupCoordinator {
         if has_value {
             self.known.entry(id).consumer.get_or_insert_default().apply(record);
         } else {
-            self.change(id, |group| group.consumer.iter_mut().for_each(|consumer| consumer.apply(record)));
+            self.change(id, |group| {
+                if let Some(consumer) = &mut group.consumer {
+                    consumer.apply(record);
+                }
+            });
         }
     }
 

@@ -17,7 +17,9 @@ impl Image {
         for touched in self.journal.since(&before.journal) {
             match touched {
                 Touched::Everything => topics.extend(self.topics.keys().chain(before.topics.keys()).copied()),
-                Touched::Topic(id) => drop(topics.insert(id)),
+                Touched::Topic(id) => {
+                    topics.insert(id);
+                }
                 Touched::Partition(id) => changed.extend(self.partition(id).map(|_| id)),
             }
         }

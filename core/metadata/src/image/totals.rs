@@ -36,7 +36,9 @@ impl Totals {
         if before.is_some_and(|before| before.replicas_after().eq(after.replicas_after())) {
             return;
         }
-        before.into_iter().for_each(|before| self.set_partition(before, false));
+        if let Some(before) = before {
+            self.set_partition(before, false);
+        }
         self.set_partition(after, true);
     }
 
@@ -61,7 +63,9 @@ impl Totals {
     }
 
     fn set_partition(&mut self, partition: &Partition, is_added: bool) {
-        partition.replicas_after().take(1).for_each(|broker| self.preferred_leaders.set(broker, is_added));
+        if let Some(preferred) = partition.replicas_after().next() {
+            self.preferred_leaders.set(preferred, is_added);
+        }
         for broker in partition.replicas_after() {
             self.replicas.set(broker, is_added);
         }

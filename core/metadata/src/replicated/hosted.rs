@@ -228,7 +228,9 @@ impl<M: StateMachine> Hosted<M> {
         if !records.is_empty() {
             self.append(log, now, &records, M::transaction_of(request))?;
         }
-        soft.into_iter().for_each(|soft| self.machine.absorb(soft));
+        for change in soft {
+            self.machine.absorb(change);
+        }
         let end = log.end_offset();
         // A pending view with the same end offset was never published, so this one replaces it.
         self.views.pop_back_if(|(known, _)| *known == end);

@@ -88,7 +88,9 @@ impl Cluster {
     pub fn set_cluster_id(&mut self, cluster_id: &str) {
         cluster_id.clone_into(&mut self.cluster_id);
         self.lifecycle.set_cluster_id(cluster_id);
-        self.joining.iter_mut().for_each(|joining| joining.set_cluster_id(cluster_id));
+        if let Some(joining) = &mut self.joining {
+            joining.set_cluster_id(cluster_id);
+        }
     }
 
     /// Records that this node's data directory has been part of a cluster, so that no listed node bootstraps another.
@@ -231,8 +233,10 @@ impl Cluster {
         self.note_address(host.quorum(), &sender);
         let is_wanted = response.is_leader && sender.broker != self.node && self.wants_to_join(host);
         let Some(address) = sender.address.filter(|_| is_wanted) else { return };
-        let is_news = self.leader_hint.as_ref().is_none_or(|(known, _)| *known != sender.broker);
-        self.joining.iter_mut().for_each(|joining| joining.redirect(sender.broker, is_news.then_some(now)));
+        let is_new_leader = self.leader_hint.as_ref().is_none_or(|(known, _)| *known != sender.broker);
+        if let Some(joining) = &mut self.joining {
+            joining.redirect(sender.broker, is_new_leader.then_some(now));
+        }
         self.note_leader(host.quorum(), sender.broker, address);
     }
 

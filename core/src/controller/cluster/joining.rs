@@ -24,7 +24,7 @@ const RETRY_SOON: Duration = Duration::from_millis(10);
 pub struct Joining {
     request: JoinQuorumRequest,
     /// The leader named in the last response.
-    whom: Option<Peer>,
+    recipient: Option<Peer>,
     next_at: Instant,
     is_waiting: bool,
     /// How long the node's id may be in use by its own previous incarnation, before a restart with an empty disk.
@@ -38,7 +38,15 @@ impl Joining {
     /// Starts joining immediately. The node gives up once its id has been in use for longer than
     /// `duplicate_id_timeout`.
     pub fn new(request: JoinQuorumRequest, duplicate_id_timeout: Duration, now: Instant) -> Self {
-        Self { request, whom: None, next_at: now, is_waiting: false, duplicate_id_timeout, taken: None, asked_at: now }
+        Self {
+            request,
+            recipient: None,
+            next_at: now,
+            is_waiting: false,
+            duplicate_id_timeout,
+            taken: None,
+            asked_at: now,
+        }
     }
 
     /// Sets the cluster's id, which was unknown.
@@ -48,7 +56,7 @@ impl Joining {
 
     /// Sends the next request to a node that is known to lead, and at `at` if that is given.
     pub fn redirect(&mut self, leader: BrokerId, at: Option<Instant>) {
-        self.whom = Some(Peer::Broker(leader));
+        self.recipient = Some(Peer::Broker(leader));
         self.next_at = at.unwrap_or(self.next_at);
     }
 
@@ -63,17 +71,17 @@ impl Joining {
         if self.is_waiting || self.next_at > now {
             return None;
         }
-        let whom = self.whom.or(anyone)?;
+        let recipient = self.recipient.or(anyone)?;
         self.is_waiting = true;
         self.asked_at = now;
         self.next_at = now + RETRY;
         let founder_raft_id = founder.map_or(0, |founder| founder.0 as i64);
-        Some((whom, JoinQuorumRequest { founder_raft_id, ..self.request.clone() }))
+        Some((recipient, JoinQuorumRequest { founder_raft_id, ..self.request.clone() }))
     }
 
     /// When [`next`](Self::next) may return a request.
     pub fn poll_timeout(&self, anyone: Option<Peer>) -> Option<Instant> {
-        (!self.is_waiting && self.whom.or(anyone).is_some()).then_some(self.next_at)
+        (!self.is_waiting && self.recipient.or(anyone).is_some()).then_some(self.next_at)
     }
 
     /// Handles a response, or the failure of the request.
@@ -82,7 +90,7 @@ impl Joining {
     /// The cluster has permanently rejected this node.
     pub fn handle_response(&mut self, now: Instant, response: Option<&JoinQuorumResponse>) -> Result<Hint, String> {
         self.is_waiting = false;
-        let asked_leader = self.whom.take().is_some();
+        let asked_leader = self.recipient.take().is_some();
         let Some(response) = response else { return Ok(Hint::None) };
         // Other nodes may still name this node's previous incarnation, from before it lost its disk, as the leader.
         let leader = leader_of(response).filter(|(leader, _)| leader.0 != self.request.node_id);
@@ -91,20 +99,20 @@ impl Joining {
         let by_same = self.taken.filter(|(controller, _)| *controller == response.leader_id);
         self.taken = by_same.or(Some((response.leader_id, now))).filter(|_| is_taken);
         // A delayed response describes the time at which its request was sent.
-        let is_over = self.taken.is_some_and(|(_, since)| self.asked_at > since + self.duplicate_id_timeout);
+        let has_timed_out = self.taken.is_some_and(|(_, since)| self.asked_at > since + self.duplicate_id_timeout);
         match code {
             ErrorCode::DuplicateVoter if self.request.replaced_raft_id != response.member_raft_id => {
                 self.request.replaced_raft_id = response.member_raft_id;
-                self.whom = leader.as_ref().map(|(broker, _)| Peer::Broker(*broker));
+                self.recipient = leader.as_ref().map(|(broker, _)| Peer::Broker(*broker));
                 self.next_at = now;
             }
             ErrorCode::InconsistentClusterId => return Err(response.error_message.clone().unwrap_or_default()),
-            ErrorCode::DuplicateBrokerRegistration if is_over => {
+            ErrorCode::DuplicateBrokerRegistration if has_timed_out => {
                 return Err(response.error_message.clone().unwrap_or_default());
             }
             ErrorCode::NotController => match &leader {
                 Some((broker, _)) => {
-                    self.whom = Some(Peer::Broker(*broker));
+                    self.recipient = Some(Peer::Broker(*broker));
                     self.next_at = if asked_leader { now + RETRY_SOON } else { now };
                 }
                 None => return Ok(Hint::Elsewhere),
@@ -188,11 +196,11 @@ mod tests {
         };
         let leader = Some(Peer::Broker(BrokerId(undecided.leader_id)));
         let mut asks = |at| {
-            let whom = joining.next(at, Some(Peer::Anyone), None).map(|(whom, _)| whom);
-            if whom.is_some() {
+            let recipient = joining.next(at, Some(Peer::Anyone), None).map(|(recipient, _)| recipient);
+            if recipient.is_some() {
                 joining.handle_response(at, Some(&undecided)).unwrap();
             }
-            whom
+            recipient
         };
         assert_eq!(asks(now), Some(Peer::Anyone));
         assert_eq!(asks(now), leader, "who leads is asked at once");
@@ -218,7 +226,7 @@ mod tests {
         assert_eq!(told(led_by(own)), Hint::Elsewhere);
         assert_eq!(told(led_by(-1)), Hint::Elsewhere);
         assert_eq!(
-            joining.next(Instant::default() + RETRY, Some(Peer::Anyone), None).map(|(whom, _)| whom),
+            joining.next(Instant::default() + RETRY, Some(Peer::Anyone), None).map(|(recipient, _)| recipient),
             Some(Peer::Anyone)
         );
     }

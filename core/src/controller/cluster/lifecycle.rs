@@ -111,7 +111,7 @@ impl Lifecycle {
     /// The next request, if one is due. `is_active` says whether this broker is the active controller. That one needs
     /// no heartbeats to stay alive, but must report its metadata offset while another broker's shutdown waits for it.
     pub fn next_request(&mut self, now: Instant, image: &Image, is_active: bool) -> Option<ControllerRequest> {
-        self.learn(image);
+        self.adopt_broker_epoch(image);
         self.review_lease(now, image, is_active);
 
         let are_all_inactive = self.leaving != Leaving::No && !image.brokers().any(|broker| image.is_active(broker.id));
@@ -283,7 +283,7 @@ impl Lifecycle {
         own.is_some_and(|broker| broker.incarnation == Incarnation(incarnation))
     }
 
-    fn learn(&mut self, image: &Image) {
+    fn adopt_broker_epoch(&mut self, image: &Image) {
         let own = image.broker(BrokerId(self.registration.broker_id)).filter(|_| self.is_own(image));
         if let Some(broker) = own {
             self.epoch = Some(broker.epoch);
@@ -315,9 +315,11 @@ impl Lifecycle {
                 other.id.0 != self.registration.broker_id && !other.is_fenced && other.stopping_since.is_some()
             })
         };
-        let is_silent = is_active && is_up_to_date() && !is_waited_for();
+        let may_skip_heartbeats = is_active && is_up_to_date() && !is_waited_for();
         let may_register = self.epoch.is_some() || !self.registration.cluster_id.is_empty();
-        self.is_broker && may_register && !(is_silent && matches!(self.leaving, Leaving::No | Leaving::Reported))
+        self.is_broker
+            && may_register
+            && !(may_skip_heartbeats && matches!(self.leaving, Leaving::No | Leaving::Reported))
     }
 }
 

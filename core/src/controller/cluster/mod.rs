@@ -116,7 +116,7 @@ pub struct Cluster {
     /// The time after which `may_be_removed` is set.
     rejoin_after: Duration,
     /// The number of join requests sent.
-    asked: usize,
+    join_requests_sent: usize,
     addresses: BTreeMap<BrokerId, Address>,
     /// The leader named in the response to a join request or a probe.
     leader_hint: Option<(BrokerId, Address)>,
@@ -198,7 +198,7 @@ impl Cluster {
             leaderless_since: None,
             may_be_removed: false,
             rejoin_after: silence_max(config) * REJOIN_SESSIONS,
-            asked: 0,
+            join_requests_sent: 0,
             addresses: BTreeMap::new(),
             leader_hint: None,
             needs_other_peer: false,
@@ -245,19 +245,19 @@ impl Cluster {
         if is_own_node {
             self.maybe_adopt_from_contact(&request.cluster_id);
         }
-        let is_ours = request.cluster_id == self.cluster_id && !self.cluster_id.is_empty();
+        let is_own_cluster = request.cluster_id == self.cluster_id && !self.cluster_id.is_empty();
         let is_own_id = RaftId(request.recipient_raft_id as u64) == local.host.quorum().id();
         let from = RaftId(request.sender_raft_id as u64);
         let port = u16::try_from(request.sender_port).ok().filter(|port| *port > 0);
         let address = port.map(|port| Address { host: request.sender_host, port });
         let sender = Sender { member: from, broker: BrokerId(request.sender_node_id), address };
-        if is_ours && !is_own_node {
+        if is_own_cluster && !is_own_node {
             // This node has the recipient's former address.
             self.note_contact(local.host.quorum(), sender);
             return Ok(RaftMessagesResponse::default());
         }
-        self.is_displaced = is_ours && !is_own_id;
-        if !is_ours || !is_own_id {
+        self.is_displaced = is_own_cluster && !is_own_id;
+        if !is_own_cluster || !is_own_id {
             if self.is_displaced && request.recipient_node_id == self.node.0 {
                 self.handle_unknown_sender(local, sender)?;
             }
@@ -274,7 +274,9 @@ impl Cluster {
         self.last_sender = Some(sender);
         self.contacted_at = now.mono;
         self.lifecycle.lease.note_contact(now.mono);
-        request.messages.into_iter().try_for_each(|message| local.host.step(local.disk, now, from, message))?;
+        for message in request.messages {
+            local.host.step(local.disk, now, from, message)?;
+        }
         let rack = self.racks.report(local.host.quorum());
         Ok(RaftMessagesResponse { messages: local.host.take_messages_for(from), rack })
     }
@@ -377,7 +379,8 @@ impl Cluster {
         if local.host.is_active_controller() && self.promotion_at <= now.mono {
             self.promotion_at = now.mono + PROMOTION_INTERVAL;
             let host = &*local.host;
-            let (is_reachable, is_silent) = (|it| host.is_reachable(it, now), |it| host.is_silent(it, now));
+            let is_reachable = |member| host.is_reachable(member, now);
+            let is_silent = |member| host.is_silent(member, now);
             let rack_change = self.racks.take_changed(host.quorum()).map(MemberChange::AddLearner);
             let changes = match self.address_change(now, host).or(rack_change) {
                 Some(change) => vec![change],
@@ -397,10 +400,10 @@ impl Cluster {
         let promotion = (host.is_active_controller() && may_change).then_some(self.promotion_at);
         let lifecycle = self.lifecycle.poll_timeout(host.view(), host.is_active_controller());
         let joining = self.joining.as_ref().filter(|_| self.wants_to_join(host));
-        let joining = joining.and_then(|joining| joining.poll_timeout(self.anyone()));
-        let forgotten = self.leaderless_since.filter(|_| !self.may_be_removed).map(|since| since + self.rejoin_after);
+        let joining = joining.and_then(|joining| joining.poll_timeout(self.fallback_peer()));
+        let rejoin = self.leaderless_since.filter(|_| !self.may_be_removed).map(|since| since + self.rejoin_after);
         let discovery = self.discovery_due(host);
-        [self.raft.poll_timeout(), self.forwarder.poll_timeout(), promotion, lifecycle, joining, forgotten, discovery]
+        [self.raft.poll_timeout(), self.forwarder.poll_timeout(), promotion, lifecycle, joining, rejoin, discovery]
             .into_iter()
             .flatten()
             .min()
@@ -465,9 +468,9 @@ impl Cluster {
             out.events.push(if hangs { Event::DiskHangs { has_others } } else { Event::DiskResponsive });
         }
         let quorum = local.host.quorum();
-        let may_go = quorum.leading_term().is_some() && !quorum.is_transferring();
+        let may_transfer = quorum.leading_term().is_some() && !quorum.is_transferring();
         let is_follower = |member: &Member| member.id() != quorum.id() && local.host.is_reachable(member.id(), now);
-        if wait >= self.disk_wait_max && may_go && quorum.members().voters().any(is_follower) {
+        if wait >= self.disk_wait_max && may_transfer && quorum.members().voters().any(is_follower) {
             return local.host.transfer(local.disk, now);
         }
         Ok(())
@@ -573,8 +576,9 @@ impl Cluster {
     }
 
     /// The recipient of a join request if no leader is known: the bootstrap servers, or else the known nodes in turn.
-    fn anyone(&self) -> Option<Peer> {
-        let known = self.asked.checked_rem(self.addresses.len()).and_then(|turn| self.addresses.keys().nth(turn));
+    fn fallback_peer(&self) -> Option<Peer> {
+        let known =
+            self.join_requests_sent.checked_rem(self.addresses.len()).and_then(|turn| self.addresses.keys().nth(turn));
         if self.has_bootstrap { Some(Peer::Anyone) } else { known.copied().map(Peer::Broker) }
     }
 
@@ -592,13 +596,13 @@ impl Cluster {
 
     fn join(&mut self, now: Now, local: &mut Local<'_>, out: &mut Outbox) -> Result<(), Halt> {
         let wants_to_join = self.wants_to_join(local.host);
-        let anyone = self.anyone();
+        let fallback = self.fallback_peer();
         let founder = local.host.view().founder();
         let joining = self.joining.as_mut().filter(|_| wants_to_join);
-        let next = joining.and_then(|joining| joining.next(now.mono, anyone, founder));
-        let Some((whom, request)) = next else { return Ok(()) };
-        self.asked = self.asked.wrapping_add(1);
-        let events = self.forwarder.join(now.mono, whom, request, out);
+        let next = joining.and_then(|joining| joining.next(now.mono, fallback, founder));
+        let Some((recipient, request)) = next else { return Ok(()) };
+        self.join_requests_sent = self.join_requests_sent.wrapping_add(1);
+        let events = self.forwarder.join(now.mono, recipient, request, out);
         self.handle_forwarded(now, local, events)
     }
 
@@ -634,8 +638,8 @@ impl Cluster {
                 }
                 ForwardEvent::Failed { origin: OWN, .. } => self.lifecycle.handle_lost(),
                 ForwardEvent::Failed { origin, request } => {
-                    let (entropy, seed) = Default::default();
-                    local.host.refuse(&Request::Ask { origin, entropy, seed, request }, Refusal::Deposed);
+                    let request = Request::Ask { origin, entropy: 0, seed: Seed::default(), request };
+                    local.host.refuse(&request, Refusal::Deposed);
                 }
                 ForwardEvent::Joined(response) => self.handle_joined(now, local.host, response.as_ref())?,
             }

@@ -31,8 +31,9 @@ pub(in crate::gateway) fn handshake(context: &mut Context<'_>, request: &SaslHan
     let now = context.now.mono;
     let is_bare = context.version < FRAMED_VERSION;
     let Some((id, session)) = session(context) else { return answer(ErrorCode::IllegalSaslState).into() };
-    let is_as_before = |wanted: &Mechanism| session.admitted.as_ref().is_none_or(|(_, before)| before == wanted);
-    let Some(mechanism) = Mechanism::named(&request.mechanism).filter(|it| enabled.contains(it) && is_as_before(it))
+    let is_same_mechanism = |wanted: &Mechanism| session.admitted.as_ref().is_none_or(|(_, before)| before == wanted);
+    let Some(mechanism) =
+        Mechanism::named(&request.mechanism).filter(|it| enabled.contains(it) && is_same_mechanism(it))
     else {
         let failure = AuthenticationFailure::Mechanism(AccessEvent::shortened(&request.mechanism));
         return Outcome::Last(
@@ -40,9 +41,9 @@ pub(in crate::gateway) fn handshake(context: &mut Context<'_>, request: &SaslHan
             CloseReason::Login(failure),
         );
     };
-    let is_again = matches!(session.stage, Stage::In { .. });
+    let is_reauthentication = matches!(session.stage, Stage::In { .. });
     session.stage = Stage::Exchanging(Method { mechanism, is_bare }, Exchange::new(mechanism));
-    if is_again {
+    if is_reauthentication {
         context.authenticator.deadlines.set(id, now + LOGIN_WAIT_MAX);
     }
     answer(ErrorCode::None).into()

@@ -251,7 +251,10 @@ fn resolve_group(context: &Context<'_>, mut group: OffsetFetchRequestGroup) -> (
             unknown.asked.push((topic.name.clone(), topic.partition_indexes.clone()));
         }
         match find_topic(context, Operation::Describe, by_id, &topic.name, topic.topic_id) {
-            Ok(found) => (topic.name, topic.topic_id) = (found.name.to_string(), Uuid(found.id.0)),
+            Ok(found) => {
+                topic.name = found.name.to_string();
+                topic.topic_id = Uuid(found.id.0);
+            }
             Err(ErrorCode::UnknownTopicOrPartition) => {}
             Err(code) => {
                 unknown.topics.push(refused_topic(topic, code));

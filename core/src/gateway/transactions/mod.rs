@@ -84,7 +84,7 @@ impl TransactionsCall {
         if needs_id && allowed.is_ok() {
             call.take_producer_id(context)
         } else {
-            call.go_on(context, allowed.map(|()| None))
+            call.ask_coordinator(context, allowed.map(|()| None))
         }
         call
     }
@@ -93,7 +93,7 @@ impl TransactionsCall {
     pub(super) fn handle_controller(&mut self, context: &mut Context<'_>, response: ControllerResponse) {
         self.awaits_producer_id = false;
         let spare = producer_ids::take_from_block(context, response);
-        self.go_on(context, spare.map(Some));
+        self.ask_coordinator(context, spare.map(Some));
     }
 
     /// Handles the response of one coordinator.
@@ -149,13 +149,13 @@ impl TransactionsCall {
 
     fn take_producer_id(&mut self, context: &mut Context<'_>) {
         match producer_ids::take(context) {
-            Some(spare) => self.go_on(context, spare.map(Some)),
+            Some(spare) => self.ask_coordinator(context, spare.map(Some)),
             None => self.awaits_producer_id = true,
         }
     }
 
     /// Asks the coordinator, with the unused producer id that it may need: deciding cannot wait for the controller.
-    fn go_on(&mut self, context: &mut Context<'_>, spare: Result<Option<ProducerId>, ErrorCode>) {
+    fn ask_coordinator(&mut self, context: &mut Context<'_>, spare: Result<Option<ProducerId>, ErrorCode>) {
         let (id, call) = match (&self.asked, spare) {
             (_, Err(code)) => return self.answers.set(0, Err(code)),
             (Asked::Init(request), Ok(Some(spare))) => {

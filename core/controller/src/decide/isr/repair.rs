@@ -15,8 +15,8 @@ pub(super) fn with_repair<'a>(
     let is_member = |id: i32| members(proposal).any(|member| member.0 == id);
     match (proposal.successor, proposal.evicted) {
         (..0, ..0) => Ok(transition),
-        (id, ..0) if is_member(id) => Ok(transition.electing(Election::Successor(BrokerId(id))).in_new_term()),
-        (..0, id) if !is_member(id) => Ok(transition.without(BrokerId(id)).in_new_term()),
+        (id, ..0) if is_member(id) => Ok(transition.electing(Election::Successor(BrokerId(id))).in_new_leader_epoch()),
+        (..0, id) if !is_member(id) => Ok(transition.without(BrokerId(id)).in_new_leader_epoch()),
         _ => Err(ErrorCode::InvalidRequest),
     }
 }

@@ -50,9 +50,9 @@ impl ConsumerGroup {
         let text = |text: &Option<std::sync::Arc<str>>| text.as_deref().map(str::to_owned);
         // The member may still read partitions that are pending revocation.
         let mut owned = Assignment::new();
-        member.owned().for_each(|(topic, index)| {
+        for (topic, index) in member.owned() {
             owned.entry(topic).or_default().insert(index);
-        });
+        }
         Member {
             member_id: member.id.to_string(),
             instance_id: text(&member.instance_id),

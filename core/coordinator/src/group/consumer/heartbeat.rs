@@ -47,7 +47,7 @@ pub(in crate::group) struct Heartbeat<'a> {
 pub(in crate::group) fn decide_heartbeat(draft: &mut Draft<'_>, heartbeat: &Heartbeat<'_>) {
     let outcome = validate(heartbeat).and_then(|()| match heartbeat.request.member_epoch {
         LEAVING | AWAY => leave(draft, heartbeat.request),
-        _ => beat(draft, heartbeat),
+        _ => try_heartbeat(draft, heartbeat),
     });
     let response = outcome.unwrap_or_else(|error| {
         draft.discard();
@@ -108,9 +108,12 @@ fn leave(
     })
 }
 
-fn beat(draft: &mut Draft<'_>, heartbeat: &Heartbeat<'_>) -> Result<ConsumerGroupHeartbeatResponse, ErrorCode> {
+fn try_heartbeat(
+    draft: &mut Draft<'_>,
+    heartbeat: &Heartbeat<'_>,
+) -> Result<ConsumerGroupHeartbeatResponse, ErrorCode> {
     let mut consumer = open(draft, &heartbeat.request.group_id, heartbeat.request.member_epoch == 0)?;
-    consumer.beat(heartbeat)
+    consumer.try_heartbeat(heartbeat)
 }
 
 /// A working copy of the group. A joining member creates the group if it does not exist, or upgrades a classic one.
@@ -139,7 +142,7 @@ fn open<'d, 'c>(draft: &'d mut Draft<'c>, id: &str, is_joining: bool) -> Result<
 }
 
 impl Consumer<'_, '_> {
-    fn beat(&mut self, heartbeat: &Heartbeat<'_>) -> Result<ConsumerGroupHeartbeatResponse, ErrorCode> {
+    fn try_heartbeat(&mut self, heartbeat: &Heartbeat<'_>) -> Result<ConsumerGroupHeartbeatResponse, ErrorCode> {
         let request = heartbeat.request;
         let id = match request.member_id.as_str() {
             "" => Uuid(heartbeat.entropy).to_string(),
@@ -198,7 +201,10 @@ impl Consumer<'_, '_> {
                 return if is_released { Ok(self.replace(&former, id)) } else { Err(ErrorCode::UnreleasedInstanceId) };
             }
         };
-        reported.map_or(Ok(()), |reported| check_epoch(&member, &reported)).map(|()| member)
+        if let Some(reported) = reported {
+            check_epoch(&member, &reported)?;
+        }
+        Ok(member)
     }
 
     fn replace(&mut self, former: &Arc<ConsumerMember>, id: &str) -> ConsumerMember {

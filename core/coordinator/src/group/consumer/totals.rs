@@ -72,7 +72,8 @@ impl Totals {
                 if targets == 0 {
                     free.extend((from..at).map(|index| (topic, index)));
                 }
-                (from, targets) = (at, targets + step);
+                from = at;
+                targets += *step;
             }
             free.extend((from..count).map(|index| (topic, index)));
         }
