@@ -152,12 +152,14 @@ impl<P> Peers<P> {
         if matches!(to, Peer::Broker(broker) if !self.network.knows(broker)) {
             return vec![lost(purpose, "the broker's address is not known")];
         }
+
         let waiting = self.waiting.entry(to).or_default();
         let is_own = |request: &AnyRequest| !matches!(request, AnyRequest::Envelope(_));
         let place = if is_own(&request) { waiting.partition_point(|(other, _)| is_own(other)) } else { waiting.len() };
         if place >= PEER_REQUESTS_WAITING_MAX {
             return vec![lost(purpose, "too many requests are waiting for the connection")];
         }
+
         waiting.insert(place, (request, purpose));
         self.drive(now, out)
     }
@@ -225,6 +227,7 @@ impl<P> Peers<P> {
     fn drive(&mut self, now: Instant, out: &mut Outbox) -> Vec<PeerEvent<P>> {
         let arrivals = self.network.expire(now, &mut self.effects);
         let mut events = self.events_of(arrivals);
+
         self.network.forget_wishes();
         for (peer, waiting) in &mut self.waiting {
             while !waiting.is_empty() {
@@ -243,9 +246,11 @@ impl<P> Peers<P> {
             }
         }
         self.waiting.retain(|_, waiting| !waiting.is_empty());
+
         let mut wake = Wake::new(now);
         self.network.wake(&mut wake);
         self.wake_at = wake.earliest();
+
         out.peers.append(&mut self.effects.effects);
         out.events.extend(self.effects.completions.drain(..).filter_map(unreachable));
         events

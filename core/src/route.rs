@@ -138,6 +138,7 @@ impl Route {
                 let remedy =
                     "brokers need ClusterAction, as super.users have it, and each other's advertised addresses";
                 require_success(response.error_code, remedy)?;
+
                 if self.stage != Stage::Probe {
                     return Ok(Action::Ready);
                 }

@@ -89,6 +89,7 @@ impl Followers {
             }
         };
         let topics: Vec<_> = request.topics.iter().map(describe).collect();
+
         let is_described = topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.error_code == 0);
         let voters = by_node(quorum.members().voters()).into_iter().filter(|_| is_described);
         let node = |member: &Member| Node { node_id: member.node_id, listeners: listeners(config, member) };

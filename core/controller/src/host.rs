@@ -122,6 +122,7 @@ impl QuorumHost {
         let (quorum, recovery) = Quorum::open(disk, dir, recovery_point, config, now)?;
         let machine = Controller::new(Arc::clone(&broker));
         let view = machine.view();
+
         let mut host = Self {
             quorum,
             config: broker,
@@ -201,6 +202,7 @@ impl QuorumHost {
         {
             return Ok(());
         }
+
         match self.decide(disk, now, &request)? {
             Ok(Decided { index, mut replies, events }) => {
                 // A broker sends one heartbeat at a time, so its session could expire if these waited for a commit.
@@ -210,6 +212,7 @@ impl QuorumHost {
             }
             Err(refusal) => self.refuse(&request, refusal),
         }
+
         self.catch_up(disk, now)
     }
 
@@ -304,11 +307,13 @@ impl QuorumHost {
     pub fn transfer(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         let own = self.quorum.id();
         let others = self.quorum.progress().filter(|(id, _)| *id != own && self.quorum.members().is_voter(*id));
+
         let has_space =
             |id| self.quorum.members().member(id).is_some_and(|member| !self.view.is_disk_full(member.broker()));
         let is_reachable = |id| self.is_reachable(id, now) || planted::is(Bug::TransferToStalledVoter);
         let best = others.max_by_key(|(id, matched)| (is_reachable(*id), has_space(*id), *matched));
         let Some((to, _)) = best else { return Ok(()) };
+
         let asked = self.quorum.transfer(disk, now, to);
         self.catch_up_after(disk, now, asked)
     }
@@ -330,6 +335,7 @@ impl QuorumHost {
         if self.is_active_controller() {
             return self.handle(disk, now, Request::ConnectionLost { broker, is_refused: false });
         }
+
         let members: Vec<_> = self.quorum.members().of_broker(broker).map(Member::id).collect();
         for member in members {
             let reported = self.quorum.report_broken(disk, now, member);
@@ -361,12 +367,17 @@ impl QuorumHost {
         self.catch_up_after(disk, now, ticked)?;
         self.tick_voter_change(disk, now)?;
         self.maybe_erase(disk, now)?;
+
         if let Some(due) = self.decision_due().filter(|due| *due <= now.mono) {
+            // A late timer means that this process was paused, so heartbeats may be waiting in its sockets.
             if self.pause_detector.should_defer(due, now.mono) {
                 self.timeouts_deferred_until = suspect_deadline(self.machine.image(), now.mono);
                 return Ok(());
             }
+
             self.handle(disk, now, Request::Timeout)?;
+
+            // The deadline stays due if the decision was rejected. Without a delay the shard would spin.
             if self.machine.poll_timeout().is_some_and(|(due, _)| due <= now.mono) {
                 self.timeouts_deferred_until = now.mono + TIMEOUT_RETRY;
             }
@@ -425,8 +436,10 @@ impl QuorumHost {
         for (index, payload) in self.quorum.payloads_after(applied) {
             self.apply_payload(&mut machine, index, payload)?;
         }
+
         let forced = self.quorum.force_single_voter(disk, now, encode(&to_records(machine.image())));
         forced.map_err(|error| self.io_halt("cannot write a snapshot in", error))?;
+
         let own = self.quorum.id();
         let lost = self.quorum.members().iter().filter(|member| member.id() != own).cloned().collect();
         Ok((lost, self.quorum.last_index() - applied))
@@ -454,6 +467,7 @@ impl QuorumHost {
         if self.parked.len() >= UNCOMMITTED_DECISIONS_MAX {
             return Ok(Err(Refusal::Busy));
         }
+
         // A decision may depend on its position: a broker's epoch is the index of its registration.
         self.machine.advance(offset(self.quorum.last_index()));
         let Decision { records, replies, soft } = self.machine.decide(now, request);
@@ -461,6 +475,8 @@ impl QuorumHost {
         if matches!(request, Request::Timeout) {
             events.extend(records.iter().filter_map(|record| events::of_late_handover(self.machine.image(), record)));
         }
+
+        // The records are applied before they are committed, so that the next decision builds on them.
         if !records.is_empty() {
             match self.quorum.propose(disk, now, encode(&records)) {
                 Ok(index) => apply(&mut self.machine, index, &records),
@@ -471,6 +487,7 @@ impl QuorumHost {
                 Err(ProposeError::DiskFull) => return Ok(Err(Refusal::DiskFull)),
             }
         }
+
         for change in soft {
             self.machine.absorb(change);
         }
@@ -489,19 +506,25 @@ impl QuorumHost {
     /// Applies the quorum's leadership changes and newly committed entries.
     fn catch_up(&mut self, disk: &mut dyn Disk, now: Now) -> Result<(), Halt> {
         loop {
+            // Stepping down comes first: the entries committed since may be another leader's, at the parked indexes.
             if self.term.is_some() && self.term != self.quorum.leading_term() {
                 self.step_down();
             }
+
             for committed in self.quorum.take_committed() {
                 self.apply_committed(committed)?;
             }
             self.release();
             self.complete_voter_change();
+
             if self.term.is_none() && self.quorum.leading_term().is_some() {
                 self.step_up(now)?;
             }
+
+            // After `step_up`, which needs the previous leader.
             self.note_last_leader();
             self.events.extend(self.quorum.take_events().into_iter().map(HostEvent::Quorum));
+
             if !self.quorum.wants_snapshot() {
                 return Ok(());
             }
@@ -531,6 +554,8 @@ impl QuorumHost {
     fn step_up(&mut self, now: Now) -> Result<(), Halt> {
         self.term = self.quorum.leading_term();
         self.followers = Followers::since(now.mono);
+
+        // A Raft leader never truncates its own log, so new decisions must build on the entries that it has inherited.
         let mut machine = Controller::at(Arc::clone(&self.view));
         let entries: Vec<_> = self.quorum.payloads_after(self.quorum.applied_index()).collect();
         for (index, payload) in entries {
@@ -546,6 +571,8 @@ impl QuorumHost {
                 events: Vec::new(),
             });
         }
+
+        // Broker sessions are not in the log, so the new controller starts them afresh.
         let Decision { soft, .. } = machine.decide(now, &Request::BeginTerm { last_active: self.last_leader });
         for change in soft {
             machine.absorb(change);

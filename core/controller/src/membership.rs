@@ -41,6 +41,7 @@ pub fn decide_join(
         error_message: Some(message),
         ..Default::default()
     };
+
     if image.cluster_id().is_empty() {
         // The cluster is being bootstrapped.
         return (refuse(ErrorCode::NotController, "the cluster is not bootstrapped yet".into()), Vec::new());
@@ -58,10 +59,12 @@ pub fn decide_join(
         );
         return (refuse(ErrorCode::InconsistentClusterId, message), Vec::new());
     }
+
     let broker = BrokerId(request.node_id);
     if let Err(error) = check_key(image, broker) {
         return (refuse(error.code, error.message), Vec::new());
     }
+
     let member = Member {
         raft_id: request.raft_id as u64,
         node_id: request.node_id,
@@ -73,6 +76,8 @@ pub fn decide_join(
         is_appointed: false,
         rack: quorum.members().of_broker(broker).next().map(|earlier| earlier.rack.clone()).unwrap_or_default(),
     };
+
+    // A node must name the member that it replaces, so that a delayed request cannot remove its own successor.
     let earlier: Vec<&Member> = quorum.members().of_broker(broker).filter(|it| it.id() != member.id()).collect();
     let names_replaced =
         request.replaced_raft_id != UNSPECIFIED && (earlier.is_empty() || !planted::is(Bug::LateJoinTakesPlace));
@@ -82,6 +87,7 @@ pub fn decide_join(
         let member_raft_id = unnamed.raft_id as i64;
         return (JoinQuorumResponse { error_code, member_raft_id, ..Default::default() }, Vec::new());
     }
+
     // Only one process can use a directory at a time, so a request with the same directory is not a duplicate.
     let is_elsewhere = |directory: u128| !names_replaced || directory != request.directory_id.0;
     let is_running = image.broker(broker).is_some_and(|it| !it.is_fenced && is_elsewhere(it.directory_id))
@@ -91,9 +97,11 @@ pub fn decide_join(
             format!("node.id {broker} is in use by a running node; choose another node.id, or stop that node");
         return (refuse(ErrorCode::DuplicateBrokerRegistration, message), Vec::new());
     }
+
     if quorum.members().member(member.id()) == Some(&member) {
         return (JoinQuorumResponse::default(), Vec::new());
     }
+
     let mut changes: Vec<MemberChange> =
         earlier.into_iter().map(|earlier| MemberChange::Remove(earlier.id())).collect();
     changes.push(MemberChange::AddLearner(member));

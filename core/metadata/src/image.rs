@@ -316,6 +316,7 @@ impl Image {
                 .iter()
                 .map(|(name, level)| Record::Feature(FeatureRecord { name: name.to_string(), level: *level })),
         );
+
         records.extend(self.brokers().map(Broker::to_record));
         for (broker, configs) in &self.broker_configs {
             let owner = broker.map_or(ConfigOwner::AllBrokers(true), |id| ConfigOwner::Broker(id.0));
@@ -324,6 +325,7 @@ impl Image {
         for (group, configured) in &self.group_configs {
             records.extend(config_records(ConfigOwner::Group(group.to_string()), &configured.configs));
         }
+
         for topic in self.topics() {
             records.push(Record::Topic(TopicRecord { topic_id: topic.id.into(), name: topic.name.to_string() }));
             let keys = topic.keys.iter().flat_map(|keys| keys.iter());
@@ -332,6 +334,7 @@ impl Image {
             records.extend(partitions.map(Record::Partition));
             records.extend(config_records(ConfigOwner::Topic(topic.id.into()), &topic.configs));
         }
+
         records.extend(self.keys_retired_at.map(|offset| Record::KeysRetired(KeysRetiredRecord { offset: offset.0 })));
         if self.roster.version > 0 {
             records.push(Record::Roster(self.roster.as_ref().clone()));

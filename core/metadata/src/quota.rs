@@ -97,6 +97,7 @@ impl Entity {
                 return Err("an entity type occurs twice");
             }
         }
+
         match (address, user.is_some() || client_id.is_some()) {
             (None, true) => Ok(Self::Client { user, client_id }),
             (None, false) => Err("the entity is empty"),

@@ -132,10 +132,12 @@ impl ControllerShard {
         let mut random = ChaCha12Rng::from_seed(seed);
         let mut secrets = ChaCha12Rng::from_seed(seed);
         secrets.set_stream(1);
+
         let found = Identity::read(disk.as_mut())?;
         if let Some(identity) = &found {
             identity.check(config.node_id, config.cluster_id.as_deref())?;
         }
+
         let mut disk =
             DiskWithReserve::open(disk, ShardId::CONTROLLER, shards, config.space).map_err(cannot_reserve)?;
         disk.remove_beyond(shards).map_err(cannot_reserve)?;
@@ -148,6 +150,7 @@ impl ControllerShard {
         })?;
         recovery_points.retain(|partition| partition == METADATA_PARTITION);
         let point = recovery_points.get(METADATA_PARTITION).unwrap_or(Offset(0));
+
         let quorum = QuorumConfig {
             election_timeout: config.controller_quorum_election_timeout,
             seed: random.next_u64(),
@@ -159,11 +162,14 @@ impl ControllerShard {
         };
         let dir = LogPath::root().join(METADATA_LOG);
         let (host, recovery) = QuorumHost::open(&mut disk, dir, Arc::clone(&config), &quorum, point, now)?;
+
+        // A former member that has lost its metadata log must rejoin, and not bootstrap a second cluster.
         let has_lost_log = point > Offset(0) && !host.quorum().is_member();
         let was_member = has_lost_log || found.is_some() && !inventory.is_empty();
         if was_member && !host.quorum().is_member() && config.controller_quorum_bootstrap_servers.is_empty() {
             return Err(Halt::Refused(MEMBERSHIP_LOST.into()));
         }
+
         let mut events = vec![Event::LogRecovered {
             partition: METADATA_PARTITION,
             topic: METADATA_TOPIC.into(),
@@ -171,32 +177,39 @@ impl ControllerShard {
             bytes_truncated: recovery.bytes_truncated,
             log_end_offset: host.quorum().end_offset(),
         }];
+
         let incarnation = Incarnation(draw(&mut random));
         let mut identity = load_or_create_identity(&config, &host, &mut random, found.clone())?.upgraded(&config);
         let image = Arc::clone(host.machine().image());
         let is_new = found.is_none() && image.broker(config.node_id).is_none();
         let is_trusted = is_new || recovery_points.are_of(identity.directory_id);
         let is_trusted = is_trusted && inventory.trusts_wal(&wal, &image, config.node_id)?;
+
         replay.begin(&mut disk)?;
         if wal.shows_lost_writes() {
             // The boot id does not show it if the volume was detached or copied.
             page_cache::distrust(&mut disk);
         }
+
         let fresh_id = draw(&mut random);
         let failed = |error| Halt::Io { action: "cannot use", path: "page-cache".into(), error };
         let page_cache_id = page_cache::resume(&mut disk, boot, fresh_id).map_err(failed)?;
         events.extend(wal_events(&wal, page_cache_id.is_some_and(|id| id != fresh_id)));
+
+        // If the lost replicas cannot be listed, a new directory id makes the controller treat all of them as lost.
         let lost = inventory.lost(&image, config.node_id).filter(|_| is_trusted);
         if lost.is_none() {
             identity.directory_id = draw_id(&mut random);
         }
         events.extend(has_lost_log.then_some(Event::MembershipLost));
         events.extend(inventory.events(&image, config.node_id, lost.is_none()));
+
         if has_lost_log {
             recovery_points.record(&mut disk, &[(METADATA_PARTITION, Offset(0))]).map_err(cannot_record)?;
         }
         recovery_points.note_directory(&mut disk, identity.directory_id).map_err(cannot_record)?;
         recovery_points.note_member(&mut disk, host.quorum().id().0).map_err(cannot_record)?;
+
         let failed = |error| Halt::Io { action: "cannot read", path: "clean-stop".into(), error };
         let previous_epoch = clean_stop::read(&mut disk).map_err(failed)?;
         let registration = Registration {
@@ -206,12 +219,14 @@ impl ControllerShard {
             sole: inventory.sole(&image, config.node_id, identity.directory_id),
             ..Registration::new(&config, incarnation, identity.directory_id)
         };
+
         let raft_id = host.quorum().id();
         let mut cluster =
             Cluster::new(&config, &identity.cluster_id, &registration, raft_id, random.next_u64(), now.mono);
         if was_member {
             cluster.note_lost_membership();
         }
+
         let mut shard = Self {
             disk,
             space: SpaceMonitor::default(),
@@ -236,6 +251,7 @@ impl ControllerShard {
             unconfirmed: UnconfirmedLeaders::default(),
             identity,
         };
+
         shard.bootstrap_or_check(now, found)?;
         shard.register(now, registration)?;
         Ok(shard)
@@ -268,16 +284,19 @@ impl ControllerShard {
         if found.as_ref() != Some(&self.identity) {
             self.write_identity()?;
         }
+
         if !self.host.quorum().is_member() {
             let has_listener = config.internal_listener().is_some();
             if !config.controller_quorum_bootstrap_servers.is_empty() {
                 return if has_listener { Ok(()) } else { Err(Halt::Refused(NO_LISTENER.into())) };
             }
+
             // A cluster id or a list suggests that other nodes exist, which may already form the cluster.
             let is_shared = config.cluster_id.is_some() || !config.controller_quorum_nodes.is_empty();
             let waits = is_shared && has_listener && config.controller_quorum_founding_delay > Duration::ZERO;
             return if waits && !planted::is(Bug::SecondClusterFounded) { Ok(()) } else { self.bootstrap(now) };
         }
+
         if image.cluster_id().is_empty() && self.host.is_active_controller() {
             self.name_cluster(now)?;
         } else if !image.cluster_id().is_empty() && image.cluster_id() != self.identity.cluster_id {
@@ -436,6 +455,7 @@ impl ControllerShard {
         if let ControllerRequest::AdmitNode(admission) = &mut request {
             is_forwarded = std::mem::replace(&mut admission.is_passed_on, true);
         }
+
         let refusal = match self.stop {
             StopState::Serving if !is_forwarded || self.host.is_active_controller() => None,
             StopState::Serving => Some(Refusal::Deposed),
@@ -445,6 +465,7 @@ impl ControllerShard {
             let (cluster, mut local) = self.split();
             return cluster.ask(now, &mut local, origin, request, out);
         };
+
         match origin.asker {
             Asker::Gateway(ticket) if is_forwarded && request.is_client_api() => {
                 out.shards.push((origin.shard, ShardMessage::NotController { ticket }));
@@ -464,21 +485,26 @@ impl ControllerShard {
         if SyncPostponed::matches(&result) {
             return self.disk.postpone_sync(now.mono, token).map_err(cannot_reserve);
         }
+
         self.disk.end_sync();
         let (expected, has_quorum) = self.sync.in_flight.take().expect("a sync ends after it was asked for");
         assert_eq!(token, expected, "syncs end in order");
+
+        // After a failed fsync the state of the page cache is unknown, although the boot id stays the same.
         if result.is_err() {
             page_cache::distrust(&mut self.disk);
         }
         if !planted::is(Bug::FailedSyncIgnored) {
             result.map_err(|error| Halt::Io { action: "cannot sync", path: METADATA_LOG.into(), error })?;
         }
+
         self.is_silent = false;
         self.replay.handle_synced(&mut self.disk)?;
         self.sync.is_due |= self.replay.is_pending();
         if !has_quorum {
             return Ok(());
         }
+
         self.host.handle_synced(&mut self.disk, now)?;
         match self.recovery_points.record(&mut self.disk, &[(METADATA_PARTITION, self.host.quorum().recovery_point())])
         {
@@ -494,6 +520,7 @@ impl ControllerShard {
             return;
         }
         self.sync.is_due = false;
+
         let mut directories = std::mem::take(&mut self.directories);
         directories.extend(self.disk.take_dirty());
         let mut files: Vec<Pin> = Vec::new();
@@ -507,6 +534,7 @@ impl ControllerShard {
         self.replay.add_dirty(&self.disk, &mut files, &mut directories);
         directories.sort();
         directories.dedup();
+
         let token = self.sync.next_token;
         self.sync.next_token = SyncToken(token.0 + 1);
         self.sync.in_flight = Some((token, has_quorum));
@@ -599,25 +627,30 @@ impl ControllerShard {
     fn deliver(&mut self, now: Now, out: &mut Outbox) {
         out.events.append(&mut self.events);
         out.events.extend(self.host.take_events().into_iter().map(Event::from));
+
         // This also happens before registration, which may need a connection that only the latest roster allows.
         let roster = self.host.view().roster();
         if std::mem::replace(&mut self.roster_reported, roster.version) != roster.version {
             out.events.push(Event::Roster(Arc::clone(roster)));
         }
+
         let newest = self.image().filter(|_| !self.replay.is_pending()).map(Arc::clone);
         if let Some(image) = newest.filter(|image| self.adoption.announce(image.offset())) {
             let images = self.adoption.shards().map(|shard| (shard, ShardMessage::Image(Arc::clone(&image))));
             out.shards.extend(images);
         }
+
         let is_stale = self.cluster.is_stale(self.host.view());
         if std::mem::replace(&mut self.is_image_stale, is_stale) != is_stale {
             out.shards.extend(self.adoption.shards().map(|shard| (shard, ShardMessage::ImageStale(is_stale))));
         }
+
         let is_expired = self.cluster.is_lease_expired();
         if std::mem::replace(&mut self.is_lease_expired, is_expired) != is_expired {
             out.shards.extend(self.adoption.shards().map(|shard| (shard, ShardMessage::LeaseExpired(is_expired))));
             out.events.extend(is_expired.then_some(Event::LeaseExpired));
         }
+
         let unadopted = self.image().is_none().then(|| self.host.view().offset());
         let answer = |Origin { shard, asker }, response| {
             (shard, ShardMessage::ControllerResponse { asker, response: Box::new(response), unadopted })
@@ -631,15 +664,18 @@ impl ControllerShard {
                 // Other brokers' heartbeats must not wait for a busy shard of this one.
                 out.shards.push(answer(origin, response));
             } else {
+                // The response waits until the data shards have the image, so that the client reads its own change.
                 self.adoption.wait(origin, response);
             }
         }
+
         for ForwardedResponse { origin, response, image_offset } in self.cluster.take_responses() {
             match image_offset {
                 Some(image) => self.adoption.wait_for(image, origin, response),
                 None => self.adoption.wait(origin, response),
             }
         }
+
         out.shards.extend(self.adoption.take_ready().into_iter().map(|(origin, response)| answer(origin, response)));
     }
 }
@@ -689,6 +725,7 @@ impl Machine for ControllerShard {
                 unreachable!("the controller has no connections, no jobs and no WAL")
             }
         };
+
         let driven = result.and_then(|()| self.drive(now, out));
         if let Err(halt) = driven.and_then(|()| self.maybe_stop(now, out)) {
             out.halt(halt);
@@ -740,17 +777,21 @@ fn load_or_create_identity(
             "{METADATA_LOG} was written by a newer version of Highwater; use that version"
         )));
     }
+
     if let Some(identity) = found.clone().filter(|identity| !identity.cluster_id.is_empty()) {
         return Ok(identity);
     }
+
     let drawn = Some(draw_id(random)).filter(|_| config.controller_quorum_nodes.is_empty());
     let configured = config.cluster_id.clone().or(drawn.map(|id| Uuid(id).to_string())).unwrap_or_default();
     let cluster_id = Some(image.cluster_id()).filter(|id| !id.is_empty()).map_or(configured, str::to_owned);
+
     if let Some(identity) = found {
         let identity = Identity { cluster_id, ..identity };
         identity.check(config.node_id, config.cluster_id.as_deref())?;
         return Ok(identity);
     }
+
     let identity = match image.broker(config.node_id).or_else(|| image.brokers().next()) {
         Some(broker) => Identity::new(cluster_id, broker.id, broker.directory_id),
         None => Identity::new(cluster_id, config.node_id, draw_id(random)),

@@ -20,6 +20,7 @@ pub(super) fn describe(context: &Context<'_>, request: &DescribeActivityRequest)
     let topic = request.topic.as_deref();
     let group = request.group.as_deref();
     let has_totals = context.may(Operation::Describe, Resource::CLUSTER);
+
     let select = |(at, sample): (usize, &Arc<ActivitySample>)| {
         let is_newest = at + 1 == context.activity.len();
         let is_listed = is_newest && topic.is_none() && group.is_none();
@@ -30,6 +31,7 @@ pub(super) fn describe(context: &Context<'_>, request: &DescribeActivityRequest)
                 && context.may_describe_group(&lag.group)
                 && context.may_describe_topic(&lag.topic)
         };
+
         ActivitySample {
             time_ms: sample.time_ms,
             is_complete: sample.is_complete,
@@ -39,6 +41,7 @@ pub(super) fn describe(context: &Context<'_>, request: &DescribeActivityRequest)
             lags: sample.lags.iter().filter(has_lag).cloned().collect(),
         }
     };
+
     DescribeActivityResponse { samples: context.activity.iter().enumerate().map(select).collect() }
 }
 

@@ -51,6 +51,7 @@ impl Gateway {
         out: &mut Outbox,
     ) {
         let id = connection.id;
+
         // Before the first image only nodes are served: they are needed to get one.
         let is_early = !self.is_adopted && !self.config.is_internal(connection.listener);
         if self.stopping || is_early {
@@ -58,6 +59,7 @@ impl Gateway {
             self.connections.insert(id, connection);
             return;
         }
+
         let wait = self.admit_connection(now.mono, &mut connection, certificate);
         self.connections.insert(id, connection);
         match wait {
@@ -94,10 +96,12 @@ impl Gateway {
             connection.identity =
                 Some(authentication::identify(&self.config, listener, certificate).map_err(CloseReason::Login)?);
         }
+
         if self.config.is_internal(listener) {
             connection.is_unidentified = true;
             return Ok(Duration::ZERO);
         }
+
         self.throttle
             .charge_connection(now, self.image.access(), connection.peer)
             .ok_or(CloseReason::TooManyConnections)
@@ -109,6 +113,8 @@ impl Gateway {
         let Some(connection) = self.connections.get(&id).filter(|connection| connection.is_open()) else { return };
         let listener = connection.listener;
         let identity = connection.identity.clone().unwrap_or_else(|| self.authenticator.identity(id));
+
+        // After version 0 of SaslHandshake, the SASL messages come without Kafka's header.
         let decoded =
             if self.authenticator.expects_bare(id) { Ok(bare(frame)) } else { decode(frame, &identity.principal) };
         let admitted = decoded.and_then(|(header, request)| {
@@ -119,12 +125,16 @@ impl Gateway {
             Ok(decoded) => decoded,
             Err(reason) => return self.close(id, reason, out),
         };
+
+        // With a stale image, disconnecting makes the client refresh its metadata from another broker.
         if matches!(&request, Decoded::Request(request) if self.must_redirect(listener, version, request)) {
             return self.disconnect(now, &[id].into(), out);
         }
+
         let connection = &self.connections[&id];
         let caller = Caller {
             api,
+            // An ApiVersions request of an unknown version gets its response in version 0, which every client reads.
             version: if matches!(request, Decoded::Request(_)) { version } else { 0 },
             correlation_id,
             request_bytes: frame.len(),
@@ -186,6 +196,7 @@ impl Gateway {
         let records_bytes = answer.as_ref().map_or(0, |answer| answer.records_bytes());
         let pause =
             self.throttle.charge_request(now, self.image.access(), caller, records_bytes).max(caller.pause.get());
+
         if let Some(answer) = answer {
             answer.response.set_throttle_time(caller.version, i32::try_from(pause.as_millis()).unwrap_or(i32::MAX));
         }
@@ -234,6 +245,7 @@ impl Gateway {
                 deleted.push((connection.id, principal.clone()));
             }
         }
+
         for (id, principal) in deleted {
             self.close(id, CloseReason::Login(AuthenticationFailure::Deleted(principal)), out);
         }
@@ -274,6 +286,7 @@ fn decode(frame: &Bytes, principal: &Principal) -> Result<(RequestHeader, Decode
         HeaderError::UnknownApi { key, version } => CloseReason::Unsupported { key, version },
         HeaderError::Malformed(error) => malformed(error),
     })?;
+
     let api = header.api;
     let version = header.version;
     let asker = if *principal == Principal::Node { Asker::Brokers } else { Asker::Clients };
@@ -283,6 +296,7 @@ fn decode(frame: &Bytes, principal: &Principal) -> Result<(RequestHeader, Decode
             _ => Err(CloseReason::Unsupported { key: api as i16, version }),
         };
     }
+
     let request = AnyRequest::decode(api, version, input).map_err(malformed)?;
     Ok((header, Decoded::Request(request.into())))
 }

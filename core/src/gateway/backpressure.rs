@@ -113,6 +113,7 @@ impl Backpressure {
     }
 
     fn must_wait(&self, id: ConnectionId, request: &Queued) -> bool {
+        // Even below the limit, a new produce request must not overtake those in the fair queue.
         self.queues.contains_key(&id) || is_limited(request) && (self.is_full() || !self.turns.is_empty())
     }
 

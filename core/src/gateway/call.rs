@@ -208,6 +208,8 @@ impl Answer {
     fn into_reply(self, version: i16, correlation_id: i32) -> Reply {
         let encoded = self.response.encode_frame(version, correlation_id);
         let encoded = encoded.expect("the gateway makes only responses that the version can represent");
+
+        // The encoder leaves a gap for each partition's records, so that they are sent without being copied.
         let mut records = self.records.into_iter();
         let mut batches = self.batches.into_iter();
         let mut parts = Vec::with_capacity(2 * records.len() + 1);
@@ -225,6 +227,7 @@ impl Answer {
                 }
             }
         }
+
         Reply { is_for_replica: self.is_for_replica, ..parts.into() }
     }
 }
@@ -307,6 +310,7 @@ impl<'a> Context<'a> {
         // and neither has what this broker asks in order to serve another request.
         let is_peers = self.caller.api == request.api() && !request.is_client_api();
         let is_forwarded = self.caller.is_node() && (self.caller.api == ApiKey::Envelope || is_peers);
+
         let asker = Asker::Gateway(ticket);
         let message = ShardMessage::ControllerRequest { asker, request: Box::new(request), is_forwarded };
         self.out.shards.push((ShardId::CONTROLLER, message));

@@ -55,6 +55,7 @@ pub(super) fn describe(context: &Context<'_>, request: &DescribeConfigsRequest) 
             Ok(rows) => (ErrorCode::None, None, rows),
             Err((code, message)) => (code, Some(message), Vec::new()),
         };
+
         DescribeConfigsResult {
             error_code: code.code(),
             error_message,
@@ -63,6 +64,7 @@ pub(super) fn describe(context: &Context<'_>, request: &DescribeConfigsRequest) 
             configs,
         }
     };
+
     DescribeConfigsResponse { results: request.resources.iter().map(describe).collect(), ..Default::default() }
 }
 
@@ -75,6 +77,7 @@ fn rows(
     let name = resource.resource_name.as_str();
     let allowed = context.require_for_configs(Operation::DescribeConfigs, resource.resource_type, name);
     allowed.map_err(|code| (code, code.description().to_owned()))?;
+
     match resource.resource_type {
         TOPIC_CONFIGS => {
             check_topic_name(name).map_err(|error| (error.code, error.message))?;

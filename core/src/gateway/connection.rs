@@ -172,6 +172,7 @@ impl Connection {
                 out.replies.extend(reply.map(|reply| (self.id, reply)));
             }
         }
+
         self.send_ready(out);
     }
 
@@ -191,6 +192,7 @@ impl Connection {
                 out.replies.push((self.id, reply));
             }
         }
+
         self.adjust_flow(out);
         if self.closing.is_some() {
             self.maybe_close(out);

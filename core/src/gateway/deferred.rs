@@ -63,15 +63,18 @@ impl Gateway {
         if wait.is_zero() && !is_behind || planted::is(Bug::QuotaEndsWithConnection) {
             return self.serve(now, id, caller, request, out);
         }
+
         if is_full_fetch(&request) && !is_behind {
             let sender = self.take_slot(id, &caller, out);
             return self.finish(now, sender, &caller, FetchResponse::default().into(), out);
         }
+
         let bytes = self.deferred.bytes + size_of_request(&caller);
         if bytes > DEFERRED_REQUEST_BYTES_MAX && self.deferred.bytes > 0 {
             self.deferred.take(id);
             return self.close(id, CloseReason::Throttled, out);
         }
+
         self.deferred.bytes = bytes;
         self.deferred.requests.entry(id).or_default().push((caller, request));
         self.mute(now.mono, id, wait.min(DEFERRED_REQUEST_WAIT_MAX), out);

@@ -87,12 +87,16 @@ fn named_topic(context: &Context<'_>, wanted: &MetadataRequestTopic) -> Metadata
     };
     let image = context.image;
     let require = |name| context.require(Operation::Describe, Resource::topic(name));
+
     if wanted.topic_id != Uuid::ZERO {
         let topic = image.topic_by_id(TopicId(wanted.topic_id.0)).ok_or(ErrorCode::UnknownTopicId);
         let allowed = topic.and_then(|topic| require(&topic.name).map(|()| topic));
         return allowed.map_or_else(|code| refuse(None, code), |topic| metadata_topic(context, topic));
     }
+
     let Some(name) = &wanted.name else { return refuse(None, ErrorCode::InvalidTopicException) };
+
+    // Authorization comes first, so that the error does not reveal whether the topic exists.
     if let Err(code) = require(name) {
         return refuse(Some(name), code);
     }
@@ -115,6 +119,7 @@ fn metadata_topic(context: &Context<'_>, topic: &Topic) -> MetadataResponseTopic
         isr_nodes: ids(&partition.isr),
         offline_replicas: offline_replicas(image, partition),
     });
+
     MetadataResponseTopic {
         name: Some(topic.name.to_string()),
         topic_id: Uuid(topic.id.0),
@@ -137,11 +142,13 @@ pub(super) fn cluster(context: &Context<'_>, request: &DescribeClusterRequest) -
         let error_message = Some(message.to_owned());
         return DescribeClusterResponse { error_code: code.code(), error_message, ..Default::default() };
     }
+
     let wanted = context.image.brokers().filter(|broker| !broker.is_fenced || request.include_fenced_brokers);
     let brokers = wanted.filter_map(|broker| {
         let (broker_id, host, port, rack) = endpoint(context, broker)?;
         Some(DescribeClusterBroker { broker_id, host, port, rack, is_fenced: broker.is_fenced })
     });
+
     DescribeClusterResponse {
         cluster_id: context.image.cluster_id().to_owned(),
         controller_id: controller_id(context),
@@ -165,12 +172,14 @@ pub(super) fn topic_partitions(
         });
         return DescribeTopicPartitionsResponse { topics: refused.collect(), ..Default::default() };
     }
+
     let (from, first) = request.cursor.as_ref().map_or(("", 0), |cursor| (&cursor.topic_name, cursor.partition_index));
     let names: Box<dyn Iterator<Item = &str>> = if named.is_empty() {
         Box::new(context.image.topics_from(from).map(|topic| &*topic.name).filter(|name| may_see(context, name)))
     } else {
         Box::new(named.into_iter().filter(|name| *name >= from))
     };
+
     let limit = usize::try_from(request.response_partition_limit).unwrap_or(0);
     let mut remaining = limit.clamp(1, limits::DESCRIBED_PARTITIONS_MAX);
     let mut response = DescribeTopicPartitionsResponse::default();
@@ -180,6 +189,7 @@ pub(super) fn topic_partitions(
             response.next_cursor = Some(Cursor { topic_name: name.to_owned(), partition_index: begin.0 });
             break;
         }
+
         let (topic, cursor) = described_topic(context, name, begin, remaining);
         remaining -= topic.partitions.len();
         response.topics.push(topic);
@@ -210,6 +220,7 @@ fn described_topic(
         topic_authorized_operations,
         ..Default::default()
     };
+
     if let Err(code) = context.require(Operation::Describe, resource) {
         return (refuse(code, NOT_ASKED), None);
     }
@@ -218,6 +229,7 @@ fn described_topic(
             check_topic_name(name).map_or(ErrorCode::InvalidTopicException, |()| ErrorCode::UnknownTopicOrPartition);
         return (refuse(code, context.operations(resource)), None);
     };
+
     let leader = |index, partition| context.leader_in(PartitionId { topic: topic.id, index }, partition);
     let mut rest = topic.partitions_from(begin);
     let partitions = rest.by_ref().take(remaining).map(|(index, partition)| DescribeTopicPartitionsResponsePartition {
@@ -231,6 +243,7 @@ fn described_topic(
         last_known_elr: Some(partition.last_known_leader.iter().map(|broker| broker.0).collect()),
         offline_replicas: offline_replicas(image, partition),
     });
+
     let described = DescribeTopicPartitionsResponseTopic {
         name: Some(name.to_owned()),
         topic_id: Uuid(topic.id.0),
@@ -239,6 +252,7 @@ fn described_topic(
         topic_authorized_operations: context.operations(resource),
         ..Default::default()
     };
+
     let next = rest.next();
     (described, next.map(|(index, _)| Cursor { topic_name: name.to_owned(), partition_index: index.0 }))
 }

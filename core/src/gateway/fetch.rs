@@ -97,6 +97,7 @@ impl FetchCall {
         let max_bytes =
             fetch_rate(context.image.access(), context.caller).map_or(max_bytes, |rate| max_bytes.min(rate));
         let min_bytes = u64::try_from(request.min_bytes).unwrap_or(0).min(max_bytes);
+
         let fetcher = Fetcher::of(context, &request);
         if fetcher.replica.is_some() && !context.caller.is_node() {
             return Err(refuse(ErrorCode::NotLeaderOrFollower));
@@ -120,6 +121,7 @@ impl FetchCall {
         let phase = Phase::Probing { probes: BTreeMap::new(), found: Vec::new() };
         let omits_idle = context.sessions.idle_owners(session.id()).next().is_some();
         let mut call = Self { session, fetcher, omits_idle, budget, deadline, rows, phase };
+
         let unknown = if call.fetcher.replica.is_some() { ProbeOutcome::Refused } else { ProbeOutcome::Bytes(0) };
         call.probe_new_rows(context, unknown);
         Ok(call)
@@ -145,6 +147,8 @@ impl FetchCall {
 
         let may_wait = !found.contains(&Some(ProbeOutcome::Refused));
         let watching = self.deadline.is_some() && may_wait;
+
+        // A sole owner gets the budget, so that it can read without another round trip between the shards.
         let has_one_owner = probes.is_empty()
             && owners.len() == 1
             && context.sessions.idle_owners(self.session.id()).all(|owner| owners.contains_key(&owner));
@@ -190,12 +194,14 @@ impl FetchCall {
     fn maybe_read(&mut self, context: &mut Context<'_>) {
         let Phase::Probing { found, .. } = &self.phase else { return };
         let Some(known) = found.iter().copied().collect::<Option<Vec<ProbeOutcome>>>() else { return };
+
         let bytes_max = |row: &Row| row.target.map_or(0, |target| target.bytes_max);
         let is_wait_over =
             self.deadline.is_none() || !self.omits_idle && self.rows.iter().all(|row| row.target.is_err());
         if is_wait_over || self.budget.is_met(self.rows.iter().map(bytes_max).zip(known.iter().copied())) {
             return self.read(context, known);
         }
+
         if known.iter().any(|outcome| matches!(outcome, ProbeOutcome::Watermark(_))) {
             // Consumers that are sent to followers see a record only when these know of the high watermark.
             let linger =
@@ -212,6 +218,7 @@ impl FetchCall {
         let grants = self.grants(&known, 0);
         let first = grants.iter().find(|(_, grant)| grant.at_least_one);
         let first = first.map(|(row, grant)| FirstRead { row: *row, bytes_max: grant.bytes_max });
+
         request_records(context, &mut gather, grants, |shard| Some(probes[&shard]));
         self.phase = Phase::Reading { gather, known, first };
     }
@@ -236,6 +243,8 @@ impl FetchCall {
             let Ok(target) = row.target else { continue };
             let bytes = available(&known[index]);
             let bytes_max = target.bytes_max.min(budget);
+
+            // The first partition with data gets a batch whatever its size, or the consumer could be stuck (KIP-74).
             let at_least_one = is_first && bytes > 0;
             budget -= bytes.min(bytes_max);
             if at_least_one {
@@ -281,10 +290,12 @@ impl FetchCall {
         if !gather.is_complete() {
             return;
         }
+
         let overrun = gather.outcome(first.row).bytes().saturating_sub(first.bytes_max);
         if overrun == 0 {
             return;
         }
+
         let mut grants = self.grants(known, overrun);
         grants.retain(|(row, grant)| *row != first.row && gather.outcome(*row).bytes() > grant.bytes_max);
         let Phase::Reading { gather, .. } = &mut self.phase else { unreachable!("looked at above") };
@@ -315,6 +326,7 @@ impl FetchCall {
                 context.sessions.maybe_make_idle(self.session.id(), context.call, &row.key, target);
             }
         }
+
         send_session_updates(context, self.session.id());
         builder.finish(context, self.fetcher.replica.is_some())
     }
@@ -341,6 +353,7 @@ impl ResponseBuilder {
     fn push(&mut self, context: &Context<'_>, row: Row, outcome: ReadOutcome) {
         let (topic, partition_index) = row.key;
         let len = outcome.bytes();
+
         // As Kafka has it: a list for who reads committed records only, and where there is no such partition.
         let lists_aborted = match outcome.code {
             ErrorCode::None => self.isolation == Isolation::ReadCommitted,
@@ -349,6 +362,7 @@ impl ResponseBuilder {
                 ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId | ErrorCode::TopicAuthorizationFailed
             ),
         };
+
         let mut data = PartitionData {
             partition_index,
             error_code: outcome.code.code(),
@@ -360,6 +374,7 @@ impl ResponseBuilder {
             history: outcome.history.into_wire(),
             ..Default::default()
         };
+
         if let Some((epoch, end)) = outcome.diverging_epoch {
             data.diverging_epoch = EpochEndOffset { epoch: epoch.0, end_offset: end.0 };
         }
@@ -368,6 +383,7 @@ impl ResponseBuilder {
             let (leader_id, leader_epoch) = self.leaders.name(context, target.partition);
             data.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
         }
+
         if len > 0 {
             data.records = Records::Gap { len: usize::try_from(len).expect("a grant fits the address space") };
             self.records.push(outcome.records);

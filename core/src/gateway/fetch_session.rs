@@ -163,6 +163,7 @@ impl FetchSessions {
         if request.wanted.len() > FETCH_PARTITIONS_MAX {
             return Err(ErrorCode::InvalidRequest);
         }
+
         match request.epoch {
             FINAL_EPOCH => {
                 self.close(request.id);
@@ -223,6 +224,7 @@ impl FetchSessions {
         if !self.make_space(now, request.is_follower) {
             return 0;
         }
+
         let mut session = Session {
             is_follower: request.is_follower,
             by_topic_id: request.by_topic_id,
@@ -238,6 +240,7 @@ impl FetchSessions {
         for (key, wanted) in &request.wanted {
             session.want(key.clone(), *wanted);
         }
+
         let id = self.draw_id();
         self.sessions.insert(id, session);
         id
@@ -286,6 +289,7 @@ impl FetchSessions {
         // A reader whose session is closed or evicted has no use for its changes.
         let Some(session) = self.sessions.get_mut(&used.id()) else { return is_full };
         let Some(entry) = session.partitions.get_mut(key) else { return is_full };
+
         let last_sent = LastSent { high_watermark: outcome.high_watermark, log_start_offset: outcome.log_start_offset };
         let failed = outcome.code != ErrorCode::None;
         let records = !outcome.records.is_empty();
@@ -296,12 +300,15 @@ impl FetchSessions {
             || is_redirected
             || entry.last_sent != Some(last_sent)
             || entry.wanted.lacks(last_sent) && !planted::is(Bug::LackNotTold);
+
         // An error is repeated until it clears.
         entry.last_sent = (!failed || planted::is(Bug::FailureToldOnce)).then_some(last_sent);
         entry.quiet_fetches = if news { 0 } else { entry.quiet_fetches.saturating_add(1) };
+
         // A later fetch of the session may have overtaken this one.
         let is_idle = entry.idle_as.is_some();
         session.is_resume_due |= is_idle;
+
         // As in Kafka, where the response that opens a session moves nothing.
         if records && !is_full && !is_idle {
             session.move_to_end(key);

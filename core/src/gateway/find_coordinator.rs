@@ -65,6 +65,7 @@ impl FindCoordinatorCall {
 pub(super) fn coordinator_topic(config: &BrokerConfig, image: &Image, name: &str) -> Option<CreatableTopic> {
     let (_, config) = coordinator_topics(config).into_iter().find(|(topic, _)| *topic == name)?;
     let brokers = i16::try_from(image.brokers().count()).unwrap_or(i16::MAX).max(1);
+
     let segment_bytes = config.segment_bytes.to_string();
     let configs = [("cleanup.policy", "compact"), ("segment.bytes", &segment_bytes)];
     let own: &[_] = match name {
@@ -76,6 +77,7 @@ pub(super) fn coordinator_topic(config: &BrokerConfig, image: &Image, name: &str
         .iter()
         .chain(own)
         .map(|&(name, value)| CreatableTopicConfig { name: name.to_owned(), value: Some(value.to_owned()) });
+
     Some(CreatableTopic {
         name: name.to_owned(),
         num_partitions: config.partitions,
@@ -129,6 +131,7 @@ fn find(context: &Context<'_>, key_type: i8, key: &str) -> Coordinator {
         error_message: Some(code.to_string()),
         ..Default::default()
     };
+
     if let Err(code) = require(context, key_type, key) {
         return refuse(code);
     }
@@ -136,12 +139,14 @@ fn find(context: &Context<'_>, key_type: i8, key: &str) -> Coordinator {
         Ok(topic) => topic,
         Err((code, why)) => return Coordinator { error_message: Some(why.to_owned()), ..refuse(code) },
     };
+
     let leader = coordinator_partition(context.image, topic, key).and_then(|id| context.coordinator_of(id));
     let broker = leader.and_then(|leader| context.image.broker(leader));
     let Some((broker, endpoint)) = broker.and_then(|broker| Some((broker, broker.endpoint(context.listener_name())?)))
     else {
         return refuse(ErrorCode::CoordinatorNotAvailable);
     };
+
     Coordinator {
         key: key.to_owned(),
         node_id: broker.id.0,

@@ -72,6 +72,7 @@ impl ControllerCall {
                 maybe_hide_configs(context, topic);
             }
         }
+
         for part in self.withheld {
             match (&mut answer, part) {
                 (Answer::CreateTopics(all), Answer::CreateTopics(part)) => all.topics.extend(part.topics),
@@ -84,6 +85,7 @@ impl ControllerCall {
                 (_, part) => unreachable!("no such part is withheld: {part:?}"),
             }
         }
+
         match answer {
             Answer::UnregisterBroker(response) if context.caller.api == ApiKey::UnregisterController => {
                 controller_unregistered(response).into()
@@ -169,6 +171,7 @@ fn screen(context: &mut Context<'_>, request: &mut ControllerRequest) -> Result<
         | Asked::AlterRemoteStorage(_)
         | Asked::AllocateProducerIds(_) => Operation::ClusterAction,
     };
+
     context.require(operation, Resource::CLUSTER)?;
     Ok(Vec::new())
 }
@@ -258,6 +261,7 @@ fn screen_deletion(context: &mut Context<'_>, request: &mut DeleteTopicsRequest)
         |name| check_deletion(context, &by_name(name)),
         |names| request_of(names.iter().map(by_name).collect()),
     ));
+
     let rows = answers.iter_mut().filter_map(|answer| match answer {
         ControllerResponse::DeleteTopics(answer) => answer.responses.first_mut(),
         _ => None,
@@ -273,11 +277,13 @@ fn check_deletion(context: &mut Context<'_>, wanted: &DeleteTopicState) -> Resul
     if wanted.name.is_some() != (wanted.topic_id == Uuid::ZERO) {
         return Ok(());
     }
+
     let image = context.image;
     let topic = match &wanted.name {
         Some(name) => image.topic(name),
         None => image.topic_by_id(TopicId(wanted.topic_id.0)),
     };
+
     if !context.may(Operation::Delete, Resource::CLUSTER) {
         // The controller may know a topic that this broker does not know yet, and for which no permission was checked.
         if let Some(name) = &wanted.name {
@@ -287,6 +293,7 @@ fn check_deletion(context: &mut Context<'_>, wanted: &DeleteTopicState) -> Resul
             if wanted.name.is_some() { ErrorCode::UnknownTopicOrPartition } else { ErrorCode::UnknownTopicId };
         context.require(Operation::Delete, Resource::topic(&topic.ok_or(unknown)?.name))?;
     }
+
     charge(context, topic.map_or(0, Topic::partition_count))
 }
 

@@ -38,15 +38,18 @@ impl LogDirsCall {
     pub(super) fn begin(context: &mut Context<'_>, request: DescribeLogDirsRequest) -> Result<Self, Outcome> {
         let refuse = |code: ErrorCode| DescribeLogDirsResponse { error_code: code.code(), ..Default::default() };
         context.require(Operation::Describe, Resource::CLUSTER).map_err(refuse)?;
+
         let wanted = request.topics.map(|topics| {
             let names = topics
                 .into_iter()
                 .flat_map(|topic| topic.partitions.into_iter().map(move |partition| (topic.topic.clone(), partition)));
             names.collect()
         });
+
         for shard in 1..=context.shards {
             context.ask(ShardId(shard), PartitionRequest::DescribeLogDirs);
         }
+
         Ok(Self {
             wanted,
             sizes: Vec::new(),

@@ -49,6 +49,7 @@ impl MetadataCall {
         if context.version < TOPIC_ID_VERSION && !request.topics.iter().flatten().all(named) {
             return Err(refuse_all(request).into());
         }
+
         let mut missing = if request.allow_auto_topic_creation && context.config.auto_create_topics_enable {
             missing_topics(context, &request)
         } else {
@@ -57,6 +58,8 @@ impl MetadataCall {
         let forbidden = missing.iter().filter_map(|name| Some((name.clone(), require_creation(context, name).err()?)));
         let refused: BTreeMap<_, _> = forbidden.collect();
         missing.retain(|name| !refused.contains_key(name));
+
+        // Naming a leader that has probably just failed would cost the client seconds, so the response waits.
         let mut wait = context.suspected.last(context.now.mono, context.image, &request).map(Wait::Leader);
         if !missing.is_empty() {
             let topics = missing.iter().map(|name| new_topic(context, name.clone()));

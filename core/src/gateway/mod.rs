@@ -201,19 +201,26 @@ impl Gateway {
         if self.is_first_shard() && authorization::is_unenforced(&image) && !authorization::is_unenforced(&self.image) {
             out.events.push(Event::Access(AccessEvent::Unenforced));
         }
+
         let before = std::mem::replace(&mut self.image, image);
         self.is_adopted = true;
         self.close_deleted_users(before.access(), out);
+
         // Unequal sets are slow to compare.
         let [acls, acls_before] = [&self.image, &before].map(|image| image.access().acls());
         if acls.count() != acls_before.count() || acls != acls_before {
             self.sessions.resume_consumers();
         }
+
         self.rpcs.extend(self.producer_ids.prefetch(self.config.node_id, &before, &self.image));
+
         if has_other_quotas {
+            // The throttle times in force were computed from the old quotas.
             self.throttle.reset_accounts();
             self.unmute(now, Instant(u64::MAX), out);
         }
+
+        // Metadata responses that would have named a suspected leader may be waiting for this image.
         if !self.suspected.handle_image(now.mono, &before, &self.image) {
             return;
         }
@@ -266,6 +273,8 @@ impl Gateway {
     pub fn handle_partitions(&mut self, now: Now, ticket: Ticket, response: PartitionResponse, out: &mut Outbox) {
         // A client that went away leaves answers without a call.
         let Some(call) = self.tickets.call(ticket) else { return };
+
+        // A fetch's probe may report again under the same ticket, and the read that follows it reuses the ticket.
         if !matches!(response, PartitionResponse::Probed(_)) {
             self.tickets.redeem(ticket);
         }
@@ -355,6 +364,7 @@ impl Gateway {
     pub fn handle_timeout(&mut self, now: Now, out: &mut Outbox) {
         self.handle_alarms(now, out);
         self.admit_queued(now, out);
+
         while let Some(&(deadline, call)) = self.deadlines.first() {
             if deadline > now.mono {
                 return;
@@ -368,9 +378,12 @@ impl Gateway {
         self.stopping = true;
         self.cancel_orphans(now, out);
         self.admit_queued(now, out);
+
+        // Requests that wait for a deadline, such as long polls, would delay the shutdown.
         for (_, call) in self.deadlines.clone() {
             self.advance(now, call, out, |work, context| work.handle_deadline(context));
         }
+
         for connection in self.connections.values_mut() {
             connection.close(CloseReason::Stopping, out);
         }
@@ -424,10 +437,12 @@ impl Gateway {
         let id = self.next_call;
         self.next_call = CallId(id.0 + 1);
         let audit = self.begin_audit(&caller, &request);
+
         match Work::begin(&mut self.context(now, id, &caller, out), request) {
             Ok(work) => {
                 self.finish_or_park(now, id, Box::new(Call { sender, caller, work, audit, deadline: None }), out)
             }
+            // Not necessarily a failure: the request had nothing to wait for.
             Err(outcome) => {
                 self.end_audit(audit, &caller, &outcome, out);
                 self.finish(now, sender, &caller, outcome, out);
@@ -450,6 +465,7 @@ impl Gateway {
             self.deferred.take(id);
             self.validation.close(id);
         }
+
         let calls = self
             .calls
             .extract_if(.., |_, call| matches!(call.sender, Sender::Connection(from, _) if ids.contains(&from)))
@@ -472,8 +488,11 @@ impl Gateway {
         let mut call = self.calls.remove(&id).expect("tickets and deadlines end with their call");
         let mut context = self.context(now, id, &call.caller, out);
         step(&mut call.work, &mut context);
+
         let sender = call.sender;
         self.finish_or_park(now, id, call, out);
+
+        // Produce requests may have been held for schema validation behind this call.
         if let Sender::Connection(connection, _) = sender {
             self.release(now, connection, out);
         }
@@ -488,11 +507,13 @@ impl Gateway {
                 self.deadlines.remove(&(at, id));
             }
         }
+
         if !call.work.is_complete() {
             report_denials(&call.caller, out);
             self.calls.insert(id, call);
             return;
         }
+
         let Call { sender, caller, work, audit, deadline } = *call;
         assert!(deadline.is_none(), "a complete call waits for nothing");
         let outcome = work.end(&mut self.context(now, id, &caller, out));
@@ -510,15 +531,18 @@ impl Gateway {
                 return self.own_answers.push((ticket, answer.response));
             }
         };
+
         self.backpressure.release(caller);
         report_denials(caller, out);
         let answered = Some(self.note_time(now.mono, caller, out));
         if self.image.access().has_quotas() || !caller.pause.get().is_zero() {
             self.charge(now.mono, id, caller, &mut outcome, out);
         }
+
         if matches!(outcome, Outcome::BrokerIdentified) {
             self.admit_broker(id, out);
         }
+
         let redirect = self.should_ask_elsewhere(now.mono, id, &outcome).then_some(CloseReason::Isolated);
         let connection = self.connections.get_mut(&id).expect("calls end with their connection");
         if let Outcome::ActAs(identity, peer) = &outcome {
@@ -526,6 +550,8 @@ impl Gateway {
             connection.peer = *peer;
             connection.has_agent = true;
         }
+
+        // This response may unblock later ones, so more bytes than its own request's can be freed.
         let before = connection.bytes_in_progress();
         let (reply, closing) = outcome.into_reply(caller);
         connection.finish(slot, reply.map(|reply| Reply { answered, ..reply }), out);

@@ -59,9 +59,11 @@ impl OffsetsCall {
         let version = context.version;
         let index_of = |partition: &ListOffsetsPartition| partition.partition_index;
         let isolation = Isolation::from_code(request.isolation_level);
+
         let mut wanted = request.topics.iter().flat_map(|topic| &topic.partitions);
         let is_confirmed = matches!((wanted.next(), wanted.next()), (Some(it), None) if it.timestamp == CONFIRMED_LATEST)
             && context.caller.is_node();
+
         let topics = request.topics.into_iter().map(|topic| (topic.name, topic.partitions));
         let (topics, twice) = merged(topics, index_of);
         let asked = Asked::begin(
@@ -102,6 +104,7 @@ impl OffsetsCall {
                     current_leader_epoch: parse_leader_epoch(wanted.current_leader_epoch),
                 })
             };
+
         let asked = Asked::begin(
             context,
             topics,
@@ -123,6 +126,7 @@ impl OffsetsCall {
         let deadline = context.now.mono + wait.min(limits::REPLICATION_WAIT_MAX);
         let topics = request.topics.into_iter().map(|topic| (topic.name, topic.partitions));
         let (topics, _) = merged(topics, index_of);
+
         let target = |context: &Context<'_>, partition: PartitionId, wanted: DeleteRecordsPartition| {
             let topic = context.image.topic_by_id(partition.topic).ok_or(ErrorCode::UnknownTopicOrPartition)?;
             if topic.is_internal() {
@@ -138,6 +142,7 @@ impl OffsetsCall {
                 offset => Ok((partition, Some(Offset(offset)))),
             }
         };
+
         let asked = Asked::begin(
             context,
             topics.into_iter(),
@@ -220,10 +225,12 @@ impl<T> Asked<T> {
             }
             named.push((name, indexes));
         }
+
         let mut gather = Gather::new(row);
         for (row, code) in refused {
             gather.set(row, Err(code));
         }
+
         for (shard, (rows, targets)) in by_owner(targets, context.shards) {
             let ticket = context.ask(shard, request(targets));
             gather.expect(ticket, rows);
@@ -263,6 +270,7 @@ fn listed_row(
         Err(ErrorCode::OffsetNotAvailable) if version < OFFSET_NOT_AVAILABLE_VERSION => ErrorCode::LeaderNotAvailable,
         Err(code) => code,
     };
+
     let listed = outcome.unwrap_or(ListedOffset::NONE);
     let leader_epoch = listed.leader_epoch.filter(|_| version >= LEADER_EPOCH_VERSION);
     ListOffsetsPartitionResponse {

@@ -81,6 +81,7 @@ impl ProduceCall {
     /// Sends the batches to their owners. With an invalid `acks` nothing is sent, but unknown partitions still get
     /// their own error.
     pub(super) fn begin(context: &mut Context<'_>, request: ProduceRequest) -> Self {
+        // Only nodes may append at an expected offset, as the schema registry does.
         let is_conditional = request.acks == ACKS_ALL_AT_BASE_OFFSET && context.caller.is_node();
         let (acks, is_acks_valid) = match request.acks {
             0 => (Acks::None, true),
@@ -90,9 +91,12 @@ impl ProduceCall {
             _ => (Acks::Leader, false),
         };
         let transaction_access = require_transaction(context, &request);
+
         let total = request.topic_data.iter().map(|topic| topic.partition_data.len()).sum();
         let named = Vec::with_capacity(request.topic_data.len());
         let mut call = Self { named, acks, wants_latency: request.wants_parts, gather: Gather::new(total), held: None };
+
+        // Partitions fail independently. `index` counts across topics, and puts the outcomes back in request order.
         let mut batches = Vec::with_capacity(total);
         let mut index = 0;
         for topic in request.topic_data {
@@ -109,11 +113,14 @@ impl ProduceCall {
             }
             call.named.push((reference, named));
         }
+
         let timeout = replication_timeout(request.timeout_ms);
         let adds_partition = context.version >= ADDS_PARTITIONS_VERSION;
         let transaction = request.transactional_id.map(|id| InTransaction { id: id.into(), adds_partition });
         let pending_verdicts = call.validate(context, &mut batches);
         let unsent = Unsent { batches, timeout, transaction, is_conditional, pending_verdicts };
+
+        // A connection's batches must reach their partitions in order, so a request also waits behind a held one.
         let must_wait = |id: &ConnectionId| unsent.pending_verdicts.is_some() || context.validation.is_holding(*id);
         match context.caller.connection.filter(must_wait) {
             Some(connection) => {
@@ -130,6 +137,7 @@ impl ProduceCall {
         let held = self.held.as_mut().expect("a request is held until it has its verdicts");
         let PendingVerdicts { ticket, positions, .. } = held.pending_verdicts.take().expect("verdicts come once");
         context.tickets.redeem(ticket);
+
         let mut positions = positions.into_iter().peekable();
         let mut verdicts = verdicts.into_iter();
         held.batches.retain(|(index, _, bytes)| {
@@ -160,11 +168,13 @@ impl ProduceCall {
         batches.retain(|(index, partition, bytes)| {
             let topic = context.image.topic_by_id(partition.topic).expect("the partition exists");
             let Some(rules) = topic.config.schema_validation else { return true };
+
             let batch = ProducedBatch { topic: Arc::clone(&topic.name), rules, bytes: bytes.clone() };
             let verdict = context.validation.validate(&batch);
             if verdict != Verdict::Unknown {
                 return apply_verdict(&mut self.gather, *index, verdict, bytes);
             }
+
             positions.push(*index);
             unknown.push(batch);
             true
@@ -172,6 +182,7 @@ impl ProduceCall {
         if unknown.is_empty() {
             return None;
         }
+
         let ticket = context.tickets.issue(context.call);
         context.out.validations.push(ValidationRequest { ticket, batches: unknown });
         Some(PendingVerdicts { ticket, positions, deadline: context.now.mono + limits::VALIDATION_WAIT_MAX })
@@ -183,9 +194,11 @@ impl ProduceCall {
         let acks = self.acks;
         let deadline = context.now.mono + timeout;
         assert!(pending_verdicts.is_none(), "no batch is written without its verdict");
+
         let batches = batches.into_iter().map(|(index, partition, batch)| (index, partition, (partition, batch)));
         let owners = by_owner(batches, context.shards);
         if owners.len() == 1 {
+            // A connection that keeps writing to one shard may be handed over to it.
             context.caller.sole_owner.set(owners.keys().next().copied());
         }
 
@@ -223,12 +236,14 @@ impl ProduceCall {
         context.caller.latency.set(latency);
         let throttle_time = outcomes.as_slice().iter().flatten().map(|batch| batch.throttle_time).max();
         context.caller.pause.set(throttle_time.unwrap_or_default());
+
         if self.acks == Acks::None {
             let first_rejection = outcomes.find_map(Result::err);
             return first_rejection.map_or(Outcome::Silent, |rejection| {
                 Outcome::Close(CloseReason::UnansweredError(rejection.code.name().to_owned()))
             });
         }
+
         let mut leaders = NewLeaders::default();
         let mut responses = Vec::with_capacity(self.named.len());
         for (topic, partitions) in self.named {
@@ -240,6 +255,7 @@ impl ProduceCall {
             let (name, topic_id) = topic.into_wire();
             responses.push(TopicProduceResponse { name, topic_id, partition_responses });
         }
+
         let endpoints = leaders.endpoints(context);
         let node_endpoints = endpoints.map(|(node_id, host, port, rack)| NodeEndpoint { node_id, host, port, rack });
         let durations = latency.filter(|_| self.wants_latency).into_iter().flat_map(ProduceLatency::times);
@@ -265,10 +281,12 @@ fn apply_verdict(gather: &mut Gather<ProduceOutcome>, index: usize, verdict: Ver
 
 /// The latency breakdown of a request that ends now; `None` if it wrote nothing.
 fn latency_breakdown(context: &Context<'_>, outcomes: &[ProduceOutcome]) -> Option<ProduceLatency> {
+    // The response waits for all batches, so each stage ends with its slowest one.
     let last = |step: fn(&Produced) -> Instant| outcomes.iter().flatten().map(step).max();
     let taken_at = last(|batch| batch.taken_at)?;
     let written_at = last(|batch| batch.written_at)?;
     let counted_at = last(|batch| batch.counted_at)?.max(written_at);
+
     Some(ProduceLatency {
         read: context.caller.read,
         queue: taken_at - context.caller.began,
@@ -295,6 +313,7 @@ fn require_transaction(context: &Context<'_>, request: &ProduceRequest) -> Resul
     if context.image.authorizer().is_none() || !batches.any(is_transactional) {
         return Ok(());
     }
+
     let id = request.transactional_id.as_deref().ok_or(ErrorCode::TransactionalIdAuthorizationFailed)?;
     context.require(Operation::Write, Resource::transactional_id(id))
 }
@@ -309,6 +328,7 @@ fn batch_for(
     if let Some(internal) = context.image.topic_by_id(partition.topic).filter(|topic| topic.is_internal()) {
         require_audit_writer(context, internal)?;
     }
+
     match data.records {
         Records::Inline(batch) if context.version < ZSTD_VERSION && is_zstd(&batch) => {
             Err(ErrorCode::UnsupportedCompressionType.into())

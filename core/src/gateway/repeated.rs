@@ -16,6 +16,7 @@ pub(super) fn merged<P>(
     let mut topic_places = BTreeMap::new();
     let mut places = BTreeMap::new();
     let mut twice = BTreeSet::new();
+
     for (name, partitions) in topics {
         for partition in partitions {
             let at = *topic_places.entry(name.clone()).or_insert_with(|| {

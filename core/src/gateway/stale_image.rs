@@ -25,6 +25,8 @@ impl Gateway {
         if !is_stale {
             return;
         }
+
+        // A connection stays open only if all its calls are writes that no other broker could take.
         let mut stays = BTreeMap::new();
         for call in self.calls.values() {
             let Sender::Connection(id, _) = call.sender else { continue };
@@ -32,6 +34,7 @@ impl Gateway {
                 matches!(&call.work, Work::Produce(call) if self.are_unreplicated(call.partitions(&self.image)));
             *stays.entry(id).or_insert(true) &= has_no_alternative;
         }
+
         let clients = self.connections.values().filter(|connection| !self.config.is_internal(connection.listener));
         let ids: BTreeSet<_> =
             clients.map(|connection| connection.id).filter(|id| stays.get(id) != Some(&true)).collect();

@@ -59,7 +59,9 @@ impl SuspectedBrokers {
 
     /// The time until which a response would name a suspected leader; `None` if it names none.
     pub(super) fn last(&self, now: Instant, image: &Image, request: &MetadataRequest) -> Option<Instant> {
+        // Usually no broker is suspected, and the scan of the partitions is skipped.
         self.suspected.values().find(|until| **until > now)?;
+
         let named = |topic: &MetadataRequestTopic| match topic.topic_id {
             Uuid::ZERO => image.topic(topic.name.as_deref()?),
             id => image.topic_by_id(TopicId(id.0)),
@@ -68,6 +70,7 @@ impl SuspectedBrokers {
             None => image.topics().collect(),
             Some(topics) => topics.iter().filter_map(named).collect(),
         };
+
         // A topic may be named any number of times, and is looked through once.
         let topics: BTreeMap<_, _> = topics.into_iter().map(|topic| (topic.id, topic)).collect();
         let leaders = topics.into_values().flat_map(Topic::partitions).filter_map(|(_, partition)| partition.leader);

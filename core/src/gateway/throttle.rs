@@ -86,6 +86,7 @@ impl Throttle {
                 let owed = self.accounts.get(&account).map(|until| until.since(now).saturating_sub(burst(*kind)));
                 known.insert(*kind, (entity.clone(), now + owed.unwrap_or_default()));
             }
+
             if *kind != QuotaKind::Mutations || is_rejected_for_mutations(caller) == Some(false) {
                 wait = wait.max(known[kind].1.since(now));
             }

@@ -64,6 +64,7 @@ impl RpcSender {
             self.at_gateway.insert(self.next_ticket, purpose);
             return gateway.handle_own(now, self.next_ticket, request, out);
         }
+
         let lane = match purpose {
             RpcPurpose::Verification(_) => 0,
             RpcPurpose::Markers(_) => 1,
@@ -116,6 +117,7 @@ impl RpcSender {
         if let Some((ticket, response)) = gateway.take_own_answer() {
             return Some((self.at_gateway.remove(&ticket).expect("a request gets one response"), Some(response)));
         }
+
         std::iter::from_fn(|| self.events.pop()).find_map(|event| match event {
             PeerEvent::Answered(purpose, answer) => {
                 let response = match purpose {

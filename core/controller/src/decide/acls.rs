@@ -30,6 +30,7 @@ pub(super) fn decide_delete(draft: &mut Draft, request: &DeleteAclsRequest) -> D
     if request.filters.len() > ACL_FILTERS_MAX {
         return reject_delete(request, &invalid(format!("a request may have at most {ACL_FILTERS_MAX} filters")));
     }
+
     let before = draft.image().access().acls().clone();
     let mut remaining = ACLS_MAX;
     let filter_results = request.filters.iter().map(|filter| {
@@ -40,6 +41,7 @@ pub(super) fn decide_delete(draft: &mut Draft, request: &DeleteAclsRequest) -> D
                 .ok_or_else(|| invalid("the filters match too many ACLs in total; split the request"))?;
             Ok(matching)
         });
+
         for acl in matching.iter().flatten() {
             if draft.image().access().acls().contains(acl) {
                 draft.push(Record::Acl(AclRecord::new(acl, false)));
@@ -47,6 +49,7 @@ pub(super) fn decide_delete(draft: &mut Draft, request: &DeleteAclsRequest) -> D
         }
         deleted(matching.as_deref())
     });
+
     DeleteAclsResponse { filter_results: filter_results.collect(), ..Default::default() }
 }
 

@@ -170,6 +170,7 @@ fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, mut after: Configs, s
     if let Owner::MissingTopic = owner {
         check_topic_name(name)?;
     }
+
     let before = owner.current(draft.image());
     let changed: Configs = after
         .iter()
@@ -188,12 +189,14 @@ fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, mut after: Configs, s
             draft.push(key);
         }
     }
+
     let missing = || ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("topic {name} does not exist"));
     let owner = owner.in_record().ok_or_else(missing)?;
     let removed = before.keys().filter(|key| !after.contains_key(*key)).map(|key| (key.clone(), None));
     let set = changed.into_iter().map(|(key, value)| (key, Some(value)));
     let unchanged = draft.image().clone();
     let only = if let ConfigOwner::Topic(id) = &owner { Some(TopicId::from(*id)) } else { None };
+
     let mut is_about_leaders = false;
     let mut is_about_flush = false;
     for (key, value) in removed.chain(set) {
@@ -201,11 +204,14 @@ fn commit(draft: &mut Draft, owner: Owner<'_>, name: &str, mut after: Configs, s
         is_about_flush |= FLUSH_KEYS.contains(&key.as_str());
         draft.push(Record::Config(ConfigRecord { owner: Some(owner.clone()), key, value }));
     }
+
     if is_about_leaders && !planted::is(Bug::MinimumSettledLater) {
         // This must be in the same decision: a leader must not use a new minimum with an ELR that stems from the old
         // one.
         transition_within(draft, only, |_, _| true, |_, transition| transition);
     }
+
+    // Records that were acknowledged under `flush=page-cache` can still be lost until the ISR has fsynced them.
     if is_about_flush {
         let was_cached = |id| unchanged.topic_by_id(id).is_some_and(|topic| topic.config.flush == Flush::PageCache);
         let is_synced_now = |topic: &Topic| was_cached(topic.id) && topic.config.flush == Flush::Sync;

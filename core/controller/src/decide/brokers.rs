@@ -31,25 +31,35 @@ pub(super) fn decide_heartbeat(
     let Some(before) = draft.image().broker(id).filter(|broker| broker.epoch == request.broker_epoch).cloned() else {
         return (reject_heartbeat(ErrorCode::StaleBrokerEpoch), None);
     };
+
     let metadata_offset = Offset(request.current_metadata_offset);
+
+    // A broker's epoch is the offset of its registration in the metadata log.
     let is_caught_up = metadata_offset.0 >= before.epoch || planted::is(Bug::UnfencedBeforeCaughtUp);
+
     if request.is_disk_full != before.is_disk_full {
         let is_disk_full = Some(request.is_disk_full);
         apply_change(draft, BrokerChangeRecord { broker_id: id.0, is_disk_full, ..Default::default() });
     }
     apply_requested_state(draft, &before, is_caught_up, request);
+
+    // A broker whose disk has stalled applies no metadata, so it would never confirm a successor.
     if !request.offline_log_dirs.is_empty() {
         handover::skip(draft, id);
     }
     features::note_upgraded(draft, id, CapabilityLevel::from_code(request.knowledge.into()));
+
     let broker = draft.image().broker(id).expect("a heartbeat does not remove its broker");
     let contact =
         Soft::Heartbeat { broker: id, epoch: broker.epoch, deadline: deadline(draft.image(), now), metadata_offset };
+
+    // A broker that stopped before the others know the new leaders would still have clients sent to it.
     let is_replaced = |since| {
         liveness.have_all_reached(draft.image(), since, id)
             && ![draft.before(), draft.image()].iter().any(|image| handover::is_pending(image, id))
     };
     let may_stop = broker.stopping_since.is_none_or(is_replaced) || planted::is(Bug::GoesBeforeOthersKnow);
+
     let response = BrokerHeartbeatResponse {
         is_caught_up,
         is_fenced: broker.is_fenced,
@@ -86,6 +96,8 @@ pub(super) fn decide_fencing(draft: &mut Draft, brokers: &[BrokerId]) {
         let fenced = BrokerChangeRecord { broker_id: broker.0, is_fenced: Some(true), ..Default::default() };
         draft.push(Record::BrokerChange(fenced));
     }
+
+    // An empty transition is enough: `Transition::finish` drops fenced brokers from the ISR and elects leaders.
     if !brokers.is_empty() {
         transition_all(draft, |_, _| true, |transition| transition);
     }
@@ -124,6 +136,7 @@ pub(super) fn unregister(draft: &mut Draft, id: BrokerId) {
     if !broker.is_fenced {
         decide_fencing(draft, &[id]);
     }
+
     if !planted::is(Bug::ForgottenBrokerEligible) {
         transition_all(draft, |_, partition| partition.replicas.contains(&id), |transition| transition.without(id));
     }

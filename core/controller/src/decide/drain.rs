@@ -44,6 +44,7 @@ pub(super) fn advance(draft: &mut Draft) {
     if drained.iter().all(|broker| image.replica_counts().get(broker) == 0) || !may_unblock(draft, &drained) {
         return;
     }
+
     let is_reassigning = |partition: &Partition| partition.removing.iter().any(|replica| drained.contains(replica));
     let reassigning = image.partitions().filter(|(_, _, partition)| is_reassigning(partition)).count();
     let mut load = Load::of(image);
@@ -57,6 +58,7 @@ pub(super) fn advance(draft: &mut Draft) {
         let Ok(transition) = towards(Transition::new(image, topic, partition), target) else { continue };
         begun.extend(transition.finish().map(|after| Record::Partition(after.to_record(topic.id, index))));
     }
+
     for record in begun {
         draft.push(record);
     }

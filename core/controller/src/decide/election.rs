@@ -28,6 +28,7 @@ pub(super) fn decide_elect(draft: &mut Draft, request: &ElectLeadersRequest) -> 
             return reject_elect(request, &ApiError::new(ErrorCode::InvalidRequest, "unknown election type"));
         }
     };
+
     let wanted = request.topic_partitions.clone().unwrap_or_else(|| all(draft.image()));
     let mut replica_election_results = Vec::new();
     for TopicPartitions { topic, partitions } in wanted {
@@ -37,6 +38,7 @@ pub(super) fn decide_elect(draft: &mut Draft, request: &ElectLeadersRequest) -> 
             results
                 .retain(|(_, result)| !result.as_ref().is_err_and(|error| error.code == ErrorCode::ElectionNotNeeded));
         }
+
         let partition_result = results.iter().map(|(index, result)| outcome(*index, result.as_ref().err())).collect();
         replica_election_results.push(ReplicaElectionResult { topic, partition_result });
     }
@@ -78,6 +80,7 @@ fn elect(draft: &mut Draft, name: &str, index: i32, election: Election) -> Resul
     let unknown =
         || ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("partition {name}-{index} does not exist"));
     let (topic, before) = found.ok_or_else(unknown)?;
+
     let is_needed = match election {
         Election::Preferred => !has_preferred_leader(before),
         Election::Unclean | Election::Keep | Election::Successor(_) => before.leader.is_none(),
@@ -85,9 +88,11 @@ fn elect(draft: &mut Draft, name: &str, index: i32, election: Election) -> Resul
     if !is_needed {
         return Err(ErrorCode::ElectionNotNeeded.into());
     }
+
     let after = Transition::new(image, topic, before).electing(election).finish();
     let after = after.unwrap_or_else(|| before.clone());
     let result = match election {
+        // A handover that has begun counts as success.
         Election::Preferred if after.successor.or(after.leader) != after.replicas.first().copied() => {
             Err(ErrorCode::PreferredLeaderNotAvailable.into())
         }
@@ -96,6 +101,7 @@ fn elect(draft: &mut Draft, name: &str, index: i32, election: Election) -> Resul
         }
         _ => Ok(()),
     };
+
     if after != *before {
         let record = after.to_record(topic.id, index);
         draft.push(Record::Partition(record));

@@ -97,6 +97,7 @@ fn grow(draft: &mut Draft, topic: &str, wanted: usize) {
         let Ok(transition) = towards(Transition::new(image, topic, partition), target) else { continue };
         begun.extend(transition.finish().map(|after| Record::Partition(after.to_record(topic.id, index))));
     }
+
     for record in begun {
         draft.push(record);
     }

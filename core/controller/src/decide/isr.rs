@@ -26,10 +26,12 @@ pub(super) fn decide_alter(draft: &mut Draft, request: &AlterPartitionRequest) -
     if refuses("AlterPartition with a stale broker epoch", !is_current) {
         return reject_alter(&ErrorCode::StaleBrokerEpoch.into());
     }
+
     let mut topics = Vec::new();
     for topic in &request.topics {
         let id = TopicId(topic.topic_id.0);
         let partitions = topic.partitions.iter().map(|proposal| {
+            // A replica's report of its log uses the same request as a leader's proposal.
             let decide = if proposal.log.end_offset >= 0 { note_log } else { alter };
             let result = decide(draft, leader, id, proposal);
             result.unwrap_or_else(|code| PartitionResult {
@@ -60,11 +62,13 @@ fn alter(
     let partition = topic.partition(index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     check_epochs(partition, leader, proposal)?;
     check_members(image, partition, leader, proposal)?;
+
     let isr = members(proposal).collect();
     let is_recovering = partition.is_recovering && proposal.leader_recovery_state != 0;
     let transition = Transition::new(image, topic, partition).with_isr(isr, is_recovering);
     let transition = with_repair(transition, proposal)?;
     let after = if proposal.is_synced { transition.synced() } else { transition }.finish();
+
     let result = outcome(index, leader, after.as_ref().unwrap_or(partition));
     if let Some(record) = after.map(|after| after.to_record(id, index)) {
         draft.push(Record::Partition(record));
@@ -86,6 +90,7 @@ fn note_log(
     if report.leader_epoch != partition.leader_epoch.0 {
         return Err(ErrorCode::FencedLeaderEpoch);
     }
+
     if partition.awaits_log_of(broker) {
         let start = Offset(report.log.start_offset);
         let end = Offset(report.log.end_offset);
@@ -134,10 +139,12 @@ fn check_members(
     {
         return Err(ErrorCode::InvalidRequest);
     }
+
     if proposal.is_synced && !partition.elr.is_empty() {
         // It is unknown what the ELR members have fsynced.
         return Err(ErrorCode::InvalidRequest);
     }
+
     let are_eligible = proposal.new_isr_with_epochs.iter().all(|member| is_eligible(image, partition, member));
     // In version 2, members come without their epochs.
     if are_eligible && proposal.new_isr.is_empty() { Ok(()) } else { Err(ErrorCode::IneligibleReplica) }

@@ -144,6 +144,7 @@ impl Liveness {
     }
 
     fn last_contact(&self, image: &Image, broker: BrokerId) -> Option<&LastContact> {
+        // A heartbeat of an earlier incarnation says nothing about the current one.
         let epoch = image.broker(broker)?.epoch;
         self.last_contact.get(&broker).filter(|last_contact| last_contact.epoch == epoch)
     }

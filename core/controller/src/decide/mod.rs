@@ -133,6 +133,7 @@ impl StateMachine for Controller {
         let mut draft = Draft::new(&self.image);
         let mut replies = Vec::new();
         let mut soft = Vec::new();
+
         match request {
             Request::Bootstrap { cluster_id, founder } => {
                 registration::decide_bootstrap(&mut draft, cluster_id, *founder);
@@ -158,11 +159,14 @@ impl StateMachine for Controller {
                 soft.extend(contact);
             }
         }
+
+        // Any decision may unblock these background changes, so they follow each one and are committed with it.
         drain::advance(&mut draft);
         audit_topic::advance(&mut draft);
         growth::advance(&mut draft);
         keys::advance(&mut draft);
         soft.extend(handover::advance(&mut draft, now));
+
         Decision { records: draft.into_records(), replies, soft }
     }
 
@@ -199,6 +203,7 @@ impl Controller {
     fn decide_timeout(&self, draft: &mut Draft, now: Instant) -> Option<Soft> {
         brokers::decide_fencing(draft, &self.liveness.expired_sessions(&self.image, now));
         self.liveness.handovers.decide_timeout(draft, now);
+
         if !self.liveness.is_balance_due(now) {
             return None;
         }
@@ -216,6 +221,7 @@ impl Controller {
     ) -> (ControllerResponse, Option<Soft>) {
         use ControllerRequest as Req;
         use ControllerResponse as Resp;
+
         let response = match request {
             Req::CreateTopics(request) => Resp::CreateTopics(topics::decide_create(draft, request, entropy, seed)),
             Req::DeleteTopics(request) => Resp::DeleteTopics(topics::decide_delete(draft, request)),

@@ -55,11 +55,13 @@ fn add_partitions(
     audit_topic::check_partitions(&topic.name, count + added)?;
     schemas_topic::check_partitions(&topic.name, count + added)?;
     spend(budget, added)?;
+
     let factor = topic.partition(PartitionIndex(0)).map_or(1, |partition| partition.replicas_after().count());
     let assigned = match &wanted.assignments {
         None => place(image, &topic.configs, added, factor, entropy)?,
         Some(assignments) => assign_manually(image, assignments, added, factor)?,
     };
+
     for (index, replicas) in assigned.into_iter().enumerate() {
         push_partition(draft, id, count + index, replicas, wanted.assignments.is_some());
     }
@@ -85,6 +87,7 @@ fn assign_manually(
     if assignments.len() != added {
         return refuse(format!("{added} partitions are to be added, but {} are assigned", assignments.len()));
     }
+
     let mut assigned = Vec::new();
     for assignment in assignments {
         let replicas = check_new_assignment(image, &assignment.broker_ids)?;

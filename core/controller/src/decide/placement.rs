@@ -127,6 +127,7 @@ fn place_one(
         let is_leader = replicas.is_empty();
         let is_needed_now = replicas.len() < running_min;
         let fewest = fewest_in_rack(image, &replicas).unwrap_or(0);
+
         let best = brokers.iter().filter(|broker| !replicas.contains(&broker.id)).min_by_key(|broker| {
             let id = broker.id;
             let leaders = if is_leader { (topic.leaders(id), everywhere.leaders(id)) } else { (0, 0) };

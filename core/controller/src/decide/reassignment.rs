@@ -72,6 +72,7 @@ pub(super) fn list(image: &Image, request: &ListPartitionReassignmentsRequest) -
         });
         OngoingTopicReassignment { name: topic.name.to_string(), partitions: partitions.collect() }
     };
+
     let mut topics: Vec<_> = match &request.topics {
         None => image.topics().map(|topic| ongoing(topic, None)).collect(),
         Some(topics) => topics
@@ -90,6 +91,7 @@ fn alter(draft: &mut Draft, name: &str, wanted: &ReassignablePartition, may_resi
     let unknown =
         || ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("partition {name}-{index} does not exist"));
     let (topic, partition) = found.ok_or_else(unknown)?;
+
     let target = match &wanted.replicas {
         None if !partition.is_reassigning() => return Err(ErrorCode::NoReassignmentInProgress.into()),
         None if planted::is(Bug::CancelledMoveKeepsAll) => partition.replicas.clone(),
@@ -100,11 +102,13 @@ fn alter(draft: &mut Draft, name: &str, wanted: &ReassignablePartition, may_resi
         let message = "the reassignment would change the replication factor, which the request does not allow";
         return Err(ApiError::new(ErrorCode::InvalidReplicationFactor, message));
     }
+
     let shrunk = (target.len() < partition.replicas_after().count()).then_some(topic.id);
     let after = towards(Transition::new(image, topic, partition), target)?.assigned_manually().finish();
     if let Some(record) = after.map(|after| after.to_record(topic.id, index)) {
         draft.push(Record::Partition(record));
     }
+
     if let Some(topic) = shrunk {
         growth::drop_goal(draft, topic);
     }

@@ -68,6 +68,7 @@ impl Registration {
                 });
             }
         }
+
         Self {
             broker: config.node_id,
             incarnation,
@@ -90,12 +91,14 @@ impl Registration {
     pub fn from_request(request: &BrokerRegistrationRequest) -> Result<Self, ErrorCode> {
         let [named] = request.log_dirs[..] else { return Err(ErrorCode::InvalidRegistration) };
         let directory_id = if request.directory_id == Uuid::ZERO { named } else { request.directory_id };
+
         let endpoint = |listener: &Listener| Endpoint {
             listener: listener.name.clone(),
             host: listener.host.clone(),
             port: listener.port.into(),
             security_protocol: listener.security_protocol.into(),
         };
+
         // A version whose highest capability is transactions announces that only in its features.
         let has_transactions = request.features.iter().any(|feature| feature.name == TRANSACTION_VERSION);
         Ok(Self {
@@ -121,10 +124,12 @@ impl Registration {
             port: u16::try_from(endpoint.port).expect("it was a listener's"),
             security_protocol: i16::try_from(endpoint.security_protocol).expect("it was a listener's"),
         });
+
         // An older controller ignores `lost_replicas`. It must see a different directory id, which no other incarnation
         // uses.
         let is_whole = self.lost.is_empty();
         let named = if is_whole { self.directory_id } else { self.incarnation.0 };
+
         BrokerRegistrationRequest {
             broker_id: self.broker.0,
             cluster_id: cluster_id.to_owned(),
@@ -176,6 +181,7 @@ pub(super) fn decide_bootstrap(draft: &mut Draft, cluster_id: &str, founder: Opt
     }));
     let (name, level) = METADATA_FEATURE;
     draft.push(Record::Feature(FeatureRecord { name: name.to_owned(), level }));
+
     if let Some((user, credentials)) = draft.image().broker_config().access.administrator.clone() {
         for credential in &credentials {
             draft.push(Record::Credential(CredentialRecord::new(&user, credential, true)));
@@ -194,6 +200,7 @@ pub(super) fn decide_request(
         true => Registration::from_request(request),
         false => Err(ErrorCode::InconsistentClusterId),
     };
+
     match registration {
         Ok(registration) if registration.knowledge < features::needed(draft.image()) => {
             reject_registration(ErrorCode::UnsupportedVersion)
@@ -250,9 +257,12 @@ pub(super) fn contact(
 pub(super) fn decide_registration(draft: &mut Draft, registration: &Registration) -> i64 {
     let id = registration.broker;
     let before = draft.image().broker(id).cloned();
+
+    // A retried request gets the same epoch.
     if let Some(before) = before.as_ref().filter(|before| before.incarnation == registration.incarnation) {
         return before.epoch;
     }
+
     features::note_upgraded(draft, id, registration.knowledge);
     let epoch = draft.offset().0;
     draft.push(Record::Broker(BrokerRecord {
@@ -270,9 +280,12 @@ pub(super) fn decide_registration(draft: &mut Draft, registration: &Registration
         knowledge: registration.knowledge.code().into(),
         master_keys: registration.master_keys.iter().map(|id| id.0).collect(),
     }));
+
     let loss = Loss::of(registration, before.as_ref());
     let is_unverified =
         loss == Loss::PageCache && has_hardening(draft.image()) && !planted::is(Bug::UnverifiedReplicaLeads);
+
+    // A replica that may have lost acknowledged records must not be elected as if it were complete.
     transition_each(
         draft,
         |_, partition| partition.replicas.contains(&id),

@@ -139,6 +139,7 @@ fn invite(draft: &mut Draft, now_ms: i64, request: &InviteNodeRequest) -> Result
             "an invitation needs a secret hash and a validity of at most {INVITATION_MS_MAX} ms"
         )));
     }
+
     let image = draft.image();
     let mut roster = image.roster().as_ref().clone();
     roster.invitations.retain(|invitation| invitation.end_ms > now_ms);
@@ -147,6 +148,7 @@ fn invite(draft: &mut Draft, now_ms: i64, request: &InviteNodeRequest) -> Result
             "{INVITATIONS_MAX} join tokens are already outstanding; use one or let one expire"
         )));
     }
+
     let node_id = if request.node_id < 0 { next_node_id(image, &roster)? } else { request.node_id };
     let (key, address) = join_contact(image, BrokerId(node_id))?;
     let response = InviteNodeResponse {
@@ -158,6 +160,7 @@ fn invite(draft: &mut Draft, now_ms: i64, request: &InviteNodeRequest) -> Result
         is_secure: image.broker_config().access.policy.is_some(),
         ..Default::default()
     };
+
     let end_ms = now_ms.saturating_add(request.valid_ms.into());
     roster.invitations.push(Invitation { node_id, secret_hash: request.secret_hash.clone(), end_ms });
     draft.push(Record::Roster(roster));
@@ -205,6 +208,7 @@ fn check_admission(image: &Image, now_ms: i64, key: &NodeKey) -> Result<(), ApiE
             "some brokers do not support node keys; upgrade them first",
         ));
     }
+
     if key.secret_hash.is_empty() {
         let is_alone = roster.nodes.iter().all(|other| other.node_id == key.node_id);
         return if is_alone {
@@ -213,6 +217,7 @@ fn check_admission(image: &Image, now_ms: i64, key: &NodeKey) -> Result<(), ApiE
             Err(denied("a join token is required, because other nodes already have keys".to_owned()))
         };
     }
+
     check_invitation(roster, now_ms, key)?;
     match roster.key_of(node) {
         Some(_) if image.is_unfenced(node) => {

@@ -28,12 +28,14 @@ pub(super) fn decide_create(
     for id in expired.map(|(id, _)| id.to_owned()).collect::<Vec<_>>() {
         draft.push(Record::Token(TokenRecord { id, token: None }));
     }
+
     let id = Uuid(entropy).to_string();
     let (token, hmac) = match new_token(draft.image(), request, now) {
         Ok((token, config)) => (token, token_hmac(&config.secret_key, &id)),
         Err(code) => return reject_create(request, code),
     };
     draft.push(Record::Token(TokenRecord { id: id.clone(), token: Some(token.clone()) }));
+
     CreateDelegationTokenResponse {
         issue_timestamp_ms: token.issued_ms,
         expiry_timestamp_ms: token.expires_ms,
@@ -112,6 +114,7 @@ fn new_token<'a>(
 ) -> Result<(Token, &'a TokenConfig), ErrorCode> {
     let config = config(image)?;
     check_limit("tokens", image.access().tokens().len(), 1, TOKENS_MAX).map_err(|error| error.code)?;
+
     let user = |(kind, name): (&str, &str)| match kind {
         Principal::USER_TYPE if name.len() <= USER_BYTES_MAX && request.renewers.len() <= TOKEN_RENEWERS_MAX => {
             Ok(name.to_owned())
@@ -119,6 +122,7 @@ fn new_token<'a>(
         Principal::USER_TYPE => Err(ErrorCode::InvalidRequest),
         _ => Err(ErrorCode::InvalidPrincipalType),
     };
+
     let renewers = request.renewers.iter().map(|renewer| user((&renewer.principal_type, &renewer.principal_name)));
     let expires_ms_max = now.0.saturating_add(at_most(config.lifetime_ms_max, request.max_lifetime_ms));
     let token = Token {

@@ -60,10 +60,13 @@ pub(super) fn decide_create(
             false => create_topic(draft, &schemas_topic::with_defaults(topic), entropy, seed),
         },
     );
+
     let one = |(topic, result): (&CreatableTopic, Result<_, _>)| {
         result.unwrap_or_else(|error| create_error(&topic.name, &error))
     };
     let topics = decided.into_iter().map(one).collect();
+
+    // The topics were added to the draft all the same, so that each was validated against those before it.
     if request.validate_only {
         draft.discard();
     }
@@ -83,17 +86,20 @@ pub(super) fn decide_delete(draft: &mut Draft, request: &DeleteTopicsRequest) ->
     let named = wanted.iter().filter(|topic| topic.name.is_none() || topic.topic_id == Uuid::ZERO);
     let names = named_twice(named.clone().filter_map(|topic| topic.name.as_deref()));
     let ids = named_twice(named.map(|topic| topic.topic_id).filter(|id| *id != Uuid::ZERO));
+
     let mut seen = BTreeSet::new();
     let mut responses = Vec::new();
     for topic in &wanted {
         if !seen.insert((&topic.name, topic.topic_id)) && (topic.name.is_some() || topic.topic_id != Uuid::ZERO) {
             continue;
         }
+
         let is_twice = topic.name.as_deref().is_some_and(|name| names.contains(name)) || ids.contains(&topic.topic_id);
         let found = match is_twice {
             true => Err(ApiError::new(ErrorCode::InvalidRequest, "the request names the topic twice")),
             false => find_topic(draft.image(), topic),
         };
+
         let response = match found {
             Ok((id, name)) => {
                 if draft.image().topic_by_id(id).is_some_and(|topic| topic.keys.is_some()) {
@@ -106,6 +112,7 @@ pub(super) fn decide_delete(draft: &mut Draft, request: &DeleteTopicsRequest) ->
         };
         responses.push(response);
     }
+
     DeleteTopicsResponse { responses, ..DeleteTopicsResponse::default() }
 }
 
@@ -206,6 +213,7 @@ fn create_topic(
     for (index, replicas) in assignments.into_iter().enumerate() {
         push_partition(draft, id, index, replicas, !topic.assignments.is_empty());
     }
+
     let topic = draft.image().topic_by_id(id).expect("the topic was just created");
     Ok(created(draft.image(), topic, replication_factor))
 }
@@ -262,6 +270,7 @@ fn assign(
     if !topic.assignments.is_empty() {
         return assign_manually(image, topic);
     }
+
     let partitions = match topic.num_partitions {
         -1 => image.broker_config().num_partitions,
         partitions => partitions,
@@ -270,6 +279,7 @@ fn assign(
         -1 => default_replication_factor(image),
         factor => factor,
     };
+
     let replication_factor = usize::try_from(replication_factor).ok().filter(|factor| *factor > 0);
     let replication_factor = replication_factor.ok_or_else(|| {
         ApiError::new(
@@ -280,6 +290,7 @@ fn assign(
     let partitions = usize::try_from(partitions).ok().filter(|partitions| *partitions > 0).ok_or_else(|| {
         ApiError::new(ErrorCode::InvalidPartitions, "the number of partitions must be positive, or -1 for the default")
     })?;
+
     place(image, configs, partitions, replication_factor, entropy)
 }
 
@@ -288,8 +299,10 @@ fn assign_manually(image: &Image, topic: &CreatableTopic) -> Result<Vec<Vec<Brok
         let message = "with a manual assignment, the number of partitions and the replication factor must be -1";
         return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }
+
     let mut sorted: Vec<&CreatableReplicaAssignment> = topic.assignments.iter().collect();
     sorted.sort_by_key(|assignment| assignment.partition_index);
+
     let mut assigned: Vec<Vec<BrokerId>> = Vec::new();
     for (index, assignment) in sorted.iter().enumerate() {
         let refuse = |message: &str| Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
@@ -314,10 +327,12 @@ fn checked_configs(image: &Image, topic: &CreatableTopic) -> Result<Configs, Api
         };
         configs.insert(config.name.clone(), value.clone());
     }
+
     if image.broker_config().encryption.is_default {
         // Stored in the topic's configuration, so that a change of the broker default does not affect the topic.
         configs.entry(ENCRYPTION.to_owned()).or_insert_with(|| "on".to_owned());
     }
+
     configs.iter().try_for_each(|(name, value)| check_topic_value(name, value))?;
     check_topic_configs(&configs, image.topic_defaults())?;
     super::features::check_schema_validation(image, &configs)?;

@@ -175,20 +175,28 @@ impl<'a> Transition<'a> {
 
     /// The resulting state; `None` if nothing changes.
     pub fn finish(mut self) -> Option<Partition> {
+        // The successor comes first, because a leader that hands over stays in the ISR and keeps its replica.
         self.after.successor = self.planned_successor();
         self.shrink_isr();
         self.maybe_complete_reassignment();
         self.after.isr_min = minimum(self.image, self.topic, &self.after);
+
+        // After an unclean election the new leader's log is the reference, and no other replica is known to match it.
         let is_clean = self.elect();
         self.after.elr = if is_clean { self.eligible() } else { Vec::new() };
+
+        // Reported logs are needed only while an election waits to compare them.
         self.after.unverified = self.still_unverified();
         let is_comparing = self.after.leader.is_none() && !self.after.unverified.is_empty();
         self.after.reported_logs.retain(|log| is_comparing && self.after.replicas.contains(&log.broker));
+
         self.after.last_known_leader = match self.after.leader {
             Some(_) => None,
             // A replica that lost its log is elected last.
             None => self.before.leader.or(self.before.last_known_leader).filter(|last| self.lost != Some(*last)),
         };
+
+        // A new leader epoch fences the requests of the old one, including the fetches of a removed replica.
         let has_removed_replica = self.before.replicas.iter().any(|replica| !self.after.replicas.contains(replica));
         let needs_new_leader_epoch = self.after.leader != self.before.leader
             || self.after.leader.is_some()
@@ -198,6 +206,7 @@ impl<'a> Transition<'a> {
         if !needs_new_leader_epoch && !self.is_expansion && self.after == *self.before {
             return None;
         }
+
         if needs_new_leader_epoch {
             self.after.leader_epoch = LeaderEpoch(next(self.before.leader_epoch.0));
         }
@@ -212,7 +221,9 @@ impl<'a> Transition<'a> {
             return None;
         }
 
+        // A dry run on a copy shows which member would lead if there were no handover.
         let mut immediate = self.clone();
+
         // A preferred election outlasts the changes of the ISR that happen meanwhile.
         let active_successor = self.before.successor.filter(|successor| self.image.is_active(*successor));
         if active_successor == self.after.replicas.first().copied() {
@@ -235,6 +246,7 @@ impl<'a> Transition<'a> {
         let image = self.image;
         self.after.isr.retain(|member| image.is_unfenced(*member));
         self.maybe_drop_unassigned();
+
         let minimum = minimum(image, self.topic, &self.after);
         let outgoing = self.outgoing_leader();
         retain_if_enough(&mut self.after.isr, minimum, outgoing, |member| image.is_active(member));
@@ -267,9 +279,11 @@ impl<'a> Transition<'a> {
         if !self.after.is_reassigning() || self.after.successor.is_some() {
             return;
         }
+
         let target: Vec<_> = self.after.replicas_after().collect();
         let staying: Vec<_> = self.after.isr.iter().copied().filter(|member| target.contains(member)).collect();
         let after = Partition { replicas: target, adding: Vec::new(), removing: Vec::new(), ..self.after.clone() };
+
         let are_added = self.after.adding.iter().all(|replica| staying.contains(replica))
             || planted::is(Bug::ReassignmentCompletedEarly);
         let meets_minimum = |state: &Partition| staying.len() >= minimum(self.image, self.topic, state);
@@ -285,9 +299,12 @@ impl<'a> Transition<'a> {
         if self.after.leader.is_some() {
             return true;
         }
+
+        // The ISR is empty. A member of the ELR still has every committed record, so electing it is clean.
         let eligible = self.eligible();
         let is_clean = !self.candidates(&eligible).is_empty();
         let leader = if is_clean { self.best(&self.verified(&eligible)) } else { self.unclean_leader() };
+
         self.after.leader = leader;
         self.after.isr = leader.into_iter().collect();
         self.after.is_recovering |= leader.is_some() && !is_clean;
@@ -316,6 +333,8 @@ impl<'a> Transition<'a> {
             let is_preferred = self.election == Election::Preferred && self.after.replicas.first() == Some(broker);
             let is_leader = self.before.leader == Some(*broker);
             let place = self.after.replicas.iter().position(|replica| replica == broker);
+
+            // The most important criterion comes first. The lowest rank wins, so `Reverse` marks an advantage.
             (
                 Reverse(self.image.is_active(*broker)),
                 Reverse(self.election == Election::Successor(*broker)),
@@ -335,10 +354,13 @@ impl<'a> Transition<'a> {
             let is_lost = self.lost == Some(*member) && !planted::is(Bug::LostReplicaEligible);
             self.after.replicas.contains(member) && !self.after.isr.contains(member) && !is_lost
         };
+
+        // Below the minimum ISR the high watermark cannot advance, so a former member misses no committed record.
         if self.after.isr.len() < self.after.isr_min {
             let former = self.before.elr.iter().filter(|_| !planted::is(Bug::FormerEligibleForgotten));
             return former.chain(&self.before.isr).copied().filter(stays).collect();
         }
+
         if planted::is(Bug::ElrKept) {
             return self.before.elr.iter().copied().filter(stays).collect();
         }
@@ -376,6 +398,7 @@ pub(super) fn transition_within(
         Some(id) => image.topic_by_id(id).into_iter().collect(),
         None => image.topics().collect(),
     };
+
     let partitions = topics.into_iter().flat_map(|topic| topic.partitions().map(move |(at, row)| (topic, at, row)));
     let records = partitions.filter(|(topic, _, partition)| concerned(topic, partition)).filter_map(
         |(topic, index, partition)| {
@@ -385,6 +408,7 @@ pub(super) fn transition_within(
         },
     );
     let records: Vec<_> = records.collect();
+
     let count = records.len();
     for record in records {
         draft.push(Record::Partition(record));
@@ -402,6 +426,7 @@ pub(super) fn first_state(
 ) -> PartitionRecord {
     let isr: Vec<_> = replicas.iter().copied().filter(|replica| image.is_active(*replica)).collect();
     assert!(!isr.is_empty(), "somebody leads a new partition");
+
     let mut partition = Partition {
         leader: None,
         isr,
@@ -420,9 +445,11 @@ pub(super) fn first_state(
         successor: None,
         ignores_racks: false,
     };
+
     partition.isr_min = minimum(image, topic, &partition);
     retain_if_enough(&mut partition.isr, partition.isr_min, None, |member| image.takes_records(member));
     partition.leader = partition.isr.iter().copied().min_by_key(|member| image.is_disk_full(*member));
+
     if partition.isr.len() < partition.isr_min {
         let replicas = partition.replicas.iter();
         let isr = &partition.isr;
@@ -439,6 +466,7 @@ fn minimum(image: &Image, topic: &Topic, partition: &Partition) -> usize {
         true => partition.replicas.len(),
         false => partition.replicas_before().count().min(partition.replicas_after().count()),
     };
+
     let is_safe = partition.replicas_before().count() >= SAFE_REPLICATION_FACTOR;
     let default = if is_safe { SAFE_REPLICATION_FACTOR - 1 } else { 1 };
     image.min_insync_replicas(&topic.configs).unwrap_or(default).min(factor).max(1)

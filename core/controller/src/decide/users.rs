@@ -25,15 +25,18 @@ pub(super) fn decide_alter(
     let allowed = check_security(draft.image()).and_then(|()| {
         check_limit("credentials", access.credentials().len(), request.upsertions.len(), CREDENTIALS_MAX)
     });
+
     let changes = request.deletions.iter().map(|deletion| delete(access, deletion));
     let changes = changes
         .chain(request.upsertions.iter().map(|upsertion| allowed.clone().and_then(|()| upsert(access, upsertion))));
+
     let twice = named_twice(named(request));
     let mut by_user: BTreeMap<&str, Vec<_>> = BTreeMap::new();
     for (name, change) in named(request).zip(changes) {
         let again = || ApiError::new(ErrorCode::DuplicateResource, "the request changes this credential twice");
         by_user.entry(name.0).or_default().push(if twice.contains(&name) { Err(again()) } else { change });
     }
+
     let results = by_user.into_iter().map(|(user, changes)| {
         let records = changes.into_iter().collect::<Result<Vec<_>, _>>().map(mark_superseding);
         let pushed = records.map(|records| push_changes(draft, user, records));

@@ -107,10 +107,12 @@ impl QuorumHost {
         if check_unregister(image, broker).is_err() {
             return Ok(false);
         }
+
         // A controller-only node is never fenced, so only its Raft messages show that it is running.
         let is_reachable = |member: &Member| self.is_reachable(member.id(), now);
         let runs = image.broker(broker).is_none() && self.quorum.members().of_broker(broker).any(is_reachable);
         let removed = if runs { Err(still_running(image, "node", broker)) } else { self.remove(disk, now, broker)? };
+
         let Err(error) = removed else { return Ok(false) };
         self.released.push((origin, ControllerResponse::UnregisterBroker(reject_unregister(&error))));
         Ok(true)
@@ -244,6 +246,7 @@ impl QuorumHost {
             let message = format!("Add voter request didn't include the endpoint for the default listener {listener}");
             return Err(ApiError::new(ErrorCode::InvalidRequest, message));
         }
+
         self.check_no_change_under_way()?;
         let key = key(request.voter_id, request.voter_directory_id);
         if self.quorum.members().voters().any(|voter| voter.node_id == request.voter_id) {
@@ -251,11 +254,13 @@ impl QuorumHost {
                 format!("The voter id for {key} is already part of the set of voters {}.", self.format_voters());
             return Err(ApiError::new(ErrorCode::DuplicateVoter, message));
         }
+
         let is_meant = |member: &&Member| is_member(member, request.voter_id, request.voter_directory_id);
         let Some(member) = self.quorum.members().learners().find(is_meant) else {
             let message = format!("New voter {key} is not ready to receive requests: it has not joined the cluster");
             return Err(ApiError::new(ErrorCode::RequestTimedOut, message));
         };
+
         if member.never_votes {
             let message =
                 format!("Aborted add voter operation for {key} since its process.roles do not contain controller");
@@ -274,6 +279,7 @@ impl QuorumHost {
         if request.voter_id < 0 || request.voter_directory_id == Uuid::ZERO {
             return Err(ApiError::new(ErrorCode::InvalidRequest, "Remove voter request didn't include a valid voter"));
         }
+
         self.check_no_change_under_way()?;
         let key = key(request.voter_id, request.voter_directory_id);
         let is_meant = |member: &&Member| is_member(member, request.voter_id, request.voter_directory_id);
@@ -282,6 +288,7 @@ impl QuorumHost {
             let message = format!("Cannot remove voter {key} from the set of voters {}", self.format_voters());
             return Err(ApiError::new(ErrorCode::VoterNotFound, message));
         };
+
         let reachable =
             voters.iter().filter(|voter| voter.id() != member.id() && self.is_reachable(voter.id(), now)).count();
         let left = voters.len() - 1;

@@ -52,11 +52,13 @@ pub(super) fn check(
     if message.from != from.0 || message.to != own || from.0 == own || from.0 == 0 {
         return Err(MessageError::Address { from: message.from, to: message.to });
     }
+
     // Term 0 marks a local message. Later terms must still fit a leader epoch.
     let newest = node.raft.term.saturating_add(QUORUM_TERM_JUMP_MAX).min(i32::MAX as u64 - 1);
     if message.term == 0 || message.term > newest {
         return Err(MessageError::Term(message.term));
     }
+
     let kind = kind_of(message.kind)?;
     match kind {
         MessageType::MsgAppend => check_append(node, message)?,

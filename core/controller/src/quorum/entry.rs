@@ -94,11 +94,13 @@ pub(super) fn from_batch(batch: &Bytes, index: i64, term: i32) -> Result<Entry, 
     let record = records.next().ok_or(EntryError::Foreign(index))??;
     let value = record.value.ok_or(EntryError::Foreign(index))?;
     let value = Value::decode(value.clone()).map_err(|_| EntryError::Newer(index)).map(|read| (read, value.len()))?;
+
     let mut entry = Entry::default();
     (entry.index, entry.term) = match (u64::try_from(index), u64::try_from(term)) {
         (Ok(index), Ok(term)) if term > 0 && records.next().is_none() => (index, term),
         _ => return Err(EntryError::Foreign(index)),
     };
+
     match value {
         (Value { body: None }, 0) => {}
         (Value { body: None }, _) => return Err(EntryError::Newer(index)),

@@ -33,9 +33,12 @@ impl Quorum {
         if let Some((_, change)) = self.erasure.clean.filter(|(clean, _)| *clean == index) {
             return Ok(self.journal.is_change_synced(change));
         }
+
+        // What recovery has read may be only in the page cache.
         if !self.journal.has_synced() && !planted::is(Bug::ErasedBeforeFirstSync) {
             return Ok(false);
         }
+
         let last_to_go = match self.journal.close_segments_before(disk, index) {
             Err(error) if is_resource_exhausted(&error) => return Ok(false),
             closed => closed?,
@@ -47,6 +50,7 @@ impl Quorum {
         if planted::is(Bug::ErasedWithSnapshot) {
             return Ok(true);
         }
+
         self.maybe_trim(disk, now)?;
         self.journal.checkpoint(disk, now, self.applied)?;
         if !self.journal.has_files_before(index) {

@@ -36,6 +36,8 @@ impl Quorum {
         if self.node.raft.uncommitted_size() + payload.len() > QUORUM_UNCOMMITTED_BYTES_MAX {
             return Err(ProposeError::Busy);
         }
+
+        // The entry is written before Raft sees it, so that a full disk rejects it before any other member has it.
         let entry = Entry { index: self.last_index() + 1, term, data: payload.clone(), ..Entry::default() };
         match self.journal.append_ahead(disk, now, &entry) {
             None => return Err(if self.journal.is_full() { ProposeError::DiskFull } else { ProposeError::Busy }),
@@ -44,6 +46,7 @@ impl Quorum {
             Some(Err(error)) => unreachable!("an entry's batch is valid: {error}"),
             Some(Ok(())) => {}
         }
+
         self.node.propose(Vec::new(), payload.into()).expect("a leader takes what fits its limits");
         assert_eq!(self.last_index(), entry.index, "raft has appended what was written");
         self.pump(disk, now).map_err(ProposeError::Io)?;
@@ -100,6 +103,7 @@ impl Quorum {
             }
             Err(reason) => self.events.push(QuorumEvent::MessageRefused { from, reason }),
         }
+
         self.pump(disk, now)
     }
 
@@ -193,11 +197,13 @@ impl Quorum {
         if payload.len() > QUORUM_SNAPSHOT_BYTES_MAX {
             return Ok(());
         }
+
         let position = self.node.store().term_of(self.applied).map(|term| Position { index: self.applied, term });
         let position = position.expect("what was applied is in the log");
         let members = self.members.iter().cloned().collect();
         let configuration = self.members.configuration.clone();
         let snapshot = SavedSnapshot { position, configuration, members, payload };
+
         self.node.mut_store().offer(snapshot.clone());
         self.journal.push(Write::Snapshot(snapshot, 0));
         self.pump(disk, now)
@@ -276,6 +282,7 @@ impl Quorum {
         if self.is_changing_members() {
             return Err(MemberChangeError::InProgress);
         }
+
         for change in changes {
             let (MemberChange::Promote(id) | MemberChange::Appoint(id)) = change else { continue };
             let has_nothing = self.progress().any(|(known, matched)| known == *id && matched == 0);
@@ -283,10 +290,12 @@ impl Quorum {
                 return Err(MemberChangeError::NotCaughtUp(*id));
             }
         }
+
         let change = self.members.plan(self.id(), changes)?;
         let mut entry = Entry::default();
         entry.set_entry_type(EntryType::EntryConfChangeV2);
         entry.data = change;
+
         let mut message = eraftpb::Message::default();
         message.set_msg_type(MessageType::MsgPropose);
         message.from = self.node.raft.id;

@@ -211,12 +211,14 @@ impl Journal {
             *covered = self.changes;
             return None;
         }
+
         let log_upto = log.as_ref().map(|dirty| dirty.upto);
         let nothing = Dirty { files: Vec::new(), directories: Vec::new(), upto: self.log.end_offset() };
         let mut dirty = log.unwrap_or(nothing);
         if std::mem::take(&mut self.is_directory_dirty) {
             dirty.directories.push(self.log.dir().clone());
         }
+
         self.submitted_changes = self.changes;
         let changes = self.changes;
         let commit = self.written_commit;

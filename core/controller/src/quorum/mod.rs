@@ -229,6 +229,7 @@ impl Quorum {
         let opened = open::open(disk, dir.clone(), recovery_point, config.fresh_id, now)?;
         let node = RawNode::new(&raft_config(&opened), opened.store, &discard_logger());
         let node = node.expect("a sound configuration and a sound log are taken over");
+
         let snapshot = opened.snapshot;
         let members = snapshot
             .as_ref()
@@ -252,9 +253,11 @@ impl Quorum {
             reported: Standing::default(),
         };
         quorum.next_tick = now.mono + quorum.tick;
+
         if let Some(SavedSnapshot { position, payload, .. }) = snapshot {
             quorum.committed.push(Committed::Snapshot { index: position.index, payload });
         }
+
         let started = quorum.pump(disk, now).and_then(|()| quorum.maybe_campaign(disk, now));
         started.map_err(|error| OpenQuorumError::Io { dir, error })?;
         Ok((quorum, opened.recovery))

@@ -71,12 +71,14 @@ pub(super) fn open(
         FileError::Io(error) => io(error),
         error => OpenQuorumError::Damaged { dir: dir.clone(), file: dir.join(name), reason: error.to_string() },
     };
+
     let snapshot = SavedSnapshot::read(disk, &dir).map_err(|error| file_error(files::SNAPSHOT, error))?;
     if snapshot.is_none() && recovery_point > Offset(0) && holds_records(disk, &dir).map_err(io)? {
         let reason = "the file is missing, although the log beside it has records".to_owned();
         let file = dir.join(files::SNAPSHOT);
         return Err(OpenQuorumError::Damaged { dir, file, reason });
     }
+
     // A leader's snapshot replaces the log from `truncate_from` on. Power may have been lost after that truncation,
     // before the recovery point was lowered. The snapshot covers the missing entries unless the recovery point is
     // beyond it.
@@ -90,6 +92,7 @@ pub(super) fn open(
     } else {
         Log::open(disk, dir.clone(), log_config(), floor, now).map_err(|error| with_remedy(error, &dir))?
     };
+
     match snapshot {
         Some((own, snapshot)) => {
             let state = HardState::read(disk, &dir).map_err(|error| file_error(files::HARD_STATE, error))?;
@@ -169,6 +172,7 @@ fn resume(
     })?;
     let (entries, needs_truncation) =
         entries_after_snapshot(&snapshot, own, entries).map_err(|reason| damaged(reason.to_owned()))?;
+
     let position = snapshot.position;
     let last = entries.back().map_or(position, |entry| Position { index: entry.index, term: entry.term });
     let remembered = state.commit.max(position.index);
@@ -178,11 +182,13 @@ fn resume(
     if commit > last.index {
         return Err(damaged(format!("the log ends at index {}, but was committed up to {commit}", last.index)));
     }
+
     let mut journal = Journal::new(log, own.raft_id, remembered, position.index);
     if needs_truncation {
         journal.push(Write::Truncate(own.truncate_from));
         journal.push(Write::Barrier);
     }
+
     // An entry may survive a power loss that its term did not. No vote was cast in that term.
     let vote = if state.term >= last.term { state.vote } else { 0 };
     let state = HardState { term: state.term.max(last.term), vote, commit };
@@ -204,9 +210,11 @@ fn entries_after_snapshot(
         let needs_truncation = entries.last().is_some_and(|last| last.index >= own.truncate_from);
         return Ok((VecDeque::new(), needs_truncation));
     }
+
     if at_snapshot.is_some_and(|entry| entry.term != term) {
         return Err("an entry contradicts the snapshot");
     }
+
     let behind: VecDeque<_> = entries.into_iter().filter(|entry| entry.index > index).collect();
     let mut expected = index;
     for entry in &behind {

@@ -12,6 +12,7 @@ pub(super) fn maybe_take_again(raft: &mut Raft<Store>, message: &Message) {
     if message.term != raft.term {
         return;
     }
+
     let log = &mut raft.r.raft_log;
     if let Some(last) = message.entries.last()
         && (log.committed + 1..log.last_index()).contains(&last.index)
@@ -22,6 +23,7 @@ pub(super) fn maybe_take_again(raft: &mut Raft<Store>, message: &Message) {
         log.append(std::slice::from_ref(last));
         log.persisted = log.persisted.min(last.index - 1);
     }
+
     let index = message.get_snapshot().get_metadata().index;
     if message.get_msg_type() == MessageType::MsgSnapshot
         && index < log.committed

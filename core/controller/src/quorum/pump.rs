@@ -29,6 +29,7 @@ impl Quorum {
                 self.take_ready();
                 has_progressed = true;
             }
+
             self.journal.flush(disk, now)?;
             has_progressed |= self.release();
             has_progressed |= self.apply();
@@ -36,6 +37,7 @@ impl Quorum {
                 break;
             }
         }
+
         self.pin_election_timeout();
         self.report();
         Ok(())
@@ -60,24 +62,31 @@ impl Quorum {
         if !ready.snapshot().is_empty() {
             self.install(&ready);
         }
+
         let entries = ready.take_entries();
         if let Some(first) = entries.first().map(|entry| entry.index) {
             let store = self.node.mut_store();
+
+            // The leader's entries replace a diverging tail. The truncation must be durable before they are appended.
             if first <= store.last() {
                 store.truncate(first);
                 let first = if planted::is(Bug::CutTooMuch) { first - 1 } else { first };
                 self.journal.push(Write::Truncate(first));
                 self.journal.push(Write::Barrier);
             }
+
             store.append(&entries);
             self.log_bytes += entries.iter().map(|entry| entry.data.len() as u64).sum::<u64>();
             self.journal.push(Write::Append(entries));
         }
+
         let has_term = ready.must_sync() && ready.hs().is_some();
         if has_term {
             let state = self.hard_state();
             self.journal.push(Write::HardState(state));
         }
+
+        // Raft lets a leader send entries while it writes them, but no message may leave before its term is durable.
         let mut messages = ready.take_persisted_messages();
         let immediate = ready.take_messages();
         let is_term_durable = !has_term && self.journal.is_term_durable();
@@ -86,6 +95,7 @@ impl Quorum {
         } else {
             messages.extend(immediate);
         }
+
         self.journal.push(Write::Mark(Mark { ready: ready.number(), messages, has_term }));
         self.held.extend(ready.take_committed_entries().into_iter().map(Held::Entry));
         self.node.advance_append_async(ready);
@@ -97,10 +107,13 @@ impl Quorum {
         // Committed entries match the leader's log. Later ones may diverge.
         let truncate_from = self.held.iter().rev().find_map(Held::entry).map_or(self.applied, |entry| entry.index) + 1;
         self.held.clear();
+
+        // The snapshot must be durable before the entries that it replaces are truncated.
         self.journal.push(Write::Snapshot(snapshot.clone(), truncate_from));
         self.journal.push(Write::Barrier);
         self.journal.push(Write::Truncate(truncate_from));
         self.journal.push(Write::Barrier);
+
         self.node.mut_store().install(snapshot.clone());
         self.log_bytes = 0;
         self.held.push_back(Held::Snapshot(snapshot));
@@ -144,6 +157,7 @@ impl Quorum {
             if !is_durable {
                 break;
             }
+
             match self.held.pop_front().expect("it was just looked at") {
                 Held::Entry(entry) => self.apply_entry(&entry),
                 Held::Snapshot(snapshot) => self.apply_snapshot(snapshot),
@@ -159,6 +173,7 @@ impl Quorum {
         if self.journal.durable_commit() >= index {
             return true;
         }
+
         let is_synced = self.journal.log().synced_offset() >= Journal::offset_after(index);
         if self.commit_asked < index && is_synced {
             self.commit_asked = index;
@@ -182,10 +197,12 @@ impl Quorum {
         // An invalid change is ignored, on every member alike.
         let Ok((change, members)) = Change::read(data) else { return };
         let Ok(configuration) = self.node.apply_conf_change(&change) else { return };
+
         // This leader inherited an entry that demotes it. Raft would let it keep leading, and drop its proposals.
         if let Some(term) = self.leading_term().filter(|_| !self.node.raft.promotable()) {
             self.node.raft.become_follower(term, raft::INVALID_ID);
         }
+
         let before = self.members.clone();
         self.members.replace(configuration.into(), members);
         self.report_members(&before);
@@ -195,9 +212,11 @@ impl Quorum {
         let index = snapshot.position.index;
         assert!(index > self.applied, "a snapshot goes on where the log ended");
         self.applied = index;
+
         let before = self.members.clone();
         self.members.replace(snapshot.configuration, snapshot.members);
         self.report_members(&before);
+
         self.events.push(QuorumEvent::SnapshotInstalled { index });
         self.committed.push(Committed::Snapshot { index, payload: snapshot.payload });
     }
@@ -213,6 +232,7 @@ impl Quorum {
                 self.events.push(QuorumEvent::VoteChanged { member, is_voter });
             }
         }
+
         let gone = before.iter().filter(|member| self.members.member(member.id()).is_none()).cloned();
         self.events.extend(gone.map(QuorumEvent::MemberRemoved));
     }

@@ -143,11 +143,14 @@ impl Storage for Store {
         if low <= self.start.index {
             return Err(StorageError::Compacted.into());
         }
+
         let max_size = max_size.into().unwrap_or(u64::MAX);
         let mut size = 0;
         let mut entries = Vec::new();
         for entry in self.after(low - 1).take_while(|entry| entry.index < high) {
             size += entry.data.len() as u64;
+
+            // Raft needs at least one entry, whatever its size.
             if size > max_size && !entries.is_empty() {
                 break;
             }

@@ -142,6 +142,7 @@ pub(super) fn encode(mut message: eraftpb::Message) -> Bytes {
         });
         Snapshot { data: snapshot.data, metadata }
     });
+
     let message = Message {
         kind: message.msg_type as i32,
         to: message.to,
@@ -158,6 +159,7 @@ pub(super) fn encode(mut message: eraftpb::Message) -> Bytes {
         request_snapshot: message.request_snapshot,
         commit_term: message.commit_term,
     };
+
     let mut bytes = message.encode_to_vec();
     let checksum = crc32fast::hash(&bytes);
     bytes.extend_from_slice(&CHECKSUM_PREFIX);
@@ -279,12 +281,14 @@ impl Change {
     pub fn read(data: Bytes) -> Result<(eraftpb::ConfChangeV2, Vec<Member>), DecodeError> {
         let read = Self::decode(data)?;
         let members = ChangeContext::decode(read.context)?.members;
+
         let mut change = eraftpb::ConfChangeV2::default();
         change.set_transition(match read.transition {
             1 => eraftpb::ConfChangeTransition::Implicit,
             2 => eraftpb::ConfChangeTransition::Explicit,
             _ => eraftpb::ConfChangeTransition::Auto,
         });
+
         let singles = read.changes.iter().map(|single| {
             let mut change =
                 eraftpb::ConfChangeSingle { node_id: single.raft_id, ..eraftpb::ConfChangeSingle::default() };

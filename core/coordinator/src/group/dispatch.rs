@@ -59,6 +59,7 @@ fn decide_call(draft: &mut Draft<'_>, origin: Origin, entropy: u128, client: &Cl
     if let Some(error) = type_conflict(draft, call) {
         return draft.reply(origin, call.error_response(error));
     }
+
     let response = match call {
         GroupCall::Share(call) => GroupResponse::Share(share::decide(draft, entropy, client, call)),
         GroupCall::JoinGroup { version, request } => {
@@ -127,10 +128,12 @@ fn decide_join(draft: &mut Draft<'_>, join: &Join<'_>) {
     if let Err(error) = check_join(draft.config(), join.request) {
         return reject_join(draft, join, error);
     }
+
     let id = join.request.group_id.as_str();
     if let Some(mut consumer) = consumer(draft, id) {
         return consumer.join_classic(join);
     }
+
     let mut classic = match classic(draft, id) {
         Some(classic) => classic,
         None if join.request.member_id.is_empty() => {
@@ -144,6 +147,7 @@ fn decide_join(draft: &mut Draft<'_>, join: &Join<'_>) {
         }
         None => return reject_join(draft, join, unknown_member_error(draft, join)),
     };
+
     classic.join(join);
     classic.finish();
 }
@@ -231,6 +235,7 @@ fn decide_timeout(draft: &mut Draft<'_>) {
     let coordinator = draft.coordinator;
     let Some(key) = coordinator.timers().due(draft.now.mono) else { return };
     draft.soft(Soft::CancelTimer(key.clone()));
+
     match key {
         TimerKey::Sweep(sweep) => offsets::decide_sweep(draft, *sweep),
         TimerKey::SharePages => share::sweep_pages(draft),

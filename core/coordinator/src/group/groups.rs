@@ -54,6 +54,7 @@ fn list_one(id: &GroupId, group: &Group) -> ListedGroup {
             group_type: "consumer".to_owned(),
         };
     }
+
     if let Some(share) = &group.share {
         return ListedGroup {
             group_id: id.to_string(),
@@ -62,6 +63,7 @@ fn list_one(id: &GroupId, group: &Group) -> ListedGroup {
             group_type: SHARE_PROTOCOL.to_owned(),
         };
     }
+
     let classic = group.classic();
     ListedGroup {
         group_id: id.to_string(),

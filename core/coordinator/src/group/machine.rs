@@ -192,6 +192,7 @@ impl GroupCoordinator {
         for pages in self.known.share_pages.values() {
             pages.check();
         }
+
         for (id, group) in self.groups() {
             if let Some(share) = &group.share {
                 assert!(group.recorded.is_none() && group.consumer.is_none(), "{id} is of one protocol");
@@ -205,6 +206,7 @@ impl GroupCoordinator {
                     assert!(self.timers.deadline(&timer).is_some(), "{}'s session can end", member.id);
                 }
             }
+
             let Some(classic) = &group.classic else { continue };
             classic.check(group.recorded.as_ref().expect("who can be joined is in the log"));
             for member in classic.members() {
@@ -213,6 +215,7 @@ impl GroupCoordinator {
                 assert!(is_waiting || self.timers.deadline(&timer).is_some(), "{}'s session can end", member.id);
             }
         }
+
         for key in self.timers.keys() {
             let TimerKey::Group(id, _) = key else { continue };
             let has_members = |group: &Group| group.standing().is_some();
@@ -448,10 +451,12 @@ impl GroupCoordinator {
             let group = self.known.groups.get_mut(id).expect("none goes away here");
             let times = self.known.image.member_times(id).unwrap_or(default);
             group.empty_since = now.wall;
+
             for member in group.share.iter().flat_map(ShareGroup::member_ids) {
                 let timer = TimerKey::Group(GroupId::clone(id), GroupTimer::Session(Arc::clone(member)));
                 self.timers.set(timer, now.mono + self.known.image.share_config(id).times.session_timeout);
             }
+
             for member in group.consumer.iter().flat_map(ConsumerGroup::members) {
                 let classic = member.classic.as_ref();
                 let session_timeout = classic.map_or(times.session_timeout, |classic| classic.session_timeout);
@@ -462,6 +467,7 @@ impl GroupCoordinator {
                     self.timers.set(TimerKey::Group(GroupId::clone(id), timer), now.mono + member.rebalance_timeout());
                 }
             }
+
             let Some(recorded) = &group.recorded else { continue };
             let classic = ClassicGroup::from_value(recorded);
             for member in classic.members() {

@@ -23,8 +23,10 @@ impl Pattern {
         if pattern.len() > REGEX_BYTES_MAX {
             return Err(ErrorCode::InvalidRegularExpression);
         }
+
         let translated = re2::translate(pattern)?;
         re2::check_flags(&translated)?;
+
         let program = thompson::Config::new()
             .utf8(false)
             .which_captures(WhichCaptures::None)
@@ -34,6 +36,7 @@ impl Pattern {
             .cache_capacity(REGEX_STATES_BYTES_MAX)
             .skip_cache_capacity_check(true)
             .minimum_cache_clear_count(Some(1));
+
         DFA::builder()
             .configure(states)
             .syntax(syntax::Config::new().unicode(false).utf8(false).nest_limit(re2::NESTING_MAX))

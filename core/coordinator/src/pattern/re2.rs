@@ -74,6 +74,7 @@ pub(super) fn translate(pattern: &str) -> Result<String, ErrorCode> {
         }
         rest = after.as_str();
     }
+
     translated.push_str(rest);
     Ok(translated)
 }

@@ -119,11 +119,13 @@ impl TxnCoordinator {
                 known?.end_and_bump(producer, control, spare, now.wall)?
             }
         };
+
         let is_fencing = matches!(call, TxnCall::Init { current: None, .. })
             && known.is_ok_and(|state| state.status == Status::Ongoing);
         let must_ask_again = matches!(call, TxnCall::Init { .. }) && next.status != Status::Empty;
         let producer = next.successor();
         self.step(decision, now, id, next);
+
         if is_fencing {
             return Ok(TxnReply::Aborting);
         }

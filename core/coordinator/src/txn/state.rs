@@ -81,6 +81,7 @@ impl TxnState {
             Status::Prepared(_) => return Err(ErrorCode::ConcurrentTransactions),
             Status::Empty | Status::Complete(_) => {}
         }
+
         let last_epoch = current.map(|current| current.epoch);
         let wanted = match last_epoch {
             None => self.bumped(),
@@ -89,6 +90,7 @@ impl TxnState {
             Some(_) if last_epoch == self.last_epoch => self.producer,
             Some(_) => return Err(ErrorCode::ProducerFenced),
         };
+
         let producer = if wanted.epoch > Self::EPOCH_MAX { fresh.producer } else { wanted };
         Ok(Self { producer, last_epoch, previous_id: current.map(|current| current.id), ..fresh })
     }
@@ -140,6 +142,7 @@ impl TxnState {
         // If the last EndTxn did not bump the epoch, a successor did, and that EndTxn was the successor's.
         let is_repeated =
             is_replaced || self.bumps_epoch && producer.epoch.0.checked_add(1) == Some(self.producer.epoch.0);
+
         match self.status {
             Status::Prepared(_) if producer == self.successor() => Err(ErrorCode::ConcurrentTransactions),
             _ if producer.id != self.producer.id && !is_replaced => Err(ErrorCode::InvalidProducerIdMapping),

@@ -94,6 +94,7 @@ impl AccessConfig {
             }
             logins.insert(listener.name.clone(), login);
         }
+
         let policy = Policy {
             super_users: super_users(&read.text("super.users")).expect("they passed their check").into_iter().collect(),
             is_open_without_rules: read.boolean("allow.everyone.if.no.acl.found"),
@@ -104,6 +105,7 @@ impl AccessConfig {
                 renewal_ms_max: read.integer("delegation.token.expiry.time.ms"),
                 lifetime_ms_max: read.integer("delegation.token.max.lifetime.ms"),
             });
+
         Ok(Self {
             logins,
             node_login,
@@ -129,6 +131,7 @@ impl LoginConfig {
                 &format!("listener {} needs a SASL mechanism", listener.name),
             ));
         }
+
         let mechanisms: Vec<_> = named.iter().filter_map(|name| Mechanism::named(name)).collect();
         let rules = MappingRules::parse(&read.text("ssl.principal.mapping.rules"));
         let session_max = |mechanism: &Mechanism| {
@@ -136,6 +139,7 @@ impl LoginConfig {
             (!max.is_zero()).then_some((*mechanism, max))
         };
         let has_bearer = mechanisms.contains(&Mechanism::OAuthBearer);
+
         Ok(Self {
             bearer: has_bearer.then(|| BearerConfig::read(&read_for(Mechanism::OAuthBearer))).transpose()?,
             session_max: mechanisms.iter().filter_map(session_max).collect(),
@@ -154,6 +158,7 @@ impl BearerConfig {
             Refusal::contradiction("sasl.enabled.mechanisms", key, "OAUTHBEARER requires a value for the second key")
         };
         let text = |key: &str| read.maybe_text(key).filter(|text| !text.is_empty()).ok_or_else(|| missing(key));
+
         let keys_url = text("sasl.oauthbearer.jwks.endpoint.url")?;
         let rules = BearerRules {
             issuer: text("sasl.oauthbearer.expected.issuer")?,
@@ -163,6 +168,7 @@ impl BearerConfig {
             user_claim: read.text("sasl.oauthbearer.sub.claim.name"),
             clock_skew: Duration::from_secs(read.integer("sasl.oauthbearer.clock.skew.seconds")),
         };
+
         let keys_refresh = Duration::from_millis(read.integer("sasl.oauthbearer.jwks.endpoint.refresh.ms"));
         let options = read.maybe_text("sasl.jaas.config").and_then(|line| jaas_options(&line).ok());
         let keys_tls = TlsConfig::of_jaas_options(&options.unwrap_or_default())?;

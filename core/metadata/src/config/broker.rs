@@ -206,6 +206,7 @@ impl BrokerConfig {
                 errors.push(ConfigError { refusal, sources: vec![source.to_owned()] });
                 continue;
             }
+
             let overridden =
                 in_other_units(key).filter(|other| sources.get(other).is_some_and(|known| *known != source));
             for other in overridden.collect::<Vec<_>>() {
@@ -215,9 +216,11 @@ impl BrokerConfig {
             settings.insert(key.to_owned(), value.to_owned());
             sources.insert(key, source);
         }
+
         if !errors.is_empty() {
             return Err(ConfigErrors(errors));
         }
+
         Self::from_settings(settings).map_err(|refusal| {
             let offending = refusal.keys().into_iter().filter_map(|key| sources.get(key));
             let mut sources: Vec<_> = offending.map(|source| (*source).to_owned()).collect();
@@ -267,15 +270,18 @@ impl BrokerConfig {
             effective(key, &layers.broker_settings(key))
         });
         check_group_defaults(&read)?;
+
         let mut listeners = quorum::read_listeners(&read, &settings)?;
         listener_keys::check_names(&settings, &listeners)?;
         quorum::drop_spare_listeners(&read, &mut listeners)?;
         let inter_broker_listener_name = quorum::read_listener_name(&read);
         let (controller_quorum_nodes, controller_quorum_bootstrap_servers) = quorum::read_nodes(&read)?;
+
         let mut tls = BTreeMap::new();
         for listener in listeners.iter().filter(|listener| listener.protocol.is_encrypted()) {
             tls.insert(listener.name.clone(), listener_keys::read_tls(&settings, listener)?);
         }
+
         let config = Self {
             tls,
             access: AccessConfig::read(&read, &settings, &listeners, &inter_broker_listener_name)?,
@@ -363,6 +369,7 @@ impl BrokerConfig {
                 == Some(RACK_AWARE_SELECTOR),
             settings: Configs::new(),
         };
+
         let replication_listener = ReplicationListener::read(&config, &settings);
         let mut config = Self { settings: redact_secrets(settings), replication_listener, ..config };
         config.complete_quorum()?;
@@ -399,6 +406,7 @@ impl BrokerConfig {
 
     fn validate(&self) -> Result<(), Refusal> {
         self.validate_inter_broker_protocol()?;
+
         let defaults = self.topic_defaults();
         let topics = defaults.config();
         if topics.max_message_bytes > self.socket_request_max_bytes {
@@ -415,6 +423,7 @@ impl BrokerConfig {
                 "the minimum must not be larger than the maximum",
             ));
         }
+
         if self.groups.min_session_timeout > self.groups.max_session_timeout {
             return Err(Refusal::contradiction(
                 "group.min.session.timeout.ms",

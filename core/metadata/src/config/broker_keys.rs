@@ -79,6 +79,7 @@ const fn sorted_by_name<const N: usize>(mut tables: &[&[Key]]) -> [Key; N] {
         }
         tables = later_tables;
     }
+
     assert!(len == N, "every slot holds a key of its own");
     sorted
 }

@@ -114,6 +114,7 @@ impl HttpConfig {
             }
             Some(shared) => urls.iter().map(|url| HttpListener::parse(url, shared)).collect::<Result<_, _>>()?,
         };
+
         let has_rest_proxy = read.boolean("http.rest.proxy.enable");
         let text = |key| read.maybe_text(key).filter(|text| !text.is_empty());
         let console = (has_rest_proxy && read.boolean("http.console.enable")).then(|| ConsoleConfig {
@@ -129,6 +130,7 @@ impl HttpConfig {
                 sends_id_token: read.text("http.console.oidc.token").eq_ignore_ascii_case("id"),
             }),
         });
+
         Ok(Self {
             listeners,
             is_default,
@@ -161,6 +163,7 @@ impl HttpListener {
         let Some(address) = address.filter(|address| matches!(address.name.as_str(), "HTTP" | "HTTPS")) else {
             return Err(invalid(LISTENERS, url, "is not http://HOST:PORT or https://HOST:PORT".to_owned()));
         };
+
         let listener = Self { has_tls: address.name == "HTTPS", host: address.host, port: address.port };
         let is_loopback = matches!(listener.host.as_str(), "localhost" | "127.0.0.1" | "::1");
         let problem = match (listener.has_tls, shared.protocol.is_encrypted()) {

@@ -51,6 +51,7 @@ pub(super) fn parse_listeners(
 ) -> Result<Vec<Listener>, (&'static str, String)> {
     let protocols = parse_protocols(protocols).map_err(|reason| ("listener.security.protocol.map", reason))?;
     let advertised = parse_advertised(advertised).map_err(|reason| ("advertised.listeners", reason))?;
+
     let mut parsed: Vec<Listener> = Vec::new();
     for element in listeners {
         let listener = parse_listener(element, &advertised, &protocols).map_err(|reason| ("listeners", reason))?;
@@ -60,6 +61,7 @@ pub(super) fn parse_listeners(
         }
         parsed.push(listener);
     }
+
     if parsed.is_empty() {
         return Err(("listeners", "must name at least one address".into()));
     }

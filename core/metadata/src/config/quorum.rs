@@ -69,11 +69,13 @@ impl BrokerConfig {
         for node in &mut nodes {
             node.is_own = node.id.map_or_else(|| self.is_own_address(&node.address), |id| id == self.node_id);
         }
+
         let mut servers = std::mem::take(&mut self.controller_quorum_bootstrap_servers);
         servers.retain(|server| match nodes.iter().find(|node| node.address == *server) {
             Some(node) => !node.is_own,
             None => !self.is_own_address(server),
         });
+
         // Kafka reaches a voter at its listed address, so its files need not advertise the controller listener.
         // The same holds for a sole bootstrap server, unless the listener is meant for other hosts: it may be localhost.
         let is_private = self.internal_listener().is_some_and(|it| it.protocol == SecurityProtocol::Plaintext)
@@ -86,6 +88,7 @@ impl BrokerConfig {
             listener.advertised_host = address.host.clone();
             listener.advertised_port = address.port;
         }
+
         self.controller_quorum_nodes = nodes;
         self.controller_quorum_bootstrap_servers = servers;
 
@@ -118,6 +121,7 @@ impl BrokerConfig {
         if !self.is_broker && !self.is_controller {
             return Err(invalid("process.roles", "", "must name a role: broker, controller or both".into()));
         }
+
         if self.internal_listener().is_none() {
             return reject("listeners", "a node with a single role needs an inter-broker listener");
         }
@@ -127,6 +131,7 @@ impl BrokerConfig {
                 "a controller-only node serves no clients: configure only the inter-broker listener",
             );
         }
+
         if !self.is_controller && self.controller_quorum_nodes.iter().any(|node| node.is_own && node.id.is_some()) {
             return reject(VOTERS, "a broker-only node cannot be a voter: give it a node.id that is not in the list");
         }
@@ -152,6 +157,7 @@ pub(super) fn read_nodes<F: Fn(&str) -> Option<Value>>(
         voters.push(voter);
     }
     voters.sort_by_key(|voter| voter.id);
+
     let mut addresses: Vec<Address> = voters.iter().map(|voter| voter.address.clone()).collect();
     for entry in read.list(SERVERS) {
         let address = parse_address(&entry).ok_or_else(|| invalid(SERVERS, &entry, "is not HOST:PORT".into()))?;
@@ -159,6 +165,7 @@ pub(super) fn read_nodes<F: Fn(&str) -> Option<Value>>(
             addresses.push(address);
         }
     }
+
     let server = |address: &Address| ListedNode { id: None, address: address.clone(), is_own: false };
     Ok((if voters.is_empty() { addresses.iter().map(server).collect() } else { voters }, addresses))
 }
@@ -201,12 +208,14 @@ pub(super) fn read_listeners<F: Fn(&str) -> Option<Value>>(
             invalid(key, &value, reason)
         })
     };
+
     let listeners = parse(&written)?;
     let named = |name: &str| listeners.iter().find(|listener| listener.name.eq_ignore_ascii_case(name));
     let is_broker_only = read.list("process.roles") == ["broker"];
     let Some(name) = read.list(NAMES).into_iter().next().filter(|name| is_broker_only && named(name).is_none()) else {
         return Ok(listeners);
     };
+
     // Other brokers can reach the host of Kafka's inter-broker listener.
     let of_brokers = read.maybe_text("inter.broker.listener.name").unwrap_or_else(|| "PLAINTEXT".to_owned());
     let Listener { host, advertised_host, .. } = named(&of_brokers).unwrap_or(&listeners[0]).clone();

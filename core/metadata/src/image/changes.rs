@@ -23,6 +23,7 @@ impl Image {
                 Touched::Partition(id) => changed.extend(self.partition(id).map(|_| id)),
             }
         }
+
         // The one setting of a log that no topic's configuration holds.
         let is_comparable = self.producer_id_expiration_ms() == before.producer_id_expiration_ms();
         for id in &topics {

@@ -128,15 +128,18 @@ impl Partition {
                 "each list is a subset of the replicas: {self:?}"
             );
         }
+
         assert!(self.leader.is_none_or(|leader| self.isr.contains(&leader)), "the leader is in the ISR: {self:?}");
         assert_eq!(self.leader.is_none(), self.isr.is_empty(), "a non-empty ISR has a leader: {self:?}");
         assert!(are_disjoint(&self.isr, &self.elr), "the ELR is outside of the ISR: {self:?}");
         let unassigned = self.adding.iter().filter(|replica| self.removing.contains(replica));
         assert!(unassigned.count() <= 1, "only a leader is both added and removed: {self:?}");
+
         assert!(are_disjoint(&self.isr, &self.unverified), "the ISR is verified: {self:?}");
         assert!(self.leader.is_none() || self.reported_logs.is_empty(), "logs change under a leader: {self:?}");
         let is_follower = |broker| self.isr.contains(&broker) && self.leader != Some(broker);
         assert!(self.successor.is_none_or(is_follower), "a successor is a follower in the ISR: {self:?}");
+
         assert!(self.isr_min >= 1, "the minimum ISR size is at least 1");
         assert!(self.elr.is_empty() || self.isr.len() < self.isr_min, "the ELR is empty at the minimum ISR: {self:?}");
     }

@@ -223,6 +223,7 @@ impl<M: StateMachine> Hosted<M> {
         if self.views.len() >= UNCOMMITTED_DECISIONS_MAX {
             return Err(AppendFailure::Refused(Refusal::Busy));
         }
+
         let Decision { records, replies, soft } = self.machine.decide(now, request);
         self.is_checked.set(false);
         if !records.is_empty() {
@@ -231,10 +232,13 @@ impl<M: StateMachine> Hosted<M> {
         for change in soft {
             self.machine.absorb(change);
         }
+
         let end = log.end_offset();
         // A pending view with the same end offset was never published, so this one replaces it.
         self.views.pop_back_if(|(known, _)| *known == end);
         self.views.push_back((end, self.machine.view()));
+
+        // Even a decision without records may rest on uncommitted state, so its responses wait too.
         let parked = |(origin, response)| Parked { end, since: now.mono, origin, response };
         self.parked.extend(replies.into_iter().map(parked));
         self.release();
@@ -257,6 +261,7 @@ impl<M: StateMachine> Hosted<M> {
             let (key, value) = record.to_key_value();
             batch.push(&Record { timestamp: now.wall.0, key, value, ..Record::default() });
         }
+
         let mut offset = log.append(&batch.build(), now)?;
         for record in records {
             self.apply(offset, record, producer.map(|producer| producer.id));
@@ -307,6 +312,7 @@ impl<R: LogRecord> Replay<R> {
                 self.records.extend(marker.map(|marker| (Offset(header.base_offset), marker)));
                 continue;
             }
+
             for record in records(&batch, METADATA_BATCH_BYTES_MAX.into())? {
                 let record = record?;
                 let offset = Offset(record.offset);

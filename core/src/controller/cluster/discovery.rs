@@ -228,9 +228,11 @@ impl Cluster {
         if !self.is_of_own_cluster(&response.node) {
             return;
         }
+
         self.discovery.has_seen_cluster = true;
         let sender = sender_of(&response.node);
         self.note_address(host.quorum(), &sender);
+
         let is_wanted = response.is_leader && sender.broker != self.node && self.wants_to_join(host);
         let Some(address) = sender.address.filter(|_| is_wanted) else { return };
         let is_new_leader = self.leader_hint.as_ref().is_none_or(|(known, _)| *known != sender.broker);

@@ -40,21 +40,28 @@ pub fn decide_bootstrap(
         }
         cluster_id = &other.node.cluster_id;
     }
+
     let all = || responded().map(|(_, other)| &other.node).chain([&own.node]);
     if let Some(node) = all().find(|node| !node.is_new) {
         return Err(Wait::LostCluster(BrokerId(node.node_id)));
     }
+
+    // A node that does not respond may have the cluster.
     let failures = failures(outcomes);
     if !failures.is_empty() {
         return Err(Wait::ListedNodes(failures));
     }
+
+    // Two addresses may lead to one node, so only different Raft ids show that a node id is used twice.
     let mut raft_ids = BTreeMap::new();
     if let Some(twin) = all().find(|node| *raft_ids.entry(node.node_id).or_insert(node.raft_id) != node.raft_id) {
         return Err(Wait::SameNodeId(BrokerId(twin.node_id)));
     }
+
     if let Some((address, _)) = responded().find(|(_, other)| other.listed != own.listed) {
         return Err(Wait::OtherList(address.clone()));
     }
+
     check_first(own, listed, &responded().collect())?;
     Ok(cluster_id.clone())
 }
@@ -82,6 +89,7 @@ fn check_first(
         }
         found.push(response);
     }
+
     let Some((first, response)) = listed.first().zip(found.first()) else { return Ok(()) };
     let is_this_node = |response: &&ProbeNodeResponse| response.node.raft_id == own.node.raft_id;
     if !response.is_controller {

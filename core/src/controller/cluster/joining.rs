@@ -92,15 +92,21 @@ impl Joining {
         self.is_waiting = false;
         let asked_leader = self.recipient.take().is_some();
         let Some(response) = response else { return Ok(Hint::None) };
+
         // Other nodes may still name this node's previous incarnation, from before it lost its disk, as the leader.
         let leader = leader_of(response).filter(|(leader, _)| leader.0 != self.request.node_id);
         let code = ErrorCode::try_from(response.error_code).unwrap_or(ErrorCode::UnknownServerError);
+
+        // The id may be held by this node's previous incarnation. The wait for it to expire restarts with each
+        // controller.
         let is_taken = code == ErrorCode::DuplicateBrokerRegistration;
         let by_same = self.taken.filter(|(controller, _)| *controller == response.leader_id);
         self.taken = by_same.or(Some((response.leader_id, now))).filter(|_| is_taken);
         // A delayed response describes the time at which its request was sent.
         let has_timed_out = self.taken.is_some_and(|(_, since)| self.asked_at > since + self.duplicate_id_timeout);
+
         match code {
+            // A node that has lost its log must name the member that it replaces, which the leader has just reported.
             ErrorCode::DuplicateVoter if self.request.replaced_raft_id != response.member_raft_id => {
                 self.request.replaced_raft_id = response.member_raft_id;
                 self.recipient = leader.as_ref().map(|(broker, _)| Peer::Broker(*broker));
@@ -119,6 +125,7 @@ impl Joining {
             },
             _ => {}
         }
+
         Ok(leader.map_or(Hint::None, |(broker, address)| Hint::Leader(broker, address)))
     }
 }

@@ -75,6 +75,7 @@ impl Lease {
     pub fn handle_heartbeat(&mut self, now: Instant, sent_at: Instant, is_fenced: bool) {
         self.heartbeats = self.heartbeats.saturating_add(1);
 
+        // The lease counts from the older of the two contacts, and from the send time, since a response may be late.
         let end = sent_at.min(self.contacted_at) + self.duration;
         self.state = match self.state {
             _ if is_fenced || end <= now => self.state,

@@ -120,9 +120,11 @@ impl Lifecycle {
         if self.is_waiting || self.next_at > now || !self.needs_request(image, is_active) {
             return None;
         }
+
         self.is_waiting = true;
         self.sent_at = now;
         self.next_at = now + self.interval;
+
         Some(match self.epoch {
             None => ControllerRequest::BrokerRegistration(self.registration.clone()),
             Some(broker_epoch) => ControllerRequest::BrokerHeartbeat(BrokerHeartbeatRequest {
@@ -176,6 +178,7 @@ impl Lifecycle {
                 code => self.last_rejection = Some(code),
             },
             ControllerResponse::BrokerHeartbeat(response) => match code_of(response.error_code) {
+                // Without an epoch, the next request is a registration.
                 ErrorCode::StaleBrokerEpoch => self.stale_epoch = self.epoch.take(),
                 _ if response.should_shut_down && matches!(self.leaving, Leaving::Until(_)) => {
                     self.leaving = Leaving::Until(self.stays_until.max(now))
@@ -315,6 +318,7 @@ impl Lifecycle {
                 other.id.0 != self.registration.broker_id && !other.is_fenced && other.stopping_since.is_some()
             })
         };
+
         let may_skip_heartbeats = is_active && is_up_to_date() && !is_waited_for();
         let may_register = self.epoch.is_some() || !self.registration.cluster_id.is_empty();
         self.is_broker

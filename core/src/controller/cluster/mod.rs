@@ -175,10 +175,12 @@ impl Cluster {
             seed,
             first_connection,
         };
+
         let bootstrap = config.controller_quorum_bootstrap_servers.clone();
         let has_bootstrap = !bootstrap.is_empty();
         let joining = join_request(config, cluster_id, registration, raft_id)
             .map(|request| Joining::new(request, silence_max(config) * DUPLICATE_ID_SESSIONS_MAX, now));
+
         Self {
             node: config.node_id,
             address: config
@@ -245,17 +247,21 @@ impl Cluster {
         if is_own_node {
             self.maybe_adopt_from_contact(&request.cluster_id);
         }
+
         let is_own_cluster = request.cluster_id == self.cluster_id && !self.cluster_id.is_empty();
         let is_own_id = RaftId(request.recipient_raft_id as u64) == local.host.quorum().id();
         let from = RaftId(request.sender_raft_id as u64);
         let port = u16::try_from(request.sender_port).ok().filter(|port| *port > 0);
         let address = port.map(|port| Address { host: request.sender_host, port });
         let sender = Sender { member: from, broker: BrokerId(request.sender_node_id), address };
+
         if is_own_cluster && !is_own_node {
             // This node has the recipient's former address.
             self.note_contact(local.host.quorum(), sender);
             return Ok(RaftMessagesResponse::default());
         }
+
+        // Messages for another cluster, or for an earlier incarnation of this member, must not reach Raft.
         self.is_displaced = is_own_cluster && !is_own_id;
         if !is_own_cluster || !is_own_id {
             if self.is_displaced && request.recipient_node_id == self.node.0 {
@@ -265,18 +271,21 @@ impl Cluster {
             out.events.push(Event::ForeignNodeRejected { node, cluster_id: request.cluster_id });
             return Ok(RaftMessagesResponse::default());
         }
+
         // A leader knows all members. To any other node, an unknown sender may be one that has replaced a known one.
         let quorum = local.host.quorum();
         let is_trusted = quorum.leading_term().is_none() || quorum.members().member(from).is_some();
         if let Some(address) = sender.address.as_ref().filter(|_| is_trusted) {
             self.moved.note(quorum.members(), sender.broker, Some(from), address);
         }
+
         self.last_sender = Some(sender);
         self.contacted_at = now.mono;
         self.lifecycle.lease.note_contact(now.mono);
         for message in request.messages {
             local.host.step(local.disk, now, from, message)?;
         }
+
         let rack = self.racks.report(local.host.quorum());
         Ok(RaftMessagesResponse { messages: local.host.take_messages_for(from), rack })
     }
@@ -321,6 +330,7 @@ impl Cluster {
                 // The node retries if the change cannot be proposed now.
                 let _ = local.host.propose_members(local.disk, now, &changes)?;
             }
+
             let is_refused = decided.error_code != ErrorCode::NotController.code();
             if let Some(reason) = decided.error_message.clone().filter(|_| is_refused) {
                 let node = BrokerId(request.node_id);
@@ -328,6 +338,7 @@ impl Cluster {
             }
             response = decided;
         }
+
         if let Some((leader, address)) = self.leader(local.host) {
             response.leader_id = leader.0;
             response.leader_host.clone_from(&address.host);
@@ -352,11 +363,13 @@ impl Cluster {
             self.discovery.probes.handle(now.mono, id, input, out);
             return Ok(());
         }
+
         if id < FIRST_REQUEST_CONNECTION {
             let mut events = self.raft.handle(now.mono, id, input, out);
             self.racks.handle_reports(std::mem::take(&mut events.racks));
             return handle_transport(now, local, events);
         }
+
         let events = self.forwarder.handle(now.mono, id, input, out);
         self.handle_forwarded(now, local, events)?;
         if std::mem::take(&mut self.needs_other_peer) {
@@ -376,6 +389,7 @@ impl Cluster {
         let events = self.forwarder.handle_timeout(now.mono, out);
         self.handle_forwarded(now, local, events)?;
         self.discovery.probes.handle_timeout(now.mono, out);
+
         if local.host.is_active_controller() && self.promotion_at <= now.mono {
             self.promotion_at = now.mono + PROMOTION_INTERVAL;
             let host = &*local.host;
@@ -386,7 +400,9 @@ impl Cluster {
                 Some(change) => vec![change],
                 None => decide_voters(host.quorum(), host.view(), self.voters_wanted, is_reachable, is_silent),
             };
+
             if !changes.is_empty() {
+                // A change that cannot be proposed now is decided again later.
                 let _ = local.host.propose_members(local.disk, now, &changes)?;
             }
         }
@@ -403,6 +419,7 @@ impl Cluster {
         let joining = joining.and_then(|joining| joining.poll_timeout(self.fallback_peer()));
         let rejoin = self.leaderless_since.filter(|_| !self.may_be_removed).map(|since| since + self.rejoin_after);
         let discovery = self.discovery_due(host);
+
         [self.raft.poll_timeout(), self.forwarder.poll_timeout(), promotion, lifecycle, joining, rejoin, discovery]
             .into_iter()
             .flatten()
@@ -418,11 +435,13 @@ impl Cluster {
             let reason = format!("another process has registered as broker {} (epoch {successor})", self.node);
             return Err(Halt::Refused(reason));
         }
+
         self.watch_leader(now.mono, local.host.quorum());
         self.moved.prune(local.host.quorum().members());
         self.discover(now, local.host, out);
         self.follow_quorum(now, local, out)?;
         self.join(now, local, out)?;
+
         if let Some(request) =
             self.lifecycle.next_request(now.mono, local.host.view(), local.host.is_active_controller())
         {
@@ -431,6 +450,8 @@ impl Cluster {
         if self.lifecycle.take_gone(now.mono) {
             out.events.push(Event::Left);
         }
+
+        // Last, because the steps above may have produced Raft messages.
         self.send_raft(now, local, out)
     }
 
@@ -462,11 +483,13 @@ impl Cluster {
         if wait >= self.disk_wait_max && planted::is(Bug::HungDiskIgnored) {
             return Ok(());
         }
+
         if self.lifecycle.note_disk_wait(now.mono, wait) {
             let has_others = local.host.view().brokers().nth(1).is_some();
             let hangs = self.lifecycle.is_disk_hung();
             out.events.push(if hangs { Event::DiskHangs { has_others } } else { Event::DiskResponsive });
         }
+
         let quorum = local.host.quorum();
         let may_transfer = quorum.leading_term().is_some() && !quorum.is_transferring();
         let is_follower = |member: &Member| member.id() != quorum.id() && local.host.is_reachable(member.id(), now);
@@ -531,8 +554,11 @@ impl Cluster {
             let events = self.raft.set_addresses(now.mono, addresses, out);
             handle_transport(now, local, events)?;
         }
+
         let events = self.forwarder.set_active(now.mono, leader, changed.as_ref(), out);
         self.handle_forwarded(now, local, events)?;
+
+        // Requests that were waiting for a controller are decided here, now that this node is the active one.
         if local.host.is_active_controller() {
             let events = self.forwarder.abandon(now.mono, out);
             self.handle_forwarded(now, local, events)?;
@@ -546,6 +572,7 @@ impl Cluster {
     /// The other nodes' addresses, if they differ from those in use. This runs at every input, so it copies nothing
     /// before it has found a difference.
     fn changed_addresses(&self, quorum: &Quorum) -> Option<BTreeMap<BrokerId, Address>> {
+        // Later sources take precedence.
         let mut known = BTreeMap::new();
         if let Some((leader, address)) = &self.leader_hint {
             known.insert(*leader, (address.host.as_str(), address.port));
@@ -601,6 +628,7 @@ impl Cluster {
         let joining = self.joining.as_mut().filter(|_| wants_to_join);
         let next = joining.and_then(|joining| joining.next(now.mono, fallback, founder));
         let Some((recipient, request)) = next else { return Ok(()) };
+
         self.join_requests_sent = self.join_requests_sent.wrapping_add(1);
         let events = self.forwarder.join(now.mono, recipient, request, out);
         self.handle_forwarded(now, local, events)
@@ -611,6 +639,7 @@ impl Cluster {
         if messages.is_empty() {
             return Ok(());
         }
+
         let quorum = local.host.quorum();
         let envelope = RaftMessagesRequest {
             cluster_id: self.cluster_id.clone(),
@@ -620,6 +649,7 @@ impl Cluster {
             sender_port: self.address.as_ref().map_or(0, |address| address.port.into()),
             ..Default::default()
         };
+
         let sender = self.last_sender.as_ref();
         let broker_of = |id| {
             let member = quorum.members().member(id).map(|member| member.broker());
@@ -703,6 +733,7 @@ fn decide(now: Now, local: &mut Local<'_>, origin: Origin, request: ControllerRe
     let entropy = u128::from(local.random.next_u64()) << 64 | u128::from(local.random.next_u64());
     let mut seed = Seed::default();
     local.secrets.fill_bytes(&mut seed.0);
+
     let purpose = request.purpose();
     let request = Request::Ask { origin, entropy, seed, request };
     local.disk.for_purpose(purpose, |disk| local.host.handle(disk, now, request))

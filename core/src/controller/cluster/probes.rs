@@ -53,6 +53,7 @@ impl Probes {
         if self.targets.keys().eq(&addresses) {
             return;
         }
+
         self.targets.retain(|address, _| addresses.contains(address));
         for address in addresses {
             self.targets.entry(address).or_insert_with(|| {
@@ -61,6 +62,7 @@ impl Probes {
                 Target { slot: BrokerId(self.next_slot), is_waiting: false, outcome: Err("no response".into()) }
             });
         }
+
         let slots = self.targets.iter().map(|(address, target)| (target.slot, address.clone())).collect();
         let events = self.peers.set_brokers(now, &slots, &mut self.out);
         self.absorb(events, out);
@@ -72,6 +74,7 @@ impl Probes {
             return;
         }
         self.next_at = now + self.interval;
+
         let mut events = Vec::new();
         for (address, target) in self.targets.iter_mut().filter(|(_, target)| !target.is_waiting) {
             target.is_waiting = true;
@@ -112,6 +115,7 @@ impl Probes {
     fn absorb(&mut self, events: Vec<PeerEvent<Address>>, out: &mut Outbox) {
         out.peers.append(&mut self.out.peers);
         self.out.events.clear();
+
         for event in events {
             let (address, outcome) = match event {
                 PeerEvent::Answered(address, answer) => {
@@ -123,6 +127,7 @@ impl Probes {
                 }
                 PeerEvent::Broken(_) => continue,
             };
+
             let Some(target) = self.targets.get_mut(&address) else { continue };
             self.responses.extend(outcome.as_ref().ok().map(|response| (address, response.clone())));
             target.is_waiting = false;

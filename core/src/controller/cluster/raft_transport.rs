@@ -76,6 +76,7 @@ impl RaftTransport {
         for (to, message) in messages {
             batches.entry(to).or_default().push(message);
         }
+
         let mut events = TransportEvents::default();
         for (to, messages) in batches {
             let has_room = |broker: &BrokerId| self.peers.waiting(Peer::Broker(*broker)) < QUORUM_REQUESTS_WAITING_MAX;
@@ -83,6 +84,7 @@ impl RaftTransport {
                 events.unreached.push(to);
                 continue;
             };
+
             let request = RaftMessagesRequest {
                 recipient_node_id: broker.0,
                 recipient_raft_id: to.0 as i64,
@@ -135,6 +137,7 @@ impl RaftTransport {
                 }
             }
         }
+
         all.refusing.dedup();
         all
     }

@@ -27,6 +27,7 @@ fn matching(context: &Context<'_>, request: DescribeAclsRequest) -> Result<Vec<D
     context.require(Operation::Describe, Resource::CLUSTER)?;
     let authorizer =
         context.image.authorizer().ok_or_else(|| ApiError::new(ErrorCode::SecurityDisabled, NO_AUTHORIZER))?;
+
     let filter = DeleteAclsFilter {
         resource_type_filter: request.resource_type_filter,
         resource_name_filter: request.resource_name_filter,
@@ -38,6 +39,7 @@ fn matching(context: &Context<'_>, request: DescribeAclsRequest) -> Result<Vec<D
     };
     let filter = acl_filter(&filter)?;
     let found = authorizer.acls.matching(&filter);
+
     let same_resource =
         |a: &&Acl, b: &&Acl| (a.resource_type, a.pattern_type, &a.name) == (b.resource_type, b.pattern_type, &b.name);
     let describe = |acl: &&Acl| AclDescription {
@@ -69,6 +71,7 @@ pub(in crate::gateway) fn explain(context: &Context<'_>, request: &ExplainAccess
 
 fn verdict(context: &Context<'_>, request: &ExplainAccessRequest) -> Result<(bool, String), ApiError> {
     context.require(Operation::Describe, Resource::CLUSTER)?;
+
     let invalid = |message| ApiError::new(ErrorCode::InvalidRequest, message);
     let principal =
         Principal::parse(&request.principal).ok_or_else(|| invalid("the principal must have the form User:NAME"))?;
@@ -76,9 +79,11 @@ fn verdict(context: &Context<'_>, request: &ExplainAccessRequest) -> Result<(boo
     let kind = ResourceType::from_code(request.resource_type).ok_or_else(|| invalid("unknown resource type"))?;
     let operation = Operation::from_code(request.operation).filter(|operation| *operation != Operation::All);
     let operation = operation.ok_or_else(|| invalid("the request must name exactly one operation"))?;
+
     let Some(authorizer) = context.image.authorizer() else { return Ok((true, NO_AUTHORIZER.to_owned())) };
     let verdict =
         authorizer.decide(&principal, host.to_canonical(), operation, Resource { kind, name: &request.resource_name });
+
     if principal.name().map(|name| &**name) == authorizer.administrator && !authorizer.is_super_user(&principal) {
         let other = if verdict.is_allowed() { "allowed" } else { "denied" };
         let reason = format!(

@@ -28,6 +28,7 @@ pub(in crate::gateway) fn describe_quotas(
 fn matching(context: &Context<'_>, request: &DescribeClientQuotasRequest) -> Result<Vec<EntryData>, ApiError> {
     context.require(Operation::DescribeConfigs, Resource::CLUSTER)?;
     check(&request.components)?;
+
     let mut entities: BTreeMap<&Entity, Vec<ValueData>> = BTreeMap::new();
     for (entity, kind, value) in context.image.access().quotas() {
         entities.entry(entity).or_default().push(ValueData { key: kind.name().to_owned(), value });
@@ -36,6 +37,7 @@ fn matching(context: &Context<'_>, request: &DescribeClientQuotasRequest) -> Res
         let parts = entity.parts().map(|(kind, entity_name)| EntityData { entity_type: kind.to_owned(), entity_name });
         EntryData { entity: parts.collect(), values }
     });
+
     let is_wanted = |entry: &EntryData| {
         let is_there = |wanted: &ComponentData| {
             let mut of_kind = entry.entity.iter().filter(|part| part.entity_type == wanted.entity_type);

@@ -43,12 +43,14 @@ fn visible(
 ) -> Result<Vec<DescribedDelegationToken>, ErrorCode> {
     let requester = token_requester(context)?;
     let config = context.config.access.tokens.as_ref().ok_or(ErrorCode::DelegationTokenAuthDisabled)?;
+
     let is_wanted = |token: &Token| {
         let has_it = |user: &TokenPrincipal| {
             user.principal_type == Principal::USER_TYPE && token.is_manageable_by(&user.principal_name)
         };
         context.now.wall.0 <= token.expires_ms && request.owners.as_ref().is_none_or(|owners| owners.iter().any(has_it))
     };
+
     let may_see = |id: &str, token: &Token| {
         let owner = Principal::user(&token.owner).to_string();
         token.is_manageable_by(requester)
@@ -56,6 +58,7 @@ fn visible(
             || context.may(Operation::DescribeTokens, Resource { kind: ResourceType::User, name: &owner })
     };
     let tokens = context.image.access().tokens().filter(|(id, token)| is_wanted(token) && may_see(id, token));
+
     let user = |name: &String| TokenPrincipal {
         principal_type: Principal::USER_TYPE.to_owned(),
         principal_name: name.clone(),

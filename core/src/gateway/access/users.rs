@@ -22,6 +22,7 @@ pub(in crate::gateway) fn describe_users(
         let results = named().map(|user| row(user, Err(code.into()))).collect();
         return DescribeUserScramCredentialsResponse { error_code, error_message, results, ..Default::default() };
     }
+
     let access = context.image.access();
     let mut times_named: BTreeMap<&str, usize> = BTreeMap::new();
     for user in named() {
@@ -30,6 +31,7 @@ pub(in crate::gateway) fn describe_users(
     if times_named.is_empty() {
         times_named.extend(access.credentials().map(|(user, _)| (user, 1)));
     }
+
     let results = times_named.into_iter().map(|(user, times)| match times {
         1 => row(user, credentials(access, user)),
         _ => row(user, Err(ErrorCode::DuplicateResource.into())),

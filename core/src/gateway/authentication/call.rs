@@ -28,6 +28,7 @@ pub(in crate::gateway) fn handshake(context: &mut Context<'_>, request: &SaslHan
         error_code: code.code(),
         mechanisms: enabled.iter().map(Mechanism::to_string).collect(),
     };
+
     let now = context.now.mono;
     let is_bare = context.version < FRAMED_VERSION;
     let Some((id, session)) = session(context) else { return answer(ErrorCode::IllegalSaslState).into() };
@@ -41,6 +42,7 @@ pub(in crate::gateway) fn handshake(context: &mut Context<'_>, request: &SaslHan
             CloseReason::Login(failure),
         );
     };
+
     let is_reauthentication = matches!(session.stage, Stage::In { .. });
     session.stage = Stage::Exchanging(Method { mechanism, is_bare }, Exchange::new(mechanism));
     if is_reauthentication {
@@ -92,6 +94,7 @@ impl AuthenticationCall {
             )
             .into());
         };
+
         let accounts = ListenerAccounts {
             config: context.config,
             image: context.image,
@@ -174,6 +177,7 @@ impl Method {
             Step::Done(identity, reply) => self.admit(context, identity).map(|lifetime| (reply, lifetime)),
             Step::Failed(failure) => Err(AuthenticationFailure::Unproven(self.mechanism, failure)),
         };
+
         match admitted {
             Ok((reply, lifetime)) => Phase::Ended(self.respond(reply, lifetime)),
             Err(failure) => Phase::Delaying(delayed_until, failure),

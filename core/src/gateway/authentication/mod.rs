@@ -117,6 +117,7 @@ pub fn identify(
         name.map(|name| Principal::user(&name))
             .ok_or_else(|| AuthenticationFailure::Unmapped(AccessEvent::shortened(subject)))
     };
+
     let principal = match (config.is_internal(listener), certificate, &config.access.policy) {
         (false, Some(subject), _) => user_of(subject)?,
         (false, None, _) => Principal::anonymous(),

@@ -90,6 +90,7 @@ fn epoch(value: i32) -> Option<LeaderEpoch> {
 pub(super) fn session_request(context: &Context<'_>, request: FetchRequest) -> SessionRequest {
     let by_topic_id = context.version >= TOPIC_ID_VERSION;
     let replica = replica_of(&request);
+
     let mut places = BTreeMap::new();
     let mut wanted: Vec<(PartitionKey, Wanted)> = Vec::new();
     for topic in request.topics {
@@ -106,6 +107,7 @@ pub(super) fn session_request(context: &Context<'_>, request: FetchRequest) -> S
                 damaged_in_epoch: partition.damaged_in_epoch,
                 synced_offset: Some(Offset(partition.synced_offset)).filter(|offset| offset.0 >= 0),
             };
+
             match places.get(&key) {
                 Some(&place) => wanted[place] = (key, want),
                 None => {
@@ -115,10 +117,12 @@ pub(super) fn session_request(context: &Context<'_>, request: FetchRequest) -> S
             }
         }
     }
+
     let forgotten = request.forgotten_topics_data.into_iter().flat_map(|topic| {
         let reference = TopicRef::new(by_topic_id, topic.topic, topic.topic_id);
         topic.partitions.into_iter().map(move |partition| (reference.clone(), partition))
     });
+
     SessionRequest {
         is_follower: replica.is_some(),
         clock: replica.and_then(|replica| Some((BrokerId(replica.replica_id), wall_of(&replica)?))),

@@ -86,6 +86,7 @@ impl GroupsCall {
             rows.push((part, parts[part].1.len()));
             parts[part].1.push(group);
         }
+
         let mut call = Self::new(assemble(rows), parts.len());
         for (at, groups) in parts {
             call.ask_at(context, at, ask(groups));
@@ -127,6 +128,7 @@ pub(super) fn consumers_described(context: &Context<'_>, order: &Order, answers:
         answer => unreachable!("not an answer to what was asked: {answer:?}"),
     });
     let mut groups: Vec<consumer_group_describe::DescribedGroup> = order.restore(parts.collect());
+
     for group in &mut groups {
         let assigned = group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);
         let require = |name: &String| context.require(Operation::Describe, Resource::topic(name));
@@ -141,8 +143,10 @@ pub(super) fn consumers_described(context: &Context<'_>, order: &Order, answers:
                 ..Default::default()
             };
         }
+
         group.authorized_operations = order.operations_of(context, &group.group_id, group.error_code);
     }
+
     ConsumerGroupDescribeResponse { groups, ..Default::default() }.into()
 }
 

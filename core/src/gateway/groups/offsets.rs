@@ -68,6 +68,7 @@ impl GroupsCall {
             CommitKind::Plain(version) => version >= TOPIC_ID_VERSION,
             CommitKind::Transactional(..) => context.version >= super::transactional::TOPIC_ID_VERSION,
         };
+
         let may_transact = match &kind {
             CommitKind::Transactional(_, transaction) => {
                 context.require(Operation::Write, Resource::transactional_id(&transaction.id))
@@ -75,6 +76,7 @@ impl GroupsCall {
             CommitKind::Plain(_) => Ok(()),
         };
         let allowed = may_transact.and_then(|()| context.require(Operation::Read, Resource::group(&request.group_id)));
+
         let mut refused = Vec::new();
         for topic in std::mem::take(&mut request.topics) {
             let found =
@@ -85,6 +87,7 @@ impl GroupsCall {
                         continue;
                     }
                 };
+
             let exists = |one: &OffsetCommitRequestPartition| has_partition(found, one.partition_index);
             let (known, missing) = topic.partitions.into_iter().partition::<Vec<_>, _>(exists);
             let name = found.name.to_string();
@@ -97,6 +100,7 @@ impl GroupsCall {
                 request.topics.push(OffsetCommitRequestTopic { name, topic_id, partitions: known });
             }
         }
+
         let asks = usize::from(allowed.is_ok() && (!request.topics.is_empty() || refused.is_empty()));
         let mut call = Self::new(assemble(Commit(refused)), asks);
         if asks > 0 {
@@ -141,6 +145,7 @@ impl GroupsCall {
                 request.topics.push(OffsetDeleteRequestTopic { name, partitions: known });
             }
         }
+
         // Even where nothing is left to delete: only its coordinator knows whether there is such a group.
         let mut call = Self::new(Assemble::Delete(Delete(refused)), 1);
         let group = request.group_id.clone();
@@ -184,9 +189,11 @@ impl Fetch {
             group
         });
         let mut groups: Vec<OffsetFetchResponseGroup> = groups.collect();
+
         if version >= SEVERAL_GROUPS_VERSION {
             return OffsetFetchResponse { groups, ..Default::default() }.into();
         }
+
         let group = groups.remove(0);
         let topics = group.topics.into_iter().map(old_topic).collect();
         OffsetFetchResponse { topics, error_code: group.error_code, ..Default::default() }.into()
@@ -245,6 +252,7 @@ fn resolve_group(context: &Context<'_>, mut group: OffsetFetchRequestGroup) -> (
     let by_id = context.version >= TOPIC_ID_VERSION;
     let mut unknown = Unknown::default();
     let Some(named) = group.topics.take() else { return (group, unknown) };
+
     let mut topics = Vec::with_capacity(named.len());
     for mut topic in named {
         if context.version < GROUP_ERROR_VERSION {
@@ -263,6 +271,7 @@ fn resolve_group(context: &Context<'_>, mut group: OffsetFetchRequestGroup) -> (
         }
         topics.push(topic);
     }
+
     group.topics = Some(topics);
     (group, unknown)
 }

@@ -39,6 +39,7 @@ impl GroupsCall {
             });
             OffsetCommitRequestTopic { name: topic.name, topic_id: topic.topic_id, partitions: partitions.collect() }
         });
+
         let commit = OffsetCommitRequest {
             group_id: request.group_id,
             generation_id_or_member_epoch: request.generation_id,
@@ -47,6 +48,7 @@ impl GroupsCall {
             topics: topics.collect(),
             ..Default::default()
         };
+
         let transaction = InTransaction {
             id: request.transactional_id.into(),
             adds_partition: context.version >= ADDS_PARTITION_VERSION,
@@ -68,6 +70,7 @@ pub(super) fn committed(response: OffsetCommitResponse, version: i16) -> TxnOffs
         }
         _ => code,
     };
+
     let topics = response.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|row| TxnOffsetCommitResponsePartition {
             partition_index: row.partition_index,

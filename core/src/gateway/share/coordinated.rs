@@ -60,6 +60,7 @@ impl CoordinatedCall {
             AnyRequest::DeleteShareGroupOffsets(request) => (Operation::Delete, delete(context, request)),
             request => unreachable!("{} is not for a share group's coordinator", request.key()),
         };
+
         Self { replies: ask_coordinators(context, operation, vec![call]), asked }
     }
 

@@ -185,6 +185,7 @@ fn measure(id: PartitionId, position: &SharePosition, backlog: &Backlog) -> Part
         oldest_timestamp_ms: backlog.oldest_timestamp_ms,
         ..Default::default()
     };
+
     for range in position.unfinished() {
         if range.status == Status::Available as i8 {
             let retained = (range.end - range.first.max(backlog.log_start_offset)).max(0);
@@ -194,6 +195,7 @@ fn measure(id: PartitionId, position: &SharePosition, backlog: &Backlog) -> Part
             row.pending_dead_letters += range.end - range.first;
         }
     }
+
     row.lag += row.pending_dead_letters;
     row
 }

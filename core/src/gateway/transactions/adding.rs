@@ -34,6 +34,7 @@ impl TransactionsCall {
             let refuse = |code: ErrorCode| AddPartitionsToTxnResponse { error_code: code.code(), ..Default::default() };
             context.require(Operation::ClusterAction, Resource::CLUSTER).map_err(refuse)?;
         }
+
         let transactions = if is_broker { request.transactions } else { vec![only_transaction(request)] };
         let mut answers = Gather::new(transactions.len());
         let mut asked = Vec::new();
@@ -47,6 +48,7 @@ impl TransactionsCall {
                 true => TxnCall::Verify { producer, partitions },
                 false => TxnCall::Add { producer, partitions, bumps_epoch: is_broker },
             };
+
             match topic_results
                 .iter()
                 .flat_map(|topic| &topic.results_by_partition)
@@ -57,6 +59,7 @@ impl TransactionsCall {
             }
             asked.push(Adding { transactional_id: transaction.transactional_id, topic_results });
         }
+
         Ok(Self { asked: Asked::AddPartitions(asked), answers, awaits_producer_id: false })
     }
 
@@ -96,6 +99,7 @@ pub(super) fn added(mut results: Vec<Adding>, answers: &[TxnResponse], version: 
             }
         }
     }
+
     match version >= BROKERS_VERSION {
         true => AddPartitionsToTxnResponse { results_by_transaction: results, ..Default::default() },
         false => AddPartitionsToTxnResponse {

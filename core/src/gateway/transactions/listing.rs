@@ -100,6 +100,7 @@ fn select(
     // Clients ask again only after this error.
     let all: Vec<_> =
         answers.iter().map(known).collect::<Result<_, _>>().map_err(|_| ErrorCode::CoordinatorLoadInProgress)?;
+
     let states: BTreeSet<_> = request.state_filters.iter().map(String::as_str).collect();
     let producers: BTreeSet<_> = request.producer_id_filters.iter().collect();
     let passes = |state: &TxnState| {
@@ -108,6 +109,7 @@ fn select(
             && (request.duration_filter < 0
                 || context.now.wall.0.saturating_sub(state.began.0) > request.duration_filter)
     };
+
     let found = all
         .into_iter()
         .flat_map(KnownTransactions::iter)
@@ -117,6 +119,7 @@ fn select(
         producer_id: state.producer.id.0,
         transaction_state: state.status.name().to_owned(),
     });
+
     match request.transactional_id_pattern.as_deref() {
         None | Some("") => Ok(rows.collect()),
         Some(pattern) => Pattern::new(pattern)?.select(rows, |row| &row.transactional_id),

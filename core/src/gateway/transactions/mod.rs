@@ -57,6 +57,7 @@ impl TransactionsCall {
             None if context.may_write_somewhere() => Ok(()),
             None => context.require(Operation::IdempotentWrite, Resource::CLUSTER),
         };
+
         let rejection = match request.transactional_id.as_deref() {
             _ if allowed.is_err() => allowed.err(),
             // A producer that knows one of the two without the other is confused.
@@ -68,6 +69,7 @@ impl TransactionsCall {
             }
             Some(_) | None => None,
         };
+
         let mut call = Self::new(Asked::Init(request), 1);
         match rejection {
             Some(code) => call.answers.set(0, Err(code)),
@@ -113,12 +115,14 @@ impl TransactionsCall {
 
     /// The response to a complete request.
     pub(super) fn end(self, context: &mut Context<'_>) -> AnyResponse {
+        // Versions before KIP-588 do not know PRODUCER_FENCED.
         let knows_fenced =
             context.version >= if matches!(self.asked, Asked::Init(_)) { INIT_FENCED_VERSION } else { FENCED_VERSION };
         let known = |code| {
             if code == ErrorCode::ProducerFenced && !knows_fenced { ErrorCode::InvalidProducerEpoch } else { code }
         };
         let answers: Vec<_> = self.answers.finish().into_iter().map(|answer| answer.map_err(known)).collect();
+
         let (error, producer) = match answers.first() {
             Some(Ok(TxnReply::Producer(producer))) => (ErrorCode::None, *producer),
             Some(Ok(TxnReply::Aborting)) => (ErrorCode::ConcurrentTransactions, Producer::NONE),
@@ -128,6 +132,7 @@ impl TransactionsCall {
         let error_code = error.code();
         let producer_id = producer.id.0;
         let producer_epoch = producer.epoch.0;
+
         match self.asked {
             Asked::Init(request) => {
                 if let (Some(id), [Ok(TxnReply::Aborting)]) = (&request.transactional_id, &answers[..]) {
@@ -176,6 +181,7 @@ impl TransactionsCall {
             }
             (_, Ok(_)) => unreachable!("no other request takes a producer id"),
         };
+
         ask(&mut self.answers, 0, context, id, call);
     }
 }

@@ -60,6 +60,7 @@ impl MarkersCall {
             .finish()
             .into_iter()
             .map(|outcome| outcome.map_or_else(|rejection| rejection.code, |_| ErrorCode::None));
+
         let results = self.markers.into_iter().map(|marker| {
             let topics = marker.topics.into_iter().map(|topic| {
                 let rows = topic.partition_indexes.into_iter().zip(codes.by_ref());
@@ -71,6 +72,7 @@ impl MarkersCall {
             });
             WritableTxnMarkerResult { producer_id: marker.producer_id, topics: topics.collect() }
         });
+
         WriteTxnMarkersResponse {
             markers: merged_rows(results, |result| result.producer_id, |result| &mut result.topics),
         }

@@ -34,6 +34,7 @@ impl Transition<'_> {
         if !intact.is_empty() {
             return intact;
         }
+
         // An older broker reports nothing.
         if !has_hardening(self.image) {
             return running;
@@ -41,6 +42,7 @@ impl Transition<'_> {
         if self.election == Election::Unclean {
             return longest(&self.after, running);
         }
+
         match elr {
             [only] => self.continuations_of(*only),
             _ => self.long_enough(elr, running),
@@ -61,15 +63,18 @@ impl Transition<'_> {
         let after = &self.after;
         let available = if self.topic.config.unclean_leader_election_enable { running.len() } else { elr.len() };
         let needed = after.isr_min.max(COMPARED_MIN).min(available);
+
         let have_reported = running.iter().all(|member| after.reported_log(*member).is_some());
         let is_compared = |broker| elr.contains(&broker) || have_reported && after.unverified.contains(&broker);
         let logs: Vec<ReportedLog> =
             after.reported_logs.iter().copied().filter(|log| is_compared(log.broker)).collect();
+
         let members = longest(after, running);
         let Some(best) = members.first().and_then(|member| after.reported_log(*member)) else { return Vec::new() };
         let longer = logs.iter().filter(|log| continues(log, best)).map(|log| log.broker);
         let longer = self.candidates(&longer.collect::<Vec<_>>());
         let leaders = if longer.is_empty() { members } else { longest(after, longer) };
+
         let end = leaders.first().and_then(|leader| after.reported_log(*leader)).map(|log| log.end);
         let compared = logs.iter().filter(|log| Some(log.end) <= end).count();
         if compared >= needed { leaders } else { Vec::new() }
@@ -81,6 +86,7 @@ impl Transition<'_> {
         if running == [member] {
             return running;
         }
+
         let logs: Option<Vec<_>> = running.iter().map(|replica| self.after.reported_log(*replica)).collect();
         let Some((logs, own)) = logs.zip(self.after.reported_log(member)) else { return Vec::new() };
         let continuing = logs.into_iter().filter(|log| log.broker == member || continues(log, own));

@@ -11,6 +11,7 @@ impl ClassicGroup {
             State::Stable => self.protocol.as_deref(),
             State::Empty | State::PreparingRebalance(_) | State::CompletingRebalance => None,
         };
+
         let members = self.members().map(|member| DescribedGroupMember {
             member_id: member.id.to_string(),
             group_instance_id: member.instance_id.as_deref().map(str::to_owned),
@@ -19,6 +20,7 @@ impl ClassicGroup {
             member_metadata: protocol.and_then(|name| member.protocols.metadata(name)).cloned().unwrap_or_default(),
             member_assignment: member.assignment.clone(),
         });
+
         DescribedGroup {
             group_id: id.to_owned(),
             group_state: self.state.name().to_owned(),

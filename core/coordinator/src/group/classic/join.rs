@@ -120,10 +120,12 @@ impl Classic<'_, '_> {
             }
             State::CompletingRebalance | State::Stable => member.is_some() || group.members.size() < size_max,
         };
+
         let bytes = group.bytes - member.map_or(0, |member| member.protocols.bytes()) + join.protocols().bytes();
         if fits && bytes <= CLASSIC_GROUP_BYTES_MAX {
             return Ok(());
         }
+
         if group.members.contains_key(id) || group.pending_join.contains(id) {
             self.remove_member(id);
             self.rebalance_after_removal("a member was rejected because the group is full");
@@ -139,9 +141,11 @@ impl Classic<'_, '_> {
                 None => self.add_member(join, id),
             }
         } else if join.needs_id_first() {
+            // The client must rejoin with this id, so that retries of a first join do not each add a member (KIP-394).
             if self.group.pending_join.size() >= GROUP_PENDING_MEMBERS_MAX {
                 return Err(ErrorCode::GroupMaxSizeReached);
             }
+
             let timeout = millis(join.request.session_timeout_ms);
             self.draft.set_timer(&self.id, GroupTimer::Session(MemberId::clone(&id)), timeout);
             let response = join_error(&id, ErrorCode::MemberIdRequired);
@@ -201,6 +205,7 @@ impl Classic<'_, '_> {
         let leader = self.group.leader.as_deref().unwrap_or_default().to_owned();
         self.fail_superseded(replaced, ErrorCode::FencedInstanceId);
         self.draft.cancel_timer(&self.id, GroupTimer::Session(replaced.into()));
+
         let mut member = Member::clone(&self.group.take(replaced).expect("a static name leads to its member"));
         let others_wait = self.group.others_wait_for(&member);
         member.id = MemberId::clone(&id);
@@ -208,10 +213,12 @@ impl Classic<'_, '_> {
         join.fill(&mut member);
         self.draft.set_timer(&self.id, GroupTimer::Session(MemberId::clone(&id)), member.session_timeout);
         self.group.put(member);
+
         if leader == replaced {
             self.group.leader = Some(MemberId::clone(&id));
         }
         self.group.pending_sync.remove_mut(replaced);
+
         match self.group.state {
             State::Stable if self.group.select_protocol() == self.group.protocol && !others_wait => {
                 self.keep_assignment(join, &id, leader);

@@ -41,6 +41,7 @@ impl Classic<'_, '_> {
             _ if self.group.pending_join.contains(id) => id.into(),
             instance_id => MemberId::clone(&self.group.validate_member(id, instance_id)?.id),
         };
+
         self.remove_member(&id);
         let reason = identity.reason.as_deref().filter(|reason| !reason.is_empty()).unwrap_or("left the group");
         self.draft.event(GroupEvent::MemberRemoved {

@@ -324,18 +324,22 @@ impl ClassicGroup {
         assert_eq!(self.bytes, self.members.values().map(|member| member.protocols.bytes()).sum(), "bytes are counted");
         assert!(self.leader.as_ref().is_none_or(|leader| self.members.contains_key(leader)), "the leader is a member");
         assert_eq!(self.leader.is_none(), self.members.is_empty(), "who has members has a leader");
+
         for (instance_id, member) in &self.static_members {
             let instance = self.members.get(member).and_then(|member| member.instance_id.as_ref());
             assert_eq!(instance, Some(instance_id), "a static name leads to its member");
         }
+
         for member in self.members.values() {
             let is_joining = matches!(self.state, State::PreparingRebalance(_));
             assert!(member.join.is_none() || is_joining, "a join waits for a rebalance that is being prepared");
             let is_syncing = self.state == State::CompletingRebalance;
             assert!(member.sync.is_none() || is_syncing, "a sync waits for an assignment that is to come");
         }
+
         assert!(self.pending_sync.iter().all(|id| self.members.contains_key(id)), "who is to sync is a member");
         assert!(!self.pending_join.iter().any(|id| self.members.contains_key(id)), "who is to join is none yet");
+
         match self.state {
             State::Empty => assert!(self.members.is_empty(), "an empty group has no members"),
             State::CompletingRebalance | State::Stable => assert!(!self.members.is_empty(), "a generation has members"),

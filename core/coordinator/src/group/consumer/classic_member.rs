@@ -46,6 +46,7 @@ impl Consumer<'_, '_> {
             id => id.into(),
         };
         self.check_size(&id)?;
+
         let protocols = join.protocols();
         if request.protocol_type != CONSUMER_PROTOCOL_TYPE || !self.group.supports_classic(&protocols) {
             return Err(ErrorCode::InconsistentGroupProtocol);
@@ -53,16 +54,19 @@ impl Consumer<'_, '_> {
         if is_unknown && join.instance_id().is_none() && join.needs_id_first() {
             return Ok(join_error(&id, ErrorCode::MemberIdRequired));
         }
+
         let (protocol, metadata) = protocols.first().expect("who shares a protocol has one");
         let protocol = protocol.to_string();
         let subscription =
             ConsumerProtocolSubscription::from_bytes(metadata).map_err(|_| ErrorCode::InconsistentGroupProtocol)?;
+
         let may_be_new = is_unknown || join.instance_id().is_none();
         let before = self.find_member(&id, join.instance_id(), may_be_new, None)?;
         let owned = to_reported(&subscription.owned_partitions, self.draft.coordinator.image());
         let updated = update(&before, join, protocols, subscription);
         let change = self.update_member(&before, &updated, join.client)?;
         self.check_topics(change.as_deref(), join.client);
+
         let had_consumers = before.classic.is_none() && before.instance_id.is_some();
         if had_consumers && self.can_downgrade() {
             // The member inherits its predecessor's partitions. A rebalance is needed only if its subscription differs,
@@ -71,11 +75,14 @@ impl Consumer<'_, '_> {
             self.downgrade(change.is_some() || !self.group.is_reconciled());
             return Ok(joined(&id, generation, protocol));
         }
+
         self.update_targets();
         self.reconcile(&id, Some(&owned));
+
         self.cancel(GroupTimer::ClassicJoin(MemberId::clone(&id)));
         self.draft.set_timer(&self.id, GroupTimer::Session(MemberId::clone(&id)), millis(request.session_timeout_ms));
         self.draft.set_timer(&self.id, GroupTimer::ClassicSync(MemberId::clone(&id)), updated.rebalance_timeout());
+
         let epoch = self.group.member(&id)?.epoch;
         Ok(joined(&id, epoch, protocol))
     }
@@ -95,10 +102,12 @@ impl Consumer<'_, '_> {
         if differs(&request.protocol_type, CONSUMER_PROTOCOL_TYPE) || differs(&request.protocol_name, &protocol) {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
+
         if self.group.epoch > member.epoch && member.state != MemberState::Unrevoked {
             self.expect_join(&member);
             return Err(ErrorCode::RebalanceInProgress);
         }
+
         self.cancel(GroupTimer::ClassicSync(MemberId::clone(&member.id)));
         self.draft.set_timer(&self.id, GroupTimer::Session(MemberId::clone(&member.id)), session_timeout);
         Ok(SyncGroupResponse {

@@ -53,6 +53,7 @@ impl ConsumerGroup {
         for (topic, index) in member.owned() {
             owned.entry(topic).or_default().insert(index);
         }
+
         Member {
             member_id: member.id.to_string(),
             instance_id: text(&member.instance_id),

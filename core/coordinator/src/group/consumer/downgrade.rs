@@ -41,12 +41,14 @@ impl Consumer<'_, '_> {
             })
         });
         let group = ClassicGroup::of_consumers(converted.collect(), generation, self.draft.now.wall);
+
         self.dissolve(&members);
         let mut classic = Classic::new(self.draft, GroupId::clone(&self.id), group);
         for member in &members {
             let timeout = member.classic.as_ref().map(|classic| classic.session_timeout).unwrap_or_default();
             classic.restart_session(&member.id, timeout);
         }
+
         if with_rebalance {
             classic.record_leaderless();
             classic.prepare_rebalance("the last member of the consumer protocol has left");

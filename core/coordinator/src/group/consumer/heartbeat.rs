@@ -70,6 +70,7 @@ fn validate(heartbeat: &Heartbeat<'_>) -> Result<(), ErrorCode> {
     let is_empty = |text: &Option<String>| text.as_deref() == Some("");
     let needs_id = request.member_epoch != 0 || heartbeat.version >= CLIENT_GENERATED_IDS;
     let has_subscription = request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some();
+
     let is_valid = match request.member_epoch {
         _ if request.group_id.is_empty() || is_empty(&request.instance_id) || is_empty(&request.rack_id) => false,
         _ if needs_id && request.member_id.is_empty() => false,
@@ -83,6 +84,7 @@ fn validate(heartbeat: &Heartbeat<'_>) -> Result<(), ErrorCode> {
     if !is_valid {
         return Err(ErrorCode::InvalidRequest);
     }
+
     match &request.server_assignor {
         Some(name) if !assignor::is_supported(name) => Err(ErrorCode::UnsupportedAssignor),
         _ => Ok(()),
@@ -127,6 +129,7 @@ fn open<'d, 'c>(draft: &'d mut Draft<'c>, id: &str, is_joining: bool) -> Result<
             Err(ErrorCode::GroupIdNotFound)
         };
     };
+
     match (&group.consumer, &group.classic) {
         (Some(consumer), _) => Ok(Consumer::new(draft, id, consumer.clone())),
         (None, _) if !is_joining => Err(ErrorCode::GroupIdNotFound),
@@ -149,17 +152,23 @@ impl Consumer<'_, '_> {
             id => id.to_owned(),
         };
         self.check_size(&id)?;
+
         let is_joining = request.member_epoch == 0;
         let reported = ReportedState { epoch: request.member_epoch, owned: request.topic_partitions.as_deref() };
         let before = self.find_member(&id, request.instance_id.as_deref(), is_joining, Some(reported))?;
         let updated = update(&before, heartbeat);
         let change = self.update_member(&before, &updated, heartbeat.client)?;
         self.check_topics(change.as_deref(), heartbeat.client);
+
         self.update_targets();
         self.reconcile(&id, request.topic_partitions.as_deref());
+
         let times = self.draft.coordinator.member_times(&self.id);
         self.draft.set_timer(&self.id, GroupTimer::Session(id.as_str().into()), times.session_timeout);
+
         let after = Arc::clone(self.group.member(&id)?);
+
+        // A client sends all fields after an error or a lost response, so it may have missed its assignment.
         let is_full = request.rebalance_timeout_ms != -1
             && (request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some())
             && request.topic_partitions.is_some();
@@ -201,6 +210,7 @@ impl Consumer<'_, '_> {
                 return if is_released { Ok(self.replace(&former, id)) } else { Err(ErrorCode::UnreleasedInstanceId) };
             }
         };
+
         if let Some(reported) = reported {
             check_epoch(&member, &reported)?;
         }
@@ -230,12 +240,14 @@ impl Consumer<'_, '_> {
         if is_new || *before != *updated {
             self.record_metadata(updated);
         }
+
         if before.regex != updated.regex {
             if let Some(regex) = updated.regex.as_ref().filter(|regex| !self.is_resolved(regex)) {
                 self.resolve(regex, client)?;
             }
             self.remove_unused_regexes();
         }
+
         let has_changed = before.topics != updated.topics || before.regex != updated.regex;
         let what = if is_new { "joins" } else { "changes its subscription" };
         Ok(has_changed.then(|| format!("{} {what}", updated.id)))
@@ -248,6 +260,7 @@ impl Consumer<'_, '_> {
         // Metadata that was checked before a downgrade does not count.
         let before = self.draft.coordinator.group(&self.id).filter(|group| group.consumer.is_some());
         let seen = before.and_then(|group| group.seen);
+
         if seen.is_none_or(|seen| seen.image != image) {
             let now = self.draft.now.mono;
             let may_resolve = seen.is_none_or(|seen| now.since(seen.at) >= RESOLVE_INTERVAL);
@@ -259,6 +272,7 @@ impl Consumer<'_, '_> {
                 return self.bump_epoch(reason);
             }
         }
+
         if change.is_some() {
             self.bump_epoch(reason);
         }

@@ -115,6 +115,7 @@ impl ConsumerMember {
                 protocols: protocols.map(|one| (Arc::from(one.name.as_str()), one.metadata.clone())).collect(),
             })
         });
+
         Self {
             instance_id: text(&value.instance_id),
             rack_id: text(&value.rack_id),
@@ -139,6 +140,7 @@ impl ConsumerMember {
             session_timeout_ms: i32::try_from(classic.session_timeout.as_millis()).expect("it came from an i32"),
             supported_protocols: classic.protocols.iter().map(protocol).collect(),
         });
+
         ConsumerGroupMemberMetadataValue {
             instance_id: text(&self.instance_id),
             rack_id: text(&self.rack_id),
@@ -164,6 +166,7 @@ impl ConsumerMember {
                 ..self
             };
         };
+
         let epoch = value.member_epoch;
         Self {
             epoch,

@@ -301,6 +301,7 @@ impl ConsumerGroup {
     /// Asserts the module's invariants.
     pub fn check(&self) {
         assert!(self.assignment_epoch <= self.epoch, "targets are for an epoch that has begun");
+
         let mut owned = BTreeMap::new();
         for member in self.members() {
             for partition in member.owned() {
@@ -312,10 +313,12 @@ impl ConsumerGroup {
             assert_eq!(!member.revoking.is_empty(), is_revoking, "{} knows whether it must give up", member.id);
         }
         assert!(owned.into_iter().eq(self.owners.iter().map(|(partition, member)| (*partition, member))));
+
         for (instance_id, member) in &self.static_members {
             let instance = self.members.get(member).and_then(|member| member.instance_id.as_ref());
             assert_eq!(instance, Some(instance_id), "a static name leads to its member");
         }
+
         let mut totals = Totals::default();
         for member in self.members() {
             totals.set_member(member, &self.target(&member.id), true);
@@ -324,6 +327,7 @@ impl ConsumerGroup {
             totals.set_target(target, true);
         }
         assert_eq!(self.totals, totals, "the totals are those of all members");
+
         let mut targeted = BTreeSet::new();
         for (member, target) in &self.targets {
             assert!(self.members.contains_key(member), "{member} has a target, and is a member");

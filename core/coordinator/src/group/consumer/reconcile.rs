@@ -40,6 +40,7 @@ impl Consumer<'_, '_> {
         if next == *member {
             return;
         }
+
         // Classic members get a deadline to rejoin instead.
         if next.classic.is_none() {
             match next.state {
@@ -52,6 +53,7 @@ impl Consumer<'_, '_> {
                 }
             }
         }
+
         self.record_assignment(&next);
     }
 
@@ -99,6 +101,7 @@ fn compute_next(
     let is_target = |topic: &TopicId, index: &i32| {
         wanted.contains(topic) && target.get(topic).is_some_and(|all| all.contains(index))
     };
+
     let mut assigned = Owned::new();
     let mut revoking = Owned::new();
     for (topic, partitions) in &*member.assigned {
@@ -107,12 +110,16 @@ fn compute_next(
             part.entry(*topic).or_default().insert(*index, *epoch);
         }
     }
+
+    // The member stays in its epoch until it has confirmed the revocation.
     if !revoking.is_empty() && still_owns(reported, &revoking) {
         let state = MemberState::Unrevoked;
         let mut next = ConsumerMember { state, assigned: assigned.into(), revoking: revoking.into(), ..member.clone() };
         next.move_to(member.epoch);
         return next;
     }
+
+    // Partitions that another member still owns follow in a later heartbeat.
     let mut state = MemberState::Stable;
     for (topic, indexes) in target.iter().filter(|(topic, _)| wanted.contains(topic)) {
         for index in indexes {
@@ -126,6 +133,7 @@ fn compute_next(
             }
         }
     }
+
     let mut next = ConsumerMember { state, assigned: assigned.into(), revoking: Arc::default(), ..member.clone() };
     next.move_to(group.assignment_epoch);
     next

@@ -35,14 +35,17 @@ pub(super) fn upgrade<'d, 'c>(
     {
         return Err(ErrorCode::GroupIdNotFound);
     }
+
     let image = draft.coordinator.image();
     let mut taken = BTreeSet::new();
     let members: Option<Vec<_>> = classic.members().map(|member| convert(member, classic, image, &mut taken)).collect();
     let members = members.ok_or(ErrorCode::GroupIdNotFound)?;
+
     for member in classic.members() {
         request_rejoin(draft, member);
     }
     draft.record(GroupRecord::GroupMetadata(GroupMetadataKey { group: id.to_string() }, None));
+
     let mut consumer = Consumer::new(draft, id, ConsumerGroup::default());
     consumer.adopt(members, classic.generation);
     Ok(consumer)
@@ -53,11 +56,13 @@ impl Consumer<'_, '_> {
         for member in &members {
             self.record_metadata(member);
         }
+
         let key = ConsumerGroupMetadataKey { group_id: self.id.to_string() };
         // The topics that the classic leader saw are unknown, so a hash of 0 forces a new assignment.
         let value = ConsumerGroupMetadataValue { epoch, metadata_hash: 0 };
         self.record(GroupRecord::ConsumerGroupMetadata(key, Some(value)));
         self.record_target_epoch(epoch);
+
         for member in &members {
             let owned = member.assigned.iter().map(|(topic, indexes)| (*topic, indexes.keys().copied().collect()));
             self.record_target(&member.id, &owned.collect());
@@ -91,6 +96,7 @@ fn convert(
         None => member.protocols.first()?.1,
     };
     let subscription = ConsumerProtocolSubscription::from_bytes(metadata).ok()?;
+
     let assigned = if member.assignment.is_empty() {
         Owned::new()
     } else {
@@ -101,6 +107,7 @@ fn convert(
         }
         convert_assignment(&assignment, group.generation, image, taken)
     };
+
     Some(ConsumerMember {
         instance_id: member.instance_id.clone(),
         rack_id: subscription.rack_id.as_deref().map(Arc::from),

@@ -34,6 +34,7 @@ pub(in crate::group) fn decide_commit(
         CommitKind::Plain(version) => validate_commit(draft, *version, request),
         CommitKind::Transactional(..) => validate_in_transaction(draft, request),
     };
+
     match validated {
         Ok(()) => respond(request, |topic, partition| {
             let outcome = commit_one(draft, request, topic, partition);
@@ -76,16 +77,21 @@ fn validate_commit(draft: &mut Draft<'_>, version: i16, request: &OffsetCommitRe
     let coordinator = draft.coordinator;
     let Some((id, group)) = coordinator.groups().get_key_value(request.group_id.as_str()) else {
         return match request.generation_id_or_member_epoch {
+            // A consumer that assigns its own partitions commits without a generation, and needs no existing group.
             ..0 => Ok(()),
             _ if version >= MISSING_GROUP_HAS_A_CODE => Err(ErrorCode::GroupIdNotFound),
             _ => Err(ErrorCode::IllegalGeneration),
         };
     };
+
     if let Some(consumer) = &group.consumer {
         return consumer.validate_commit(version, request);
     }
+
     let classic = group.classic();
     validate_classic_commit(&classic, request)?;
+
+    // A commit also renews the member's session.
     if matches!(classic.state, State::Stable | State::PreparingRebalance(_))
         && let Some(member) = classic.member(&request.member_id)
     {
@@ -147,6 +153,7 @@ fn commit_one(
     if metadata.encode_utf16().count() > draft.config().offset_metadata_max_bytes {
         return ErrorCode::OffsetMetadataTooLarge;
     }
+
     let WallMs(now) = draft.now.wall;
     let key = OffsetCommitKey {
         group: request.group_id.clone(),

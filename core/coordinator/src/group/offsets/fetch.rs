@@ -24,11 +24,13 @@ pub(in crate::group) fn fetch(
     {
         return fetch_error(request, error);
     }
+
     let offsets = group.map_or(&none, |group| &group.offsets);
     let mut topics = match &request.topics {
         Some(topics) => topics.iter().map(|topic| fetch_topic(offsets, &known.image, topic)).collect(),
         None => fetch_all(offsets, &known.image),
     };
+
     if requires_stable {
         for topic in &mut topics {
             withhold_unstable(known, &request.group_id, topic);

@@ -49,6 +49,7 @@ pub(in crate::group) fn decide_sweep(draft: &mut Draft<'_>, sweep: Sweep) {
     {
         next = left.next();
     }
+
     draft.soft(Soft::SweptUpTo(sweep, next.map(|(id, _)| GroupId::clone(id))));
     let timer = TimerKey::Sweep(sweep);
     draft.soft(match (next, sweep) {
@@ -72,12 +73,14 @@ fn sweep_group(draft: &mut Draft<'_>, sweep: Sweep, id: &GroupId, group: &Group,
         // The tombstones of one share group may fill the decision.
         return !share::remove_deleted_topics(draft, id);
     }
+
     let image = draft.coordinator.image();
     let now = draft.now.wall;
     // A tombstone would supersede a pending transactional commit.
     let pending = &draft.coordinator.known().pending;
     let expires = sweep == Sweep::Expired;
     work.offsets = work.offsets.saturating_sub(1);
+
     let mut left = 0;
     for (topic, partition, committed) in group.offsets.iter() {
         work.offsets = work.offsets.saturating_sub(1);
@@ -93,6 +96,7 @@ fn sweep_group(draft: &mut Draft<'_>, sweep: Sweep, id: &GroupId, group: &Group,
         work.bytes = bytes;
         remove(draft, id, topic, partition);
     }
+
     let is_abandoned = !group.has_members() && group.classic.as_ref().is_none_or(ClassicGroup::is_abandoned);
     if expires && left == 0 && is_abandoned && pending.of_group(id).next().is_none() {
         let Some(bytes) = work.bytes.checked_sub(id.len()) else { return false };

@@ -187,6 +187,7 @@ impl<'d, 'c> GroupDraft<'d, 'c> {
                 (0..topic.partition_count() as i32).collect()
             },
         };
+
         let added: Vec<_> = topics.into_iter().filter(is_new).map(describe).collect();
         if !added.is_empty() {
             self.record_topics(

@@ -12,10 +12,12 @@ pub(super) fn assign(input: &Input) -> Vec<Assignment> {
         // Static members come first, so that their ranges do not shift when other members join or leave.
         (subscriber.instance_id.is_none(), subscriber.instance_id.as_ref(), &subscriber.id)
     });
+
     for (topic, count) in &input.partition_counts {
         let members: Vec<usize> =
             order.iter().copied().filter(|index| input.subscribers[*index].topics.contains(topic)).collect();
         let Ok(members_len) = i32::try_from(members.len()) else { continue };
+
         let mut next = 0;
         for (place, member) in (0..).zip(members) {
             let len = count / members_len + i32::from(place < count % members_len);

@@ -69,10 +69,12 @@ impl Balance {
             let next = numbers.len();
             class_of.push(*numbers.entry(&subscriber.topics).or_insert(next));
         }
+
         let mut classes = vec![BTreeSet::new(); numbers.len()];
         for (member, class) in class_of.iter().enumerate() {
             classes[*class].insert((0, member));
         }
+
         let mut subscribed_classes = BTreeMap::<TopicId, Vec<usize>>::new();
         for (topics, class) in numbers {
             for topic in topics.iter() {
