@@ -136,7 +136,7 @@ pub enum Event {
         partition: PartitionId,
         /// The topic's name.
         topic: String,
-        /// In which epoch.
+        /// The new leader epoch.
         leader_epoch: LeaderEpoch,
     },
     /// This broker follows a partition from now on, in a new leader epoch.
@@ -145,9 +145,9 @@ pub enum Event {
         partition: PartitionId,
         /// The topic's name.
         topic: String,
-        /// Whom, if anybody leads.
+        /// The leader, if there is one.
         leader: Option<BrokerId>,
-        /// In which epoch.
+        /// The new leader epoch.
         leader_epoch: LeaderEpoch,
     },
     /// This broker no longer has a replica of a partition, which was reassigned or deleted.
@@ -215,7 +215,7 @@ pub enum Event {
         /// What is wrong.
         reason: String,
     },
-    /// Something about corruption in a replica.
+    /// Corruption was found in a replica, or its state has changed.
     Integrity {
         /// The partition.
         partition: PartitionId,
@@ -348,7 +348,7 @@ pub enum Event {
     Group(GroupEvent),
     /// A share group needs attention.
     Share(Box<ShareEvent>),
-    /// Something about tiered storage.
+    /// An event of tiered storage.
     Tiering(TieringEvent),
     /// A restore point was stored, or is delayed.
     RestorePoint(PointEvent),

@@ -22,13 +22,13 @@ use crate::time::Instant;
 /// Everything that is measured.
 #[derive(Debug, Default)]
 pub struct Measures {
-    /// What is counted when it is asked for.
+    /// The values that are sampled at the time of measuring.
     pub gauges: BTreeMap<Gauge, usize>,
     /// The requests that were answered.
     pub requests: RequestTimes,
-    /// From asking for a sync until it has ended.
+    /// The durations of syncs, from request to completion.
     pub syncs: Histogram,
-    /// The same for WAL writes.
+    /// The durations of WAL writes, from request to completion.
     pub wal_writes: Histogram,
     /// Bytes that scrubs have verified.
     pub scrubbed_bytes: u64,
@@ -48,9 +48,9 @@ pub struct Measures {
     pub tiers: Vec<TierMeasures>,
     /// The age of the newest restore point, on the broker that coordinates them.
     pub restore_point_age: Option<Duration>,
-    /// The newest metadata, once this start is registered in them.
+    /// The newest metadata image, once this incarnation is registered in it.
     pub image: Option<Arc<Image>>,
-    /// Whether those may be out of date, for lack of contact to the controller.
+    /// Whether the image may be out of date, for lack of contact with the controller.
     pub is_lease_expired: bool,
     /// The voters of the metadata quorum.
     pub voters: Vec<Voter>,
@@ -69,17 +69,17 @@ pub enum Gauge {
     ShareSessions,
     /// Replicas on this broker, leaders and followers.
     Replicas,
-    /// Partitions that are led.
+    /// Partitions that this broker leads.
     Leaders,
-    /// Those of them with a replica that is not in sync.
+    /// Partitions led here with a replica that is not in sync.
     UnderReplicated,
-    /// Those of them with too few replicas in sync for `acks=all`.
+    /// Partitions led here with too few replicas in sync for `acks=all`.
     UnderMinIsr,
-    /// Those of them that reject clients, because another broker may have taken over.
+    /// Partitions led here that reject clients, because another broker may have taken over.
     UnconfirmedLeaders,
     /// Replicas in which corruption was found.
     DamagedReplicas,
-    /// Those of them that reject clients.
+    /// Damaged replicas that reject clients.
     OfflineReplicas,
     /// The memory of the cache of tiered storage.
     RemoteCacheBytes,
@@ -199,14 +199,14 @@ pub struct ShareCounters {
 /// A histogram of durations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Histogram {
-    /// How often it was within each of [`Self::BOUNDS_US`] and not within the one before; last, beyond all.
+    /// The count for each bucket of [`Self::BOUNDS_US`], not cumulative. The last one is for longer durations.
     pub counts: [u64; Self::BOUNDS_US.len() + 1],
     /// All of the times together.
     pub sum: Duration,
 }
 
 impl Measures {
-    /// Adds another shard's.
+    /// Adds the measures of another shard.
     pub fn add(&mut self, mut other: Self) {
         for (gauge, value) in other.gauges {
             *self.gauges.entry(gauge).or_default() += value;
@@ -270,7 +270,7 @@ impl Histogram {
         100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 1_000_000, 2_500_000, 10_000_000,
     ];
 
-    /// Counts one more time.
+    /// Records a duration.
     pub fn note(&mut self, took: Duration) {
         let bucket = Self::BOUNDS_US.partition_point(|bound| Duration::from_micros((*bound).into()) < took);
         self.counts[bucket] += 1;

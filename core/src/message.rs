@@ -38,7 +38,7 @@ use crate::txn::{TransactionalId, TxnCall, TxnResponse};
 pub enum ShardMessage {
     /// The controller's shard has committed new metadata. Images come in the order of their offsets.
     Image(Arc<Image>),
-    /// The sender works by the image of this offset, so answers that depend on it may leave.
+    /// The sender has adopted the image at this offset, so responses that depend on it may be sent.
     ImageAdopted {
         /// [`Image::offset`].
         offset: Offset,
@@ -55,7 +55,7 @@ pub enum ShardMessage {
     LeaseExpired(bool),
     /// The sender's partitions whose leader has no evidence that it still leads.
     Unconfirmed(Arc<BTreeSet<PartitionId>>),
-    /// The same for the leaders on other brokers.
+    /// The partitions whose leaders on other brokers have no evidence that they still lead.
     UnconfirmedElsewhere(Arc<BTreeSet<PartitionId>>),
     /// A broker has connected to this one's controller listener instead of its inter-broker listener, or no longer.
     Fallback {
@@ -120,10 +120,10 @@ pub enum ShardMessage {
         ticket: Ticket,
         /// The partition of `__consumer_offsets` that the coordinator is for.
         partition: PartitionId,
-        /// Who asks what.
+        /// The client and its request.
         ask: GroupClientRequest,
     },
-    /// The response to a [`ShardMessage::GroupRequest`]: what it tells is committed.
+    /// The response to a [`ShardMessage::GroupRequest`]. It reflects only committed state.
     GroupResponse {
         /// The request's ticket.
         ticket: Ticket,
@@ -150,10 +150,10 @@ pub enum ShardMessage {
         ticket: Ticket,
         /// The partition of `__transaction_state` that the coordinator is for.
         partition: PartitionId,
-        /// About which id, and what.
+        /// The transactional id, and the request about it.
         ask: Box<(TransactionalId, TxnCall)>,
     },
-    /// The response to a [`ShardMessage::TxnRequest`]: what it tells is committed.
+    /// The response to a [`ShardMessage::TxnRequest`]. It reflects only committed state.
     TxnResponse {
         /// The request's ticket.
         ticket: Ticket,
@@ -179,11 +179,11 @@ pub enum ShardMessage {
 /// What other nodes ask a member of the metadata quorum.
 #[derive(Debug)]
 pub enum QuorumRequest {
-    /// To take raft's messages.
+    /// Delivers Raft messages.
     RaftMessages(RaftMessagesRequest),
-    /// To become a member too.
+    /// Asks to join the quorum.
     Join(JoinQuorumRequest),
-    /// To say who this node is.
+    /// Asks for this node's identity and cluster.
     Probe(ProbeNodeRequest),
 }
 
@@ -198,10 +198,10 @@ pub enum Acks {
     All,
 }
 
-/// Something to do with partitions that one shard owns.
+/// A request about partitions that one shard owns.
 #[derive(Debug)]
 pub enum PartitionRequest {
-    /// Append one batch to each.
+    /// Append one batch to each partition.
     Produce {
         /// When to answer.
         acks: Acks,
@@ -226,12 +226,12 @@ pub enum PartitionRequest {
     /// Say how much there is to read, now and again whenever that changes, until [`PartitionRequest::Read`] or
     /// [`PartitionRequest::Unwatch`].
     Probe {
-        /// Where each reader stands.
+        /// The reader's position in each partition.
         targets: Vec<FetchTarget>,
         /// Whether to answer again after a change.
         watch: bool,
-        /// Given where these are all partitions of a fetch: then the response is [`PartitionResponse::Read`] as soon as
-        /// there is enough, and the last one.
+        /// Set if the targets are all partitions of a fetch. The owner then reads as soon as there is enough, and
+        /// [`PartitionResponse::Read`] is its final response.
         budget: Option<FetchBudget>,
     },
     /// Add targets to the watch of the probe with the same ticket, unless that has been answered with records.
@@ -251,7 +251,7 @@ pub enum PartitionRequest {
     },
     /// Read, and forget the watch of the probe with the same ticket.
     Read {
-        /// Where each reader stands, `bytes_max` being what the gateway has granted.
+        /// The reader's position in each partition, with the gateway's grant as `bytes_max`.
         targets: Vec<FetchTarget>,
     },
     /// Look offsets up by timestamp.
@@ -344,7 +344,7 @@ pub struct ProduceRejection {
     pub code: ErrorCode,
     /// What exactly is wrong, for the client's log.
     pub message: Option<String>,
-    /// Which records are to blame, where that can be told (KIP-467).
+    /// The invalid records, if they can be identified (KIP-467).
     pub records: Vec<RecordError>,
     /// The first offset that can be read, where the batch got as far as the log.
     pub log_start_offset: Option<Offset>,
@@ -356,7 +356,7 @@ impl From<ErrorCode> for ProduceRejection {
     }
 }
 
-/// Where a reader stands in one partition.
+/// A reader's position and limits in one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetchTarget {
     /// The partition.
@@ -367,7 +367,7 @@ pub struct FetchTarget {
     pub bytes_max: u64,
     /// Whether it gets one whole batch even if that is larger than `bytes_max`.
     pub at_least_one: bool,
-    /// The leader epoch that the reader believes in, if it says so (KIP-320).
+    /// The reader's current leader epoch, if it sends one (KIP-320).
     pub current_leader_epoch: Option<LeaderEpoch>,
     /// The epoch of the last record that the reader has, if it says so (KIP-595).
     pub last_fetched_epoch: Option<LeaderEpoch>,
@@ -384,15 +384,15 @@ pub struct FetchTarget {
 /// How much a fetch wants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetchBudget {
-    /// Bytes of records that are worth a response.
+    /// The bytes of records that end the wait.
     pub min_bytes: u64,
-    /// Bytes of records that it gets at most, but for the first batch.
+    /// The most bytes of records in the response. Only the first batch may exceed it.
     pub max_bytes: u64,
 }
 
 impl FetchBudget {
-    /// Whether a fetch is to be answered, given what each partition may give it and what was found there: there is
-    /// enough, or something must be told at once.
+    /// Whether a fetch should stop waiting, given each partition's byte limit and probe outcome: there are enough
+    /// bytes, or an outcome must be reported at once.
     pub fn is_met(&self, found: impl IntoIterator<Item = (u64, ProbeOutcome)>) -> bool {
         let mut total = 0_u64;
         for (bytes_max, outcome) in found {
@@ -407,7 +407,7 @@ impl FetchBudget {
     }
 }
 
-/// A replica that fetches from its leader: what it says of itself.
+/// The state that a follower reports in its fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetchingReplica {
     /// The broker.
@@ -451,9 +451,10 @@ impl ShardMessage {
 pub enum ProbeOutcome {
     /// About so many bytes can be read; 0 only if there are none.
     Bytes(u64),
-    /// The same, and the reader, a replica, does not know the high watermark yet: it should soon.
+    /// As `Bytes`, and the reader is a follower that should soon receive the new high watermark.
     Watermark(u64),
-    /// The same, and the replica must respond to a leadership check or can delete records, so the fetch does not wait.
+    /// As `Bytes`, and the follower must respond to a leadership check or can delete records, so the fetch does not
+    /// wait.
     News(u64),
     /// The read will return an error or a divergence, so the fetch does not wait.
     Refused,
@@ -464,7 +465,7 @@ pub enum ProbeOutcome {
 pub struct ReadOutcome {
     /// [`ErrorCode::None`] or why there are no records.
     pub code: ErrorCode,
-    /// The offsets that readers may know; −1 where the partition is not led here.
+    /// The high watermark; −1 where the partition is not led here.
     pub high_watermark: Offset,
     /// The end of what `read_committed` readers may see.
     pub last_stable_offset: Offset,
@@ -474,9 +475,9 @@ pub struct ReadOutcome {
     pub diverging_epoch: Option<(LeaderEpoch, Offset)>,
     /// The preferred read replica (KIP-392).
     pub preferred_replica: Option<BrokerId>,
-    /// What a replica must know beside them.
+    /// What a follower needs to know of the log besides the records.
     pub history: History,
-    /// The transactions among them that a `read_committed` reader must drop.
+    /// The aborted transactions among the records, which a `read_committed` reader must drop.
     pub aborted: Vec<AbortedTransaction>,
     /// Whole batches.
     pub records: Vec<FileSlice>,

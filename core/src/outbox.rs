@@ -293,7 +293,7 @@ pub enum Job {
     FindTimestamp(crate::log::TimestampSearch),
     /// Read a part of a group coordinator's log, which lies in these slices.
     LoadGroups(Vec<FileSlice>),
-    /// The same for a transaction coordinator.
+    /// Read a part of a transaction coordinator's log, which lies in these slices.
     LoadTransactions(Vec<FileSlice>),
     /// A step of a log's compaction.
     Compact(crate::log::CompactionStep),

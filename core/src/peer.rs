@@ -62,7 +62,7 @@ pub enum PeerEvent<P> {
     Broken(BrokerId),
 }
 
-/// Connections to other brokers. See the module's head.
+/// A pool of connections to other brokers. Each request carries a purpose `P`, which is returned with its outcome.
 #[derive(Debug)]
 pub struct Peers<P> {
     network: Network<P>,
@@ -94,7 +94,7 @@ impl<P> Peers<P> {
         Self::on(Network::new, config)
     }
 
-    /// The same, but each response is sent as soon as it is ready, so a request that waits delays no other. The
+    /// As [`Self::new`], but each response is sent as soon as it is ready, so a request that waits delays no other. The
     /// recipient still begins the requests in order.
     pub fn multiplexed(config: PeersConfig) -> Self {
         Self::on(Network::multiplexed, PeersConfig { client_id: config.client_id + MULTIPLEXED_SUFFIX, ..config })
@@ -119,7 +119,7 @@ impl<P> Peers<P> {
         }
     }
 
-    /// Takes over who the brokers are and where. What waits for one that is gone, or has moved, is lost.
+    /// Updates the brokers' addresses. Requests to a broker that is gone or has moved are lost.
     pub fn set_brokers(
         &mut self,
         now: Instant,
@@ -208,7 +208,7 @@ impl<P> Peers<P> {
         self.wake_at
     }
 
-    /// Gives up what has run out of time, tries again what is due.
+    /// Fails the requests that have timed out, and reconnects where the backoff has passed.
     pub fn handle_timeout(&mut self, now: Instant, out: &mut Outbox) -> Vec<PeerEvent<P>> {
         if self.wake_at.is_none_or(|at| at > now) { Vec::new() } else { self.drive(now, out) }
     }
@@ -223,7 +223,8 @@ impl<P> Peers<P> {
         self.network.check();
     }
 
-    /// Gives up what has run out of time, sends what can be sent, and hands all that is to be done to the driver.
+    /// Fails the requests that have timed out, sends the waiting ones that have a connection, and passes the effects to
+    /// the driver.
     fn drive(&mut self, now: Instant, out: &mut Outbox) -> Vec<PeerEvent<P>> {
         let arrivals = self.network.expire(now, &mut self.effects);
         let mut events = self.events_of(arrivals);

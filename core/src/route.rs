@@ -1,4 +1,4 @@
-//! The way to another broker, where records avoid the controller listener.
+//! Connection setup between brokers, for configurations in which records must avoid the controller listener.
 //!
 //! Machines name a broker by its controller address, and the driver lets a [`Route`] prepare each connection. That
 //! uses the [inter-broker listener](ReplicationListener), authenticates, and sends IdentifyBroker. Versions that never

@@ -54,7 +54,7 @@ struct Records {
     records: Vec<Bytes>,
 }
 
-/// The controller and its quorum member. See the module documentation.
+/// Runs the [`Controller`] on a member of the quorum, and holds each response until its decision is committed.
 pub struct QuorumHost {
     quorum: Quorum,
     config: Arc<BrokerConfig>,
@@ -154,7 +154,7 @@ impl QuorumHost {
         self.bootstrap_with(disk, now, member, &[])
     }
 
-    /// The same for a cluster that begins with this metadata.
+    /// As [`Self::bootstrap`], for a cluster that begins with this metadata.
     ///
     /// # Errors
     /// As [`Self::bootstrap`].

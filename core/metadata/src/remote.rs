@@ -10,7 +10,7 @@ use highwater_base::ids::{LeaderEpoch, Offset, PartitionId, PartitionIndex};
 
 use crate::record::Id;
 
-/// What [`RESTORE_EPOCH_STEP`] is for leader epochs.
+/// How far a restore advances the producer ids, as [`RESTORE_EPOCH_STEP`] does for leader epochs.
 pub const RESTORE_PRODUCER_ID_STEP: i64 = 1 << 36;
 
 /// The most leader epochs in a pointer.
@@ -69,7 +69,7 @@ pub struct Ownership {
     pub role: i32,
 }
 
-/// What a cluster is among those that use a bucket.
+/// A cluster's role among those that use a bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 pub enum Role {
     /// It is production, unless its predecessor turns out to be running.

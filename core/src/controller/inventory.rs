@@ -25,7 +25,7 @@ use crate::outbox::Halt;
 use crate::partition::directory;
 use crate::wal::Findings;
 
-/// See the module documentation.
+/// The partition directories found at startup, compared with those that the recovery points expect.
 #[derive(Debug)]
 pub(super) struct Inventory {
     /// The partitions that have a directory.

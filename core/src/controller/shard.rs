@@ -56,7 +56,7 @@ const MEMBERSHIP_LOST: &str = "the metadata log (cluster-metadata) is missing, a
 const NO_LISTENER: &str = "other nodes are listed, but this node has no listener for them; add one named INTERNAL to \
     listeners, or name one in controller.listener.names";
 
-/// The controller's shard. See the module documentation.
+/// Shard 0 of a node: owns the metadata log, runs the controller, and sends each committed image to the data shards.
 pub struct ControllerShard {
     disk: DiskWithReserve,
     space: SpaceMonitor,
@@ -267,7 +267,7 @@ impl ControllerShard {
         self.host.quorum()
     }
 
-    /// Asserts the invariants of everything in here. Slow: for tests and the simulator.
+    /// Asserts the invariants of the shard's parts. Slow: for tests and the simulator.
     pub fn check(&self) {
         self.host.check();
     }

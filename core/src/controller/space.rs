@@ -11,7 +11,7 @@ use crate::limits::SPACE_CHECK_INTERVAL;
 use crate::outbox::Outbox;
 use crate::time::{Instant, Reason};
 
-/// See the [module](self).
+/// Schedules the checks of the broker's free disk space.
 #[derive(Debug, Default)]
 pub(super) struct SpaceMonitor {
     next_check: Instant,

@@ -219,7 +219,7 @@ impl Gateway {
         }
     }
 
-    /// Reads the connections again that are muted until this time.
+    /// Unmutes the connections whose throttle time ends by `until`, and serves their deferred requests.
     pub(super) fn unmute(&mut self, now: Now, until: Instant, out: &mut Outbox) {
         // Collected first, because serving a deferred request may mute its connection again.
         let due: Vec<_> = std::iter::from_fn(|| self.throttle.muted.take_due(until)).collect();

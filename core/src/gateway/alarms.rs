@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::ids::ConnectionId;
 use crate::time::Instant;
 
-/// See the [module](self).
+/// At most one deadline for each connection, ordered by time.
 #[derive(Debug, Default)]
 pub(super) struct Alarms {
     times: BTreeMap<ConnectionId, Instant>,
@@ -20,19 +20,19 @@ impl Alarms {
         self.order.insert((at, id));
     }
 
-    /// Takes a connection's alarm away.
+    /// Cancels a connection's alarm.
     pub(super) fn clear(&mut self, id: ConnectionId) -> Option<Instant> {
         let at = self.times.remove(&id)?;
         self.order.remove(&(at, id));
         Some(at)
     }
 
-    /// When the next one is due.
+    /// The time of the earliest alarm.
     pub(super) fn first(&self) -> Option<Instant> {
         self.order.first().map(|(at, _)| *at)
     }
 
-    /// Takes away one that is due.
+    /// Removes an alarm that is due, and returns its connection.
     pub(super) fn take_due(&mut self, now: Instant) -> Option<ConnectionId> {
         let &(_, id) = self.order.first().filter(|(at, _)| *at <= now)?;
         self.clear(id);

@@ -15,7 +15,7 @@ use highwater_wire::{ApiKey, ErrorCode};
 use super::call::Context;
 use crate::metadata::features;
 
-/// What our own client calls itself.
+/// The `client_software_name` of Highwater's own client.
 const OWN_SOFTWARE: &str = "highwater";
 
 /// The versions of an API that clients are served; `None` where only brokers are.
@@ -113,7 +113,8 @@ fn internal_row(api: ApiKey) -> Option<ApiVersion> {
     Some(ApiVersion { api_key: api as i16, min_version: *versions.start(), max_version: *versions.end() })
 }
 
-/// What a client may call itself: letters, digits, dots and dashes, at both ends a letter or digit (KIP-511).
+/// Whether a client's software name is valid: letters, digits, dots and dashes, with a letter or digit at both ends
+/// (KIP-511).
 fn is_software_name(name: &str) -> bool {
     let bytes = name.as_bytes();
     let is_end = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);

@@ -59,7 +59,8 @@ impl Context<'_> {
         })
     }
 
-    /// The same for the configuration of something. Whatever is neither topic nor group belongs to the cluster.
+    /// As [`Self::require`], for a configuration resource. Any that is neither a topic nor a group belongs to the
+    /// cluster.
     pub(super) fn require_for_configs(&self, operation: Operation, kind: i8, name: &str) -> Result<(), ErrorCode> {
         let resource = match kind {
             TOPIC_CONFIGS => Resource::topic(name),
@@ -69,7 +70,7 @@ impl Context<'_> {
         self.require(operation, resource)
     }
 
-    /// Has a denial reported when the handler returns.
+    /// Records a denial, which is reported when the handler returns.
     pub(super) fn note_denial(&self, operation: Operation, resource: Resource<'_>) {
         let mut denials = self.caller.denials.borrow_mut();
         if denials.len() == REPORTED_DENIALS_MAX {

@@ -48,17 +48,17 @@ pub(super) struct Caller {
     pub(super) version: i16,
     pub(super) correlation_id: i32,
     pub(super) request_bytes: usize,
-    /// What the request holds of `queued.max.unsynced.bytes`.
+    /// The bytes that count towards `queued.max.unsynced.bytes`.
     pub(super) admitted_bytes: usize,
     /// None for the gateway's own shard.
     pub(super) connection: Option<ConnectionId>,
     /// Which listener the client came through.
     pub(super) listener: usize,
-    /// What the client calls itself.
+    /// The `client.id` in the request's header.
     pub(super) client_id: Option<String>,
-    /// The other end of its connection.
+    /// The client's address.
     pub(super) peer: IpAddr,
-    /// Who is at the other end.
+    /// The client's authenticated identity.
     pub(super) identity: Identity,
     /// Whether a node acts for it, after ActAs.
     pub(super) has_agent: bool,
@@ -66,13 +66,13 @@ pub(super) struct Caller {
     pub(super) is_behind: bool,
     /// Denials that are not reported yet. A cell, because authorization runs in read-only code.
     pub(super) denials: RefCell<Vec<AccessEvent>>,
-    /// The denials for which that list had no space.
+    /// The number of denials that did not fit into `denials`.
     pub(super) more_denials: Cell<u32>,
     /// The throttle time for the partitions that it has created or deleted, or whose commits lag behind its writes.
     pub(super) pause: Cell<Duration>,
     /// When the gateway got its request.
     pub(super) began: Instant,
-    /// How long the request had been arriving by then.
+    /// The time that the driver took to read the frame, before `began`.
     pub(super) read: Duration,
     /// The latency breakdown, if the request wrote records.
     pub(super) latency: Cell<Option<ProduceLatency>>,
@@ -81,7 +81,7 @@ pub(super) struct Caller {
 }
 
 impl Caller {
-    /// The gateway's own shard, which asks in the newest version.
+    /// The caller for a request of the gateway's own shard, which uses the newest version.
     pub(super) fn own(now: Instant, api: ApiKey) -> Self {
         Self {
             api,
@@ -106,12 +106,12 @@ impl Caller {
         }
     }
 
-    /// In whose name it acts.
+    /// The principal that ACLs and quotas apply to.
     pub(super) fn principal(&self) -> &Principal {
         &self.identity.principal
     }
 
-    /// Whether it is a node of the cluster, which may ask for what only nodes ask for.
+    /// Whether the caller is a node of the cluster, and so may use the inter-broker APIs.
     pub(super) fn is_node(&self) -> bool {
         *self.principal() == Principal::Node
     }
@@ -157,7 +157,7 @@ impl Outcome {
         if let Self::Answer(answer) = self { Some(&answer.response) } else { None }
     }
 
-    /// What the client is sent, and why its connection is closed then.
+    /// The encoded response, if any, and the reason to close the connection after it, if any.
     pub(super) fn into_reply(self, caller: &Caller) -> (Option<Reply>, Option<CloseReason>) {
         let encode = |answer: Answer| Some(answer.into_reply(caller.version, caller.correlation_id));
         match self {
@@ -232,13 +232,13 @@ impl Answer {
     }
 }
 
-/// What serving a request may look at and do.
+/// The parts of the gateway that a request's handler may use.
 pub(super) struct Context<'a> {
     pub(super) now: Now,
     pub(super) call: CallId,
     /// The version of the request.
     pub(super) version: i16,
-    /// Who asks.
+    /// The request's sender and header.
     pub(super) caller: &'a Caller,
     pub(super) shards: u16,
     pub(super) config: &'a BrokerConfig,
@@ -322,7 +322,7 @@ impl<'a> Context<'a> {
         self.out.shards.push((ShardId::CONTROLLER, ShardMessage::QuorumRequest { ticket, request: Box::new(request) }));
     }
 
-    /// Sends something after a request that it belongs to.
+    /// Sends a further message under an existing ticket, such as the read that follows a probe.
     pub(super) fn follow_up(&mut self, shard: ShardId, ticket: Ticket, request: PartitionRequest) {
         self.out.shards.push((shard, ShardMessage::PartitionRequest { ticket, request }));
     }
@@ -336,7 +336,7 @@ pub(super) struct Tickets {
 }
 
 impl Tickets {
-    /// A ticket for one more question of a call.
+    /// Issues the ticket for a request that `call` sends.
     pub(super) fn issue(&mut self, call: CallId) -> Ticket {
         let ticket = self.next;
         self.next = Ticket(ticket.0 + 1);
@@ -349,12 +349,12 @@ impl Tickets {
         self.calls.get(&ticket).copied()
     }
 
-    /// Expects no more responses.
+    /// Invalidates a ticket. Any further response to it is dropped.
     pub(super) fn redeem(&mut self, ticket: Ticket) {
         self.calls.remove(&ticket);
     }
 
-    /// Forgets everything that a call has asked. Tickets of a call lie close together, but not side by side.
+    /// Invalidates all tickets of a call. They are interleaved with those of other calls, hence the scan.
     pub(super) fn forget(&mut self, call: CallId) {
         self.calls.retain(|_, owner| *owner != call);
     }

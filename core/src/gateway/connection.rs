@@ -3,7 +3,7 @@
 //!
 //! Invariants, asserted by [`Connection::check`]:
 //! * The first slot of the queue is never ready: it would have been sent.
-//! * A connection that has more in progress than it may, or that the gateway holds or has muted, is paused.
+//! * A connection that exceeds its limits on requests in progress, or that the gateway holds or has muted, is paused.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -22,7 +22,7 @@ use crate::time::Instant;
 pub(super) enum Slot {
     /// After the responses with lower numbers.
     Ordered(u64),
-    /// Anywhere.
+    /// As soon as the response is ready.
     Multiplexed { request_bytes: usize },
 }
 
@@ -32,7 +32,7 @@ pub(super) struct Connection {
     pub(super) id: ConnectionId,
     /// The listener that accepted it, which determines the addresses advertised to the client.
     pub(super) listener: usize,
-    /// Where the other end is.
+    /// The client's address.
     pub(super) peer: IpAddr,
     /// `None` for a connection within the process.
     pub(super) accepted_at: Option<Instant>,
@@ -124,7 +124,7 @@ impl Connection {
         slot
     }
 
-    /// The same for a request whose response waits for no other.
+    /// As [`Self::begin`], for a request whose response may overtake others.
     pub(super) fn begin_multiplexed(&mut self, bytes: usize, out: &mut Outbox) -> Slot {
         self.multiplexed_requests += 1;
         self.multiplexed_bytes += bytes;
@@ -138,19 +138,19 @@ impl Connection {
         self.bytes_in_progress
     }
 
-    /// Reads no more, or again, for backpressure.
+    /// Pauses or resumes reading, for backpressure.
     pub(super) fn hold(&mut self, held: bool, out: &mut Outbox) {
         self.held = held;
         self.adjust_flow(out);
     }
 
-    /// Reads no more until all requests in progress are answered.
+    /// Pauses reading until all requests in progress have their responses.
     pub(super) fn pause_until_idle(&mut self, out: &mut Outbox) {
         self.draining = true;
         self.adjust_flow(out);
     }
 
-    /// Reads no more, or again, for a quota.
+    /// Pauses or resumes reading, for a quota.
     pub(super) fn mute(&mut self, muted: bool, out: &mut Outbox) {
         self.muted = muted;
         self.adjust_flow(out);
@@ -199,7 +199,7 @@ impl Connection {
         }
     }
 
-    /// Pauses and resumes; what was paused for having too much in progress resumes at half of that.
+    /// Pauses or resumes reading. A paused connection resumes only at half of its limits, so that it does not flap.
     fn adjust_flow(&mut self, out: &mut Outbox) {
         self.draining &= self.is_waiting();
         let must_pause = self.held || self.draining || self.muted || self.is_over(if self.paused { 2 } else { 1 });
@@ -215,7 +215,7 @@ impl Connection {
         }
     }
 
-    /// Whether the connection has more in progress than a `part`-th of what it may.
+    /// Whether the requests in progress exceed one of the connection's limits, divided by `part`.
     fn is_over(&self, part: usize) -> bool {
         self.queue.len() > limits::CONNECTION_REQUESTS_MAX / part
             || self.multiplexed_requests > limits::MULTIPLEXED_REQUESTS_MAX / part

@@ -52,7 +52,7 @@ pub(super) struct FetchCall {
     /// Whether its session had idle partitions when it began.
     omits_idle: bool,
     budget: FetchBudget,
-    /// When it is answered whatever there is; `None` once that time has come.
+    /// When `max_wait_ms` expires; `None` once it has, or if the fetch does not wait.
     deadline: Option<Instant>,
     rows: Vec<Row>,
     phase: Phase,
@@ -61,12 +61,12 @@ pub(super) struct FetchCall {
 /// A partition of the request, in the order in which it is served.
 struct Row {
     key: PartitionKey,
-    /// Where the reader stands, or why it cannot.
+    /// The position to fetch from, or the partition's error.
     target: Result<FetchTarget, ErrorCode>,
 }
 
 enum Phase {
-    /// How much there is, by row, and which rows each probe covers.
+    /// The probes in progress, and the available bytes that they have reported for each row.
     Probing { probes: BTreeMap<Ticket, Probe>, found: Vec<Option<ProbeOutcome>> },
     /// The records, by row.
     Reading { gather: Gather<ReadOutcome>, known: Vec<ProbeOutcome>, first: Option<FirstRead> },
@@ -85,7 +85,7 @@ struct Probe {
 }
 
 impl FetchCall {
-    /// Joins the request with its session and asks the owners how much there is.
+    /// Merges the request with its fetch session, and probes the owners for the available bytes.
     ///
     /// # Errors
     /// The response, where the session rejects the request or it is a sync report.
@@ -136,7 +136,7 @@ impl FetchCall {
         }
     }
 
-    /// A row that has no target counts as `unknown`.
+    /// Probes the rows that have been added since the last call. A row with an error gets the outcome `unknown`.
     fn probe_new_rows(&mut self, context: &mut Context<'_>, unknown: ProbeOutcome) {
         let Phase::Probing { probes, found } = &mut self.phase else { unreachable!("a fetch begins with probes") };
         let first = found.len();
@@ -166,9 +166,9 @@ impl FetchCall {
         self.maybe_read(context);
     }
 
-    /// Takes what a probe has found, for the first time or again.
+    /// Handles a probe's first report, or a later change.
     pub(super) fn handle_probed(&mut self, context: &mut Context<'_>, ticket: Ticket, outcomes: Vec<ProbeOutcome>) {
-        // A change may cross the unwatch on its way.
+        // A report may have been in flight when the read began.
         let Phase::Probing { probes, found } = &mut self.phase else { return };
         let probe = probes.get(&ticket).expect("a probe is answered while it is out");
         assert!(outcomes.len() <= probe.rows.len(), "a probe answers for the partitions that it has received");
@@ -178,14 +178,13 @@ impl FetchCall {
         self.maybe_read(context);
     }
 
-    /// Answers with what there is, as soon as that is known.
+    /// Ends the wait: the fetch reads whatever is available, as soon as every probe has reported.
     pub(super) fn handle_deadline(&mut self, context: &mut Context<'_>) {
         self.deadline = None;
         self.maybe_read(context);
     }
 
-    /// When it is answered whatever there is; `None` once it is being answered, or will be when every probe has come
-    /// back.
+    /// When the long poll ends; `None` once it has.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.deadline.filter(|_| matches!(self.phase, Phase::Probing { .. }))
     }
@@ -210,7 +209,7 @@ impl FetchCall {
         }
     }
 
-    /// Shares out the byte budget and asks for records. The owners forget the probes with it.
+    /// Divides the byte budget and requests the records. The read also ends each owner's probe.
     fn read(&mut self, context: &mut Context<'_>, known: Vec<ProbeOutcome>) {
         let Phase::Probing { probes, .. } = &self.phase else { unreachable!("reads are asked for after probes") };
         let probes: BTreeMap<ShardId, Ticket> = probes.iter().map(|(ticket, probe)| (probe.shard, *ticket)).collect();
@@ -223,7 +222,7 @@ impl FetchCall {
         self.phase = Phase::Reading { gather, known, first };
     }
 
-    /// The outcomes to come, of which those are there that no owner has to be asked for.
+    /// A [`Gather`] for the reads, with the outcomes of the rejected rows already set.
     fn gather(&self) -> Gather<ReadOutcome> {
         let mut gather = Gather::new(self.rows.len());
         for (index, row) in self.rows.iter().enumerate() {
@@ -284,7 +283,7 @@ impl FetchCall {
         }
     }
 
-    /// Reads again what does not fit any more behind a first batch that was larger than what was granted for it.
+    /// If the first batch has exceeded its grant, reads the partitions that no longer fit again, with smaller grants.
     fn maybe_read_less(&mut self, context: &mut Context<'_>) {
         let Phase::Reading { gather, known, first: Some(first) } = &self.phase else { return };
         if !gather.is_complete() {
@@ -354,7 +353,7 @@ impl ResponseBuilder {
         let (topic, partition_index) = row.key;
         let len = outcome.bytes();
 
-        // As Kafka has it: a list for who reads committed records only, and where there is no such partition.
+        // As in Kafka, the list of aborted transactions is null except for `read_committed` and these errors.
         let lists_aborted = match outcome.code {
             ErrorCode::None => self.isolation == Isolation::ReadCommitted,
             code => matches!(
@@ -428,7 +427,7 @@ fn forward_sync_report(context: &mut Context<'_>, rows: &[Row]) {
     }
 }
 
-/// Asks the owners of rows for records, in place of the probes that are out.
+/// Requests the granted records from their owners, under the ticket of an owner's probe if there is one.
 fn request_records(
     context: &mut Context<'_>,
     gather: &mut Gather<ReadOutcome>,

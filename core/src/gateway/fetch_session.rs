@@ -26,7 +26,7 @@ use crate::message::{FetchTarget, IdleTarget, ReadOutcome, SessionUpdate};
 use crate::planted::{self, Bug, refuses};
 use crate::time::{Instant, WallMs};
 
-/// What a reader wants of one partition.
+/// A reader's fetch position and limits in one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Wanted {
     pub(super) offset: Offset,
@@ -122,7 +122,7 @@ impl SessionUse {
     }
 }
 
-/// What a request says of its session.
+/// The fields of a Fetch request that concern its session.
 pub(super) struct SessionRequest {
     pub(super) is_follower: bool,
     /// The follower and its wall clock time, if it says so.
@@ -138,7 +138,8 @@ pub(super) struct SessionRequest {
 const INITIAL_EPOCH: i32 = 0;
 const FINAL_EPOCH: i32 = -1;
 
-/// Making a partition idle and waking it costs about as much as so many visits.
+/// The responses without changes after which a partition becomes idle. Making it idle and waking it costs about as much
+/// as including it in this many fetches.
 const QUIET_FETCHES_MIN: u8 = 2;
 
 /// A session that was used so recently is not evicted (`min.incremental.fetch.session.eviction.ms`).
@@ -200,7 +201,7 @@ impl FetchSessions {
         for (key, wanted) in &request.wanted {
             session.want(key.clone(), *wanted);
         }
-        // Last, as Kafka does it: what is both wanted and forgotten is forgotten.
+        // Removals come last, as in Kafka: a partition that is both listed and forgotten is removed.
         for key in request.forgotten.iter().filter(|_| !planted::is(Bug::ForgottenStillFetched)) {
             session.forget(key);
         }
@@ -309,7 +310,8 @@ impl FetchSessions {
         let is_idle = entry.idle_as.is_some();
         session.is_resume_due |= is_idle;
 
-        // As in Kafka, where the response that opens a session moves nothing.
+        // A partition that returned records goes last, so that it cannot starve the others of the byte budget. As in
+        // Kafka, the response that opens a session does not change the order.
         if records && !is_full && !is_idle {
             session.move_to_end(key);
         }

@@ -93,7 +93,7 @@ fn topic_of(context: &Context<'_>, key_type: i8) -> Result<&'static str, (ErrorC
     match key_type {
         FindCoordinatorRequest::GROUPS => Ok(OFFSETS_TOPIC),
         FindCoordinatorRequest::TRANSACTIONS if features::has_transactions(context.image) => Ok(TRANSACTIONS_TOPIC),
-        // librdkafka, which asks for one key, takes no other error for final.
+        // librdkafka, which asks for one key, retries after any other error.
         FindCoordinatorRequest::TRANSACTIONS if context.version < SEVERAL_KEYS_VERSION => {
             Err((ErrorCode::TransactionalIdAuthorizationFailed, OLD))
         }
@@ -116,7 +116,7 @@ fn respond(context: &Context<'_>, request: &FindCoordinatorRequest) -> AnyRespon
         return FindCoordinatorResponse { coordinators, ..Default::default() }.into();
     }
     let found = find(context, request.key_type, &request.key);
-    // Kafka names the error also where there is none.
+    // Kafka sends an error message even on success.
     let error_message = found.error_message.or_else(|| Some("NONE".to_owned()));
     let Coordinator { node_id, host, port, error_code, .. } = found;
     FindCoordinatorResponse { error_code, error_message, node_id, host, port, ..Default::default() }.into()

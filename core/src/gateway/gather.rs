@@ -1,10 +1,10 @@
-//! One request, several shards: collects their responses into the request's own order.
+//! Scatter and gather: splits a request by shard, and collects the shards' responses in request order.
 
 use std::collections::BTreeMap;
 
 use crate::ids::{PartitionId, ShardId, Ticket};
 
-/// Outcomes that come back in parts.
+/// The outcomes of a request. Each shard responds with one part of them.
 ///
 /// Invariant: an outcome that is missing belongs to exactly one part that has not come back.
 #[derive(Debug)]
@@ -19,7 +19,7 @@ impl<T> Gather<T> {
         Self { outcomes: (0..len).map(|_| None).collect(), parts: BTreeMap::new() }
     }
 
-    /// Knows an outcome without asking anybody.
+    /// Sets an outcome that needs no other shard, such as a rejection by the gateway.
     pub(super) fn set(&mut self, index: usize, outcome: T) {
         self.outcomes[index] = Some(outcome);
     }
@@ -38,12 +38,12 @@ impl<T> Gather<T> {
         }
     }
 
-    /// Whether no part is out.
+    /// Whether every expected part has arrived.
     pub(super) fn is_complete(&self) -> bool {
         self.parts.is_empty()
     }
 
-    /// One outcome of those that have come.
+    /// The outcome at `index`, which must have arrived.
     pub(super) fn outcome(&self, index: usize) -> &T {
         self.outcomes[index].as_ref().expect("only what has come is looked at")
     }
@@ -55,7 +55,7 @@ impl<T> Gather<T> {
     }
 }
 
-/// Sorts targets by the shard that owns their partition, remembering each one's place in the request.
+/// Groups targets by the shard that owns their partition, with each one's position in the request.
 pub(super) fn by_owner<T>(
     targets: impl IntoIterator<Item = (usize, PartitionId, T)>,
     shards: u16,

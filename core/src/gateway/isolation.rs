@@ -54,7 +54,7 @@ impl Context<'_> {
         self.leader_in(id, self.image.partition(id)?)
     }
 
-    /// The same, given the partition's state.
+    /// As [`Self::leader_of`], for a partition whose state is already looked up.
     pub(super) fn leader_in(&self, id: PartitionId, partition: &Partition) -> Option<BrokerId> {
         let is_unconfirmed = match partition.leader? == self.config.node_id {
             true => self.unconfirmed.contains(id),

@@ -35,15 +35,15 @@ enum Wait {
     Leader(Instant),
 }
 
-/// The first version whose response may leave out a topic's name. Requests have topic ids from version 10 on, but what
-/// asks for an id that is unknown could not be answered before.
+/// The first version whose response may omit a topic's name. Requests have topic ids from version 10 on, but earlier
+/// responses cannot report an unknown id.
 const TOPIC_ID_VERSION: i16 = 12;
 
 impl MetadataCall {
     /// Asks the controller for the topics that are named, are missing, and may be created on first use.
     ///
     /// # Errors
-    /// The response to a request that uses topic ids too early.
+    /// The response to a request with topic ids in a version that does not support them.
     pub(super) fn begin(context: &mut Context<'_>, request: MetadataRequest) -> Result<Self, Outcome> {
         let named = |topic: &MetadataRequestTopic| topic.name.is_some() && topic.topic_id == Uuid::ZERO;
         if context.version < TOPIC_ID_VERSION && !request.topics.iter().flatten().all(named) {
@@ -78,7 +78,7 @@ impl MetadataCall {
         report_automatic(context, &std::mem::take(&mut self.creating), Some(&response));
 
         let refused = response.topics.into_iter().filter_map(|topic| {
-            // Another client may have been first: the topic is there, which is all that was wanted.
+            // It is no error if another client has created the topic first.
             let code = ErrorCode::try_from(topic.error_code).ok()?;
             (!matches!(code, ErrorCode::None | ErrorCode::TopicAlreadyExists)).then_some((topic.name, code))
         });
@@ -92,7 +92,7 @@ impl MetadataCall {
         self.wait.take_if(|wait| matches!(wait, Wait::Leader(_)) && is_settled());
     }
 
-    /// Answers with what is known: the client asks again.
+    /// Ends the wait, so that the client gets the current metadata and can retry.
     pub(super) fn handle_deadline(&mut self, context: &mut Context<'_>) {
         context.tickets.forget(context.call);
         self.cancel(context);
@@ -109,7 +109,7 @@ impl MetadataCall {
         !self.creating.is_empty()
     }
 
-    /// When it is answered whatever the controller does; `None` if nothing is waited for.
+    /// When the request stops waiting for the controller; `None` if it does not wait.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.wait.map(|(Wait::Creation(until) | Wait::Leader(until))| until)
     }

@@ -1,6 +1,13 @@
 //! The gateway serves Kafka connections: it decodes frames into requests, routes them to the responsible shards, and
 //! sends the responses in request order.
 //!
+//! A request in progress is a *call*. It passes through these modules:
+//! 1. `admission` decodes the frame.
+//! 2. `deferred` and `backpressure` may delay it, for a quota or under overload.
+//! 3. `work` dispatches it to the handler of its API, such as `produce`.
+//! 4. The handler sends requests to other shards, each with a *ticket* that leads the response back to the call.
+//! 5. Once the handler is complete, `Gateway::finish` charges the quotas, and `connection` sends the response.
+//!
 //! Invariants, asserted by [`Gateway::check`]:
 //! * Every call belongs to a live connection, or to the shard itself, or is a change whose client has gone.
 //! * A call that waits for time to pass has exactly one deadline.
@@ -102,9 +109,9 @@ pub struct Gateway {
     is_adopted: bool,
     /// Whether other brokers have taken over from this one, and the image cannot show it.
     is_image_stale: bool,
-    /// With their bytes in progress, as [`Self::check`] has counted them.
+    /// The memo is the sum of their bytes in progress, for [`Self::check`].
     connections: Memoized<BTreeMap<ConnectionId, Connection>, usize>,
-    /// With their admitted bytes, as [`Self::check`] has counted them.
+    /// The memo is the sum of their admitted bytes, for [`Self::check`].
     calls: Memoized<BTreeMap<CallId, Box<Call>>, usize>,
     next_call: CallId,
     tickets: Tickets,
@@ -142,7 +149,7 @@ struct Call {
     caller: Caller,
     work: Work,
     audit: Option<Audit>,
-    /// The work's deadline as it stands in the gateway's order of deadlines.
+    /// The deadline under which the call is entered in `Gateway::deadlines`.
     deadline: Option<Instant>,
 }
 
@@ -195,7 +202,7 @@ impl Gateway {
         }
     }
 
-    /// Follows the metadata.
+    /// Switches to a newer metadata image, and applies its changes of users, ACLs, quotas and leaders.
     pub fn adopt(&mut self, now: Now, image: Arc<Image>, out: &mut Outbox) {
         let has_other_quotas = !image.access().has_quotas_of(self.image.access());
         if self.is_first_shard() && authorization::is_unenforced(&image) && !authorization::is_unenforced(&self.image) {
@@ -239,7 +246,7 @@ impl Gateway {
         self.suspected.raise(now.mono, broker);
     }
 
-    /// Takes what happened on a connection.
+    /// Handles an input from a client's or a node's connection.
     pub fn handle_connection(&mut self, now: Now, id: ConnectionId, input: ConnectionInput, out: &mut Outbox) {
         match input {
             ConnectionInput::Opened { listener, peer, certificate } => {
@@ -264,14 +271,14 @@ impl Gateway {
         self.begin(now, Sender::Shard(ticket), Caller::own(now.mono, request.key()), request, out);
     }
 
-    /// A response to such a request.
+    /// Takes the response to a request that was passed to [`Self::handle_own`].
     pub fn take_own_answer(&mut self) -> Option<(Ticket, AnyResponse)> {
         self.own_answers.pop()
     }
 
     /// Handles a response of a shard that owns partitions.
     pub fn handle_partitions(&mut self, now: Now, ticket: Ticket, response: PartitionResponse, out: &mut Outbox) {
-        // A client that went away leaves answers without a call.
+        // The call is gone if its client has disconnected.
         let Some(call) = self.tickets.call(ticket) else { return };
 
         // A fetch's probe may report again under the same ticket, and the read that follows it reuses the ticket.
@@ -351,7 +358,7 @@ impl Gateway {
         self.advance(now, call, out, |work, _| work.handle_quorum(response));
     }
 
-    /// When a request has waited long enough.
+    /// When [`Self::handle_timeout`] is due, and why.
     pub fn poll_timeout(&self) -> Option<(Instant, Reason)> {
         let request = self.deadlines.first().map(|&(deadline, _)| (deadline, "deadline of a request"));
         let login = self.authenticator.poll_timeout().map(|at| (at, "deadline of a login"));
@@ -394,7 +401,7 @@ impl Gateway {
         self.shard == ShardId(1)
     }
 
-    /// Its state in numbers.
+    /// The gateway's gauges, for the metrics.
     fn gauges(&self) -> [(Gauge, usize); 4] {
         [
             (Gauge::Connections, self.connections.len()),
@@ -404,7 +411,7 @@ impl Gateway {
         ]
     }
 
-    /// Asserts the invariants of everything in here.
+    /// Asserts the invariants of the gateway and its parts.
     pub fn check(&self) {
         self.sessions.memoized(FetchSessions::check);
         self.deferred.check();
@@ -450,7 +457,7 @@ impl Gateway {
         }
     }
 
-    /// A client that went away wants no responses.
+    /// Drops the state of closed connections, and cancels their calls unless the audit log waits for the outcome.
     fn handle_closed(&mut self, now: Now, ids: &BTreeSet<ConnectionId>, out: &mut Outbox) {
         for &id in ids {
             let connection = self.connections.remove(&id);

@@ -13,7 +13,7 @@ use crate::ids::{BrokerId, PartitionId};
 pub(super) struct NewLeaders(BTreeSet<BrokerId>);
 
 impl NewLeaders {
-    /// A partition's leader and its epoch; -1 for what is not known.
+    /// A partition's leader id and leader epoch, -1 where unknown. The leader is added to [`Self::endpoints`].
     pub(super) fn name(&mut self, context: &Context<'_>, id: PartitionId) -> (i32, i32) {
         let Some(partition) = context.image.partition(id) else { return (-1, -1) };
         let leader = context.leader_in(id, partition);
@@ -21,7 +21,7 @@ impl NewLeaders {
         (leader.map_or(-1, |leader| leader.0), partition.leader_epoch.0)
     }
 
-    /// Where the leaders are for this client: id, host, port, rack.
+    /// The id, host, port and rack of each named leader, on the client's listener.
     pub(super) fn endpoints(&self, context: &Context<'_>) -> impl Iterator<Item = (i32, String, i32, Option<String>)> {
         self.0.iter().filter_map(move |&leader| describe::endpoint(context, context.image.broker(leader)?))
     }

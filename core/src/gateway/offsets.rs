@@ -132,7 +132,7 @@ impl OffsetsCall {
             if topic.is_internal() {
                 return Err(ErrorCode::InvalidTopicException);
             }
-            // A topic of neither policy keeps its records forever, unless it is told otherwise.
+            // A topic with an empty cleanup policy allows DeleteRecords, which is the only way to shorten it.
             let policy = topic.config.cleanup_policy;
             if policy.compact && !policy.delete {
                 return Err(ErrorCode::PolicyViolation);
@@ -254,8 +254,8 @@ fn is_known_timestamp(timestamp: i64, version: i16) -> bool {
     since.map_or(timestamp >= EARLIEST_TIMESTAMP, |since| version >= since)
 }
 
-/// The leader's epoch as a client believes it to be, where −1 stands for "not known". What is below that was an epoch
-/// once, as Kafka sees it, other than in a fetch.
+/// Parses `current_leader_epoch`, in which −1 means unknown. As in Kafka, a lower value counts as a stale epoch here,
+/// although not in a fetch.
 fn parse_leader_epoch(value: i32) -> Option<LeaderEpoch> {
     (value != -1).then_some(LeaderEpoch(value))
 }

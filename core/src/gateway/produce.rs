@@ -1,6 +1,11 @@
 //! Produce: routes batches to the shards that own their partitions, and responds when all have reported.
 //!
-//! Only [schema validation](super::validation) looks into batches here. All other checks are the partition owner's.
+//! A request takes these steps, which `docs/contributing/requests.md` follows down to the disk:
+//! 1. [`ProduceCall::begin`] resolves and authorizes each partition, and sends one message to each owning shard.
+//! 2. The owner appends the batches, and parks its response until they are as durable as `acks` requires.
+//! 3. [`ProduceCall::place`] collects each owner's outcomes, and [`ProduceCall::end`] builds the response.
+//!
+//! Only [schema validation](super::validation) reads records here. The partition's owner validates the rest of a batch.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,8 +38,8 @@ use crate::time::Instant;
 /// The first version that names topics by id (KIP-516).
 const TOPIC_ID_VERSION: i16 = 13;
 
-/// The first version that may carry batches compressed with zstd (KIP-110): what asks in an older one may have readers
-/// that do not know it.
+/// The first version that may carry batches compressed with zstd (KIP-110). An older client may have consumers that
+/// cannot decompress them.
 const ZSTD_VERSION: i16 = 7;
 
 /// The first version that returns the current leader, and where that leader is (KIP-951).
@@ -51,7 +56,7 @@ pub(super) struct ProduceCall {
     /// Topics and partitions as the client named them.
     named: Vec<(TopicRef, Vec<i32>)>,
     acks: Acks,
-    /// Whether the response is to say where the time went.
+    /// Whether the client has asked for the latency breakdown in the response.
     wants_latency: bool,
     gather: Gather<ProduceOutcome>,
     /// The batches, while they are held for schema validation.
@@ -60,7 +65,7 @@ pub(super) struct ProduceCall {
 
 /// The accepted batches of a request, before they go to their owners.
 struct Unsent {
-    /// Each with its place in the request, in that order.
+    /// In request order, each with its position in the request.
     batches: Vec<(usize, PartitionId, Bytes)>,
     /// How long they may wait for replication.
     timeout: Duration,
@@ -70,7 +75,7 @@ struct Unsent {
     pending_verdicts: Option<PendingVerdicts>,
 }
 
-/// The batches whose verdict has been requested.
+/// The batches that wait for a verdict of schema validation.
 struct PendingVerdicts {
     ticket: Ticket,
     positions: Vec<usize>,
@@ -152,7 +157,7 @@ impl ProduceCall {
         self.send(context, *held);
     }
 
-    /// When it stops waiting for verdicts.
+    /// When the request stops waiting for verdicts. The partitions' owners enforce the timeout for replication.
     pub(super) fn deadline(&self) -> Option<Instant> {
         Some(self.held.as_ref()?.pending_verdicts.as_ref()?.deadline)
     }
@@ -211,7 +216,7 @@ impl ProduceCall {
         }
     }
 
-    /// The existing partitions that it writes to.
+    /// The existing partitions that the request writes to.
     pub(super) fn partitions(&self, image: &Image) -> impl Iterator<Item = PartitionId> {
         let named = self.named.iter();
         named.flat_map(move |(topic, indexes)| indexes.iter().filter_map(move |at| topic.partition(image, *at).ok()))
@@ -272,7 +277,7 @@ pub(super) fn partitions(request: &ProduceRequest, version: i16, image: &Image) 
     })
 }
 
-/// Whether a batch may be written. If not, its rejection is recorded.
+/// Records the rejection of a batch whose verdict is not `Valid`. Returns whether the batch may be written.
 fn apply_verdict(gather: &mut Gather<ProduceOutcome>, index: usize, verdict: Verdict, batch: &[u8]) -> bool {
     let Some(rejection) = validation::rejection(verdict, batch) else { return true };
     gather.set(index, Err(rejection));

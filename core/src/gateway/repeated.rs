@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A topic's name and what is asked of its partitions.
 type TopicOf<P> = (String, Vec<P>);
 
-/// Puts the partitions of each topic together, one row for each and what is asked last of it; and tells which were
+/// Merges the entries of each topic, and keeps the last entry of each partition. Also returns the partitions that were
 /// named more than once.
 pub(super) fn merged<P>(
     topics: impl Iterator<Item = (String, Vec<P>)>,

@@ -22,7 +22,7 @@ use crate::time::Instant;
 /// How long a suspected broker stays listed after it was fenced. Its clients ask for the new leaders within that time.
 const FAILED_BROKER_LISTED_FOR: Duration = Duration::from_secs(1);
 
-/// See the [module](self).
+/// The brokers whose connections have just broken. Metadata responses that name one as a leader are delayed.
 #[derive(Debug, Default)]
 pub(super) struct SuspectedBrokers {
     /// The time until which each broker is suspected.

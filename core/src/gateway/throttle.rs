@@ -27,16 +27,16 @@ use crate::metadata::quota::{Entity, QuotaKind, Whom};
 use crate::outbox::Outbox;
 use crate::time::Instant;
 
-/// What every request costs of a core, in seconds.
+/// The estimated CPU time of any request, in seconds.
 const REQUEST_COST: f64 = 20e-6;
-/// And each byte of it and of the records in its response.
+/// The estimated CPU time for each byte of a request and of the records in its response, in seconds.
 const BYTE_COST: f64 = 1e-9;
-/// How long a shard gathers what its clients use before it tells the others.
+/// How long a shard accumulates its clients' usage before it reports it to the other shards.
 const SHARE_DELAY: Duration = Duration::from_millis(20);
 /// The most that one use costs, however small the quota.
 const COST_MAX: Duration = Duration::from_secs(3600);
 
-/// Those who share one quota. The entity names them all, and has no defaults.
+/// The clients that share one quota. The entity has their actual names, never a default.
 type Account = (Entity, QuotaKind);
 
 /// What the clients of a shard have used, as the time that their quotas need for it.
@@ -46,18 +46,18 @@ pub struct QuotaUse(BTreeMap<Account, Duration>);
 /// The accounts as one shard knows them.
 pub(super) struct Throttle {
     others: Vec<ShardId>,
-    /// Until when each has paid, plus its burst: an account that is not ahead of now is as good as none.
+    /// The time until which each account's usage is paid for, plus its burst. An entry in the past has no effect.
     accounts: BTreeMap<Account, Instant>,
     /// For each connection and kind of quota: its account, and when the debt that it inherited is paid.
     inherited: BTreeMap<ConnectionId, BTreeMap<QuotaKind, (Entity, Instant)>>,
     unshared: QuotaUse,
     share_at: Option<Instant>,
-    /// When connections are read again.
+    /// When the muted connections are unmuted.
     pub muted: Alarms,
 }
 
 impl Throttle {
-    /// For one of so many data shards.
+    /// The quota accounts of shard `own`, one of `shards` data shards.
     pub(super) fn new(own: ShardId, shards: u16) -> Self {
         Self {
             others: (1..=shards).map(ShardId).filter(|shard| *shard != own).collect(),
@@ -247,10 +247,10 @@ fn quota_of(access: &Access, caller: &Caller, kind: QuotaKind) -> Option<(Accoun
     })
 }
 
-/// For how long a quota that is not used adds up.
+/// For how long unused quota accumulates.
 fn burst(kind: QuotaKind) -> Duration {
     match kind {
-        // Topics are made seldom, and then several at once.
+        // Topics are created rarely, and then several at once.
         QuotaKind::Mutations => Duration::from_secs(11),
         QuotaKind::ProducedBytes | QuotaKind::FetchedBytes | QuotaKind::RequestTime | QuotaKind::Connections => {
             Duration::from_secs(1)

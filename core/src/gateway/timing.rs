@@ -10,7 +10,7 @@ use crate::outbox::Outbox;
 use crate::time::Instant;
 
 impl Gateway {
-    /// Adds its part to what a shard tells of itself.
+    /// Adds the gateway's metrics to those of its shard.
     pub fn measure(&self, measures: &mut Measures) {
         measures.gauges.extend(self.gauges());
         measures.requests.clone_from(&self.requests);

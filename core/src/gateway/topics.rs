@@ -17,7 +17,7 @@ pub(super) enum TopicRef {
 }
 
 impl TopicRef {
-    /// What a request's two fields mean in its version.
+    /// Takes the name or the id, whichever the request's version uses.
     pub(super) fn new(by_id: bool, name: String, id: Uuid) -> Self {
         if by_id { Self::Id(TopicId(id.0)) } else { Self::Name(name) }
     }
@@ -30,7 +30,7 @@ impl TopicRef {
         }
     }
 
-    /// The partition that is meant, if the caller may do this to its topic.
+    /// Resolves a partition of the topic, and checks that the caller may perform `operation` on the topic.
     ///
     /// # Errors
     /// As [`Self::partition`], but `TOPIC_AUTHORIZATION_FAILED` for a name whether a topic has it or not.
@@ -50,7 +50,7 @@ impl TopicRef {
         self.partition(context.image, index)
     }
 
-    /// The partition that is meant.
+    /// Resolves a partition of the topic, without authorization.
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC_OR_PARTITION`, or `UNKNOWN_TOPIC_ID` for an id that no topic has.

@@ -233,7 +233,7 @@ impl Work {
         call.handle_not_controller();
     }
 
-    /// Goes on without what was waited for.
+    /// Ends the request's wait, because its deadline has passed.
     pub(super) fn handle_deadline(&mut self, context: &mut Context<'_>) {
         match self {
             Self::Fetch(call) => call.handle_deadline(context),
@@ -255,7 +255,7 @@ impl Work {
         }
     }
 
-    /// When it goes on without what it waits for.
+    /// When [`Self::handle_deadline`] is due.
     pub(super) fn deadline(&self) -> Option<Instant> {
         match self {
             Self::Fetch(call) => call.deadline(),
@@ -277,7 +277,7 @@ impl Work {
         }
     }
 
-    /// Whether nothing is waited for any more.
+    /// Whether the request has all that it needs for [`Self::end`].
     pub(super) fn is_complete(&self) -> bool {
         match self {
             Self::Produce(call) => call.is_complete(),

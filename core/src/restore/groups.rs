@@ -19,7 +19,7 @@ use crate::ids::{PartitionId, PartitionIndex, TopicId};
 use crate::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use crate::time::WallMs;
 
-/// Collects them for one partition at a time.
+/// Collects the records that a restore appends to `__consumer_offsets`, for one partition at a time.
 pub(super) struct GroupReset<'a> {
     plan: &'a Plan,
     now: WallMs,

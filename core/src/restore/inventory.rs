@@ -62,7 +62,7 @@ impl Inventory {
         Ok(inventory)
     }
 
-    /// The same, with the objects that no listing shows as damage. A missing piece is an error.
+    /// As [`Self::read`], and counts objects that no listing shows as damage. A missing piece is an error.
     pub fn checked(store: &mut Store<'_>, point: &RestorePoint) -> Result<Self, RestoreError> {
         let own = point.logs.iter().flat_map(LogCopy::piece_names).chain([names::point(point.id())]).collect();
         if let Some(error) = missing(store, [names::points_prefix(point.generation)], own)?.pop() {

@@ -20,9 +20,9 @@ use crate::remote::names;
 use crate::remote::point::LogCopy;
 use crate::time::Now;
 
-/// See the [module](self).
+/// Writes the restored partitions' local logs, and aborts the transactions that are open at their ends.
 pub(super) struct LogWriter<'a> {
-    /// The new cluster's.
+    /// The metadata of the new cluster.
     image: &'a Image,
     groups: GroupReset<'a>,
     now: Now,

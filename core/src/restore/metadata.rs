@@ -22,7 +22,7 @@ use crate::metadata::{DataKeyRecord, Image, Topic};
 /// With more generations in a bucket, leader epochs could overflow.
 const GENERATIONS_MAX: usize = 8192;
 
-/// See the [module](self).
+/// Builds the metadata of a new cluster with one node from that of a restore point.
 pub(super) struct Rebuild<'a> {
     old: &'a Image,
     overrides: &'a BTreeMap<String, Configs>,

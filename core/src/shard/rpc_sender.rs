@@ -23,7 +23,7 @@ use crate::time::{Instant, Now};
 /// The number of connection ids for each kind of a shard's connections. Those to leaders have the first range.
 const CONNECTION_IDS: u64 = 1 << 32;
 
-/// See the [module](self).
+/// Sends a shard's inter-broker requests, and returns each response with the purpose of its request.
 pub(super) struct RpcSender {
     own: BrokerId,
     /// One each for verifications, markers, share groups and dead letters. A verification may wait for markers, so they

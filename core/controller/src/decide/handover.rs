@@ -2,7 +2,7 @@
 //!
 //! Only the leader knows which follower has the records that it has acknowledged with `acks=1`. So a transition first
 //! names the successor in the partition's state, and the leader confirms it with AlterPartition once it has caught up.
-//! This module has the time limit of that.
+//! This module limits how long the controller waits for that confirmation.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

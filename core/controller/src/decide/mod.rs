@@ -1,4 +1,12 @@
 //! The controller's decisions, as a state machine over the metadata log.
+//!
+//! The failover of a broker takes these steps:
+//! 1. Its session expires (`liveness`), early if its connection has broken.
+//! 2. `brokers::decide_fencing` fences it.
+//! 3. In the same decision, `transition` removes it from every ISR and elects new leaders, in new leader epochs.
+//! 4. `QuorumHost` appends the records as one Raft entry. Each node publishes the new image once that is committed.
+//! 5. The broker returns: after a restart it registers again (`registration`), a heartbeat unfences it, and the leaders
+//!    propose it for their ISRs when it has caught up (`isr`).
 
 mod acls;
 mod alter;

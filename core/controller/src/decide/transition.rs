@@ -173,7 +173,7 @@ impl<'a> Transition<'a> {
         self
     }
 
-    /// The resulting state; `None` if nothing changes.
+    /// Derives the ISR, the leader, the ELR and the epochs. Returns the new state, or `None` if nothing changes.
     pub fn finish(mut self) -> Option<Partition> {
         // The successor comes first, because a leader that hands over stays in the ISR and keeps its replica.
         self.after.successor = self.planned_successor();

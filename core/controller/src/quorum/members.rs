@@ -62,7 +62,7 @@ pub enum MemberChange {
     AddLearner(Member),
     /// Promotes a learner to voter.
     Promote(RaftId),
-    /// The same at an operator's request.
+    /// Promotes a learner to a voter at an operator's request.
     Appoint(RaftId),
     /// Demotes a voter to a dismissed learner, which is not promoted automatically.
     Demote(RaftId),

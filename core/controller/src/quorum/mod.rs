@@ -78,7 +78,7 @@ pub struct QuorumConfig {
     pub fresh_id: RaftId,
 }
 
-/// One member of the quorum. See the module documentation.
+/// One member of the metadata quorum: a sans-IO Raft node with its log, hard state and snapshot on a disk.
 pub struct Quorum {
     node: RawNode<Store>,
     journal: Journal,

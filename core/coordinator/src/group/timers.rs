@@ -40,7 +40,7 @@ pub enum GroupTimer {
     Revocation(MemberId),
     /// A member of a consumer group that speaks the classic protocol to join again.
     ClassicJoin(MemberId),
-    /// The same to fetch its assignment.
+    /// The deadline for a classic member of a consumer group to fetch its assignment with SyncGroup.
     ClassicSync(MemberId),
 }
 

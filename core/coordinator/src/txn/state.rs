@@ -27,7 +27,7 @@ pub struct TxnState {
     pub(super) updated: WallMs,
     /// The previous epoch, for a producer that may have missed the current one.
     pub(super) last_epoch: Option<ProducerEpoch>,
-    /// The same for the id, where the last step has changed that.
+    /// The producer's previous id, if the last transition has changed it.
     pub(super) previous_id: Option<ProducerId>,
     /// The id that takes over when a prepared transaction is complete.
     pub(super) next_id: Option<ProducerId>,

@@ -9,7 +9,7 @@ use highwater_security::acl::{Operation, Resource};
 use super::Configs;
 use crate::Image;
 
-/// Whoever has last set one of a group's keys for dead letters.
+/// The user who last set one of a group's keys for dead letters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Configurer {
     /// The user.

@@ -8,7 +8,7 @@ use highwater_security::encryption::MasterKeyId;
 use super::{Image, Partition, Topic};
 use crate::Counts;
 
-/// See the [module](self).
+/// Counts over all topics, updated with each record so that no decision has to visit every topic.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Totals {
     preferred_leaders: Counts<BrokerId>,

@@ -50,7 +50,7 @@ impl MovedMembers {
         Address { host: host.to_owned(), port }
     }
 
-    /// The same without a copy.
+    /// As [`Self::address_of`], without copying the host name.
     pub fn host_and_port<'a>(&'a self, member: &'a Member) -> (&'a str, u16) {
         match self.0.get(&member.id()) {
             Some(reported) => (&reported.address.host, reported.address.port),

@@ -128,7 +128,8 @@ impl Cluster {
         }
     }
 
-    /// Does the same once all listed nodes have turned out to be new: they have lost their disks, and others have not.
+    /// Adopts the cluster id of a member that has made contact, once all listed nodes have turned out to be new: they
+    /// have lost their disks, and others have not.
     fn maybe_adopt_instead_of_bootstrap(&mut self, host: &QuorumHost) {
         if let Some(cluster_id) = self.discovery.contacted_by.clone().filter(|_| self.cluster_id.is_empty())
             && self.decide_bootstrap(host).is_ok_and(|configured| configured.is_empty())

@@ -88,7 +88,7 @@ pub struct Local<'a> {
     pub secrets: &'a mut ChaCha12Rng,
 }
 
-/// This node's communication with the others. See the module documentation.
+/// This node's communication with the others: discovery, Raft messages, heartbeats and forwarded requests.
 pub struct Cluster {
     node: BrokerId,
     /// The address of the inter-node listener, if there is one.

@@ -17,7 +17,7 @@ const DETAIL_BYTES_MAX: usize = 2048;
 /// resource does not count, so padding a request hides none.
 const MINOR_CHANGES_MAX: usize = 256;
 
-/// See the [module](self).
+/// The changes that one request has made or attempted, for the audit log.
 pub(super) struct Changes<'a> {
     pub(super) image: &'a Image,
     has_response: bool,

@@ -1,4 +1,4 @@
-//! Tells two changes from the ordinary traffic that uses the same requests, by what their connection has sent before.
+//! Distinguishes two audited changes from ordinary traffic on the same APIs, by what their connection has sent before.
 //!
 //! * A consumer that assigns its own partitions commits as an offset reset does, but keeps advancing. So only the first
 //!   commit of a partition, and one that moves back, count as resets.
@@ -15,7 +15,7 @@ use crate::metadata::Image;
 const BYTES_MAX: usize = 1 << 20;
 /// Roughly the memory of an offset or a topic in it.
 const ENTRY_BYTES: usize = 64;
-/// The same for a group, without its name.
+/// Roughly the memory of a group in a history, without its name.
 const GROUP_BYTES: usize = 512;
 /// How the names of repartition topics end.
 const REPARTITION_SUFFIXES: [&str; 2] = ["-repartition", "-repartition-progress"];

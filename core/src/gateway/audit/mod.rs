@@ -41,7 +41,7 @@ pub(super) struct Audit {
 type ListChanges = dyn FnOnce(Option<&AnyResponse>, &mut Changes<'_>) + Send;
 
 impl Gateway {
-    /// See [`Audit::of`].
+    /// Keeps what is needed to report a request when it ends; `None` if it is not audited.
     pub(super) fn begin_audit(&mut self, caller: &Caller, request: &AnyRequest) -> Option<Audit> {
         // The console's connections carry no ordinary commits or purges.
         Audit::of(&self.image, caller, request, || {

@@ -73,7 +73,7 @@ enum Phase {
     Checking(Ticket),
     /// The failure is reported only at this time, which limits the rate of password guesses.
     Delaying(Instant, AuthenticationFailure),
-    /// The same for a challenge that reports a failure.
+    /// A challenge that reports a failure is delayed until this time, like the failure itself.
     DelayingChallenge(Instant, Vec<u8>),
     Ended(Outcome),
 }
@@ -106,12 +106,12 @@ impl AuthenticationCall {
         Ok(Self { method, phase: method.take(context, step) })
     }
 
-    /// Takes what a slow check has found.
+    /// Handles the result of an expensive credential check.
     pub fn handle_checked(&mut self, context: &mut Context<'_>, step: Step) {
         self.phase = self.method.take(context, step);
     }
 
-    /// When the client is told of its failure.
+    /// When the delayed failure is sent to the client.
     pub fn deadline(&self) -> Option<Instant> {
         match self.phase {
             Phase::Delaying(until, _) | Phase::DelayingChallenge(until, _) => Some(until),
@@ -148,7 +148,7 @@ impl AuthenticationCall {
         outcome
     }
 
-    /// Checks nothing for a client that has gone away.
+    /// Drops the queued credential check of a client that has disconnected.
     pub fn cancel(&self, context: &mut Context<'_>) {
         if let Phase::Checking(ticket) = self.phase {
             context.authenticator.checks.remove(&ticket);

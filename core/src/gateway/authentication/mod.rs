@@ -51,7 +51,7 @@ pub(super) struct Session {
     stage: Stage,
     /// The result of the last successful authentication.
     admitted: Option<(Identity, Mechanism)>,
-    /// Since it was last `In`.
+    /// The number of requests since the connection was last in [`Stage::In`].
     requests: u8,
 }
 
@@ -150,7 +150,7 @@ impl Authenticator {
         self.deadlines.set(id, now + LOGIN_WAIT_MAX);
     }
 
-    /// Forgets one that is gone. Returns its failure if the client left without acknowledging it.
+    /// Removes the session of a closed connection. Returns its failure if the client left without acknowledging it.
     pub(super) fn close(&mut self, id: ConnectionId) -> Option<AuthenticationFailure> {
         self.deadlines.clear(id);
         let Stage::Exchanging(method, exchange) = self.sessions.remove(&id)?.stage else { return None };
@@ -198,7 +198,7 @@ impl Authenticator {
         )
     }
 
-    /// Says whether a connection may ask for an API now.
+    /// Checks that a connection may use an API at its stage of authentication.
     pub(super) fn admit(&mut self, now: Instant, id: ConnectionId, api: ApiKey) -> Result<(), AuthenticationFailure> {
         let Some(session) = self.sessions.get_mut(&id) else { return Ok(()) };
         match (&session.stage, api) {

@@ -81,12 +81,12 @@ fn wall_of(replica: &ReplicaState) -> Option<WallMs> {
     (replica.wall_ms >= 0).then_some(WallMs(replica.wall_ms))
 }
 
-/// An epoch field, where what is below 0 stands for "not known".
+/// Parses an epoch field, in which any negative value means unknown.
 fn epoch(value: i32) -> Option<LeaderEpoch> {
     (value >= 0).then_some(LeaderEpoch(value))
 }
 
-/// What a request says of its session. A partition that it names twice counts once, as it stands last.
+/// The request's changes to its fetch session. Of a partition that it names twice, the last entry counts.
 pub(super) fn session_request(context: &Context<'_>, request: FetchRequest) -> SessionRequest {
     let by_topic_id = context.version >= TOPIC_ID_VERSION;
     let replica = replica_of(&request);

@@ -16,7 +16,7 @@ use crate::group::{GroupCall, GroupResponse};
 use crate::ids::PartitionId;
 use crate::metadata::OFFSETS_TOPIC;
 
-/// Where the response for each group of the request stands: in which coordinator's response, at which place.
+/// Locates each group of the request in the coordinators' responses, to restore the request's order.
 pub(super) struct Order {
     rows: Vec<(usize, usize)>,
     /// Whether the client has asked what it may do to each group.

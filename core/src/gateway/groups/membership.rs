@@ -39,7 +39,7 @@ impl GroupsCall {
         Self::refuse(context, ErrorCode::InconsistentGroupProtocol, call)
     }
 
-    /// Keeps a member.
+    /// Renews the session of a classic group's member.
     pub(in crate::gateway) fn heartbeat(context: &mut Context<'_>, request: HeartbeatRequest) -> Self {
         let group = request.group_id.clone();
         Self::ask_one(context, Assemble::Only, &group, GroupCall::Heartbeat(request))
@@ -101,7 +101,7 @@ pub(super) fn only(answer: GroupResponse, version: i16) -> AnyResponse {
     }
 }
 
-/// What became of the leaving members.
+/// The response to LeaveGroup.
 pub(super) fn leave(answer: GroupResponse, version: i16) -> AnyResponse {
     let GroupResponse::LeaveGroup(response) = answer else {
         unreachable!("not an answer to what was asked: {answer:?}")

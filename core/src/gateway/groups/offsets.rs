@@ -57,7 +57,8 @@ impl GroupsCall {
         Self::commit_as(context, request, CommitKind::Plain(context.version), Assemble::Commit)
     }
 
-    /// The same for either API that commits.
+    /// The common part of OffsetCommit and TxnOffsetCommit: rejects unknown and unauthorized partitions, and sends the
+    /// rest to the coordinator.
     pub(super) fn commit_as(
         context: &mut Context<'_>,
         mut request: OffsetCommitRequest,
@@ -129,7 +130,7 @@ impl GroupsCall {
         call
     }
 
-    /// Forgets offsets of the partitions that exist.
+    /// Handles OffsetDelete. Only the partitions that exist are sent to the coordinator.
     pub(in crate::gateway) fn delete_offsets(context: &mut Context<'_>, mut request: OffsetDeleteRequest) -> Self {
         let mut refused = Vec::new();
         for OffsetDeleteRequestTopic { name, partitions } in std::mem::take(&mut request.topics) {
@@ -246,8 +247,8 @@ fn only_group(request: OffsetFetchRequest) -> OffsetFetchRequestGroup {
     OffsetFetchRequestGroup { group_id: request.group_id, topics, ..Default::default() }
 }
 
-/// What to ask a group's coordinator, and the response for topics that the caller may not see and for ids that no topic
-/// has. A name that no topic has is asked all the same: the group may have read the topic once.
+/// Splits a group's part of an OffsetFetch into the request for its coordinator, and the errors for unauthorized topics
+/// and unknown topic ids. An unknown name still goes to the coordinator, since the group may once have read that topic.
 fn resolve_group(context: &Context<'_>, mut group: OffsetFetchRequestGroup) -> (OffsetFetchRequestGroup, Unknown) {
     let by_id = context.version >= TOPIC_ID_VERSION;
     let mut unknown = Unknown::default();

@@ -32,7 +32,7 @@ pub(in crate::gateway) fn sign_replacement(
     Ok(())
 }
 
-/// The same for IncrementalAlterConfigs.
+/// Authorizes a resource of IncrementalAlterConfigs, and adds its configurer.
 pub(in crate::gateway) fn sign_change(
     context: &Context<'_>,
     resource: &mut incremental_alter_configs::AlterConfigsResource,

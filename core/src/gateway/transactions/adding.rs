@@ -14,17 +14,18 @@ use crate::ids::Producer;
 use crate::metadata::{OFFSETS_TOPIC, coordinator_index, coordinator_partition, is_internal};
 use crate::txn::{PartitionNames, TxnCall, TxnReply, TxnResponse};
 
-/// The first version in which brokers ask.
+/// The first version that only brokers send.
 const BROKERS_VERSION: i16 = 4;
 
 /// The response for one transaction, with the errors of the partitions that cannot be in any.
 pub(super) type Adding = AddPartitionsToTxnResult;
 
 impl TransactionsCall {
-    /// Adds partitions to transactions, all of one transaction or none; or says whether those have them.
+    /// Handles AddPartitionsToTxn. Each transaction gets all of its partitions or none; with `verify_only` they are
+    /// only checked.
     ///
     /// # Errors
-    /// The response to a client that asks as only brokers may.
+    /// The response to a caller without ClusterAction that uses a version for brokers.
     pub(in crate::gateway) fn add_partitions(
         context: &mut Context<'_>,
         request: AddPartitionsToTxnRequest,

@@ -97,7 +97,7 @@ fn select(
     request: &ListTransactionsRequest,
     answers: &[TxnResponse],
 ) -> Result<Vec<list_transactions::TransactionState>, ErrorCode> {
-    // Clients ask again only after this error.
+    // This is the only error after which clients retry.
     let all: Vec<_> =
         answers.iter().map(known).collect::<Result<_, _>>().map_err(|_| ErrorCode::CoordinatorLoadInProgress)?;
 

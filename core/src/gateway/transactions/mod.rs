@@ -25,7 +25,7 @@ use crate::txn::{TxnCall, TxnReply, TxnResponse, TxnState};
 /// The first version of InitProducerId that knows PRODUCER_FENCED.
 const INIT_FENCED_VERSION: i16 = 4;
 
-/// The same for the other requests of producers.
+/// The first version of AddPartitionsToTxn, AddOffsetsToTxn and EndTxn that knows PRODUCER_FENCED.
 const FENCED_VERSION: i16 = 2;
 
 /// The first version of EndTxn that is answered with a new epoch.
@@ -60,7 +60,7 @@ impl TransactionsCall {
 
         let rejection = match request.transactional_id.as_deref() {
             _ if allowed.is_err() => allowed.err(),
-            // A producer that knows one of the two without the other is confused.
+            // The producer id and the epoch must be given together.
             _ if (request.producer_id == -1) != (request.producer_epoch == -1) => Some(ErrorCode::InvalidRequest),
             Some("") => Some(ErrorCode::InvalidRequest),
             Some(_) if !features::has_transactions(context.image) => Some(ErrorCode::UnsupportedVersion),

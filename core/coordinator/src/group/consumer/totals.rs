@@ -18,7 +18,7 @@ pub(super) type Subscription = (Arc<BTreeSet<String>>, Option<Arc<str>>);
 /// The members by the number of partitions in their targets, the least loaded first.
 pub(super) type Loads = Set<(usize, MemberId)>;
 
-/// See the [module](self).
+/// Aggregates over the members and targets of a consumer group, updated with each change.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Totals {
     pub subscriptions: Counts<Subscription>,

@@ -12,7 +12,7 @@ use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 /// Group, topic and partition.
 type Key = (String, String, i32);
 
-/// See the [module](self).
+/// The offsets that open transactions have committed. They take effect with the transaction's commit marker.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::group) struct PendingOffsets {
     by_key: Map<(Key, ProducerId), (Offset, OffsetCommitValue)>,

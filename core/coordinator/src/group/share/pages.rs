@@ -14,7 +14,7 @@ use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 
 const PAGE_RANGES_MAX: usize = 32;
 
-/// See the [module](self).
+/// The unfinished ranges of one share partition, in pages that are each one record of the coordinator's log.
 #[derive(Clone, Debug, Default)]
 pub struct Pages {
     by_slot: Map<i32, Arc<[StateRange]>>,
