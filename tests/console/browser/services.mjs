@@ -1,4 +1,4 @@
-// A broker's page, a connector's offsets and skipped records, the SQL editor, and failures on the first page.
+// A broker's page, what is internal, the pages of connectors, the SQL editor, and failures on the first page.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -28,6 +28,7 @@ await check(async () => {
     "value.converter": "JsonConverter",
     "value.converter.schemas.enable": "false",
   };
+  const firstColumn = async (table, viewer = user) => (await viewer.rows(table)).map(([cell]) => cell);
   const statement = () => user.page.$eval("textarea", (area) => area.value);
   const textsOf = (selector) => user.page.$$eval(selector, (all) => all.map((element) => element.textContent));
   const suggestions = () => textsOf("[role=option] code");
@@ -54,6 +55,51 @@ await check(async () => {
       await user.submit("Edit message.max.bytes", { Value: "2000000" }, "Save", /2 MB\s+Broker/);
       assert.match(platform.cli(["broker", "describe", "1"]), /message.max.bytes +broker +2000000/);
       await user.open("cluster/9", "The cluster has no broker 9.");
+    },
+
+    async "internal topics are neither listed nor counted until the user asks"() {
+      platform.cli(["topic", "create", "connect-offsets"]);
+      for (const [address, table] of [
+        ["topics", "topics"],
+        ["cluster/1/replicas", "replicas"],
+      ]) {
+        await user.open(address, "events");
+        assert.deepEqual(await firstColumn(table), ["events"]);
+        await user.fill({ "Show internal": true, [`Filter ${table}`]: "connect-" });
+        await user.sees("_connect-configs", /^connect-offsets/m);
+      }
+      await user.open("cluster", /Topics\n1\n1 partition/);
+    },
+
+    async "an internal transaction is hidden unless it stays open"() {
+      const now = 100_000;
+      const open = [
+        ["_highwater-sql-stalled", 9000],
+        ["checkout", 300],
+        ["_highwater-sql-sound", 200],
+        ["connect-lines-0", 100],
+      ].map(([id, age], producer_id) => ({ id, producer_id, since: now - age, state: "Ongoing", topics: {} }));
+      // The last two have no listed transaction.
+      const topics = ["late", "paid", "sums", "lines", "hanging", "_changelog"];
+      const held_back = topics.map((topic, producer_id) => ({ topic, producer_id, partition: 0, stable: 0, end: 1 }));
+
+      // The real transactions of the services end too soon to be observed reliably.
+      const body = JSON.stringify({ open, held_back, now, silent: [] });
+      const visitor = await User.of(platform);
+      await visitor.page.evaluate((body) => {
+        const send = fetch;
+        globalThis.fetch = async (url, options) =>
+          String(url).includes("api/transactions") ? new Response(body) : send(url, options);
+      }, body);
+
+      await visitor.open("transactions", "Show internal (5)");
+      assert.deepEqual(await firstColumn("transactions", visitor), ["_highwater-sql-stalled", "checkout"]);
+      assert.deepEqual(await firstColumn("partitions", visitor), ["late", "paid", "hanging"]);
+
+      await visitor.fill({ "Show internal": true });
+      await visitor.sees("_highwater-sql-sound", "connect-lines-0");
+      assert.deepEqual(await firstColumn("partitions", visitor), topics);
+      await visitor.page.goto("about:blank");
     },
 
     async "a sink shows its own dead letters, with their origins"() {

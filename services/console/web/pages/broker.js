@@ -3,6 +3,7 @@
 import { ApiError, get } from "../api.js";
 import { h } from "../dom.js";
 import { byteRate, bytes, count, counted, recordRate, UNKNOWN } from "../format.js";
+import { internalSwitch, isInternalTopic, visibleRows } from "../internal.js";
 import { numbers, table } from "../table.js";
 import { badge, card, denied, empty, facts, heading, link, silentBrokers, stats, tabs } from "../widgets.js";
 import { brokerBadge, trafficCharts } from "./cluster.js";
@@ -79,16 +80,19 @@ function overview(view, { quorum, silent }, { id, address, rack, leaders, replic
 async function replicasTab(view, id) {
   /** @type {{data: Replica[]}} */
   const replicas = await view.poll(() => get("broker/replicas", id));
+  // A replica that is out of sync needs attention, whoever owns its topic.
+  const isHidden = (/** @type {Replica} */ replica) => replica.is_in_sync && isInternalTopic(replica.topic);
   return () =>
     h(
       "div",
       { class: "card" },
       table(view, {
         id: "replicas",
-        rows: replicas.data.toSorted(
+        rows: visibleRows(view, replicas.data, isHidden).toSorted(
           (a, b) => Number(a.is_in_sync) - Number(b.is_in_sync) || (b.bytes ?? 0) - (a.bytes ?? 0),
         ),
         text: (replica) => `${replica.topic} ${roleOf(replica)}`,
+        tools: internalSwitch(view, replicas.data.filter(isHidden)),
         none: empty("No replicas", "Only those of the topics that you may describe are listed."),
         columns: [
           { name: "Topic", cell: ({ topic }) => link("topics", topic), sort: ({ topic }) => topic },

@@ -18,6 +18,7 @@ import { watchFailures } from "./failures.js";
  * @property {Broker[]} brokers
  * @property {number} topics
  * @property {number} partitions
+ * @property {{topics: number, partitions: number}} [internal] Their part of the two totals.
  * @property {number} offline
  * @property {number} under_replicated
  * @property {{topic: string, partition: number, leader: number, replicas: number[], isr: number[]}[]} unhealthy
@@ -42,7 +43,7 @@ export async function clusterPage(view) {
   /** @type {{data: Cluster}} */
   const cluster = await view.poll(() => get("cluster"));
   view.show(() => {
-    const { brokers, topics, partitions, silent, quorum } = cluster.data;
+    const { brokers, silent, quorum } = cluster.data;
     const [series, problems] = [totals(brokers), problemsOf(cluster.data)];
     const [now, isDown] = [series.at(-1), cluster.data.offline > 0 || Boolean(quorum?.error)];
     const status = problems.length
@@ -56,7 +57,7 @@ export async function clusterPage(view) {
       silentBrokers(silent),
       stats([
         ["Brokers", count(brokers.filter((it) => !it.is_fenced).length), `of ${brokers.length} online`],
-        ["Topics", count(topics), counted(partitions, "partition")],
+        topicStat(cluster.data),
         ["Produced", byteRate(now?.bytes_in), now && recordRate(now.records_in)],
         ["Consumed", byteRate(now?.bytes_out)],
         ["Connections", count(now?.connections)],
@@ -87,6 +88,15 @@ export function trafficCharts(view, series) {
 /** @param {Broker} broker */
 export function brokerBadge({ is_fenced }) {
   return is_fenced ? badge("Fenced", "bad") : badge("Online", "good");
+}
+
+/**
+ * Counts the topics that the list of topics shows at first.
+ * @param {Cluster} cluster
+ * @returns {[string, string, string]}
+ */
+function topicStat({ topics, partitions, internal = { topics: 0, partitions: 0 } }) {
+  return ["Topics", count(topics - internal.topics), counted(partitions - internal.partitions, "partition")];
 }
 
 /**

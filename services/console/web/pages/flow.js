@@ -3,12 +3,12 @@
 import { get, messageOf } from "../api.js";
 import { h, s } from "../dom.js";
 import { count, duration, rate, short } from "../format.js";
+import { isInternalGroup, isInternalTopic } from "../internal.js";
 import { layOut } from "../layout.js";
 import { numbers, table } from "../table.js";
 import { address, banner, card, empty, heading, input, silentBrokers } from "../widgets.js";
 import { listConnectors, stateOf, topicsOf } from "./connector.js";
 import { catalog } from "./sql.js";
-import { isInternal } from "./topic.js";
 
 /** @import { Place } from "../layout.js" */
 /** @import { View } from "../view.js" */
@@ -108,7 +108,7 @@ async function load(view) {
   const edges = new Map();
   const node = (/** @type {FlowNode} */ it) => (nodes.set(`${it.kind}:${it.name}`, it), `${it.kind}:${it.name}`);
   const rates = new Map(
-    topics.topics.filter((it) => !isInternal(it.name)).map((it) => [it.name, it.traffic?.records_in]),
+    topics.topics.filter((it) => !isInternalTopic(it.name)).map((it) => [it.name, it.traffic?.records_in]),
   );
   const write = (/** @type {string} */ from, /** @type {string} */ name) =>
     rates.has(name) &&
@@ -135,7 +135,7 @@ async function load(view) {
   for (const reading of lags.lags) {
     const query = `query:${/^_highwater-sql-.*?query_(.*)$/.exec(reading.group)?.[1]}`;
     const owner = owners.get(reading.group) ?? (nodes.has(query) ? query : undefined);
-    if (owner || !isInternal(reading.group))
+    if (owner || !isInternalGroup(reading.group))
       read(reading.topic, () => owner ?? node({ kind: "group", name: reading.group }), reading);
   }
   return { nodes, edges: [...edges.values()], problems, silent: lags.silent };

@@ -5,6 +5,7 @@ import { chart } from "../chart.js";
 import { confirm, dialog } from "../dialog.js";
 import { h } from "../dom.js";
 import { count, counted, duration, rate, short, UNKNOWN } from "../format.js";
+import { internalSwitch, isInternalGroup, visibleRows } from "../internal.js";
 import { grid, numbers, table } from "../table.js";
 import { dateAndTime, parseTime } from "../time.js";
 import {
@@ -25,7 +26,6 @@ import {
   timeField,
 } from "../widgets.js";
 import { backlogStats, queueCards } from "./share-group.js";
-import { internalSwitch, isInternal } from "./topic.js";
 
 /** @import { View } from "../view.js" */
 /** @import { Backlog } from "./share-group.js" */
@@ -56,6 +56,7 @@ const DESTINATIONS = [
 export async function groupsPage(view) {
   /** @type {{data: {groups: GroupRow[], silent: number[]}}} */
   const list = await view.poll(() => get("groups"));
+  const isInternal = (/** @type {GroupRow} */ group) => isInternalGroup(group.name);
   view.show(() => [
     heading("Groups"),
     silentBrokers(list.data.silent),
@@ -64,9 +65,9 @@ export async function groupsPage(view) {
       { class: "card" },
       table(view, {
         id: "groups",
-        rows: list.data.groups.filter((it) => view.param("internal") || !isInternal(it.name)),
+        rows: visibleRows(view, list.data.groups, isInternal),
         text: (it) => it.name,
-        tools: internalSwitch(view, list.data.groups),
+        tools: internalSwitch(view, list.data.groups.filter(isInternal)),
         none: empty(
           "No groups",
           view.session.has_authorizer

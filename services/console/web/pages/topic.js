@@ -5,13 +5,13 @@ import { chart } from "../chart.js";
 import { confirm, dialog, perform } from "../dialog.js";
 import { h } from "../dom.js";
 import { byteRate, bytes, count, counted, duration, rate, recordRate } from "../format.js";
+import { internalSwitch, isInternalTopic, visibleRows } from "../internal.js";
 import { numbers, table } from "../table.js";
 import {
   address,
   badge,
   button,
   card,
-  checkbox,
   empty,
   field,
   heading,
@@ -45,30 +45,11 @@ import { emptyDialog } from "./topic-empty.js";
  * @property {number[]} silent
  */
 
-/**
- * By convention, what the platform creates for itself starts with an underscore.
- * @param {string} name
- */
-export function isInternal(name) {
-  return name.startsWith("_") || name.endsWith("ksql_processing_log");
-}
-
-/**
- * The switch that shows internal topics or groups in a list.
- * @param {View} view
- * @param {{name: string}[]} rows
- */
-export function internalSwitch(view, rows) {
-  const onchange = (/** @type {{target: HTMLInputElement}} */ event) =>
-    view.set({ internal: event.target.checked ? "1" : "" });
-  const label = `Show internal (${count(rows.filter((it) => isInternal(it.name)).length)})`;
-  return checkbox(label, "internal", { checked: Boolean(view.param("internal")), onchange });
-}
-
 /** @param {View} view */
 export async function topicsPage(view) {
   /** @type {{data: {topics: TopicRow[], silent: number[]}}} */
   const list = await view.poll(() => get("topics"));
+  const isInternal = (/** @type {TopicRow} */ topic) => isInternalTopic(topic.name);
   view.show(() => [
     heading("Topics", {
       actions: !view.session.is_read_only && button("Create topic", () => createDialog(view), { class: "primary" }),
@@ -79,9 +60,9 @@ export async function topicsPage(view) {
       { class: "card" },
       table(view, {
         id: "topics",
-        rows: list.data.topics.filter((it) => view.param("internal") || !isInternal(it.name)),
+        rows: visibleRows(view, list.data.topics, isInternal),
         text: (it) => it.name,
-        tools: internalSwitch(view, list.data.topics),
+        tools: internalSwitch(view, list.data.topics.filter(isInternal)),
         none: empty(
           "No topics",
           view.session.has_authorizer

@@ -3,6 +3,7 @@
 import { get } from "../api.js";
 import { h } from "../dom.js";
 import { duration } from "../format.js";
+import { internalSwitch, isInternalTopic, isInternalTransaction, visibleRows } from "../internal.js";
 import { numbers, table } from "../table.js";
 import { badge, card, empty, heading, link, silentBrokers, stateBadge } from "../widgets.js";
 
@@ -11,69 +12,108 @@ import { badge, card, empty, heading, link, silentBrokers, stateBadge } from "..
  * @typedef {{id: string, state: string, producer_id: number, since: number, timeout_ms: number,
  *   topics: Record<string, number[]>}} Transaction
  * @typedef {{topic: string, partition: number, stable: number, end: number, producer_id: number | null}} Held
+ * @typedef {{open: Transaction[], held_back: Held[], now: number, silent: number[]}} Listing
  */
+
+/** An internal transaction that has been open for longer is always listed, since it may be why a consumer waits. */
+const HIDDEN_AGE_MS_MAX = 5000;
 
 /** @param {View} view */
 export async function transactionsPage(view) {
-  /** @type {{data: {open: Transaction[], held_back: Held[], now: number, silent: number[]}}} */
+  /** @type {{data: Listing}} */
   const list = await view.poll(() => get("transactions"));
   view.show(() => {
-    const { open, held_back, now, silent } = list.data;
-    const holder = (/** @type {Held} */ { producer_id }) => {
-      const transaction = open.find((it) => it.producer_id === producer_id);
-      if (transaction)
-        return [
-          h("span", { class: "name" }, transaction.id),
-          h("small", {}, `Open for ${duration(Math.max(0, now - transaction.since))}`),
-        ];
-      if (producer_id === null) return "A transaction that has just ended, or that you may not see";
-      return [
-        `Producer ${producer_id} `,
-        badge("Not listed", "warning"),
-        h("small", {}, "If this lasts, run highwater transaction find-hanging."),
-      ];
-    };
-    const partitions = (/** @type {Transaction} */ it) =>
-      Object.entries(it.topics).map(([topic, indexes]) =>
-        h("div", {}, link("topics", topic), ` ${indexes.join(", ")}`),
-      );
+    const hidden = internalRows(list.data);
+    const heldBack = visibleRows(view, list.data.held_back, (partition) => hidden.includes(partition));
+    const open = visibleRows(view, list.data.open, (transaction) => hidden.includes(transaction));
+    const note = "A consumer with read_committed stops at the first record of the oldest open transaction.";
     return [
-      heading("Transactions"),
-      silentBrokers(silent),
-      card("What holds readers back", [
-        h(
-          "p",
-          { class: "note" },
-          "A consumer with read_committed stops at the first record of the oldest open transaction.",
-        ),
-        table(view, {
-          id: "partitions",
-          rows: held_back,
-          none: empty("No partition is held back"),
-          columns: [
-            { name: "Topic", cell: (it) => link("topics", it.topic), sort: (it) => it.topic },
-            numbers("Partition", (it) => it.partition),
-            numbers("Last stable offset", (it) => it.stable),
-            numbers("Offsets held back", (it) => it.end - it.stable),
-            { name: "Held by", cell: holder },
-          ],
-        }),
-      ]),
-      card(
-        "Open transactions",
-        table(view, {
-          id: "transactions",
-          rows: open.toSorted((a, b) => a.since - b.since),
-          none: empty("No transaction is open"),
-          columns: [
-            { name: "Transactional id", cell: (it) => h("span", { class: "name" }, it.id), sort: (it) => it.id },
-            { name: "State", cell: (it) => stateBadge(it.state) },
-            numbers("Open for", (it) => Math.max(0, now - it.since), duration),
-            numbers("Timeout", (it) => it.timeout_ms, duration),
-            { name: "Partitions", cell: partitions },
-          ],
-        }),
-      ),
+      heading("Transactions", { actions: internalSwitch(view, hidden) }),
+      silentBrokers(list.data.silent),
+      card("What holds readers back", [h("p", { class: "note" }, note), partitionTable(view, heldBack, list.data)]),
+      card("Open transactions", transactionTable(view, open, list.data)),
     ];
+  });
+}
+
+/**
+ * The rows of both tables that only the switch shows. A partition is hidden with the transaction that holds it back.
+ * @param {Listing} listing
+ */
+function internalRows({ open, held_back, now }) {
+  const transactions = open.filter(({ id, since }) => isInternalTransaction(id) && now - since <= HIDDEN_AGE_MS_MAX);
+  const partitions = held_back.filter((partition) => {
+    const holder = holderOf(partition, open);
+    return holder ? transactions.includes(holder) : isInternalTopic(partition.topic);
+  });
+  return [...transactions, ...partitions];
+}
+
+/**
+ * @param {Held} partition
+ * @param {Transaction[]} open
+ */
+function holderOf(partition, open) {
+  return open.find((transaction) => transaction.producer_id === partition.producer_id);
+}
+
+/**
+ * @param {View} view
+ * @param {Held[]} rows
+ * @param {Listing} listing
+ */
+function partitionTable(view, rows, listing) {
+  return table(view, {
+    id: "partitions",
+    rows,
+    none: empty(listing.held_back.length ? "Only internal work holds partitions back" : "No partition is held back"),
+    columns: [
+      { name: "Topic", cell: (it) => link("topics", it.topic), sort: (it) => it.topic },
+      numbers("Partition", (it) => it.partition),
+      numbers("Last stable offset", (it) => it.stable),
+      numbers("Offsets held back", (it) => it.end - it.stable),
+      { name: "Held by", cell: (it) => holderCell(it, listing) },
+    ],
+  });
+}
+
+/**
+ * @param {Held} partition
+ * @param {Listing} listing
+ */
+function holderCell(partition, { open, now }) {
+  const holder = holderOf(partition, open);
+  if (holder)
+    return [
+      h("span", { class: "name" }, holder.id),
+      h("small", {}, `Open for ${duration(Math.max(0, now - holder.since))}`),
+    ];
+  if (partition.producer_id === null) return "A transaction that has just ended, or that you may not see";
+  return [
+    `Producer ${partition.producer_id} `,
+    badge("Not listed", "warning"),
+    h("small", {}, "If this lasts, run highwater transaction find-hanging."),
+  ];
+}
+
+/**
+ * @param {View} view
+ * @param {Transaction[]} rows
+ * @param {Listing} listing
+ */
+function transactionTable(view, rows, { open, now }) {
+  const partitions = (/** @type {Transaction} */ it) =>
+    Object.entries(it.topics).map(([topic, indexes]) => h("div", {}, link("topics", topic), ` ${indexes.join(", ")}`));
+  return table(view, {
+    id: "transactions",
+    rows: rows.toSorted((a, b) => a.since - b.since),
+    none: empty(open.length ? "Only internal transactions are open" : "No transaction is open"),
+    columns: [
+      { name: "Transactional id", cell: (it) => h("span", { class: "name" }, it.id), sort: (it) => it.id },
+      { name: "State", cell: (it) => stateBadge(it.state) },
+      numbers("Open for", (it) => Math.max(0, now - it.since), duration),
+      numbers("Timeout", (it) => it.timeout_ms, duration),
+      { name: "Partitions", cell: partitions },
+    ],
   });
 }
