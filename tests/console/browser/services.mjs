@@ -102,6 +102,12 @@ await check(async () => {
       await visitor.page.goto("about:blank");
     },
 
+    async "every class of connector is offered by what it does"() {
+      await user.open("connector-form", "Write to a file");
+      const classNames = (await textsOf(".choices strong")).filter((title) => !title.includes(" "));
+      assert.deepEqual(classNames, [], "connector-classes.js lacks these classes");
+    },
+
     async "a sink shows its own dead letters, with their origins"() {
       for (const name of ["lenient", "lenient-too"]) {
         await createConnector(name, {

@@ -17,7 +17,8 @@ import {
   textarea,
   valuesOf,
 } from "../widgets.js";
-import { mayAlterConnector, showsObstacle, simpleClass } from "./connector.js";
+import { mayAlterConnector, showsObstacle } from "./connector.js";
+import { purposeOf } from "./connector-classes.js";
 
 /** @import { View } from "../view.js" */
 /**
@@ -89,7 +90,7 @@ export async function connectorFormPage(view, existing) {
   view.show(() => [
     heading(existing === undefined ? "Create connector" : `Edit ${existing}`, {
       parent: ["Connectors", "connectors"],
-      status: badge(simpleClass(kind)),
+      status: badge(purposeOf(kind)),
     }),
     h(
       "form",
@@ -144,11 +145,12 @@ async function chooseClass(view) {
       { class: "choices" },
       plugins
         .filter((it) => it.type === type)
+        .toSorted((a, b) => purposeOf(a.class).localeCompare(purposeOf(b.class)))
         .map((it) =>
           h(
             "a",
             { href: address(["connector-form"], { class: it.class }) },
-            h("strong", {}, simpleClass(it.class)),
+            h("strong", {}, purposeOf(it.class)),
             h("small", {}, it.class),
           ),
         ),

@@ -21,6 +21,7 @@ import {
   stats,
   tabs,
 } from "../widgets.js";
+import { purposeOf, simpleClass } from "./connector-classes.js";
 import { offsetsTab } from "./connector-offsets.js";
 import { skippedTab } from "./connector-skipped.js";
 
@@ -100,11 +101,6 @@ export function stateOf(status) {
   return connector.state === "RUNNING" && missingPermissions(status).length > 0 ? "PAUSED" : connector.state;
 }
 
-/** @param {string} name */
-export function simpleClass(name) {
-  return name.split(".").at(-1) ?? name;
-}
-
 /** @param {View} view */
 export async function connectorsPage(view) {
   if (showsObstacle(view)) return;
@@ -126,7 +122,7 @@ export async function connectorsPage(view) {
           { name: "Name", cell: (it) => link("connectors", it.status.name), sort: (it) => it.status.name },
           { name: "State", cell: (it) => stateBadges(it.status), sort: (it) => stateOf(it.status) },
           { name: "Type", cell: (it) => it.status.type, sort: (it) => it.status.type },
-          { name: "Class", cell: (it) => simpleClass(it.info.config["connector.class"]) },
+          { name: "Purpose", cell: (it) => purposeOf(it.info.config["connector.class"]) },
           ...ownerColumn(list.data, (it) => it.status.owner),
           { name: "Tasks running", kind: "number", cell: (it) => running(it.status) },
           { name: "Problem", kind: "text", cell: (it) => causes(it.status)[0] ?? missingPermissions(it.status)[0] },
@@ -198,9 +194,10 @@ export async function connectorPage(view, name, tab = "overview") {
  * @param {string[]} topics
  */
 function overview(status, config, topics) {
+  const kind = config["connector.class"];
   return [
     stats([
-      ["Class", simpleClass(config["connector.class"]), status.type],
+      ["Purpose", purposeOf(kind), `${status.type} · ${simpleClass(kind)}`],
       ["Owner", status.owner ?? "None", status.editor && `last edited by ${status.editor}`],
       ["Tasks running", running(status)],
       ["Delivery", status.delivery?.replaceAll("_", " ").replace(/^./, (it) => it.toUpperCase()) ?? UNKNOWN],
