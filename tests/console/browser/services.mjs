@@ -162,6 +162,22 @@ await check(async () => {
       assert.deepEqual(JSON.parse(await offsets()), { offsets: [] });
     },
 
+    async "the labels of the flow map stay inside their boxes"() {
+      const narrow = "i".repeat(20);
+      for (const name of ["W".repeat(14), "m".repeat(40), narrow]) {
+        await createConnector(name, { ...sink, file: name, "value.converter": "StringConverter" });
+      }
+      await user.open("flow", "W…", "m…");
+      await until("a name that fits to be whole", async () => (await textsOf(".node text")).includes(narrow));
+
+      const overflowing = await user.page.$$eval(".node text", (labels) => {
+        const right = (element) => element.getBoundingClientRect().right;
+        const outside = labels.filter((label) => right(label) > right(label.parentNode.querySelector("rect")));
+        return outside.map((label) => label.textContent);
+      });
+      assert.deepEqual(overflowing, []);
+    },
+
     async "SQL is highlighted, and completed by its context"() {
       const ksql = `CREATE STREAM orders (item STRING, address STRUCT<city STRING>, \`${MARKUP}\` INT)
           WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON', PARTITIONS=1);

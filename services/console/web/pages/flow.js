@@ -20,8 +20,11 @@ import { catalog } from "./sql.js";
  */
 
 const [NODE_WIDTH, NODE_HEIGHT, LABEL_HEIGHT, COLUMN, ROW, BEND, MARGIN] = [138, 54, 24, 260, 76, 36, 16];
-/** What fits into a node. */
-const [LETTERS_MAX, CAPITALS_MAX] = [17, 14];
+/** Between the side of a node and its text. */
+const PADDING = 11;
+/** The weights and sizes that style.css gives to the two lines of a node. */
+const KIND_FONT = "500 11px";
+const NAME_FONT = "600 13px";
 /** A larger map could not be read. */
 const NODES_MAX = 120;
 /** A reader that is further behind is highlighted. */
@@ -33,6 +36,8 @@ const LABELS = {
   group: "Group",
   sink: "Sink connector",
 };
+
+const textMeasurer = /** @type {CanvasRenderingContext2D} */ (h("canvas").getContext("2d"));
 
 /** @param {View} view */
 export async function flowPage(view) {
@@ -246,9 +251,7 @@ function edgeLine({ rate: records, lag, lag_ms = 0 }, points, hasRoom) {
  * @param {{x: number, y: number}} corner
  */
 function nodeBox(node, { x, y }) {
-  const [letters, state] = [[...node.name], node.state && node.state !== "RUNNING" ? node.state.toLowerCase() : ""];
-  const most = node.name === node.name.toUpperCase() ? CAPITALS_MAX : LETTERS_MAX;
-  const name = letters.length > most ? `${letters.slice(0, most - 1).join("")}…` : node.name;
+  const state = node.state && node.state !== "RUNNING" ? node.state.toLowerCase() : "";
   const kind = state ? `${LABELS[node.kind].split(" ")[0]} · ${state}` : LABELS[node.kind];
   const style = `node ${node.kind} ${["failed", "error"].includes(state) ? "failed" : ""}`;
   return s(
@@ -256,7 +259,25 @@ function nodeBox(node, { x, y }) {
     { href: addressOf(node), class: style, transform: `translate(${x} ${y})` },
     s("title", {}, `${LABELS[node.kind]} ${node.name} ${state}`),
     s("rect", { width: NODE_WIDTH, height: NODE_HEIGHT, rx: node.kind === "topic" ? 6 : 14 }),
-    s("text", { class: "kind", x: 11, y: 21 }, kind),
-    s("text", { x: 11, y: 40 }, name),
+    s("text", { class: "kind", x: PADDING, y: 21 }, fitToNode(kind, KIND_FONT)),
+    s("text", { x: PADDING, y: 40 }, fitToNode(node.name, NAME_FONT)),
   );
+}
+
+/**
+ * Shortens a text to the width of a node. SVG has no `text-overflow`, and widths depend on the user's fonts.
+ * @param {string} text
+ * @param {string} font Its weight and size.
+ */
+function fitToNode(text, font) {
+  textMeasurer.font = `${font} ${getComputedStyle(document.body).fontFamily}`;
+  const fits = (/** @type {string} */ line) => textMeasurer.measureText(line).width <= NODE_WIDTH - 2 * PADDING;
+  if (fits(text)) return text;
+
+  let kept = "";
+  for (const letter of text) {
+    if (!fits(`${kept}${letter}…`)) break;
+    kept += letter;
+  }
+  return `${kept}…`;
 }
