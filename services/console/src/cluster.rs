@@ -70,6 +70,7 @@ pub(crate) async fn overview(call: &Call) -> Outcome {
     let or_error =
         |outcome: Result<Value, Failure>| outcome.unwrap_or_else(|failure| json!({"error": failure.message}));
     let mut body = health(&topics);
+    body["internal"] = internal_counts(&topics);
     body["brokers"] = brokers(call, &cluster, &topics, &activity, &log_dirs);
     let remote = log_dirs.into_values().filter_map(|log_dir| log_dir.remote).reduce(RemoteStatus::merged);
     body["tiered_storage"] = remote.as_ref().map(tiered_storage).into();
@@ -128,6 +129,12 @@ fn health(topics: &[MetadataResponseTopic]) -> Value {
         "under_replicated": under_replicated,
         "unhealthy": unhealthy,
     })
+}
+
+fn internal_counts(topics: &[MetadataResponseTopic]) -> Value {
+    let internal: Vec<_> = topics.iter().filter(|topic| topics::is_internal(topic)).collect();
+    let partitions: usize = internal.iter().map(|topic| topic.partitions.len()).sum();
+    json!({"topics": internal.len(), "partitions": partitions})
 }
 
 fn brokers(

@@ -123,3 +123,11 @@ pub(crate) async fn narrowed(call: &Call, name: &str, index: Option<i32>) -> Res
 pub(crate) fn is_healthy(partition: &MetadataResponsePartition) -> bool {
     partition.leader_id >= 0 && partition.isr_nodes.len() >= partition.replica_nodes.len()
 }
+
+/// Whether the brokers, Connect or SQL own a topic. Must agree with `isInternalTopic` in `web/internal.js`.
+pub(crate) fn is_internal(topic: &MetadataResponseTopic) -> bool {
+    let name = name_of(topic);
+    name.starts_with('_')
+        || name.ends_with("ksql_processing_log")
+        || matches!(name, "connect-configs" | "connect-offsets" | "connect-status")
+}
