@@ -104,8 +104,10 @@ await check(async () => {
 
     async "every class of connector is offered by what it does"() {
       await user.open("connector-form", "Write to a file");
-      const classNames = (await textsOf(".choices strong")).filter((title) => !title.includes(" "));
+      const titles = await textsOf(".choices strong");
+      const classNames = titles.filter((title) => !title.includes(" "));
       assert.deepEqual(classNames, [], "connector-classes.js lacks these classes");
+      assert.equal(titles.filter((title) => title === "Poll a SQL database").length, 1);
     },
 
     async "a sink shows its own dead letters, with their origins"() {

@@ -25,6 +25,26 @@ const PURPOSES = new Map([
   ["SpoolDirSchemaLessJsonSource", "Read a folder of JSON files as text"],
 ]);
 
+/** The classes that are only another name for a class, with the same keys. */
+const SYNONYMS = new Map([
+  ["io.aiven.connect.jdbc.JdbcSinkConnector", "io.confluent.connect.jdbc.JdbcSinkConnector"],
+  ["io.aiven.connect.jdbc.JdbcSourceConnector", "io.confluent.connect.jdbc.JdbcSourceConnector"],
+  [
+    "io.aiven.kafka.connect.opensearch.OpenSearchSinkConnector",
+    "io.aiven.kafka.connect.opensearch.OpensearchSinkConnector",
+  ],
+]);
+
+/**
+ * The plug-ins to offer: each under one name, in the order of their purposes.
+ * @param {{class: string, type: string}[]} plugins
+ */
+export function offered(plugins) {
+  return plugins
+    .filter((plugin) => !plugins.some((other) => other.class === SYNONYMS.get(plugin.class)))
+    .sort((a, b) => purposeOf(a.class).localeCompare(purposeOf(b.class)));
+}
+
 /** @param {string} name */
 export function simpleClass(name) {
   return name.split(".").at(-1) ?? name;

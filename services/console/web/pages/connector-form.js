@@ -18,7 +18,7 @@ import {
   valuesOf,
 } from "../widgets.js";
 import { mayAlterConnector, showsObstacle } from "./connector.js";
-import { purposeOf } from "./connector-classes.js";
+import { offered, purposeOf } from "./connector-classes.js";
 
 /** @import { View } from "../view.js" */
 /**
@@ -137,15 +137,13 @@ export async function connectorFormPage(view, existing) {
 
 /** @param {View} view */
 async function chooseClass(view) {
-  /** @type {{class: string, type: string}[]} */
-  const plugins = await forward("connect", "GET", "/connector-plugins");
+  const plugins = offered(await forward("connect", "GET", "/connector-plugins"));
   const choices = (/** @type {string} */ type) =>
     h(
       "div",
       { class: "choices" },
       plugins
         .filter((it) => it.type === type)
-        .toSorted((a, b) => purposeOf(a.class).localeCompare(purposeOf(b.class)))
         .map((it) =>
           h(
             "a",
