@@ -29,7 +29,8 @@ pub struct Args {
     /// The directory for data and logs.
     #[arg(long, value_name = "DIR", default_value = "highwater-dev")]
     dir: PathBuf,
-    /// Run a small shop on it, with topics, schemas, connectors, queries and consumers.
+    /// Run a small shop on it, with topics, schemas and consumers, and with connectors and queries if Connect and SQL
+    /// are installed.
     #[arg(long)]
     demo: bool,
     /// Require passwords and enforce ACLs. There is no TLS.
@@ -50,6 +51,7 @@ pub struct Args {
 }
 
 /// The paths of the optional programs.
+#[derive(Clone)]
 struct Installed {
     connect: Option<PathBuf>,
     sql: Option<PathBuf>,
@@ -86,9 +88,6 @@ async fn serve(args: &Args, programs: &mut Vec<Program>) -> Result<(), CliError>
     let began = Instant::now();
     let ports = Ports::choose(args.any_ports)?;
     let installed = Installed { connect: program::find("highwater-connect"), sql: program::find("highwater-sql") };
-    if args.demo && !installed.is_complete() {
-        return Err(CliError::Failed(format!("the demo needs all three programs; {}", program::advice())));
-    }
 
     let dir = std::path::absolute(&args.dir).map_err(failed("find the directory"))?;
     fs::create_dir_all(dir.join("files")).map_err(failed("create the directory"))?;
@@ -111,7 +110,7 @@ async fn serve(args: &Args, programs: &mut Vec<Program>) -> Result<(), CliError>
         program.wait_until_ready().await?;
     }
 
-    let guest_password = if args.demo { Some(shop::open(&platform).await?) } else { None };
+    let guest_password = if args.demo { Some(shop::open(&platform, installed.clone()).await?) } else { None };
     platform.report(args.json, &installed, guest_password.as_deref(), began.elapsed())?;
 
     loop {

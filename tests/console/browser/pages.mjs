@@ -21,7 +21,7 @@ function clusterStatus() {
 
 /** By address: what the administrator must find there. */
 const PAGES = {
-  cluster: [clusterStatus(), "Metadata quorum", "p99", "stock-import"],
+  cluster: [clusterStatus(), "Metadata quorum", "p99", "stock-import", "broken-on-purpose.csv"],
   "cluster/1": ["Free disk"],
   flow: ["web-log", "warehouse", "CTAS_REVENUE", "nightly-report", /lag \d/],
   topics: ["orders", / kB/],

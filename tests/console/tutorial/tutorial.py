@@ -3,12 +3,14 @@
 import json
 import os
 import re
+import shutil
 import signal
 import socket
 import subprocess
 import sys
 import tempfile
 import time
+from itertools import takewhile
 from pathlib import Path
 from unittest.mock import patch
 
@@ -76,6 +78,32 @@ def run_beside_secured_demo(blocks: list[tuple[str, str]]) -> None:
         process.wait()
 
 
+def demo_runs_with(*services: str) -> None:
+    """The demo runs what the installed programs allow, and says what is missing and what fails on purpose."""
+    home = Path("-".join(["only-broker", *services])).absolute()
+    home.mkdir()
+    # Through a symbolic link, the broker would find the programs beside its target.
+    broker = shutil.copy(shutil.which("highwater"), home)
+    for service in services:
+        (home / f"highwater-{service}").symlink_to(shutil.which(f"highwater-{service}"))
+
+    with subprocess.Popen([broker, "dev", "--demo"], cwd=home, env={}, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            report = "".join(takewhile(lambda line: not line.startswith("Ready"), process.stdout))
+            assert "faults are intended" in report and "cargo build" in report, report
+            assert ("stock-import fails" in report) == ("connect" in services), report
+            assert ("no connectors" in report) == ("connect" not in services), report
+            assert ("no queries" in report) == ("sql" not in services), report
+
+            for topic in ["orders", "clicks", "payments", *(["large-orders"] if "sql" in services else [])]:
+                run_block(f"highwater consume {topic} --count 1 --exit-at-end --format %t", topic)
+            if "connect" in services:
+                run_block("highwater connect list | grep -oE 'web-log|warehouse'", "web-log")
+        finally:
+            process.terminate()
+    shutil.rmtree(home)
+
+
 def sql_follows_the_environment() -> None:
     """The shell uses the server on the usual port only for that server's cluster."""
     show = "HIGHWATER_BOOTSTRAP={} highwater sql -e 'SHOW TOPICS; SHOW QUERIES'"
@@ -113,6 +141,9 @@ def main():
         process.kill()
     wait_for("the end of the programs of a killed highwater dev", lambda: are_gone(children), PATIENCE_S)
     run_beside_secured_demo(blocks[1:])
+    demo_runs_with()
+    demo_runs_with("connect")
+    demo_runs_with("sql")
     print(f"tutorial: {len(blocks)} blocks of commands have run")
     if sys.argv[2:] == ["measure"]:
         measure()

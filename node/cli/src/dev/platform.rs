@@ -124,7 +124,7 @@ impl Platform {
         Ok(path.display().to_string())
     }
 
-    /// Prints the addresses and the passwords.
+    /// Prints the addresses and the passwords. Only the demo has a guest.
     pub fn report(
         &self,
         as_json: bool,
@@ -163,6 +163,12 @@ impl Platform {
         for (user, password) in users {
             let label = format!("Password of {user}");
             print_line(&format!("{label:<25}{password}"))?;
+        }
+        if guest_password.is_some() {
+            print_line("")?;
+            for line in shop::introduction(installed) {
+                print_line(line)?;
+            }
         }
         if !installed.is_complete() {
             print_line(&format!("\nTo get what is not installed, {}.", program::advice()))?;

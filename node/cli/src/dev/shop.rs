@@ -2,6 +2,8 @@
 //!
 //! Three things are wrong on purpose, to be found in the console: a group that has stopped, a connector that fails, and
 //! transactions that stay open for long.
+//!
+//! The shop needs only the broker. It has connectors if Connect is installed, and queries if SQL is.
 
 mod traffic;
 
@@ -14,7 +16,7 @@ use highwater_http_client::{Endpoint, FetchError, NoResponse};
 use highwater_security::sasl::Nonces;
 use serde_json::{Value, json};
 
-use super::{Platform, failed, program};
+use super::{Installed, Platform, failed, program};
 use crate::error::CliError;
 
 /// The user with few ACLs.
@@ -22,6 +24,8 @@ pub(super) const GUEST: &str = "alice";
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const JSON: &str = "application/json";
+/// The input of the connector that fails. The console shows this name in the cause of the failure.
+const BROKEN_FILE: &str = "broken-on-purpose.csv";
 /// Each topic with its cleanup policy.
 const TOPICS: [(&str, &str); 5] = [
     ("orders", "delete"),
@@ -64,13 +68,13 @@ enum ShopError {
 }
 
 /// Sets the shop up and starts its traffic. Returns the password of [`GUEST`].
-pub(super) async fn open(platform: &Platform) -> Result<String, CliError> {
+pub(super) async fn open(platform: &Platform, installed: Installed) -> Result<String, CliError> {
     let seed = highwater_entropy::seed::<32>().map_err(failed("draw a password"))?;
     let password = Nonces::new(&seed).draw();
     program::write_private(&platform.dir.join("alice.password"), &password).map_err(failed("write a password"))?;
 
     let own = platform.clone();
-    let set_up = tokio::task::spawn_blocking(move || set_up(&own)).await.expect("it is not cancelled");
+    let set_up = tokio::task::spawn_blocking(move || set_up(&own, &installed)).await.expect("it is not cancelled");
     let traffic = set_up.map_err(|reason| CliError::Failed(format!("cannot set up the demo: {reason}")))?;
 
     std::thread::Builder::new().name("shop".to_owned()).spawn(|| traffic.run()).map_err(failed("start the demo"))?;
@@ -79,20 +83,42 @@ pub(super) async fn open(platform: &Platform) -> Result<String, CliError> {
     Ok(password)
 }
 
-fn set_up(platform: &Platform) -> Result<traffic::Traffic, ShopError> {
+/// The lines that tell the user what is wrong on purpose, and what is missing.
+pub(super) fn introduction(installed: &Installed) -> Vec<&'static str> {
+    let mut lines = vec![
+        "The demo is a small shop. These faults are intended, for you to find in the console:",
+        "  The group nightly-report has stopped, so its lag grows.",
+        "  The transactions of payment-service stay open for long.",
+    ];
+    if installed.connect.is_some() {
+        lines.push("  The connector stock-import fails on a malformed row.");
+    } else {
+        lines.push("The shop has no connectors, since Connect is not installed.");
+    }
+    if installed.sql.is_none() {
+        lines.push("The shop has no queries, since SQL is not installed.");
+    }
+    lines
+}
+
+fn set_up(platform: &Platform, installed: &Installed) -> Result<traffic::Traffic, ShopError> {
     let service = |port| platform.endpoint(port, TIMEOUT).map(Service);
 
     let broker = service(platform.ports.http)?;
     let topics_path = create_topics(&broker)?;
     register_schemas(&broker)?;
 
-    let sql = service(platform.ports.sql)?;
-    sql.send(Method::Post, "/ksql", &json!({"ksql": include_str!("shop/queries.sql")}))?;
+    if installed.sql.is_some() {
+        let sql = service(platform.ports.sql)?;
+        sql.send(Method::Post, "/ksql", &json!({"ksql": include_str!("shop/queries.sql")}))?;
+    }
 
-    // The last row has a field too many, which makes its connector fail.
-    let files = platform.dir.join("files");
-    fs::write(files.join("stock.csv"), "item,count\ntea,40\ncocoa,12,3\n")?;
-    create_connectors(&service(platform.ports.connect)?)?;
+    let files = installed.connect.is_some().then(|| platform.dir.join("files"));
+    if let Some(files) = &files {
+        // The last row has a field too many, which makes its connector fail.
+        fs::write(files.join(BROKEN_FILE), "item,count\ntea,40\ncocoa,12,3\n")?;
+        create_connectors(&service(platform.ports.connect)?, installed)?;
+    }
 
     for command in COMMANDS {
         run_command(platform, command)?;
@@ -125,8 +151,8 @@ fn register_schemas(broker: &Service) -> Result<(), ShopError> {
     Ok(())
 }
 
-fn create_connectors(connect: &Service) -> Result<(), ShopError> {
-    for (name, mut config) in connectors() {
+fn create_connectors(connect: &Service, installed: &Installed) -> Result<(), ShopError> {
+    for (name, mut config) in connectors(installed) {
         config["key.converter"] = "org.apache.kafka.connect.storage.StringConverter".into();
         config["value.converter"] = "org.apache.kafka.connect.json.JsonConverter".into();
         config["value.converter.schemas.enable"] = "false".into();
@@ -155,17 +181,21 @@ fn schemas() -> [(&'static str, &'static str, String); 4] {
     ]
 }
 
-fn connectors() -> [(&'static str, Value); 3] {
+fn connectors(installed: &Installed) -> Vec<(&'static str, Value)> {
     let source = "FileStreamSource";
     let sink = "FileStreamSink";
-    [
+    let mut connectors = vec![
         ("web-log", json!({"connector.class": source, "file": traffic::CLICKS, "format": "jsonl", "topic": "clicks"})),
-        ("stock-import", json!({"connector.class": source, "file": "stock.csv", "format": "csv", "topic": "stock"})),
-        (
-            "warehouse",
-            json!({"connector.class": sink, "file": traffic::EXPORT, "format": "jsonl", "topics": "large-orders"}),
-        ),
-    ]
+        ("stock-import", json!({"connector.class": source, "file": BROKEN_FILE, "format": "csv", "topic": "stock"})),
+    ];
+
+    // A query writes the topic that this sink reads.
+    if installed.sql.is_some() {
+        let config =
+            json!({"connector.class": sink, "file": traffic::EXPORT, "format": "jsonl", "topics": "large-orders"});
+        connectors.push(("warehouse", config));
+    }
+    connectors
 }
 
 /// Runs a `highwater` command as the administrator.

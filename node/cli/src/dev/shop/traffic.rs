@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -41,14 +41,15 @@ pub(super) struct Traffic {
     broker: Service,
     /// The path of the cluster's topics.
     topics: String,
-    files: PathBuf,
+    /// The directory of the connectors' files, or `None` without Connect.
+    files: Option<PathBuf>,
     /// The number of the last order or click. All that looks random is derived from it.
     serial: u64,
 }
 
 impl Traffic {
     /// Writes the first records and creates the consumer groups.
-    pub fn new(broker: Service, topics: String, files: PathBuf) -> Result<Self, ShopError> {
+    pub fn new(broker: Service, topics: String, files: Option<PathBuf>) -> Result<Self, ShopError> {
         let mut traffic = Self { broker, topics, files, serial: 0 };
         let customers =
             CUSTOMERS.iter().map(|(name, country)| (name.to_lowercase(), json!({"name": name, "country": country})));
@@ -110,22 +111,24 @@ impl Traffic {
         (customer, order)
     }
 
-    /// Appends clicks to the file that a source connector reads.
-    fn browse(&mut self, count: u64) -> std::io::Result<()> {
-        let mut lines = String::new();
-        for _ in 0..count {
-            let customer = self.customer();
-            let (item, _) = ITEMS[self.draw(ITEMS.len())];
-            let click = json!({"customer": customer, "page": format!("/{item}")});
-            lines.push_str(&format!("{click}\n"));
+    /// Writes clicks through the source connector's file, or without Connect straight to their topic.
+    fn browse(&mut self, count: u64) -> Result<(), ShopError> {
+        let clicks: Vec<Value> = (0..count).map(|_| self.draw_click()).collect();
+        if let Some(files) = &self.files {
+            return Ok(append_clicks(files, &clicks)?);
         }
 
-        for path in [CLICKS, EXPORT].map(|name| self.files.join(name)) {
-            if fs::metadata(&path).is_ok_and(|file| file.len() > FILE_BYTES_MAX) {
-                fs::remove_file(path)?;
-            }
-        }
-        File::options().append(true).create(true).open(self.files.join(CLICKS))?.write_all(lines.as_bytes())
+        let entries = clicks
+            .iter()
+            .enumerate()
+            .map(|(id, click)| json!({"id": id.to_string(), "value": {"type": "JSON", "data": click}}));
+        self.send_batch("clicks", entries)
+    }
+
+    fn draw_click(&mut self) -> Value {
+        let customer = self.customer();
+        let (item, _) = ITEMS[self.draw(ITEMS.len())];
+        json!({"customer": customer, "page": format!("/{item}")})
     }
 
     /// Writes records, whose values are encoded with the latest schema of the topic.
@@ -135,6 +138,10 @@ impl Traffic {
             let key = json!({"type": "STRING", "data": key});
             json!({"id": id.to_string(), "key": key, "value": {"data": value}, "headers": headers})
         });
+        self.send_batch(topic, entries)
+    }
+
+    fn send_batch(&self, topic: &str, entries: impl Iterator<Item = Value>) -> Result<(), ShopError> {
         let target = format!("{}/{topic}/records:batch", self.topics);
         let body = json!({"entries": entries.collect::<Value>()});
 
@@ -159,6 +166,18 @@ impl Traffic {
         self.serial += 1;
         (self.serial.wrapping_mul(self.serial).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as usize % end
     }
+}
+
+/// Appends clicks to the file that a source connector reads, and limits the size of the connectors' files.
+fn append_clicks(files: &Path, clicks: &[Value]) -> std::io::Result<()> {
+    for path in [CLICKS, EXPORT].map(|name| files.join(name)) {
+        if fs::metadata(&path).is_ok_and(|file| file.len() > FILE_BYTES_MAX) {
+            fs::remove_file(path)?;
+        }
+    }
+
+    let lines: String = clicks.iter().map(|click| click.to_string() + "\n").collect();
+    File::options().append(true).create(true).open(files.join(CLICKS))?.write_all(lines.as_bytes())
 }
 
 /// Writes payments in long transactions. Ends only with an error, as when the topic is deleted.
