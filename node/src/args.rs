@@ -32,6 +32,7 @@ struct Args {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run a broker (the default without a subcommand).
+    #[command(after_help = "Example: highwater serve --data ./data --set num.partitions=3")]
     Serve(ServeArgs),
     /// The subcommands that are clients of a cluster.
     #[command(flatten)]
@@ -50,8 +51,10 @@ enum Command {
     /// Run this on the node's machine. The backup has every record that was acknowledged before the command began, whole
     /// transactions, and the groups, users, ACLs and schemas. Master keys are needed only if __transaction_state is
     /// encrypted.
+    #[command(after_help = "Example: highwater backup /backups/monday --data highwater-data")]
     Backup(backup::BackupArgs),
     /// Verify a backup, and create a data directory from it.
+    #[command(after_help = "Example: highwater restore /backups/monday --data restored")]
     Restore(backup::RestoreArgs),
     /// Maintain the bucket of tiered storage and restore points.
     #[command(subcommand)]
@@ -150,4 +153,43 @@ pub fn run() -> ExitCode {
         Some(Command::Usage(command)) => cli::report(command.run::<Args>().map_err(Into::into)),
     };
     exit.into()
+}
+
+#[cfg(test)]
+#[path = "../../tests/support/examples.rs"]
+mod examples;
+
+#[cfg(test)]
+mod tests {
+    use super::{Args, examples};
+
+    #[test]
+    fn the_common_commands_have_examples_that_parse() {
+        let common = [
+            "serve",
+            "dev",
+            "status",
+            "produce",
+            "consume",
+            "topic create",
+            "topic list",
+            "topic describe",
+            "topic alter",
+            "topic delete",
+            "group list",
+            "group describe",
+            "group reset-offsets",
+            "schema register",
+            "user create",
+            "acl create",
+            "acl why",
+            "quota set",
+            "broker drain",
+            "cluster start",
+            "cluster health",
+            "backup",
+            "restore",
+        ];
+        examples::check::<Args>("highwater", &common);
+    }
 }

@@ -24,6 +24,7 @@ pub enum Command {
     /// Add an ACL for each given operation and resource.
     ///
     /// A producer needs Write on its topic. A consumer needs Read on its topic and on its group. Both imply Describe.
+    #[command(after_help = "Example: highwater acl create --principal alice --operation Read --topic orders")]
     Create {
         /// The principal: NAME or User:NAME; * matches every user.
         #[arg(long, value_parser = parse_principal)]
@@ -57,6 +58,7 @@ pub enum Command {
     },
     /// Check whether a principal may perform an operation, and show the ACL that decides it. Exits 0 if allowed, else
     /// 1.
+    #[command(after_help = "Example: highwater acl why --principal alice --operation Write --topic orders")]
     Why {
         /// The principal: NAME or User:NAME.
         #[arg(long, value_parser = parse_principal)]

@@ -34,6 +34,7 @@ pub enum Command {
     /// Prints progress until no replica is left. Interrupting the command does not stop or undo the drain. A replica
     /// for which no other broker is available stays until one is. So does a replica whose rack has only brokers that are
     /// down: start one of them, or drain those too.
+    #[command(after_help = "Example: highwater broker drain 3")]
     Drain {
         /// The broker's node.id.
         broker: i32,

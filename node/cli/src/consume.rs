@@ -36,7 +36,7 @@ const NOT_FOR_SHARE_GROUPS: [&str; 6] =
 
 /// The flags of `consume`.
 #[derive(Debug, clap::Args)]
-#[command(after_help = format::HELP)]
+#[command(after_help = format!("{}\n\nExample: highwater consume orders --exit-at-end", format::HELP))]
 pub struct Args {
     /// The topics to consume.
     #[arg(required = true, value_name = "TOPIC")]

@@ -67,8 +67,10 @@ pub use self::topic::metadata as topic_metadata;
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Run a broker with the console, Connect and SQL on this machine, until Ctrl-C.
+    #[command(after_help = "Example: highwater dev --demo")]
     Dev(dev::Args),
     /// Check whether a broker is ready. Exits 0 if it is, else 1.
+    #[command(after_help = "Example: highwater status --bootstrap localhost:9092")]
     Status(status::StatusArgs),
     /// Create, list, describe, alter and delete topics; elect leaders and delete records.
     #[command(subcommand)]

@@ -18,6 +18,7 @@ const DEFAULT: &str = "<default>";
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Set quotas. A quota is a rate, enforced per broker.
+    #[command(after_help = "Example: highwater quota set consumer_byte_rate=5000000 --user alice")]
     Set {
         /// producer_byte_rate, consumer_byte_rate, request_percentage or controller_mutation_rate; with --ip,
         /// connection_creation_rate.

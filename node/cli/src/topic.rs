@@ -25,6 +25,7 @@ use super::{delete_records, election, json};
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Create topics.
+    #[command(after_help = "Example: highwater topic create orders --partitions 6 -c retention.ms=86400000")]
     Create {
         /// The topic names: letters, digits, `.`, `_` and `-`.
         #[arg(required = true, value_name = "TOPIC")]
@@ -48,6 +49,7 @@ pub enum Command {
         client: ClientOptions,
     },
     /// List topics.
+    #[command(after_help = "Example: highwater topic list --bootstrap localhost:9092")]
     List {
         /// Include internal topics.
         #[arg(long)]
@@ -56,6 +58,7 @@ pub enum Command {
         client: ClientOptions,
     },
     /// Show partitions, replicas, offsets and configuration overrides.
+    #[command(after_help = "Example: highwater topic describe orders")]
     Describe {
         /// The topics to describe [default: all except internal topics].
         #[arg(value_name = "TOPIC")]
@@ -64,6 +67,7 @@ pub enum Command {
         client: ClientOptions,
     },
     /// Add partitions, or set or delete topic configuration.
+    #[command(after_help = "Example: highwater topic alter orders -c retention.ms=3600000")]
     Alter {
         /// The topics to alter.
         #[arg(required = true, value_name = "TOPIC")]
@@ -77,6 +81,7 @@ pub enum Command {
         client: ClientOptions,
     },
     /// Delete topics and all their records.
+    #[command(after_help = "Example: highwater topic delete orders --if-exists")]
     Delete {
         /// The topics to delete.
         #[arg(required = true, value_name = "TOPIC")]

@@ -28,6 +28,7 @@ const PASSWORD_BYTES_MAX: u64 = 1024;
 pub enum Command {
     /// Create a user for PLAIN and both SCRAM mechanisms. Without --password-file, a random password is generated and
     /// printed once.
+    #[command(after_help = "Example: highwater user create alice --password-file alice.password")]
     Create {
         /// The user name.
         name: String,

@@ -27,8 +27,10 @@ pub(crate) enum Command {
     /// List the connectors with their states.
     List(Options),
     /// Create a connector from a `.properties` or JSON file.
+    #[command(after_help = "Example: highwater connect create shop.properties --replace")]
     Create(Connected<CreateArgs>),
     /// Show a connector's tasks with their lag, warnings and failures. Exits 1 if it or a task has failed.
+    #[command(after_help = "Example: highwater connect status shop")]
     Status(Connected<Named>),
     /// End the warnings about data that a connector has lost or changed. They return if that happens again.
     Acknowledge(Connected<AcknowledgeArgs>),

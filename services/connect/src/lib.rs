@@ -39,8 +39,10 @@ pub use self::plugins::plugins;
 #[command(after_help = exit::HELP)]
 enum Command {
     /// Run a worker, and the connectors in the files.
+    #[command(after_help = "Example: highwater connect run shop.properties --bootstrap localhost:9092")]
     Run(run::Args),
     /// Show a connector's first records before and after its transforms, without writing anything.
+    #[command(after_help = "Example: highwater connect try shop.properties --count 3")]
     Try(trial::Args),
     /// Compare a mirror's source with this cluster. Exits 1 unless the source can be switched off.
     Compare(compare::Args),
@@ -62,4 +64,19 @@ pub fn main_with(plugins: Plugins) -> ExitCode {
         Command::Usage(command) => command.run::<Command>().map_err(failure::Failure::failed),
     };
     failure::report("highwater connect", outcome).into()
+}
+
+#[cfg(test)]
+#[path = "../../../tests/support/examples.rs"]
+mod examples;
+
+#[cfg(test)]
+mod tests {
+    use super::{Command, examples};
+
+    #[test]
+    fn the_common_commands_have_examples_that_parse() {
+        let common = ["run", "try", "create", "status"];
+        examples::check::<Command>("highwater connect", &common);
+    }
 }

@@ -32,7 +32,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// SQL over topics. Without a command, it is a shell.
 #[derive(Parser)]
 #[command(name = "highwater-sql", bin_name = "highwater sql", version = highwater_usage::VERSION)]
-#[command(after_help = exit::HELP, args_conflicts_with_subcommands = true)]
+#[command(after_help = format!("Example: highwater sql -e 'SELECT * FROM orders LIMIT 5'\n\n{}", exit::HELP))]
+#[command(args_conflicts_with_subcommands = true)]
 struct Arguments {
     #[command(subcommand)]
     command: Option<Command>,
@@ -43,6 +44,7 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     /// Run a server. Those with one ksql.service.id form a cluster.
+    #[command(after_help = "Example: highwater sql serve --bootstrap localhost:9092")]
     Serve(server::Args),
     /// Run statements against input and expected output, without a broker.
     Test(test_runner::Args),
@@ -59,4 +61,19 @@ fn main() -> ExitCode {
         None => shell::run(&shell),
     };
     failure::report("highwater sql", outcome).into()
+}
+
+#[cfg(test)]
+#[path = "../../../tests/support/examples.rs"]
+mod examples;
+
+#[cfg(test)]
+mod tests {
+    use super::{Arguments, examples};
+
+    #[test]
+    fn the_common_commands_have_examples_that_parse() {
+        let common = ["", "serve"];
+        examples::check::<Arguments>("highwater sql", &common);
+    }
 }

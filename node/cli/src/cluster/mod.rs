@@ -32,6 +32,7 @@ pub enum Command {
         client: ClientOptions,
     },
     /// Check brokers, partitions, the quorum and disks. Exits 0 if the cluster is healthy, else 1.
+    #[command(after_help = "Example: highwater cluster health --can-stop 2")]
     Health(health::Args),
     /// Even out the brokers' replicas and leaders, by size and rack: a new broker gets its share.
     ///
@@ -55,6 +56,7 @@ pub enum Command {
     /// Broker N listens on the N-th port counting from --port, and keeps its files in DIR/N: its process id in `pid`,
     /// its log in `broker.log`, the address of its metrics in `metrics` and its data in `data`. If the cluster already
     /// exists, this starts the brokers that are down.
+    #[command(after_help = "Example: highwater cluster start --nodes 3 --detach")]
     Start(start::Args),
     /// Show the state of each broker of a local cluster. Exits 0 if all are serving, else 1.
     Status {

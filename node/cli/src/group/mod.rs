@@ -31,6 +31,7 @@ use super::topic::metadata;
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// List groups.
+    #[command(after_help = "Example: highwater group list --state Empty")]
     List {
         /// Only groups in these states, such as `Stable,Empty`.
         #[arg(long, value_name = "STATE", value_delimiter = ',')]
@@ -42,6 +43,7 @@ pub enum Command {
         client: ClientOptions,
     },
     /// Show a group's state, its members and the lag of each partition.
+    #[command(after_help = "Example: highwater group describe billing")]
     Describe {
         /// The groups to describe.
         #[arg(required = true, value_name = "GROUP")]
@@ -59,6 +61,7 @@ pub enum Command {
         client: ClientOptions,
     },
     /// Reset the offsets of a group that has no active members.
+    #[command(after_help = "Example: highwater group reset-offsets billing --topic orders --to earliest")]
     ResetOffsets {
         /// The group to reset. It need not exist yet.
         group: String,

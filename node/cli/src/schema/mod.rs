@@ -31,6 +31,7 @@ const LEVELS: [&str; 7] =
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Register a schema as the next version of a subject, unless the subject has it already.
+    #[command(after_help = "Example: highwater schema register orders-value order.avsc")]
     Register(Connected<Candidate>),
     /// Print a schema.
     Get(Connected<GetArgs>),
