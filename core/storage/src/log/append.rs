@@ -235,7 +235,8 @@ impl Log {
         let next = recycled.map_or_else(|| Segment::create(disk, &self.dir, base), Ok)?;
         self.trim_active(disk);
         self.direct.is_padded = is_padded;
-        self.rolled_at = self.durability.touch_new_segment(next.file);
+        let created = self.durability.touch_new_segment(next.file);
+        self.checkpointer.wait_for(created);
         let dir = self.dir.clone();
         let nothing_left = !self.active_mut().close_index(disk, &dir)?;
         assert!(nothing_left, "the index was flushed before");

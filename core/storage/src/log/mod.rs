@@ -23,6 +23,7 @@
 
 mod append;
 mod checkpoint;
+mod checkpointer;
 mod compaction;
 mod config;
 pub mod copy;
@@ -63,7 +64,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
 pub use append::Appended;
-use checkpoint::{Checkpoint, SegmentMark};
+use checkpointer::Checkpointer;
 use compaction::Compaction;
 pub use compaction::{Cleanable, Compacted, CompactionLimits, CompactionProgress, CompactionStep, CompactionStepDone};
 pub use config::{CompressionPolicy, LogConfig};
@@ -96,7 +97,7 @@ pub use transactions::{ProducerTxnStatus, TransactionEnd};
 use unknown_producers::UnknownProducers;
 pub use validate::{AppendError, RecordError, Rejection};
 
-use crate::disk::{Disk, LogPath, is_resource_exhausted};
+use crate::disk::{Disk, LogPath};
 use crate::encryption::Encryptor;
 
 /// One partition's log.
@@ -126,24 +127,13 @@ pub struct Log {
     durability: Durability,
     direct: DirectAppends,
     recycling: Option<Box<Recycling>>,
-    /// A checkpoint that may be written once what it covers is synced.
-    prepared: Option<Checkpoint>,
-    /// Up to where the checkpoint on the disk reaches.
-    checkpointed: Offset,
-    /// The change that wrote it.
-    checkpoint_change: u64,
-    /// The newest change that must be durable before a checkpoint: a new segment, or a stale index that is gone.
-    rolled_at: u64,
+    checkpointer: Checkpointer,
     /// Compaction has been over everything below.
     cleaned: Offset,
     /// The compaction in progress.
     compaction: Option<Compaction>,
-    /// Whether a checkpoint is due even if nothing was appended.
-    is_checkpoint_outdated: bool,
     /// Whether compaction has met damage.
     is_uncleanable: bool,
-    /// Segments whose place rewritten ones have taken: the checkpoint on the disk still names their files.
-    replaced: Vec<Segment>,
     /// The change that lowered the checkpoint for a truncation to come; until then there is no new one.
     lowered: Option<u64>,
     /// What was read in the background for that truncation.
@@ -196,8 +186,13 @@ impl Log {
         let first = Segment::create(disk, &dir, start)?;
         let mut durability = Durability::new(Offset(0));
         durability.touch(first.file);
-        let rolled_at = durability.touch_parent();
-        let start_change = if start > Offset(0) { rolled_at } else { 0 };
+        let created = durability.touch_parent();
+
+        // A log without a durable start offset recovers as one that starts at 0.
+        let start_change = if start > Offset(0) { created } else { 0 };
+        let mut checkpointer = Checkpointer::default();
+        checkpointer.wait_for(created);
+
         Ok(Self {
             dir,
             config,
@@ -215,15 +210,10 @@ impl Log {
             durability,
             direct: DirectAppends::after(start_change),
             recycling: None,
-            prepared: None,
-            checkpointed: Offset(0),
-            checkpoint_change: 0,
-            rolled_at,
+            checkpointer,
             cleaned: Offset(0),
             compaction: None,
-            is_checkpoint_outdated: false,
             is_uncleanable: false,
-            replaced: Vec::new(),
             lowered: None,
             unknown_producers: UnknownProducers::default(),
             rollback_point: None,
@@ -274,11 +264,6 @@ impl Log {
         self.durability.flushed()
     }
 
-    /// Up to where its checkpoint reaches.
-    pub fn checkpointed(&self) -> Offset {
-        self.checkpointed
-    }
-
     /// Bytes of all batches.
     pub fn size_bytes(&self) -> u64 {
         self.segments.values().map(|segment| segment.size).sum()
@@ -298,7 +283,7 @@ impl Log {
     pub fn set_config(&mut self, config: LogConfig) {
         if config.compact && !self.config.compact {
             // Compaction relies on the checkpoint, which may not have been synced since the log was opened.
-            self.checkpoint_change = self.durability.touch_directory();
+            self.checkpointer.sync_again(&mut self.durability);
         }
         self.config = config;
     }
@@ -306,11 +291,21 @@ impl Log {
     /// Closes the log's files, whose pins stay readable.
     pub fn close(self, disk: &mut dyn Disk) {
         self.recycling.iter().for_each(|recycling| recycling.close(disk));
-        let removing = self.removing.into_iter().map(Removing::into_segment).chain(self.replaced);
+        let removing = self.removing.into_iter().map(Removing::into_segment);
+        let replaced = self.checkpointer.into_replaced();
         let rewritten = self.compaction.and_then(Compaction::into_output);
-        for segment in self.segments.into_values().chain(removing).chain(rewritten) {
+        for segment in self.segments.into_values().chain(removing).chain(replaced).chain(rewritten) {
             segment.close(disk);
         }
+    }
+
+    fn expire_producers(&mut self, now: Now) {
+        let elapsed = now.mono - self.silence_seen_at.replace(now.mono).unwrap_or(now.mono);
+        let elapsed_ms = i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX);
+        for (producer, sequence) in self.producers.expire(now.wall, elapsed_ms, self.config.producer_id_expiration_ms) {
+            self.unknown_producers.note_expired(producer, sequence);
+        }
+        self.producers_from = self.producers.first_offset().unwrap_or(self.end_offset());
     }
 
     fn active(&self) -> &Segment {
@@ -356,11 +351,6 @@ impl Log {
         self.durability.mark_durable_in_wal(tail);
     }
 
-    /// Whether a checkpoint waits for records that are in the WAL but not flushed to the segments.
-    pub fn awaits_flush(&self) -> bool {
-        self.prepared.is_some() && self.flushed_offset() < self.synced_offset()
-    }
-
     /// The sync for the oldest [`Dirty`] in progress has ended; `upto` is what that said.
     ///
     /// # Panics
@@ -368,71 +358,6 @@ impl Log {
     pub fn mark_synced(&mut self, upto: Offset) {
         self.durability.mark_synced(upto);
         self.mark_recycling_synced();
-    }
-
-    /// Saves what recovery would otherwise have to read again, up to what is synced; the next sync makes it durable.
-    ///
-    /// To be called now and then, and before the last sync of a shutdown. While appends go on, a checkpoint takes two
-    /// calls: one to prepare it, one to write it after what it covers has been synced.
-    ///
-    /// # Errors
-    /// An I/O error other than a full disk, which leaves the old checkpoint in place.
-    pub fn checkpoint(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<()> {
-        self.purge(disk)?;
-        self.expire_producers(now);
-        match self.checkpoint_now(disk) {
-            Err(error) if is_resource_exhausted(&error) => Ok(()),
-            result => result,
-        }
-    }
-
-    fn expire_producers(&mut self, now: Now) {
-        let elapsed = now.mono - self.silence_seen_at.replace(now.mono).unwrap_or(now.mono);
-        let elapsed_ms = i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX);
-        for (producer, sequence) in self.producers.expire(now.wall, elapsed_ms, self.config.producer_id_expiration_ms) {
-            self.unknown_producers.note_expired(producer, sequence);
-        }
-        self.producers_from = self.producers.first_offset().unwrap_or(self.end_offset());
-    }
-
-    fn checkpoint_now(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
-        self.publish_prepared(disk)?;
-        let is_current = self.checkpointed == self.end_offset() && !self.is_checkpoint_outdated;
-        if is_current || self.lowered.is_some() {
-            return Ok(());
-        }
-        self.flush_active_index(disk)?;
-        self.prepared = Some(Checkpoint {
-            offset: self.end_offset(),
-            cleaned: self.cleaned,
-            segments: self.segments.values().map(SegmentMark::of).collect(),
-            producers: self.producers.clone(),
-            ended: self.ended.before(self.end_offset()),
-            epochs: Some(self.epochs.clone()),
-        });
-        self.publish_prepared(disk)
-    }
-
-    fn publish_prepared(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
-        // A segment may be empty, and not durable, although all records are.
-        let synced = Some(self.flushed_offset()).filter(|_| self.durability.is_change_synced(self.rolled_at));
-        let is_covered = |prepared: &mut Checkpoint| {
-            synced.is_some_and(|synced| prepared.offset <= synced) || planted::is(Bug::CheckpointAheadOfSync)
-        };
-        let Some(prepared) = self.prepared.take_if(is_covered) else { return Ok(()) };
-        self.publish(disk, &prepared).map(drop)
-    }
-
-    /// Writes a checkpoint. Returns the change that must be durable before anything may rely on it.
-    fn publish(&mut self, disk: &mut dyn Disk, checkpoint: &Checkpoint) -> io::Result<u64> {
-        disk.replace(&self.dir.join(names::CHECKPOINT), &checkpoint.to_bytes())?;
-        let change = self.durability.touch_derived();
-        self.checkpointed = checkpoint.offset;
-        self.checkpoint_change = change;
-        self.is_checkpoint_outdated = false;
-        let replaced = std::mem::take(&mut self.replaced);
-        self.removing.extend(replaced.into_iter().map(|segment| Removing::new(segment, change)));
-        Ok(change)
     }
 }
 
@@ -492,7 +417,7 @@ impl Log {
         let end = self.end_offset();
         assert!(self.start <= end, "a log does not start behind its end");
         assert!(self.start_batch <= self.start, "the start is in its batch");
-        assert!(self.checkpointed <= end, "a checkpoint covers what there is");
+        assert!(self.checkpointed() <= end, "a checkpoint covers what there is");
         assert!(self.cleaned <= end, "compaction has been over what there is");
         let active = self.active().base;
         let mut previous_next = self.segments.keys().next().copied();

@@ -37,6 +37,7 @@ use highwater_wire::records::BatchHeader;
 
 use super::Log;
 use super::checkpoint::{Checkpoint, SegmentMark};
+use super::checkpointer::Checkpointer;
 use super::config::LogConfig;
 use super::direct::DirectAppends;
 use super::durability::Durability;
@@ -150,7 +151,8 @@ impl Log {
         let loose: Vec<_> =
             self.segments.values().filter(|segment| segment.next > floor || segment.base >= floor).collect();
         if !loose.is_empty() || recovery.has_changed_files() {
-            self.rolled_at = self.durability.touch_parent();
+            let change = self.durability.touch_parent();
+            self.checkpointer.wait_for(change);
         }
         for file in loose.iter().flat_map(|segment| [Some(segment.file), segment.index.file()]).flatten() {
             self.durability.touch(file);
@@ -290,6 +292,8 @@ impl Opening {
         let start_change = if is_moved { durability.touch_directory() } else { 0 };
         let removing = self.leftovers.into_iter().map(|segment| Removing::new(segment, checkpoint_change)).collect();
         self.truncated.iter().for_each(|file| durability.touch(*file));
+        let mut checkpointer = Checkpointer::recovered(checkpointed, checkpoint_change, self.is_checkpoint_outdated);
+        checkpointer.wait_for(stale_change);
         let log = Log {
             dir: self.dir,
             config: self.config,
@@ -307,15 +311,10 @@ impl Opening {
             durability,
             direct: DirectAppends::default(),
             recycling: None,
-            prepared: None,
-            checkpointed,
-            checkpoint_change,
-            rolled_at: stale_change,
+            checkpointer,
             cleaned,
             compaction: None,
-            is_checkpoint_outdated: self.is_checkpoint_outdated,
             is_uncleanable: false,
-            replaced: Vec::new(),
             lowered: None,
             unknown_producers: Default::default(),
             rollback_point: None,

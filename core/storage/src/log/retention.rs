@@ -70,7 +70,7 @@ impl Log {
         let undated: Vec<_> = self.segments.values_mut().filter(|segment| is_new(segment)).collect();
         if !undated.is_empty() {
             undated.into_iter().for_each(|segment| segment.undated_since = Some(now.wall.0));
-            self.outdate_checkpoint();
+            self.checkpointer.outdate();
         }
     }
 
@@ -105,11 +105,11 @@ impl Log {
     }
 
     fn remove_checkpointed(&mut self, disk: &mut dyn Disk, mut count: usize) -> io::Result<Vec<RemovedSegment>> {
-        if self.segments.values().take(count).any(|segment| segment.next > self.checkpointed) {
-            self.checkpoint_now(disk)?;
+        if self.segments.values().take(count).any(|segment| segment.next > self.checkpointed()) {
+            self.advance_checkpoint(disk)?;
         }
         // What producers did there must outlive the records: what no checkpoint covers yet, stays.
-        let covered = self.segments.values().take_while(|segment| segment.next <= self.checkpointed).count();
+        let covered = self.segments.values().take_while(|segment| segment.next <= self.checkpointed()).count();
         count = count.min(covered);
         if count == 0 { Ok(Vec::new()) } else { self.remove_oldest(disk, count) }
     }

@@ -150,7 +150,7 @@ impl Log {
     fn checkpoint_before(&self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Option<RollbackPoint>> {
         let active = self.active();
         let is_cheap = self.config.direct_bytes_min.is_none() && self.is_inline(active.size);
-        if is_cheap || self.checkpointed <= active.base || offset < self.checkpointed {
+        if is_cheap || self.checkpointed() <= active.base || offset < self.checkpointed() {
             return Ok(None);
         }
         let bytes = read_file(disk, &self.dir.join(names::CHECKPOINT), SNAPSHOT_BYTES_MAX)?.unwrap_or_default();

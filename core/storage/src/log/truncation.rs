@@ -21,14 +21,14 @@ impl Log {
     /// # Errors
     /// An I/O error; [`io::ErrorKind::InvalidData`] if the log is damaged.
     pub fn prepare_truncation(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Offset> {
-        self.prepared = None;
+        self.checkpointer.discard_prepared();
         self.abandon_compaction(disk)?;
         let truncated = self.segments.range(..=offset).next_back();
         let end = match truncated {
             Some((_, segment)) => self.segment_before(disk, segment, offset)?.next,
             None => self.start,
         };
-        if self.checkpointed <= end {
+        if self.checkpointed() <= end {
             self.lowered.get_or_insert(0);
             return Ok(end);
         }
@@ -41,14 +41,15 @@ impl Log {
         let (cleaned, epochs) = (self.cleaned.min(base), Some(self.epochs.clone()));
         let checkpoint =
             Checkpoint { offset: base, cleaned, segments, producers, ended: self.ended.before(base), epochs };
-        self.lowered = Some(self.publish(disk, &checkpoint)?);
+        self.lowered =
+            Some(self.checkpointer.write(disk, &self.dir, &checkpoint, &mut self.durability, &mut self.removing)?);
         Ok(end)
     }
 
     /// Whether the log may be truncated to `offset` now, because nothing durable claims a higher offset. A log that
     /// recycles segments needs two syncs for that.
     pub fn may_truncate_to(&self, offset: Offset) -> bool {
-        self.checkpointed <= offset
+        self.checkpointed() <= offset
             && !self.is_recycling()
             && self.lowered.is_none_or(|change| self.durability.is_change_synced(change))
     }
@@ -64,7 +65,8 @@ impl Log {
     /// If [`Self::may_truncate_to`] does not hold.
     pub fn truncate_to(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Option<LogPath>> {
         assert!(self.may_truncate_to(offset), "the durable offset is lowered before a truncation");
-        (self.prepared, self.lowered) = (None, None);
+        self.checkpointer.discard_prepared();
+        self.lowered = None;
         self.abandon_compaction(disk)?;
         // Segments that compaction has replaced must free their names for those created after the truncation.
         self.purge(disk)?;
@@ -124,7 +126,7 @@ impl Log {
         // A checkpoint counts entries of the new index: the old one must not come back in its place.
         self.truncation_change = self.durability.touch_directory();
         if !planted::is(Bug::StaleIndexRestored) {
-            self.rolled_at = self.truncation_change;
+            self.checkpointer.wait_for(self.truncation_change);
         }
         if !is_inline {
             self.direct.deferred_change = self.truncation_change;

@@ -326,7 +326,7 @@ impl Log {
             let report = Compacted { cleaned_offset, ..compaction.report };
             self.compaction = None;
             self.cleaned = self.cleaned.max(cleaned_offset);
-            self.outdate_checkpoint();
+            self.checkpointer.outdate();
             return Ok(Some(CompactionProgress::Done(report)));
         };
         if let Some(change) = rewriting.complete_at {
@@ -404,14 +404,7 @@ impl Log {
         }
         self.ended.forget_aborted(output.next.min(rewriting.end));
         self.segments.insert(output.base, output);
-        self.replaced.extend(old);
-        self.outdate_checkpoint();
-    }
-
-    /// A checkpoint that was prepared does not say all that the next one must.
-    pub(super) fn outdate_checkpoint(&mut self) {
-        self.prepared = None;
-        self.is_checkpoint_outdated = true;
+        self.checkpointer.hold_replaced(old);
     }
 }
 

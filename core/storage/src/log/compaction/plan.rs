@@ -33,7 +33,7 @@ impl Cleanable {
 impl Log {
     /// What may be compacted now; none if that is nothing. `stable` bounds it: what lies above may still change.
     pub fn cleanable(&self, now: Now, stable: Offset) -> Option<Cleanable> {
-        let is_durable = self.durability.is_change_synced(self.checkpoint_change);
+        let is_durable = self.checkpointer.is_durable(&self.durability);
         // A file that has yet to go may have the name of one that is to come.
         if !self.config.compact || self.is_uncleanable || !is_durable || !self.removing.is_empty() {
             return None;
@@ -48,8 +48,8 @@ impl Log {
                 continue;
             }
             let is_too_new = self.config.min_compaction_lag_ms > 0 && segment.max_timestamp > newest;
-            let stable = if planted::is(Bug::CompactionPastWatermark) { self.checkpointed } else { stable };
-            if segment.next > stable.min(self.checkpointed) || is_too_new {
+            let stable = if planted::is(Bug::CompactionPastWatermark) { self.checkpointed() } else { stable };
+            if segment.next > stable.min(self.checkpointed()) || is_too_new {
                 break;
             }
             found.dirty_bytes += segment.size;
@@ -61,13 +61,13 @@ impl Log {
 
     /// Whether a checkpoint would let compaction go on: it has to name what is to be compacted, or what has been.
     pub fn awaits_checkpoint(&self) -> bool {
-        let is_covered = || self.closed().next_back().is_none_or(|segment| segment.next <= self.checkpointed);
-        self.is_checkpoint_outdated || !self.removing.is_empty() || self.config.compact && !is_covered()
+        let is_covered = || self.closed().next_back().is_none_or(|segment| segment.next <= self.checkpointed());
+        self.checkpointer.is_outdated() || !self.removing.is_empty() || self.config.compact && !is_covered()
     }
 
     /// Whether there may be something to compact once a checkpoint is durable that has yet to be.
     pub fn is_checkpoint_pending(&self) -> bool {
-        let is_durable = self.durability.is_change_synced(self.checkpoint_change);
+        let is_durable = self.checkpointer.is_durable(&self.durability);
         self.config.compact && (self.awaits_checkpoint() || !is_durable)
     }
 

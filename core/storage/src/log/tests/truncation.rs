@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
+use crate::log::checkpoint::SegmentMark;
 
 /// Batches of two records in five epochs, from two producers.
 fn followed() -> (Log, MemoryDisk) {
