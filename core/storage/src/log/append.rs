@@ -205,7 +205,7 @@ impl Log {
         if let Some(recycling) = &mut self.recycling {
             recycling.end_file.note(segment, &stored);
         }
-        self.lowered = None;
+        self.truncation.clear_pending();
         self.durability.touch(segment.file);
         Ok(())
     }

@@ -158,7 +158,7 @@ impl Log {
         self.maybe_write_prepared(disk)?;
 
         // A new checkpoint would cover the records that a pending truncation is about to remove.
-        if !self.checkpointer.is_due(self.end_offset()) || self.lowered.is_some() {
+        if !self.checkpointer.is_due(self.end_offset()) || self.truncation.is_pending() {
             return Ok(());
         }
 

@@ -94,6 +94,7 @@ pub use tail_sync::SyncNeed;
 pub use tiering::{AgeLimit, LogStart, uploaded_producers};
 use transactions::EndedTransactions;
 pub use transactions::{ProducerTxnStatus, TransactionEnd};
+use truncation::Truncation;
 use unknown_producers::UnknownProducers;
 pub use validate::{AppendError, RecordError, Rejection};
 
@@ -134,12 +135,7 @@ pub struct Log {
     compaction: Option<Compaction>,
     /// Whether compaction has met damage.
     is_uncleanable: bool,
-    /// The change that lowered the checkpoint for a truncation to come; until then there is no new one.
-    lowered: Option<u64>,
-    /// What was read in the background for that truncation.
-    rollback_point: Option<Box<RollbackPoint>>,
-    /// The change that last truncated the log.
-    truncation_change: u64,
+    truncation: Truncation,
     /// Segments that are out of the log, whose files stay until that is durable.
     removing: VecDeque<Removing>,
 }
@@ -214,10 +210,8 @@ impl Log {
             cleaned: Offset(0),
             compaction: None,
             is_uncleanable: false,
-            lowered: None,
+            truncation: Truncation::default(),
             unknown_producers: UnknownProducers::default(),
-            rollback_point: None,
-            truncation_change: 0,
             removing: VecDeque::new(),
         })
     }
@@ -235,12 +229,6 @@ impl Log {
     /// Whether the log start offset and `tombstones_from` are durable.
     pub fn is_start_synced(&self) -> bool {
         self.durability.is_change_synced(self.start_change)
-    }
-
-    /// Whether the last truncation is durable. Until then, power loss may restore the removed bytes below newer
-    /// appends, where recovery would not look for them.
-    pub fn is_truncation_synced(&self) -> bool {
-        self.durability.is_change_synced(self.truncation_change)
     }
 
     /// The base offset of the batch that holds the log start offset. A new replica starts there, since batches are

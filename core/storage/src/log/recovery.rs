@@ -53,6 +53,7 @@ use super::small_file::SmallFileError;
 use super::tiering::initial_producers;
 use super::tombstones::tombstones_from_bytes;
 use super::transactions::EndedTransactions;
+use super::truncation::Truncation;
 use crate::disk::{Disk, LogPath, OpenMode, read_file};
 
 /// Bytes of a small file that recovery is willing to read.
@@ -315,10 +316,8 @@ impl Opening {
             cleaned,
             compaction: None,
             is_uncleanable: false,
-            lowered: None,
+            truncation: Truncation::default(),
             unknown_producers: Default::default(),
-            rollback_point: None,
-            truncation_change: 0,
             removing,
         };
         Ok((log, self.recovery))

@@ -124,7 +124,7 @@ impl Log {
         context: SyncContext,
         is_bulk: bool,
     ) -> io::Result<()> {
-        let is_wanted = is_bulk && !self.config.compact && self.lowered.is_none();
+        let is_wanted = is_bulk && !self.config.compact && !self.truncation.is_pending();
         match self.phase() {
             None if is_wanted => self.collect_spares(disk, context)?,
             None => {}

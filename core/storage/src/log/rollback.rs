@@ -93,7 +93,7 @@ impl Log {
 
     /// Keeps the result of a scan for the next truncation, which ignores it if it no longer applies.
     pub fn set_rollback_point(&mut self, point: Box<RollbackPoint>) {
-        self.rollback_point = Some(point);
+        self.truncation.set_rollback_point(point);
     }
 
     /// Whether a truncation may read or free so many bytes on the caller's thread.
@@ -135,10 +135,9 @@ impl Log {
     /// A known point at or below `offset`, in the segment that holds it.
     fn point_before(&self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Option<RollbackPoint>> {
         let holder = self.segments.range(..=offset).next_back().map(|(&base, segment)| (base, segment.file));
-        if let Some(RollbackPoint { segment, producers, truncation }) = self.rollback_point.as_deref()
+        if let Some(RollbackPoint { segment, producers, .. }) = self.truncation.rollback_point()
             && holder == Some((segment.base, segment.file))
             && segment.next <= offset
-            && *truncation == self.truncation_change
         {
             let segment = Segment { index: segment.index.before(segment.size), ..*segment };
             return Ok(Some(self.point(segment, producers.clone())));
@@ -160,7 +159,7 @@ impl Log {
     }
 
     fn point(&self, segment: Segment, producers: Producers) -> RollbackPoint {
-        RollbackPoint { segment, producers, truncation: self.truncation_change }
+        RollbackPoint { segment, producers, truncation: self.truncation.last_change() }
     }
 
     fn target(&self, segment: &Segment, offset: Offset) -> Target {
@@ -194,6 +193,13 @@ impl Log {
             ))),
             _ => Ok((offset, EarlierProducers { producers: Producers::default(), unusable_snapshot })),
         }
+    }
+}
+
+impl RollbackPoint {
+    /// Whether `change` was the log's last truncation when this point was read.
+    pub(super) fn follows_truncation(&self, change: u64) -> bool {
+        self.truncation == change
     }
 }
 

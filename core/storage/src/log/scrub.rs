@@ -147,7 +147,7 @@ impl Log {
     }
 
     fn version_of(&self, segment: &Segment) -> Version {
-        Version { base: segment.base, generation: segment.generation, truncation: self.truncation_change }
+        Version { base: segment.base, generation: segment.generation, truncation: self.truncation.last_change() }
     }
 }
 
