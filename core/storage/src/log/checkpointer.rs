@@ -74,9 +74,9 @@ impl Checkpointer {
         self.prepared = None;
     }
 
-    /// Keeps the segments that compaction has replaced until the next checkpoint, and makes that due.
-    pub fn hold_replaced(&mut self, segments: impl IntoIterator<Item = Segment>) {
-        self.replaced.extend(segments);
+    /// Keeps a segment that compaction has replaced until the next checkpoint, and makes that due.
+    pub fn hold_replaced(&mut self, segment: Segment) {
+        self.replaced.push(segment);
         self.outdate();
     }
 
@@ -166,7 +166,7 @@ impl Log {
         self.flush_active_index(disk)?;
         let checkpoint = Checkpoint {
             offset: self.end_offset(),
-            cleaned: self.cleaned,
+            cleaned: self.compactor.cleaned_offset(),
             segments: self.segments.values().map(SegmentMark::of).collect(),
             producers: self.producers.clone(),
             ended: self.ended.before(self.end_offset()),

@@ -65,7 +65,7 @@ use std::io;
 
 pub use append::Appended;
 use checkpointer::Checkpointer;
-use compaction::Compaction;
+use compaction::Compactor;
 pub use compaction::{Cleanable, Compacted, CompactionLimits, CompactionProgress, CompactionStep, CompactionStepDone};
 pub use config::{CompressionPolicy, LogConfig};
 use direct::DirectAppends;
@@ -129,12 +129,7 @@ pub struct Log {
     direct: DirectAppends,
     recycling: Option<Box<Recycling>>,
     checkpointer: Checkpointer,
-    /// Compaction has been over everything below.
-    cleaned: Offset,
-    /// The compaction in progress.
-    compaction: Option<Compaction>,
-    /// Whether compaction has met damage.
-    is_uncleanable: bool,
+    compactor: Compactor,
     truncation: Truncation,
     /// Segments that are out of the log, whose files stay until that is durable.
     removing: VecDeque<Removing>,
@@ -207,9 +202,7 @@ impl Log {
             direct: DirectAppends::after(start_change),
             recycling: None,
             checkpointer,
-            cleaned: Offset(0),
-            compaction: None,
-            is_uncleanable: false,
+            compactor: Compactor::new(Offset(0)),
             truncation: Truncation::default(),
             unknown_producers: UnknownProducers::default(),
             removing: VecDeque::new(),
@@ -277,11 +270,11 @@ impl Log {
     }
 
     /// Closes the log's files, whose pins stay readable.
-    pub fn close(self, disk: &mut dyn Disk) {
+    pub fn close(mut self, disk: &mut dyn Disk) {
         self.recycling.iter().for_each(|recycling| recycling.close(disk));
         let removing = self.removing.into_iter().map(Removing::into_segment);
         let replaced = self.checkpointer.into_replaced();
-        let rewritten = self.compaction.and_then(Compaction::into_output);
+        let rewritten = self.compactor.abandon();
         for segment in self.segments.into_values().chain(removing).chain(replaced).chain(rewritten) {
             segment.close(disk);
         }
@@ -406,7 +399,7 @@ impl Log {
         assert!(self.start <= end, "a log does not start behind its end");
         assert!(self.start_batch <= self.start, "the start is in its batch");
         assert!(self.checkpointed() <= end, "a checkpoint covers what there is");
-        assert!(self.cleaned <= end, "compaction has been over what there is");
+        assert!(self.compactor.cleaned_offset() <= end, "compaction has been over what there is");
         let active = self.active().base;
         let mut previous_next = self.segments.keys().next().copied();
         for (base, segment) in &self.segments {

@@ -38,6 +38,7 @@ use highwater_wire::records::BatchHeader;
 use super::Log;
 use super::checkpoint::{Checkpoint, SegmentMark};
 use super::checkpointer::Checkpointer;
+use super::compaction::Compactor;
 use super::config::LogConfig;
 use super::direct::DirectAppends;
 use super::durability::Durability;
@@ -313,9 +314,7 @@ impl Opening {
             direct: DirectAppends::default(),
             recycling: None,
             checkpointer,
-            cleaned,
-            compaction: None,
-            is_uncleanable: false,
+            compactor: Compactor::new(cleaned),
             truncation: Truncation::default(),
             unknown_producers: Default::default(),
             removing,

@@ -56,7 +56,7 @@ impl Log {
 
     /// Whether a compaction is under way that may drop tombstones from `offset` on.
     pub fn drops_tombstones_from(&self, offset: Offset) -> bool {
-        self.compaction.as_ref().is_some_and(|compaction| offset < compaction.tombstones_until())
+        self.compactor.drops_tombstones_from(offset)
     }
 }
 

@@ -173,7 +173,7 @@ impl Log {
         let closed = self.segments.range(..offset).map(|(_, segment)| SegmentMark::of(segment));
         Ok(Checkpoint {
             offset,
-            cleaned: self.cleaned.min(offset),
+            cleaned: self.compactor.cleaned_offset().min(offset),
             segments: closed.chain([last]).collect(),
             producers: self.producers_before(disk, offset)?.producers,
             ended: self.ended.before(offset),
@@ -184,7 +184,7 @@ impl Log {
     /// Rolls the state in memory back to the new log end offset, at which the log had these `producers`.
     fn roll_back_state(&mut self, producers: Producers) {
         let end = self.end_offset();
-        self.cleaned = self.cleaned.min(end);
+        self.compactor.truncate(end);
         if !planted::is(Bug::EpochsKeptBehindCut) {
             self.epochs.truncate_end(end);
         }

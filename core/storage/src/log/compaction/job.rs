@@ -1,7 +1,7 @@
 //! One step of a compaction, which runs off the shard's thread on pinned files.
 //!
 //! A step reads whole batches up to about its byte budget, and either indexes their keys or filters their records. It
-//! returns its output in memory, and the log writes it.
+//! returns its output in memory, and the shard writes it.
 //!
 //! Records of an aborted transaction are dropped and supersede nothing. Open transactions do not occur, because
 //! compaction ends at the last stable offset.

@@ -35,7 +35,7 @@ impl Log {
     pub fn cleanable(&self, now: Now, stable: Offset) -> Option<Cleanable> {
         let is_durable = self.checkpointer.is_durable(&self.durability);
         // A file that has yet to go may have the name of one that is to come.
-        if !self.config.compact || self.is_uncleanable || !is_durable || !self.removing.is_empty() {
+        if !self.config.compact || self.compactor.is_uncleanable() || !is_durable || !self.removing.is_empty() {
             return None;
         }
         let first_dirty = self.first_dirty();
@@ -88,7 +88,7 @@ impl Log {
 
     /// The first offset that no compaction has been over.
     pub(super) fn first_dirty(&self) -> Offset {
-        self.cleaned.max(self.start)
+        self.compactor.cleaned_offset().max(self.start)
     }
 
     fn closed(&self) -> impl DoubleEndedIterator<Item = &Segment> {

@@ -163,7 +163,7 @@ fn readers_get_on_where_the_last_records_of_a_segment_are_gone() {
     for at in [5000, 9000] {
         compact_all(&mut log, &mut disk, at);
         // Only tombstones follow, so a second compaction takes the last one, too.
-        log.cleaned = Offset(0);
+        log.compactor.truncate(Offset(0));
     }
     assert_eq!(read_records(&log, &disk).len(), 1);
     assert_eq!(log.segment_count(), 2);
