@@ -181,13 +181,15 @@ impl Decryptor {
     /// # Errors
     /// A batch fails authentication.
     pub fn decrypt_front(&mut self, bytes: &mut Vec<u8>) -> Result<usize, DecryptError> {
-        let (mut read, mut written) = (0, 0);
+        let mut read = 0;
+        let mut written = 0;
         while let Ok(stored) = BatchHeader::parse(&bytes[read..])
             && let Some(batch) = bytes[read..].get_mut(..stored.size_in_bytes())
         {
             let len = self.decrypt_in_place(batch)?.size_in_bytes();
             bytes.copy_within(read..read + len, written);
-            (read, written) = (read + len + OVERHEAD, written + len);
+            read += len + OVERHEAD;
+            written += len;
         }
         bytes.truncate(written);
         Ok(read)
@@ -249,7 +251,8 @@ fn stored_header(header: &BatchHeader) -> BatchHeader {
 
 /// The header of a batch before encryption.
 fn producers_header(stored: &BatchHeader, crc: u32, codec: u8) -> BatchHeader {
-    let (batch_length, attributes) = (stored.batch_length - OVERHEAD as i32, stored.attributes & !ENCRYPTED);
+    let batch_length = stored.batch_length - OVERHEAD as i32;
+    let attributes = stored.attributes & !ENCRYPTED;
     BatchHeader { batch_length, attributes: attributes | i16::from(codec), crc, ..*stored }
 }
 
@@ -289,9 +292,11 @@ impl Trailer {
     }
 
     fn read(bytes: &[u8; Self::LEN]) -> Self {
-        let (mut bytes, mut serial) = (&bytes[..], [0; size_of::<u128>()]);
+        let mut bytes = &bytes[..];
+        let mut serial = [0; size_of::<u128>()];
         bytes.copy_to_slice(&mut serial[1..]);
-        let (version, _layout) = (KeyVersion(bytes.get_u32()), bytes.get_u8());
+        let version = KeyVersion(bytes.get_u32());
+        let _layout = bytes.get_u8();
         Self { serial: u128::from_be_bytes(serial), version, count: bytes.get_u32() }
     }
 

@@ -120,7 +120,8 @@ impl MemoryDisk {
         let mut after = Self { made: self.made, capacity: self.capacity, ..Self::new() };
         let paths: std::collections::BTreeSet<_> = self.names.keys().chain(self.synced_names.keys()).collect();
         for path in paths {
-            let (new, old) = (self.names.get(path), self.synced_names.get(path));
+            let new = self.names.get(path);
+            let old = self.synced_names.get(path);
             let survivor = if new == old || is_kept() { new } else { old };
             let Some(node) = survivor else { continue };
             let has_parent = path.parent().is_none_or(|parent| after.is_directory(&parent));
@@ -132,7 +133,8 @@ impl MemoryDisk {
                 after.files.insert(*inode, Arc::new(self.torn(*inode, &mut is_kept)));
             }
         }
-        (after.synced_names, after.synced_files) = (after.names.clone(), after.files.clone());
+        after.synced_names = after.names.clone();
+        after.synced_files = after.files.clone();
         after
     }
 
@@ -178,7 +180,8 @@ impl MemoryDisk {
 
     /// Puts a file in place, as an earlier process might have left it.
     pub fn put(&mut self, path: &LogPath, bytes: Vec<u8>) {
-        let (inode, bytes) = (self.next(), Arc::new(bytes));
+        let inode = self.next();
+        let bytes = Arc::new(bytes);
         // Under its new name such a file is whole, whenever that becomes durable.
         self.synced_files.insert(inode, Arc::clone(&bytes));
         self.files.insert(inode, bytes);

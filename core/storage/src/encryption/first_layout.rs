@@ -41,8 +41,10 @@ pub(super) fn open(cipher: &Cipher, stored: &BatchHeader, trailer: &Trailer, bod
 /// The trailer, with the producer's checksum and codec.
 fn read(bytes: &[u8; TRAILER_LEN]) -> (Trailer, u32, u8) {
     let mut bytes = &bytes[..];
-    let (serial, version) = (bytes.get_u128(), KeyVersion(bytes.get_u32()));
-    let (crc, codec) = (bytes.get_u32(), bytes.get_u8());
+    let serial = bytes.get_u128();
+    let version = KeyVersion(bytes.get_u32());
+    let crc = bytes.get_u32();
+    let codec = bytes.get_u8();
     (Trailer { serial, version, count: bytes.get_u32() }, crc, codec)
 }
 

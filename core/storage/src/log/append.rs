@@ -134,7 +134,8 @@ impl Log {
             let (header, bytes) = batch.map_err(|error| AppendError::CorruptMessage(error.to_string()))?;
             let is_behind = Offset(header.base_offset) < self.end_offset() || header.last_offset_delta < 0;
             if refuses("Replicated batch below the log end offset", is_behind) {
-                let (end, base) = (self.end_offset(), header.base_offset);
+                let end = self.end_offset();
+                let base = header.base_offset;
                 let message = format!("a batch at offset {base} cannot follow a log that ends at {end}");
                 return Err(AppendError::CorruptMessage(message));
             }
@@ -162,7 +163,8 @@ impl Log {
     /// Empty batches for the epochs that begin between the log's end and the next batch, whose own first batches are
     /// gone.
     fn emptied_before(&self, next: &BatchHeader, history: &History) -> Vec<BatchHeader> {
-        let (end, latest) = (self.end_offset(), self.latest_epoch());
+        let end = self.end_offset();
+        let latest = self.latest_epoch();
         let is_emptied = |&&(epoch, start): &&(LeaderEpoch, Offset)| {
             let is_next = latest.is_none_or(|latest| latest < epoch) && epoch.0 <= next.partition_leader_epoch;
             is_next && (end.0..next.base_offset).contains(&start.0)

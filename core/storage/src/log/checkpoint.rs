@@ -73,9 +73,16 @@ impl SegmentMark {
 
     /// A segment that is to be read from its start.
     pub fn unread(base: Offset, generation: Generation) -> Self {
-        let (next, size, max_timestamp, index_entries) = (base, 0, -1, 0);
-        let (first_timestamp, undated_since) = (None, None);
-        Self { base, generation, next, size, max_timestamp, first_timestamp, undated_since, index_entries }
+        Self {
+            base,
+            generation,
+            next: base,
+            size: 0,
+            max_timestamp: -1,
+            first_timestamp: None,
+            undated_since: None,
+            index_entries: 0,
+        }
     }
 
     /// What there is to remember of a segment whose index is flushed.
@@ -123,7 +130,9 @@ impl Checkpoint {
         if !has_transactions && self.segments.iter().all(|mark| mark.undated_since.is_none()) {
             return small_file::frame(TAG, VERSION_WITHOUT_AGES, &contents);
         }
-        self.segments.iter().for_each(|mark| contents.put_i64(mark.undated_since.unwrap_or(-1)));
+        for mark in &self.segments {
+            contents.put_i64(mark.undated_since.unwrap_or(-1));
+        }
         if !has_transactions {
             return small_file::frame(TAG, VERSION_WITHOUT_TRANSACTIONS, &contents);
         }
@@ -144,8 +153,10 @@ impl Checkpoint {
             let base = Offset(contents.i64()?);
             let generation = if is_old { Generation::ORIGINAL } else { Generation(contents.u32()?) };
             let next = Offset(contents.i64()?);
-            let (size, max_timestamp) = (contents.u64()?, contents.i64()?);
-            let (has_first, first) = (contents.u8()? == 1, contents.i64()?);
+            let size = contents.u64()?;
+            let max_timestamp = contents.i64()?;
+            let has_first = contents.u8()? == 1;
+            let first = contents.i64()?;
             let index_entries = usize::try_from(contents.u32()?).map_err(|_| SmallFileError::Damaged)?;
             let first_timestamp = has_first.then_some(first);
             segments.push(SegmentMark {

@@ -150,7 +150,8 @@ impl Durability {
 
     /// Names or small files changed. Returns the change's number.
     pub fn touch_directory(&mut self) -> u64 {
-        (self.relied_on, self.durable_len) = (self.touch_derived(), None);
+        self.relied_on = self.touch_derived();
+        self.durable_len = None;
         self.wal_len = 0;
         self.relied_on
     }
@@ -199,7 +200,8 @@ impl Durability {
 
     /// The log was truncated to `end`.
     pub fn truncate(&mut self, end: Offset) {
-        (self.flushed, self.in_wal) = (self.flushed.min(end), self.in_wal.min(end));
+        self.flushed = self.flushed.min(end);
+        self.in_wal = self.in_wal.min(end);
         for submitted in self.submitted.iter_mut().chain(&mut self.submitted_tail) {
             submitted.counts = submitted.counts.min(end);
         }
@@ -217,7 +219,8 @@ impl Durability {
         let files = std::mem::take(&mut self.files).into_iter().map(|file| disk.pin(file)).collect();
         let own = self.directory.then(|| dir.clone());
         let parent = dir.parent().filter(|_| self.parent);
-        (self.directory, self.parent) = (false, false);
+        self.directory = false;
+        self.parent = false;
         self.submitted.push_back(Submitted { upto: end, counts: end, changes: self.changes, len });
         Some(Dirty { files, directories: own.into_iter().chain(parent).collect(), upto: end })
     }

@@ -51,7 +51,8 @@ impl Segment {
         batches: impl IntoIterator<Item = (&'a BatchHeader, &'a [u8])>,
         index_interval_bytes: u32,
     ) -> io::Result<Vec<BatchHeader>> {
-        let (mut count, mut bytes) = (self.count_at(disk, self.size)?, Vec::new());
+        let mut count = self.count_at(disk, self.size)?;
+        let mut bytes = Vec::new();
         let mut headers = Vec::new();
         for (header, records) in batches {
             count = count.wrapping_add(1);

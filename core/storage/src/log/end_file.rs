@@ -138,7 +138,8 @@ impl Entry {
 
     /// Whether the segments have exactly its batches.
     fn is_complete(&self, disk: &mut dyn Disk, dir: &LogPath) -> io::Result<bool> {
-        let (mut rest, mut digest) = (*self, SipHasher24::new());
+        let mut rest = *self;
+        let mut digest = SipHasher24::new();
         while rest.from < self.end {
             let file = match disk.open(&names::log(dir, rest.segment.0, rest.segment.1), OpenMode::Existing) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
@@ -154,7 +155,8 @@ impl Entry {
 
     /// Digests its batches in one segment. Returns the offset after them, unless something else comes first.
     fn scan(&self, disk: &dyn Disk, file: FileId, digest: &mut SipHasher24) -> io::Result<Option<Offset>> {
-        let (mut scanner, mut reached) = (Scanner::new(disk, file, self.position)?, self.from);
+        let mut scanner = Scanner::new(disk, file, self.position)?;
+        let mut reached = self.from;
         while reached < self.end {
             match scanner.next(disk)? {
                 Scanned::Batch(header) if header.base_offset >= reached.0 => {
@@ -171,12 +173,17 @@ impl Entry {
     fn to_block(self) -> Block {
         let mut contents = Vec::with_capacity(ENTRY_LEN);
         contents.put_u64(self.number);
-        [self.from, self.end, self.segment.0].into_iter().for_each(|offset| contents.put_i64(offset.0));
+        for offset in [self.from, self.end, self.segment.0] {
+            contents.put_i64(offset.0);
+        }
         contents.put_u32(self.segment.1.0);
         contents.put_u64(self.position);
         contents.put_u128(self.digest);
-        let (entry, mut block) = (small_file::frame(TAG, VERSION, &contents), [0; BLOCK_LEN]);
-        block.chunks_mut(BLOCK_LEN / 2).for_each(|half| half[..ENTRY_LEN].copy_from_slice(&entry));
+        let entry = small_file::frame(TAG, VERSION, &contents);
+        let mut block = [0; BLOCK_LEN];
+        for half in block.chunks_mut(BLOCK_LEN / 2) {
+            half[..ENTRY_LEN].copy_from_slice(&entry);
+        }
         block
     }
 

@@ -204,13 +204,15 @@ impl Index {
             });
         }
         let Some(file) = self.file else { return Ok(None) };
-        let (mut low, mut high) = (0, self.written);
+        let mut low = 0;
+        let mut high = self.written;
         let mut found = None;
         while low < high {
             let middle = low.midpoint(high);
             let Some(entry) = self.read_entry(disk, file, middle)? else { return Ok(None) };
             if passed(&entry) {
-                (low, found) = (middle + 1, Some(entry));
+                low = middle + 1;
+                found = Some(entry);
             } else {
                 high = middle;
             }
@@ -225,11 +227,16 @@ impl Index {
             return Ok(entries.get(entries.partition_point(passed)).copied());
         }
         let Some(file) = self.file else { return Ok(None) };
-        let (mut low, mut high, mut found) = (0, self.written, None);
+        let mut low = 0;
+        let mut high = self.written;
+        let mut found = None;
         while low < high {
             let middle = low.midpoint(high);
             match self.read_entry(disk, file, middle)?.filter(|entry| !passed(entry)) {
-                Some(entry) => (high, found) = (middle, Some(entry)),
+                Some(entry) => {
+                    high = middle;
+                    found = Some(entry);
+                }
                 None => low = middle + 1,
             }
         }

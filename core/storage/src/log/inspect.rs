@@ -159,7 +159,8 @@ impl SegmentReader {
     /// The batch that was scanned last, with its records checked if they can be read.
     fn look_into(&mut self, position: u64, header: BatchHeader) -> Result<FoundBatch, String> {
         let stored = self.scanner.batch(&header);
-        let (stored_len, key_version) = (stored.len() as u64, encryption::key_version(stored));
+        let stored_len = stored.len() as u64;
+        let key_version = encryption::key_version(stored);
         let needs_reencryption = encryption::has_plaintext_checksum(stored);
         let (header, bytes) = match &mut self.decryptor {
             Some(decryptor) => decryptor.decrypt(stored).map_err(|error| error.to_string())?,

@@ -104,7 +104,8 @@ impl LeaderEpochs {
     pub fn take(contents: &mut Contents<'_>) -> Result<Self, SmallFileError> {
         let mut epochs = Self::default();
         for _ in 0..contents.count(ENTRY_LEN)? {
-            let (epoch, start) = (LeaderEpoch(contents.i32()?), Offset(contents.i64()?));
+            let epoch = LeaderEpoch(contents.i32()?);
+            let start = Offset(contents.i64()?);
             if !epochs.assign(epoch, start) {
                 return Err(SmallFileError::Damaged);
             }

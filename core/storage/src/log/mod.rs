@@ -271,7 +271,9 @@ impl Log {
 
     /// Closes the log's files, whose pins stay readable.
     pub fn close(mut self, disk: &mut dyn Disk) {
-        self.recycling.iter().for_each(|recycling| recycling.close(disk));
+        if let Some(recycling) = &self.recycling {
+            recycling.close(disk);
+        }
         let removing = self.removing.into_iter().map(Removing::into_segment);
         let replaced = self.checkpointer.into_replaced();
         let rewritten = self.compactor.abandon();
@@ -281,7 +283,9 @@ impl Log {
     }
 
     fn expire_producers(&mut self, now: Now) {
-        let elapsed = now.mono - self.silence_seen_at.replace(now.mono).unwrap_or(now.mono);
+        let elapsed = now.mono - self.silence_seen_at.unwrap_or(now.mono);
+        self.silence_seen_at = Some(now.mono);
+
         let elapsed_ms = i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX);
         for (producer, sequence) in self.producers.expire(now.wall, elapsed_ms, self.config.producer_id_expiration_ms) {
             self.unknown_producers.note_expired(producer, sequence);
@@ -304,14 +308,16 @@ impl Log {
     ///
     /// Each result must be returned through [`Self::mark_synced`], in order.
     pub fn dirty(&mut self, disk: &dyn Disk) -> Option<Dirty> {
-        let (end, len) = (self.recoverable_end(), self.active().size);
+        let end = self.recoverable_end();
+        let len = self.active().size;
         self.durability.submit(disk, &self.dir, end, len)
     }
 
     /// The unsynced bytes of the last segment, if nothing else is missing for the log to be durable. The log must not
     /// be truncated until they are returned through [`Self::mark_durable_in_wal`].
     pub fn tail(&self) -> Option<Tail> {
-        let ((position, change), last) = (self.tail_start()?, self.active());
+        let (position, change) = self.tail_start()?;
+        let last = self.active();
         let len = u32::try_from(last.size - position).ok()?;
         Some(Tail { segment: last.path(&self.dir), file: last.file, position, len, upto: last.next, change })
     }

@@ -113,7 +113,8 @@ impl Producers {
 
     /// Whether a producer's batch may follow what the log has of it.
     pub fn admit(&self, header: &BatchHeader) -> Result<(), AppendError> {
-        let (id, epoch) = (header.producer_id, header.producer_epoch);
+        let id = header.producer_id;
+        let epoch = header.producer_epoch;
         if epoch < 0 {
             return Err(AppendError::InvalidProducerEpoch(format!(
                 "the batch has producer id {id} and the epoch {epoch}"
@@ -276,7 +277,10 @@ impl Producers {
                     timestamp: contents.i64()?,
                 });
             }
-            producers.open.extend(state.transaction_start.map(|start| (start, id)));
+
+            if let Some(start) = state.transaction_start {
+                producers.open.insert(start, id);
+            }
             producers.states.insert(id, state);
         }
         Ok(producers)

@@ -221,7 +221,8 @@ impl Opening {
         let tombstones_from = read_small(disk, &dir, names::TOMBSTONES, tombstones_from_bytes)?.unwrap_or_default();
         let checkpoint = read_small(disk, &dir, names::CHECKPOINT, Checkpoint::from_bytes)?;
         let floor = checkpoint.as_ref().map_or(recovery_point, |checkpoint| checkpoint.offset.max(recovery_point));
-        let (mut unread, mut stale_removed) = (Vec::new(), false);
+        let mut unread = Vec::new();
+        let mut stale_removed = false;
         let is_there = |path: &LogPath| entries.binary_search_by(|entry| (*entry.name).cmp(path.name())).is_ok();
         for entry in &entries {
             let is_stale = match names::parse(&entry.name) {
@@ -277,7 +278,9 @@ impl Opening {
         let cleaned = self.checkpoint.as_ref().map_or(Offset(0), |checkpoint| checkpoint.cleaned);
         if let Err(error) = self.read_segments(disk) {
             self.opened.extend(self.segments.values().flat_map(Segment::files));
-            self.opened.into_iter().for_each(|file| disk.close(file));
+            for file in self.opened {
+                disk.close(file);
+            }
             return Err(error);
         }
 
@@ -293,7 +296,9 @@ impl Opening {
         let is_moved = self.start.is_some_and(|start| start > Offset(0));
         let start_change = if is_moved { durability.touch_directory() } else { 0 };
         let removing = self.leftovers.into_iter().map(|segment| Removing::new(segment, checkpoint_change)).collect();
-        self.truncated.iter().for_each(|file| durability.touch(*file));
+        for file in &self.truncated {
+            durability.touch(*file);
+        }
         let mut checkpointer = Checkpointer::recovered(checkpointed, checkpoint_change, self.is_checkpoint_outdated);
         checkpointer.wait_for(stale_change);
         let log = Log {
@@ -367,7 +372,8 @@ impl Opening {
         // Beyond the checkpoint, a lost truncation may have restored an older leader's batches, which carry their own
         // epochs.
         self.epochs.truncate_end(offset);
-        (self.producers, self.ended) = (producers, ended);
+        self.producers = producers;
+        self.ended = ended;
         if let Some((active, closed)) = segments.split_last() {
             for mark in closed {
                 let segment = self.open_closed(disk, mark)?;
@@ -431,7 +437,8 @@ impl Opening {
         if (segment.size, segment.next) == (mark.size, mark.next) {
             return Ok(segment);
         }
-        let (size, next) = (mark.size, mark.next);
+        let size = mark.size;
+        let next = mark.next;
         let reason =
             format!("the segment ends at offset {}, but should end at offset {next} and byte {size}", segment.next);
         Err(self.damaged(mark.path(&self.dir), segment.size, segment.next.min(next), reason))

@@ -69,7 +69,9 @@ impl Recycling {
     }
 
     pub fn close(&self, disk: &mut dyn Disk) {
-        self.spares.iter().for_each(|spare| disk.close(spare.file));
+        for spare in &self.spares {
+            disk.close(spare.file);
+        }
         if self.phase != Phase::Ending {
             disk.close(self.end_file.file);
         }
@@ -204,7 +206,9 @@ impl Log {
             let path = names::spare(&self.dir, segment.base);
             let done = match self.maybe_rename_as_spare(disk, &segment, &path, context) {
                 Ok(true) => {
-                    let (file, bytes, change) = (segment.file, segment.size, self.durability.touch_directory());
+                    let file = segment.file;
+                    let bytes = segment.size;
+                    let change = self.durability.touch_directory();
                     self.recycling_mut().spares.push_back(Spare { path, file, bytes, since: context.now, change });
                     self.remove_derived_files(disk, &segment)
                 }

@@ -55,7 +55,8 @@ pub fn reencrypt(
     encryptor: &mut Encryptor,
     write: &mut dyn FnMut(&[u8]) -> io::Result<()>,
 ) -> Result<(), ReencryptError> {
-    let (mut decryptor, mut batch) = (Decryptor::new(encryptor.keys().clone()), Vec::new());
+    let mut decryptor = Decryptor::new(encryptor.keys().clone());
+    let mut batch = Vec::new();
     with_scanner(disk, segment, |disk, mut scanner| {
         loop {
             let header = match scanner.next(disk)? {

@@ -69,7 +69,9 @@ impl Log {
             |segment: &Segment| !segment.is_empty() && !segment.is_emptied() && !has_age(segment, &self.config);
         let undated: Vec<_> = self.segments.values_mut().filter(|segment| is_new(segment)).collect();
         if !undated.is_empty() {
-            undated.into_iter().for_each(|segment| segment.undated_since = Some(now.wall.0));
+            for segment in undated {
+                segment.undated_since = Some(now.wall.0);
+            }
             self.checkpointer.outdate();
         }
     }
@@ -120,7 +122,8 @@ impl Log {
             Some(keep) => self.size_bytes().saturating_sub(keep),
             None => 0,
         };
-        let (mut count, mut emptied) = (0, 0);
+        let mut count = 0;
+        let mut emptied = 0;
         for segment in self.segments.values() {
             let oversize = excess > 0 && (segment.size <= excess || planted::is(Bug::RetentionTakesOneMore));
             let goes = oversize || segment.next <= self.start || now.is_some_and(|now| self.is_too_old(segment, now));
@@ -166,7 +169,8 @@ impl Log {
         if !planted::is(Bug::StartNotWritten) {
             disk.replace(&self.dir.join(names::START), &start_to_bytes(start))?;
         }
-        (self.start, self.start_batch) = (start, start_batch);
+        self.start = start;
+        self.start_batch = start_batch;
         if !planted::is(Bug::MovedStartUnsynced) {
             self.start_change = self.durability.touch_directory();
         }
@@ -255,7 +259,8 @@ impl Log {
 
     /// Removes the index and the snapshot of a segment that has left the log.
     pub(super) fn remove_derived_files(&mut self, disk: &mut dyn Disk, segment: &Segment) -> io::Result<()> {
-        let (dir, base) = (&self.dir, segment.base);
+        let dir = &self.dir;
+        let base = segment.base;
         if let Some(index) = segment.index.file() {
             self.durability.forget(index);
             disk.close(index);

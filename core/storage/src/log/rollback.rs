@@ -119,12 +119,15 @@ impl Log {
     /// # Errors
     /// An I/O error; [`io::ErrorKind::InvalidData`] if the state cannot be known.
     pub(super) fn producers_before(&self, disk: &mut dyn Disk, offset: Offset) -> io::Result<EarlierProducers> {
-        let (resumed, (from, mut earlier)) = match self.point_before(disk, offset)? {
-            Some(RollbackPoint { segment: Segment { base, size, next, .. }, producers, .. }) => {
-                (Some((size, next)), (base, EarlierProducers { producers, unusable_snapshot: None }))
+        let point = self.point_before(disk, offset)?;
+        let resumed = point.as_ref().map(|point| (point.segment.size, point.segment.next));
+        let (from, mut earlier) = match point {
+            Some(RollbackPoint { segment, producers, .. }) => {
+                (segment.base, EarlierProducers { producers, unusable_snapshot: None })
             }
-            None => (None, self.snapshot_before(disk, offset)?),
+            None => self.snapshot_before(disk, offset)?,
         };
+
         for segment in self.segments.range(from..offset.max(from)).map(|(_, segment)| segment) {
             let headers = Headers::new(disk, segment.file, segment.size);
             replay(&mut earlier.producers, headers, resumed.unwrap_or((0, segment.base)), offset)?;
@@ -242,7 +245,8 @@ fn replay(producers: &mut Producers, mut headers: Headers<'_>, from: (u64, Offse
     {
         headers.verify_if_small(position, &header)?;
         producers.update(&header, headers.marker_at(position, &header)?);
-        (position, next) = (position + header.size_in_bytes() as u64, Offset(header.next_offset()));
+        position += header.size_in_bytes() as u64;
+        next = Offset(header.next_offset());
     }
     Ok(())
 }

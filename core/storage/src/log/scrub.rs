@@ -229,7 +229,8 @@ impl ScrubStep {
         if last < self.log_start {
             return Ok(());
         }
-        let (epoch, begun) = (header.partition_leader_epoch, self.epochs.partition_point(|(_, start)| *start <= last));
+        let epoch = header.partition_leader_epoch;
+        let begun = self.epochs.partition_point(|(_, start)| *start <= last);
         if let Some((known, _)) = self.epochs[..begun].last().filter(|(known, _)| known.0 != epoch) {
             return Err(invalid(format!("a batch of leader epoch {known} has the epoch {epoch}")));
         }
@@ -241,7 +242,8 @@ impl ScrubStep {
 
     /// Moves the cursor behind a batch, if its offsets fit there.
     fn pass(&mut self, header: &BatchHeader) -> Result<(), Defect> {
-        let (position, next) = (self.cursor.position + header.size_in_bytes() as u64, Offset(header.next_offset()));
+        let position = self.cursor.position + header.size_in_bytes() as u64;
+        let next = Offset(header.next_offset());
         let misplaced = || invalid(format!("a batch has the unexpected base offset {}", header.base_offset));
         if header.base_offset < self.cursor.next.0 {
             // The batch before may be the wrong one: a base offset that has grown looks like a gap.

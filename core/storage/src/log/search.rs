@@ -103,7 +103,8 @@ impl TimestampSearch {
     }
 
     fn search(&self, slice: &FileSlice) -> io::Result<Option<TimestampAndOffset>> {
-        let (mut position, end) = (slice.pos, slice.pos + slice.len);
+        let mut position = slice.pos;
+        let end = slice.pos + slice.len;
         while position < end {
             let mut front = [0; BatchHeader::LEN];
             slice.bytes.read_exact_at(position, &mut front)?;

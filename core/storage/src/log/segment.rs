@@ -55,19 +55,17 @@ impl Segment {
 
     /// A segment of which nothing was read yet.
     pub fn empty(base: Offset, generation: Generation, file: FileId) -> Self {
-        let index = Index::new(base);
-        let (size, max_timestamp, first_timestamp, undated_since) = (0, -1, None, None);
         Self {
             base,
             generation,
             next: base,
             file,
-            size,
-            max_timestamp,
-            first_timestamp,
-            undated_since,
+            size: 0,
+            max_timestamp: -1,
+            first_timestamp: None,
+            undated_since: None,
             encrypted_count: None,
-            index,
+            index: Index::new(base),
         }
     }
 
@@ -83,7 +81,9 @@ impl Segment {
 
     /// Closes its files, whose pins stay readable.
     pub fn close(self, disk: &mut dyn Disk) {
-        self.files().for_each(|file| disk.close(file));
+        for file in self.files() {
+            disk.close(file);
+        }
     }
 
     /// Whether it has no batch.
@@ -112,7 +112,9 @@ impl Segment {
         index_interval_bytes: u32,
     ) -> io::Result<()> {
         let written = path.append(disk, self.file, parts)?;
-        headers.iter().for_each(|header| self.note(header, index_interval_bytes));
+        for header in headers {
+            self.note(header, index_interval_bytes);
+        }
         assert_eq!(written, self.size, "the file holds the segment's batches and nothing else");
         Ok(())
     }
@@ -154,7 +156,8 @@ impl Segment {
         let Some(relative) = self.relative(offset) else { return Ok(0) };
         let hint = self.index.last_where(disk, |entry| entry.relative_offset <= relative)?;
         let mut headers = Headers::new(disk, self.file, self.size);
-        let (mut position, mut passed) = (self.verified(&mut headers, hint)?, None);
+        let mut position = self.verified(&mut headers, hint)?;
+        let mut passed = None;
         while let Some(header) = headers.at(position)? {
             if Offset(header.next_offset()) > offset {
                 if let Some(before) = passed.filter(|_| Offset(header.base_offset) > offset) {

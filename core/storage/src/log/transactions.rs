@@ -217,13 +217,16 @@ impl Log {
 impl EndedTransactions {
     /// Records a batch that is in the log, and has its producer do so.
     pub fn note(&mut self, producers: &mut Producers, header: &BatchHeader, batch: &[u8]) {
-        let (producer, marker) = (ProducerId(header.producer_id), marker_of(header, batch));
+        let producer = ProducerId(header.producer_id);
+        let marker = marker_of(header, batch);
         if let Some(Marker { control, .. }) = marker
             && let Some((first, oldest_open)) = producers.open_since(producer).zip(producers.oldest_open())
         {
             let ended = Ended { producer, first, marker: Offset(header.base_offset), oldest_open };
             self.recent.push_back(ended);
-            self.aborted.extend((control == ControlType::Abort).then_some(ended));
+            if control == ControlType::Abort {
+                self.aborted.push_back(ended);
+            }
         }
         producers.update(header, marker);
     }
@@ -280,7 +283,9 @@ impl EndedTransactions {
     pub fn put(&self, out: &mut Vec<u8>) {
         out.put_u32(u32::try_from(self.aborted.len()).expect("their number is limited"));
         for Ended { producer, first, marker, oldest_open } in &self.aborted {
-            [producer.0, first.0, marker.0, oldest_open.0].into_iter().for_each(|field| out.put_i64(field));
+            for field in [producer.0, first.0, marker.0, oldest_open.0] {
+                out.put_i64(field);
+            }
         }
     }
 
@@ -318,7 +323,8 @@ impl EndedTransactions {
 impl AbortedBatches {
     /// Whether a batch of records belongs to an aborted transaction.
     pub fn contains(&self, header: &BatchHeader) -> bool {
-        let (producer, base) = (ProducerId(header.producer_id), Offset(header.base_offset));
+        let producer = ProducerId(header.producer_id);
+        let base = Offset(header.base_offset);
         header.is_transactional()
             && self
                 .0

@@ -199,7 +199,8 @@ fn check_size(config: &LogConfig, origin: Origin, size: usize) -> Result<(), App
 }
 
 fn check_header(header: &BatchHeader, origin: Origin) -> Result<(), AppendError> {
-    let (count, last) = (header.record_count, header.last_offset_delta);
+    let count = header.record_count;
+    let last = header.last_offset_delta;
     if count <= 0 || last.checked_add(1) != Some(count) {
         return Err(AppendError::invalid(format!(
             "the batch claims {count} records and a last offset delta of {last}"

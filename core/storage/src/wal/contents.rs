@@ -51,7 +51,9 @@ impl Contents {
         let mut contents = Self { logs: BTreeMap::new(), is_torn, missing_write };
         for (number, entries) in intact.into_iter().take_while(|(number, _)| *number < end) {
             let precedes_gap = is_truncated || Some(number) < missing_write;
-            entries.into_iter().for_each(|entry| contents.apply(entry, precedes_gap));
+            for entry in entries {
+                contents.apply(entry, precedes_gap);
+            }
         }
         contents
     }

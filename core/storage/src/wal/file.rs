@@ -197,8 +197,12 @@ impl WalFile {
     ) -> io::Result<Option<Overwrite>> {
         assert!(self.may_write(), "replay relies on the limit of overlapping writes");
         let mut draft = Draft::new(self.free_bytes().min(WAL_WRITE_BYTES_MAX) as usize, self.in_flight.len());
-        let released: Vec<_> =
-            self.releasing.iter().copied().filter(|id| draft.release(&self.held[id].directory)).collect();
+        let mut released = Vec::new();
+        for id in &self.releasing {
+            if draft.release(&self.held[id].directory) {
+                released.push(*id);
+            }
+        }
 
         draft.allocate(tails.iter().map(|(_, tail)| Draft::entry_len(&tail.segment, tail.len)).sum());
         let mut taken = 0;
@@ -274,7 +278,8 @@ impl WalFile {
         }
 
         let mut unneeded: Vec<_> = write.released.iter().copied().filter(|id| self.holds(*id)).collect();
-        if std::mem::replace(&mut self.tail, write.needed_from) != write.needed_from {
+        if self.tail != write.needed_from {
+            self.tail = write.needed_from;
             let flushed = self.held.iter().filter(|(_, held)| held.last_write < write.needed_from.number);
             unneeded.extend(flushed.map(|(id, _)| *id));
         }
@@ -290,7 +295,8 @@ impl WalFile {
         let last_write = write.number;
         for (id, tail) in &write.tails {
             let directory = || tail.segment.parent().expect("a segment lies in its log's directory");
-            self.held.entry(*id).or_insert_with(|| Held { directory: directory(), last_write }).last_write = last_write;
+            let held = self.held.entry(*id).or_insert_with(|| Held { directory: directory(), last_write });
+            held.last_write = last_write;
             self.bytes_end = last_write + 1;
             self.releasing.remove(id);
             self.unconfirmed.remove(id);

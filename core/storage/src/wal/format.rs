@@ -116,7 +116,9 @@ impl Draft {
         let (header, body) = self.bytes.split_at_mut(HEADER_LEN);
         let (covered, mut checksum) = header.split_at_mut(HEADER_LEN - size_of::<u32>());
         let mut fields = &mut *covered;
-        [salt, number, needed_from].into_iter().for_each(|field| fields.put_u64(field));
+        for field in [salt, number, needed_from] {
+            fields.put_u64(field);
+        }
         fields.put_u32(u32::try_from(body.len()).expect("a WAL is smaller than 4 GiB"));
         fields.put_u32(crc32fast::hash(body));
         checksum.put_u32(crc32fast::hash(covered));
@@ -152,13 +154,15 @@ impl Header {
 
 impl<'a> Entry<'a> {
     fn take(body: &mut &'a [u8]) -> Option<Self> {
-        let (kind, path_len) = (body.try_get_u8().ok()?, body.try_get_u16().ok()?);
+        let kind = body.try_get_u8().ok()?;
+        let path_len = body.try_get_u16().ok()?;
         let path = LogPath::parse(str::from_utf8(body.split_off(..usize::from(path_len))?).ok()?)?;
         match kind {
             RELEASE if path.parent()?.as_str() == OVERLAPS => path.name().parse().ok().map(Self::Overlaps),
             RELEASE => Some(Self::Release(path)),
             BYTES => {
-                let (position, len) = (body.try_get_u64().ok()?, body.try_get_u32().ok()?);
+                let position = body.try_get_u64().ok()?;
+                let len = body.try_get_u32().ok()?;
                 Some(Self::Bytes { segment: path, position, bytes: body.split_off(..len as usize)? })
             }
             _ => None,

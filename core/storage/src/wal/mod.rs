@@ -58,10 +58,13 @@ fn directory() -> LogPath {
 
 /// Removes the file and the ballast of a WAL that has no marker, as far as they exist.
 fn remove_files(disk: &mut dyn Disk, name: WalName) -> io::Result<()> {
-    [name.file(), name.ballast()].iter().try_for_each(|path| match disk.remove(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed,
-    })
+    for path in [name.file(), name.ballast()] {
+        match disk.remove(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            removed => removed?,
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -39,7 +39,8 @@ struct Zeros {
 impl PreallocatingWal {
     /// A WAL of about `size` bytes with nothing on disk yet. `salt` must not be known outside this machine.
     pub fn new(shard: ShardId, salt: u64, size: u64) -> Self {
-        let (name, size) = (WalName { shard, salt }, size / BLOCK_BYTES * BLOCK_BYTES);
+        let name = WalName { shard, salt };
+        let size = size / BLOCK_BYTES * BLOCK_BYTES;
         let [wal, ballast, marker] =
             [name.file(), name.ballast(), name.marker(size)].map(|path| Zeros { path, file: None, len: 0 });
         Self { name, size, wal, ballast, marker }

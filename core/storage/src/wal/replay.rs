@@ -112,8 +112,15 @@ impl Replay {
         for name in &wals {
             findings.add_wal(disk, *name, markers.get(name).copied().unwrap_or(0))?;
         }
-        let (unread, unrestored, restored) = (wals.clone(), BTreeMap::new(), Vec::new());
-        Ok((Self { wals, markers, unread, unrestored, restored, is_pending: true }, findings))
+        let replay = Self {
+            unread: wals.clone(),
+            wals,
+            markers,
+            unrestored: BTreeMap::new(),
+            restored: Vec::new(),
+            is_pending: true,
+        };
+        Ok((replay, findings))
     }
 
     /// Takes the first step.
@@ -147,7 +154,9 @@ impl Replay {
     /// # Errors
     /// An I/O error.
     pub fn handle_synced(&mut self, disk: &mut dyn Disk) -> Result<(), Halt> {
-        self.restored.drain(..).for_each(|file| disk.close(file));
+        for file in self.restored.drain(..) {
+            disk.close(file);
+        }
         if !self.unread.is_empty() || !self.unrestored.is_empty() {
             return self.restore_portion(disk);
         }
@@ -158,7 +167,10 @@ impl Replay {
             (RecoveryPoints::directory(), markers.map(|(name, size)| name.marker(size)).collect())
         };
         self.is_pending = !files.is_empty();
-        files.iter().try_for_each(|file| disk.remove(file)).map_err(failed("cannot remove from", &directory))
+        for file in &files {
+            disk.remove(file).map_err(failed("cannot remove from", &directory))?;
+        }
+        Ok(())
     }
 
     /// Restores as many segments as one sync may cover, or as there are file descriptors for.
@@ -209,7 +221,8 @@ impl Findings {
     /// Inspects one WAL, which must have at least `size` bytes.
     fn add_wal(&mut self, disk: &mut dyn Disk, name: WalName, size: u64) -> Result<(), Halt> {
         let wal = read_wal(disk, name)?;
-        let (shard, len) = (name.shard, wal.len() as u64);
+        let shard = name.shard;
+        let len = wal.len() as u64;
         let contents = Contents::parse(name.salt, &wal, len < size);
         let damage = match len < size && !planted::is(Bug::MissingWalIgnored) {
             true => Some(Damage::Truncated { shard, len, size }),
@@ -237,7 +250,8 @@ impl Findings {
 /// A missing write may have released the log, which was then truncated and continued with other records. So the runs
 /// before it apply only if the segment contradicts none of them. A power loss leaves zeros, which contradict nothing.
 fn compare<'a>(disk: &dyn Disk, file: FileId, runs: &'a [Run]) -> io::Result<Comparison<'a>> {
-    let (mut lacking, mut is_superseded) = (Vec::new(), false);
+    let mut lacking = Vec::new();
+    let mut is_superseded = false;
     for run in runs {
         let mut found = vec![0; run.bytes.len()];
         let read = disk.read_at(file, run.position, &mut found)?;
@@ -245,7 +259,8 @@ fn compare<'a>(disk: &dyn Disk, file: FileId, runs: &'a [Run]) -> io::Result<Com
         is_superseded |= run.precedes_gap && differing.clone().any(|(found, _)| *found != 0);
         lacking.push((differing.count() + run.bytes.len() - read) as u64);
     }
-    let (mut comparison, mut len) = (Comparison { runs: Vec::new(), lacking_bytes: 0, hole: None }, disk.len(file)?);
+    let mut comparison = Comparison { runs: Vec::new(), lacking_bytes: 0, hole: None };
+    let mut len = disk.len(file)?;
     for (run, lacking) in runs.iter().zip(lacking).filter(|(run, _)| !(run.precedes_gap && is_superseded)) {
         if len < run.position {
             comparison.hole.get_or_insert((len, run.position));

@@ -151,7 +151,9 @@ fn is_noted(codecs: &mut Codecs, header: &BatchHeader, batch: &Bytes, map: &mut 
 }
 
 fn rewrite(source: &mut Source, aborted: &AbortedBatches, map: OffsetMap, mut rules: Box<Rules>) -> io::Result<Done> {
-    let (mut bytes, mut headers, mut codecs) = (Vec::new(), Vec::new(), Codecs::default());
+    let mut bytes = Vec::new();
+    let mut headers = Vec::new();
+    let mut codecs = Codecs::default();
     for (header, batch) in source.batches()? {
         rules.note_epoch(&header);
         let outcome = rules.outcome(&mut codecs, &map, aborted, &header, &batch)?;
@@ -193,7 +195,8 @@ impl Rules {
     fn note_epoch(&mut self, header: &BatchHeader) {
         let is_there = Offset(header.last_offset()) >= self.start;
         if is_there && header.partition_leader_epoch > self.epoch && !planted::is(Bug::EpochStartsGuessed) {
-            (self.epoch, self.epoch_start) = (header.partition_leader_epoch, Offset(header.base_offset));
+            self.epoch = header.partition_leader_epoch;
+            self.epoch_start = Offset(header.base_offset);
         }
     }
 
@@ -211,7 +214,8 @@ impl Rules {
         if header.is_control() {
             return self.outcome_of_marker(codecs, header, batch);
         }
-        let (mut dropped, is_aborted) = (self.dropped_tombstones, aborted.contains(header));
+        let mut dropped = self.dropped_tombstones;
+        let is_aborted = aborted.contains(header);
         let retained = retain(codecs, batch, DECOMPRESSED_BATCH_BYTES_MAX, |record| {
             let fate = if is_aborted { Fate::IsSuperseded } else { self.fate(map, header, record) };
             if fate == Fate::Expires {

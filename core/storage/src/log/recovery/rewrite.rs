@@ -21,8 +21,12 @@ use crate::log::segment::Segment;
 impl Log {
     /// Writes the batches from `floor` on over themselves.
     pub(super) fn rewrite_from(&self, disk: &mut dyn Disk, floor: Offset) -> io::Result<()> {
-        let is_unsynced = |segment: &&Segment| segment.next > floor && !planted::is(Bug::RecoveredNotRewritten);
-        self.segments.values().filter(is_unsynced).try_for_each(|segment| rewrite(disk, segment, floor))
+        for segment in self.segments.values() {
+            if segment.next > floor && !planted::is(Bug::RecoveredNotRewritten) {
+                rewrite(disk, segment, floor)?;
+            }
+        }
+        Ok(())
     }
 }
 
