@@ -122,7 +122,7 @@ pub struct Log {
     unknown_producers: UnknownProducers,
     ended: EndedTransactions,
     /// When the producers' idle times were last updated.
-    silence_seen_at: Option<Instant>,
+    idle_checked_at: Option<Instant>,
     /// Producers that have written nothing from this offset on have expired.
     producers_from: Offset,
     durability: Durability,
@@ -196,7 +196,7 @@ impl Log {
             epochs: LeaderEpochs::default(),
             producers: Producers::default(),
             ended: EndedTransactions::default(),
-            silence_seen_at: None,
+            idle_checked_at: None,
             producers_from: Offset(0),
             durability,
             direct: DirectAppends::after(start_change),
@@ -283,8 +283,8 @@ impl Log {
     }
 
     fn expire_producers(&mut self, now: Now) {
-        let elapsed = now.mono - self.silence_seen_at.unwrap_or(now.mono);
-        self.silence_seen_at = Some(now.mono);
+        let elapsed = now.mono - self.idle_checked_at.unwrap_or(now.mono);
+        self.idle_checked_at = Some(now.mono);
 
         let elapsed_ms = i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX);
         for (producer, sequence) in self.producers.expire(now.wall, elapsed_ms, self.config.producer_id_expiration_ms) {

@@ -22,19 +22,19 @@ use crate::disk::is_resource_exhausted;
 /// Why a batch was not appended. Each kind but the last two is one of Kafka's error codes.
 #[derive(Debug, thiserror::Error)]
 pub enum AppendError {
-    /// CORRUPT_MESSAGE: the bytes are not what the producer made.
+    /// CORRUPT_MESSAGE: the batch is malformed, or its checksum is wrong.
     #[error("{0}")]
     CorruptMessage(String),
     /// INVALID_RECORD, without a look at the log: the bytes are not one batch of the right format.
     #[error("{0}")]
     NotOneBatch(String),
-    /// INVALID_RECORD: the bytes arrived well, and break the rules.
+    /// INVALID_RECORD: the checksum is right, but the header or a record is invalid.
     #[error("{0}")]
     InvalidRecord(Rejection),
     /// INVALID_TIMESTAMP: a record's time is too far from the broker's.
     #[error("{0}")]
     InvalidTimestamp(Rejection),
-    /// MESSAGE_TOO_LARGE: the batch exceeds `max.message.bytes`, or what it decompresses to exceeds what is bearable.
+    /// MESSAGE_TOO_LARGE: the batch exceeds `max.message.bytes`, or the limit on its decompressed size.
     #[error("{0}")]
     MessageTooLarge(String),
     /// RECORD_LIST_TOO_LARGE: the batch does not fit into a segment.
@@ -80,7 +80,7 @@ impl AppendError {
 pub struct Rejection {
     /// For the response as a whole.
     pub message: String,
-    /// For each bad record, the first ones of many; none where the batch itself is wrong.
+    /// The errors of the first invalid records. It is empty if the batch as a whole is invalid.
     pub records: Vec<RecordError>,
 }
 
@@ -116,15 +116,15 @@ impl Origin {
 /// A batch that may go into the log.
 #[derive(Debug)]
 pub(super) struct Accepted {
-    /// The header as it will stand in the file.
+    /// The header as it will be stored.
     pub header: BatchHeader,
-    /// What follows it.
+    /// The encoded records.
     pub body: Bytes,
-    /// The broker's time, where that is the records' time.
+    /// The broker's timestamp for the records, if the topic uses `LogAppendTime`.
     pub log_append_time: Option<i64>,
 }
 
-/// Checks what a leader in `epoch` is asked to append at `base`, and prepares it.
+/// Validates the batch that a leader in `epoch` is to append at `base`, and converts it to its stored form.
 pub(super) fn validate(
     codecs: &mut Codecs,
     config: &LogConfig,
@@ -140,12 +140,15 @@ pub(super) fn validate(
     check_header(&header, origin)?;
     let codec = header.compression().map_err(|error| AppendError::UnsupportedCompressionType(error.to_string()))?;
     let max_timestamp = check_records(codecs, config, &header, &batch, now)?;
-    let batch = stored_as(codecs, config, origin, codec, header.is_control(), batch)?;
+
+    let batch = maybe_recompress(codecs, config, origin, codec, header.is_control(), batch)?;
     let mut header = BatchHeader::parse(&batch).expect("the batch was read before");
     let body = batch.slice(BatchHeader::LEN..);
+
     let before = header;
     let log_append_time = match config.timestamp_type {
         TimestampType::CreateTime => {
+            // Retention and the index rely on this field, so the producer's value is not trusted.
             header.max_timestamp = max_timestamp;
             None
         }
@@ -157,6 +160,8 @@ pub(super) fn validate(
     if header != before {
         header.crc = crc32c(&[&header.to_bytes()[BatchHeader::CHECKSUMMED_FROM..], &body]);
     }
+
+    // The checksum does not cover these two fields.
     header.base_offset = base.0;
     header.partition_leader_epoch = epoch.0;
     Ok(Accepted { header, body, log_append_time })
@@ -177,6 +182,7 @@ fn only_batch(records: &Bytes) -> Result<(BatchHeader, Bytes), AppendError> {
         Some(Err(error)) => return Err(AppendError::CorruptMessage(error.to_string())),
         Some(Ok(first)) => first,
     };
+
     match batches.next() {
         None => Ok(first),
         Some(Ok(_)) => Err(AppendError::NotOneBatch(
@@ -209,6 +215,7 @@ fn check_header(header: &BatchHeader, origin: Origin) -> Result<(), AppendError>
     if origin == Origin::Internal {
         return Ok(());
     }
+
     if header.base_offset != 0 {
         return Err(AppendError::invalid(format!("the batch's base offset is {}, it must be 0", header.base_offset)));
     }
@@ -227,7 +234,7 @@ fn check_header(header: &BatchHeader, origin: Origin) -> Result<(), AppendError>
     Ok(())
 }
 
-/// Walks over the records. Returns the largest timestamp.
+/// Validates each record. Returns the largest timestamp.
 fn check_records(
     codecs: &mut Codecs,
     config: &LogConfig,
@@ -236,38 +243,40 @@ fn check_records(
     now: Now,
 ) -> Result<i64, AppendError> {
     let mut max_timestamp = -1;
-    let mut faults = Faults::default();
+    let mut rejected = InvalidRecords::default();
     let earliest = now.wall.0.saturating_sub(config.timestamp_before_max_ms);
     let latest = now.wall.0.saturating_add(config.timestamp_after_max_ms);
+
     let walked = walk(codecs, batch, DECOMPRESSED_BATCH_BYTES_MAX, |record| {
         max_timestamp = max_timestamp.max(record.timestamp);
         if record.offset_delta != record.index {
-            faults.invalid(record, || format!("its offset delta is {}", record.offset_delta));
+            rejected.add(record, || format!("its offset delta is {}", record.offset_delta));
         } else if config.compact && !record.has_key {
-            faults.invalid(record, || "a compacted topic cannot accept a record without a key".to_owned());
+            rejected.add(record, || "a compacted topic cannot accept a record without a key".to_owned());
         } else if config.timestamp_type == TimestampType::CreateTime {
-            faults.check_timestamp(header, record, earliest, latest);
+            rejected.check_timestamp(header, record, earliest, latest);
         }
     });
+
     match walked {
         Ok(()) => {}
         Err(error @ BatchError::TooLarge(_)) => return Err(AppendError::MessageTooLarge(error.to_string())),
         // The checksum was right, so sending the bytes once more would not help.
         Err(error) => return Err(AppendError::invalid(error.to_string())),
     }
-    faults.into_result().map(|()| max_timestamp)
+    rejected.into_result().map(|()| max_timestamp)
 }
 
-/// The records that are wrong.
+/// Counts the invalid records of a batch, and keeps the errors of the first ones.
 #[derive(Default)]
-struct Faults {
+struct InvalidRecords {
     count: u32,
     any_timestamp: bool,
     records: Vec<RecordError>,
 }
 
-impl Faults {
-    fn invalid(&mut self, record: RecordSummary, message: impl FnOnce() -> String) {
+impl InvalidRecords {
+    fn add(&mut self, record: RecordSummary, message: impl FnOnce() -> String) {
         self.count = self.count.saturating_add(1);
         if self.records.len() < RECORD_ERRORS_MAX {
             self.records.push(RecordError { index: record.index, message: message() });
@@ -278,10 +287,10 @@ impl Faults {
         let timestamp = record.timestamp;
         if timestamp != -1 && !(earliest..=latest).contains(&timestamp) {
             self.any_timestamp = true;
-            self.invalid(record, || format!("its timestamp {timestamp} is not between {earliest} and {latest}"));
+            self.add(record, || format!("its timestamp {timestamp} is not between {earliest} and {latest}"));
         } else if header.timestamp_type() == TimestampType::LogAppendTime {
             self.any_timestamp = true;
-            self.invalid(record, || "its timestamp type is LogAppendTime, which a producer cannot set".to_owned());
+            self.add(record, || "its timestamp type is LogAppendTime, which a producer cannot set".to_owned());
         }
     }
 
@@ -299,7 +308,7 @@ impl Faults {
 }
 
 /// Compresses the batch again if the topic wants another codec. Markers stay as they are.
-fn stored_as(
+fn maybe_recompress(
     codecs: &mut Codecs,
     config: &LogConfig,
     origin: Origin,
@@ -311,6 +320,7 @@ fn stored_as(
     if wanted == codec || is_control {
         return Ok(batch);
     }
+
     let bytes_max = origin.batch_bytes_max(config);
     match recompress(codecs, &batch, wanted, level, DECOMPRESSED_BATCH_BYTES_MAX, bytes_max) {
         Ok(batch) => {
