@@ -155,7 +155,7 @@ pub trait FileBytes: Any + Send + Sync + fmt::Debug {
 /// A reference to a file's bytes that keeps them readable after the file is removed or [truncated](Disk::truncate).
 pub type Pin = Arc<dyn FileBytes>;
 
-/// A file system, seen from below one data directory. See the module's contract.
+/// The files below one data directory. A change is visible at once, but durable only after a later sync.
 ///
 /// Storage code takes `dyn Disk`, so it is compiled once and not again for each driver.
 pub trait Disk: Any + fmt::Debug {
@@ -192,10 +192,10 @@ pub trait Disk: Any + fmt::Debug {
     /// An I/O error.
     fn read_at(&self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize>;
 
-    /// The same, if that needs no wait for the device.
+    /// Like [`Self::read_at`], but never waits for the device.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] if it does; an I/O error.
+    /// [`io::ErrorKind::WouldBlock`] if the bytes are not cached; an I/O error.
     fn read_cached(&self, file: FileId, pos: u64, out: &mut [u8]) -> io::Result<usize> {
         self.read_at(file, pos, out)
     }
@@ -207,8 +207,8 @@ pub trait Disk: Any + fmt::Debug {
     /// An I/O error.
     fn truncate(&mut self, file: FileId, len: u64) -> io::Result<()>;
 
-    /// The same, but the file's next sync frees the blocks. Until then, a killed process may leave the file as it was,
-    /// and any other change of it may have to wait for the device.
+    /// Like [`Self::truncate`], but the file's next sync frees the blocks. Until then, a killed process may leave the
+    /// file as it was, and any other change of it may have to wait for the device.
     ///
     /// # Errors
     /// An I/O error.

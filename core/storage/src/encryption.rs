@@ -58,9 +58,9 @@ pub type DataKeys = Arc<BTreeMap<KeyVersion, DataKey>>;
 /// The keys that encrypt and decrypt one partition's batches.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PartitionKeys {
-    /// Its topic's.
+    /// The topic's data keys.
     pub keys: DataKeys,
-    /// Its number.
+    /// The partition's index.
     pub index: PartitionIndex,
 }
 
@@ -123,7 +123,7 @@ impl Encryptor {
         out: &mut Vec<u8>,
     ) -> Result<(), DecryptError> {
         let (header, batch) = decryptor.decrypt(stored)?;
-        let (_, Trailer { version, count, .. }) = take_apart(stored).ok_or(DecryptError::NotEncrypted)?;
+        let (_, Trailer { version, count, .. }) = header_and_trailer(stored).ok_or(DecryptError::NotEncrypted)?;
         self.encrypt_with(version, &header, &batch[BatchHeader::LEN..], count, out);
         Ok(())
     }
@@ -139,16 +139,20 @@ impl Encryptor {
         self.serial = self.serial.wrapping_add(1) & Trailer::SERIAL_MAX;
         let trailer = Trailer { serial: self.serial, version, count };
         let mut stored = stored_header(header);
+
         out.reserve(stored.size_in_bytes());
         let at = out.len();
         out.put_bytes(0, BatchHeader::LEN);
         out.put_slice(records);
         out.put_u32(header.crc);
         out.put_u8((header.attributes & ENCRYPTED).to_be_bytes()[1]);
+
         let (public, secret) = trailer.divide(&stored, &mut out[at + BatchHeader::LEN..]);
         let tag = self.ciphers.of(&trailer).expect("the topic has that key").seal(trailer.nonce(), &public, secret);
         out.put_slice(&tag);
         trailer.write(out);
+
+        // The stored checksum covers the ciphertext, so that recovery needs no key.
         stored.crc = crc32c(&[&stored.to_bytes()[BatchHeader::CHECKSUMMED_FROM..], &out[at + BatchHeader::LEN..]]);
         out[at..][..BatchHeader::LEN].copy_from_slice(&stored.to_bytes());
         stored
@@ -160,7 +164,7 @@ impl Encryptor {
 pub struct Decryptor(Ciphers);
 
 impl Decryptor {
-    /// With these keys.
+    /// Creates a decryptor for the partition that has these keys.
     pub fn new(keys: PartitionKeys) -> Self {
         Self(Ciphers::new(keys))
     }
@@ -196,7 +200,7 @@ impl Decryptor {
     }
 
     fn decrypt_in_place(&mut self, batch: &mut [u8]) -> Result<BatchHeader, DecryptError> {
-        let (stored, trailer) = take_apart(batch).ok_or(DecryptError::NotEncrypted)?;
+        let (stored, trailer) = header_and_trailer(batch).ok_or(DecryptError::NotEncrypted)?;
         let cipher = self.0.of(&trailer).ok_or(DecryptError::UnknownKey(stored.base_offset, trailer.version))?;
         let open = if has_plaintext_checksum(batch) { first_layout::open } else { open };
         let header = open(cipher, &stored, &trailer, &mut batch[BatchHeader::LEN..]);
@@ -230,7 +234,7 @@ pub fn has_plaintext_checksum(stored: &[u8]) -> bool {
 
 /// The version of the key that a stored batch is encrypted with, if any.
 pub fn key_version(stored: &[u8]) -> Option<KeyVersion> {
-    take_apart(stored).map(|(_, trailer)| trailer.version)
+    header_and_trailer(stored).map(|(_, trailer)| trailer.version)
 }
 
 /// The transaction marker in a stored batch, encrypted or not; `None` for a data batch.
@@ -263,7 +267,7 @@ fn whole_header(stored: &[u8]) -> Option<BatchHeader> {
 }
 
 /// The stored header and the trailer of an encrypted batch in either layout.
-fn take_apart(stored: &[u8]) -> Option<(BatchHeader, Trailer)> {
+fn header_and_trailer(stored: &[u8]) -> Option<(BatchHeader, Trailer)> {
     let header = whole_header(stored)?;
     let trailer = match has_plaintext_checksum(stored) {
         true => first_layout::trailer(stored.last_chunk()?),

@@ -137,7 +137,7 @@ impl DiskWithReserve {
         self.unsynced.submitted = self.unsynced.replacements;
     }
 
-    /// That sync has completed.
+    /// The shard's full sync has completed.
     pub fn end_sync(&mut self) {
         self.unsynced.replacements -= std::mem::take(&mut self.unsynced.submitted);
         self.unsynced.postponed.retain(|token, _| TailSlot::of(*token).is_some());
@@ -207,7 +207,7 @@ impl DiskWithReserve {
         self.is_dirty
     }
 
-    /// The disk itself, to look at.
+    /// The underlying disk.
     pub fn inner(&self) -> &dyn Disk {
         self.disk.as_ref()
     }
@@ -218,6 +218,7 @@ impl DiskWithReserve {
     }
 
     fn try_refill(&mut self) -> io::Result<()> {
+        // A refill would take back the space that was released for the postponed sync.
         if !self.unsynced.postponed.is_empty() {
             return Err(io::ErrorKind::StorageFull.into());
         }

@@ -104,6 +104,7 @@ impl FileSlice {
         if bytes.len() as u64 > self.len || bytes.is_empty() && self.len > 0 {
             return Err(self.no_batches());
         }
+
         self.pos += stored_len as u64;
         self.len -= bytes.len() as u64;
         if let Some(encrypted) = &mut self.encrypted {

@@ -10,36 +10,36 @@ use super::leader_epochs::LeaderEpochs;
 use super::names::{self, Generation};
 use super::producers::Producers;
 use super::segment::Segment;
-use super::small_file::{self, SmallFileError};
+use super::small_file::{self, Contents, SmallFileError};
 use super::transactions::EndedTransactions;
 use crate::disk::LogPath;
 
 const TAG: [u8; 4] = *b"HWcp";
 const VERSION: u16 = 6;
 
-/// It is still written where no transaction has ended.
+/// The version without transaction markers and aborts. It is still written for a log that has none.
 const VERSION_WITHOUT_TRANSACTIONS: u16 = 5;
 
-/// Without the ages of segments whose records have no timestamps. It is still written where there are none.
+/// The version without the ages of segments that lack timestamps. It is still written for a log that has none.
 const VERSION_WITHOUT_AGES: u16 = 4;
 
-/// Before it held the leader epochs, which had a file of their own.
+/// The version without the leader epochs, which have a file of their own beside it.
 const VERSION_WITHOUT_EPOCHS: u16 = 3;
 
 /// The version without the producers' idle times.
-const VERSION_WITHOUT_SILENCE: u16 = 2;
+const VERSION_WITHOUT_IDLE_TIMES: u16 = 2;
 
-/// Before compaction: no segment was rewritten, and nothing was cleaned.
+/// The version without segment generations and the cleaned offset.
 const VERSION_WITHOUT_COMPACTION: u16 = 1;
 
-/// A checkpoint.
+/// The state of a log at an offset, from which recovery resumes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Checkpoint {
-    /// Everything below was synced.
+    /// The offset below which all records were flushed.
     pub offset: Offset,
-    /// Compaction has been over everything below.
+    /// The offset below which every record has been through a compaction.
     pub cleaned: Offset,
-    /// The segments, in order; the last one was written to.
+    /// The segments in offset order. The last one was active.
     pub segments: Vec<SegmentMark>,
     /// The producers' state before the offset.
     pub producers: Producers,
@@ -49,7 +49,7 @@ pub(super) struct Checkpoint {
     pub epochs: Option<LeaderEpochs>,
 }
 
-/// What a checkpoint remembers of a segment.
+/// A checkpoint's description of one segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct SegmentMark {
     pub base: Offset,
@@ -85,7 +85,7 @@ impl SegmentMark {
         }
     }
 
-    /// What there is to remember of a segment whose index is flushed.
+    /// Describes a segment whose index is flushed.
     pub fn of(segment: &Segment) -> Self {
         Self {
             base: segment.base,
@@ -98,12 +98,38 @@ impl SegmentMark {
             index_entries: segment.index.len(),
         }
     }
+
+    /// Encodes all fields but `undated_since`, which has its own section in the file.
+    fn put(&self, contents: &mut Vec<u8>) {
+        contents.put_i64(self.base.0);
+        contents.put_u32(self.generation.0);
+        contents.put_i64(self.next.0);
+        contents.put_u64(self.size);
+        contents.put_i64(self.max_timestamp);
+        contents.put_u8(u8::from(self.first_timestamp.is_some()));
+        contents.put_i64(self.first_timestamp.unwrap_or(0));
+        contents.put_u32(u32::try_from(self.index_entries).expect("positions have 32 bits"));
+    }
+
+    fn take(contents: &mut Contents<'_>, lacks_compaction: bool) -> Result<Self, SmallFileError> {
+        let base = Offset(contents.i64()?);
+        let generation = if lacks_compaction { Generation::ORIGINAL } else { Generation(contents.u32()?) };
+        let next = Offset(contents.i64()?);
+        let size = contents.u64()?;
+        let max_timestamp = contents.i64()?;
+        let has_first = contents.u8()? == 1;
+        let first = contents.i64()?;
+        let index_entries = usize::try_from(contents.u32()?).map_err(|_| SmallFileError::Damaged)?;
+        let first_timestamp = has_first.then_some(first);
+
+        Ok(Self { base, generation, next, size, max_timestamp, first_timestamp, undated_since: None, index_entries })
+    }
 }
 
 impl Checkpoint {
     /// Whether a segment file belongs to the log. Others were removed and reappeared, were replaced by compaction, or
     /// are its unfinished output.
-    pub fn counts(&self, file: (Offset, Generation)) -> bool {
+    pub fn includes(&self, file: (Offset, Generation)) -> bool {
         let is_later = file.0 >= self.offset && file.1 == Generation::ORIGINAL;
         is_later || self.segments.iter().any(|mark| (mark.base, mark.generation) == file)
     }
@@ -115,17 +141,12 @@ impl Checkpoint {
         contents.put_i64(self.cleaned.0);
         contents.put_u32(u32::try_from(self.segments.len()).expect("fewer segments than 2^32"));
         for mark in &self.segments {
-            contents.put_i64(mark.base.0);
-            contents.put_u32(mark.generation.0);
-            contents.put_i64(mark.next.0);
-            contents.put_u64(mark.size);
-            contents.put_i64(mark.max_timestamp);
-            contents.put_u8(u8::from(mark.first_timestamp.is_some()));
-            contents.put_i64(mark.first_timestamp.unwrap_or(0));
-            contents.put_u32(u32::try_from(mark.index_entries).expect("positions have 32 bits"));
+            mark.put(&mut contents);
         }
         self.producers.put(&mut contents);
         self.epochs.as_ref().expect("this version knows the epochs").put(&mut contents);
+
+        // The oldest version that can hold the state is written, which older releases can read too.
         let has_transactions = self.producers.has_markers() || self.ended.has_aborted();
         if !has_transactions && self.segments.iter().all(|mark| mark.undated_since.is_none()) {
             return small_file::frame(TAG, VERSION_WITHOUT_AGES, &contents);
@@ -136,6 +157,7 @@ impl Checkpoint {
         if !has_transactions {
             return small_file::frame(TAG, VERSION_WITHOUT_TRANSACTIONS, &contents);
         }
+
         self.producers.put_markers(&mut contents);
         self.ended.put(&mut contents);
         small_file::frame(TAG, VERSION, &contents)
@@ -144,33 +166,17 @@ impl Checkpoint {
     /// Reads the file.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, SmallFileError> {
         let (version, mut contents) = small_file::unframe_any(TAG, VERSION, bytes)?;
-        let is_old = version == VERSION_WITHOUT_COMPACTION;
+        let lacks_compaction = version == VERSION_WITHOUT_COMPACTION;
         let offset = Offset(contents.i64()?);
-        let cleaned = if is_old { Offset(0) } else { Offset(contents.i64()?) };
-        let mark_len = if is_old { SegmentMark::LEN - size_of::<Generation>() } else { SegmentMark::LEN };
+        let cleaned = if lacks_compaction { Offset(0) } else { Offset(contents.i64()?) };
+
+        let mark_len = if lacks_compaction { SegmentMark::LEN - size_of::<Generation>() } else { SegmentMark::LEN };
         let mut segments = Vec::new();
         for _ in 0..contents.count(mark_len)? {
-            let base = Offset(contents.i64()?);
-            let generation = if is_old { Generation::ORIGINAL } else { Generation(contents.u32()?) };
-            let next = Offset(contents.i64()?);
-            let size = contents.u64()?;
-            let max_timestamp = contents.i64()?;
-            let has_first = contents.u8()? == 1;
-            let first = contents.i64()?;
-            let index_entries = usize::try_from(contents.u32()?).map_err(|_| SmallFileError::Damaged)?;
-            let first_timestamp = has_first.then_some(first);
-            segments.push(SegmentMark {
-                base,
-                generation,
-                next,
-                size,
-                max_timestamp,
-                first_timestamp,
-                undated_since: None,
-                index_entries,
-            });
+            segments.push(SegmentMark::take(&mut contents, lacks_compaction)?);
         }
-        let mut producers = Producers::take(&mut contents, version > VERSION_WITHOUT_SILENCE)?;
+
+        let mut producers = Producers::take(&mut contents, version > VERSION_WITHOUT_IDLE_TIMES)?;
         let has_epochs = version > VERSION_WITHOUT_EPOCHS;
         let epochs = if has_epochs { Some(LeaderEpochs::take(&mut contents)?) } else { None };
         if version > VERSION_WITHOUT_AGES {
@@ -178,11 +184,13 @@ impl Checkpoint {
                 mark.undated_since = Some(contents.i64()?).filter(|since| *since >= 0);
             }
         }
+
         let mut ended = EndedTransactions::default();
         if version > VERSION_WITHOUT_TRANSACTIONS {
             producers.take_markers(&mut contents)?;
             ended = EndedTransactions::take(&mut contents)?;
         }
+
         contents.end()?;
         Ok(Self { offset, cleaned, segments, producers, ended, epochs })
     }

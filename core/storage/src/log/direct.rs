@@ -21,8 +21,8 @@ use highwater_base::time::Instant;
 use super::Log;
 use crate::disk::Disk;
 
-/// The newest append has a share of one in so many in the moving average, and is capped at so many thresholds. A log
-/// that has left bulk traffic waits for a gap between its syncs, until the average has fallen by this factor too.
+/// The moving average weights the newest append by `1 / SMOOTHING`, and caps it at `SMOOTHING` times the threshold.
+/// While direct appends are unsynced, later ones join them until the average is below `threshold / SMOOTHING`.
 const SMOOTHING: u64 = 4;
 
 /// How an append reaches the disk.
@@ -152,6 +152,7 @@ impl Log {
         let average = ((SMOOTHING - 1) * self.direct.pending_bytes + pending).div_ceil(SMOOTHING);
         self.direct.pending_bytes = average;
         self.direct.is_bulk |= average >= threshold;
+
         // An append through the page cache would wait for the unsynced direct ones.
         let joins = self.depends_on_sync() && average >= threshold / SMOOTHING;
         if average < threshold && !joins && !self.is_recycling() {

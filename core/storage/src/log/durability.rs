@@ -1,5 +1,9 @@
 //! Tracks which part of a log is durable, and what the next sync must cover.
 //!
+//! Records are tracked by offset. Each change to the directory, such as a new segment or a replaced small file, gets
+//! the next *change number* instead. Code that relies on a change keeps its number, and asks
+//! [`Durability::is_change_synced`]. The number 0 stands for no change, and always counts as synced.
+//!
 //! Invariants:
 //! * Each [`Dirty`] is returned once, in order, through [`Durability::mark_synced`].
 //! * A `Dirty` does not cover changes made after it was created.
@@ -28,15 +32,15 @@ pub struct Dirty {
 pub struct Tail {
     /// The segment.
     pub segment: LogPath,
-    /// The same, open.
+    /// The segment's open file.
     pub file: FileId,
-    /// Where the bytes begin.
+    /// The position of the tail in the segment.
     pub position: u64,
-    /// How many they are.
+    /// The length of the tail in bytes.
     pub len: u32,
-    /// The offset after them.
+    /// The offset after its last record.
     pub(super) upto: Offset,
-    /// The change that they come after.
+    /// The newest change that the tail relies on.
     pub(super) change: u64,
 }
 
@@ -47,12 +51,13 @@ impl Tail {
     }
 }
 
+/// A log's durable offsets, its unsynced files and changes, and its syncs in flight.
 #[derive(Debug)]
 pub(super) struct Durability {
     flushed: Offset,
     /// Below this offset, everything that is not flushed is in the WAL.
     in_wal: Offset,
-    /// How many bytes of the last segment are durable; none while a change must be first.
+    /// The durable length of the last segment; `None` until a sync has covered the change `relied_on`.
     durable_len: Option<u64>,
     /// How many of its bytes were given to WAL writes, which may be in flight.
     wal_len: u64,
@@ -61,10 +66,10 @@ pub(super) struct Durability {
     files: BTreeSet<FileId>,
     /// Files that may hold a change of an earlier process: the next sync, whatever it is for, covers them too.
     inherited: BTreeSet<FileId>,
-    directory: bool,
+    is_directory_dirty: bool,
     /// The directory itself may be new in its parent.
-    parent: bool,
-    /// How often names or small files in the directory were changed.
+    is_parent_dirty: bool,
+    /// The number of the newest change.
     changes: u64,
     changes_synced: u64,
     submitted: VecDeque<Submitted>,
@@ -72,11 +77,12 @@ pub(super) struct Durability {
     submitted_tail: Option<Submitted>,
 }
 
+/// The state of the log when a sync in flight was submitted.
 #[derive(Debug)]
 struct Submitted {
     upto: Offset,
     /// Lower than `upto` if the log was truncated meanwhile.
-    counts: Offset,
+    valid_upto: Offset,
     changes: u64,
     /// The length of the last segment.
     len: u64,
@@ -92,8 +98,8 @@ impl Durability {
             relied_on: 0,
             files: BTreeSet::new(),
             inherited: BTreeSet::new(),
-            directory: false,
-            parent: false,
+            is_directory_dirty: false,
+            is_parent_dirty: false,
             changes: 0,
             changes_synced: 0,
             submitted: VecDeque::new(),
@@ -101,12 +107,12 @@ impl Durability {
         }
     }
 
-    /// Everything below is durable.
+    /// The offset below which all records are durable, in the segments or in the WAL.
     pub fn synced(&self) -> Offset {
         self.flushed.max(self.in_wal)
     }
 
-    /// Everything below is durable in the log's own files.
+    /// The offset below which all records are durable in the segments.
     pub fn flushed(&self) -> Offset {
         self.flushed
     }
@@ -130,12 +136,13 @@ impl Durability {
     /// These bytes are durable in the WAL.
     pub fn mark_durable_in_wal(&mut self, tail: &Tail) {
         self.in_wal = self.in_wal.max(tail.upto);
+        // After a roll or a truncation, the tail's position no longer describes the last segment.
         if tail.change == self.relied_on {
             self.durable_len = self.durable_len.max(Some(tail.position + u64::from(tail.len)));
         }
     }
 
-    /// A file has new bytes or another length.
+    /// Adds a file with new bytes or a new length to the next sync.
     pub fn touch(&mut self, file: FileId) {
         self.files.insert(file);
     }
@@ -148,7 +155,8 @@ impl Durability {
         }
     }
 
-    /// Names or small files changed. Returns the change's number.
+    /// Records a change to the directory that later records rely on, so the log has no [`Tail`] until it is synced.
+    /// Returns the change's number.
     pub fn touch_directory(&mut self) -> u64 {
         self.relied_on = self.touch_derived();
         self.durable_len = None;
@@ -156,7 +164,7 @@ impl Durability {
         self.relied_on
     }
 
-    /// A new segment is the last one. Returns the change's number.
+    /// Records a roll to the segment in `file`. Returns the change's number.
     pub fn touch_new_segment(&mut self, file: FileId) -> u64 {
         self.touch(file);
         let change = self.touch_directory();
@@ -164,16 +172,17 @@ impl Durability {
         change
     }
 
-    /// A name or small file changed without which recovery only has more to read. Returns the change's number.
+    /// Records a change to the directory that no record relies on: if it is lost, recovery only has more to read.
+    /// Returns the change's number.
     pub fn touch_derived(&mut self) -> u64 {
-        self.directory = true;
+        self.is_directory_dirty = true;
         self.changes += 1;
         self.changes
     }
 
-    /// The directory may be new. Returns the change's number.
+    /// Adds the log's directory and its parent to the next sync. Returns the change's number.
     pub fn touch_parent(&mut self) -> u64 {
-        self.parent = true;
+        self.is_parent_dirty = true;
         self.touch_directory()
     }
 
@@ -189,10 +198,10 @@ impl Durability {
 
     /// Whether the next sync must cover no name and no other file.
     pub fn has_changes_only_in(&self, file: FileId) -> bool {
-        !self.directory && self.files.union(&self.inherited).all(|changed| *changed == file)
+        !self.is_directory_dirty && self.files.union(&self.inherited).all(|changed| *changed == file)
     }
 
-    /// The file is closed; its bytes no longer matter.
+    /// Removes a closed file from the next sync.
     pub fn forget(&mut self, file: FileId) {
         self.files.remove(&file);
         self.inherited.remove(&file);
@@ -202,26 +211,31 @@ impl Durability {
     pub fn truncate(&mut self, end: Offset) {
         self.flushed = self.flushed.min(end);
         self.in_wal = self.in_wal.min(end);
+
+        // A sync in flight does not cover the records that will reuse the truncated offsets.
         for submitted in self.submitted.iter_mut().chain(&mut self.submitted_tail) {
-            submitted.counts = submitted.counts.min(end);
+            submitted.valid_upto = submitted.valid_upto.min(end);
         }
     }
 
     /// Hands out what a sync must cover now, once. The last segment has `len` bytes, and reaches to `end`.
     pub fn submit(&mut self, disk: &dyn Disk, dir: &LogPath, end: Offset, len: u64) -> Option<Dirty> {
         assert!(self.submitted_tail.is_none(), "a full sync relies on the earlier tail syncs");
-        if self.files.is_empty() && !self.directory {
+        if self.files.is_empty() && !self.is_directory_dirty {
             return None;
         }
+
         // The earlier process's removals may be unsynced, like its truncations.
-        self.directory |= !self.inherited.is_empty();
+        self.is_directory_dirty |= !self.inherited.is_empty();
         self.files.append(&mut self.inherited);
         let files = std::mem::take(&mut self.files).into_iter().map(|file| disk.pin(file)).collect();
-        let own = self.directory.then(|| dir.clone());
-        let parent = dir.parent().filter(|_| self.parent);
-        self.directory = false;
-        self.parent = false;
-        self.submitted.push_back(Submitted { upto: end, counts: end, changes: self.changes, len });
+
+        let own = self.is_directory_dirty.then(|| dir.clone());
+        let parent = dir.parent().filter(|_| self.is_parent_dirty);
+        self.is_directory_dirty = false;
+        self.is_parent_dirty = false;
+
+        self.submitted.push_back(Submitted { upto: end, valid_upto: end, changes: self.changes, len });
         Some(Dirty { files, directories: own.into_iter().chain(parent).collect(), upto: end })
     }
 
@@ -229,7 +243,7 @@ impl Durability {
     pub fn mark_synced(&mut self, upto: Offset) {
         let submitted = self.submitted.pop_front().expect("only what was submitted is reported as synced");
         assert_eq!(submitted.upto, upto, "syncs are reported in the order in which they were submitted");
-        self.flushed = self.flushed.max(submitted.counts);
+        self.flushed = self.flushed.max(submitted.valid_upto);
         self.changes_synced = submitted.changes;
         if self.is_change_synced(self.relied_on) {
             self.durable_len = self.durable_len.max(Some(submitted.len));
@@ -239,14 +253,14 @@ impl Durability {
     /// A tail sync covers the last segment, which has `len` bytes and reaches to `end`.
     pub fn submit_tail(&mut self, file: FileId, end: Offset, len: u64) {
         self.files.remove(&file);
-        let earlier = self.submitted_tail.replace(Submitted { upto: end, counts: end, changes: self.changes, len });
+        let earlier = self.submitted_tail.replace(Submitted { upto: end, valid_upto: end, changes: self.changes, len });
         assert!(earlier.is_none(), "a log has one tail sync at a time");
     }
 
-    /// That sync has ended.
+    /// Completes the tail sync in flight.
     pub fn mark_tail_synced(&mut self) {
         let submitted = self.submitted_tail.take().expect("only what was submitted is reported as synced");
-        self.flushed = self.flushed.max(submitted.counts);
+        self.flushed = self.flushed.max(submitted.valid_upto);
         if self.relied_on <= submitted.changes {
             self.durable_len = self.durable_len.max(Some(submitted.len));
         }
@@ -254,6 +268,9 @@ impl Durability {
 
     pub fn check(&self, end: Offset) {
         assert!(self.synced() <= end, "nothing beyond the log's end is durable");
-        assert!(self.submitted.iter().all(|submitted| submitted.counts <= end), "no sync covers more than there is");
+        assert!(
+            self.submitted.iter().all(|submitted| submitted.valid_upto <= end),
+            "no sync covers more than there is"
+        );
     }
 }

@@ -147,6 +147,8 @@ impl Entry {
             };
             let reached = rest.scan(disk, file, &mut digest);
             disk.close(file);
+
+            // The batches of one sync may continue in the next segment.
             let Some(from) = reached?.filter(|reached| *reached > rest.from) else { return Ok(false) };
             rest = Self { from, segment: (from, Generation::ORIGINAL), position: 0, ..rest };
         }
@@ -179,6 +181,7 @@ impl Entry {
         contents.put_u32(self.segment.1.0);
         contents.put_u64(self.position);
         contents.put_u128(self.digest);
+
         let entry = small_file::frame(TAG, VERSION, &contents);
         let mut block = [0; BLOCK_LEN];
         for half in block.chunks_mut(BLOCK_LEN / 2) {

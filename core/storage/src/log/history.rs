@@ -33,8 +33,8 @@ pub struct History {
 impl Log {
     /// What a replica must know whose log ends at `offset`, with a record of `last_epoch` if it has any.
     pub fn history(&self, offset: Offset, last_epoch: Option<LeaderEpoch>) -> History {
-        let is_told = !(self.config.compact && planted::is(Bug::EpochStartsGuessed));
-        let epochs = self.epochs.after(last_epoch).filter(|(_, start)| is_told && *start < self.end_offset());
+        let sends_epochs = !(self.config.compact && planted::is(Bug::EpochStartsGuessed));
+        let epochs = self.epochs.after(last_epoch).filter(|(_, start)| sends_epochs && *start < self.end_offset());
         let producers_from = Some(self.producers_from).filter(|from| *from > offset).unwrap_or_default();
         let tombstones_from = self.tombstones_from;
         History {

@@ -112,23 +112,27 @@ impl Index {
         let Some(file) = open_existing(disk, path)? else {
             return Ok((entries == 0).then(|| Self::new(base)));
         };
+
         let len =
             entries.checked_mul(IndexEntry::LEN).filter(|&len| disk.len(file).is_ok_and(|have| len as u64 <= have));
         let Some(len) = len else {
             disk.close(file);
             return Ok(None);
         };
+
         let mut bytes = vec![0; len];
         let read = disk.read_at(file, 0, &mut bytes)?;
         let loaded: Option<Vec<_>> =
             bytes[..read].chunks(IndexEntry::LEN).map(|bytes| IndexEntry::from_bytes(base, bytes)).collect();
-        let is_of_then = |loaded: &Vec<IndexEntry>| {
+        let matches_checkpoint = |loaded: &Vec<IndexEntry>| {
             loaded.len() == entries && loaded.last().is_none_or(|last| u64::from(last.position) < size)
         };
-        let Some(loaded) = loaded.filter(is_of_then) else {
+        let Some(loaded) = loaded.filter(matches_checkpoint) else {
             disk.close(file);
             return Ok(None);
         };
+
+        // Entries after the checkpoint may describe lost batches. Recovery adds them again as it scans.
         disk.truncate(file, len as u64)?;
         let memory = Memory { entries: loaded, recent: VecDeque::new() };
         Ok(Some(Self { base, file: Some(file), written: entries, memory: Some(memory) }))
@@ -169,18 +173,20 @@ impl Index {
         memory.recent.push_back(batch);
     }
 
-    /// Appends to the file what it does not have yet. True if that was anything.
+    /// Appends the new entries to the file. Returns whether there were any.
     pub fn flush(&mut self, disk: &mut dyn Disk, path: &LogPath) -> io::Result<bool> {
         let Some(memory) = &self.memory else { return Ok(false) };
         let fresh = &memory.entries[self.written..];
         if fresh.is_empty() {
             return Ok(false);
         }
+
         let file = match self.file {
             Some(file) => file,
             None => create(disk, path)?,
         };
         self.file = Some(file);
+
         let bytes: Vec<u8> = fresh.iter().flat_map(|entry| entry.to_bytes(self.base)).collect();
         disk.append(file, &[&bytes])?;
         self.written = memory.entries.len();
@@ -194,15 +200,15 @@ impl Index {
         Ok(written)
     }
 
-    /// The entry before the first one for which `passed` is false, which must not become true again.
+    /// The last entry for which `passed` is true. All such entries must precede the others.
     pub fn last_where(&self, disk: &dyn Disk, passed: impl Fn(&IndexEntry) -> bool) -> io::Result<Option<IndexEntry>> {
         if let Some(memory) = &self.memory {
-            let entries = if memory.recent.front().is_some_and(&passed) { None } else { Some(&memory.entries) };
-            return Ok(match entries {
-                Some(entries) => entries[..entries.partition_point(&passed)].last().copied(),
-                None => memory.recent.iter().take_while(|entry| passed(entry)).last().copied(),
-            });
+            if memory.recent.front().is_some_and(&passed) {
+                return Ok(memory.recent.iter().take_while(|entry| passed(entry)).last().copied());
+            }
+            return Ok(memory.entries[..memory.entries.partition_point(&passed)].last().copied());
         }
+
         let Some(file) = self.file else { return Ok(None) };
         let mut low = 0;
         let mut high = self.written;
@@ -220,12 +226,13 @@ impl Index {
         Ok(found)
     }
 
-    /// The first entry behind `position`. A search that meets a bad entry returns a later one, or none.
-    pub fn first_behind(&self, disk: &dyn Disk, position: u64) -> io::Result<Option<IndexEntry>> {
+    /// The first entry after `position`. A search that meets a corrupt entry returns a later one, or none.
+    pub fn first_after(&self, disk: &dyn Disk, position: u64) -> io::Result<Option<IndexEntry>> {
         let passed = |entry: &IndexEntry| u64::from(entry.position) <= position;
         if let Some(Memory { entries, .. }) = &self.memory {
             return Ok(entries.get(entries.partition_point(passed)).copied());
         }
+
         let Some(file) = self.file else { return Ok(None) };
         let mut low = 0;
         let mut high = self.written;

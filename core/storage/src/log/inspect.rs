@@ -107,17 +107,19 @@ impl SegmentReader {
     /// Opens a segment file, `N.log`; with `keys`, one of an encrypted topic.
     ///
     /// # Errors
-    /// The file is not called as segments are, or an I/O error.
+    /// The file does not have a segment's name, or an I/O error.
     pub fn open(disk: &mut dyn Disk, path: &LogPath, keys: Option<PartitionKeys>) -> io::Result<Self> {
         let Kind::Log(base, _) = names::parse(path.name()) else {
             let reason = format!("{path} is not a segment: a segment's name is 20 digits followed by `.log`");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         };
+
         let ceiling = match verified_end(disk, &path.parent().unwrap_or_else(LogPath::root)) {
             Ok(end) => end.map(|end| end.ceiling(base)),
             Err(OpenLogError::Io { error, .. }) => return Err(error),
             Err(OpenLogError::Damaged { .. }) => None,
         };
+
         let file = disk.open(path, OpenMode::Existing)?;
         let scanner = Scanner::new(disk, file, 0)?;
         let decryptor = keys.map(Decryptor::new);
@@ -132,6 +134,7 @@ impl SegmentReader {
         if self.ceiling.is_some_and(|ceiling| self.next >= ceiling) {
             return Ok(Found::End);
         }
+
         let position = self.scanner.position();
         let header = match self.scanner.next(disk)? {
             Scanned::Batch(header) => header,
@@ -139,6 +142,7 @@ impl SegmentReader {
             Scanned::Bad(_) if self.scanner.is_at_padding(disk)? => return Ok(Found::End),
             Scanned::Bad(error) => return Ok(Found::Bad(self.finding(position, error.to_string()))),
         };
+
         if header.base_offset < self.next.0 {
             let reason =
                 format!("found a batch at offset {} where offset {} was expected", header.base_offset, self.next);
@@ -149,7 +153,8 @@ impl SegmentReader {
             let reason = format!("a batch at offset {} is too far from its segment's start", header.base_offset);
             return Ok(Found::Bad(self.finding(position, reason)));
         }
-        let batch = self.look_into(position, header);
+
+        let batch = self.decode_batch(position, header);
         if batch.is_ok() {
             self.next = Offset(header.next_offset());
         }
@@ -157,7 +162,7 @@ impl SegmentReader {
     }
 
     /// The batch that was scanned last, with its records checked if they can be read.
-    fn look_into(&mut self, position: u64, header: BatchHeader) -> Result<FoundBatch, String> {
+    fn decode_batch(&mut self, position: u64, header: BatchHeader) -> Result<FoundBatch, String> {
         let stored = self.scanner.batch(&header);
         let stored_len = stored.len() as u64;
         let key_version = encryption::key_version(stored);
@@ -195,6 +200,7 @@ pub fn segment_files(disk: &mut dyn Disk, dir: &LogPath) -> io::Result<Vec<LogPa
         Err(OpenLogError::Io { error, .. }) => return Err(error),
         Err(OpenLogError::Damaged { .. }) => None,
     };
+
     let mut files: Vec<(Offset, Generation)> = Vec::new();
     for entry in disk.list(dir)? {
         if let Kind::Log(base, generation) = names::parse(&entry.name) {
@@ -202,8 +208,9 @@ pub fn segment_files(disk: &mut dyn Disk, dir: &LogPath) -> io::Result<Vec<LogPa
         }
     }
     files.sort_unstable();
+
     if let Some(checkpoint) = checkpoint {
-        files.retain(|file| checkpoint.counts(*file));
+        files.retain(|file| checkpoint.includes(*file));
     }
     Ok(files.into_iter().map(|(base, generation)| names::log(dir, base, generation)).collect())
 }
@@ -223,14 +230,16 @@ pub fn verify(
     let checkpoint = read_small(disk, dir, names::CHECKPOINT, Checkpoint::from_bytes)?;
     verified_end(disk, dir)?;
     let synced = checkpoint.map_or(recovery_point, |checkpoint| checkpoint.offset.max(recovery_point));
+
     let io = |error| OpenLogError::Io { dir: dir.clone(), error };
     let mut verified = Verified::default();
     for path in segment_files(disk, dir).map_err(io)? {
         let mut segment = SegmentReader::open(disk, &path, keys.cloned()).map_err(io)?;
-        verified.follow_on(&segment, synced);
+        verified.begin_segment(&segment, synced);
         verified.read(disk, &mut segment, synced, &mut progress).map_err(io)?;
         segment.close(disk);
     }
+
     if verified.end_offset < synced && verified.findings.is_empty() {
         let reason = format!("the log ends before offset {synced}, up to which it was synced");
         let offset = verified.end_offset;
@@ -250,8 +259,8 @@ impl Verified {
         self.end_offset = Offset(batch.header.next_offset());
     }
 
-    /// A segment begins where the one before it ends.
-    fn follow_on(&mut self, segment: &SegmentReader, synced: Offset) {
+    /// Counts a segment, and checks that it begins where the previous one ends.
+    fn begin_segment(&mut self, segment: &SegmentReader, synced: Offset) {
         if self.segments > 0 && self.findings.is_empty() && segment.next != self.end_offset {
             let reason =
                 format!("the segment does not begin at offset {}, where the previous one ends", self.end_offset);

@@ -48,8 +48,8 @@ impl LeaderEpochs {
         self.starts.len() < before
     }
 
-    /// The log starts at `start` now, in the batch that begins at `batch`. So does the epoch of that batch: where
-    /// another log has an older epoch up to there, the two part before the batch, not in it.
+    /// Moves the log start offset to `start`, which is in the batch at `batch`. The first epoch then begins at `batch`,
+    /// so that the point of divergence from another log is never inside a batch.
     pub fn truncate_start(&mut self, start: Offset, batch: Offset) {
         let Some(holder) = self.epoch_at(start) else { return };
         self.starts.retain(|epoch, _| *epoch > holder);
@@ -66,6 +66,7 @@ impl LeaderEpochs {
         if epoch == latest {
             return Some((epoch, log_end));
         }
+
         let (_, next_start) = self.starts.range(epoch..).find(|(known, _)| **known > epoch)?;
         // An epoch older than everything here ends where the oldest one begins.
         let holder = self.starts.range(..=epoch).next_back().map_or(epoch, |(known, _)| *known);
@@ -113,7 +114,7 @@ impl LeaderEpochs {
         Ok(epochs)
     }
 
-    /// Asserts the invariants for a log from `start` to `end`.
+    /// Asserts the invariants for a log that ends at `end`.
     pub fn check(&self, end: Offset) {
         assert!(self.starts.values().is_sorted_by(|a, b| a < b), "a later epoch starts at a later offset");
         assert!(self.starts.values().all(|start| *start <= end), "no epoch starts beyond the log's end");

@@ -5,6 +5,9 @@
 //! reports its completion. Alternatively the owner writes the [`Log::tail`] to the WAL, or syncs only that
 //! (`tail_sync`).
 //!
+//! Three types own the state of the work that spans several syncs: `Checkpointer`, `Truncation` and `Compactor`. They
+//! order their steps by the change numbers of `Durability`.
+//!
 //! Files in a log's directory, where `N` is an offset in 20 digits:
 //! * `N.log`: batches as received, or encrypted (`encryption`). The first is at `N`, or later after a gap.
 //! * `N.index`: the segment's offset and timestamp index (`index`).
@@ -106,16 +109,16 @@ use crate::encryption::Encryptor;
 pub struct Log {
     dir: LogPath,
     config: LogConfig,
-    /// There if the topic is encrypted.
+    /// Present if the topic is encrypted.
     encryptor: Option<Encryptor>,
-    /// By their base offsets. Never empty.
+    /// The segments by base offset. There is always at least one.
     segments: BTreeMap<Offset, Segment>,
     start: Offset,
-    /// Where the batch begins that holds the start, or the start itself.
+    /// The base offset of the batch that holds `start`, or `start` if none does.
     start_batch: Offset,
-    /// The change that moved the start last.
+    /// The change whose sync makes `start` durable.
     start_change: u64,
-    /// Compaction has dropped tombstones below.
+    /// The offset below which compaction may have dropped tombstones.
     tombstones_from: Offset,
     epochs: LeaderEpochs,
     producers: Producers,
@@ -131,7 +134,7 @@ pub struct Log {
     checkpointer: Checkpointer,
     compactor: Compactor,
     truncation: Truncation,
-    /// Segments that are out of the log, whose files stay until that is durable.
+    /// Segments that have left the log. Their files stay until that is durable.
     removing: VecDeque<Removing>,
 }
 
@@ -146,7 +149,7 @@ pub struct EpochAhead {
     pub dir: LogPath,
     /// The log's newest epoch.
     pub latest: LeaderEpoch,
-    /// The leader's.
+    /// The epoch that the leader wanted to begin.
     pub epoch: LeaderEpoch,
 }
 
@@ -159,8 +162,7 @@ impl Log {
         Self::create_at(disk, dir, config, Offset(0))
     }
 
-    /// Creates an empty log that starts at `start`. Until the first sync nothing of it counts as durable, its start
-    /// neither.
+    /// Creates an empty log that starts at `start`. Neither the log nor its start offset is durable before a sync.
     ///
     /// # Errors
     /// As [`Self::create`].
@@ -235,12 +237,12 @@ impl Log {
         self.active().next
     }
 
-    /// Everything below this is durable.
+    /// The offset below which all records are durable, in the segments or in the WAL.
     pub fn synced_offset(&self) -> Offset {
         self.durability.synced()
     }
 
-    /// Everything below this is flushed to the segments. Records that are durable only in the WAL are not.
+    /// The offset below which all records are durable in the segments, without the WAL.
     pub fn flushed_offset(&self) -> Offset {
         self.durability.flushed()
     }
@@ -255,12 +257,12 @@ impl Log {
         self.segments.len()
     }
 
-    /// How the log behaves.
+    /// The log's configuration.
     pub fn config(&self) -> &LogConfig {
         &self.config
     }
 
-    /// Changes how the log behaves from now on.
+    /// Applies a new configuration to all later operations.
     pub fn set_config(&mut self, config: LogConfig) {
         if config.compact && !self.config.compact {
             // Compaction relies on the checkpoint, which may not have been synced since the log was opened.
@@ -274,6 +276,7 @@ impl Log {
         if let Some(recycling) = &self.recycling {
             recycling.close(disk);
         }
+
         let removing = self.removing.into_iter().map(Removing::into_segment);
         let replaced = self.checkpointer.into_replaced();
         let rewritten = self.compactor.abandon();
@@ -338,10 +341,10 @@ impl Log {
         self.durability.mark_durable_in_wal(tail);
     }
 
-    /// The sync for the oldest [`Dirty`] in progress has ended; `upto` is what that said.
+    /// Completes the oldest sync in flight, whose [`Dirty::upto`] is `upto`.
     ///
     /// # Panics
-    /// If no sync is under way, or the oldest one said something else.
+    /// If no sync is in flight, or the oldest one has another `upto`.
     pub fn mark_synced(&mut self, upto: Offset) {
         self.durability.mark_synced(upto);
         self.mark_recycling_synced();
@@ -350,8 +353,7 @@ impl Log {
 
 /// Leader epochs.
 impl Log {
-    /// A leader begins `epoch` where the log ends. Its records say so from then on, so that nothing else need be
-    /// written down.
+    /// Begins a leader's `epoch` at the log end offset. Nothing is written, since each batch carries its epoch.
     ///
     /// # Errors
     /// The log has records of a later epoch. A batch's epoch is outside its checksum, so corruption of it is detected
@@ -360,6 +362,7 @@ impl Log {
         if let Some(latest) = self.latest_epoch().filter(|latest| *latest > epoch) {
             return Err(EpochAhead { dir: self.dir.clone(), latest, epoch });
         }
+
         self.epochs.assign(epoch, self.end_offset());
         // Another broker may have rejected an earlier batch since.
         self.unknown_producers = UnknownProducers::default();
@@ -406,6 +409,7 @@ impl Log {
         assert!(self.start_batch <= self.start, "the start is in its batch");
         assert!(self.checkpointed() <= end, "a checkpoint covers what there is");
         assert!(self.compactor.cleaned_offset() <= end, "compaction has been over what there is");
+
         let active = self.active().base;
         let mut previous_next = self.segments.keys().next().copied();
         for (base, segment) in &self.segments {
@@ -416,6 +420,7 @@ impl Log {
             previous_next = Some(segment.next);
         }
         assert!(self.segments.keys().next().is_some_and(|first| *first <= self.start), "the start is in a segment");
+
         self.epochs.check(end);
         self.producers.check(end);
         self.ended.check(end);

@@ -23,18 +23,18 @@ use highwater_base::planted::{self, Bug, refuses};
 use highwater_base::time::WallMs;
 use highwater_wire::records::{BatchHeader, Marker};
 
-use super::compaction::LastOfProducers;
+use super::compaction::LastProducerBatches;
 use super::small_file::{self, Contents, SmallFileError};
 use super::validate::AppendError;
 
 const TAG: [u8; 4] = *b"HWps";
 const VERSION: u16 = 3;
 
-/// It is still written where no producer has a marker.
+/// The version without transaction markers. It is still written if no producer has one.
 const VERSION_WITHOUT_MARKERS: u16 = 2;
 
 /// The version that stored the timestamp of the last record instead of the idle time.
-const VERSION_WITHOUT_SILENCE: u16 = 1;
+const VERSION_WITHOUT_IDLE_TIMES: u16 = 1;
 
 /// The producers that a log knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,7 +48,7 @@ pub(super) struct Producers {
 struct ProducerState {
     epoch: ProducerEpoch,
     /// The idle time at the last check; `None` if the producer has written since.
-    silent_ms: Option<i64>,
+    idle_ms: Option<i64>,
     /// The first offset of the transaction that is open.
     transaction_start: Option<Offset>,
     last_marker: Option<transactional::LastMarker>,
@@ -83,7 +83,7 @@ impl ProducerState {
     const LEN_MIN: usize = 30;
 
     fn new(epoch: ProducerEpoch) -> Self {
-        Self { epoch, silent_ms: None, transaction_start: None, last_marker: None, batches: VecDeque::new() }
+        Self { epoch, idle_ms: None, transaction_start: None, last_marker: None, batches: VecDeque::new() }
     }
 
     /// It is 0 for a producer that is known in this epoch from a transaction's marker only.
@@ -102,7 +102,7 @@ impl Producers {
         self.states.contains_key(&id)
     }
 
-    /// The batch of which this one is a repetition.
+    /// The stored batch that `header` duplicates, if it is a retry.
     pub fn duplicate_of(&self, header: &BatchHeader) -> Option<ProducerBatch> {
         let state = self.states.get(&ProducerId(header.producer_id))?;
         let same = |known: &&ProducerBatch| {
@@ -111,7 +111,7 @@ impl Producers {
         state.batches.iter().find(same).filter(|_| state.epoch.0 == header.producer_epoch).copied()
     }
 
-    /// Whether a producer's batch may follow what the log has of it.
+    /// Checks a batch's producer epoch and sequence number against its producer's state.
     pub fn admit(&self, header: &BatchHeader) -> Result<(), AppendError> {
         let id = header.producer_id;
         let epoch = header.producer_epoch;
@@ -120,6 +120,8 @@ impl Producers {
                 "the batch has producer id {id} and the epoch {epoch}"
             )));
         }
+
+        // `unknown_producers` decides with which sequence number an unknown producer may begin.
         let Some(state) = self.states.get(&ProducerId(id)) else { return Ok(()) };
         if refuses("Produce with a stale producer epoch", epoch < state.epoch.0) {
             return Err(AppendError::InvalidProducerEpoch(format!(
@@ -127,6 +129,7 @@ impl Producers {
                 state.epoch
             )));
         }
+
         let expected = if epoch > state.epoch.0 { 0 } else { state.next_sequence() };
         if !refuses("Produce with an out-of-order sequence", header.base_sequence != expected)
             || header.base_sequence > expected && planted::is(Bug::SequenceGapAccepted)
@@ -144,13 +147,15 @@ impl Producers {
         if !header.has_producer_id() {
             return;
         }
+
         let epoch = ProducerEpoch(header.producer_epoch);
         let state = self.states.entry(ProducerId(header.producer_id)).or_insert_with(|| ProducerState::new(epoch));
         if epoch > state.epoch {
             state.epoch = epoch;
             state.batches.clear();
         }
-        state.silent_ms = None;
+        state.idle_ms = None;
+
         if header.is_control() {
             if let Some(start) = state.transaction_start.take() {
                 self.open.remove(&start);
@@ -158,11 +163,13 @@ impl Producers {
             state.last_marker = marker.map(|marker| transactional::LastMarker::of(header, marker));
             return;
         }
+
         // A batch that compaction has emptied may outlive its marker.
         if header.is_transactional() && header.record_count > 0 && state.transaction_start.is_none() {
             state.transaction_start = Some(Offset(header.base_offset));
             self.open.insert(Offset(header.base_offset), ProducerId(header.producer_id));
         }
+
         let remembered = if planted::is(Bug::OneBatchRemembered) { 1 } else { PRODUCER_BATCHES_REMEMBERED };
         if state.batches.len() == remembered {
             state.batches.pop_front();
@@ -174,13 +181,13 @@ impl Producers {
     /// that wrote in between becomes idle now, so none expires early. Returns them with their next sequence numbers.
     pub fn expire(&mut self, now: WallMs, elapsed_ms: i64, after_ms: i64) -> Vec<(Producer, i32)> {
         let expired = self.states.extract_if(.., |_, state| {
-            let silent_ms = state.silent_ms.map_or(0, |silent_ms| silent_ms.saturating_add(elapsed_ms));
-            state.silent_ms = Some(silent_ms);
-            let is_silent = match planted::is(Bug::ProducersExpireByTimestamp) {
+            let idle_ms = state.idle_ms.map_or(0, |idle_ms| idle_ms.saturating_add(elapsed_ms));
+            state.idle_ms = Some(idle_ms);
+            let is_idle = match planted::is(Bug::ProducersExpireByTimestamp) {
                 true => state.batches.back().is_some_and(|last| now.0.saturating_sub(last.timestamp) >= after_ms),
-                false => silent_ms >= after_ms,
+                false => idle_ms >= after_ms,
             };
-            is_silent && state.transaction_start.is_none()
+            is_idle && state.transaction_start.is_none()
         });
         expired.map(|(id, state)| (Producer { id, epoch: state.epoch }, state.next_sequence())).collect()
     }
@@ -194,7 +201,7 @@ impl Producers {
         }
     }
 
-    /// Where the first batch begins that the state rests on; none if there is no producer.
+    /// The lowest offset of a batch that the state is derived from; `None` if there is no producer.
     pub fn first_offset(&self) -> Option<Offset> {
         let first = |state: &ProducerState| {
             let batch = state.batches.front().map_or(Offset(0), |batch| batch.base_offset);
@@ -203,9 +210,9 @@ impl Producers {
         self.states.values().map(first).min()
     }
 
-    /// The batches that the state rests on, as far as they must outlive their records.
-    pub fn last_batches(&self) -> LastOfProducers {
-        let mut last = LastOfProducers::default();
+    /// The batches that compaction must keep, even if empty, for replicas to derive the state.
+    pub fn last_batches(&self) -> LastProducerBatches {
+        let mut last = LastProducerBatches::default();
         for (id, state) in &self.states {
             last.last_offsets.extend(state.batches.iter().map(|batch| batch.last_offset));
             if state.batches.is_empty() {
@@ -233,7 +240,8 @@ impl Producers {
         if contents.i64()? != offset.0 {
             return Err(SmallFileError::Damaged);
         }
-        let mut producers = Self::take(&mut contents, version > VERSION_WITHOUT_SILENCE)?;
+
+        let mut producers = Self::take(&mut contents, version > VERSION_WITHOUT_IDLE_TIMES)?;
         if version > VERSION_WITHOUT_MARKERS {
             producers.take_markers(&mut contents)?;
         }
@@ -247,7 +255,7 @@ impl Producers {
         for (id, state) in &self.states {
             out.put_i64(id.0);
             out.put_i16(state.epoch.0);
-            out.put_i64(state.silent_ms.unwrap_or(-1));
+            out.put_i64(state.idle_ms.unwrap_or(-1));
             out.put_i64(state.transaction_start.map_or(-1, |offset| offset.0));
             out.put_u32(u32::try_from(state.batches.len()).expect("at most five"));
             for batch in &state.batches {
@@ -261,13 +269,14 @@ impl Producers {
     }
 
     /// Reads the state from a file's contents. In a version without idle times, all producers count as just active.
-    pub fn take(contents: &mut Contents<'_>, tells_silence: bool) -> Result<Self, SmallFileError> {
+    pub fn take(contents: &mut Contents<'_>, has_idle_times: bool) -> Result<Self, SmallFileError> {
         let mut producers = Self::default();
         for _ in 0..contents.count(ProducerState::LEN_MIN)? {
             let id = ProducerId(contents.i64()?);
             let mut state = ProducerState::new(ProducerEpoch(contents.i16()?));
-            state.silent_ms = Some(contents.i64()?).filter(|silent_ms| tells_silence && *silent_ms >= 0);
+            state.idle_ms = Some(contents.i64()?).filter(|idle_ms| has_idle_times && *idle_ms >= 0);
             state.transaction_start = Some(contents.i64()?).filter(|offset| *offset >= 0).map(Offset);
+
             for _ in 0..contents.count(ProducerBatch::LEN)? {
                 state.batches.push_back(ProducerBatch {
                     first_sequence: contents.i32()?,
@@ -307,15 +316,15 @@ mod tests {
     #[test]
     fn producers_of_an_old_file_have_just_written() {
         let mut state = ProducerState::new(ProducerEpoch(3));
-        state.silent_ms = Some(1_700_000_000_000);
+        state.idle_ms = Some(1_700_000_000_000);
         let producers = Producers { states: BTreeMap::from([(ProducerId(7), state)]), ..Producers::default() };
         assert_eq!(Producers::from_bytes(&producers.to_bytes(Offset(5)), Offset(5)), Ok(producers.clone()));
         let mut contents = Vec::new();
         contents.put_i64(5);
         producers.put(&mut contents);
-        let old = small_file::frame(TAG, VERSION_WITHOUT_SILENCE, &contents);
+        let old = small_file::frame(TAG, VERSION_WITHOUT_IDLE_TIMES, &contents);
         let mut read = Producers::from_bytes(&old, Offset(5)).unwrap();
-        assert_eq!(read.states[&ProducerId(7)].silent_ms, None);
+        assert_eq!(read.states[&ProducerId(7)].idle_ms, None);
         read.expire(WallMs(0), 60_000, 60_000);
         assert_eq!(read.states.len(), 1);
     }

@@ -76,6 +76,7 @@ impl Log {
             if segment.base >= end || from >= end {
                 break;
             }
+
             let begin = segment.locate(disk, from)?;
             let limit = segment.locate_end(disk, end)?;
             let taken =
@@ -88,6 +89,7 @@ impl Log {
                     read.reached = (segment.base, part.end);
                 }
             }
+
             if taken < limit || read.bytes >= bytes_max {
                 break;
             }
@@ -95,7 +97,7 @@ impl Log {
         Ok(read)
     }
 
-    /// An offset behind all records of a read that was just made.
+    /// An offset above all records of `read`, since which the log must not have changed.
     ///
     /// # Errors
     /// The disk fails.

@@ -33,10 +33,10 @@ const DIRECTORY: &str = "recovery-points";
 const ENTRY_LEN: usize = 40;
 const HEADER: [u8; 8] = *b"HWrp\0\0\0\x01";
 
-/// Bytes from which on a journal is rewritten once most of it is out of date.
+/// The size above which a journal is rewritten once most of its entries are outdated.
 const JOURNAL_BYTES_MIN: u64 = 1024 * 1024;
 
-/// Bytes of a journal that is worth reading.
+/// The size limit of a journal that is read.
 const JOURNAL_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
 /// A pseudo-partition in the controller's journal. Its point is a digest of the data directory's id, or 0.
@@ -48,7 +48,7 @@ const MEMBER_NOTE: PartitionId = PartitionId { topic: TopicId(0), index: Partiti
 /// Why the recovery points cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryPointsError {
-    /// A journal is not what it was.
+    /// A journal has no valid header.
     #[error(
         "{0} is not a journal of recovery points; move the whole directory {DIRECTORY} away: this broker's logs are \
          then compared with the other replicas before they are trusted"
@@ -85,7 +85,7 @@ struct Point {
 }
 
 impl RecoveryPoints {
-    /// Reads the journals of all shards and goes on with this one's, which is made if it is not there.
+    /// Reads the journals of all shards, and opens or creates this shard's.
     ///
     /// # Errors
     /// Damage in a journal, or an I/O error.
@@ -93,11 +93,13 @@ impl RecoveryPoints {
         let directory = Self::directory();
         disk.create_dir(&directory)?;
         let path = directory.join(&shard.to_string());
+
         let journals = read_journals(disk, &directory)?;
         let claimed = journals.iter().flatten().filter(|(_, point)| point.offset > Offset(0));
         let inherited = claimed.map(|(partition, _)| *partition).collect();
         let mut known = newest(journals);
         let generation = 1 + known.values().map(|point| point.generation).max().unwrap_or(0);
+
         let mut first = HEADER.to_vec();
         if shard == ShardId::CONTROLLER {
             // If the points were moved away, the directory is untrusted until its id is recorded again.
@@ -109,6 +111,7 @@ impl RecoveryPoints {
         if is_new && shard == ShardId::CONTROLLER {
             known.insert(DIRECTORY_NOTE, Point { generation, offset: Offset(0) });
         }
+
         let rewritten = if shard == ShardId::CONTROLLER { write_again(disk, &directory)? } else { Vec::new() };
         Ok(Self {
             path,
@@ -139,12 +142,12 @@ impl RecoveryPoints {
         Ok(known.map(|(partition, point)| (partition, point.offset)).collect())
     }
 
-    /// Up to where this partition's log was durable; none if nothing is claimed.
+    /// The partition's recovery point, if it is above 0.
     pub fn get(&self, partition: PartitionId) -> Option<Offset> {
         self.known.get(&partition).map(|point| point.offset).filter(|offset| *offset > Offset(0))
     }
 
-    /// The partitions of which something is claimed.
+    /// The partitions with a recovery point above 0.
     pub fn claimed(&self) -> impl Iterator<Item = PartitionId> {
         let claimed = self.known.iter().filter(|(partition, point)| point.offset > Offset(0) && !is_note(**partition));
         claimed.map(|(partition, _)| *partition)
@@ -153,7 +156,7 @@ impl RecoveryPoints {
     /// Whether the points belong to the data directory with this id. With foreign or new points, the durable part of
     /// each log is unknown.
     pub fn are_of(&self, directory_id: u128) -> bool {
-        // Earlier versions did not write down whose they are.
+        // The journals of earlier versions have no directory id.
         self.known.get(&DIRECTORY_NOTE).is_none_or(|point| point.offset == digest(directory_id))
     }
 
@@ -179,7 +182,7 @@ impl RecoveryPoints {
             return Ok(());
         }
         match self.record(disk, &[(note, value)]) {
-            // Nothing relies on a note that never was.
+            // A full disk leaves no outdated note in this case, so it is harmless.
             Err(error) if error.kind() == io::ErrorKind::StorageFull && before.is_none() => Ok(()),
             recorded => recorded,
         }
@@ -204,7 +207,7 @@ impl RecoveryPoints {
         self.write_path = WritePath::Direct;
     }
 
-    /// Notes how far logs are durable, to be covered by the next sync. Lower than before is right after a truncation.
+    /// Appends recovery points, which the next sync makes durable. A point may decrease for a truncation.
     ///
     /// # Errors
     /// An I/O error; a full disk leaves the older points.
@@ -215,6 +218,7 @@ impl RecoveryPoints {
         if fresh.is_empty() {
             return Ok(());
         }
+
         let bytes: Vec<u8> = fresh.iter().flat_map(|(partition, point)| entry_to_bytes(*partition, *point)).collect();
         let file = match self.file {
             Some(file) => file,
@@ -223,13 +227,14 @@ impl RecoveryPoints {
         self.len = self.write_path.append(disk, file, &[&bytes])?;
         self.known.extend(fresh);
         self.dirty = true;
+
         if self.len > JOURNAL_BYTES_MIN && self.len > 4 * (self.known.len() * ENTRY_LEN) as u64 {
             self.rewrite(disk)?;
         }
         Ok(())
     }
 
-    /// Forgets a partition of which durably nothing is claimed, if no journal can say anything else.
+    /// Drops a partition whose point is durably 0, unless another journal may still have a higher one.
     pub fn forget(&mut self, partition: PartitionId) {
         let is_gone = self.get(partition).is_none() && !self.inherited.contains(&partition);
         if is_gone || planted::is(Bug::PointOutlivesLog) {
@@ -315,6 +320,7 @@ fn open_journal(disk: &mut dyn Disk, path: &LogPath, first: &[u8]) -> io::Result
         }
         opened => (opened?, false),
     };
+
     let len = disk.len(file)?;
     let whole = len - (len - HEADER.len() as u64) % ENTRY_LEN as u64;
     if whole < len {
@@ -361,7 +367,7 @@ fn read_journal(disk: &mut dyn Disk, path: &LogPath) -> Result<BTreeMap<Partitio
     Ok(newest(entries.chunks(ENTRY_LEN).filter_map(entry_from_bytes).map(|entry| [entry])))
 }
 
-/// Of each partition the point of the newest start of the broker, and of these the last.
+/// The newest point of each partition: the last one that the latest start of the broker wrote.
 fn newest(
     journals: impl IntoIterator<Item = impl IntoIterator<Item = (PartitionId, Point)>>,
 ) -> BTreeMap<PartitionId, Point> {

@@ -34,7 +34,7 @@ pub(super) struct Recycling {
     phase: Phase,
     /// The oldest first.
     spares: VecDeque<Spare>,
-    /// When the segment was deleted whose file the active one has.
+    /// If the active segment reuses a spare: when that spare's old segment was deleted.
     stale_since: Option<Instant>,
 }
 
@@ -79,7 +79,7 @@ impl Recycling {
 }
 
 impl Log {
-    /// Whether it reuses the files of deleted segments, or has not finished to stop that.
+    /// Whether the log reuses the files of deleted segments, or still has its end file from doing so.
     pub fn is_recycling(&self) -> bool {
         self.recycling.is_some()
     }
@@ -150,7 +150,7 @@ impl Log {
         Ok(())
     }
 
-    /// That sync has completed.
+    /// Moves to the next phase after a full sync has completed.
     pub(super) fn mark_recycling_synced(&mut self) {
         match self.phase() {
             Some(Phase::Trimming) => self.recycling_mut().phase = Phase::Trimmed,
@@ -235,6 +235,8 @@ impl Log {
         if !is_useful {
             return Ok(false);
         }
+
+        // Recovery needs the end file before any segment can have stale records after its end.
         if self.recycling.is_none() {
             self.recycling = Some(Recycling::new(EndFile::create(disk, &self.dir, self.end_offset())?, Phase::Active));
             self.durability.touch_directory();

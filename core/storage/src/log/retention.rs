@@ -76,8 +76,8 @@ impl Log {
         }
     }
 
-    /// Lets go of the oldest segments that are too old, too many or deleted, as far as `high_watermark` covers them.
-    /// The active segment is closed first if it has to go.
+    /// Removes the oldest segments that exceed the retention time or size, or lie below the log start offset. None
+    /// beyond `high_watermark` is removed. If the active segment has expired, the log rolls first.
     ///
     /// # Errors
     /// An I/O error other than a full disk, which only postpones the work that needs space.
@@ -90,7 +90,7 @@ impl Log {
         self.remove_expired(disk, self.expired(Some(now), high_watermark))
     }
 
-    /// Lets go of the oldest segments as far as their records were deleted, however old or many the others are.
+    /// Removes the segments below the log start offset, without applying the retention time or size.
     ///
     /// # Errors
     /// As [`Self::apply_retention`].
@@ -110,32 +110,34 @@ impl Log {
         if self.segments.values().take(count).any(|segment| segment.next > self.checkpointed()) {
             self.advance_checkpoint(disk)?;
         }
-        // What producers did there must outlive the records: what no checkpoint covers yet, stays.
+
+        // Recovery rebuilds the producers' state from the batches after the checkpoint, so those must stay.
         let covered = self.segments.values().take_while(|segment| segment.next <= self.checkpointed()).count();
         count = count.min(covered);
         if count == 0 { Ok(Vec::new()) } else { self.remove_oldest(disk, count) }
     }
 
-    /// How many of the oldest segments have to go; without a time, only those whose records were deleted.
+    /// How many of the oldest segments have expired. Without `now`, only those below the log start offset count.
     fn expired(&self, now: Option<Now>, high_watermark: Offset) -> usize {
         let mut excess = match self.config.retention_bytes.filter(|_| self.config.delete && now.is_some()) {
             Some(keep) => self.size_bytes().saturating_sub(keep),
             None => 0,
         };
+
         let mut count = 0;
-        let mut emptied = 0;
-        for segment in self.segments.values() {
-            let oversize = excess > 0 && (segment.size <= excess || planted::is(Bug::RetentionTakesOneMore));
-            let goes = oversize || segment.next <= self.start || now.is_some_and(|now| self.is_too_old(segment, now));
-            let is_open = segment.next > high_watermark && !planted::is(Bug::RetentionPastWatermark);
-            if segment.is_empty() || is_open || !goes && !segment.is_emptied() {
+        for (index, segment) in self.segments.values().enumerate() {
+            let is_oversize = excess > 0 && (segment.size <= excess || planted::is(Bug::RetentionTakesOneMore));
+            let is_expired =
+                is_oversize || segment.next <= self.start || now.is_some_and(|now| self.is_too_old(segment, now));
+            let is_uncommitted = segment.next > high_watermark && !planted::is(Bug::RetentionPastWatermark);
+            if segment.is_empty() || is_uncommitted || !is_expired && !segment.is_emptied() {
                 break;
             }
-            // What compaction has emptied goes with the next segment that does.
-            emptied += 1;
+
+            // A segment that compaction has emptied has no age, so it is removed with the next one that expires.
             excess = excess.saturating_sub(segment.size);
-            if goes {
-                count += std::mem::take(&mut emptied);
+            if is_expired {
+                count = index + 1;
             }
         }
         count
@@ -153,8 +155,10 @@ impl Log {
         if count == self.segments.len() {
             self.roll(disk)?;
         }
+
         let first_left = *self.segments.keys().nth(count).expect("the last segment stays");
         let change = self.move_start(disk, first_left.max(self.start))?;
+
         let kept = self.segments.split_off(&first_left);
         let removed = std::mem::replace(&mut self.segments, kept);
         let report = removed.values().map(|segment| RemovedSegment { base_offset: segment.base, bytes: segment.size });
@@ -163,12 +167,13 @@ impl Log {
         Ok(report)
     }
 
-    /// The log starts at `start` from now on. Returns the change that must be durable before files may go.
+    /// Sets the log start offset. Returns the change that must be durable before segments below it are removed.
     pub(super) fn move_start(&mut self, disk: &mut dyn Disk, start: Offset) -> io::Result<u64> {
         let start_batch = self.batch_of(disk, start)?;
         if !planted::is(Bug::StartNotWritten) {
             disk.replace(&self.dir.join(names::START), &start_to_bytes(start))?;
         }
+
         self.start = start;
         self.start_batch = start_batch;
         if !planted::is(Bug::MovedStartUnsynced) {
@@ -178,7 +183,7 @@ impl Log {
         Ok(self.start_change)
     }
 
-    /// Where the batch begins that holds an offset; the offset itself where none does.
+    /// The base offset of the batch that holds `offset`, or `offset` if none does.
     pub(super) fn batch_of(&self, disk: &dyn Disk, offset: Offset) -> io::Result<Offset> {
         Ok(self.batch_around(disk, offset)?.map_or(offset, |offsets| offsets.start))
     }
@@ -212,8 +217,8 @@ impl Log {
         Ok(())
     }
 
-    /// Sees to it that no record from now on shares a segment with those below `offset`. Returns where the last segment
-    /// ends that begins below.
+    /// Rolls if necessary, so that no new record shares a segment with those below `offset`. Returns the end of the
+    /// last segment that begins below `offset`.
     ///
     /// # Errors
     /// The disk fails or is full.
@@ -229,13 +234,13 @@ impl Log {
         self.segments.range(..offset).any(|(_, segment)| !segment.is_empty()) || !self.removing.is_empty()
     }
 
-    /// Takes a segment that has left the log for good.
+    /// Takes a segment whose removal from the log is durable.
     pub(super) fn take_removable(&mut self) -> Option<Segment> {
         let at = self.removing.iter().position(|removing| self.durability.is_change_synced(removing.change))?;
         self.removing.remove(at).map(Removing::into_segment)
     }
 
-    /// Removes the files of all such segments. A log that recycles them does that when it prepares a sync.
+    /// Deletes the segments whose removal is durable. A log that recycles them does that when it prepares a sync.
     pub(super) fn purge(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
         while !self.is_recycling()
             && let Some(segment) = self.take_removable()
@@ -266,7 +271,8 @@ impl Log {
             disk.close(index);
         }
         remove_if_there(disk, &names::index(dir, base, segment.generation))?;
-        // The state before this offset is still that of a segment that has taken this one's place.
+
+        // A compacted segment shares the producer snapshot with the one that it replaces.
         if !self.segments.contains_key(&base) {
             remove_if_there(disk, &names::snapshot(dir, base))?;
         }

@@ -22,13 +22,13 @@ use super::tiering::initial_producers;
 use super::{Log, Segment};
 use crate::disk::{Disk, LogPath, Pin, read_file};
 
-/// Bytes of a snapshot that is worth reading.
+/// The size limit of a producer snapshot or a checkpoint that is read.
 pub(super) const SNAPSHOT_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// A truncation may wait for the disk to read or free so many direct appends.
 const INLINE_APPENDS_MAX: u64 = 16;
 
-/// The same in bytes, for a log that is written through the page cache.
+/// The bytes that a truncation may read or free on the shard's thread, in a log without direct I/O.
 const INLINE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// A segment and the producers as they were at the end of one of its batches.
@@ -76,6 +76,7 @@ impl Log {
         if self.is_inline(segment.estimate(offset).saturating_sub(from)) {
             return Ok(None);
         }
+
         let point = match nearest {
             Some(point) => point,
             None => {
@@ -87,6 +88,7 @@ impl Log {
                 self.point(Segment::empty(base, segment.generation, segment.file), producers)
             }
         };
+
         let target = self.target(segment, offset);
         Ok(Some(RollbackScan { point, bytes: disk.pin(segment.file), len: segment.size, target }))
     }
@@ -155,6 +157,7 @@ impl Log {
         if is_cheap || self.checkpointed() <= active.base || offset < self.checkpointed() {
             return Ok(None);
         }
+
         let bytes = read_file(disk, &self.dir.join(names::CHECKPOINT), SNAPSHOT_BYTES_MAX)?.unwrap_or_default();
         let Ok(Checkpoint { mut segments, producers, .. }) = Checkpoint::from_bytes(&bytes) else { return Ok(None) };
         let mark = segments.pop().filter(|mark| (mark.base, mark.generation) == (active.base, active.generation));
@@ -174,9 +177,11 @@ impl Log {
         let first = self.segments.keys().next().copied();
         let mut unusable_snapshot = None;
         for (&base, segment) in self.segments.range(..=offset).rev() {
+            // A compacted segment may lack batches that a replay from an older snapshot needs.
             if unusable_snapshot.is_some() && segment.generation != Generation::ORIGINAL {
                 break;
             }
+
             let path = names::snapshot(&self.dir, base);
             let producers = match read_file(disk, &path, SNAPSHOT_BYTES_MAX)? {
                 Some(bytes) => Producers::from_bytes(&bytes, base).ok(),
@@ -189,6 +194,7 @@ impl Log {
                 None => unusable_snapshot.get_or_insert(path),
             };
         }
+
         match unusable_snapshot {
             Some(path) if !self.producers.is_empty() => Err(invalid(format!(
                 "the producer snapshot {path} is missing or corrupt, and the batches to rebuild it from have been \
@@ -231,9 +237,12 @@ fn extend(kept: &mut Segment, mut headers: Headers<'_>, target: Target) -> io::R
         if header.base_offset < kept.next.0 || header.last_offset_delta < 0 || end > target.segment_end {
             return Err(invalid(format!("the batch at byte {} has offsets that cannot be there", kept.size)));
         }
+
         last = Some((kept.size, header));
         kept.note(&header, target.index_interval_bytes);
     }
+
+    // The last batch decides the new log end offset, so its header must be intact.
     last.map_or(Ok(()), |(position, header)| headers.verify(position, &header))
 }
 

@@ -19,7 +19,7 @@ const SCAN_CHUNK_BYTES: usize = 1024 * 1024;
 /// Reads headers at growing positions; neighbours share a read.
 pub(super) struct Headers<'a> {
     file: Source<'a>,
-    /// Where the part of the file that counts ends.
+    /// The position after the last batch that may be read.
     end: u64,
     chunk: Vec<u8>,
     chunk_at: u64,
@@ -35,7 +35,7 @@ impl<'a> Headers<'a> {
         Self { file: Source::Open(disk, file), end, chunk: Vec::new(), chunk_at: 0 }
     }
 
-    /// The same for a job, which has no disk.
+    /// Reads from a pinned file, for a job that has no access to the disk.
     pub fn pinned(bytes: &'a Pin, end: u64) -> Self {
         Self { file: Source::Pinned(bytes), end, chunk: Vec::new(), chunk_at: 0 }
     }
@@ -78,7 +78,7 @@ impl<'a> Headers<'a> {
         })
     }
 
-    /// The same, if the walk over the headers reads about all of the batch anyway.
+    /// Checks the checksum of a batch that is small enough to be read along with its header.
     pub fn verify_if_small(&mut self, position: u64, header: &BatchHeader) -> io::Result<()> {
         if header.size_in_bytes() <= HEADERS_CHUNK_BYTES { self.verify(position, header) } else { Ok(()) }
     }
@@ -92,6 +92,7 @@ impl<'a> Headers<'a> {
         if let Some(from) = buffered(&self.chunk, self.chunk_at) {
             return Ok(&self.chunk[from..]);
         }
+
         let want = self.end.saturating_sub(position).min(HEADERS_CHUNK_BYTES.max(len) as u64);
         self.chunk.resize(usize::try_from(want).expect("it is at most `len`"), 0);
         self.chunk_at = position;
@@ -110,13 +111,13 @@ impl Source<'_> {
     }
 }
 
-/// What stands at a position of a file.
+/// What a [`Scanner`] finds at its position.
 pub(super) enum Scanned {
     /// A whole batch whose checksum is right.
     Batch(BatchHeader),
     /// The file ends here.
     End,
-    /// Something else.
+    /// A torn or corrupt batch, or bytes that are no batch.
     Bad(BatchError),
 }
 
@@ -145,21 +146,25 @@ impl Scanner {
         self.len
     }
 
-    /// The next batch; the position stays where it is bad.
+    /// Reads the next batch. The position advances only past a valid one.
     pub fn next(&mut self, disk: &dyn Disk) -> io::Result<Scanned> {
         if self.position >= self.len {
             return Ok(Scanned::End);
         }
+
         self.fill(disk, BatchHeader::LEN)?;
         let header = match BatchHeader::parse(self.available()) {
             Ok(header) => header,
             Err(error) => return Ok(Scanned::Bad(error)),
         };
+
+        // The length may be corrupt, so it is checked before the buffer grows.
         let need = header.size_in_bytes();
         if need as u64 > self.len - self.position {
             let have = usize::try_from(self.len - self.position).unwrap_or(usize::MAX);
             return Ok(Scanned::Bad(BatchError::Truncated { have, need }));
         }
+
         self.fill(disk, need)?;
         let Some(body) = self.available().get(BatchHeader::CHECKSUMMED_FROM..need) else {
             return Ok(Scanned::Bad(BatchError::Truncated { have: self.available().len(), need }));
@@ -168,6 +173,7 @@ impl Scanner {
         if computed != header.crc && !planted::is(Bug::RecoveryWithoutChecksum) {
             return Ok(Scanned::Bad(BatchError::Checksum { stored: header.crc, computed }));
         }
+
         self.taken += need;
         self.position += need as u64;
         Ok(Scanned::Batch(header))
@@ -208,13 +214,14 @@ impl Scanner {
         &self.buffer[self.taken..]
     }
 
-    /// Has at least `need` bytes ready, or all that are left.
+    /// Buffers at least `need` bytes, or the rest of the file.
     fn fill(&mut self, disk: &dyn Disk, need: usize) -> io::Result<()> {
         if self.available().len() >= need {
             return Ok(());
         }
         self.buffer.drain(..self.taken);
         self.taken = 0;
+
         let have = self.buffer.len();
         let left = usize::try_from(self.len - self.position).unwrap_or(usize::MAX);
         self.buffer.resize(need.max(SCAN_CHUNK_BYTES).min(left), 0);

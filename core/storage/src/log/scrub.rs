@@ -110,6 +110,7 @@ impl Log {
         if from >= scrub.remaining.end.min(self.end_offset()) {
             return None;
         }
+
         let first = self.segments.range(..=from).next_back().map_or(from, |(base, _)| *base);
         let segment = self.segments.range(first..).map(|(_, segment)| segment).find(|segment| segment.next > from)?;
         let version = self.version_of(segment);
@@ -118,6 +119,7 @@ impl Log {
             _ => segment.cursor_before(disk, from),
         };
         scrub.place = Some((version, cursor));
+
         Some(ScrubStep {
             slice: FileSlice::new(disk.pin(segment.file), cursor.position, segment.size - cursor.position),
             cursor,
@@ -129,14 +131,17 @@ impl Log {
         })
     }
 
-    /// Takes the end of a step. Returns the corruption that it found; the pass goes on behind that.
+    /// Takes the result of a step. Returns the corruption that it found, after which the pass continues.
     pub fn continue_scrub(&self, disk: &dyn Disk, scrub: &mut Scrub, done: ScrubStepDone) -> Option<Corruption> {
         let (version, _) = scrub.place.take()?;
         let segment = self.segments.get(&version.base).filter(|segment| self.version_of(segment) == version)?;
+
+        // A lack of file descriptors is no corruption: the next step reads the same bytes again.
         let defect = done.defect.filter(|defect| !is_resource_exhausted(&defect.error));
-        let cursor = if defect.is_some() { segment.cursor_behind(disk, done.reached.position) } else { done.reached };
+        let cursor = if defect.is_some() { segment.cursor_after(disk, done.reached.position) } else { done.reached };
         scrub.place = Some((version, cursor));
         scrub.remaining.start = scrub.remaining.start.max(cursor.next);
+
         let Defect { from, error } = defect.filter(|_| cursor.next > self.start)?;
         Some(Corruption {
             offsets: from.max(self.start)..cursor.next,
@@ -160,8 +165,8 @@ impl Segment {
     }
 
     /// The first boundary behind `position` that the index knows, or the segment's end.
-    fn cursor_behind(&self, disk: &dyn Disk, position: u64) -> Cursor {
-        let hint = self.index.first_behind(disk, position).ok().flatten();
+    fn cursor_after(&self, disk: &dyn Disk, position: u64) -> Cursor {
+        let hint = self.index.first_after(disk, position).ok().flatten();
         hint.and_then(|hint| self.cursor_at(disk, hint)).unwrap_or(Cursor::new(self.size, self.next))
     }
 
@@ -191,7 +196,7 @@ impl ScrubStepDone {
 }
 
 impl ScrubStep {
-    /// Does the work.
+    /// Reads and checks the step's batches. This blocks, so it runs off the shard's thread.
     pub fn run(mut self) -> ScrubStepDone {
         let defect = self.check_batches().err();
         ScrubStepDone { reached: self.cursor, bytes: self.cursor.position - self.slice.pos, defect }
@@ -229,6 +234,7 @@ impl ScrubStep {
         if last < self.log_start {
             return Ok(());
         }
+
         let epoch = header.partition_leader_epoch;
         let begun = self.epochs.partition_point(|(_, start)| *start <= last);
         if let Some((known, _)) = self.epochs[..begun].last().filter(|(known, _)| known.0 != epoch) {
@@ -253,6 +259,7 @@ impl ScrubStep {
         if next > self.segment_next || is_last != (next == self.segment_next) {
             return Err(self.cursor.defect(misplaced()));
         }
+
         self.cursor = Cursor { position, next, previous: self.cursor.next };
         Ok(())
     }

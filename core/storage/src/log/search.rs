@@ -25,7 +25,7 @@ pub struct TimestampAndOffset {
     pub leader_epoch: LeaderEpoch,
 }
 
-/// What can be said about a timestamp at once.
+/// The result of looking a timestamp up in the indexes.
 #[derive(Debug)]
 pub enum TimestampAnswer {
     /// No record is that new.
@@ -57,10 +57,12 @@ impl Log {
         for segment in self.segments.values().filter(|segment| segment.max_timestamp >= timestamp) {
             let pos = segment.locate_timestamp(disk, timestamp)?;
             slices.push(FileSlice::new(disk.pin(segment.file), pos, segment.size - pos));
+            // In an earlier segment, the matching records may all be below the log start offset.
             if segment.base >= self.start {
                 break;
             }
         }
+
         if slices.is_empty() {
             return Ok(TimestampAnswer::NotFound);
         }
@@ -109,6 +111,7 @@ impl TimestampSearch {
             let mut front = [0; BatchHeader::LEN];
             slice.bytes.read_exact_at(position, &mut front)?;
             let header = BatchHeader::parse(&front).map_err(invalid)?;
+
             if header.max_timestamp >= self.timestamp && Offset(header.last_offset()) >= self.start {
                 if header.size_in_bytes() as u64 > end - position {
                     return Err(io::ErrorKind::UnexpectedEof.into());
@@ -130,6 +133,7 @@ impl TimestampSearch {
             Some(keys) => Decryptor::new(keys).decrypt(&batch)?.1,
             None => batch,
         };
+
         for record in records(&batch, DECOMPRESSED_BATCH_BYTES_MAX).map_err(invalid)? {
             let record = record.map_err(invalid)?;
             if record.timestamp >= self.timestamp && Offset(record.offset) >= self.start {

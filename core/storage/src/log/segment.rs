@@ -16,7 +16,7 @@ use crate::disk::{Disk, LogPath, OpenMode, is_corruption};
 pub(super) struct Segment {
     /// Its first offset, which names its files.
     pub base: Offset,
-    /// How often it was rewritten, which names them too.
+    /// How often compaction has rewritten it, which is part of its file names.
     pub generation: Generation,
     /// The offset after its last batch; the base if it has none.
     pub next: Offset,
@@ -97,7 +97,7 @@ impl Segment {
         self.max_timestamp < 0 && self.first_timestamp.is_some_and(|first| first >= 0)
     }
 
-    /// The time by which its age is known, if it is.
+    /// The timestamp from which retention counts its age, if there is one.
     pub fn newest_time(&self) -> Option<i64> {
         Some(self.max_timestamp).filter(|newest| *newest >= 0).max(self.undated_since)
     }
@@ -127,6 +127,7 @@ impl Segment {
         }
         self.first_timestamp.get_or_insert(header.max_timestamp);
         self.undated_since = None;
+
         self.index.note(
             IndexEntry {
                 relative_offset: self
@@ -137,6 +138,7 @@ impl Segment {
             },
             index_interval_bytes,
         );
+
         self.size += header.size_in_bytes() as u64;
         self.next = Offset(header.next_offset());
     }
@@ -153,6 +155,8 @@ impl Segment {
         if offset >= self.next {
             return Ok(self.size);
         }
+
+        // The index is sparse, so the search continues through the headers from the nearest entry.
         let Some(relative) = self.relative(offset) else { return Ok(0) };
         let hint = self.index.last_where(disk, |entry| entry.relative_offset <= relative)?;
         let mut headers = Headers::new(disk, self.file, self.size);
@@ -213,7 +217,7 @@ impl Segment {
         Ok(header.map_or(position, |header| position + header.size_in_bytes() as u64))
     }
 
-    /// From where a record with a timestamp of at least `timestamp` may come first.
+    /// The position from which to search for the first record with at least this `timestamp`.
     pub fn locate_timestamp(&self, disk: &dyn Disk, timestamp: i64) -> io::Result<u64> {
         let hint = self.index.last_where(disk, |entry| entry.max_timestamp < timestamp)?;
         let mut headers = Headers::new(disk, self.file, self.size);
@@ -241,11 +245,12 @@ impl Segment {
         let end = self.relative(self.next).unwrap_or(u32::MAX);
         let (high_offset, high) =
             after.map_or((end, self.size), |entry| (entry.relative_offset, u64::from(entry.position)));
+
         let span = u64::from(high_offset.saturating_sub(low_offset)).max(1);
         low + (high - low) * u64::from(relative - low_offset) / span
     }
 
-    /// Writes the rest of the index to its file. Returns the file if that was anything.
+    /// Writes the new index entries to their file. Returns that file if there were any.
     pub fn flush_index(&mut self, disk: &mut dyn Disk, dir: &LogPath) -> io::Result<Option<FileId>> {
         let written = self.index.flush(disk, &names::index(dir, self.base, self.generation))?;
         Ok(self.index.file().filter(|_| written))

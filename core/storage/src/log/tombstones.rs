@@ -21,13 +21,13 @@ const TAG: [u8; 4] = *b"HWtb";
 const VERSION: u16 = 1;
 
 impl Log {
-    /// Every tombstone from here on is there, unless a newer record of its key is; below, some may be missing.
+    /// The offset from which the log has every tombstone that no newer record supersedes.
     pub fn tombstones_from(&self) -> Offset {
         self.tombstones_from
     }
 
-    /// What is copied into this log next comes from one that lacks tombstones below `offset`. That must be durable
-    /// first, as a log's start must.
+    /// Records that the leader's log lacks tombstones below `offset`, before batches are replicated from it.
+    /// [`Self::is_start_synced`] reports when that is durable.
     ///
     /// # Errors
     /// An I/O error.

@@ -55,19 +55,19 @@ pub struct TransactionEnd {
 pub enum ProducerTxnStatus {
     /// The producer is unknown or has expired.
     Unknown,
-    /// It has no open transaction of this epoch.
+    /// The producer has no open transaction of this epoch.
     Idle,
-    /// It has one.
+    /// The producer has an open transaction of this epoch.
     InTransaction,
-    /// It knows a later epoch.
+    /// The log has a later epoch of the producer.
     Fenced,
 }
 
-/// See the [module](self).
+/// The completed transactions that still affect `read_committed` consumers and compaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct EndedTransactions {
     aborted: VecDeque<Ended>,
-    /// Those whose markers may not be replicated yet, committed ones too.
+    /// The transactions, committed or aborted, whose markers may be above the high watermark.
     recent: VecDeque<Ended>,
 }
 
@@ -85,7 +85,7 @@ struct Ended {
 pub(super) struct AbortedBatches(BTreeMap<(ProducerId, Offset), Offset>);
 
 impl Log {
-    /// Up to where every transaction has ended, by markers below the high watermark.
+    /// The last stable offset: every transaction that began below it has its marker below `high_watermark`.
     pub fn last_stable_offset(&self, high_watermark: Offset) -> Offset {
         // After a restart from a checkpoint only the aborted ones are known, and a compaction must not act on those early.
         let first = |list| ending_from(list, high_watermark).next().map(|ended| ended.oldest_open);
@@ -112,6 +112,7 @@ impl Log {
             let Some((_, segment)) = self.segments.range(..end).next_back().filter(|_| end > self.start) else {
                 return Ok(Offset(0));
             };
+
             let last = end.advanced(-1);
             let header = Headers::new(disk, segment.file, segment.size).at(segment.locate(disk, last)?)?;
             end = match header.filter(|header| header.base_offset <= last.0) {
@@ -181,8 +182,8 @@ impl Log {
 
     /// The producer and first offset of the oldest open transaction, if nothing was written in it for so many
     /// milliseconds.
-    pub fn stalled_transaction(&self, silent_ms: i64) -> Option<(ProducerId, Offset)> {
-        self.producers.stalled(silent_ms)
+    pub fn stalled_transaction(&self, idle_ms: i64) -> Option<(ProducerId, Offset)> {
+        self.producers.stalled(idle_ms)
     }
 
     /// The producer and first offset of the oldest open transaction.
@@ -206,6 +207,7 @@ impl Log {
             let last = self.end_offset().advanced(-1);
             return Ok(self.duplicate_at(last, last));
         }
+
         self.producers.admit_marker(end)?;
         let batch = end.marker.to_batch(end.producer.id.0, end.producer.epoch.0, now.wall.0);
         let appended = self.append_internal(disk, epoch, &batch, now)?;
@@ -215,7 +217,7 @@ impl Log {
 }
 
 impl EndedTransactions {
-    /// Records a batch that is in the log, and has its producer do so.
+    /// Applies an appended batch to the transactions and to `producers`.
     pub fn note(&mut self, producers: &mut Producers, header: &BatchHeader, batch: &[u8]) {
         let producer = ProducerId(header.producer_id);
         let marker = marker_of(header, batch);
@@ -248,7 +250,7 @@ impl EndedTransactions {
         }
     }
 
-    /// No record of an aborted transaction is left below `offset`.
+    /// Drops the aborted transactions that ended below `offset`, whose records must have been removed.
     pub fn forget_aborted(&mut self, offset: Offset) {
         while self.aborted.pop_front_if(|ended| ended.marker < offset).is_some() {}
     }
@@ -263,7 +265,7 @@ impl EndedTransactions {
         Self { aborted: aborted.collect(), recent: VecDeque::new() }
     }
 
-    /// What a compaction up to `end` must know.
+    /// The aborted transactions whose records a compaction up to `end` drops.
     pub fn aborted_batches(&self, end: Offset) -> AbortedBatches {
         let aborted = self.aborted_between(Offset(0), end).filter(|_| !planted::is(Bug::AbortedRecordsCompacted));
         AbortedBatches(aborted.map(|ended| ((ended.producer, ended.marker), ended.first)).collect())
@@ -289,7 +291,7 @@ impl EndedTransactions {
         }
     }
 
-    /// Reads them from there.
+    /// Reads what [`Self::put`] has written.
     pub fn take(contents: &mut Contents<'_>) -> Result<Self, SmallFileError> {
         let mut all = Self::default();
         for _ in 0..contents.count(size_of::<[i64; 4]>())? {

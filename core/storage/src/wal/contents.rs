@@ -35,6 +35,7 @@ impl Contents {
         let found = blocks.filter_map(|write| Some((Header::parse(salt, write)?, write)));
         let writes: BTreeMap<_, _> = found.map(|(header, write)| (header.number, (header, write))).collect();
         let Some((&newest, (header, _))) = writes.last_key_value() else { return Self::default() };
+
         // The header says what was flushed before the write began, so it holds even if the rest is torn.
         let intact: BTreeMap<_, _> = writes
             .range(header.needed_from..)

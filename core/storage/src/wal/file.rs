@@ -213,9 +213,10 @@ impl WalFile {
             }
             taken += 1;
         }
+
         let confirms = !self.unconfirmed.is_empty() && self.free_bytes() > 0;
-        let has_news = self.needed_from != self.tail || confirms;
-        if draft.is_empty() && (self.is_writing() || !has_news) {
+        let has_metadata = self.needed_from != self.tail || confirms;
+        if draft.is_empty() && (self.is_writing() || !has_metadata) {
             return Ok(None);
         }
         if !self.has_needed_bytes() {
@@ -298,6 +299,7 @@ impl WalFile {
             let held = self.held.entry(*id).or_insert_with(|| Held { directory: directory(), last_write });
             held.last_write = last_write;
             self.bytes_end = last_write + 1;
+
             self.releasing.remove(id);
             self.unconfirmed.remove(id);
             write.released.retain(|released| released != id);

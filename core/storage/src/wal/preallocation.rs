@@ -68,6 +68,7 @@ impl PreallocatingWal {
         if disk.space()?.usable < self.size * WAL_FREE_SPACE_FACTOR {
             return Ok(());
         }
+
         let len = (self.wal.len + pieces * WAL_FILL_BYTES).min(self.size);
         if !planted::is(Bug::ReplayWithoutBallast) {
             self.ballast.extend_to(len, disk, sync)?;

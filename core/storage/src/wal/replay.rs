@@ -106,12 +106,14 @@ impl Replay {
         let wals: BTreeSet<_> = names_in(disk, &directory())?.iter().filter_map(|name| WalName::parse(name)).collect();
         let markers = names_in(disk, &RecoveryPoints::directory())?;
         let markers: BTreeMap<_, _> = markers.iter().filter_map(|name| WalName::parse_marker(name)).collect();
+
         let mut findings = Findings { was_in_use: !markers.is_empty(), ..Findings::default() };
         let missing = markers.keys().find(|name| !wals.contains(name) && !planted::is(Bug::MissingWalIgnored));
         findings.damage = missing.map(|name| Damage::Missing(name.shard));
         for name in &wals {
             findings.add_wal(disk, *name, markers.get(name).copied().unwrap_or(0))?;
         }
+
         let replay = Self {
             unread: wals.clone(),
             wals,
@@ -123,7 +125,7 @@ impl Replay {
         Ok((replay, findings))
     }
 
-    /// Takes the first step.
+    /// Frees the ballast, so that the replay has space even on a full disk.
     ///
     /// # Errors
     /// An I/O error.
@@ -149,7 +151,7 @@ impl Replay {
         }
     }
 
-    /// That sync has ended. Takes the next step.
+    /// Takes the next step of the replay, once the sync of [`Self::add_dirty`] has completed.
     ///
     /// # Errors
     /// An I/O error.
@@ -160,6 +162,8 @@ impl Replay {
         if !self.unread.is_empty() || !self.unrestored.is_empty() {
             return self.restore_portion(disk);
         }
+
+        // The markers are removed one sync before the WALs, because a marker without its WAL means damage.
         let (directory, files): (_, Vec<_>) = if self.markers.is_empty() {
             (directory(), std::mem::take(&mut self.wals).into_iter().map(WalName::file).collect())
         } else {
@@ -202,6 +206,7 @@ impl Replay {
             self.unrestored.pop_first();
             return Ok(true);
         }
+
         let Some(&name) = self.unread.first() else { return Ok(false) };
         let wal = read_wal(disk, name)?;
         let is_truncated = self.markers.get(&name).is_some_and(|size| (wal.len() as u64) < *size);
@@ -229,12 +234,15 @@ impl Findings {
             false => contents.missing_write.map(|number| Damage::WriteMissing { shard, number }),
         };
         self.is_torn |= contents.is_torn;
+
         for (segment, runs) in contents.into_segments() {
             let Some(file) = open_segment(disk, &segment)? else { continue };
             let comparison = compare(disk, file, &runs);
             disk.close(file);
             let Comparison { lacking_bytes, hole, .. } = comparison.map_err(failed("cannot read", &segment))?;
             self.lacking_bytes += lacking_bytes;
+
+            // If the WAL is intact, no lost write explains the hole, so the segment has lost synced bytes.
             if let Some((len, needed)) = hole.filter(|_| damage.is_none()) {
                 let remedy = log::remedy(&segment.parent().unwrap_or_else(LogPath::root));
                 return Err(Halt::Damaged(format!("{segment} has {len} bytes instead of at least {needed}; {remedy}")));
@@ -259,6 +267,7 @@ fn compare<'a>(disk: &dyn Disk, file: FileId, runs: &'a [Run]) -> io::Result<Com
         is_superseded |= run.precedes_gap && differing.clone().any(|(found, _)| *found != 0);
         lacking.push((differing.count() + run.bytes.len() - read) as u64);
     }
+
     let mut comparison = Comparison { runs: Vec::new(), lacking_bytes: 0, hole: None };
     let mut len = disk.len(file)?;
     for (run, lacking) in runs.iter().zip(lacking).filter(|(run, _)| !(run.precedes_gap && is_superseded)) {

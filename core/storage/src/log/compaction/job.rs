@@ -42,7 +42,7 @@ pub struct CompactionStep {
 pub(super) enum Task {
     /// Note the newest offset of each key.
     Index(OffsetMap),
-    /// Select what stays.
+    /// Select the records to keep.
     Rewrite(OffsetMap, Box<Rules>),
 }
 
@@ -58,44 +58,44 @@ pub struct CompactionStepDone {
 pub(super) enum Done {
     /// All keys were noted, unless the map is full.
     Indexed { map: OffsetMap, is_full: bool },
-    /// What stays, and the headers of its batches.
+    /// The batches to keep, and their headers.
     Rewritten { map: OffsetMap, rules: Box<Rules>, bytes: Vec<u8>, headers: Vec<BatchHeader> },
 }
 
-/// What decides whether a record stays, apart from newer ones.
+/// The inputs and state, beside the offset map, that decide whether a record is kept.
 #[derive(Debug)]
 pub(super) struct Rules {
-    /// Records below were deleted.
+    /// The log start offset.
     pub start: Offset,
     /// The time when the compaction began.
     pub now: i64,
-    /// Tombstones that are met for the first time may go then.
+    /// The delete horizon for tombstones and markers that have none yet.
     pub delete_horizon: i64,
     /// Tombstones and markers from here on stay.
     pub tombstones_until: Offset,
-    /// Behind the last of those that are gone.
+    /// The offset after the last tombstone or marker that was dropped.
     pub dropped_tombstones: Offset,
-    /// The batch that ends here is the last one of its segment, and stands for its offsets even if it is empty.
+    /// The last offset of the output segment. Its batch is kept even if empty, so that no gap follows.
     pub last_offset: Offset,
-    pub producers: Arc<LastOfProducers>,
+    pub producers: Arc<LastProducerBatches>,
     /// The newest leader epoch whose first batch was seen. That batch stays, so that replicas learn where the epoch
     /// began.
     pub epoch: i32,
     /// Where that batch begins.
     pub epoch_start: Offset,
-    /// Producers with records of a transaction that stay and whose marker was not met.
+    /// The producers whose current transaction has records that were kept, so that its marker must be kept too.
     pub transactions: BTreeSet<ProducerId>,
     /// Whether a batch of the current output was altered or removed. Sizes cannot tell: a delete horizon makes a batch
     /// longer, and may cancel out what was removed.
     pub has_changed: bool,
 }
 
-/// The batches that a producer's state rests on.
+/// The batches from which a replica derives the producers' state. They are kept even if empty.
 #[derive(Debug, Default)]
-pub(in crate::log) struct LastOfProducers {
-    /// Where the last batches of each one end, those that it may repeat.
+pub(in crate::log) struct LastProducerBatches {
+    /// The last offset of each batch that a producer may still retry.
     pub last_offsets: BTreeSet<Offset>,
-    /// Those of which only a marker is known.
+    /// The producers that are known only from a transaction marker.
     pub markers: BTreeSet<(ProducerId, ProducerEpoch)>,
 }
 
@@ -111,7 +111,7 @@ impl CompactionStepDone {
 }
 
 impl CompactionStep {
-    /// Does the work.
+    /// Reads and processes the step's batches. This blocks, so it runs off the shard's thread.
     pub fn run(self) -> CompactionStepDone {
         let mut source =
             Source { slice: self.slice, decryptor: self.keys.map(Decryptor::new), budget: self.budget, read: 0 };
@@ -126,7 +126,7 @@ impl CompactionStep {
 fn index(source: &mut Source, aborted: &AbortedBatches, mut map: OffsetMap) -> io::Result<Done> {
     let mut codecs = Codecs::default();
     for (header, batch) in source.batches()? {
-        if !aborted.contains(&header) && !is_noted(&mut codecs, &header, &batch, &mut map)? {
+        if !aborted.contains(&header) && !index_keys(&mut codecs, &header, &batch, &mut map)? {
             return Ok(Done::Indexed { map, is_full: true });
         }
         map.advance_to(Offset(header.next_offset()));
@@ -134,11 +134,13 @@ fn index(source: &mut Source, aborted: &AbortedBatches, mut map: OffsetMap) -> i
     Ok(Done::Indexed { map, is_full: false })
 }
 
-/// Notes the keys of a batch. False if the map is full.
-fn is_noted(codecs: &mut Codecs, header: &BatchHeader, batch: &Bytes, map: &mut OffsetMap) -> io::Result<bool> {
+/// Adds the keys of a batch to `map`. Returns false if the map is full.
+fn index_keys(codecs: &mut Codecs, header: &BatchHeader, batch: &Bytes, map: &mut OffsetMap) -> io::Result<bool> {
     if header.is_control() || Offset(header.next_offset()) <= map.end() {
         return Ok(true);
     }
+
+    // `retain` only serves to visit the records here, so none is kept.
     let mut fits = true;
     let noted = retain(codecs, batch, DECOMPRESSED_BATCH_BYTES_MAX, |record| {
         if let Some(key) = record.key.as_deref().filter(|_| fits && Offset(record.offset) >= map.end()) {
@@ -157,17 +159,17 @@ fn rewrite(source: &mut Source, aborted: &AbortedBatches, map: OffsetMap, mut ru
     for (header, batch) in source.batches()? {
         rules.note_epoch(&header);
         let outcome = rules.outcome(&mut codecs, &map, aborted, &header, &batch)?;
-        rules.has_changed |= !matches!(outcome, Outcome::Stays);
+        rules.has_changed |= !matches!(outcome, BatchOutcome::Keep);
         match outcome {
-            Outcome::Stays => {
+            BatchOutcome::Keep => {
                 bytes.extend_from_slice(&batch);
                 headers.push(header);
             }
-            Outcome::Becomes(rewritten) => {
+            BatchOutcome::Replace(rewritten) => {
                 headers.push(BatchHeader::parse(&rewritten).expect("what was made is a batch"));
                 bytes.extend_from_slice(&rewritten);
             }
-            Outcome::Goes => {}
+            BatchOutcome::Remove => {}
         }
     }
     Ok(Done::Rewritten { map, rules, bytes, headers })
@@ -175,26 +177,26 @@ fn rewrite(source: &mut Source, aborted: &AbortedBatches, map: OffsetMap, mut ru
 
 /// What becomes of a record.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Fate {
-    Stays,
-    /// A newer record of its key is there, or its absence says nothing.
-    IsSuperseded,
-    /// It is a tombstone, and has stood long enough.
-    Expires,
+enum RecordOutcome {
+    Keep,
+    /// The record is superseded, aborted, below the log start offset, or has no key.
+    Obsolete,
+    /// The record is a tombstone whose delete horizon has passed.
+    Expired,
 }
 
 /// What becomes of a batch.
-enum Outcome {
-    Stays,
-    Becomes(Vec<u8>),
-    Goes,
+enum BatchOutcome {
+    Keep,
+    Replace(Vec<u8>),
+    Remove,
 }
 
 impl Rules {
     /// Records the next batch's leader epoch.
     fn note_epoch(&mut self, header: &BatchHeader) {
-        let is_there = Offset(header.last_offset()) >= self.start;
-        if is_there && header.partition_leader_epoch > self.epoch && !planted::is(Bug::EpochStartsGuessed) {
+        let is_live = Offset(header.last_offset()) >= self.start;
+        if is_live && header.partition_leader_epoch > self.epoch && !planted::is(Bug::EpochStartsGuessed) {
             self.epoch = header.partition_leader_epoch;
             self.epoch_start = Offset(header.base_offset);
         }
@@ -207,96 +209,108 @@ impl Rules {
         aborted: &AbortedBatches,
         header: &BatchHeader,
         batch: &Bytes,
-    ) -> io::Result<Outcome> {
+    ) -> io::Result<BatchOutcome> {
         if Offset(header.base_offset) >= map.end() {
-            return Ok(Outcome::Stays);
+            return Ok(BatchOutcome::Keep);
         }
         if header.is_control() {
             return self.outcome_of_marker(codecs, header, batch);
         }
+
         let mut dropped = self.dropped_tombstones;
         let is_aborted = aborted.contains(header);
         let retained = retain(codecs, batch, DECOMPRESSED_BATCH_BYTES_MAX, |record| {
-            let fate = if is_aborted { Fate::IsSuperseded } else { self.fate(map, header, record) };
-            if fate == Fate::Expires {
+            let record_outcome =
+                if is_aborted { RecordOutcome::Obsolete } else { self.record_outcome(map, header, record) };
+            if record_outcome == RecordOutcome::Expired {
                 dropped = dropped.max(Offset(record.offset + 1));
             }
-            fate == Fate::Stays
+            record_outcome == RecordOutcome::Keep
         });
         let retained = retained.map_err(invalid)?;
         self.dropped_tombstones = dropped;
+
         if retained.is_empty() {
             return Ok(self.outcome_of_emptied(codecs, header, &retained));
         }
         if header.is_transactional() {
             self.transactions.insert(ProducerId(header.producer_id));
         }
+
+        // The first compaction that sees a tombstone writes the delete horizon into its batch (KIP-534).
         let is_new_tombstone = retained.has_tombstone() && header.delete_horizon().is_none();
         if retained.is_whole() && !is_new_tombstone {
-            return Ok(Outcome::Stays);
+            return Ok(BatchOutcome::Keep);
         }
-        Ok(Outcome::Becomes(retained.to_batch(codecs, is_new_tombstone.then_some(self.delete_horizon))))
+        Ok(BatchOutcome::Replace(retained.to_batch(codecs, is_new_tombstone.then_some(self.delete_horizon))))
     }
 
-    fn fate(&self, map: &OffsetMap, header: &BatchHeader, record: &StoredRecord) -> Fate {
+    fn record_outcome(&self, map: &OffsetMap, header: &BatchHeader, record: &StoredRecord) -> RecordOutcome {
         let offset = Offset(record.offset);
         if offset < self.start {
-            return Fate::IsSuperseded;
+            return RecordOutcome::Obsolete;
         }
         if offset >= map.end() {
-            return Fate::Stays;
+            return RecordOutcome::Keep;
         }
-        // A record without a key was written before the topic was compacted, and stands for nothing.
-        let Some(key) = &record.key else { return Fate::IsSuperseded };
+
+        // A record without a key dates from before the topic's policy was `compact`.
+        let Some(key) = &record.key else { return RecordOutcome::Obsolete };
         let is_superseded = map.get(key).is_some_and(|newest| match planted::is(Bug::CompactionDropsNewest) {
             true => newest >= offset,
             false => newest > offset,
         });
         match is_superseded {
-            true => Fate::IsSuperseded,
-            false if record.has_value || !self.is_over(header, offset) => Fate::Stays,
-            false => Fate::Expires,
+            true => RecordOutcome::Obsolete,
+            false if record.has_value || !self.has_expired(header, offset) => RecordOutcome::Keep,
+            false => RecordOutcome::Expired,
         }
     }
 
     /// Whether a tombstone or a marker may go.
-    fn is_over(&self, header: &BatchHeader, offset: Offset) -> bool {
+    fn has_expired(&self, header: &BatchHeader, offset: Offset) -> bool {
         let is_old = header.delete_horizon().is_some_and(|horizon| self.now >= horizon);
         (is_old || planted::is(Bug::TombstonesGoAtOnce))
             && (offset < self.tombstones_until || planted::is(Bug::TombstonesWaitForNobody))
     }
 
     /// A marker stays as long as a record of its transaction, and then until its horizon.
-    fn outcome_of_marker(&mut self, codecs: &mut Codecs, header: &BatchHeader, batch: &Bytes) -> io::Result<Outcome> {
+    fn outcome_of_marker(
+        &mut self,
+        codecs: &mut Codecs,
+        header: &BatchHeader,
+        batch: &Bytes,
+    ) -> io::Result<BatchOutcome> {
         if self.transactions.remove(&ProducerId(header.producer_id)) {
-            return Ok(Outcome::Stays);
+            return Ok(BatchOutcome::Keep);
         }
         if header.delete_horizon().is_none() {
             let whole = retain(codecs, batch, DECOMPRESSED_BATCH_BYTES_MAX, |_| true).map_err(invalid)?;
-            return Ok(Outcome::Becomes(whole.to_batch(codecs, Some(self.delete_horizon))));
+            return Ok(BatchOutcome::Replace(whole.to_batch(codecs, Some(self.delete_horizon))));
         }
         let last_offset = Offset(header.last_offset());
-        if !self.is_over(header, last_offset) {
-            return Ok(Outcome::Stays);
+        if !self.has_expired(header, last_offset) {
+            return Ok(BatchOutcome::Keep);
         }
+
         self.dropped_tombstones = self.dropped_tombstones.max(last_offset.advanced(1));
         let emptied = retain(codecs, batch, DECOMPRESSED_BATCH_BYTES_MAX, |_| false).map_err(invalid)?;
         Ok(self.outcome_of_emptied(codecs, header, &emptied))
     }
 
-    /// An empty batch stays where it is among its producer's last, where its leader epoch begins, or where readers need
-    /// it to get on.
-    fn outcome_of_emptied(&self, codecs: &mut Codecs, header: &BatchHeader, emptied: &Retained) -> Outcome {
+    /// An emptied batch is kept if it carries a producer's state, begins a leader epoch, or ends the segment.
+    fn outcome_of_emptied(&self, codecs: &mut Codecs, header: &BatchHeader, emptied: &Retained) -> BatchOutcome {
         let last_offset = Offset(header.last_offset());
         let producer = (ProducerId(header.producer_id), ProducerEpoch(header.producer_epoch));
         let is_known = self.producers.last_offsets.contains(&last_offset) && !planted::is(Bug::ProducersCompactedAway);
         let is_last_of_producer =
             header.has_producer_id() && is_known || header.is_control() && self.producers.markers.contains(&producer);
         let begins_epoch = Offset(header.base_offset) == self.epoch_start;
+
         match is_last_of_producer || begins_epoch || last_offset == self.last_offset {
-            true if header.record_count == 0 => Outcome::Stays,
-            true => Outcome::Becomes(emptied.to_batch(codecs, None)),
-            false => Outcome::Goes,
+            true if header.record_count == 0 => BatchOutcome::Keep,
+            true => BatchOutcome::Replace(emptied.to_batch(codecs, None)),
+            false => BatchOutcome::Remove,
         }
     }
 }
@@ -313,11 +327,12 @@ impl Source {
     /// Reads whole batches, at least one, and checks them.
     fn batches(&mut self) -> io::Result<Vec<(BatchHeader, Bytes)>> {
         let mut chunk = self.slice.stored(self.budget).read()?;
-        if let Some(need) = whole_len(&chunk).map_err(invalid)?.filter(|need| *need > chunk.len()) {
+        if let Some(need) = first_batch_len(&chunk).map_err(invalid)?.filter(|need| *need > chunk.len()) {
             chunk = self.slice.stored(need as u64).read()?;
         }
+
         let mut batches = Vec::new();
-        while let Some(need) = whole_len(&chunk).map_err(invalid)?.filter(|need| *need <= chunk.len()) {
+        while let Some(need) = first_batch_len(&chunk).map_err(invalid)?.filter(|need| *need <= chunk.len()) {
             let batch = chunk.split_to(need);
             verify_crc(&batch).map_err(invalid)?;
             batches.push(match &mut self.decryptor {
@@ -330,8 +345,8 @@ impl Source {
     }
 }
 
-/// The length of the batch at the start of `chunk`; `None` if even its length field is incomplete.
-fn whole_len(chunk: &[u8]) -> Result<Option<usize>, BatchError> {
+/// The length of the batch at the start of `chunk`; `None` if its header is incomplete.
+fn first_batch_len(chunk: &[u8]) -> Result<Option<usize>, BatchError> {
     if chunk.len() < BatchHeader::LEN {
         return Ok(None);
     }

@@ -34,7 +34,7 @@ pub(super) use compactor::Compactor;
 use compactor::{Action, LogView};
 use highwater_base::ids::Offset;
 use highwater_base::time::Now;
-pub(super) use job::LastOfProducers;
+pub(super) use job::LastProducerBatches;
 pub use job::{CompactionStep, CompactionStepDone};
 pub use plan::Cleanable;
 use reader::Reader;
@@ -42,14 +42,14 @@ use reader::Reader;
 use super::{Log, Segment};
 use crate::disk::{Disk, is_resource_exhausted};
 
-/// How much a compaction may use.
+/// The resource limits and other parameters of one compaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CompactionLimits {
     /// Bytes of the map from keys to offsets (`log.cleaner.dedupe.buffer.size`).
     pub map_bytes_max: u64,
     /// About how many bytes one step reads (`log.cleaner.io.buffer.size`).
     pub step_bytes: u64,
-    /// What the hashes of keys begin with.
+    /// The key of the hash function in that map.
     pub seed: u128,
     /// Tombstones from here on stay, however old: some replica may not have them.
     pub tombstones_until: Offset,
@@ -64,20 +64,20 @@ pub struct Compacted {
     pub segments_before: u64,
     /// Segments that took their place.
     pub segments_after: u64,
-    /// Bytes of the former.
+    /// The size of the segments that were rewritten.
     pub bytes_before: u64,
-    /// Bytes of the latter.
+    /// The size of the segments that took their place.
     pub bytes_after: u64,
-    /// Compaction has been over everything below.
+    /// The offset below which every record has been through a compaction.
     pub cleaned_offset: Offset,
 }
 
-/// How a compaction goes on.
+/// What a compaction needs next from the log's owner, or how it has ended.
 #[derive(Debug)]
 pub enum CompactionProgress {
-    /// This is to be run, and its end passed to [`Log::continue_compaction`].
+    /// The owner runs this step, and passes its result to [`Log::continue_compaction`].
     Step(CompactionStep),
-    /// What was written must be synced before it goes on.
+    /// The owner syncs the log before it continues the compaction.
     Sync,
     /// It has ended.
     Done(Compacted),
@@ -117,7 +117,7 @@ impl Log {
         self.compactor.is_running()
     }
 
-    /// Takes the end of a step, or of a sync, and says how the compaction goes on.
+    /// Advances the compaction, with the result of the last step if one has run.
     ///
     /// # Errors
     /// An I/O error other than a full disk, which abandons the compaction and leaves the log unchanged.

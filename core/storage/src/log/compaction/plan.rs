@@ -1,4 +1,4 @@
-//! What of a log is to be compacted, and which segments become one.
+//! Selects the segments to compact, and groups those that are merged.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -10,48 +10,53 @@ use highwater_base::time::Now;
 use super::super::{Log, Segment};
 use crate::disk::Disk;
 
-/// What a compaction would go over.
+/// The part of a log that a compaction would process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cleanable {
     /// Segments that end at or below this may be compacted.
     pub(in crate::log) until: Offset,
-    /// Bytes of those that a compaction has been over.
+    /// The size of the segments that were compacted before.
     pub clean_bytes: u64,
-    /// Bytes of the others.
+    /// The size of the segments that would be compacted for the first time.
     pub dirty_bytes: u64,
-    /// Whether one of those has waited for `max.compaction.lag.ms`.
+    /// Whether a dirty segment is older than `max.compaction.lag.ms`.
     pub is_overdue: bool,
 }
 
 impl Cleanable {
-    /// How much of what there is would be compacted for the first time.
+    /// The fraction of the bytes that would be compacted for the first time.
     pub fn dirty_ratio(&self) -> f64 {
         self.dirty_bytes as f64 / (self.clean_bytes + self.dirty_bytes) as f64
     }
 }
 
 impl Log {
-    /// What may be compacted now; none if that is nothing. `stable` bounds it: what lies above may still change.
+    /// The part of the log that may be compacted now, if any. It ends at or below `stable`, above which records may
+    /// still be truncated or aborted.
     pub fn cleanable(&self, now: Now, stable: Offset) -> Option<Cleanable> {
         let is_durable = self.checkpointer.is_durable(&self.durability);
-        // A file that has yet to go may have the name of one that is to come.
+        // A file that awaits removal may have the name that an output segment would get.
         if !self.config.compact || self.compactor.is_uncleanable() || !is_durable || !self.removing.is_empty() {
             return None;
         }
+
         let first_dirty = self.first_dirty();
         let newest = now.wall.0.saturating_sub(self.config.min_compaction_lag_ms);
         let oldest = now.wall.0.saturating_sub(self.config.max_compaction_lag_ms);
+
         let mut found = Cleanable { until: first_dirty, clean_bytes: 0, dirty_bytes: 0, is_overdue: false };
         for segment in self.closed() {
             if segment.next <= first_dirty {
                 found.clean_bytes += segment.size;
                 continue;
             }
+
             let is_too_new = self.config.min_compaction_lag_ms > 0 && segment.max_timestamp > newest;
             let stable = if planted::is(Bug::CompactionPastWatermark) { self.checkpointed() } else { stable };
             if segment.next > stable.min(self.checkpointed()) || is_too_new {
                 break;
             }
+
             found.dirty_bytes += segment.size;
             found.until = segment.next;
             found.is_overdue |= segment.first_timestamp.is_some_and(|first| first < oldest);
@@ -59,13 +64,14 @@ impl Log {
         (found.dirty_bytes > 0).then_some(found)
     }
 
-    /// Whether a checkpoint would let compaction go on: it has to name what is to be compacted, or what has been.
+    /// Whether [`Self::checkpoint`] has work other than new appends: an outdated checkpoint, files to remove, or closed
+    /// segments that a checkpoint must list before they can be compacted.
     pub fn awaits_checkpoint(&self) -> bool {
         let is_covered = || self.closed().next_back().is_none_or(|segment| segment.next <= self.checkpointed());
         self.checkpointer.is_outdated() || !self.removing.is_empty() || self.config.compact && !is_covered()
     }
 
-    /// Whether there may be something to compact once a checkpoint is durable that has yet to be.
+    /// Whether compaction waits for a checkpoint to be written or synced.
     pub fn is_checkpoint_pending(&self) -> bool {
         let is_durable = self.checkpointer.is_durable(&self.durability);
         self.config.compact && (self.awaits_checkpoint() || !is_durable)
@@ -86,7 +92,7 @@ impl Log {
         self.config.compact && self.active().first_timestamp.is_some_and(|first| first < oldest)
     }
 
-    /// The first offset that no compaction has been over.
+    /// The first offset that has not been through a compaction.
     pub(super) fn first_dirty(&self) -> Offset {
         self.compactor.cleaned_offset().max(self.start)
     }
@@ -98,8 +104,7 @@ impl Log {
     }
 }
 
-/// Neighbours that together are no larger than one segment may be, among those that begin below `end` and end at or
-/// below `until`.
+/// Groups adjacent segments that fit into one. It takes those that begin below `end` and end at or below `until`.
 pub(super) fn groups(
     segments: &BTreeMap<Offset, Segment>,
     end: Offset,

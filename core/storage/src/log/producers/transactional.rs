@@ -34,7 +34,7 @@ impl LastMarker {
 }
 
 impl ProducerState {
-    /// A producer writes nothing beside its open transaction.
+    /// Rejects a non-transactional batch while the producer has an open transaction.
     pub(super) fn admit_kind(&self, header: &BatchHeader) -> Result<(), AppendError> {
         if self.transaction_start.is_some() && !header.is_transactional() {
             return Err(AppendError::InvalidTxnState(format!(
@@ -58,8 +58,8 @@ impl Producers {
     }
 
     /// The oldest open transaction, if its producer has been idle for so long.
-    pub fn stalled(&self, silent_ms: i64) -> Option<(ProducerId, Offset)> {
-        self.oldest_transaction().filter(|(id, _)| self.states[id].silent_ms > Some(silent_ms))
+    pub fn stalled(&self, idle_ms: i64) -> Option<(ProducerId, Offset)> {
+        self.oldest_transaction().filter(|(id, _)| self.states[id].idle_ms > Some(idle_ms))
     }
 
     pub fn oldest_transaction(&self) -> Option<(ProducerId, Offset)> {
@@ -86,7 +86,7 @@ impl Producers {
             })
     }
 
-    /// Whether a marker may follow what the log has of its producer.
+    /// Rejects a marker with a stale producer epoch or coordinator epoch.
     pub fn admit_marker(&self, end: &TransactionEnd) -> Result<(), AppendError> {
         let Producer { id, epoch } = end.producer;
         let is_over = match self.txn_status_of(end.producer) {
@@ -99,6 +99,7 @@ impl Producers {
                 "a marker of epoch {epoch} is stale for producer {id}"
             )));
         }
+
         let is_stale = |last: &LastMarker| last.coordinator_epoch > end.marker.coordinator_epoch;
         match self.states.get(&id).and_then(|state| state.last_marker).filter(is_stale) {
             Some(last) if !planted::is(Bug::StaleCoordinatorAccepted) => Err(AppendError::CoordinatorFenced(format!(
@@ -109,7 +110,7 @@ impl Producers {
         }
     }
 
-    /// The marker that was just written is this end's.
+    /// Remembers the decision behind the marker that was just written, to recognize its retries.
     pub fn note_decision(&mut self, end: &TransactionEnd) {
         if let Some(last) = self.states.get_mut(&end.producer.id).and_then(|state| state.last_marker.as_mut()) {
             last.decision = end.decision;
@@ -146,7 +147,7 @@ impl Producers {
         }
     }
 
-    /// Reads them from there.
+    /// Reads what [`Self::put_markers`] has written.
     pub fn take_markers(&mut self, contents: &mut Contents<'_>) -> Result<(), SmallFileError> {
         for _ in 0..contents.count(LastMarker::LEN)? {
             let state = self.states.get_mut(&ProducerId(contents.i64()?)).ok_or(SmallFileError::Damaged)?;

@@ -228,7 +228,7 @@ impl Opening {
 
     /// Opens the segments that the checkpoint lists, and reads only the batches after it in the last one.
     fn resume(&mut self, disk: &mut dyn Disk, checkpoint: Checkpoint) -> Result<(), OpenLogError> {
-        let mut leftovers = self.unread.extract_if(.., |file| !checkpoint.counts(*file)).collect::<Vec<_>>();
+        let mut leftovers = self.unread.extract_if(.., |file| !checkpoint.includes(*file)).collect::<Vec<_>>();
         let Checkpoint { offset, mut segments, producers, ended, .. } = checkpoint;
         let Some(oldest) = segments.first().map(|mark| mark.base) else { return Ok(()) };
 
