@@ -13,7 +13,7 @@ use highwater_wire::records::Batches;
 
 use crate::extent::Block;
 
-/// See the [module](self).
+/// The verified and decrypted batches of one block, from which fetches are served.
 #[derive(Debug)]
 pub(crate) struct LoadedBlock {
     bytes: Bytes,

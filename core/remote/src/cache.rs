@@ -36,11 +36,11 @@ const DENIED_PAUSE: Duration = Duration::from_millis(20);
 /// The fetch quota may be overdrawn by so much, or nothing could be read ahead.
 const QUOTA_BURST: Duration = Duration::from_millis(250);
 
-/// See the [module](self).
+/// A shard's cache of tiered data. A lookup never blocks: a miss starts a load from the object store.
 #[derive(Debug)]
 pub struct Cache {
     manifests: Pool<Arc<Manifest>>,
-    /// Apart from the roots, or many readers would evict the root that leads to a page in order to load that page.
+    /// Pages have their own pool. Otherwise loading a page could evict the root that leads to it.
     pages: Pool<Arc<Manifest>>,
     footers: Pool<Arc<Footer>>,
     blocks: Pool<Arc<LoadedBlock>>,
@@ -163,6 +163,7 @@ impl Cache {
     pub fn handle_stored(&mut self, now: Instant, id: StoreId, result: StoreResult) -> Option<BlockJob> {
         let ((location, part), result) = self.store.complete(now, id, result)?;
         let body = result.map(|response| response.body).map_err(|error| error.to_string());
+
         match (part, body) {
             (part @ (Part::Manifest | Part::Page), body) => {
                 let parsed = body.and_then(|body| Manifest::from_bytes(&body).map_err(|error| error.to_string()));
@@ -181,7 +182,7 @@ impl Cache {
         None
     }
 
-    /// Takes the result of such a job.
+    /// Takes the result of a [`BlockJob`], and wakes the partition's readers.
     pub fn handle_checked(&mut self, now: Instant, CheckedBlock(location, result): CheckedBlock) {
         let block = self.end_load(location, result).map(Arc::new);
         let bytes = block.as_deref().map(LoadedBlock::memory_bytes);
@@ -255,7 +256,7 @@ impl Cache {
 }
 
 impl BlockJob {
-    /// Does the work.
+    /// Verifies and decrypts the block.
     pub fn run(self) -> CheckedBlock {
         CheckedBlock(self.location, LoadedBlock::new(&self.block, self.bytes, self.keys))
     }

@@ -172,12 +172,15 @@ fn span_of(batches: &Bytes, now_ms: i64) -> io::Result<Span> {
             let reason = "the log has batches in the first layout of encryption; run `highwater log reencrypt`";
             return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
         }
+
         span.base = span.base.min(header.base_offset);
         span.end = header.next_offset();
+        // A batch that compaction has emptied has no record with its timestamp.
         if header.record_count > 0 {
             span.max_timestamp = span.max_timestamp.max(header.max_timestamp);
         }
     }
+
     if span.max_timestamp >= 0 {
         span.newest_ms = span.max_timestamp;
     }

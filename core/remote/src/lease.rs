@@ -38,10 +38,10 @@ pub struct Lease {
     /// The time without one after which the cluster counts as stopped, in milliseconds.
     #[prost(uint64, tag = "5")]
     pub duration_ms: u64,
-    /// What the cluster is.
+    /// The cluster's role, such as production or drill.
     #[prost(enumeration = "Role", tag = "6")]
     pub role: i32,
-    /// Each new production has a higher one.
+    /// Orders the generations that have been production. The newest has the highest rank.
     #[prost(uint64, tag = "7")]
     pub rank: u64,
     /// The generations that a candidate replaces, with their last renewals.

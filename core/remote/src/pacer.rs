@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use highwater_base::time::Instant;
 
-/// See the [module](self).
+/// A rate limiter that delays each transfer by the time that the earlier ones take at the quota.
 #[derive(Debug, Default)]
 pub struct Pacer {
     bytes_per_s: u64,
-    /// When the transfers so far are paid for.
+    /// When the next transfer may begin without exceeding the quota.
     free_at: Instant,
 }
 

@@ -31,7 +31,7 @@ use crate::names;
 /// Each point has a key of its own, so one nonce suffices.
 const NONCE: [u8; 12] = [0; 12];
 
-/// See the [module](self).
+/// A cluster's metadata and a consistent cut of its logs, from which a new cluster can be restored.
 #[derive(Clone, PartialEq, prost::Message)]
 #[prost(skip_debug)]
 pub struct RestorePoint {
@@ -163,10 +163,12 @@ impl RestorePoint {
         self.logs.iter().filter_map(|log| log.pointer.clone()).chain(uncut)
     }
 
-    /// Puts it and its data keys under the first of `masters`. Returns whether that has changed it.
+    /// Rewraps the point and its data keys with the first of `masters`. Returns whether anything changed.
     pub fn rewrap(&mut self, masters: &MasterKeys) -> bool {
         let first = masters.iter().next().map(|key| key.id().0);
-        let mut is_changed = std::mem::replace(&mut self.cluster.master_key, first) != first;
+        let mut is_changed = self.cluster.master_key != first;
+        self.cluster.master_key = first;
+
         for value in &mut self.cluster.records {
             if let Some(Record::DataKey(key)) = decode(value)
                 && let Some(rewrapped) = key.rewrapped(masters).filter(|rewrapped| *rewrapped != key)
@@ -286,7 +288,7 @@ impl fmt::Debug for RestorePoint {
 /// The topic keys that limit retention.
 pub const RETENTION_KEYS: [&str; 2] = ["retention.bytes", "retention.ms"];
 
-/// Compares two values of such a key.
+/// Whether `value` retains more than `other`, for one of the [`RETENTION_KEYS`]. A value of -1 is unlimited.
 pub fn retains_longer(value: &str, other: &str) -> bool {
     let limit = |value: &str| value.parse().unwrap_or(u64::MAX);
     limit(value) > limit(other)

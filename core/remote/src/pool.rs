@@ -22,12 +22,12 @@ pub(crate) const IDLE: Duration = Duration::from_secs(10);
 pub(crate) const ABANDONED: Duration = Duration::from_secs(300);
 
 /// The pause between two evictions of blocks that may still have a reader.
-const BLOCK_TURN: Duration = Duration::from_millis(250);
+const BLOCK_EVICTION_PAUSE: Duration = Duration::from_millis(250);
 
 /// The pause before a failed load is repeated.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// The loads at a time. Read-ahead leaves a quarter of them to reads.
+/// The most concurrent loads. Read-ahead leaves a quarter of them to reads.
 const LOADS_MAX: usize = 64;
 
 /// One lookup can need so many values at once, so they fit whatever their size.
@@ -73,8 +73,8 @@ pub(crate) struct Pool<V> {
     /// The slots that are not being loaded, in the order of eviction.
     order: BTreeSet<(Rank, Key)>,
     /// The pause between two reads that evict an unfinished value, and its end.
-    turn: Duration,
-    next_turn: Instant,
+    eviction_pause: Duration,
+    next_eviction_at: Instant,
 }
 
 #[derive(Debug)]
@@ -99,13 +99,13 @@ impl<V: Clone> Pool<V> {
             bytes: 0,
             slots: BTreeMap::new(),
             order: BTreeSet::new(),
-            turn: Duration::ZERO,
-            next_turn: Instant::default(),
+            eviction_pause: Duration::ZERO,
+            next_eviction_at: Instant::default(),
         }
     }
 
     pub fn of_blocks(capacity: u64) -> Self {
-        Self { turn: BLOCK_TURN, ..Self::new(capacity) }
+        Self { eviction_pause: BLOCK_EVICTION_PAUSE, ..Self::new(capacity) }
     }
 
     pub fn capacity(&self) -> u64 {
@@ -114,7 +114,9 @@ impl<V: Clone> Pool<V> {
 
     /// Changes the capacity, and evicts what a smaller one cannot hold.
     pub fn resize(&mut self, capacity: u64) {
-        let is_smaller = capacity < std::mem::replace(&mut self.capacity, capacity);
+        let is_smaller = capacity < self.capacity;
+        self.capacity = capacity;
+
         while let Some(&(_, key)) = self.order.first().filter(|_| is_smaller && self.bytes > capacity) {
             self.remove(key);
         }
@@ -178,22 +180,25 @@ impl<V: Clone> Pool<V> {
         }
     }
 
+    /// Evicts values until `bytes` more fit. Returns false if too few may be evicted for this `need`.
     fn make_space(&mut self, now: Instant, bytes: u64, need: Need) -> bool {
-        let has_turn = self.next_turn <= now;
+        let has_pause_ended = self.next_eviction_at <= now;
         while self.bytes.saturating_add(bytes) > self.capacity {
             if need == Need::Read && self.slots.len() < SLOTS_MIN {
                 break;
             }
+
             let may_evict = |(rank, key): &&(Rank, Key)| match (rank, need) {
                 (Rank::Finished(_), _) => true,
                 (Rank::Used(at), Need::Read) => {
-                    *at + ABANDONED <= now || has_turn && self.slots[key].loaded_at + HOLD <= now
+                    *at + ABANDONED <= now || has_pause_ended && self.slots[key].loaded_at + HOLD <= now
                 }
                 (Rank::Used(at), Need::ReadAhead) => *at + IDLE <= now,
             };
             let Some(&(rank, key)) = self.order.iter().take(LOADS_MAX).find(may_evict) else { return false };
+
             if need == Need::Read && matches!(rank, Rank::Used(_)) {
-                self.next_turn = now + self.turn;
+                self.next_eviction_at = now + self.eviction_pause;
             }
             self.remove(key);
         }
@@ -247,7 +252,7 @@ mod tests {
         let later = START + IDLE;
         assert_eq!(pool.reserve(later, key(4), 0, Need::Read), Reservation::Granted);
         assert_eq!(pool.reserve(later, key(5), 0, Need::Read), Reservation::Denied);
-        assert_eq!(pool.reserve(later + BLOCK_TURN, key(5), 0, Need::Read), Reservation::Granted);
+        assert_eq!(pool.reserve(later + BLOCK_EVICTION_PAUSE, key(5), 0, Need::Read), Reservation::Granted);
     }
 
     #[test]

@@ -71,7 +71,7 @@ pub enum Operation {
         /// Its contents.
         parts: Vec<Bytes>,
     },
-    /// The same for a small object, but only if it is still as expected. Otherwise [`StoreError::Conflict`].
+    /// Stores a small object if its contents are still as expected, and fails with [`StoreError::Conflict`] if not.
     Swap {
         /// The object's name.
         name: String,

@@ -19,7 +19,7 @@ const WINDOW_BLOCKS_MAX: usize = 48;
 /// The tiered records of one partition.
 #[derive(Clone, Debug)]
 pub struct Source {
-    /// Its pointer.
+    /// The partition's pointer to its manifest.
     pub log: Arc<RemoteLog>,
     /// Its keys, if it is encrypted.
     pub keys: Option<PartitionKeys>,
@@ -73,6 +73,7 @@ impl Cache {
         let matches = |span: &Span| span.max_timestamp >= timestamp && span.base < source.local_start;
         let mut slices = Vec::new();
         let mut from = source.log.start;
+
         while let Some(extent) = self.first_extent(now, source, from, &matches)? {
             let footer = self.footer(now, source.log.id, &extent, Need::Read)?;
             for block in footer.blocks_from(from).iter().filter(|block| matches(&block.span)) {
@@ -103,10 +104,12 @@ impl Cache {
     ) -> Result<RemoteRead, Miss> {
         let extent = self.first_extent(now, source, offsets.start, &|_| true)?.ok_or(Miss::Failed)?;
         let footer = self.footer(now, source.log.id, &extent, Need::Read)?;
+
         let mut read = RemoteRead { end: offsets.start, ..RemoteRead::default() };
         for block in footer.blocks_from(offsets.start) {
             let is_first = read.slices.is_empty();
             let key = (extent.object, block.position);
+            // Only the first block is worth waiting for. A later miss just shortens the response.
             let loaded = match is_first {
                 true => Ok(self.block(now, source, &extent, block, Need::Read)?),
                 false => self.blocks.get(now, key),
@@ -120,6 +123,8 @@ impl Cache {
             if end < block.span.end {
                 break;
             }
+
+            // The reader has consumed a whole block, so it is probably sequential.
             self.blocks.finish(now, key);
             self.grow_window(now, source);
         }
@@ -143,6 +148,7 @@ impl Cache {
         let Some(root) = source.log.manifest.root.filter(|_| matches(&source.log.manifest.total)) else {
             return Ok(None);
         };
+
         let root = self.manifest(now, source.log.id, root)?;
         for entry in root.entries_from(offset).iter().filter(|entry| matches(&entry.span)) {
             if !entry.is_page() {
@@ -184,6 +190,7 @@ impl Cache {
             }
 
             footers_left += 1;
+            // The extent's blocks are unknown until its footer is loaded, so it counts as one block.
             if footer.is_err() {
                 blocks_left -= 1;
                 bytes_left = bytes_left.saturating_sub(extent.span.bytes);

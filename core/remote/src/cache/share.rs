@@ -8,7 +8,7 @@ use highwater_base::time::Instant;
 use super::Cache;
 use crate::pool::ABANDONED;
 
-/// One shard's view of that division.
+/// One shard's share of the memory for blocks: an equal part while it reads, and none otherwise.
 #[derive(Debug, Default)]
 pub(super) struct MemoryShare {
     total_bytes: u64,
@@ -30,13 +30,17 @@ impl MemoryShare {
 }
 
 impl Cache {
-    /// Whether this shard reads, if the others have to be told.
+    /// Whether this shard reads from the bucket, if that has changed since it last informed the other shards.
     pub fn take_announcement(&mut self, now: Instant) -> Option<bool> {
-        self.share.read_at.take_if(|at| *at + ABANDONED <= now);
+        if self.share.read_at.is_some_and(|at| at + ABANDONED <= now) {
+            self.share.read_at = None;
+        }
         self.blocks.resize(self.share.bytes());
 
         let is_reading = self.share.read_at.is_some();
-        (std::mem::replace(&mut self.share.is_announced, is_reading) != is_reading).then_some(is_reading)
+        let has_changed = self.share.is_announced != is_reading;
+        self.share.is_announced = is_reading;
+        has_changed.then_some(is_reading)
     }
 
     /// Handles another shard's announcement.

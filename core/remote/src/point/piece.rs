@@ -1,7 +1,7 @@
 //! The encryption of pieces.
 //!
-//! Nobody has asked for a compacted topic to be uploaded, and Connect keeps passwords in one. So with a master key, the
-//! pieces of such a log are encrypted with a key that only its restore points have.
+//! Restore points upload compacted topics even if they are not tiered, and Connect keeps passwords in one. With a
+//! master key, the pieces of such a log are therefore encrypted with a key that only its restore points have.
 
 use bytes::Bytes;
 use highwater_metadata::features::has_bucket_leases;
@@ -29,7 +29,7 @@ pub fn encrypt(key: &[u8], piece: &Entry, parts: Vec<Bytes>) -> Vec<Bytes> {
     vec![bytes.into(), Bytes::copy_from_slice(&tag)]
 }
 
-/// The inverse; `None` if the object is corrupt.
+/// Decrypts a stored piece; `None` if the object is corrupt.
 pub fn decrypt(key: &[u8], piece: &Entry, stored: Bytes) -> Option<Bytes> {
     let Some(cipher) = cipher(key, piece) else { return Some(stored) };
     let (encrypted, tag) = stored.split_last_chunk()?;
