@@ -77,7 +77,9 @@ impl OffsetMap {
 
     /// Grows the map. False if it is at its limit.
     fn grow(&mut self) -> bool {
-        let wanted = (self.slots.len() * 2).clamp(SLOTS_MIN, self.slots_max);
+        // The last step may be larger than a doubling, so that the old slots are at most half as many as the new.
+        let doubled = (self.slots.len() * 2).max(SLOTS_MIN);
+        let wanted = if doubled * 2 > self.slots_max { self.slots_max } else { doubled };
         if wanted == self.slots.len() {
             return false;
         }
@@ -116,6 +118,18 @@ impl fmt::Debug for OffsetMap {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_old_and_the_new_slots_together_stay_within_the_limit() {
+        for bytes_max in [10_000, 37_000, 1 << 17] {
+            let mut map = OffsetMap::new(bytes_max, 7, Offset(0));
+            let mut before = 0;
+            while map.grow() {
+                assert!((before + map.slots.len()) * size_of::<Slot>() <= bytes_max as usize, "{bytes_max}");
+                before = map.slots.len();
+            }
+        }
+    }
 
     #[test]
     fn the_newest_offset_of_every_key_is_known() {
