@@ -50,7 +50,7 @@ pub fn prepare(
     let listener = password_listener(config).filter(|_| listed::may_bootstrap(config));
     let Some((listener, mechanism)) = listener else { return Ok(()) };
     let path = directory.join(FILE);
-    let mut nonces = Nonces::new(&highwater_entropy::seed::<32>()?);
+    let mut nonces = Nonces::new(&highwater_os::seed::<32>()?);
     if !path.exists() && !directory.join(META_FILE).exists() {
         let certificate = config.tls.get(&listener.name).and_then(|tls| match tls.keystore {
             Some(_) => crate::tls::certificate_to_trust(tls),

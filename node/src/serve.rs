@@ -13,6 +13,7 @@ use highwater_core::controller::ControllerShard;
 use highwater_core::ids::BootId;
 use highwater_core::outbox::Halt;
 use highwater_core::shard::Shard;
+use highwater_program::logging;
 use highwater_store::{Location, Store};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use slog::{Logger, debug, info, warn};
@@ -46,7 +47,7 @@ pub fn run(args: &ServeArgs) -> Exit {
         Ok(loaded) => loaded,
         Err(refused) => return fail_without_log(refused, Exit::Usage),
     };
-    let (log, _flushed_when_dropped) = match highwater_logging::start(log_settings(&loaded.config)) {
+    let (log, _flushed_when_dropped) = match logging::start(log_settings(&loaded.config)) {
         Ok(logger) => logger,
         Err(error) => return fail_without_log(format!("{error}; {}", host::EXHAUSTION_REMEDY), Exit::Failed),
     };
@@ -81,7 +82,7 @@ fn print_checked(loaded: &Loaded) -> Exit {
     }
 }
 
-fn log_settings(config: &BrokerConfig) -> highwater_logging::Settings {
+fn log_settings(config: &BrokerConfig) -> logging::Settings {
     let level = match config.log_level {
         LogLevel::Error => slog::Level::Error,
         LogLevel::Warn => slog::Level::Warning,
@@ -89,7 +90,7 @@ fn log_settings(config: &BrokerConfig) -> highwater_logging::Settings {
         LogLevel::Debug => slog::Level::Debug,
         LogLevel::Trace => slog::Level::Trace,
     };
-    highwater_logging::Settings { is_json: config.log_format == LogFormat::Json, level, ..Default::default() }
+    logging::Settings { is_json: config.log_format == LogFormat::Json, level, ..Default::default() }
 }
 
 /// Unlike `eprintln!`, this does not panic if standard error cannot be written.
@@ -230,7 +231,7 @@ fn open_storage(setup: &Setup) -> DataDirectory {
 
 /// Entropy for one start of a shard.
 fn seed() -> Result<[u8; 32], Halt> {
-    highwater_entropy::seed().map_err(|error| Halt::Io { action: "cannot read", path: "random bytes".into(), error })
+    highwater_os::seed().map_err(|error| Halt::Io { action: "cannot read", path: "random bytes".into(), error })
 }
 
 /// Connections and segments each hold a descriptor: take as many as the system allows.

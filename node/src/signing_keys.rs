@@ -5,6 +5,8 @@
 //! * Anyone can present a token, so tokens cause at most one fetch per `DEMAND_INTERVAL`, and delay other
 //!   authentications by at most `DEMAND_WAIT_MAX` in that time.
 
+mod jwt;
+
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -14,11 +16,11 @@ use std::{io, thread};
 use highwater_core::Input;
 use highwater_core::config::{BearerConfig, BrokerConfig};
 use highwater_http_client as http;
-use highwater_jwt::KeySet;
 use highwater_security::Secret;
 use highwater_security::sasl::{BearerRules, SigningKeys, TokenError};
 use slog::{Logger, info, warn};
 
+use self::jwt::KeySet;
 use crate::shard::{InboxSender, Message};
 
 /// How soon the keys are asked for again after a failure.

@@ -58,8 +58,7 @@ impl PropertiesOption {
         let mut config = ClientConfig::new(named.unwrap_or(&local).to_vec());
         config.client_id = file.client_id.unwrap_or_else(|| "highwater-cli".to_owned());
         config.login = file.login;
-        config.seed =
-            u64::from_le_bytes(highwater_entropy::seed().expect("getrandom works once the kernel runs processes"));
+        config.seed = u64::from_le_bytes(highwater_os::seed().expect("getrandom works once the kernel runs processes"));
         config
     }
 

@@ -1,4 +1,4 @@
-//! HTTP requests and responses as values, route tables and OpenAPI.
+//! HTTP requests and responses as values, route tables, OpenAPI and Prometheus's text format.
 //!
 //! A service is a function from a [`Request`] to a [`Response`], so it runs under `highwater-http-server` and in the
 //! simulator alike. It declares its routes once, as an [`Api`]. [`Api::resolve`] checks a request against that table
@@ -13,6 +13,7 @@ mod media;
 mod message;
 mod openapi;
 pub mod percent;
+pub mod prometheus;
 mod resolve;
 mod stream;
 #[cfg(test)]

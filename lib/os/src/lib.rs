@@ -1,4 +1,4 @@
-//! The system calls that only Linux has, and their portable substitutes.
+//! The system calls that only Linux has, and their portable substitutes. Random seeds come from [`seed`].
 //!
 //! Two modules export the same names, and the crate exports those of one. Production uses `linux`. [`portable`] is for
 //! development on macOS: it is as durable, but has no direct I/O, io_uring, preallocation or zero-copy sends.
@@ -7,6 +7,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod entropy;
 #[cfg(target_os = "linux")]
 pub mod linux;
 pub mod portable;
@@ -16,6 +17,7 @@ use std::io::IoSlice;
 
 use rustix::io::Errno;
 
+pub use self::entropy::seed;
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 pub use self::linux::*;
 #[cfg(any(not(target_os = "linux"), feature = "portable"))]

@@ -4,9 +4,10 @@ use std::fmt::Display;
 use std::io::{self, Write as _};
 
 use highwater_base::config::secrets::without_secret_arguments;
-use highwater_terminal::sanitize::one_line;
 
 use crate::exit::Exit;
+
+use crate::terminal::sanitize::one_line;
 
 /// Why a command fails.
 #[derive(Debug, PartialEq, Eq)]

@@ -4,11 +4,11 @@ use std::net::IpAddr;
 
 use clap::Subcommand;
 use highwater_client_machine::{Target, admin};
+use highwater_program::terminal::table::{Table, print_line};
 use highwater_security::Principal;
 use highwater_security::acl::{
     AclFilter, NameMatch, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD, reserved,
 };
-use highwater_terminal::table::{Table, print_line};
 use highwater_wire::ExplainAccessRequest;
 use highwater_wire::create_acls::AclCreation;
 use highwater_wire::delete_acls::{DeleteAclsFilter, DeleteAclsMatchingAcl};

@@ -11,8 +11,8 @@ use highwater_client::{Clock, Session};
 use highwater_client_machine::admin::offsets::LATEST;
 use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position, Target, TopicPartition, admin};
 use highwater_program::signals::Signals;
+use highwater_program::terminal::sanitize::one_line;
 use highwater_security::acl::reserved::AUDIT_TOPIC;
-use highwater_terminal::sanitize::one_line;
 use highwater_wire::ErrorCode;
 use highwater_wire::metadata::MetadataResponsePartition;
 

@@ -6,7 +6,7 @@ use clap::Subcommand;
 use highwater_base::ids::BrokerId;
 use highwater_client::Session;
 use highwater_client_machine::{Target, admin};
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 use highwater_wire::{DrainBrokerRequest, ErrorCode, RevokeNodeRequest, UnregisterBrokerRequest};
 use serde::Serialize;
 

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use highwater_client_machine::Target;
 use highwater_client_machine::admin::configs::Resource;
-use highwater_terminal::table::{Table, print_line};
+use highwater_program::terminal::table::{Table, print_line};
 use highwater_wire::describe_configs::DescribeConfigsResourceResult;
 use serde::Serialize;
 

@@ -7,7 +7,7 @@ use highwater_base::ids::BrokerId;
 use highwater_client::Session;
 use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::{Target, admin};
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_configs::DescribeConfigsResourceResult;
 use serde::Serialize;

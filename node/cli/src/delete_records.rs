@@ -7,7 +7,7 @@ use highwater_base::ids::{BrokerId, PartitionIndex};
 use highwater_client::Session;
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
 use highwater_client_machine::{Isolation, Position, Target, TopicPartition, admin};
-use highwater_terminal::table::Table;
+use highwater_program::terminal::table::Table;
 use highwater_wire::metadata::MetadataResponseTopic;
 use serde::{Deserialize, Serialize};
 

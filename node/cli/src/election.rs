@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::{Target, TopicPartition, admin};
-use highwater_terminal::table::{counted, print_line};
+use highwater_program::terminal::table::{counted, print_line};
 use highwater_wire::ErrorCode;
 use highwater_wire::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 use serde::Serialize;

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use highwater_client::Session;
 use highwater_client_machine::Target;
-use highwater_terminal::table::{Table, print_line};
+use highwater_program::terminal::table::{Table, print_line};
 use highwater_wire::api_versions::ApiVersionsRequest;
 use highwater_wire::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
 use serde::Serialize;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use highwater_client_machine::TopicPartition;
-pub use highwater_terminal::json::{print, write_line};
+pub use highwater_program::terminal::json::{print, write_line};
 use highwater_wire::records::Record;
 use serde::ser::Error as _;
 use serde::{Serialize, Serializer};

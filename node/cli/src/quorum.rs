@@ -6,7 +6,7 @@ use clap::Subcommand;
 use highwater_client::{Session, SessionError};
 use highwater_client_machine::admin::cluster::describe_quorum;
 use highwater_client_machine::{CallError, Target};
-use highwater_terminal::table::Table;
+use highwater_program::terminal::table::Table;
 use highwater_wire::add_raft_voter::{self, AddRaftVoterRequest};
 use highwater_wire::describe_quorum::{DescribeQuorumResponse, ReplicaState};
 use highwater_wire::{AnyRequest, ErrorCode, RemoveRaftVoterRequest, RequestMessage, Uuid};

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use highwater_client_machine::{Target, admin};
 use highwater_metadata::quota::{Entity, QuotaKind};
-use highwater_terminal::table::Table;
+use highwater_program::terminal::table::Table;
 use highwater_wire::alter_client_quotas::OpData;
 use serde_json::json;
 

@@ -7,7 +7,7 @@ use highwater_formats::registry_client::{MEDIA_TYPE, RegistryClient, RegistryErr
 use highwater_http::{Method, Response};
 use highwater_http_client::Endpoint;
 use highwater_platform::PlatformError;
-use highwater_terminal::sanitize::printable;
+use highwater_program::terminal::sanitize::printable;
 
 use super::error::CliError;
 use super::options::usage;

@@ -3,9 +3,9 @@
 use clap::Subcommand;
 use highwater_client::Session;
 use highwater_client_machine::Target;
+use highwater_program::terminal::table::{Table, print_line};
 use highwater_security::Principal;
 use highwater_security::sasl::token_password;
-use highwater_terminal::table::{Table, print_line};
 use highwater_wire::create_delegation_token::TokenPrincipal;
 use highwater_wire::describe_delegation_token::DescribedDelegationToken;
 use highwater_wire::{

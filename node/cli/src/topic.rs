@@ -8,7 +8,7 @@ use highwater_client::Session;
 use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
 use highwater_client_machine::{Target, TopicPartition, admin};
-use highwater_terminal::table::{Table, counted, list, print_line};
+use highwater_program::terminal::table::{Table, counted, list, print_line};
 use highwater_wire::create_topics::CreatableTopic;
 use highwater_wire::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 use highwater_wire::{ErrorCode, Uuid};

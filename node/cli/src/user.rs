@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use highwater_client_machine::{Target, admin};
+use highwater_program::terminal::table::{Table, print_line};
 use highwater_security::Secret;
 use highwater_security::acl::AclFilter;
 use highwater_security::sasl::{Hash, Mechanism, Nonces};
-use highwater_terminal::table::{Table, print_line};
 use highwater_text::text_file;
 use highwater_wire::delete_acls::DeleteAclsFilter;
 use highwater_wire::describe_user_scram_credentials::DescribeUserScramCredentialsResult;
@@ -76,8 +76,8 @@ async fn create(
     may_replace: bool,
     output: Option<&Path>,
 ) -> Result<(), CliError> {
-    let seed = highwater_entropy::seed::<32>()
-        .map_err(|error| CliError::Failed(format!("cannot generate a salt: {error}")))?;
+    let seed =
+        highwater_os::seed::<32>().map_err(|error| CliError::Failed(format!("cannot generate a salt: {error}")))?;
     let mut nonces = Nonces::new(&seed);
     let password = file.map_or_else(|| Ok(nonces.draw().into()), read_password)?;
     if !may_replace && !users(options, Some(name)).await?.is_empty() {

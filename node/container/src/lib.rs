@@ -33,7 +33,7 @@ use std::process;
 
 use highwater_program::exit::Exit;
 use highwater_program::failure::{self, Failure};
-use highwater_terminal::sanitize::one_line;
+use highwater_program::terminal::sanitize::one_line;
 use highwater_wire::Uuid;
 
 pub use self::front::Front;
@@ -149,7 +149,7 @@ fn warn(message: impl Display) {
 }
 
 fn random_id() -> Result<String, Failure> {
-    let bits = u128::from_be_bytes(highwater_entropy::seed().map_err(Failure::failed)?);
+    let bits = u128::from_be_bytes(highwater_os::seed().map_err(Failure::failed)?);
     // Without its first bit, the id cannot begin with a dash and be taken for a flag.
     Ok(Uuid(bits >> 1).to_string())
 }

@@ -14,8 +14,8 @@ use highwater_client::Clock;
 use highwater_core::config::{BrokerConfig, Configs};
 use highwater_core::remote::point::{LogCopy, RestorePoint};
 use highwater_core::restore::{self, Founder, Plan, RestoreError, RestoreOptions, Restored, Selection};
+use highwater_program::terminal::table::{counted, print_line};
 use highwater_store::Store;
-use highwater_terminal::table::{counted, print_line};
 use serde::Serialize;
 
 use self::journal::{Entries, Journal};
@@ -195,7 +195,7 @@ impl RestoreArgs {
             allows_missing: self.allow_missing,
             keeps_expired: self.keep_expired,
         };
-        Ok(Founder { config: Arc::new(config), seed: highwater_entropy::seed()?, now: Clock::start().now(), options })
+        Ok(Founder { config: Arc::new(config), seed: highwater_os::seed()?, now: Clock::start().now(), options })
     }
 }
 

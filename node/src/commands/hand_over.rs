@@ -5,7 +5,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
 use highwater_cli::error::CliError;
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 
 /// Accepts any arguments, including `--help`.
 #[derive(Debug, clap::Args)]

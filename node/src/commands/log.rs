@@ -18,7 +18,7 @@ use highwater_core::log::inspect::{self, Finding, Found, FoundBatch, SegmentRead
 use highwater_core::log::{OpenLogError, RecoveryPoints};
 use highwater_core::metadata::METADATA_PARTITION;
 use highwater_core::partition::directory;
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 use highwater_wire::records::{ControlType, Marker, TimestampType, records};
 use serde::Serialize;
 

@@ -3,7 +3,7 @@
 use std::io::{self, Write as _};
 
 use highwater_cli::error::CliError;
-use highwater_metrics::Kind;
+use highwater_http::prometheus::Kind;
 use serde_json::{Value, json};
 
 use crate::metrics::table::{METRICS, Metric};

@@ -15,7 +15,7 @@ use highwater_core::controller::{METADATA_LOG, RecoveredQuorum, recover_quorum, 
 use highwater_core::disk::LogPath;
 use highwater_core::log::Dirty;
 use highwater_core::outbox::Halt;
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 use serde::Serialize;
 
 use crate::data_dir::{DataDir, DataDirError};

@@ -22,7 +22,7 @@ use highwater_core::log::inspect;
 use highwater_core::log::reencryption::{self, ReencryptError};
 use highwater_core::partition::directory;
 use highwater_core::{Disk, wal};
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 use serde::Serialize;
 
 use super::data_keys::{DataKeys, KeyArgs};
@@ -124,7 +124,7 @@ impl Reencryption {
                 Ok(true) => match self.keys.of_log(log)? {
                     Some(keys) => {
                         self.maybe_raise_format()?;
-                        let random = highwater_entropy::seed().map_err(|error| failed(&root, error))?;
+                        let random = highwater_os::seed().map_err(|error| failed(&root, error))?;
                         self.replace(&segment, Encryptor::new(keys, u128::from_be_bytes(random)))
                     }
                     None => {

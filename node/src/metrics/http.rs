@@ -3,9 +3,9 @@
 use std::net::{IpAddr, TcpListener};
 use std::time::Duration;
 
+use highwater_http::prometheus::MEDIA_TYPE;
 use highwater_http::{Method, Request, Response};
 use highwater_http_server::{Config, Credentials, Rejection, Service};
-use highwater_metrics::MEDIA_TYPE;
 use highwater_security::Principal;
 use slog::Logger;
 

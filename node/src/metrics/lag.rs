@@ -171,7 +171,7 @@ impl HighWatermarks {
         let config = ClientConfig {
             client_id: format!("broker-{}", self.config.node_id),
             login: self.config.access.node_login.clone(),
-            seed: u64::from_ne_bytes(highwater_entropy::seed().ok()?),
+            seed: u64::from_ne_bytes(highwater_os::seed().ok()?),
             ..ClientConfig::new(vec![address])
         };
         Some(Session::with_connector(&config, self.dialer.connector().clone()))

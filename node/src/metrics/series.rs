@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use highwater_core::measure::Histogram;
-use highwater_metrics::{Family, Label};
+use highwater_http::prometheus::{Family, Label};
 
 /// Writes lines of one metric.
 pub(super) struct Series<'a> {

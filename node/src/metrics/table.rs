@@ -12,7 +12,7 @@ use highwater_core::ids::{PartitionId, TopicId};
 use highwater_core::measure::{Gauge, LogMeasures, Measures, ProduceLatency, ShareCounters, ShareMeasures, Traffic};
 use highwater_core::metadata::Image;
 use highwater_core::metadata::racks::{RackRisks, Subject};
-use highwater_metrics::{Family, Kind};
+use highwater_http::prometheus::{Family, Kind};
 use highwater_rest::Rejections;
 use highwater_store::Store;
 

@@ -92,7 +92,7 @@ pub fn serve(
     let tls = setup.tls.listener(config.http.security_listener).cloned();
     let signing_keys = issuers.of_listener(&config.listeners[config.http.security_listener].name);
 
-    let salt = highwater_entropy::seed()?;
+    let salt = highwater_os::seed()?;
     let brokers = Brokers { images: images.clone(), shards: shards.to_vec(), dialer, log: log.clone() };
     let policy =
         BrowserPolicy { hosts: config.http.allowed_hosts.clone(), cors_origins: config.http.cors_origins.clone() };

@@ -109,7 +109,7 @@ impl PlatformApi {
         let authority = pem::parse(authority.unwrap_or_default()).map_err(internal)?.into_contents();
 
         let now_ms = self.host.now().wall.0;
-        let mut nonces = Nonces::new(&highwater_entropy::seed::<32>().map_err(internal)?);
+        let mut nonces = Nonces::new(&highwater_os::seed::<32>().map_err(internal)?);
         let user = format!("{}-{:012x}", role.kind.name(), self.host.random() >> 16);
         let invitation = Invitation { user, role, end_ms: now_ms + i64::from(valid_ms), secret: nonces.draw() };
 

@@ -160,7 +160,7 @@ impl Driver {
     /// Runs the registry until the broker stops.
     async fn run(mut self) -> Option<()> {
         let image = self.surroundings.brokers.images.wait_for(Option::is_some).await.ok()?.clone()?;
-        let seed = u64::from_ne_bytes(highwater_entropy::seed().expect("the shards have read entropy before"));
+        let seed = u64::from_ne_bytes(highwater_os::seed().expect("the shards have read entropy before"));
         let mut registry = Registry::new(image, own_address(), seed);
 
         // After a panic, the shards still have a validator that nobody would update.

@@ -29,7 +29,7 @@ impl Runtime for ProxyHost {
     }
 
     fn random(&self) -> u64 {
-        u64::from_ne_bytes(highwater_entropy::seed().expect("the shards have read entropy before"))
+        u64::from_ne_bytes(highwater_os::seed().expect("the shards have read entropy before"))
     }
 
     fn sleep_until(&self, at: Instant) -> Task<'static, ()> {

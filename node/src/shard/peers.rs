@@ -209,6 +209,6 @@ impl PeerConnections {
 }
 
 fn nonce() -> Result<String, String> {
-    let random = highwater_entropy::seed().map_err(|error| error.to_string())?;
+    let random = highwater_os::seed().map_err(|error| error.to_string())?;
     Ok(format!("{:032x}", u128::from_ne_bytes(random)))
 }

@@ -118,7 +118,7 @@ impl Folder {
         ensure_directory(&uploads)?;
         remove_abandoned(&uploads)?;
 
-        let temporary = uploads.join(format!("{:032x}", u128::from_le_bytes(highwater_entropy::seed()?)));
+        let temporary = uploads.join(format!("{:032x}", u128::from_le_bytes(highwater_os::seed()?)));
         let written = self.create_file(&temporary).and_then(|file| write(file, parts));
         if let Err(error) = written.and_then(|()| self.publish(&temporary, &target)) {
             // If this fails too, a later request removes the file.

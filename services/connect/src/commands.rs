@@ -13,14 +13,14 @@ use highwater_http::percent::encode;
 use highwater_http_client::Endpoint;
 use highwater_platform::Kind;
 use highwater_program::exit::Exit;
-use highwater_terminal::json;
-use highwater_terminal::table::{Table, print_line};
+use highwater_program::terminal::json;
+use highwater_program::terminal::table::{Table, print_line};
 use highwater_text::text_file;
 use serde_json::{Value, json};
 
 use crate::files;
 use highwater_program::failure::Failure;
-use highwater_terminal::sanitize::one_line;
+use highwater_program::terminal::sanitize::one_line;
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {

@@ -8,9 +8,9 @@ use highwater_connect_api::{Error, ErrorKind};
 use highwater_connect_mirror::{Finding, Progress, Report, compare};
 use highwater_connect_worker::Scope;
 use highwater_program::failure::Failure;
-use highwater_terminal::json;
-use highwater_terminal::sanitize::one_line;
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::json;
+use highwater_program::terminal::sanitize::one_line;
+use highwater_program::terminal::table::print_line;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 

@@ -23,7 +23,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::task::{LocalSet, spawn_local};
 
 use crate::providers::Providers;
-use highwater_terminal::sanitize::one_line;
+use highwater_program::terminal::sanitize::one_line;
 
 /// The stack size of a plug-in's thread. It equals the main thread's, so that a value that can be validated can also be
 /// converted.
@@ -76,7 +76,7 @@ impl Runtime for ThreadHost {
     }
 
     fn random(&self) -> u64 {
-        u64::from_le_bytes(highwater_entropy::seed().expect("getrandom works once the kernel runs processes"))
+        u64::from_le_bytes(highwater_os::seed().expect("getrandom works once the kernel runs processes"))
     }
 
     fn sleep_until(&self, at: Instant) -> Pending<'static, ()> {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use highwater_connect_api::{Config, Plugins};
-use highwater_terminal::sanitize::one_line;
+use highwater_program::terminal::sanitize::one_line;
 use slog::{Logger, warn};
 
 /// The built-in connectors, transforms, predicates and converters.

@@ -8,9 +8,10 @@ use highwater_connect_api::{Error, Plugins};
 use highwater_connect_worker::{Host, Level, Mode, Worker};
 use highwater_platform::Kind;
 use highwater_program::failure::Failure;
+use highwater_program::logging;
 use highwater_program::signals::Signals;
+use highwater_program::terminal::sanitize::one_line;
 use highwater_service_join::{JoinOptions, Membership};
-use highwater_terminal::sanitize::one_line;
 use slog::{Logger, info, warn};
 
 use crate::config::{Environment, Sources, WorkerConfig, host_name, invalid};
@@ -32,13 +33,13 @@ pub(crate) fn run(args: &Args, plugins: Plugins) -> Result<(), Failure> {
     let config = WorkerConfig::of_member(&args.sources, &Environment::read(), membership.as_ref())?;
     let cannot_start = |error| Failure::failed(format_args!("cannot start: {error}"));
 
-    let logging = highwater_logging::Settings {
+    let log_settings = logging::Settings {
         is_json: config.keys.string("log.format") == "json",
         // The worker filters its own lines, by levels that can change while it runs.
         level: slog::Level::Debug,
         library_level: library_level(&config),
     };
-    let (log, _flushed_when_dropped) = highwater_logging::start(logging).map_err(cannot_start)?;
+    let (log, _flushed_when_dropped) = logging::start(log_settings).map_err(cannot_start)?;
     for warning in config.warnings() {
         warn!(log, "{}", one_line(&warning));
     }

@@ -192,7 +192,9 @@ impl Routes {
 
     async fn metrics(&self, Caller { principal, address, permissions, .. }: Caller<'_>) -> Response {
         match permissions.allows(&Permission::DescribeClusterConfigs).await {
-            Ok(true) => Response::new(200, highwater_metrics::MEDIA_TYPE, metrics::render(&self.worker, &self.audit)),
+            Ok(true) => {
+                Response::new(200, highwater_http::prometheus::MEDIA_TYPE, metrics::render(&self.worker, &self.audit))
+            }
             Ok(false) => {
                 let message = format!("Metrics need the permission {}", Permission::DescribeClusterConfigs);
                 let record = Record::new(Interface::Connect, principal, address, "ReadMetrics", Outcome::Denied);

@@ -9,8 +9,9 @@ use highwater_connect_api::{Data, ErrorKind, Plugins, Record};
 use highwater_connect_converters::json::{DecimalFormat, Options, Writer};
 use highwater_connect_worker::{Mode, Sample, try_connector};
 use highwater_program::failure::Failure;
-use highwater_terminal::sanitize::one_line;
-use highwater_terminal::table::print_line;
+use highwater_program::logging;
+use highwater_program::terminal::sanitize::one_line;
+use highwater_program::terminal::table::print_line;
 use serde_json::json;
 use slog::warn;
 
@@ -59,12 +60,9 @@ fn sample(args: &Args, plugins: Plugins) -> Result<Vec<Sample>, Failure> {
     };
 
     let cannot_start = |error| Failure::failed(format_args!("cannot start: {error}"));
-    let logging = highwater_logging::Settings {
-        is_json: false,
-        level: slog::Level::Warning,
-        library_level: library_level(&config),
-    };
-    let (log, _flushed_when_dropped) = highwater_logging::start(logging).map_err(cannot_start)?;
+    let log_settings =
+        logging::Settings { is_json: false, level: slog::Level::Warning, library_level: library_level(&config) };
+    let (log, _flushed_when_dropped) = logging::start(log_settings).map_err(cannot_start)?;
 
     let process =
         Process { clock: Clock::start(), log: log.clone(), providers: config.providers.clone(), audit: Arc::default() };

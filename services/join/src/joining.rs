@@ -50,7 +50,7 @@ fn password(folder: &Folder, user: &str) -> Result<String, Failure> {
         return Ok(password.to_owned());
     }
 
-    let password = Nonces::new(&highwater_entropy::seed::<32>().map_err(Failure::failed)?).draw();
+    let password = Nonces::new(&highwater_os::seed::<32>().map_err(Failure::failed)?).draw();
     folder.write(ATTEMPT, &format!("{prefix}{password}"))?;
     Ok(password)
 }

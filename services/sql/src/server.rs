@@ -10,7 +10,9 @@ use highwater_http_access::{Interface, Listener, Listeners, Reporter, UNAUTHENTI
 use highwater_http_server::{Authorization, BrowserPolicy, Rejection};
 use highwater_platform::Kind;
 use highwater_program::failure::{Failure, invalid};
+use highwater_program::logging;
 use highwater_program::signals::Signals;
+use highwater_program::terminal::sanitize::{one_line, printable};
 use highwater_security::Principal;
 use highwater_service_join::{JoinOptions, Membership};
 use highwater_shares::{Share, Shares};
@@ -19,7 +21,6 @@ use highwater_sql_postgres::Limits;
 use highwater_sql_syntax::ast::Statement;
 use highwater_sql_syntax::{fail, split};
 use highwater_streams::internal::STACK_BYTES;
-use highwater_terminal::sanitize::{one_line, printable};
 use slog::{Logger, info, warn};
 use tokio::sync::watch;
 
@@ -84,7 +85,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let membership = args.join.membership(Kind::Sql)?;
     let config = Config::of_server(args.config.as_deref(), &args.sources, membership.as_ref())?;
     let cannot_start = |error| Failure::failed(format_args!("cannot start: {error}"));
-    let (log, _flushed_when_dropped) = highwater_logging::start(Default::default()).map_err(cannot_start)?;
+    let (log, _flushed_when_dropped) = logging::start(Default::default()).map_err(cannot_start)?;
     for warning in config.warnings() {
         warn!(log, "{}", one_line(&warning));
     }

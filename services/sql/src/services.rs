@@ -48,7 +48,7 @@ impl Environment for System {
     }
 
     fn random(&self) -> u64 {
-        u64::from_le_bytes(highwater_entropy::seed().expect("the kernel has random bytes"))
+        u64::from_le_bytes(highwater_os::seed().expect("the kernel has random bytes"))
     }
 }
 

@@ -12,11 +12,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use highwater_platform::{Kind, PlatformError, URL_KEY};
 use highwater_program::exit::Exit;
 use highwater_program::failure::Failure;
+use highwater_program::terminal::sanitize::printable;
 use highwater_sql_engine::{Error, Outcome, Output, Piece, Result, Sandbox, Session, Venue};
 use highwater_sql_postgres::{self as postgres, Caller, Scope};
 use highwater_sql_syntax::ast::Statement;
 use highwater_sql_syntax::{ErrorKind, fail, split};
-use highwater_terminal::sanitize::printable;
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::printer::{Format, Printer};

@@ -4,8 +4,8 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use highwater_program::failure::Failure;
+use highwater_program::terminal::sanitize::printable;
 use highwater_sql_engine::testing;
-use highwater_terminal::sanitize::printable;
 
 use crate::config::read;
 

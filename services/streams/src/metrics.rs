@@ -1,6 +1,6 @@
 //! An instance's metrics, in Prometheus's text format.
 
-use highwater_metrics::{Family, Kind};
+use highwater_http::prometheus::{Family, Kind};
 use highwater_streams_engine::{Deviations, Stats};
 
 /// A name after `highwater_streams_`, its meaning, and its value for one thread.

@@ -2,9 +2,9 @@
 
 use std::net::{IpAddr, TcpListener, ToSocketAddrs as _};
 
+use highwater_http::prometheus::MEDIA_TYPE;
 use highwater_http::{Method, Request, Response};
 use highwater_http_server::{Authorization, Credentials, Rejection, Service};
-use highwater_metrics::MEDIA_TYPE;
 use highwater_security::Principal;
 use highwater_streams_engine::Settings;
 use ring::digest::{SHA256, digest};

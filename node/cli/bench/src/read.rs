@@ -8,7 +8,7 @@ use highwater_cli::error::CliError;
 use highwater_cli::options::ClientOptions;
 use highwater_cli::{json, topic_metadata};
 use highwater_client_machine::{Command, Completion, Position, TopicPartition};
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 
 use crate::Throughput;
 

@@ -19,7 +19,7 @@ use highwater_cli::produce::Delivery;
 use highwater_cli::{json, topic_metadata};
 use highwater_client::Session;
 use highwater_client_machine::{Command, Completion, NewRecord};
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 use tokio::task::JoinSet;
 
 use crate::Throughput;
@@ -311,8 +311,8 @@ fn read_value(path: &Path) -> Result<Bytes, CliError> {
 fn noise() -> Result<Bytes, CliError> {
     let mut letters = Vec::with_capacity(NOISE_BYTES);
     while letters.len() < NOISE_BYTES {
-        let bytes: [u8; 256] = highwater_entropy::seed()
-            .map_err(|error| CliError::Failed(format!("cannot read random bytes: {error}")))?;
+        let bytes: [u8; 256] =
+            highwater_os::seed().map_err(|error| CliError::Failed(format!("cannot read random bytes: {error}")))?;
         letters.extend(bytes.map(|byte| b'A' + byte % 26));
     }
     Ok(letters.into())

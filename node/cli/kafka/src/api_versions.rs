@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use highwater_client::{Config, Session};
 use highwater_client_machine::Target;
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 use highwater_wire::api::Asker;
 use highwater_wire::api_versions::ApiVersion;
 use highwater_wire::metadata::MetadataResponseBroker;

@@ -1,6 +1,6 @@
 //! `kafka-cluster cluster-id`.
 
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 
 use crate::Tool;
 use crate::cluster::Cluster;

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use highwater_cli::error::{CliError, error_of};
 use highwater_client::SessionError;
 use highwater_client_machine::CallError;
-use highwater_terminal::sanitize::one_line;
+use highwater_program::terminal::sanitize::one_line;
 use highwater_wire::ErrorCode;
 
 use crate::java;

@@ -28,7 +28,7 @@ use std::path::Path;
 use std::pin::Pin;
 use std::process::ExitCode;
 
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 
 use self::error::{Result, ToolError, usage};
 use self::flags::{Arguments, Flag};

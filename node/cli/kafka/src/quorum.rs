@@ -1,7 +1,7 @@
 //! `kafka-metadata-quorum describe`.
 
 use highwater_client_machine::{Address, Target, admin};
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 use highwater_wire::Uuid;
 use highwater_wire::describe_quorum::{DescribeQuorumResponse, Listener, Node, PartitionData, ReplicaState};
 

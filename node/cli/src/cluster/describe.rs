@@ -1,6 +1,6 @@
 //! `cluster describe`.
 
-use highwater_terminal::table::{Table, print_line};
+use highwater_program::terminal::table::{Table, print_line};
 use highwater_wire::describe_cluster::{DescribeClusterBroker, DescribeClusterResponse};
 use serde::Serialize;
 

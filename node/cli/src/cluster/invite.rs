@@ -6,7 +6,7 @@ use highwater_client_machine::Target;
 use highwater_join_token::{Token, TokenSecret};
 use highwater_platform::messages::{Invite, Role};
 use highwater_platform::{Kind, PlatformError, is_loopback};
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 use highwater_wire::{ErrorCode, InviteNodeRequest, InviteNodeResponse};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};

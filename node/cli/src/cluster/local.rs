@@ -243,7 +243,7 @@ fn random_id() -> Result<String, CliError> {
 }
 
 fn random<const N: usize>() -> Result<[u8; N], CliError> {
-    highwater_entropy::seed().map_err(|error| CliError::Failed(format!("cannot read random bytes: {error}")))
+    highwater_os::seed().map_err(|error| CliError::Failed(format!("cannot read random bytes: {error}")))
 }
 
 #[cfg(test)]

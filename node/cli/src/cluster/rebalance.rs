@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_client_machine::TopicPartition;
-use highwater_terminal::table::{Table, counted, print_line};
+use highwater_program::terminal::table::{Table, counted, print_line};
 use serde::Serialize;
 
 use crate::admin::{Admin, Broker, Partition, Reassignment, Storage, partition_sizes, topics_of};

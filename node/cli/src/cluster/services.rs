@@ -1,8 +1,8 @@
 //! `cluster services` and `cluster revoke`: the workers of Connect and the SQL servers that have joined.
 
 use highwater_platform::messages::{Describe, Revoke};
-use highwater_terminal::sanitize::one_line;
-use highwater_terminal::table::{Table, print_line};
+use highwater_program::terminal::sanitize::one_line;
+use highwater_program::terminal::table::{Table, print_line};
 use serde_json::json;
 
 use crate::error::CliError;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use highwater_program::signals::Signals;
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 use tokio::process::Child;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};

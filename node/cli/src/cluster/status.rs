@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use highwater_client::Session;
 use highwater_client_machine::{ClientConfig, Target, admin};
-use highwater_terminal::table::{Table, print_line};
+use highwater_program::terminal::table::{Table, print_line};
 use highwater_wire::describe_cluster::DescribeClusterResponse;
 use rustix::process::Pid;
 use serde::Serialize;

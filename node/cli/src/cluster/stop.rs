@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 use tokio::time::{Instant, sleep};
 
 use super::Location;

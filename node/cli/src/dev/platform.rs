@@ -12,8 +12,8 @@ use highwater_client_options::login;
 use highwater_http_client::{Endpoint, FetchError};
 use highwater_platform::messages::{Describe, Invite, Revoke, Role};
 use highwater_platform::{Kind, URL_KEY, property_line};
+use highwater_program::terminal::table::print_line;
 use highwater_security::Secret;
-use highwater_terminal::table::print_line;
 use highwater_text::properties;
 use serde_json::json;
 

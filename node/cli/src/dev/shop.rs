@@ -69,7 +69,7 @@ enum ShopError {
 
 /// Sets the shop up and starts its traffic. Returns the password of [`GUEST`].
 pub(super) async fn open(platform: &Platform, installed: Installed) -> Result<String, CliError> {
-    let seed = highwater_entropy::seed::<32>().map_err(failed("draw a password"))?;
+    let seed = highwater_os::seed::<32>().map_err(failed("draw a password"))?;
     let password = Nonces::new(&seed).draw();
     program::write_private(&platform.dir.join("alice.password"), &password).map_err(failed("write a password"))?;
 

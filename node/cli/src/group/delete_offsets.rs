@@ -3,7 +3,7 @@
 use highwater_base::ids::PartitionIndex;
 use highwater_client::Session;
 use highwater_client_machine::{Target, TopicPartition, admin};
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 use highwater_wire::ErrorCode;
 use serde::Serialize;
 

@@ -6,7 +6,7 @@ use highwater_client::{Session, SessionError};
 use highwater_client_machine::admin::offsets::LATEST;
 use highwater_client_machine::{CallError, Target, admin};
 use highwater_metadata::lag::{self, RECORDS_END};
-use highwater_terminal::table::{Table, counted, print_line};
+use highwater_program::terminal::table::{Table, counted, print_line};
 use highwater_wire::consumer_group_describe::Member;
 use highwater_wire::describe_groups::{DescribedGroupMember, LastRebalance};
 use highwater_wire::{ConsumerProtocolAssignment, ErrorCode, share_group_describe};

@@ -13,7 +13,7 @@ use clap::Subcommand;
 use highwater_client::Session;
 use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::{Target, admin};
-use highwater_terminal::table::{Table, print_line};
+use highwater_program::terminal::table::{Table, print_line};
 use highwater_wire::find_coordinator::FindCoordinatorRequest;
 use highwater_wire::metadata::MetadataResponsePartition;
 use highwater_wire::offset_fetch::OffsetFetchResponsePartitions;

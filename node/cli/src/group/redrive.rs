@@ -6,8 +6,8 @@ use highwater_base::time::Instant;
 use highwater_client::{Clock, Session, SessionError};
 use highwater_client_machine::{Command, Isolation, OutOfRange, Position, Target, TopicPartition};
 use highwater_program::signals::Signals;
+use highwater_program::terminal::table::{counted, print_line};
 use highwater_redrive::{Cause, Driver, Options, RedriveError, Report, Scan};
-use highwater_terminal::table::{counted, print_line};
 use highwater_wire::{AnyRequest, RequestMessage};
 use serde::Serialize;
 

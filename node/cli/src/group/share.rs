@@ -3,7 +3,7 @@
 use highwater_client::{Clock, Session, SessionError};
 use highwater_client_machine::admin::share_groups::{self, Backlog};
 use highwater_client_machine::{CallError, Target};
-use highwater_terminal::table::Table;
+use highwater_program::terminal::table::Table;
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_share_group_offsets::DescribeShareGroupOffsetsResponseGroup;
 use highwater_wire::share_group_describe::DescribedGroup;

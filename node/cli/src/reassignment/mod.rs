@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::TopicPartition;
-use highwater_terminal::table::{Table, counted, list, print_line};
+use highwater_program::terminal::table::{Table, counted, list, print_line};
 use serde::{Deserialize, Serialize};
 
 use self::run::{Pace, Run, finish_running, until_interrupted};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use highwater_client_machine::{Target, TopicPartition, admin};
 use highwater_program::signals::Signals;
-use highwater_terminal::table::{counted, list, print_line};
+use highwater_program::terminal::table::{counted, list, print_line};
 use highwater_wire::ErrorCode;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};

@@ -6,7 +6,7 @@ use highwater_formats::framing::{Framed, KEY_HEADER, VALUE_HEADER};
 use highwater_formats::model::CodecError;
 use highwater_formats::registry_client::{Closure, SchemaCache};
 use highwater_formats::transcoder::{JsonForm, Transcoder};
-use highwater_terminal::sanitize::printable;
+use highwater_program::terminal::sanitize::printable;
 use highwater_wire::records::Record;
 
 use crate::error::CliError;

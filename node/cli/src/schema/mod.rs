@@ -14,8 +14,8 @@ use clap::{Subcommand, value_parser};
 use highwater_client_options::PropertiesOption;
 use highwater_formats::framing::SchemaRef;
 use highwater_formats::registry_client::{ErrorCode, Verdict, Version};
-use highwater_terminal::sanitize::printable;
-use highwater_terminal::table::{self, print_line};
+use highwater_program::terminal::sanitize::printable;
+use highwater_program::terminal::table::{self, print_line};
 use serde_json::{Value, json};
 
 use self::layout::readable;

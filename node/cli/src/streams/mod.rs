@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use clap::Subcommand;
 use highwater_client::Session;
 use highwater_client_machine::{Target, admin};
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 use highwater_wire::{ErrorCode, Uuid};
 use serde::Serialize;
 

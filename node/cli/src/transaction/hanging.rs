@@ -9,7 +9,7 @@ use highwater_base::ids::BrokerId;
 use highwater_client::{Session, SessionError};
 use highwater_client_machine::{CallError, Target, admin};
 use highwater_metadata::TRANSACTIONS_TOPIC;
-use highwater_terminal::table::{Table, counted, print_line};
+use highwater_program::terminal::table::{Table, counted, print_line};
 use highwater_wire::WriteTxnMarkersRequest;
 use highwater_wire::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 use highwater_wire::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use clap::Subcommand;
 use highwater_client::Session;
 use highwater_client_machine::{Target, admin};
-use highwater_terminal::table::{self, Table, print_line};
+use highwater_program::terminal::table::{self, Table, print_line};
 use highwater_wire::describe_transactions::TransactionState;
 use highwater_wire::{ErrorCode, FindCoordinatorRequest, ListTransactionsRequest};
 use serde::Serialize;

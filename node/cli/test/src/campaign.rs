@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::time::{Duration, Instant};
 
-use highwater_terminal::sanitize::printable;
+use highwater_program::terminal::sanitize::printable;
 use highwater_text::text_file;
 
 use crate::args::Promise;
@@ -60,7 +60,7 @@ pub async fn run(args: &Args) -> Result<u8> {
 /// The flag that repeats the rounds, and the rounds.
 fn rounds_of(args: &Args) -> Result<(String, Vec<Vec<Step>>)> {
     let Some(path) = &args.replay else {
-        let seed = args.seed.unwrap_or(u16::from_ne_bytes(highwater_entropy::seed()?).into());
+        let seed = args.seed.unwrap_or(u16::from_ne_bytes(highwater_os::seed()?).into());
         return Ok((format!("--seed {seed}"), schedule::draw(seed, &args.faults)));
     };
 

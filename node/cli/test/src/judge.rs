@@ -337,7 +337,7 @@ pub fn words(text: &str) -> BTreeSet<String> {
 }
 
 fn shown(record: &OutputRecord) -> String {
-    highwater_terminal::sanitize::one_line(&format!("{:.CHARACTERS_MAX$}", record.text))
+    highwater_program::terminal::sanitize::one_line(&format!("{:.CHARACTERS_MAX$}", record.text))
 }
 
 pub fn count(records: usize) -> String {

@@ -40,7 +40,7 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use highwater_program::signals::Signals;
-use highwater_terminal::sanitize::printable;
+use highwater_program::terminal::sanitize::printable;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 pub use self::args::Args;

@@ -47,7 +47,7 @@ pub struct Log(Arc<Mutex<VecDeque<u8>>>);
 
 impl Process {
     pub fn spawn(mut command: Command, log: &Log, relay: Option<String>) -> io::Result<Self> {
-        let mark = u128::from_ne_bytes(highwater_entropy::seed()?).to_string();
+        let mark = u128::from_ne_bytes(highwater_os::seed()?).to_string();
         let (output, writer) = io::pipe()?;
         command.env(MARK_VARIABLE, &mark).stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
         let log = log.clone();

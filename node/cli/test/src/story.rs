@@ -5,7 +5,7 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use highwater_terminal::sanitize::one_line;
+use highwater_program::terminal::sanitize::one_line;
 
 use crate::Partition;
 use crate::history::{Actor, Entry, Event, Fate, Write};

@@ -11,7 +11,7 @@ use highwater_cli::progress::Progress;
 use highwater_core::Disk;
 use highwater_core::controller::ABANDONED_FILE;
 use highwater_core::disk::{LogPath, read_file};
-use highwater_terminal::table::{counted, print_line};
+use highwater_program::terminal::table::{counted, print_line};
 use ring::digest::{Context, Digest, SHA256, digest};
 use serde::{Deserialize, Serialize};
 

@@ -74,7 +74,7 @@ fn restore(args: &RestoreArgs) -> Result<Manifest, Failure> {
         file.sync_all().map_err(at("sync", &path))?;
     }
 
-    let random = u16::from_le_bytes(highwater_entropy::seed()?);
+    let random = u16::from_le_bytes(highwater_os::seed()?);
     revive_backup(&mut PlainDisk::writable(data), Clock::start().now(), random, args.drill)?;
     sync_tree(&data.join(METADATA_LOG))?;
 

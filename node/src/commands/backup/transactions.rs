@@ -59,7 +59,7 @@ impl TransactionLog {
 
         let (mut log, _) = Log::open(disk, self.dir, LogConfig::default(), self.end, now).map_err(Failure::failed)?;
         if let Some(keys) = self.keys {
-            log.encrypt_with(Encryptor::new(keys, u128::from_be_bytes(highwater_entropy::seed()?)));
+            log.encrypt_with(Encryptor::new(keys, u128::from_be_bytes(highwater_os::seed()?)));
         }
         let epoch = log.latest_epoch().expect("the log has the record of an open transaction");
 

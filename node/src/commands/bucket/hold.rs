@@ -7,7 +7,7 @@ use highwater_core::metadata::remote::PointId;
 use highwater_core::remote::names;
 use highwater_core::remote::store::Operation;
 use highwater_core::restore::{self, Generations, Selection};
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 
 use super::{StoreArgs, failed, parse_generation};
 

@@ -5,7 +5,7 @@ use highwater_cli::error::CliError;
 use highwater_cli::json;
 use highwater_cli::progress::Progress;
 use highwater_core::restore::{Prune, Pruned, point_numbers};
-use highwater_terminal::table::{counted, print_line};
+use highwater_program::terminal::table::{counted, print_line};
 use serde::Serialize;
 
 use super::{StoreArgs, failed, parse_generation};

@@ -31,7 +31,7 @@ pub fn client(access: &Access, keys: &Properties) -> Result<(ClientConfig, Conne
     let Security { tls, sasl } = Security::of(keys).map_err(Error::config)?;
     let connector = tls.as_ref().map(Connector::tls).transpose().map_err(Error::config)?.unwrap_or_default();
     config.login = sasl.as_ref().map(login::of).transpose().map_err(Error::unavailable)?;
-    config.seed = u64::from_le_bytes(highwater_entropy::seed().map_err(Error::failed)?);
+    config.seed = u64::from_le_bytes(highwater_os::seed().map_err(Error::failed)?);
     Ok((config, connector.with_policy(Arc::new(Policy(access.clone())))))
 }
 

@@ -53,7 +53,7 @@ pub(super) fn run(options: &Options, args: &Args) -> Result<(), Failure> {
         signal["data"]["replace"] = json!(true);
     }
 
-    let id = u64::from_le_bytes(highwater_entropy::seed().map_err(Failure::failed)?);
+    let id = u64::from_le_bytes(highwater_os::seed().map_err(Failure::failed)?);
     let key = format!("signal.request.{id}");
     let set = |value: Value| options.call(Patch, &connector.path("/config"), Some(&json!({ &key: value })));
     set(signal.to_string().into())?;

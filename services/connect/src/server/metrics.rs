@@ -2,8 +2,8 @@
 
 use highwater_connect_api::WarningKind;
 use highwater_connect_worker::{State, Status, Worker};
+use highwater_http::prometheus::{Family, Kind};
 use highwater_http_access::Reporter;
-use highwater_metrics::{Family, Kind};
 
 /// A family of series. It is a counter if its name ends in `_total`, and otherwise a gauge.
 pub(crate) struct Metric {

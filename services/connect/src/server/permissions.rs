@@ -137,7 +137,7 @@ async fn may_join(session: &mut Session, group: &str) -> Result<bool> {
 }
 
 fn random_name() -> Result<String> {
-    Ok(format!("{:032x}", u128::from_le_bytes(highwater_entropy::seed().map_err(Error::failed)?)))
+    Ok(format!("{:032x}", u128::from_le_bytes(highwater_os::seed().map_err(Error::failed)?)))
 }
 
 fn unexpected(code: i16) -> Error {

@@ -114,7 +114,7 @@ impl Callers {
         let keys: Config = keys.into_iter().collect();
         let (config, _) = keys.resolve()?;
 
-        let secret = highwater_entropy::seed::<32>().map_err(SetupError::Entropy)?;
+        let secret = highwater_os::seed::<32>().map_err(SetupError::Entropy)?;
         Ok(Some(Self {
             keys,
             bootstrap_order: BootstrapOrder::new(config.bootstrap),

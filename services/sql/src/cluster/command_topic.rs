@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::{Position, Target, admin};
+use highwater_program::terminal::sanitize::one_line;
 use highwater_sql_engine::{Access, Platform as _, Result};
 use highwater_sql_syntax::fail;
-use highwater_terminal::sanitize::one_line;
 use highwater_wire::{ErrorCode, Uuid};
 use slog::{Logger, info, warn};
 use tokio::sync::watch;

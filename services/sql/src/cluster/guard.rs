@@ -11,10 +11,10 @@ use highwater_audit::Outcome;
 use highwater_client::Session;
 use highwater_client_machine::{Target, admin};
 use highwater_http_access::Reporter;
+use highwater_program::terminal::sanitize::one_line;
 use highwater_sql_cluster::{Verdict, Verdicts};
 use highwater_sql_engine::{Catalog, Error, Owner, PersistentQuery, Result};
 use highwater_streams::internal::{Request, runtime};
-use highwater_terminal::sanitize::one_line;
 use slog::{Logger, info, warn};
 use tokio::sync::{mpsc, watch};
 

@@ -12,6 +12,7 @@ use highwater_base::time::{Instant, Now};
 use highwater_client_machine::ClientConfig;
 use highwater_http_access::Listeners;
 use highwater_program::failure::{Failure, invalid};
+use highwater_program::terminal::sanitize::one_line;
 use highwater_sql_cluster::{self as cluster, Decision, Folders, Node};
 use highwater_sql_engine::{Catalog, Change, QueryStatus, Services};
 use highwater_streams::internal::{
@@ -20,7 +21,6 @@ use highwater_streams::internal::{
 use highwater_streams_engine::{
     Directory, Driver, Endpoint, Input, Level, Machine, Membership, Outbox, Result, Settings,
 };
-use highwater_terminal::sanitize::one_line;
 use slog::{Logger, info, warn};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use highwater_http::Response;
-use highwater_metrics::{Family, Kind};
+use highwater_http::prometheus::{Family, Kind};
 use highwater_sql_engine::{Counts, Permission, Platform as _, QueryState, QueryStatus, Result};
 
 use super::error;

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use highwater_formats::csv;
+use highwater_program::terminal::sanitize::printable;
 use highwater_sql_engine::{Columns, Error, Outcome, Output, Result, Type, Value};
 use highwater_sql_expr::json::{self, Times};
 use highwater_sql_expr::value::Text;
 use highwater_sql_syntax::fail;
-use highwater_terminal::sanitize::printable;
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
 /// The rows that the widths of a table are taken from, unless they take longer than the delay.

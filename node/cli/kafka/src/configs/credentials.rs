@@ -1,9 +1,9 @@
 //! SCRAM credentials, as `SCRAM-SHA-256=[iterations=8192,password=secret]`.
 
 use highwater_client_machine::{Target, admin};
+use highwater_program::terminal::sanitize::one_line;
+use highwater_program::terminal::table::print_line;
 use highwater_security::sasl::{Credential, Hash, Mechanism};
-use highwater_terminal::sanitize::one_line;
-use highwater_terminal::table::print_line;
 use highwater_wire::ErrorCode;
 use highwater_wire::alter_user_scram_credentials::ScramCredentialUpsertion;
 
@@ -58,7 +58,7 @@ fn upsertion(user: &str, hash: Hash, value: &str) -> Result<ScramCredentialUpser
         usage(format!("a credential is [password=TEXT] or [iterations=N,password=TEXT], with N from {min} to {max}"))
     })?;
 
-    let salt = highwater_entropy::seed::<SALT_BYTES>().map_err(failed)?;
+    let salt = highwater_os::seed::<SALT_BYTES>().map_err(failed)?;
     Ok(ScramCredentialUpsertion {
         name: user.to_owned(),
         mechanism: hash.code(),

@@ -6,7 +6,7 @@ mod entity;
 mod quotas;
 mod resources;
 
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 
 use self::changes::Changes;
 use self::entity::{Entity, Kind, Name};

@@ -1,8 +1,8 @@
 //! The quotas of users, client ids and IP addresses.
 
 use highwater_client_machine::{Target, admin};
-use highwater_terminal::sanitize::one_line;
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::sanitize::one_line;
+use highwater_program::terminal::table::print_line;
 use highwater_wire::alter_client_quotas::OpData;
 use highwater_wire::describe_client_quotas::{ComponentData, DescribeClientQuotasRequest, EntityData, EntryData};
 

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use highwater_client_machine::Target;
 use highwater_client_machine::admin::configs::{self, Resource};
-use highwater_terminal::sanitize::one_line;
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::sanitize::one_line;
+use highwater_program::terminal::table::print_line;
 use highwater_wire::ListConfigResourcesRequest;
 use highwater_wire::describe_configs::DescribeConfigsResourceResult;
 

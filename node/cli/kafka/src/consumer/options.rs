@@ -122,7 +122,7 @@ fn set_group(settings: &mut Settings, groups: &BTreeSet<String>, reads_one_parti
         Some(group) => settings.set("group.id", group),
         None if reads_one_partition => {}
         None => {
-            let random = u32::from_le_bytes(highwater_entropy::seed().map_err(failed)?);
+            let random = u32::from_le_bytes(highwater_os::seed().map_err(failed)?);
             settings.set("group.id", &format!("console-consumer-{random}"));
             settings.set_default("enable.auto.commit", "false");
         }

@@ -1,7 +1,7 @@
 //! Tables with the padding of `kafka-consumer-groups`, including that at the ends of lines.
 
-use highwater_terminal::sanitize::one_line;
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::sanitize::one_line;
+use highwater_program::terminal::table::print_line;
 
 use crate::error::Result;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::{TopicPartition, admin};
-use highwater_terminal::sanitize::one_line;
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::sanitize::one_line;
+use highwater_program::terminal::table::print_line;
 use highwater_wire::ErrorCode;
 
 use super::columns::{Columns, or_dash};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use highwater_base::ids::BrokerId;
 use highwater_client_machine::{Target, admin};
-use highwater_terminal::sanitize::one_line;
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::sanitize::one_line;
+use highwater_program::terminal::table::print_line;
 use highwater_wire::list_groups::ListedGroup;
 
 use super::columns::Columns;

@@ -11,8 +11,8 @@ mod reset;
 use std::collections::BTreeSet;
 
 use highwater_cli::{Scope, parse_scope};
-use highwater_terminal::sanitize::one_line;
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::sanitize::one_line;
+use highwater_program::terminal::table::print_line;
 use highwater_wire::ErrorCode;
 
 pub use self::list::all_groups;

@@ -7,7 +7,7 @@ use highwater_client_machine::Isolation;
 use highwater_client_machine::admin::group_offsets::commit_errors;
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
 use highwater_formats::csv;
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 use highwater_wire::ErrorCode;
 
 use super::columns::Columns;

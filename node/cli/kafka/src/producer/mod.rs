@@ -6,7 +6,7 @@ mod reader;
 use std::time::Duration;
 
 use highwater_client::{Config, Delivery, Producer, ProducerRecord};
-use highwater_terminal::table::counted;
+use highwater_program::terminal::table::counted;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use highwater_client_machine::{Target, admin};
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::table::print_line;
 use highwater_wire::ErrorCode;
 use highwater_wire::create_partitions::CreatePartitionsAssignment;
 use highwater_wire::create_topics::{CreatableReplicaAssignment, CreatableTopic};

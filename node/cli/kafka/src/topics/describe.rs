@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::{Target, admin};
-use highwater_terminal::sanitize::one_line;
-use highwater_terminal::table::{list, print_line};
+use highwater_program::terminal::sanitize::one_line;
+use highwater_program::terminal::table::{list, print_line};
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_configs::DescribeConfigsResourceResult;
 use highwater_wire::describe_topic_partitions::{

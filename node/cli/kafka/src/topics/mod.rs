@@ -3,8 +3,8 @@
 mod change;
 mod describe;
 
-use highwater_terminal::sanitize::one_line;
-use highwater_terminal::table::print_line;
+use highwater_program::terminal::sanitize::one_line;
+use highwater_program::terminal::table::print_line;
 use highwater_wire::Uuid;
 
 use crate::Tool;

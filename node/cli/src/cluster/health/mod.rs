@@ -6,7 +6,7 @@ mod tiered;
 
 use std::time::Duration;
 
-use highwater_terminal::table::{Table, list, print_line};
+use highwater_program::terminal::table::{Table, list, print_line};
 use tokio::time::{Instant, sleep};
 
 use self::observe::Observation;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use highwater_client_machine::TopicPartition;
 use highwater_metadata::config::SCHEMAS_TOPIC;
 use highwater_metadata::racks::RackRisks;
-use highwater_terminal::table::{counted, list};
+use highwater_program::terminal::table::{counted, list};
 use serde::{Serialize, Serializer};
 
 use super::observe::{Observation, SCHEMAS_SETTINGS};

@@ -1,6 +1,6 @@
 //! JUnit's XML, with a case for each round. A violation is a failure, and an undecided round an error.
 
-use highwater_terminal::sanitize::printable;
+use highwater_program::terminal::sanitize::printable;
 
 use super::{Case, Verdict};
 use crate::Undecided;

@@ -7,12 +7,13 @@
 
 use std::fmt::{Arguments, Debug, Write as _};
 
-use highwater_terminal::sanitize::one_line;
 use slog::{Level, Logger};
 use tracing::field::Field;
 use tracing::level_filters::LevelFilter;
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Metadata, Subscriber};
+
+use crate::terminal::sanitize::one_line;
 
 /// The receiver for both facades.
 #[derive(Clone)]
@@ -23,7 +24,7 @@ struct Bridge {
 }
 
 /// Forwards the lines of all threads that are at least as severe as `level`.
-pub(crate) fn forward(log: &Logger, level: Level) {
+pub(super) fn forward(log: &Logger, level: Level) {
     let (tracing_filter, log_filter) = match level {
         Level::Critical => (LevelFilter::OFF, log::LevelFilter::Off),
         Level::Error => (LevelFilter::ERROR, log::LevelFilter::Error),

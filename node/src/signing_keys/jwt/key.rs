@@ -29,7 +29,7 @@ const ALGORITHMS: [(&str, Algorithm, Kind); 10] = [
 ];
 
 /// A public key for signatures.
-pub(crate) struct Key {
+pub(super) struct Key {
     pub id: Option<String>,
     kind: Kind,
     /// The only algorithm that the issuer uses it with, if the key says so.
@@ -81,12 +81,12 @@ impl Key {
 }
 
 /// The supported algorithm of this name.
-pub(crate) fn algorithm(name: &str) -> Option<Algorithm> {
+pub(super) fn algorithm(name: &str) -> Option<Algorithm> {
     ALGORITHMS.iter().find(|(known, ..)| *known == name).map(|(_, algorithm, _)| *algorithm)
 }
 
 /// Decodes base64url.
-pub(crate) fn decode(text: &str) -> Option<Vec<u8>> {
+pub(super) fn decode(text: &str) -> Option<Vec<u8>> {
     BASE64.decode(text).ok()
 }
 

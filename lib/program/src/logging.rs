@@ -5,8 +5,6 @@
 //!
 //! The programs log through `slog`. What libraries emit through `log` and `tracing` is written to the same log.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod libraries;
 
 use std::cell::Cell;

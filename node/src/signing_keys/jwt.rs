@@ -6,8 +6,6 @@
 //! Sources: RFC 7515, RFC 7517, RFC 7519, RFC 8725.
 //! Deliberately absent: keys or URLs from a token's header (`jwk`, `jku`, `x5c`, `x5u`), and encrypted tokens.
 
-#![cfg_attr(test, allow(clippy::unwrap_used))]
-
 mod key;
 
 use std::collections::BTreeSet;
