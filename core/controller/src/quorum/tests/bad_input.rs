@@ -61,6 +61,8 @@ fn what_would_make_the_library_panic_is_refused() {
     check("term 0 is out of range", false, &|message, _| message.term = 0);
     check("term 18446744073709551615 is out of range", false, &|message, _| message.term = u64::MAX);
     check("messages of type 2 are not sent between members", false, &|message, _| message.kind = 2);
+    // A leader would pass a proposed membership change to protobuf's decoder (RUSTSEC-2024-0437).
+    check("messages of type 2 are not sent between members", true, &|message, _| message.kind = 2);
     check("messages of type 12 are not sent between members", true, &|message, _| message.kind = 12);
     check("messages of type -1 are not sent between members", true, &|message, _| message.kind = -1);
     check("the previous index and term must not be 0", false, &|message, last| {
