@@ -1,5 +1,12 @@
 //! Percent-encoding of path segments and of the names and values in a query.
 
+use std::borrow::Cow;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
+/// All but the unreserved characters of RFC 3986.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
 /// Why text is not valid percent-encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
@@ -14,16 +21,8 @@ pub enum DecodeError {
 /// Escapes every byte but the unreserved characters, so that the result is one path segment or one query value.
 pub fn encode(text: &str) -> String {
     // Proxies resolve the segments `.` and `..`.
-    let unreserved: &[u8] = if matches!(text, "." | "..") { b"" } else { b"-._~" };
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || unreserved.contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            encoded.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    encoded
+    let escaped = if matches!(text, "." | "..") { NON_ALPHANUMERIC } else { ESCAPED };
+    utf8_percent_encode(text, escaped).to_string()
 }
 
 /// Decodes a path segment.
@@ -31,13 +30,13 @@ pub fn encode(text: &str) -> String {
 /// # Errors
 /// The text is not valid percent-encoding of UTF-8.
 pub fn decode(text: &str) -> Result<String, DecodeError> {
-    let mut decoded = Vec::with_capacity(text.len());
-    let mut bytes = text.bytes();
-    while let Some(byte) = bytes.next() {
-        let mut digit = || bytes.next().and_then(|digit| char::from(digit).to_digit(16)).ok_or(DecodeError::Escape);
-        decoded.push(if byte == b'%' { (digit()? * 16 + digit()?) as u8 } else { byte });
+    // The library would take an incomplete escape literally.
+    let has_two_digits = |escape: &str| escape.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    if !text.split('%').skip(1).all(has_two_digits) {
+        return Err(DecodeError::Escape);
     }
-    String::from_utf8(decoded).map_err(|_| DecodeError::Utf8)
+
+    percent_decode_str(text).decode_utf8().map(Cow::into_owned).map_err(|_| DecodeError::Utf8)
 }
 
 /// Decodes a name or a value of a query, where `+` is a space.

@@ -140,9 +140,7 @@ impl MasterKeys {
 
 fn decode(word: &str) -> Option<Seed> {
     let bytes = if word.len() == 2 * KEY_LEN {
-        let digit = |digit: &u8| char::from(*digit).to_digit(16);
-        let byte = |pair: &[u8]| u8::try_from(digit(&pair[0])? << 4 | digit(&pair[1])?).ok();
-        word.as_bytes().chunks(2).map(byte).collect::<Option<Vec<_>>>()?
+        hex::decode(word).ok()?
     } else {
         STANDARD_NO_PAD.decode(word.trim_end_matches('=').replace('-', "+").replace('_', "/")).ok()?
     };

@@ -3,8 +3,6 @@
 //! Source: RFC 2253, as Java's `X500Principal.getName` formats it. Principal mapping rules and ACLs written for Kafka
 //! expect that format.
 
-use std::fmt::Write as _;
-
 use x509_parser::asn1_rs::{Any, Tag, ToDer as _};
 use x509_parser::time::ASN1Time;
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
@@ -81,11 +79,8 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
     if let (Some(keyword), Some(text)) = (keyword, text(attribute.attr_value())) {
         return Some(format!("{keyword}={}", escaped(&text)));
     }
-    let mut written = format!("{}=#", keyword.unwrap_or(&oid));
-    for byte in attribute.attr_value().to_der_vec().ok()? {
-        write!(written, "{byte:02x}").ok()?;
-    }
-    Some(written)
+    let der = attribute.attr_value().to_der_vec().ok()?;
+    Some(format!("{}=#{}", keyword.unwrap_or(&oid), hex::encode(der)))
 }
 
 fn text(value: &Any<'_>) -> Option<String> {

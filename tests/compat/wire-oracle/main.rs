@@ -13,7 +13,6 @@
 
 use std::any::Any;
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::io::{self, BufRead, BufWriter, Write};
 use std::process::ExitCode;
 
@@ -135,7 +134,7 @@ fn samples<M: Message + Sample + Any>(seeds: u64) -> Result<Vec<(i16, String)>, 
             let mut message = sample::<M>(seed, version);
             replace_null_records(&mut message);
             message.encode_body(&mut encoder, version)?;
-            samples.push((version, hex(&encoder.finish().into_bytes())));
+            samples.push((version, hex::encode(encoder.finish().into_bytes())));
         }
     }
     Ok(samples)
@@ -160,15 +159,15 @@ fn check() -> Result<ExitCode, Failure> {
         let (name, bytes, expected, again) = match words[..] {
             ["message", key, version, direction, bytes, expected] => {
                 let api = ApiKey::try_from(key.parse::<i16>()?).map_err(|key| format!("unknown API {key}"))?;
-                let again = again(api, version.parse()?, direction, &Bytes::from(unhex(bytes)?));
+                let again = again(api, version.parse()?, direction, &Bytes::from(hex::decode(bytes)?));
                 (api.name(), bytes, expected, again)
             }
             ["struct", name, version, bytes, expected] => {
-                (name, bytes, expected, struct_again(name, version.parse()?, &Bytes::from(unhex(bytes)?)))
+                (name, bytes, expected, struct_again(name, version.parse()?, &Bytes::from(hex::decode(bytes)?)))
             }
             _ => return Err(format!("not a message: {line}").into()),
         };
-        let again = again.map(|bytes| hex(&bytes));
+        let again = again.map(hex::encode);
         *compared.entry(name.to_owned()).or_default() += 1;
         if again.as_deref().ok() != Some(expected) {
             different += 1;
@@ -209,16 +208,4 @@ fn struct_again(name: &str, version: i16, bytes: &Bytes) -> Result<Bytes, Failur
     }
     with_structs!(decode_named);
     Ok(Encoded::into_bytes(out.finish()))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::with_capacity(2 * bytes.len()), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("a string takes everything");
-        text
-    })
-}
-
-fn unhex(text: &str) -> Result<Vec<u8>, Failure> {
-    let digits = text.as_bytes().chunks(2).map(std::str::from_utf8);
-    digits.map(|pair| Ok(u8::from_str_radix(pair?, 16)?)).collect()
 }

@@ -92,12 +92,11 @@ impl std::fmt::Display for ConfigErrors {
 
 /// The candidate that is most similar to `written`, if any is similar enough.
 pub fn nearest<'a>(written: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let written: Vec<char> = written.chars().take(NAME_CHARS_MAX).collect();
-    let distance_max = (written.len() / 3).max(2);
-    let distance = |name: &str| edit_distance(&written, &name.chars().collect::<Vec<_>>());
+    let written: String = written.chars().take(NAME_CHARS_MAX).collect();
+    let distance_max = (written.chars().count() / 3).max(2);
     candidates
         .into_iter()
-        .map(|name| (distance(name), name))
+        .map(|name| (strsim::levenshtein(&written, name), name))
         .filter(|(distance, _)| *distance <= distance_max)
         .min()
         .map(|(_, name)| name)
@@ -105,21 +104,6 @@ pub fn nearest<'a>(written: &str, candidates: impl IntoIterator<Item = &'a str>)
 
 /// Characters of an unknown name that are compared: bounds the work that a client can cause.
 const NAME_CHARS_MAX: usize = 80;
-
-/// The Levenshtein distance.
-fn edit_distance(left: &[char], right: &[char]) -> usize {
-    let mut row: Vec<usize> = (0..=right.len()).collect();
-    for (at, l) in left.iter().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = at + 1;
-        for (to, r) in right.iter().enumerate() {
-            let replaced = diagonal + usize::from(l != r);
-            diagonal = row[to + 1];
-            row[to + 1] = replaced.min(diagonal + 1).min(row[to] + 1);
-        }
-    }
-    row[right.len()]
-}
 
 /// The error for a value that a key does not accept; `reason` ends a sentence that starts with "it".
 pub fn invalid(key: &str, value: &str, reason: String) -> Refusal {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_http::percent;
 use jsonschema::{Draft, Uri, uri};
 use serde_json::Value;
 
@@ -385,13 +386,7 @@ fn follow<'a>(root: &'a Json, pointer: &str) -> Option<&'a Json> {
     })
 }
 
+/// Also reads `%+9` as `%09`, because every schema that a registry has stored must stay valid.
 fn percent_decode(text: &str) -> Option<String> {
-    let mut pieces = text.split('%');
-    let mut bytes = pieces.next()?.as_bytes().to_vec();
-    for piece in pieces {
-        let (digits, rest) = piece.split_at_checked(2)?;
-        bytes.push(u8::from_str_radix(digits, 16).ok()?);
-        bytes.extend(rest.bytes());
-    }
-    String::from_utf8(bytes).ok()
+    percent::decode(&text.replace("%+", "%0")).ok()
 }

@@ -12,7 +12,7 @@ use highwater_core::Disk;
 use highwater_core::controller::ABANDONED_FILE;
 use highwater_core::disk::{LogPath, read_file};
 use highwater_program::terminal::table::{counted, print_line};
-use ring::digest::{Context, Digest, SHA256, digest};
+use ring::digest::{Context, SHA256, digest};
 use serde::{Deserialize, Serialize};
 
 use super::files::{PRIVATE_DIRECTORY, PRIVATE_FILE, PlainDisk, at, create_file, sync};
@@ -115,7 +115,7 @@ impl Manifest {
     /// Completes a backup.
     pub fn write(&self, backup: &Path) -> io::Result<()> {
         let json = serde_json::to_string(self)?;
-        let checksum = hex(digest(&SHA256, json.as_bytes()));
+        let checksum = hex::encode(digest(&SHA256, json.as_bytes()));
 
         let path = backup.join(FILE);
         create_file(&path)?.write_all(format!("{json}\n{checksum}\n").as_bytes()).map_err(at("write", &path))?;
@@ -133,7 +133,8 @@ impl Manifest {
 
         let path = backup.join(FILE);
         let lines = std::str::from_utf8(&bytes).ok().and_then(|text| text.trim_end().split_once('\n'));
-        let Some((json, _)) = lines.filter(|(json, checksum)| hex(digest(&SHA256, json.as_bytes())) == *checksum)
+        let Some((json, _)) =
+            lines.filter(|(json, checksum)| hex::encode(digest(&SHA256, json.as_bytes())) == *checksum)
         else {
             return Err(damaged(&path, "its checksum is wrong"));
         };
@@ -178,7 +179,7 @@ impl Contents {
             let chunk = file.fill_buf().map_err(at("read", path))?;
             let len = chunk.len();
             if len == 0 {
-                return Ok(Self { bytes, sha256: hex(checksum.finish()) });
+                return Ok(Self { bytes, sha256: hex::encode(checksum.finish()) });
             }
 
             checksum.update(chunk);
@@ -192,8 +193,4 @@ impl Contents {
 /// The failure for a damaged file of a backup.
 pub fn damaged(path: &Path, reason: &str) -> Failure {
     Failure::damaged(format!("{} is damaged: {reason}; use another backup", path.display()))
-}
-
-fn hex(digest: Digest) -> String {
-    digest.as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }

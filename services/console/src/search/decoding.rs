@@ -1,7 +1,5 @@
 //! The decoders that a user can choose for keys or values, in the place of the detection of their format.
 
-use std::fmt::Write as _;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
@@ -80,7 +78,7 @@ impl Decoding {
         Ok(match self {
             Self::String => String::from_utf8_lossy(bytes).into_owned(),
             Self::Latin1 => bytes.iter().copied().map(char::from).collect(),
-            Self::Hex => hex(bytes),
+            Self::Hex => hex::encode(bytes),
             Self::Binary => STANDARD.encode(bytes),
             Self::Int16 => i16::from_be_bytes(sized(bytes)?).to_string(),
             Self::Int32 => i32::from_be_bytes(sized(bytes)?).to_string(),
@@ -92,7 +90,7 @@ impl Decoding {
             Self::Double => format!("{:?}", f64::from_be_bytes(sized(bytes)?)),
             Self::Uuid => {
                 let uuid: [u8; 16] = sized(bytes)?;
-                [0..4, 4..6, 6..8, 8..10, 10..16].map(|group| hex(&uuid[group])).join("-")
+                [0..4, 4..6, 6..8, 8..10, 10..16].map(|group| hex::encode(&uuid[group])).join("-")
             }
         })
     }
@@ -100,14 +98,6 @@ impl Decoding {
 
 fn sized<const N: usize>(bytes: &[u8]) -> Result<[u8; N], usize> {
     bytes.try_into().map_err(|_| N)
-}
-
-fn hex(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(2 * bytes.len());
-    for byte in bytes {
-        write!(text, "{byte:02x}").expect("a string takes any text");
-    }
-    text
 }
 
 #[cfg(test)]

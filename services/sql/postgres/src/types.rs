@@ -19,7 +19,7 @@ pub(crate) use self::datetime::{parse_offset, zone_name};
 pub(crate) use self::datum::Datum;
 pub(crate) use self::input::{exact_numeric, from_text, parse_bool};
 pub use self::numeric::{read_numeric, write_numeric};
-pub(crate) use self::output::{hex, to_text};
+pub(crate) use self::output::to_text;
 
 /// The key in a field's metadata that names its PostgreSQL type, where several have one Arrow type.
 pub(crate) const TYPE_KEY: &str = "pg_type";

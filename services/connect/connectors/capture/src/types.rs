@@ -110,12 +110,11 @@ impl Form {
 
     /// Bytes in this form.
     pub fn value(self, bytes: Vec<u8>) -> Value {
-        let digit = |nibble: u8| char::from(b"0123456789abcdef"[usize::from(nibble)]);
         match self {
             Self::Bytes => Value::Bytes(bytes.into()),
             Self::Base64 => Value::String(STANDARD.encode(bytes)),
             Self::UrlSafe => Value::String(URL_SAFE.encode(bytes)),
-            Self::Hex => Value::String(bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()),
+            Self::Hex => Value::String(hex::encode(bytes)),
         }
     }
 }

@@ -304,5 +304,5 @@ impl Position {
 
 /// Names can be longer than an id may be.
 fn hash(name: &str) -> String {
-    digest(&SHA256, name.as_bytes()).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(digest(&SHA256, name.as_bytes()))
 }

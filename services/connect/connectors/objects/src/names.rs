@@ -6,9 +6,8 @@
 //! Invariant: text from a record, a topic or a connector's name becomes exactly one valid segment of a path, in S3 and
 //! on a local disk alike. A path that the store refuses would stop its partition after the commit.
 
-use std::fmt::Write;
-
 use highwater_connect_api::{Config, Error, Problem, Result, TopicPartition};
+use percent_encoding::percent_encode_byte;
 
 /// The most bytes of an escaped text. Linux allows 255 in a name, which also has to hold an offset and an extension.
 const TEXT_BYTES_MAX: usize = 180;
@@ -71,7 +70,7 @@ pub(crate) fn push_segment(text: &str, out: &mut String) {
 
         if is_dots || character.is_control() || "\"#%'*+/:<=>?[\\]^`{|}~".contains(character) {
             for byte in character.encode_utf8(&mut [0; 4]).bytes() {
-                _ = write!(out, "%{byte:02X}");
+                out.push_str(percent_encode_byte(byte));
             }
         } else {
             out.push(character);
@@ -86,9 +85,7 @@ pub(crate) fn push_segment(text: &str, out: &mut String) {
 fn push_digest_suffix(text: &str, out: &mut String) {
     let digest = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
     out.push('~');
-    for byte in &digest.as_ref()[..DIGEST_BYTES] {
-        _ = write!(out, "{byte:02x}");
-    }
+    out.push_str(&hex::encode(&digest.as_ref()[..DIGEST_BYTES]));
 }
 
 /// Checks that every store takes `path`, and that it stays below the store's root.

@@ -70,8 +70,8 @@ pub async fn verify(connection: &mut Connection, message: &[u8], xid: u32) -> Re
     };
     let Ok(parsed) = serde_json::from_str(content) else { return Ok(None) };
 
-    let hex: String = content.bytes().map(|byte| format!("{byte:02x}")).collect();
-    let sql = format!("SELECT {}", signature(&format!("decode('{hex}', 'hex')"), &xid.to_string()));
+    let digits = hex::encode(content);
+    let sql = format!("SELECT {}", signature(&format!("decode('{digits}', 'hex')"), &xid.to_string()));
     Ok((connection.query_one(&sql).await?.text(0) == claimed).then_some(parsed))
 }
 

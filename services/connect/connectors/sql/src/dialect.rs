@@ -64,7 +64,7 @@ impl Dialect {
             _ if !has_escapes => ["'", &doubled(), "'"].concat(),
             // The server rejects an escaped NUL as bad data. A bare one would end the statement.
             Self::Postgres => format!("E'{}'", doubled().replace('\\', r"\\").replace('\0', r"\x00")),
-            Self::MySql => format!("_utf8mb4 X'{}'", hex(text.as_bytes())),
+            Self::MySql => format!("_utf8mb4 X'{}'", hex::encode(text)),
         }
     }
 
@@ -96,12 +96,6 @@ fn same_key_guard(keys: &[&str]) -> String {
     let equations: Vec<_> = keys.iter().map(|column| format!("{column} <=> VALUES({column})")).collect();
     let verdict = format!("IF({}, '1', 'a row with another key violates a unique index')", equations.join(" AND "));
     format!("{0} = IF(CAST({verdict} AS SIGNED), {0}, NULL)", keys[0])
-}
-
-/// Two lower-case digits for each byte.
-pub fn hex(bytes: &[u8]) -> String {
-    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
 }
 
 /// The start of a foreign text, short enough for a message.

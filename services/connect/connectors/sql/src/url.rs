@@ -2,12 +2,15 @@
 //!
 //! A parameter that only tunes Java's driver is ignored. One that asks for security which is not provided is an error.
 //! No error repeats a part of the URL other than a parameter's name.
+//!
+//! Deliberately absent: the crate `url`, which rejects a port without a host, and a `#` in a password.
 
 use std::collections::BTreeMap;
 
 use highwater_connect_api::{Access, Config, Problem};
 use highwater_connect_net::allowed_path;
 use highwater_connect_net::postgres::SSL_MODES;
+use percent_encoding::percent_decode_str;
 
 use crate::dialect::Dialect;
 use crate::keys;
@@ -186,8 +189,7 @@ fn parse_address(address: &str, default_port: u16) -> Result<(String, u16), UrlE
 
 /// Undoes percent-encoding.
 fn decode(text: &str) -> String {
-    let pair = format!("={}", text.replace('+', "%2B").replace('&', "%26"));
-    form_urlencoded::parse(pair.as_bytes()).map(|(_, value)| value).collect()
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 #[cfg(test)]

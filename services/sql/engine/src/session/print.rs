@@ -70,7 +70,7 @@ impl Printer<'_> {
     fn print(&mut self, bytes: Option<&[u8]>) -> Value {
         let Some(bytes) = bytes else { return Value::Null };
         let as_text = || str::from_utf8(bytes).ok().filter(|text| !text.contains('\0')).map(str::to_owned);
-        let in_hexadecimal = || bytes.iter().fold("0x".to_owned(), |text, byte| text + &format!("{byte:02X}"));
+        let in_hexadecimal = || format!("0x{}", hex::encode_upper(bytes));
         Value::String(self.transcode(bytes).or_else(as_text).unwrap_or_else(in_hexadecimal))
     }
 

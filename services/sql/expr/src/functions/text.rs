@@ -267,14 +267,7 @@ fn decode(text: &str, encoding: &str) -> Result<Vec<u8>> {
             Some(text.chars().map(|character| if character.is_ascii() { character as u8 } else { b'?' }).collect())
         }
         "base64" => BASE64.decode(text).ok(),
-        "hex" => {
-            let digit = |byte: &u8| char::from(*byte).to_digit(16).map(|digit| digit as u8);
-            text.trim_start_matches("0x")
-                .as_bytes()
-                .chunks(2)
-                .map(|pair| Some(digit(&pair[0])? << 4 | digit(pair.get(1)?)?))
-                .collect()
-        }
+        "hex" => hex::decode(text.trim_start_matches("0x")).ok(),
         _ => fail!("the encoding must be hex, utf8, ascii or base64"),
     };
     decoded.ok_or_else(|| Error::new(format_args!("the text is not {encoding}")))
@@ -288,7 +281,7 @@ fn encode(bytes: &[u8], encoding: &str) -> Result<String> {
             .map(|byte| if byte.is_ascii() { char::from(*byte) } else { char::REPLACEMENT_CHARACTER })
             .collect(),
         "base64" => BASE64.encode(bytes),
-        "hex" => bytes.iter().map(|byte| format!("{byte:02X}")).collect(),
+        "hex" => hex::encode_upper(bytes),
         _ => fail!("the encoding must be hex, utf8, ascii or base64"),
     })
 }

@@ -7,7 +7,7 @@ use md5::{Digest as _, Md5};
 use super::row::Row;
 use super::value::{Texts, Value};
 use super::{Definition, library, nullable, strict};
-use crate::types::{self, Datum};
+use crate::types::Datum;
 use crate::{Error, Result, SqlState};
 
 pub(super) const FUNCTIONS: &[Definition] = &[
@@ -152,7 +152,7 @@ fn pad<'a>(row: &Row<'a>) -> Result<(&'a str, String)> {
 }
 
 fn md5<'a>(row: &Row<'a>) -> Result<Value<'a>> {
-    Ok(types::hex(&Md5::digest(row.bytes(0))).into())
+    Ok(hex::encode(Md5::digest(row.bytes(0))).into())
 }
 
 fn overlay<'a>(row: &Row<'a>) -> Result<Value<'a>> {
@@ -240,7 +240,7 @@ fn encode<'a>(row: &Row<'a>) -> Result<Value<'a>> {
     let bytes = row.bytes(0);
     row.reserve(2 * bytes.len())?;
     match row.text(1).to_ascii_lowercase().as_str() {
-        "hex" => Ok(types::hex(bytes).into()),
+        "hex" => Ok(hex::encode(bytes).into()),
         "base64" => Ok(bytes.chunks(BASE64_LINE_BYTES).map(base64_line).collect::<String>().into()),
         "escape" => escape(row, bytes),
         other => Err(unsupported_encoding(other)),
@@ -265,9 +265,8 @@ fn escape<'a>(row: &Row<'a>, bytes: &[u8]) -> Result<Value<'a>> {
 
 fn decode<'a>(row: &Row<'a>) -> Result<Value<'a>> {
     let digits: Vec<_> = row.text(0).bytes().filter(|byte| !byte.is_ascii_whitespace()).collect();
-    let hex_digit = |byte: &u8| char::from(*byte).to_digit(16).map(|digit| digit as u8);
     let bytes = match row.text(1).to_ascii_lowercase().as_str() {
-        "hex" => digits.chunks(2).map(|pair| Some(hex_digit(&pair[0])? * 16 + hex_digit(pair.get(1)?)?)).collect(),
+        "hex" => hex::decode(digits).ok(),
         "base64" => BASE64_STANDARD.decode(digits).ok(),
         other => return Err(unsupported_encoding(other)),
     };

@@ -151,7 +151,7 @@ fn read(mut bytes: &[u8], base: &BaseType) -> Option<String> {
         Storage::Float64 => Datum::Float64(bytes.get_f64()),
         Storage::Decimal => return numeric::read_numeric(bytes),
         Storage::Text if base.name == "char" && bytes == [0] => Datum::Text(""),
-        Storage::Text if base.name == "uuid" => return Some(output::hex(bytes)),
+        Storage::Text if base.name == "uuid" => return Some(hex::encode(bytes)),
         Storage::Text if base.name == "jsonb" => {
             Datum::Text(str::from_utf8(bytes.strip_prefix(&[JSONB_VERSION])?).ok()?)
         }

@@ -11,7 +11,7 @@ use datafusion::arrow::datatypes::{DataType, Field};
 use datafusion::common::ScalarValue;
 
 use super::interval::Interval;
-use super::{BaseType, PgType, Storage, datetime, element_of, numeric, output};
+use super::{BaseType, PgType, Storage, datetime, element_of, numeric};
 use crate::{Error, Result, SqlState};
 
 const NAME_BYTES_MAX: usize = 63;
@@ -124,7 +124,7 @@ fn string(text: &str, base: &BaseType) -> Result<String> {
         "name" => text[..text.floor_char_boundary(NAME_BYTES_MAX)].to_owned(),
         "char" => text.chars().take(1).collect(),
         "uuid" => {
-            let digits = output::hex(&uuid_bytes(text).ok_or_else(invalid)?);
+            let digits = hex::encode(uuid_bytes(text).ok_or_else(invalid)?);
             [&digits[..8], &digits[8..12], &digits[12..16], &digits[16..20], &digits[20..]].join("-")
         }
         "jsonb" => crate::functions::normalize_jsonb(text)?,
@@ -141,19 +141,13 @@ pub(super) fn uuid_bytes(text: &str) -> Option<[u8; 16]> {
     if digits.split('-').any(|group| group.is_empty() || !group.len().is_multiple_of(4)) {
         return None;
     }
-    unhex(&digits.replace('-', ""))?.try_into().ok()
-}
-
-fn unhex(digits: &str) -> Option<Vec<u8>> {
-    let (pairs, []) = digits.as_bytes().as_chunks::<2>() else { return None };
-    let value = |digit: u8| char::from(digit).to_digit(16);
-    pairs.iter().map(|[high, low]| Some((value(*high)? * 16 + value(*low)?) as u8)).collect()
+    hex::decode(digits.replace('-', "")).ok()?.try_into().ok()
 }
 
 /// Reads both the hex and the escape format of `bytea`.
 fn bytes(text: &str) -> Option<Vec<u8>> {
     if let Some(digits) = text.strip_prefix("\\x") {
-        return unhex(&digits.split_ascii_whitespace().collect::<String>());
+        return hex::decode(digits.split_ascii_whitespace().collect::<String>()).ok();
     }
 
     let mut bytes = Vec::new();

@@ -1,7 +1,5 @@
 //! The text format of values, with `DateStyle` ISO, `IntervalStyle` postgres and `bytea_output` hex.
 
-use std::fmt::Write as _;
-
 use datafusion::arrow::array::{Array, StructArray};
 
 use super::{Datum, datetime, float};
@@ -22,7 +20,7 @@ impl Datum<'_> {
             Self::Float64(number) => float::double_text(number),
             Self::Numeric(text) => text,
             Self::Text(text) => text.to_owned(),
-            Self::Bytes(bytes) => format!("\\x{}", hex(bytes)),
+            Self::Bytes(bytes) => format!("\\x{}", hex::encode(bytes)),
             Self::Date(days) => datetime::date_text(days)?,
             Self::Time(micros) => datetime::time_text(micros.unsigned_abs()),
             Self::Timestamp(micros, zone) => datetime::timestamp_text(micros, zone)?,
@@ -31,14 +29,6 @@ impl Datum<'_> {
             Self::Record(fields, row) => record(fields, row)?,
         })
     }
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(2 * bytes.len());
-    for byte in bytes {
-        _ = write!(text, "{byte:02x}");
-    }
-    text
 }
 
 fn array(elements: &dyn Array) -> Result<String> {

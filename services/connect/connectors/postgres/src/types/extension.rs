@@ -3,8 +3,6 @@
 use highwater_connect_api::model::{Field, Kind, SchemaBuilder, Type, Value};
 use highwater_connect_capture::types::{named, versioned};
 
-use super::syntax;
-
 /// The flag in the type of an extended well-known binary (EWKB) which says that an SRID follows.
 const HAS_SRID: i32 = 0x2000_0000;
 
@@ -100,7 +98,7 @@ fn spatial_fields() -> Vec<Field> {
 
 /// Reads EWKB in hexadecimal, which begins with its byte order and its type.
 fn spatial(text: &str) -> Option<[Value; 2]> {
-    let bytes = syntax::hex(text)?;
+    let bytes = hex::decode(text).ok()?;
     let decode = if *bytes.first()? == 0 { i32::from_be_bytes } else { i32::from_le_bytes };
     let integer = |start: usize| bytes.get(start..)?.first_chunk().copied().map(decode);
     let srid = if integer(1)? & HAS_SRID == 0 { Value::Null } else { Value::Int32(integer(5)?) };

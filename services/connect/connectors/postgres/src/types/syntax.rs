@@ -31,13 +31,7 @@ pub fn items(text: &str) -> Option<Vec<Option<String>>> {
 }
 
 pub fn bytea(text: &str) -> Option<Vec<u8>> {
-    hex(text.strip_prefix(r"\x")?)
-}
-
-pub fn hex(text: &str) -> Option<Vec<u8>> {
-    let (pairs, []) = text.as_bytes().as_chunks::<2>() else { return None };
-    let digit = |byte: u8| char::from(byte).to_digit(16);
-    pairs.iter().map(|[high, low]| Some((digit(*high)? * 16 + digit(*low)?) as u8)).collect()
+    hex::decode(text.strip_prefix(r"\x")?).ok()
 }
 
 /// A bit string as a little-endian number without leading zeros.

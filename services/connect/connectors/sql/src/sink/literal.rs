@@ -14,7 +14,7 @@ use jiff::tz::TimeZone;
 use super::datum::{Datum, Logical, MICRO, MILLI};
 use super::substitute::{date_in_range, finite_number, time_in_range, without_nul};
 use crate::database::{Class, Column};
-use crate::dialect::{Dialect, excerpt, hex};
+use crate::dialect::{Dialect, excerpt};
 
 /// Debezium's infinite timestamps are beyond this in any unit, and PostgreSQL's finite ones that fit are below.
 const INFINITE_TIMESTAMP: u64 = 9_223_372_036_825_200_000;
@@ -76,8 +76,8 @@ impl Encoder<'_> {
             (Plain::Null, _) => "NULL".to_owned(),
             (Plain::Number(number), Dialect::MySql) => number,
             (Plain::Number(text) | Plain::Text(text), _) => self.dialect.text(&text),
-            (Plain::Bytes(bytes), Dialect::Postgres) => format!(r"E'\\x{}'", hex(&bytes)),
-            (Plain::Bytes(bytes), Dialect::MySql) => format!("X'{}'", hex(&bytes)),
+            (Plain::Bytes(bytes), Dialect::Postgres) => format!(r"E'\\x{}'", hex::encode(bytes)),
+            (Plain::Bytes(bytes), Dialect::MySql) => format!("X'{}'", hex::encode(bytes)),
         }
     }
 
@@ -162,7 +162,7 @@ impl Encoder<'_> {
             let text = match self.plain(datum, class)? {
                 Plain::Null => return Ok("NULL".to_owned()),
                 Plain::Number(text) | Plain::Text(text) => text,
-                Plain::Bytes(bytes) => format!(r"\x{}", hex(&bytes)),
+                Plain::Bytes(bytes) => format!(r"\x{}", hex::encode(bytes)),
             };
             return Ok(quoted(&text));
         };
@@ -212,7 +212,9 @@ impl Encoder<'_> {
             (Value::Float32(number), _) => Ok(format!("{number:?}")),
             (Value::Float64(number), _) => Ok(format!("{number:?}")),
             (Value::Decimal(number), _) => Ok(number.to_string()),
-            (Value::Bytes(bytes), _) => String::from_utf8(bytes.to_vec()).map_err(|_| not_a("text", &hex(bytes))),
+            (Value::Bytes(bytes), _) => {
+                String::from_utf8(bytes.to_vec()).map_err(|_| not_a("text", &hex::encode(bytes)))
+            }
             (_, Some(Logical::VariableDecimal)) => Ok(variable_decimal(datum)?.to_string()),
             (_, Some(Logical::Point)) if *class == Class::Other => {
                 let coordinate = |name| self.text(datum.field(name).ok_or_else(|| not_a("point", name))?, class);

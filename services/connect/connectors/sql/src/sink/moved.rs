@@ -10,7 +10,7 @@ use ring::digest::{SHA256, digest};
 use super::settings::Settings;
 use super::tables::{self, Table};
 use crate::database::{Class, Connection};
-use crate::dialect::{Dialect, TableName, hex};
+use crate::dialect::{Dialect, TableName};
 
 /// The table of saved values is named after the offsets table, with this suffix.
 pub const SUFFIX: &str = "_moved";
@@ -98,7 +98,7 @@ impl Move<'_> {
     /// A literal that both halves of the change compute alike.
     fn id(&self, column: usize) -> String {
         let identity = [&self.table.name, &self.table.quoted[column], self.old, self.new].join("\0");
-        format!("'{}'", hex(digest(&SHA256, identity.as_bytes()).as_ref()))
+        format!("'{}'", hex::encode(digest(&SHA256, identity.as_bytes())))
     }
 
     fn saved_table(&self) -> String {

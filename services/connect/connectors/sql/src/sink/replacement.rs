@@ -18,7 +18,7 @@ use super::offsets::OffsetTable;
 use super::settings::{Action, Settings};
 use super::tables::{self, denial, unless_denied};
 use crate::database::Connection;
-use crate::dialect::{Dialect, TableName, hex};
+use crate::dialect::{Dialect, TableName};
 
 /// The table of notes is named after the offsets table. The settings leave space for a suffix of this length.
 const SUFFIX: &str = "_marks";
@@ -124,7 +124,7 @@ impl Barrier<'_> {
 
         // The query names the connector and the topic, which makes the id unique among all that share the table.
         let committed = self.offsets.query_of_topic(&partition.topic);
-        let id = hex(digest(&SHA256, format!("{committed}\0{}", self.replacement.id).as_bytes()).as_ref());
+        let id = hex::encode(digest(&SHA256, format!("{committed}\0{}", self.replacement.id).as_bytes()));
         let upsert = dialect.on_conflict(&["id", "partition_id"], &["record_offset"], false);
         connection
             .execute(&format!("INSERT INTO {notes} VALUES ('{id}', {}, {offset}){upsert}", partition.index.0))

@@ -117,8 +117,11 @@ fn decimal_kind(declared: Option<(u32, i32)>, mapping: NumericMapping) -> Kind {
 /// `None` if the text is not of the column's type.
 fn value_of(bytes: &[u8], class: &Class, kind: &Kind, settings: &Settings) -> Option<Value> {
     if *kind == Kind::Bytes {
-        let bytes =
-            if settings.dialect == Dialect::MySql { bytes.to_vec() } else { from_hex(bytes.strip_prefix(br"\x")?)? };
+        let bytes = if settings.dialect == Dialect::MySql {
+            bytes.to_vec()
+        } else {
+            hex::decode(bytes.strip_prefix(br"\x")?).ok()?
+        };
         return Some(Value::Bytes(bytes.into()));
     }
 
@@ -159,11 +162,6 @@ fn timestamp(text: &str, is_zoned: bool, settings: &Settings) -> Option<Value> {
             Value::String(local.replacen(' ', "T", 1) + &"0".repeat(digits as usize - 6))
         }
     })
-}
-
-fn from_hex(digits: &[u8]) -> Option<Vec<u8>> {
-    let digit = |byte: &u8| char::from(*byte).to_digit(16);
-    digits.chunks(2).map(|pair| Some((digit(pair.first()?)? << 4 | digit(pair.get(1)?)?) as u8)).collect()
 }
 
 #[cfg(test)]
