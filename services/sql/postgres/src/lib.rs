@@ -34,4 +34,4 @@ pub use self::session::{
     Binding, Client, Column, Completion, CopyMessage, Scope, Session, Status, check_planning, is_complete, split,
 };
 pub use self::syntax::parse;
-pub use self::types::{PgType, read_numeric, write_numeric};
+pub use self::types::{PgType, ksql};

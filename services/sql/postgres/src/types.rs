@@ -9,6 +9,7 @@ mod datum;
 mod float;
 mod input;
 mod interval;
+pub mod ksql;
 mod numeric;
 mod output;
 
@@ -18,7 +19,6 @@ pub(crate) use self::binary::binary_to_text;
 pub(crate) use self::datetime::{parse_offset, zone_name};
 pub(crate) use self::datum::Datum;
 pub(crate) use self::input::{exact_numeric, from_text, parse_bool};
-pub use self::numeric::{read_numeric, write_numeric};
 pub(crate) use self::output::to_text;
 
 /// The key in a field's metadata that names its PostgreSQL type, where several have one Arrow type.

@@ -7,8 +7,7 @@
 
 use fancy_regex::Regex;
 use highwater_sql_engine::{Catalog, Columns, Platform, Result, Source, Type, Value};
-
-use super::values;
+use highwater_sql_postgres::ksql;
 
 /// The server parameters that are reported when a connection starts.
 pub(super) const SETTINGS: [(&str, &str); 7] = [
@@ -194,7 +193,7 @@ fn of_attribute(item: &str, name: &str, ty: &Type) -> String {
         ("a.attname", _) => name.to_owned(),
         ("a.attnotnull", _) => "f".to_owned(),
         (_, Type::Decimal(precision, scale)) if item.contains("format_type") => format!("numeric({precision},{scale})"),
-        _ if item.contains("format_type") => values::type_of(ty).1.to_owned(),
+        _ if item.contains("format_type") => ksql::column_type(ty).sql_name(),
         _ => String::new(),
     }
 }

@@ -15,6 +15,7 @@ use highwater_sql_engine::{
     Columns, Entity, Error, Outcome, Output as _, Parameter, Piece, Platform as _, Reservation, Result, Session, Type,
     Value,
 };
+use highwater_sql_postgres::ksql;
 use highwater_sql_syntax::ast::Statement;
 use highwater_sql_syntax::{fail, parameter_count, split};
 use pgwire::messages::PgWireBackendMessage as Backend;
@@ -257,7 +258,7 @@ impl Handler for Connection {
 
         let given = bind.parameters.iter().zip(types).enumerate();
         let parameters = given.map(|(at, (bytes, oid))| {
-            values::parameter(bytes.as_deref(), *oid, values::is_binary(&bind.parameter_format_codes, at))
+            ksql::parameter(bytes.as_deref(), *oid, values::is_binary(&bind.parameter_format_codes, at))
         });
         let value_bytes: usize = bind.parameters.iter().flatten().map(|value| value.len()).sum();
         let bytes = text.len() + bind.parameters.len() * size_of::<Parameter>() + value_bytes;
@@ -289,7 +290,7 @@ impl Handler for Connection {
         let (text, parameters, formats) = match (target_type, self.statements.get(name), self.portals.get(name)) {
             (b'S', Some((text, types)), _) => {
                 let text = Arc::clone(text);
-                let nulls = types.iter().map(|oid| values::parameter(None, *oid, false)).collect::<Result<_>>()?;
+                let nulls = types.iter().map(|oid| ksql::parameter(None, *oid, false)).collect::<Result<_>>()?;
                 let types = types.iter().map(|oid| if *oid == 0 { values::TEXT } else { *oid }).collect();
                 self.send(Backend::ParameterDescription(ParameterDescription::new(types)))?;
                 (text, nulls, Vec::new())

@@ -7,13 +7,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use bytes::{BufMut as _, BytesMut};
 use highwater_sql_engine::Platform;
 use highwater_sql_postgres::{
     Binding, Caller, Client, Column, Completion, CopyMessage, Error, Result, Session, SqlState, Status, split,
 };
 use pgwire::messages::copy::{CopyData, CopyDone, CopyOutResponse};
-use pgwire::messages::data::{DataRow, FieldDescription, NoData, ParameterDescription, RowDescription};
+use pgwire::messages::data::{FieldDescription, NoData, ParameterDescription, RowDescription};
 use pgwire::messages::extendedquery::{
     Bind, BindComplete, Close, CloseComplete, Describe, Execute, Parse, ParseComplete, PortalSuspended,
 };
@@ -223,13 +222,8 @@ impl Client for Peer {
         self.send(Backend::RowDescription(RowDescription::new(fields.collect())))
     }
 
-    fn row(&mut self, values: Vec<Option<Vec<u8>>>) -> Result<()> {
-        let mut data = BytesMut::new();
-        for value in &values {
-            data.put_i32(value.as_ref().map_or(-1, |bytes| bytes.len() as i32));
-            data.put_slice(value.as_deref().unwrap_or_default());
-        }
-        self.send(Backend::DataRow(DataRow::new(data, values.len() as i16)))
+    fn row(&mut self, row: Vec<Option<Vec<u8>>>) -> Result<()> {
+        self.send(Backend::DataRow(values::data_row(row.into_iter())))
     }
 
     fn copy(&mut self, message: CopyMessage) -> Result<()> {

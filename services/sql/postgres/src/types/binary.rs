@@ -10,8 +10,8 @@ use crate::functions::Zone;
 use crate::{Error, Result, SqlState};
 
 /// PostgreSQL counts from 2000-01-01.
-const EPOCH_DAYS: i32 = 10_957;
-const EPOCH_US: i64 = EPOCH_DAYS as i64 * DAY_US;
+pub(super) const EPOCH_DAYS: i32 = 10_957;
+pub(super) const EPOCH_US: i64 = EPOCH_DAYS as i64 * DAY_US;
 const JSONB_VERSION: u8 = 1;
 
 /// The elements of an array of any number of dimensions.
@@ -138,7 +138,15 @@ fn ragged() -> Error {
     SqlState::DATA_EXCEPTION.error("the arrays in an array must have the same length")
 }
 
-fn read(mut bytes: &[u8], base: &BaseType) -> Option<String> {
+fn read(bytes: &[u8], base: &BaseType) -> Option<String> {
+    if base.name == "uuid" {
+        return Some(hex::encode(bytes));
+    }
+    read_datum(bytes, base)?.into_text().ok()
+}
+
+/// Reads a value that is neither an array nor a `uuid`.
+pub(super) fn read_datum<'a>(mut bytes: &'a [u8], base: &BaseType) -> Option<Datum<'a>> {
     if base.storage != Storage::Text && usize::try_from(base.length).is_ok_and(|length| length != bytes.len()) {
         return None;
     }
@@ -149,9 +157,8 @@ fn read(mut bytes: &[u8], base: &BaseType) -> Option<String> {
         Storage::Oid => Datum::Integer(bytes.get_u32().into()),
         Storage::Float32 => Datum::Float32(bytes.get_f32()),
         Storage::Float64 => Datum::Float64(bytes.get_f64()),
-        Storage::Decimal => return numeric::read_numeric(bytes),
+        Storage::Decimal => Datum::Numeric(numeric::read_numeric(bytes)?),
         Storage::Text if base.name == "char" && bytes == [0] => Datum::Text(""),
-        Storage::Text if base.name == "uuid" => return Some(hex::encode(bytes)),
         Storage::Text if base.name == "jsonb" => {
             Datum::Text(str::from_utf8(bytes.strip_prefix(&[JSONB_VERSION])?).ok()?)
         }
@@ -167,7 +174,7 @@ fn read(mut bytes: &[u8], base: &BaseType) -> Option<String> {
         }
         Storage::Record => return None,
     };
-    datum.into_text().ok()
+    Some(datum)
 }
 
 fn read_array(mut bytes: &[u8], base: &BaseType) -> Option<String> {

@@ -106,7 +106,7 @@ pub(super) fn text(unscaled: &dyn Display, scale: i8) -> String {
 
 /// The binary format of a number in plain notation: the count of digits in base 10,000, the weight of the first, the
 /// sign, the scale, and the digits.
-pub fn write_numeric(text: &str) -> Vec<u8> {
+pub(super) fn write_numeric(text: &str) -> Vec<u8> {
     let unsigned = text.trim_start_matches('-');
     let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
 
@@ -127,7 +127,7 @@ pub fn write_numeric(text: &str) -> Vec<u8> {
 }
 
 /// The reverse of [`write_numeric`], for at most 40 decimal digits on each side of the point.
-pub fn read_numeric(bytes: &[u8]) -> Option<String> {
+pub(super) fn read_numeric(bytes: &[u8]) -> Option<String> {
     let words: Vec<_> = bytes.as_chunks().0.iter().map(|pair| u16::from_be_bytes(*pair)).collect();
     let [count, weight, sign @ (0 | NEGATIVE), scale @ ..=40, digits @ ..] = &words[..] else { return None };
     if digits.len() != usize::from(*count) || digits.iter().any(|digit| *digit > 9999) {
