@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use highwater_base::time::Now;
 use highwater_base::time::{Instant, WallMs};
+use highwater_client_session::Timer;
 
 /// The system clocks, with one origin for all shards of a process.
 ///
@@ -40,6 +41,17 @@ impl Clock {
     /// Converts a machine's instant to a Tokio deadline.
     pub fn deadline(&self, at: Instant) -> tokio::time::Instant {
         self.origin.checked_add(Duration::from_nanos(at.0)).unwrap_or(self.origin + FAR_AWAY)
+    }
+}
+
+#[doc(hidden)]
+impl Timer for Clock {
+    fn instant(&self) -> Instant {
+        self.mono()
+    }
+
+    fn sleep(&self, duration: Duration) -> impl Future<Output = ()> {
+        tokio::time::sleep(duration)
     }
 }
 

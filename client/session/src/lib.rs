@@ -10,12 +10,14 @@
 
 mod driver;
 mod pool;
+mod retry;
 mod runtime;
 mod session;
 mod shared;
 
 pub use self::driver::RequestError;
 pub use self::pool::{Lease, Pool, PoolExhausted};
+pub use self::retry::{Attempts, Backoff, Retry, Timer};
 pub use self::runtime::{Runtime, Task, Transport};
 pub use self::session::Session;
 pub use self::shared::SharedSession;

@@ -7,13 +7,13 @@ use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::admin::coordinators::FindError;
 use highwater_client_machine::{CallError, Isolation, Target, TopicPartition, admin};
+use highwater_client_session::Retry;
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig};
 use highwater_wire::metadata::MetadataResponse;
 use highwater_wire::{AnyRequest, ErrorCode, RequestMessage};
-use tokio::time::{Instant, sleep};
 
 use super::{Config, Error};
-use crate::{Session, SessionError};
+use crate::{Clock, Session, SessionError};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const TIMEOUT_MS: i32 = 30_000;
@@ -196,7 +196,10 @@ impl Admin {
         about: &str,
         pick: impl Fn(R::Response) -> Option<(i16, Option<String>, T)>,
     ) -> Result<T, Error> {
-        let deadline = Instant::now() + self.timeout;
+        // Users spawn this future, and with `Retry::run` it would not be `Send`.
+        let clock = Clock::start();
+        let mut attempts = Retry { timeout: self.timeout, backoff: RETRY_PAUSE }.start(&clock);
+
         loop {
             let response = match self.find(&to).await? {
                 Some(target) => self.session.call(target, request.clone()).await.map(&pick),
@@ -221,10 +224,9 @@ impl Admin {
                 Err(error) => return Err(error.into()),
             };
 
-            if Instant::now() >= deadline {
+            if !attempts.back_off(&clock).await {
                 return Err(error);
             }
-            sleep(RETRY_PAUSE).await;
         }
     }
 
@@ -251,3 +253,7 @@ enum To<'a> {
     Target(Target),
     Coordinator(&'a str),
 }
+
+/// Fails to compile unless a call can be spawned.
+#[cfg(test)]
+const _: fn(&'static mut Admin) -> Box<dyn Send> = |admin| Box::new(admin.delete_group("group"));

@@ -3,15 +3,12 @@
 use std::time::Duration;
 
 use highwater_base::ids::BrokerId;
-use highwater_client::Session;
+use highwater_client::{Clock, Session, SessionError};
 use highwater_client_machine::{Target, admin};
 use highwater_wire::{AnyRequest, ErrorCode, FindCoordinatorRequest, RequestMessage};
 
 use super::error::{CliError, error_of};
 use super::options::ClientOptions;
-
-/// Retry interval while a coordinator is not available.
-pub const RETRY_AFTER: Duration = Duration::from_millis(100);
 
 /// How long all brokers may take to respond before their list is fetched again. The last attempt has the full timeout.
 const RELIST_AFTER_SECONDS: [u64; 3] = [1, 2, 4];
@@ -70,15 +67,10 @@ pub async fn call_with_retries<R: RequestMessage + Into<AnyRequest> + Clone>(
     target: Target,
     request: R,
     code_of: impl Fn(&R::Response) -> Option<i16>,
-) -> Result<R::Response, CliError> {
-    let deadline = tokio::time::Instant::now() + Duration::from_secs(options.timeout);
-    loop {
-        let response = session.call(target.clone(), request.clone()).await?;
-        if !code_of(&response).and_then(error_of).is_some_and(ErrorCode::retriable)
-            || tokio::time::Instant::now() >= deadline
-        {
-            return Ok(response);
-        }
-        tokio::time::sleep(RETRY_AFTER).await;
-    }
+) -> Result<R::Response, SessionError> {
+    let attempt = async move || session.call(target.clone(), request.clone()).await;
+    let is_transient = |outcome: &Result<R::Response, SessionError>| {
+        outcome.as_ref().is_ok_and(|response| code_of(response).and_then(error_of).is_some_and(ErrorCode::retriable))
+    };
+    options.retry().run(&Clock::start(), attempt, is_transient).await
 }

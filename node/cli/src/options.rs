@@ -6,11 +6,15 @@ use highwater_client::Session;
 use highwater_client::keys::parse_address;
 use highwater_client_machine::{Address, ClientConfig};
 use highwater_client_options::PropertiesOption;
+use highwater_client_session::Retry;
 use highwater_metadata::config::HTTP_PORT;
 use highwater_platform::{Platform, https_url};
 
 use super::error::CliError;
 use super::registry::{Registry, RegistryOption};
+
+/// The pause before a request is repeated.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The connection and output flags of a client subcommand.
 #[derive(Clone, Debug, clap::Args)]
@@ -49,6 +53,11 @@ impl ClientOptions {
         config.producer.delivery_timeout = timeout;
         config.create_topics = false;
         config
+    }
+
+    /// Retries until `--timeout`.
+    pub(crate) fn retry(&self) -> Retry {
+        Retry { timeout: Duration::from_secs(self.timeout), backoff: RETRY_BACKOFF }
     }
 
     /// A session with the default behaviour.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use highwater_audit::{Interface, Record};
 use highwater_client_machine::Target;
+use highwater_client_session::Retry;
 use highwater_http::{Arguments, Method, Request, Response, Stream};
 use highwater_rest::{Failure, Host, Lease, Proxy};
 use highwater_security::acl::ResourceType;
@@ -21,8 +22,7 @@ pub(crate) const JSON: &str = "application/json";
 pub(crate) const TIMEOUT_MS: i32 = 10_000;
 
 /// How long a GET is retried, which covers the loading of a coordinator.
-const RETRY_TIME_MAX: Duration = Duration::from_secs(3);
-const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+const RETRY: Retry = Retry::within(Duration::from_secs(3), Duration::from_millis(100));
 /// The largest body of a request whose response is streamed.
 const BODY_BYTES_MAX: usize = 1 << 20;
 
@@ -39,17 +39,9 @@ pub(crate) struct Call {
 impl Call {
     /// Runs the handler, and repeats a GET while it fails with a retriable error.
     pub async fn retrying(self, handler: Whole) -> Outcome {
-        let deadline = self.host().now().mono + RETRY_TIME_MAX;
-        loop {
-            let outcome = handler(&self).await;
-            let retry_at = self.host().now().mono + RETRY_BACKOFF;
-            let is_retriable =
-                self.request.method == Method::Get && outcome.as_ref().is_err_and(|failure| failure.status == 503);
-            if !is_retriable || retry_at > deadline {
-                return outcome;
-            }
-            self.host().sleep_until(retry_at).await;
-        }
+        let is_get = self.request.method == Method::Get;
+        let is_transient = |outcome: &Outcome| is_get && outcome.as_ref().is_err_and(|failure| failure.status == 503);
+        RETRY.run(&**self.host(), async || handler(&self).await, is_transient).await
     }
 
     /// Reads the request's body, and runs the handler.

@@ -22,6 +22,7 @@ mod v2;
 
 use std::time::Duration;
 
+use highwater_client_session::Retry;
 use highwater_http::{Method, Response};
 use highwater_wire::{AnyRequest, RequestMessage};
 use serde_json::Value;
@@ -34,9 +35,7 @@ use crate::failure::Failure;
 use crate::session::Lease;
 
 /// How long a GET is retried, which covers an election or the loading of a coordinator.
-const RETRY_TIME_MAX: Duration = Duration::from_secs(10);
-/// The pause before a GET is retried.
-const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+const RETRY: Retry = Retry::within(Duration::from_secs(10), Duration::from_millis(100));
 /// The timeout in requests that have one. It is below the session's, so that the broker's error arrives.
 const TIMEOUT_MS: i32 = 10_000;
 /// The most topics or groups that one request describes.
@@ -59,16 +58,9 @@ impl Admin {
         let cluster = Resource::cluster(&call.base_url, host.image().cluster_id());
         let mut admin = Self { session: call.session()?, call, cluster };
 
-        let deadline = host.now().mono + RETRY_TIME_MAX;
-        loop {
-            let outcome = handler(&mut admin).await;
-            let is_retriable = matches!(outcome, Err(Failure { status: 503, .. }));
-            let retry_at = host.now().mono + RETRY_BACKOFF;
-            if !is_retriable || admin.call.request.method != Method::Get || retry_at > deadline {
-                return outcome;
-            }
-            host.sleep_until(retry_at).await;
-        }
+        let is_get = admin.call.request.method == Method::Get;
+        let is_transient = |outcome: &Outcome| is_get && outcome.as_ref().is_err_and(|failure| failure.status == 503);
+        RETRY.run(&*host, async || handler(&mut admin).await, is_transient).await
     }
 
     /// Sends a request that any broker can handle.

@@ -13,6 +13,7 @@
 //! ```
 //!
 //! Deliberately absent: routing, retries and error messages, which depend on the caller's deadlines and users.
+//! `async` callers share the retry loop of `highwater-client-session`.
 
 pub mod acls;
 pub mod cluster;

@@ -6,14 +6,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_base::ids::BrokerId;
-use highwater_client::{Config, LinkError, Session, SessionError};
+use highwater_client::{Clock, Config, LinkError, Session, SessionError};
 use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::admin::error_of;
 use highwater_client_machine::{CallError, Target, admin};
+use highwater_client_session::Retry;
 use highwater_wire::describe_configs::DescribeConfigsResourceResult;
 use highwater_wire::metadata::{MetadataResponseBroker, MetadataResponseTopic};
 use highwater_wire::{AnyRequest, ErrorCode, RequestMessage};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use crate::error::{Result, check, failed, note, single};
 use crate::flags::Arguments;
@@ -113,13 +114,9 @@ impl Cluster {
         request: R,
         error_code: fn(&R::Response) -> Option<i16>,
     ) -> Result<R::Response> {
-        let deadline = Instant::now() + self.timeout;
-        loop {
-            let outcome = self.session.call(target.clone(), request.clone()).await;
-            if !back_off(outcome.as_ref().map(error_code), deadline).await {
-                return Ok(outcome?);
-            }
-        }
+        let retry = Retry::within(self.timeout, RETRY_BACKOFF);
+        let attempt = async move || self.session.call(target.clone(), request.clone()).await;
+        Ok(retry.run(&Clock::start(), attempt, |outcome| is_transient(outcome.as_ref().map(error_code))).await?)
     }
 
     /// Like [`call`](Self::call), to a group's coordinator, which is looked up for each attempt.
@@ -129,14 +126,18 @@ impl Cluster {
         request: R,
         error_code: fn(&R::Response) -> Option<i16>,
     ) -> Result<R::Response> {
-        let deadline = Instant::now() + self.timeout;
-        loop {
+        let retry = Retry::within(self.timeout, RETRY_BACKOFF);
+        let attempt = async move || -> Result<_> {
             let (coordinator, _) = self.coordinator(group).await?;
-            let outcome = self.session.call(Target::Broker(coordinator), request.clone()).await;
-            if !back_off(outcome.as_ref().map(error_code), deadline).await {
-                return Ok(outcome?);
-            }
-        }
+            Ok(self.session.call(Target::Broker(coordinator), request.clone()).await)
+        };
+
+        // The outer error is that of the lookup, which has had its own retries.
+        let clock = Clock::start();
+        let outcome = retry.run(&clock, attempt, |lookup| {
+            lookup.as_ref().is_ok_and(|outcome| is_transient(outcome.as_ref().map(error_code)))
+        });
+        Ok(outcome.await??)
     }
 
     /// The id and the address of a group's coordinator.
@@ -173,17 +174,12 @@ pub fn config_target(resource: Resource<'_>) -> Target {
     if let Resource::Broker(Some(id)) = resource { Target::Broker(BrokerId(id)) } else { Target::Any }
 }
 
-/// Waits and returns true if an attempt with this error code or failure should be repeated.
-async fn back_off(outcome: std::result::Result<Option<i16>, &SessionError>, deadline: Instant) -> bool {
-    let is_transient = match outcome {
+/// Whether an attempt with this error code or failure should be repeated.
+fn is_transient(outcome: std::result::Result<Option<i16>, &SessionError>) -> bool {
+    match outcome {
         Ok(code) => code.and_then(error_of).is_some_and(|code| {
             code.retriable() && !matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
         }),
         Err(error) => matches!(error, SessionError::Call(CallError::Unanswered(_))),
-    };
-    if !is_transient || Instant::now() + RETRY_BACKOFF >= deadline {
-        return false;
     }
-    sleep(RETRY_BACKOFF).await;
-    true
 }

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use highwater_base::ids::BrokerId;
 use highwater_base::limits::CLIENT_CALLS_MAX;
-use highwater_client::{Session, SessionError};
+use highwater_client::{Clock, Session, SessionError};
 use highwater_client_machine::{CallError, Command, Completion, Target};
+use highwater_client_session::Retry;
 use highwater_wire::{AnyRequest, ErrorCode, RequestMessage};
-use tokio::time::{Instant, sleep};
 
 pub use self::state::{Broker, Partition, Reassignment, Storage, describe_cluster, partition_sizes, topics_of};
 use crate::error::{CliError, error_of};
@@ -59,8 +59,8 @@ impl Admin {
         request: R,
         error_code: impl Fn(&R::Response) -> i16,
     ) -> Result<R::Response, SessionError> {
-        let deadline = Instant::now() + self.timeout;
-        loop {
+        let retry = Retry::within(self.timeout, RETRY_BACKOFF);
+        let attempt = async move || {
             let outcome = self.session.call(target.clone(), request.clone()).await;
             self.discard_completions();
             self.has_response |= outcome.is_ok();
@@ -73,11 +73,11 @@ impl Admin {
                 }
                 Err(error) => self.has_response && matches!(error, SessionError::Call(CallError::Unanswered(_))),
             };
-            if !is_retriable || Instant::now() + RETRY_BACKOFF >= deadline {
-                return outcome;
-            }
-            sleep(RETRY_BACKOFF).await;
-        }
+            (outcome, is_retriable)
+        };
+
+        let (outcome, _) = retry.run(&Clock::start(), attempt, |(_, is_retriable)| *is_retriable).await;
+        outcome
     }
 
     /// Sends requests to several brokers at once, without retries. Returns each broker's response, or why it has none.

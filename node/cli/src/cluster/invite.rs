@@ -1,7 +1,6 @@
 //! `cluster invite`: creates a join token for one node, Connect worker or SQL server.
 
-use std::time::Duration;
-
+use highwater_client::{Clock, SessionError};
 use highwater_client_machine::Target;
 use highwater_join_token::{Token, TokenSecret};
 use highwater_platform::messages::{Invite, Role};
@@ -9,15 +8,11 @@ use highwater_platform::{Kind, PlatformError, is_loopback};
 use highwater_program::terminal::table::print_line;
 use highwater_wire::{ErrorCode, InviteNodeRequest, InviteNodeResponse};
 use serde::Serialize;
-use tokio::time::{Instant, sleep};
 
-use crate::error::{CliError, error_of};
+use crate::error::{CliError, check, error_of};
 use crate::json;
 use crate::options::ClientOptions;
 use crate::registry::RegistryOption;
-
-/// Retry interval while no node can admit others yet, as just after bootstrap.
-const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The flags of `cluster invite`.
 #[derive(Debug, clap::Args)]
@@ -74,15 +69,9 @@ async fn invite_service(args: &Args, kind: Kind) -> Result<(), CliError> {
     let request = Invite { role, valid_ms: minutes * 60_000 };
 
     let platform = args.client.platform(&args.registry)?;
-    let deadline = Instant::now() + Duration::from_secs(args.client.timeout);
-    let token = loop {
-        match platform.call(&request) {
-            Err(PlatformError::Rejected { status: 503, .. }) if Instant::now() < deadline => {
-                sleep(RETRY_INTERVAL).await
-            }
-            outcome => break outcome?,
-        }
-    };
+    let attempt = async || platform.call(&request);
+    let is_unavailable = |outcome: &Result<_, _>| matches!(outcome, Err(PlatformError::Rejected { status: 503, .. }));
+    let token = args.client.retry().run(&Clock::start(), attempt, is_unavailable).await?;
 
     let text = token.to_text();
     let user = &token.invitation.user;
@@ -111,15 +100,15 @@ async fn invite_node(args: &Args) -> Result<(), CliError> {
 }
 
 async fn ask(options: &ClientOptions, request: &InviteNodeRequest) -> Result<InviteNodeResponse, CliError> {
-    let (mut session, deadline) = (options.session(), Instant::now() + Duration::from_secs(options.timeout));
-    loop {
-        let response = session.call(Target::Any, request.clone()).await?;
-        match error_of(response.error_code) {
-            None => return Ok(response),
-            Some(ErrorCode::LeaderNotAvailable | ErrorCode::NotController) if Instant::now() < deadline => {
-                sleep(RETRY_INTERVAL).await;
-            }
-            Some(code) => return Err(CliError::rejected("invite a node", code, response.error_message.as_deref())),
-        }
-    }
+    let mut session = options.session();
+    let attempt = async || session.call(Target::Any, request.clone()).await;
+    // Just after bootstrap, no node can admit others yet.
+    let is_transient = |outcome: &Result<InviteNodeResponse, SessionError>| {
+        let code = outcome.as_ref().ok().and_then(|response| error_of(response.error_code));
+        matches!(code, Some(ErrorCode::LeaderNotAvailable | ErrorCode::NotController))
+    };
+    let response = options.retry().run(&Clock::start(), attempt, is_transient).await?;
+
+    check("invite a node", response.error_code, &response.error_message)?;
+    Ok(response)
 }

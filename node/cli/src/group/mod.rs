@@ -7,7 +7,6 @@ pub mod reset;
 mod share;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use clap::Subcommand;
 use highwater_client::Session;
@@ -21,7 +20,7 @@ use highwater_wire::{ErrorCode, Uuid};
 use serde::Serialize;
 
 use super::configs::{ChangedRow, Changes};
-use super::coordinator::{self, RETRY_AFTER};
+use super::coordinator::{self, call_with_retries};
 use super::error::{CliError, error_of};
 use super::json;
 use super::options::{ClientOptions, usage};
@@ -238,20 +237,18 @@ pub async fn commits(
     coordinator: &Target,
     group: &str,
 ) -> Result<BTreeMap<(String, i32), OffsetFetchResponsePartitions>, CliError> {
-    let deadline = tokio::time::Instant::now() + Duration::from_secs(options.timeout);
-    let group_row = loop {
-        let request = admin::group_offsets::fetch_all(group);
-        let response = session.call(coordinator.clone(), request).await?;
-        let row = response.groups.into_iter().next();
-        let row = row.ok_or_else(|| CliError::Failed(format!("the broker's response omits group {group}")))?;
-        match error_of(row.error_code) {
-            None => break row,
-            Some(code) if code.retriable() && tokio::time::Instant::now() < deadline => {
-                tokio::time::sleep(RETRY_AFTER).await;
-            }
-            Some(code) => return Err(rejected(&format!("read the offsets of group {group}"), code)),
-        }
+    let request = admin::group_offsets::fetch_all(group);
+    let response = call_with_retries(session, options, coordinator.clone(), request, |response| {
+        response.groups.first().map(|row| row.error_code)
+    })
+    .await?;
+
+    let Some(group_row) = response.groups.into_iter().next() else {
+        return Err(CliError::Failed(format!("the broker's response omits group {group}")));
     };
+    if let Some(code) = error_of(group_row.error_code) {
+        return Err(rejected(&format!("read the offsets of group {group}"), code));
+    }
 
     let by_id = group_row.topics.iter().any(|topic| topic.name.is_empty());
     let names = if by_id { admin::topics::names_by_id(&metadata(session, None).await?) } else { BTreeMap::new() };

@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::rejected;
 use super::reset::Targets;
-use crate::coordinator::{RETRY_AFTER, call_with_retries};
+use crate::coordinator::call_with_retries;
 use crate::error::{CliError, error_of};
 use crate::options::ClientOptions;
 
@@ -34,22 +34,20 @@ pub async fn find(
     coordinator: &Target,
     group: &str,
 ) -> Result<Option<DescribedGroup>, CliError> {
-    let deadline = tokio::time::Instant::now() + options.config().call_timeout;
-    loop {
-        let row = match session.call(coordinator.clone(), share_groups::describe([group])).await {
-            Err(SessionError::Call(CallError::Unsupported(_))) => return Ok(None),
-            response => response?.groups.into_iter().next().ok_or_else(|| omitted(group))?,
-        };
-        match error_of(row.error_code) {
-            None => return Ok(Some(row)),
-            Some(ErrorCode::GroupIdNotFound | ErrorCode::InvalidGroupId | ErrorCode::UnsupportedVersion) => {
-                return Ok(None);
-            }
-            Some(code) if code.retriable() && tokio::time::Instant::now() < deadline => {
-                tokio::time::sleep(RETRY_AFTER).await;
-            }
-            Some(code) => return Err(rejected(&format!("describe group {group}"), code)),
-        }
+    let request = share_groups::describe([group]);
+    let outcome = call_with_retries(session, options, coordinator.clone(), request, |response| {
+        response.groups.first().map(|row| row.error_code)
+    })
+    .await;
+    let row = match outcome {
+        Err(SessionError::Call(CallError::Unsupported(_))) => return Ok(None),
+        response => response?.groups.into_iter().next().ok_or_else(|| omitted(group))?,
+    };
+
+    match error_of(row.error_code) {
+        None => Ok(Some(row)),
+        Some(ErrorCode::GroupIdNotFound | ErrorCode::InvalidGroupId | ErrorCode::UnsupportedVersion) => Ok(None),
+        Some(code) => Err(rejected(&format!("describe group {group}"), code)),
     }
 }
 

@@ -9,12 +9,13 @@ use highwater_client_machine::admin::configs::{self, Resource};
 use highwater_client_machine::admin::coordinators::{self, FindError};
 use highwater_client_machine::admin::{self, group_offsets, groups, topics};
 use highwater_client_machine::{Target, TopicPartition};
+use highwater_client_session::Retry;
 use highwater_connect_api::{Error, ErrorKind, LeaderEpochs, Result, SinkOffsets, restore};
 use highwater_wire::metadata::{MetadataResponse, MetadataResponseTopic};
 use highwater_wire::{ErrorCode, Uuid};
 
 use crate::session::Session;
-use crate::waiting::{Backoff, sleep};
+use crate::waiting::Backoff;
 use crate::{Host, StorageTopic};
 
 /// How long transient errors are retried. It outlasts the worker's default session timeout, after which a vanished
@@ -223,15 +224,11 @@ impl Admin {
     async fn retry<T>(&self, attempt: impl AsyncFn() -> Result<T>) -> Result<T> {
         let host = &*self.host;
         let mut backoff = RETRY_BACKOFF;
-        let deadline = host.now().mono + RETRY_TIMEOUT;
+        let retry = Retry { timeout: RETRY_TIMEOUT, backoff: || backoff.next(host) };
 
-        loop {
-            match attempt().await {
-                Err(error) if error.kind == ErrorKind::Unavailable && host.now().mono < deadline => {}
-                outcome => return outcome,
-            }
-            sleep(host, backoff.next(host)).await;
-        }
+        let is_transient =
+            |outcome: &Result<T>| outcome.as_ref().is_err_and(|error| error.kind == ErrorKind::Unavailable);
+        retry.run(host, attempt, is_transient).await
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use highwater_base::ids::{BrokerId, Offset, PartitionIndex};
 use highwater_client_machine::admin::{coordinators, error_of, group_offsets, groups, offsets, topics};
 use highwater_client_machine::{GroupOffsets, Isolation, Target, TopicPartition};
-use highwater_client_session::Session;
+use highwater_client_session::{Retry, Session};
 use highwater_http::Caller;
 use highwater_wire::metadata::MetadataResponseTopic;
 use highwater_wire::{ErrorCode, Uuid};
@@ -18,8 +18,7 @@ use crate::Proxy;
 use crate::failure::Failure;
 
 /// How long transient errors are retried.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
-const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+const RETRY: Retry = Retry { timeout: Duration::from_secs(10), backoff: Duration::from_millis(50) };
 
 pub(super) type Partitions = BTreeSet<TopicPartition>;
 /// Offsets, each with its commit metadata.
@@ -174,16 +173,9 @@ impl Cluster {
     }
 
     async fn retry<T>(&self, attempt: impl AsyncFn(&mut Session) -> Result<T, Failure>) -> Result<T, Failure> {
-        let host = &self.proxy.host;
-        let deadline = host.now().mono + RETRY_TIMEOUT;
         let mut session = self.proxy.lease(&self.caller)?;
-        loop {
-            match attempt(&mut session).await {
-                Err(failure) if failure.status == 503 && host.now().mono < deadline => {}
-                outcome => return outcome,
-            }
-            host.sleep_until(host.now().mono + RETRY_BACKOFF).await;
-        }
+        let is_transient = |outcome: &Result<T, Failure>| outcome.as_ref().is_err_and(|failure| failure.status == 503);
+        RETRY.run(&*self.proxy.host, async || attempt(&mut session).await, is_transient).await
     }
 }
 

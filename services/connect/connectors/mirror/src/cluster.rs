@@ -5,19 +5,19 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_base::ids::{BrokerId, PartitionIndex};
-use highwater_client::{Session, SessionError};
+use highwater_client::{Clock, Session, SessionError};
 use highwater_client_machine::admin::offsets::EARLIEST;
 use highwater_client_machine::{CallError, ClientConfig, Isolation, Target, admin};
+use highwater_client_session::Retry;
 use highwater_connect_api::{Access, Context, Error, ErrorKind, Permit, Properties, Result, TopicPartition, Warnings};
 use highwater_wire::{AnyRequest, ErrorCode, RequestMessage, Uuid};
-use tokio::time::{Instant, sleep};
 
 use crate::client_keys::{self, Role};
 use crate::naming::Naming;
 
 /// How long a request may take, and how long transient errors are retried.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
-const RETRY_DELAY: Duration = Duration::from_millis(200);
+const RETRY: Retry = Retry { timeout: REQUEST_TIMEOUT, backoff: Duration::from_millis(200) };
 
 /// A connection for administering a cluster.
 pub(crate) struct Cluster {
@@ -130,14 +130,10 @@ impl Cluster {
 
     /// Repeats `attempt` while its error is transient, for a limited time.
     pub async fn retry<T>(&mut self, attempt: impl AsyncFn(&mut Self) -> Result<T>) -> Result<T> {
-        let deadline = Instant::now() + REQUEST_TIMEOUT;
-        loop {
-            match attempt(self).await {
-                Err(error) if error.kind == ErrorKind::Unavailable && Instant::now() < deadline => {}
-                outcome => return outcome.map_err(|error| self.side.blame(error)),
-            }
-            sleep(RETRY_DELAY).await;
-        }
+        let is_transient =
+            |outcome: &Result<T>| outcome.as_ref().is_err_and(|error| error.kind == ErrorKind::Unavailable);
+        let outcome = RETRY.run(&Clock::start(), async || attempt(self).await, is_transient).await;
+        outcome.map_err(|error| self.side.blame(error))
     }
 
     /// Lists the cluster's brokers and topics, with retries.
