@@ -45,7 +45,8 @@ type Sink<'a> = &'a mut dyn FnMut(Row) -> Flow;
 
 const MORE: Flow = Ok(ControlFlow::Continue(()));
 
-struct Execution<'a> {
+/// Runs the steps of one batch plan, and accounts for their memory and progress.
+struct Executor<'a> {
     platform: &'a dyn Platform,
     catalog: &'a Catalog,
     context: Context,
@@ -65,7 +66,7 @@ pub(crate) fn run(
     output: &mut dyn Output,
 ) -> Result<Counts> {
     output.begin(&plan.columns, false)?;
-    let mut execution = Execution {
+    let mut executor = Executor {
         platform,
         catalog,
         context: platform.services().context(),
@@ -77,19 +78,19 @@ pub(crate) fn run(
     };
 
     for (step, wanted) in &plan.subqueries {
-        let result = execution.subquery(step, *wanted)?;
-        execution.memory.charge(2 * weight(&result));
-        execution.context.subqueries.push(result);
+        let result = executor.subquery(step, *wanted)?;
+        executor.memory.charge(2 * weight(&result));
+        executor.context.subqueries.push(result);
     }
-    _ = execution.run(&plan.root, &mut |row| execution.output.borrow_mut().row(&row, false).and(MORE))?;
+    _ = executor.run(&plan.root, &mut |row| executor.output.borrow_mut().row(&row, false).and(MORE))?;
 
-    if let Some(warning) = execution.observer.log_skipped(platform) {
-        execution.output.borrow_mut().warn(&warning);
+    if let Some(warning) = executor.observer.log_skipped(platform) {
+        executor.output.borrow_mut().warn(&warning);
     }
-    Ok(execution.observer.counts(&Stats::default()))
+    Ok(executor.observer.counts(&Stats::default()))
 }
 
-impl Execution<'_> {
+impl Executor<'_> {
     fn run(&self, step: &Step, sink: Sink<'_>) -> Flow {
         let sink = &mut |row| {
             self.observer.count(step.id);

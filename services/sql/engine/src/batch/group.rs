@@ -7,7 +7,7 @@ use highwater_sql_expr::{Compiled, Value};
 use highwater_sql_syntax::Result;
 use highwater_sql_syntax::ast::Shape;
 
-use super::{Execution, Flow, Held, MORE, ROW_BYTES, Row, Sink, each, evaluate, identity, weight_of};
+use super::{Executor, Flow, Held, MORE, ROW_BYTES, Row, Sink, each, evaluate, identity, weight_of};
 use crate::plan::{Aggregation, Step};
 use crate::topology::Accumulators;
 
@@ -38,7 +38,7 @@ struct TimedRow {
     row: Row,
 }
 
-impl Execution<'_> {
+impl Executor<'_> {
     pub(super) fn group(&self, aggregation: &Aggregation, input: &Step, sink: Sink<'_>) -> Flow {
         let calls = Accumulators::new(&aggregation.calls, &self.context)?;
         let mut groups = Groups {

@@ -6,7 +6,7 @@ use highwater_sql_expr::value::is_null;
 use highwater_sql_expr::{Compiled, Expr, Value};
 use highwater_sql_syntax::Result;
 
-use super::{Execution, Flow, Held, MORE, ROW_BYTES, Row, Sink, each, evaluate, identity, weight_of};
+use super::{Executor, Flow, Held, MORE, ROW_BYTES, Row, Sink, each, evaluate, identity, weight_of};
 use crate::plan::{Join, Step};
 
 /// The rows of the right input.
@@ -17,7 +17,7 @@ struct BuildSide<'a> {
     held: Held<'a>,
 }
 
-impl Execution<'_> {
+impl Executor<'_> {
     pub(super) fn join(&self, join: &Join, inputs: &[Step], sink: Sink<'_>) -> Flow {
         let left_key = Compiled::all(&join.keys[0], &self.context)?;
         let test = Expr::all(join.tests.clone()).map(|test| Compiled::new(&test, &self.context)).transpose()?;

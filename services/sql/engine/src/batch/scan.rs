@@ -13,7 +13,7 @@ use highwater_streams_engine::{RawRecord, Stats};
 use super::conditions::Conditions;
 use super::lookup::look_up;
 use super::ranges::{RangeReader, ranges};
-use super::{Execution, Flow, Held, MORE, QUERY_ID, ROW_BYTES, Sink, each, identity};
+use super::{Executor, Flow, Held, MORE, QUERY_ID, ROW_BYTES, Sink, each, identity};
 use crate::observer::Stage;
 use crate::records::{Reader, RecordError};
 use crate::{Observer, Platform, Source};
@@ -24,7 +24,7 @@ struct LastRecords<'a> {
     held: Held<'a>,
 }
 
-impl Execution<'_> {
+impl Executor<'_> {
     pub(super) fn scan(
         &self,
         step: usize,
