@@ -4,7 +4,9 @@
 
 mod assert;
 mod audit;
+mod authorizer;
 mod connectors;
+mod context;
 mod declare;
 mod define;
 #[cfg(test)]
@@ -12,12 +14,12 @@ mod denial_tests;
 mod describe;
 mod explain;
 mod insert;
-mod owners;
 mod persistent;
 mod print;
 mod replace;
 #[cfg(test)]
 mod tests;
+mod transfer;
 mod warnings;
 
 use std::collections::BTreeMap;
@@ -27,12 +29,16 @@ use highwater_sql_syntax::ast::{Explained, Query, Statement};
 use highwater_sql_syntax::{Error, Piece, Result, Type, fail, parse, substitute};
 
 pub use self::audit::Action;
+use self::connectors::ConnectClient;
+use self::context::StatementContext;
+use self::describe::Describer;
+use self::explain::Explainer;
 pub use self::insert::Inserter;
 use crate::batch;
 use crate::partitioning::REPARTITION_PROPERTY;
 use crate::planner::{Mode, Planner};
 use crate::push::{self, Extent};
-use crate::{Catalog, Columns, Entity, Output, Platform};
+use crate::{Columns, Entity, Output, Platform};
 
 /// The properties that a session may set. Streams gets them for the persistent queries that it creates.
 pub const PROPERTIES: [&str; 10] = [
@@ -105,15 +111,6 @@ pub enum Outcome {
     Rows(bool),
     /// What any other statement returns.
     Entity(Entity),
-}
-
-/// One statement of a session.
-struct Execution<'a> {
-    session: &'a Session,
-    platform: &'a dyn Platform,
-    catalog: &'a Catalog,
-    text: &'a str,
-    parameters: &'a [Parameter],
 }
 
 /// Drops the rows of a query, and passes its progress on.
@@ -206,8 +203,11 @@ impl Session {
             Statement::Define(name, value) => {
                 self.define(&name.text, value.clone()).map(|()| Outcome::Entity(Entity::notice("")))
             }
-            _ => Execution { session: self, platform, catalog: &platform.catalog(), text: &text, parameters }
-                .run(&statement, output),
+            _ => {
+                let catalog = platform.catalog();
+                let context = StatementContext { session: self, platform, catalog: &catalog, text: &text, parameters };
+                dispatch(context, &statement, output)
+            }
         };
 
         match &outcome {
@@ -250,56 +250,13 @@ impl Session {
     fn property(&self, key: &str) -> Option<&String> {
         self.properties.get(key).or(self.settings.properties.get(&format!("ksql.streams.{key}")))
     }
-}
 
-impl<'a> Execution<'a> {
-    fn run(&self, statement: &'a Statement, output: &mut dyn Output) -> Result<Outcome> {
-        let entity = match statement {
-            Statement::Query(query) => return self.query(query, output),
-            Statement::Print { topic, from_beginning, interval, limit } => {
-                return self.print(topic, *from_beginning, *interval, *limit, output);
-            }
-            Statement::Show(listing) => self.show(*listing),
-            Statement::Describe(name) => self.describe(name),
-            Statement::DescribeAll(kind) => self.describe_all(*kind),
-            Statement::DescribeFunction(name) => describe::function(name),
-            Statement::Explain { target: Explained::Running(id), analyzes } => self.explain_running(id, *analyzes),
-            Statement::Explain { target: Explained::Statement(inner), analyzes } => {
-                self.explain(inner, *analyzes, output)
-            }
-            Statement::Assert(assert) => self.assert(assert, output),
-            Statement::RunScript(_) => fail!("only the shell can run a script from a file"),
-            _ if self.session.settings.venue == Venue::Headless => fail!("{HEADLESS}"),
-            Statement::InsertValues { target, columns, rows } => self.insert_values(target, columns, rows),
-            Statement::Connector(connector) => self.connector(connector),
-            _ => self.define(statement),
-        };
-        entity.map(Outcome::Entity)
+    fn flag(&self, property: &str) -> Option<bool> {
+        self.property(property)?.parse().ok()
     }
 
-    fn planner(&self, mode: Mode) -> Planner<'a> {
-        let ttl_ms = self.session.property(TTL_PROPERTY).and_then(|ms| ms.parse().ok()).filter(|ms| *ms > 0);
-        Planner::new(self.platform, self.catalog, self.parameters, mode).with_ttl(ttl_ms)
-    }
-
-    fn query(&self, query: &'a Query, output: &mut dyn Output) -> Result<Outcome> {
-        let settings = &self.session.settings;
-        if query.emit.is_none() {
-            let plan = self.planner(Mode::Batch).batch(query)?;
-            for source in plan.root.sources() {
-                if let Some(warning) = self.catalog.name_warning(self.platform, source)? {
-                    output.warn(&warning);
-                }
-            }
-            batch::run(&plan, self.catalog, self.platform, settings, output)?;
-            return Ok(Outcome::Rows(false));
-        }
-
-        let is_earliest = self.session.property("auto.offset.reset").is_some_and(|reset| reset == "earliest");
-        let extent = if is_earliest { Extent::FromBeginning } else { Extent::FromNow };
-        let planned = self.planner(Mode::Push).streaming(query)?;
-        let (_, is_at_limit) = push::run(&planned, extent, self.platform, settings, output)?;
-        Ok(Outcome::Rows(is_at_limit))
+    fn is_queries_file(&self) -> bool {
+        self.settings.venue == Venue::QueriesFile
     }
 }
 
@@ -321,6 +278,55 @@ impl Output for Discard<'_> {
             output.warn(message);
         }
     }
+}
+
+fn dispatch<'a>(context: StatementContext<'a>, statement: &'a Statement, output: &mut dyn Output) -> Result<Outcome> {
+    let platform = context.platform;
+    let describer = Describer::new(context.session, platform, context.catalog);
+
+    let entity = match statement {
+        Statement::Query(query) => return run_query(context, query, output),
+        Statement::Print { topic, from_beginning, interval, limit } => {
+            return print::run(platform, topic, *from_beginning, *interval, *limit, output);
+        }
+        Statement::Show(listing) => describer.show(*listing),
+        Statement::Describe(name) => describer.describe(name),
+        Statement::DescribeAll(kind) => describer.describe_all(*kind),
+        Statement::DescribeFunction(name) => describe::function(name),
+        Statement::Explain { target: Explained::Running(id), analyzes } => {
+            Explainer::new(context).explain_running(id, *analyzes)
+        }
+        Statement::Explain { target: Explained::Statement(inner), analyzes } => {
+            Explainer::new(context).explain(inner, *analyzes, output)
+        }
+        Statement::Assert(assert) => assert::run(platform, assert, output),
+        Statement::RunScript(_) => fail!("only the shell can run a script from a file"),
+        _ if context.session.settings.venue == Venue::Headless => fail!("{HEADLESS}"),
+        Statement::InsertValues { target, columns, rows } => insert::insert_values(context, target, columns, rows),
+        Statement::Connector(connector) => ConnectClient::new(platform).run(connector),
+        _ => define::run(context, statement),
+    };
+    entity.map(Outcome::Entity)
+}
+
+fn run_query<'a>(context: StatementContext<'a>, query: &'a Query, output: &mut dyn Output) -> Result<Outcome> {
+    let settings = &context.session.settings;
+    if query.emit.is_none() {
+        let plan = context.planner(Mode::Batch).batch(query)?;
+        for source in plan.root.sources() {
+            if let Some(warning) = context.catalog.name_warning(context.platform, source)? {
+                output.warn(&warning);
+            }
+        }
+        batch::run(&plan, context.catalog, context.platform, settings, output)?;
+        return Ok(Outcome::Rows(false));
+    }
+
+    let is_earliest = context.session.property("auto.offset.reset").is_some_and(|reset| reset == "earliest");
+    let extent = if is_earliest { Extent::FromBeginning } else { Extent::FromNow };
+    let planned = context.planner(Mode::Push).streaming(query)?;
+    let (_, is_at_limit) = push::run(&planned, extent, context.platform, settings, output)?;
+    Ok(Outcome::Rows(is_at_limit))
 }
 
 fn check_property(key: &str, value: &str) -> Result<()> {

@@ -5,11 +5,19 @@ use highwater_sql_syntax::ast::{Connector, Name, Properties};
 use highwater_sql_syntax::{Error, Result};
 use serde_json::{Map, Value, json};
 
-use super::Execution;
-use crate::Entity;
+use crate::{Entity, Platform};
 
-impl Execution<'_> {
-    pub(super) fn connector(&self, statement: &Connector) -> Result<Entity> {
+/// Translates statements into calls of Connect's REST API.
+pub(super) struct ConnectClient<'a> {
+    platform: &'a dyn Platform,
+}
+
+impl<'a> ConnectClient<'a> {
+    pub(super) fn new(platform: &'a dyn Platform) -> Self {
+        Self { platform }
+    }
+
+    pub(super) fn run(&self, statement: &Connector) -> Result<Entity> {
         match statement {
             Connector::Create { name, config, if_not_exists } => self.create_connector(name, config, *if_not_exists),
             Connector::Drop { name, if_exists } => self.drop_connector(name, *if_exists),

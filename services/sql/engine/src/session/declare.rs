@@ -4,53 +4,35 @@ use highwater_formats::framing::SchemaRef;
 use highwater_sql_syntax::ast::{self, Create, Name, Role, SourceKind};
 use highwater_sql_syntax::{Error, Result, Type, did_you_mean, fail};
 
+use super::authorizer::Authorizer;
+use super::context::StatementContext;
 use super::define::Definition;
-use super::{Execution, replace, warnings};
+use super::{replace, warnings};
 use crate::records::Writer;
 use crate::source::{Column, Encoding, Part, With};
 use crate::topics::{self, Edge};
 use crate::{Access, Change, NewTopic, Source, inference};
 
-impl Execution<'_> {
-    pub(super) fn create(&self, create: &Create) -> Result<Definition> {
-        let with = With::new(&create.properties)?;
-        let mut checked = None;
-        if let Some(old) = self.catalog.sources.get(&create.name.text) {
-            if create.if_not_exists {
-                return Ok(Definition::nothing(format!("The {} {} exists", old.kind.noun(), old.name)));
-            }
-            if !create.replaces || old.kind != create.kind || old.is_read_only {
-                fail!(create.name.span => "the {} {} exists", old.kind.noun(), old.name);
-            }
-            self.authorize_edit(old)?;
-        } else {
-            self.check_name_share()?;
-            let name = &create.name.text;
-            checked = self.catalog.check_name(self.platform, name, with.text("KAFKA_TOPIC").unwrap_or(name))?;
-        }
+/// Resolves the columns, formats and topic of a stream or a table, without any effect.
+pub(super) struct SourceDefiner<'a> {
+    context: StatementContext<'a>,
+    authorizer: Authorizer<'a>,
+}
 
-        let mut definition = match &create.query {
-            Some(query) => self.create_as(create, &with, query)?,
-            None => self.declare(create, &with)?,
-        };
-        if let Some(checked) = checked
-            && let Some(Change::PutSource(source)) = definition.changes.first_mut()
-        {
-            source.hidden_topics = Some(checked.hidden_topics);
-            definition.warnings.extend(checked.warning);
-        }
-        Ok(definition)
+impl<'a> SourceDefiner<'a> {
+    pub(super) fn new(context: StatementContext<'a>) -> Self {
+        Self { context, authorizer: Authorizer::new(context.platform, context.catalog) }
     }
 
     pub(super) fn alter(&self, kind: SourceKind, name: &Name, columns: &[ast::Column]) -> Result<Definition> {
-        let mut source = self.source_of_kind(kind, name)?.clone();
+        let mut source = self.context.source_of_kind(kind, name)?.clone();
         let adds_key = columns.iter().any(|column| column.role == Role::Key);
-        if source.is_read_only || self.catalog.creating_query(&source.name).is_some() || adds_key {
+        if source.is_read_only || self.context.catalog.creating_query(&source.name).is_some() || adds_key {
             let advice = "for a query, use CREATE OR REPLACE";
             fail!(name.span => "ALTER adds value columns to a declared stream or table; {advice}");
         }
 
-        self.authorize_edit(&source)?;
+        self.authorizer.authorize_edit(&source)?;
 
         source.columns.extend(self.resolve_columns(columns)?);
         source.value.schema_id = None;
@@ -64,14 +46,14 @@ impl Execution<'_> {
     pub(super) fn new_source(&self, create: &Create, with: &With<'_>) -> Source {
         let name = &create.name.text;
         let named = Source::new(name, with.text("KAFKA_TOPIC").unwrap_or(name), 1);
-        let old = self.catalog.sources.get(name);
-        let owner = old.map_or_else(|| self.caller(), |old| old.owner.clone());
+        let old = self.context.catalog.sources.get(name);
+        let owner = old.map_or_else(|| self.authorizer.caller(), |old| old.owner.clone());
         Source {
             owner,
             hidden_topics: old.and_then(|old| old.hidden_topics.clone()),
             kind: create.kind,
             is_read_only: create.is_read_only,
-            statement: self.text.to_owned(),
+            statement: self.context.text.to_owned(),
             ..named
         }
     }
@@ -79,21 +61,7 @@ impl Execution<'_> {
     /// Returns the writer that has checked its formats.
     pub(super) fn check_source(&self, source: &Source) -> Result<Writer> {
         source.check()?;
-        Writer::new(source, &self.platform.services().registry)
-    }
-
-    /// Fails if the registry denies the caller a schema that a source names by id. A persistent query would get it
-    /// with the server's credentials.
-    pub(super) fn authorize_schemas(&self, source: &Source) -> Result<()> {
-        for part in [Part::Key, Part::Value] {
-            if let Some(id) = source.format(part).schema_id
-                && let Err(error) = self.platform.services().registry.schema(SchemaRef::Id(id), &source.subject(part))
-                && error.is_transient()
-            {
-                return Err(Error::new(error));
-            }
-        }
-        Ok(())
+        Writer::new(source, &self.context.platform.services().registry)
     }
 
     /// Sets a source's partitions. Returns its topic if that must be created, with as many as `WITH` or `default` says.
@@ -107,7 +75,8 @@ impl Execution<'_> {
         let wanted = with.positive("PARTITIONS")?;
         let configs = topic_configs(source, with)?;
 
-        if let Some(found) = self.platform.topics(Some(name)).map_err(|error| suggest_topic(error, with))?.remove(name)
+        if let Some(found) =
+            self.context.platform.topics(Some(name)).map_err(|error| suggest_topic(error, with))?.remove(name)
         {
             if wanted.is_some_and(|wanted| wanted != found.partitions) {
                 fail!("the topic {name} exists, and has {} partitions", found.partitions);
@@ -117,35 +86,35 @@ impl Execution<'_> {
         }
 
         let Some(partitions) = wanted.or(default) else {
-            let hint = did_you_mean(name, self.platform.topics(None)?.keys().map(String::as_str));
+            let hint = did_you_mean(name, self.context.platform.topics(None)?.keys().map(String::as_str));
             fail!("the topic {name} does not exist, and WITH has no PARTITIONS to create it with{hint}")
         };
         let replicas = with.positive("REPLICAS")?;
         let topic = NewTopic { name: name.clone(), partitions, replicas, configs };
-        self.platform.validate_topic(&topic).map_err(|error| suggest_topic(error, with))?;
+        self.context.platform.validate_topic(&topic).map_err(|error| suggest_topic(error, with))?;
         source.partitions = partitions;
         Ok(Some(topic))
     }
 
-    fn declare(&self, create: &Create, with: &With<'_>) -> Result<Definition> {
+    pub(super) fn declare(&self, create: &Create, with: &With<'_>) -> Result<Definition> {
         let Create { kind, name, .. } = create;
-        if let Some(query) = self.catalog.creating_query(&name.text) {
+        if let Some(query) = self.context.catalog.creating_query(&name.text) {
             fail!(name.span => "the query {} writes {}: terminate it first", query.id, name.text);
         }
 
         let mut source = self.declared_source(create, with)?;
-        if let Some(old) = self.catalog.sources.get(&name.text) {
+        if let Some(old) = self.context.catalog.sources.get(&name.text) {
             replace::check_source(old, &source)?;
         }
         let new_topic = self.plan_topic(&mut source, with, None)?;
         // No query gets the records of Connect's configurations. With the usual names, say so at once.
         if new_topic.is_none() && source.partitions == 1 && source.topic.to_lowercase().contains("config") {
-            topics::sample(self.platform, &source.topic, 1, Edge::Oldest)?;
+            topics::sample(self.context.platform, &source.topic, 1, Edge::Oldest)?;
         }
 
         let mut warnings = Vec::new();
         if new_topic.is_none() && source.value.encoding.is_debezium() {
-            warnings = warnings::of_change_events(self.platform, &source)?;
+            warnings = warnings::of_change_events(self.context.platform, &source)?;
         }
 
         let message = if *kind == SourceKind::Table { "Table created" } else { "Stream created" };
@@ -162,8 +131,8 @@ impl Execution<'_> {
         }
         let mut source = self.new_source(create, with);
         with.apply(&mut source)?;
-        self.platform.authorize(&source.topic, Access::Read).map_err(|error| suggest_topic(error, with))?;
-        self.authorize_schemas(&source)?;
+        self.context.platform.authorize(&source.topic, Access::Read).map_err(|error| suggest_topic(error, with))?;
+        self.authorizer.authorize_schemas(&source)?;
 
         source.columns = self.resolve_columns(&create.columns)?;
         for part in [Part::Key, Part::Value] {
@@ -182,14 +151,14 @@ impl Execution<'_> {
     fn resolve_columns(&self, columns: &[ast::Column]) -> Result<Vec<Column>> {
         let mut resolved = Vec::new();
         for ast::Column { name, ty, role } in columns {
-            let ty = self.catalog.resolve(ty).map_err(|error| error.at(name.span))?;
+            let ty = self.context.catalog.resolve(ty).map_err(|error| error.at(name.span))?;
             resolved.push(Column { name: name.text.clone(), ty, role: role.clone() });
         }
         Ok(resolved)
     }
 
     fn add_registered_columns(&self, source: &mut Source, part: Part) -> Result<()> {
-        let registry = &*self.platform.services().registry;
+        let registry = &*self.context.platform.services().registry;
         let subject = source.subject(part);
         let format = if part == Part::Key { &mut source.key } else { &mut source.value };
 

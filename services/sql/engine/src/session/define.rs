@@ -4,16 +4,21 @@
 //! come first, it is checked again. Checking has no effect: it yields a [`Definition`], whose schemas and topic are
 //! created before the catalog changes, and may be created repeatedly.
 
-use highwater_sql_syntax::ast::{Control, Name, SourceKind, Statement};
+use highwater_sql_syntax::ast::{Control, Create, Name, SourceKind, Statement};
 use highwater_sql_syntax::{Error, Quoted, Result, Type, fail};
 use serde_json::json;
 
-use super::{Execution, audit};
+use super::audit;
+use super::authorizer::Authorizer;
+use super::context::StatementContext;
+use super::declare::SourceDefiner;
+use super::persistent::QueryDefiner;
+use super::transfer::Transfer;
 use crate::access::Rule;
 use crate::explain::list;
 use crate::records::Writer;
-use crate::source::Part;
-use crate::{Access, Change, Entity, NewTopic, PersistentQuery, Source};
+use crate::source::{Part, With};
+use crate::{Access, Change, Entity, NewTopic, PersistentQuery, Platform, Source};
 
 /// An attempt is lost only to a statement that has succeeded, so this many can be sent at once.
 const ATTEMPTS_MAX: usize = 200;
@@ -57,64 +62,83 @@ impl Definition {
     }
 }
 
-impl Execution<'_> {
-    pub(super) fn define(&self, statement: &Statement) -> Result<Entity> {
-        for _ in 0..ATTEMPTS_MAX {
-            let catalog = self.platform.catalog();
-            let mut definition = Execution { catalog: &catalog, ..*self }.definition(statement)?;
-            if definition.changes.is_empty() {
-                return Ok(Entity::notice(definition.message));
-            }
-
-            self.prepare(&definition)?;
-            if !self.platform.submit(catalog.sequence, definition.changes.clone())? {
-                continue;
-            }
-            audit::record_queries(self.platform, statement, &catalog, &definition.changes);
-
-            for change in &definition.changes {
-                if let Change::PutSource(source) = change {
-                    definition.warnings.extend(super::warnings::of_encryption_rules(self.platform, [source]));
-                }
-            }
-            if let Some(source) = &definition.deleted {
-                self.platform.delete_topic(&source.topic)?;
-                if self.session.settings.deletes_subjects {
-                    definition.warnings.extend(self.delete_subjects(source));
-                }
-            }
-            return Ok(definition.into_entity(catalog.sequence + 1));
+/// Checks a statement against the newest catalog, and applies its definition.
+pub(super) fn run(context: StatementContext<'_>, statement: &Statement) -> Result<Entity> {
+    let platform = context.platform;
+    for _ in 0..ATTEMPTS_MAX {
+        let catalog = platform.catalog();
+        let mut definition = Definer::new(StatementContext { catalog: &catalog, ..context }).definition(statement)?;
+        if definition.changes.is_empty() {
+            return Ok(Entity::notice(definition.message));
         }
-        fail!("other statements have changed the catalog {ATTEMPTS_MAX} times meanwhile; try again")
+
+        prepare(platform, &definition)?;
+        if !platform.submit(catalog.sequence, definition.changes.clone())? {
+            continue;
+        }
+        audit::record_queries(platform, statement, &catalog, &definition.changes);
+
+        for change in &definition.changes {
+            if let Change::PutSource(source) = change {
+                definition.warnings.extend(super::warnings::of_encryption_rules(platform, [source]));
+            }
+        }
+        if let Some(source) = &definition.deleted {
+            platform.delete_topic(&source.topic)?;
+            if context.session.settings.deletes_subjects {
+                definition.warnings.extend(delete_subjects(platform, source));
+            }
+        }
+        return Ok(definition.into_entity(catalog.sequence + 1));
     }
+    fail!("other statements have changed the catalog {ATTEMPTS_MAX} times meanwhile; try again")
+}
 
-    pub(super) fn source_of_kind(&self, kind: SourceKind, name: &Name) -> Result<&Source> {
-        let source = self.catalog.visible_source(self.platform, name)?;
-        if source.kind != kind {
-            fail!(name.span => "{} is a {}, and not a {}", source.name, source.kind.noun(), kind.noun());
-        }
-        Ok(source)
+/// The schemas come first, since a registry cannot be asked beforehand whether it permits them.
+fn prepare(platform: &dyn Platform, definition: &Definition) -> Result<()> {
+    platform.check_catalog()?;
+    if let Some(writer) = &definition.writer {
+        writer.register()?;
     }
+    if let Some(topic) = &definition.new_topic {
+        platform.create_topic(topic)?;
+    }
+    Ok(())
+}
 
-    /// The schemas come first, since a registry cannot be asked beforehand whether it permits them.
-    fn prepare(&self, definition: &Definition) -> Result<()> {
-        self.platform.check_catalog()?;
-        if let Some(writer) = &definition.writer {
-            writer.register()?;
+/// The schemas of a deleted topic would bind the next topic of its name. Returns a warning for each that is left.
+fn delete_subjects(platform: &dyn Platform, source: &Source) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for part in [Part::Key, Part::Value] {
+        if source.format(part).encoding.without_envelope().language().is_some()
+            && let Err(error) = platform.services().registry.delete(&source.subject(part))
+        {
+            warnings.push(error.to_string());
         }
-        if let Some(topic) = &definition.new_topic {
-            self.platform.create_topic(topic)?;
-        }
-        Ok(())
+    }
+    warnings
+}
+
+/// Checks a statement against one version of the catalog, and yields its [`Definition`].
+struct Definer<'a> {
+    context: StatementContext<'a>,
+    authorizer: Authorizer<'a>,
+}
+
+impl<'a> Definer<'a> {
+    fn new(context: StatementContext<'a>) -> Self {
+        Self { context, authorizer: Authorizer::new(context.platform, context.catalog) }
     }
 
     fn definition(&self, statement: &Statement) -> Result<Definition> {
         match statement {
             Statement::Create(create) => self.create(create),
-            Statement::InsertSelect { target, properties, query } => self.insert_select(target, properties, query),
-            Statement::Alter { kind, name, columns } => self.alter(*kind, name, columns),
-            Statement::Transfer { kind, name, user } => self.transfer(*kind, name, user),
-            Statement::Drop { kind, name, if_exists: true, .. } if self.catalog.source(name).is_err() => {
+            Statement::InsertSelect { target, properties, query } => {
+                QueryDefiner::new(self.context).insert_select(target, properties, query)
+            }
+            Statement::Alter { kind, name, columns } => SourceDefiner::new(self.context).alter(*kind, name, columns),
+            Statement::Transfer { kind, name, user } => Transfer::new(self.context, user)?.define(*kind, name),
+            Statement::Drop { kind, name, if_exists: true, .. } if self.context.catalog.source(name).is_err() => {
                 Ok(Definition::nothing(format!("There is no {} {}", kind.noun(), name.text)))
             }
             Statement::Drop { kind, name, deletes_topic, .. } => self.drop(*kind, name, *deletes_topic),
@@ -125,26 +149,57 @@ impl Execution<'_> {
         }
     }
 
+    fn create(&self, create: &Create) -> Result<Definition> {
+        let with = With::new(&create.properties)?;
+        let mut checked = None;
+        if let Some(old) = self.context.catalog.sources.get(&create.name.text) {
+            if create.if_not_exists {
+                return Ok(Definition::nothing(format!("The {} {} exists", old.kind.noun(), old.name)));
+            }
+            if !create.replaces || old.kind != create.kind || old.is_read_only {
+                fail!(create.name.span => "the {} {} exists", old.kind.noun(), old.name);
+            }
+            self.authorizer.authorize_edit(old)?;
+        } else {
+            self.authorizer.check_name_share()?;
+            let name = &create.name.text;
+            let topic = with.text("KAFKA_TOPIC").unwrap_or(name);
+            checked = self.context.catalog.check_name(self.context.platform, name, topic)?;
+        }
+
+        let mut definition = match &create.query {
+            Some(query) => QueryDefiner::new(self.context).create_as(create, &with, query)?,
+            None => SourceDefiner::new(self.context).declare(create, &with)?,
+        };
+        if let Some(checked) = checked
+            && let Some(Change::PutSource(source)) = definition.changes.first_mut()
+        {
+            source.hidden_topics = Some(checked.hidden_topics);
+            definition.warnings.extend(checked.warning);
+        }
+        Ok(definition)
+    }
+
     fn create_type(&self, name: &Name, ty: &Type, if_not_exists: bool) -> Result<Definition> {
-        match self.catalog.types.get(&name.text) {
+        match self.context.catalog.types.get(&name.text) {
             Some(_) if if_not_exists => Ok(Definition::nothing("The type exists")),
             Some(_) => fail!(name.span => "the type exists"),
             None => {
-                self.check_name_share()?;
-                let mut changes = vec![Change::PutType(name.text.clone(), self.catalog.resolve(ty)?)];
-                changes.extend(self.caller().map(|owner| Change::OwnType(name.text.clone(), owner)));
+                self.authorizer.check_name_share()?;
+                let mut changes = vec![Change::PutType(name.text.clone(), self.context.catalog.resolve(ty)?)];
+                changes.extend(self.authorizer.caller().map(|owner| Change::OwnType(name.text.clone(), owner)));
                 Ok(Definition::new(("type", &name.text, "create"), "Type created", changes))
             }
         }
     }
 
     fn drop_type(&self, name: &Name, if_exists: bool) -> Result<Definition> {
-        match self.catalog.types.get(&name.text) {
+        match self.context.catalog.types.get(&name.text) {
             None if if_exists => Ok(Definition::nothing("There is no such type")),
             None => fail!(name.span => "there is no such type"),
             Some(_) => {
-                Rule::manage(self.catalog.type_owners.get(&name.text), &name.text)
-                    .require(self.platform, &name.text)?;
+                Rule::manage(self.context.catalog.type_owners.get(&name.text), &name.text)
+                    .require(self.context.platform, &name.text)?;
                 let change = Change::DropType(name.text.clone());
                 Ok(Definition::new(("type", &name.text, "drop"), "Type dropped", vec![change]))
             }
@@ -153,19 +208,19 @@ impl Execution<'_> {
 
     /// Drops a source, and terminates the query that has created it.
     fn drop(&self, kind: SourceKind, name: &Name, deletes_topic: bool) -> Result<Definition> {
-        let source = self.source_of_kind(kind, name)?;
+        let source = self.context.source_of_kind(kind, name)?;
         let name = &source.name;
-        self.authorize_drop(source)?;
+        self.authorizer.authorize_drop(source)?;
         self.require_unused(name)?;
 
         if deletes_topic && source.is_read_only {
             fail!("{name} is read-only, so its topic cannot be deleted");
         }
         if deletes_topic {
-            self.platform.authorize(&source.topic, Access::Delete)?;
+            self.context.platform.authorize(&source.topic, Access::Delete)?;
         }
 
-        let query = self.catalog.creating_query(name);
+        let query = self.context.catalog.creating_query(name);
         let mut changes = Vec::from_iter(query.map(|query| Change::DropQuery(query.id.clone())));
         changes.push(Change::DropSource(name.clone()));
         let message = format!("Source {} (topic: {}) was dropped.", Quoted(name), source.topic);
@@ -176,11 +231,11 @@ impl Execution<'_> {
     /// Fails if a query reads a source, or inserts into it.
     fn require_unused(&self, name: &String) -> Result<()> {
         let uses = |query: &PersistentQuery| query.sources.contains(name) || query.sink == *name && !query.owns_sink;
-        if !self.catalog.queries.values().any(|query| uses(query)) {
+        if !self.context.catalog.queries.values().any(|query| uses(query)) {
             return Ok(());
         }
 
-        let visible = self.catalog.visible(self.platform)?;
+        let visible = self.context.catalog.visible(self.context.platform)?;
         let ids = list(visible.queries.values().filter(|query| uses(query)).map(|query| &query.id));
         if ids.is_empty() {
             fail!("{name} is in use by a query of another user: ask an administrator to terminate it");
@@ -188,31 +243,18 @@ impl Execution<'_> {
         fail!("{name} is in use: first terminate {ids}")
     }
 
-    /// The schemas of a deleted topic would bind the next topic of its name. Returns a warning for each that is left.
-    fn delete_subjects(&self, source: &Source) -> Vec<String> {
-        let mut warnings = Vec::new();
-        for part in [Part::Key, Part::Value] {
-            if source.format(part).encoding.without_envelope().language().is_some()
-                && let Err(error) = self.platform.services().registry.delete(&source.subject(part))
-            {
-                warnings.push(error.to_string());
-            }
-        }
-        warnings
-    }
-
     /// Without an id, it applies to all queries that the caller may stop.
     fn control(&self, control: Control, id: Option<&Name>) -> Result<Definition> {
         let queries = match id {
-            Some(id) => vec![&**self.catalog.visible_query(self.platform, id)?],
-            None if self.catalog.queries.is_empty() => return Ok(Definition::nothing("There is no query")),
-            None => self.controlled_queries()?,
+            Some(id) => vec![&**self.context.catalog.visible_query(self.context.platform, id)?],
+            None if self.context.catalog.queries.is_empty() => return Ok(Definition::nothing("There is no query")),
+            None => self.authorizer.controlled_queries()?,
         };
         if queries.is_empty() {
             return Err(Error::denied("all queries belong to other users: the statement needs a permission on one"));
         }
         for query in &queries {
-            self.authorize_control(control, query)?;
+            self.authorizer.authorize_control(control, query)?;
         }
 
         let (action, message, change): (_, _, fn(String) -> Change) = match control {
@@ -222,7 +264,7 @@ impl Execution<'_> {
         };
         let changes = queries.iter().map(|query| change(query.id.clone())).collect();
         let mut definition = Definition::new((action, id.map_or("ALL", |id| &id.text), "execute"), message, changes);
-        if id.is_none() && queries.len() < self.catalog.queries.len() {
+        if id.is_none() && queries.len() < self.context.catalog.queries.len() {
             definition.warnings.push("The queries of other users are unchanged".to_owned());
         }
         Ok(definition)

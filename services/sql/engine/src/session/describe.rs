@@ -5,9 +5,15 @@ use highwater_sql_syntax::ast::{Listing, Name, Role, SourceKind};
 use highwater_sql_syntax::{Result, Type, did_you_mean, fail};
 use serde_json::{Map, Value, json};
 
-use super::Execution;
 use crate::source::{Column, KeyWindow};
-use crate::{Entity, PersistentQuery, QueryState, QueryStatus, Source};
+use crate::{Catalog, Entity, PersistentQuery, Platform, QueryState, QueryStatus, Session, Source};
+
+/// Lists and describes the catalog, the topics and the session's state.
+pub(super) struct Describer<'a> {
+    session: &'a Session,
+    platform: &'a dyn Platform,
+    catalog: &'a Catalog,
+}
 
 /// A scalar function, a table function or an aggregate.
 struct FunctionInfo {
@@ -17,7 +23,11 @@ struct FunctionInfo {
     description: &'static str,
 }
 
-impl Execution<'_> {
+impl<'a> Describer<'a> {
+    pub(super) fn new(session: &'a Session, platform: &'a dyn Platform, catalog: &'a Catalog) -> Self {
+        Self { session, platform, catalog }
+    }
+
     pub(super) fn show(&self, listing: Listing) -> Result<Entity> {
         Ok(match listing {
             Listing::Sources(kind) => self.on_visible(|visible| visible.show_sources(kind))??,
@@ -93,9 +103,9 @@ impl Execution<'_> {
     }
 
     /// Runs `describe` on the part of the catalog that the caller may see.
-    fn on_visible<T>(&self, describe: impl FnOnce(&Execution<'_>) -> T) -> Result<T> {
+    fn on_visible<T>(&self, describe: impl FnOnce(&Describer<'_>) -> T) -> Result<T> {
         let catalog = self.catalog.visible(self.platform)?;
-        Ok(describe(&Execution { catalog: &catalog, ..*self }))
+        Ok(describe(&Describer { catalog: &catalog, ..*self }))
     }
 
     fn show_sources(&self, kind: SourceKind) -> Result<Entity> {
@@ -147,6 +157,11 @@ impl Execution<'_> {
             rows.extend(properties.iter().map(|(name, value)| json!({"name": name, "scope": scope, "value": value})));
         }
         list("properties", "properties", rows)
+    }
+
+    /// Whether lists have a column for owners.
+    fn shows_owners(&self) -> bool {
+        self.platform.authority().is_some() && self.session.settings.shows_owners
     }
 
     fn sources_of(&self, kind: SourceKind) -> impl Iterator<Item = &Source> {

@@ -4,37 +4,48 @@ use highwater_sql_syntax::ast::{Name, Query, Statement};
 use highwater_sql_syntax::{Result, fail};
 use serde_json::json;
 
-use super::describe::{fields, query_warnings};
-use super::{Discard, Execution};
+use super::Discard;
+use super::context::StatementContext;
+use super::describe::{Describer, fields, query_warnings};
 use crate::planner::{Mode, Planner};
 use crate::push::{self, Extent};
 use crate::{Columns, Entity, Output, QueryState, batch};
 
-impl<'a> Execution<'a> {
+/// Renders the plan of a query, with its row counts for `ANALYZE`.
+pub(super) struct Explainer<'a> {
+    context: StatementContext<'a>,
+    describer: Describer<'a>,
+}
+
+impl<'a> Explainer<'a> {
+    pub(super) fn new(context: StatementContext<'a>) -> Self {
+        Self { context, describer: Describer::new(context.session, context.platform, context.catalog) }
+    }
+
     /// `ANALYZE` runs the query over what its topics have now, and writes nothing.
     pub(super) fn explain(&self, statement: &'a Statement, analyzes: bool, output: &mut dyn Output) -> Result<Entity> {
         let analysis = analyzes.then_some(Discard(Some(output)));
         let (text, columns) = match statement {
             Statement::Query(query) if query.emit.is_none() => self.explain_batch(query, analysis)?,
-            Statement::Query(query) => self.explain_streaming(self.planner(Mode::Push), query, analysis)?,
+            Statement::Query(query) => self.explain_streaming(self.context.planner(Mode::Push), query, analysis)?,
             Statement::InsertSelect { query, .. } => {
-                self.explain_streaming(self.persistent_planner(Mode::Push, None), query, analysis)?
+                self.explain_streaming(self.context.persistent_planner(Mode::Push, None), query, analysis)?
             }
             Statement::Create(create) if let Some(query) = &create.query => {
-                let old = self.catalog.creating_query(&create.name.text).and_then(|old| old.plan().ok());
-                self.explain_streaming(self.persistent_planner(Mode::Push, old.as_ref()), query, analysis)?
+                let old = self.context.catalog.creating_query(&create.name.text).and_then(|old| old.plan().ok());
+                self.explain_streaming(self.context.persistent_planner(Mode::Push, old.as_ref()), query, analysis)?
             }
             _ => fail!("EXPLAIN takes a query, or the id of one that runs"),
         };
 
         let description =
-            json!({"id": "", "statementText": self.text, "fields": fields(&columns), "executionPlan": text});
+            json!({"id": "", "statementText": self.context.text, "fields": fields(&columns), "executionPlan": text});
         Ok(Entity::new("queryDescription", json!({"queryDescription": description})))
     }
 
     pub(super) fn explain_running(&self, id: &Name, analyzes: bool) -> Result<Entity> {
-        let query = self.catalog.visible_query(self.platform, id)?;
-        let status = self.status(&query.id);
+        let query = self.context.catalog.visible_query(self.context.platform, id)?;
+        let status = self.describer.status(&query.id);
 
         let counts = analyzes.then_some(&status.counts);
         let (mut text, columns) =
@@ -47,7 +58,7 @@ impl<'a> Execution<'a> {
             );
         }
 
-        let mut description = self.query_summary(query, &status);
+        let mut description = self.describer.query_summary(query, &status);
         description["statementText"] = json!(query.statement);
         description["fields"] = json!(fields(&columns));
         description["sources"] = json!(query.sources);
@@ -68,15 +79,17 @@ impl<'a> Execution<'a> {
         query: &'a Query,
         analysis: Option<Discard<'_>>,
     ) -> Result<(String, Columns)> {
+        let StatementContext { session, platform, .. } = self.context;
         let planned = planner.streaming(query)?;
-        let run = |mut output| push::run(&planned, Extent::UpToNow, self.platform, &self.session.settings, &mut output);
+        let run = |mut output| push::run(&planned, Extent::UpToNow, platform, &session.settings, &mut output);
         let counts = analysis.map(run).transpose()?.map(|(counts, _)| counts);
         Ok((planned.plan.root.explain(counts.as_ref()), planned.plan.columns))
     }
 
     fn explain_batch(&self, query: &'a Query, analysis: Option<Discard<'_>>) -> Result<(String, Columns)> {
-        let plan = self.planner(Mode::Batch).batch(query)?;
-        let run = |mut output| batch::run(&plan, self.catalog, self.platform, &self.session.settings, &mut output);
+        let StatementContext { session, platform, catalog, .. } = self.context;
+        let plan = self.context.planner(Mode::Batch).batch(query)?;
+        let run = |mut output| batch::run(&plan, catalog, platform, &session.settings, &mut output);
         let counts = analysis.map(run).transpose()?;
 
         let mut text = plan.root.explain(counts.as_ref());

@@ -6,7 +6,8 @@ use highwater_sql_syntax::ast::{self, Name, Role, SourceKind};
 use highwater_sql_syntax::{Error, Result, Span, Type, did_you_mean, fail};
 use highwater_streams_engine::RawRecord;
 
-use super::{Action, Execution, HEADLESS, Venue};
+use super::context::StatementContext;
+use super::{Action, HEADLESS, Venue};
 use crate::planner::{Binder, Mode};
 use crate::records::Writer;
 use crate::source::{ROWTIME, position_of_name};
@@ -116,51 +117,49 @@ impl<'a> Inserter<'a> {
     }
 }
 
-impl<'a> Execution<'a> {
-    pub(super) fn writable(&self, target: &Name) -> Result<&'a Source> {
-        writable(self.platform, self.catalog, target)
-    }
+pub(super) fn insert_values<'a>(
+    context: StatementContext<'a>,
+    target: &Name,
+    names: &[Name],
+    rows: &'a [Vec<ast::Expr>],
+) -> Result<Entity> {
+    let mut inserter = Inserter::new(context.platform, writable(context.platform, context.catalog, target)?)?;
+    let positions = inserter.positions(names)?;
 
-    pub(super) fn insert_values(&self, target: &Name, names: &[Name], rows: &'a [Vec<ast::Expr>]) -> Result<Entity> {
-        let mut inserter = Inserter::new(self.platform, self.writable(target)?)?;
-        let positions = inserter.positions(names)?;
-
-        for exprs in rows {
-            let span = exprs.first().map_or(target.span, |first| first.span);
-            if exprs.len() != positions.len() {
-                fail!(span => "expected {} values, and found {}", positions.len(), exprs.len());
-            }
-
-            let mut row = vec![Value::Null; inserter.columns.len()];
-            for (expr, at) in exprs.iter().zip(&positions) {
-                row[*at] = self.constant(expr, &inserter.columns[*at].1).map_err(|error| error.at(expr.span))?;
-            }
-            inserter.add(row).map_err(|error| error.at(span))?;
+    for exprs in rows {
+        let span = exprs.first().map_or(target.span, |first| first.span);
+        if exprs.len() != positions.len() {
+            fail!(span => "expected {} values, and found {}", positions.len(), exprs.len());
         }
 
-        inserter.flush()?;
-
-        let mut warnings = inserter.warnings();
-        if inserter.source.kind == ast::SourceKind::Table
-            && let Some(query) = self.catalog.creating_query(&inserter.source.name)
-        {
-            warnings.push(format!("The rows are not in the state of {}, so a lookup by key may miss them", query.id));
+        let mut row = vec![Value::Null; inserter.columns.len()];
+        for (expr, at) in exprs.iter().zip(&positions) {
+            row[*at] = constant(context, expr, &inserter.columns[*at].1).map_err(|error| error.at(expr.span))?;
         }
-        Ok(Entity::inserted(rows.len()).with_warnings(warnings))
+        inserter.add(row).map_err(|error| error.at(span))?;
     }
 
-    /// A number may be rounded to a decimal, and a struct may lack fields.
-    fn constant(&self, expr: &'a ast::Expr, ty: &Type) -> Result<Value> {
-        let bound = Binder::new(&mut self.planner(Mode::Push), &[]).bind(expr)?;
-        let is_cast = ty.is_nested()
-            || bound.ty.is_number()
-                && (matches!(ty, Type::Decimal(..)) || (&bound.ty, ty) == (&Type::BigInt, &Type::Int));
-        let converted = if is_cast { bound.cast(ty) } else { bound.coerce(ty) }?;
-        Ok(Compiled::new(&converted, &self.platform.services().context())?.eval(&[])?.into_owned())
+    inserter.flush()?;
+
+    let mut warnings = inserter.warnings();
+    if inserter.source.kind == ast::SourceKind::Table
+        && let Some(query) = context.catalog.creating_query(&inserter.source.name)
+    {
+        warnings.push(format!("The rows are not in the state of {}, so a lookup by key may miss them", query.id));
     }
+    Ok(Entity::inserted(rows.len()).with_warnings(warnings))
 }
 
-fn writable<'a>(platform: &dyn Platform, catalog: &'a Catalog, target: &Name) -> Result<&'a Source> {
+/// A number may be rounded to a decimal, and a struct may lack fields.
+fn constant<'a>(context: StatementContext<'a>, expr: &'a ast::Expr, ty: &Type) -> Result<Value> {
+    let bound = Binder::new(&mut context.planner(Mode::Push), &[]).bind(expr)?;
+    let is_cast = ty.is_nested()
+        || bound.ty.is_number() && (matches!(ty, Type::Decimal(..)) || (&bound.ty, ty) == (&Type::BigInt, &Type::Int));
+    let converted = if is_cast { bound.cast(ty) } else { bound.coerce(ty) }?;
+    Ok(Compiled::new(&converted, &context.platform.services().context())?.eval(&[])?.into_owned())
+}
+
+pub(super) fn writable<'a>(platform: &dyn Platform, catalog: &'a Catalog, target: &Name) -> Result<&'a Source> {
     let source = catalog.visible_source(platform, target)?;
     // Rows must not reach another team's topic under an ambiguous name.
     source.yields_to_topic(platform)?;

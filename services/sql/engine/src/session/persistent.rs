@@ -10,23 +10,42 @@ use highwater_sql_syntax::ast::{Create, Name, Properties, Query, Role, SourceKin
 use highwater_sql_syntax::{Error, Quoted, Result, fail};
 use highwater_streams_engine::StartOffsets;
 
+use super::authorizer::Authorizer;
+use super::context::StatementContext;
+use super::declare::SourceDefiner;
 use super::define::Definition;
-use super::{COALESCE_PROPERTY, COMBINE_PROPERTY, Execution, PROPERTIES, Venue, replace, warnings};
+use super::insert::writable;
+use super::{COALESCE_PROPERTY, COMBINE_PROPERTY, PROPERTIES, Venue, replace, warnings};
 use crate::codec::is_native;
 use crate::explain::list;
 use crate::partitioning::{Partitioning, REPARTITION_PROPERTY};
-use crate::plan::{ColumnRules, DISORDER_MS, Layout, Operation, Sink};
-use crate::planner::{Evidence, Mode, Planner, StreamingPlan};
+use crate::plan::{ColumnRules, Operation, Sink};
+use crate::planner::{Mode, StreamingPlan};
 use crate::source::{Column, Encoding, Part, WINDOW_BOUNDS, With};
 use crate::{Access, Change, NewTopic, PersistentQuery, Plan, Source, topics};
 
 /// The characters of a query's id before its number. It is part of the names of topics.
 const NAME_CHARS_MAX: usize = 44;
 
-impl<'a> Execution<'a> {
+/// Plans a persistent query and its sink, without any effect.
+pub(super) struct QueryDefiner<'a> {
+    context: StatementContext<'a>,
+    authorizer: Authorizer<'a>,
+    sinks: SourceDefiner<'a>,
+}
+
+impl<'a> QueryDefiner<'a> {
+    pub(super) fn new(context: StatementContext<'a>) -> Self {
+        Self {
+            context,
+            authorizer: Authorizer::new(context.platform, context.catalog),
+            sinks: SourceDefiner::new(context),
+        }
+    }
+
     pub(super) fn create_as(&self, create: &Create, with: &With<'_>, query: &'a Query) -> Result<Definition> {
         let name = &create.name;
-        let old_query = self.catalog.creating_query(&name.text);
+        let old_query = self.context.catalog.creating_query(&name.text);
         let old_plan = old_query.map(|old| old.plan()).transpose()?;
         let planned = self.persistent_plan(query, old_plan.as_ref())?;
         if planned.kind != create.kind {
@@ -35,9 +54,9 @@ impl<'a> Execution<'a> {
         }
 
         let mut sink = self.sink_of(create, with, &planned)?;
-        let writer = self.check_source(&sink.source)?;
+        let writer = self.sinks.check_source(&sink.source)?;
         let mut plan = Plan { sink: Some(sink.clone()), ..planned.plan };
-        if let Some(old) = self.catalog.sources.get(&name.text) {
+        if let Some(old) = self.context.catalog.sources.get(&name.text) {
             replace::check_sink(old, &sink.source)?;
         }
         let mut warnings = Vec::from_iter(plan.root.unrepeatable());
@@ -52,9 +71,9 @@ impl<'a> Execution<'a> {
             (None, SourceKind::Table) => self.new_id(&format!("CTAS_{}", name.text))?,
             (None, SourceKind::Stream) => self.new_id(&format!("CSAS_{}", name.text))?,
         };
-        plan.topology(&id, self.platform.services(), None)?;
+        plan.topology(&id, self.context.platform.services(), None)?;
 
-        let mut new_topic = self.plan_topic(&mut sink.source, with, Some(plan.root.sources()[0].partitions))?;
+        let mut new_topic = self.sinks.plan_topic(&mut sink.source, with, Some(plan.root.sources()[0].partitions))?;
         if let Some(topic) = &mut new_topic {
             self.inherit_retention(topic, &plan);
         }
@@ -63,7 +82,8 @@ impl<'a> Execution<'a> {
         warnings.extend(match &new_topic {
             Some(_) if self.starts_at_end() => None,
             Some(topic) => {
-                warnings::of_retention(self.platform, &plan, topic, self.platform.services().environment.now_ms())
+                let now_ms = self.context.platform.services().environment.now_ms();
+                warnings::of_retention(self.context.platform, &plan, topic, now_ms)
             }
             None => {
                 let warning = self.reuse_warning(&sink.source, &plan, old_plan.as_ref())?;
@@ -85,17 +105,18 @@ impl<'a> Execution<'a> {
     }
 
     pub(super) fn insert_select(&self, target: &Name, properties: &Properties, query: &'a Query) -> Result<Definition> {
-        let source = self.writable(target)?;
+        let source = writable(self.context.platform, self.context.catalog, target)?;
         let mut planned = self.persistent_plan(query, None)?;
         if inserted_values(source, &planned).is_err() {
             // The target may have a rounded decimal with the precision of its argument.
-            let planner = self.persistent_planner(Mode::Persistent, None).with_column_rules(ColumnRules::Original);
+            let planner =
+                self.context.persistent_planner(Mode::Persistent, None).with_column_rules(ColumnRules::Original);
             planned = planner.streaming(query)?;
         }
         let values = inserted_values(source, &planned).map_err(|error| error.at(target.span))?;
 
         let id = match &properties[..] {
-            [] if self.is_queries_file() => {
+            [] if self.context.session.is_queries_file() => {
                 self.new_id(&format!("INSERT_{}_{}", source.name, planned.plan.root.sources()[0].name))?
             }
             [] => self.new_id("INSERTQUERY")?,
@@ -103,10 +124,10 @@ impl<'a> Execution<'a> {
             [(key, _), ..] => fail!(key.span => "the only property is QUERY_ID"),
         };
         let plan = Plan { sink: Some(Sink { source: source.clone(), values, is_materialized: false }), ..planned.plan };
-        plan.topology(&id, self.platform.services(), None)?;
+        plan.topology(&id, self.context.platform.services(), None)?;
 
         let query = self.persistent(id, &plan, false)?;
-        let writer = self.check_source(source)?;
+        let writer = self.sinks.check_source(source)?;
 
         let message = format!("Created query with ID {}", query.id);
         let mut definition =
@@ -115,62 +136,40 @@ impl<'a> Execution<'a> {
         Ok(definition)
     }
 
-    /// Fails unless the caller may read all that a persistent query reads with the server's credentials.
-    pub(super) fn authorize_sources(&self, plan: &Plan) -> Result<()> {
-        for source in plan.root.sources() {
-            self.platform.authorize(&source.topic, Access::Read)?;
-        }
-        Ok(())
-    }
-
-    /// The planner for a persistent query, which may replace an `old` one.
-    pub(super) fn persistent_planner(&self, mode: Mode, old: Option<&Plan>) -> Planner<'a> {
-        // A queries file is planned at every start and on every server, and must always find the same state.
-        // Tolerating more disorder does not change that state.
-        let of_file = self.is_queries_file().then(|| Layout { disorder_ms: DISORDER_MS, ..Layout::default() });
-        let layout = old.map(|old| old.layout.clone()).or(of_file);
-
-        let evidence = match self.flag(REPARTITION_PROPERTY) {
-            Some(true) => Evidence::Given(Partitioning::Scattered),
-            Some(false) => Evidence::Given(Partitioning::Trusted),
-            None if layout.is_some() => Evidence::Layout,
-            None => Evidence::Sample,
-        };
-        self.planner(mode).with_layout(layout, evidence)
-    }
-
     fn persistent_plan(&self, query: &'a Query, old: Option<&Plan>) -> Result<StreamingPlan> {
-        if self.session.settings.venue == Venue::Shell {
+        let session = self.context.session;
+        if session.settings.venue == Venue::Shell {
             fail!("a persistent query needs a server: start one with `highwater sql serve`");
         }
         if old.is_none() {
-            self.check_query_share()?;
+            self.authorizer.check_query_share()?;
         }
 
-        let mut planned = self.persistent_planner(Mode::Persistent, old).streaming(query)?;
-        self.authorize_sources(&planned.plan)?;
+        let mut planned = self.context.persistent_planner(Mode::Persistent, old).streaming(query)?;
+        self.authorizer.authorize_sources(&planned.plan)?;
 
-        planned.plan.coalesces_updates = self.flag(COALESCE_PROPERTY).unwrap_or(false);
+        planned.plan.coalesces_updates = session.flag(COALESCE_PROPERTY).unwrap_or(false);
         if old.is_none() {
             // A query of a queries file may have rows in its repartition already.
-            planned.plan.layout.combines_rows = self.flag(COMBINE_PROPERTY).unwrap_or(!self.is_queries_file());
-            planned.plan.layout.combines_sums = self.flag(COMBINE_PROPERTY).unwrap_or(false);
+            planned.plan.layout.combines_rows = session.flag(COMBINE_PROPERTY).unwrap_or(!session.is_queries_file());
+            planned.plan.layout.combines_sums = session.flag(COMBINE_PROPERTY).unwrap_or(false);
         }
-        if old.is_none() && !self.is_queries_file() {
+        if old.is_none() && !session.is_queries_file() {
             planned.plan.layout.scattered_tables = self.scattered_tables(&planned.plan)?;
         }
         Ok(planned)
     }
 
-    /// See [`Layout::scattered_tables`].
+    /// See [`Layout::scattered_tables`](crate::plan::Layout::scattered_tables).
     fn scattered_tables(&self, plan: &Plan) -> Result<BTreeSet<String>> {
         let mut topics = BTreeSet::new();
         for step in plan.root.steps() {
             if step.operation == Operation::Repartition
                 && let Operation::Scan(source, _) = &step.inputs[0].operation
                 && source.timestamp.is_some()
-                && (self.flag(REPARTITION_PROPERTY) == Some(true)
-                    || Partitioning::of(source, self.catalog, self.platform)? == Partitioning::Scattered)
+                && (self.context.session.flag(REPARTITION_PROPERTY) == Some(true)
+                    || Partitioning::of(source, self.context.catalog, self.context.platform)?
+                        == Partitioning::Scattered)
             {
                 topics.insert(source.topic.clone());
             }
@@ -178,24 +177,21 @@ impl<'a> Execution<'a> {
         Ok(topics)
     }
 
-    fn flag(&self, property: &str) -> Option<bool> {
-        self.session.property(property)?.parse().ok()
-    }
-
     fn starts_at_end(&self) -> bool {
-        self.session.property("auto.offset.reset").is_some_and(|reset| reset.trim().eq_ignore_ascii_case("latest"))
-    }
-
-    fn is_queries_file(&self) -> bool {
-        self.session.settings.venue == Venue::QueriesFile
+        let reset = self.context.session.property("auto.offset.reset");
+        reset.is_some_and(|reset| reset.trim().eq_ignore_ascii_case("latest"))
     }
 
     fn new_id(&self, name: &str) -> Result<String> {
         let sanitize = |letter: char| if letter.is_ascii_alphanumeric() { letter.to_ascii_uppercase() } else { '_' };
         let word: String = name.chars().take(NAME_CHARS_MAX).map(sanitize).collect();
-        let id = if self.is_queries_file() { word } else { format!("{word}_{}", self.catalog.sequence + 1) };
+        let id = if self.context.session.is_queries_file() {
+            word
+        } else {
+            format!("{word}_{}", self.context.catalog.sequence + 1)
+        };
 
-        if self.catalog.queries.contains_key(&id) {
+        if self.context.catalog.queries.contains_key(&id) {
             fail!("two queries would have the id {id}: use another name, or WITH (QUERY_ID = '...') for an INSERT");
         }
         Ok(id)
@@ -209,7 +205,7 @@ impl<'a> Execution<'a> {
             key: first.key.clone(),
             value: first.value.clone(),
             window: planned.window,
-            ..self.new_source(create, with)
+            ..self.sinks.new_source(create, with)
         };
         source.value.encoding = source.value.encoding.without_envelope();
         with.apply(&mut source)?;
@@ -240,7 +236,7 @@ impl<'a> Execution<'a> {
     /// Results have the timestamps of their input, so a shorter retention would delete those of a backlog at once.
     fn inherit_retention(&self, topic: &mut NewTopic, plan: &Plan) {
         let is_decided = topic.configs.iter().any(|(key, value)| *key == "retention.ms" || value == "compact");
-        let Some(server) = self.platform.server().filter(|_| !is_decided) else { return };
+        let Some(server) = self.context.platform.server().filter(|_| !is_decided) else { return };
 
         let streams = plan.root.sources().into_iter().filter(|source| source.kind == SourceKind::Stream);
         if let Some(longest) = streams.filter_map(|source| server.longer_retention_ms(&source.topic)).max() {
@@ -253,12 +249,12 @@ impl<'a> Execution<'a> {
     fn reuse_warning(&self, sink: &Source, plan: &Plan, old: Option<&Plan>) -> Result<Option<String>> {
         let is_unchanged = old.is_some_and(|old| old.root == plan.root && old.columns == plan.columns);
         let consequence = match (sink.kind, old) {
-            _ if self.is_queries_file() || is_unchanged => return Ok(None),
+            _ if self.context.session.is_queries_file() || is_unchanged => return Ok(None),
             (SourceKind::Stream, Some(_)) => return Ok(None),
             (SourceKind::Stream, None) => "They stay in the stream, which may then have rows twice",
             (SourceKind::Table, _) => "Each stays until its key changes, so a scan may differ from a lookup by key",
         };
-        if topics::filled_partitions(self.platform, &sink.topic, sink.partitions)?.is_empty() {
+        if topics::filled_partitions(self.context.platform, &sink.topic, sink.partitions)?.is_empty() {
             return Ok(None);
         }
 
@@ -269,17 +265,17 @@ impl<'a> Execution<'a> {
 
     /// See [`PersistentQuery::start_offsets`]. A queries file has none, since it is planned again at each start.
     fn start_offsets(&self, id: &str, sources: &[&Source]) -> Result<BTreeMap<String, StartOffsets>> {
-        if let Some(replaced) = self.catalog.queries.get(id) {
+        if let Some(replaced) = self.context.catalog.queries.get(id) {
             return Ok(replaced.start_offsets.clone());
         }
         let mut starts = BTreeMap::new();
-        if !self.starts_at_end() || self.is_queries_file() {
+        if !self.starts_at_end() || self.context.session.is_queries_file() {
             return Ok(starts);
         }
 
         for Source { topic, .. } in sources.iter().filter(|source| source.kind == SourceKind::Stream) {
-            let topic_id = self.platform.server().map(|server| server.topic_id(topic)).transpose()?;
-            let offsets = topics::offsets(self.platform, topic, Position::Latest)?;
+            let topic_id = self.context.platform.server().map(|server| server.topic_id(topic)).transpose()?;
+            let offsets = topics::offsets(self.context.platform, topic, Position::Latest)?;
             starts.insert(topic.clone(), StartOffsets { topic_id: topic_id.map(|id| id as u32), offsets });
         }
         Ok(starts)
@@ -291,17 +287,24 @@ impl<'a> Execution<'a> {
         if sources.iter().any(|source| source.topic == sink.topic) {
             fail!("the query would write to {}, which it reads", sink.topic);
         }
-        self.platform.authorize(&sink.topic, Access::Write)?;
-        self.authorize_schemas(sink)?;
+        self.context.platform.authorize(&sink.topic, Access::Write)?;
+        self.authorizer.authorize_schemas(sink)?;
 
-        let properties =
-            PROPERTIES.into_iter().filter_map(|key| Some((key.to_owned(), self.session.property(key)?.clone())));
-        let owner = self.catalog.queries.get(&id).and_then(|old| old.owner.clone()).or_else(|| self.caller());
+        let properties = PROPERTIES
+            .into_iter()
+            .filter_map(|key| Some((key.to_owned(), self.context.session.property(key)?.clone())));
+        let owner = self
+            .context
+            .catalog
+            .queries
+            .get(&id)
+            .and_then(|old| old.owner.clone())
+            .or_else(|| self.authorizer.caller());
         Ok(PersistentQuery {
             start_offsets: self.start_offsets(&id, &sources)?,
             id,
             owner,
-            statement: self.text.to_owned(),
+            statement: self.context.text.to_owned(),
             sources: sources.iter().map(|source| source.name.clone()).collect(),
             sink: sink.name.clone(),
             owns_sink,
@@ -358,7 +361,7 @@ mod tests {
     use super::*;
     use crate::Platform as _;
     use crate::fixture::Fixture;
-    use crate::session::owners::QUERIES_MAX;
+    use crate::session::authorizer::QUERIES_MAX;
 
     #[test]
     fn a_query_can_be_replaced_at_the_limit() {

@@ -6,9 +6,9 @@ use highwater_formats::transcoder::{JsonForm, Transcoder};
 use highwater_sql_expr::Value;
 use highwater_sql_syntax::{Result, Type};
 
-use super::{Execution, Outcome};
+use super::Outcome;
 use crate::topics::{self, Subscription};
-use crate::{Columns, Output, Polled, Registry};
+use crate::{Columns, Output, Platform, Polled, Registry};
 
 /// Turns the keys or the values of a topic into text.
 struct Printer<'a> {
@@ -18,51 +18,49 @@ struct Printer<'a> {
     last: Option<(SchemaRef, Option<Transcoder>)>,
 }
 
-impl Execution<'_> {
-    pub(super) fn print(
-        &self,
-        topic: &str,
-        from_beginning: bool,
-        interval: u64,
-        limit: Option<u64>,
-        output: &mut dyn Output,
-    ) -> Result<Outcome> {
-        let from = if from_beginning { Position::Earliest } else { Position::Latest };
-        let starts = topics::offsets(self.platform, topic, from)?;
-        let mut subscription = Subscription::new(self.platform, vec![(topic, starts)])?;
-        output.begin(&columns(), true)?;
+pub(super) fn run(
+    platform: &dyn Platform,
+    topic: &str,
+    from_beginning: bool,
+    interval: u64,
+    limit: Option<u64>,
+    output: &mut dyn Output,
+) -> Result<Outcome> {
+    let from = if from_beginning { Position::Earliest } else { Position::Latest };
+    let starts = topics::offsets(platform, topic, from)?;
+    let mut subscription = Subscription::new(platform, vec![(topic, starts)])?;
+    output.begin(&columns(), true)?;
 
-        let registry = &*self.platform.services().registry;
-        let mut keys = Printer { registry, subject: format!("{topic}-key"), last: None };
-        let mut values = Printer { registry, subject: format!("{topic}-value"), last: None };
-        let mut seen = 0;
-        let mut rows_left = limit.unwrap_or(u64::MAX);
+    let registry = &*platform.services().registry;
+    let mut keys = Printer { registry, subject: format!("{topic}-key"), last: None };
+    let mut values = Printer { registry, subject: format!("{topic}-value"), last: None };
+    let mut seen = 0;
+    let mut rows_left = limit.unwrap_or(u64::MAX);
 
-        while rows_left > 0 {
-            output.progress(0, 0)?;
-            let (partition, records) = match subscription.poll()? {
-                Polled::Records(index, records, _) => (subscription.partitions[index].partition, records),
-                Polled::Idle => continue,
-                Polled::End => break,
-            };
+    while rows_left > 0 {
+        output.progress(0, 0)?;
+        let (partition, records) = match subscription.poll()? {
+            Polled::Records(index, records, _) => (subscription.partitions[index].partition, records),
+            Polled::Idle => continue,
+            Polled::End => break,
+        };
 
-            for record in records {
-                if seen % interval == 0 && rows_left > 0 {
-                    let row = [
-                        Value::Timestamp(record.timestamp),
-                        Value::Int32(partition),
-                        Value::Int64(record.offset),
-                        keys.print(record.key.as_deref()),
-                        values.print(record.value.as_deref()),
-                    ];
-                    output.row(&row, false)?;
-                    rows_left -= 1;
-                }
-                seen += 1;
+        for record in records {
+            if seen % interval == 0 && rows_left > 0 {
+                let row = [
+                    Value::Timestamp(record.timestamp),
+                    Value::Int32(partition),
+                    Value::Int64(record.offset),
+                    keys.print(record.key.as_deref()),
+                    values.print(record.value.as_deref()),
+                ];
+                output.row(&row, false)?;
+                rows_left -= 1;
             }
+            seen += 1;
         }
-        Ok(Outcome::Rows(rows_left == 0))
     }
+    Ok(Outcome::Rows(rows_left == 0))
 }
 
 impl Printer<'_> {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use highwater_sql_syntax::{Result, Type};
 
 use super::Guarded;
-use crate::session::owners::{NAMES_MAX, QUERIES_MAX};
+use crate::session::authorizer::{NAMES_MAX, QUERIES_MAX};
 use crate::{Authority, Change, Owner, Permission, PersistentQuery, Platform as _, Source};
 
 const QUERY: &str = "CSAS_COPY_4";

@@ -1,31 +1,39 @@
-//! Who may change what has an owner, and `ALTER ... OWNER TO`.
+//! Who may create and change sources, types and persistent queries.
 
 use std::collections::BTreeSet;
 
+use highwater_formats::framing::SchemaRef;
 use highwater_shares::{Holder, Shares};
-use highwater_sql_syntax::ast::{Control, Name, Owned};
-use highwater_sql_syntax::{Result, fail};
+use highwater_sql_syntax::ast::Control;
+use highwater_sql_syntax::{Error, Result, fail};
 
-use super::Execution;
-use super::define::Definition;
 use crate::access::Rule;
-use crate::{Access, Authority, Change, Owner, Permission, PersistentQuery, Source};
+use crate::source::Part;
+use crate::{Access, Authority, Catalog, Owner, Permission, PersistentQuery, Plan, Platform, Source};
 
 /// The most persistent queries of one owner.
 pub(super) const QUERIES_MAX: usize = 1000;
 /// The most streams, tables and types of one owner. Every server keeps them in memory.
 pub(super) const NAMES_MAX: usize = 10_000;
-const USER_BYTES_MAX: usize = 1024;
 
-impl Execution<'_> {
+/// Checks the caller's permissions and shares against one version of the catalog.
+pub(super) struct Authorizer<'a> {
+    platform: &'a dyn Platform,
+    catalog: &'a Catalog,
+}
+
+impl<'a> Authorizer<'a> {
+    pub(super) fn new(platform: &'a dyn Platform, catalog: &'a Catalog) -> Self {
+        Self { platform, catalog }
+    }
+
     /// The owner of what the statement creates.
     pub(super) fn caller(&self) -> Option<Owner> {
         self.platform.authority().map(Authority::caller)
     }
 
-    /// Whether lists have a column for owners.
-    pub(super) fn shows_owners(&self) -> bool {
-        self.platform.authority().is_some() && self.session.settings.shows_owners
+    pub(super) fn is_administrator(&self) -> Result<bool> {
+        self.has_any([Permission::Administer])
     }
 
     /// Fails unless the caller may replace or alter a source. Many teams may read one topic, so Read is not enough.
@@ -64,6 +72,35 @@ impl Execution<'_> {
         }
     }
 
+    /// Fails unless the caller may read all that a persistent query reads with the server's credentials.
+    pub(super) fn authorize_sources(&self, plan: &Plan) -> Result<()> {
+        for source in plan.root.sources() {
+            self.platform.authorize(&source.topic, Access::Read)?;
+        }
+        Ok(())
+    }
+
+    /// Fails if the registry denies the caller a schema that a source names by id. A persistent query would get it
+    /// with the server's credentials.
+    pub(super) fn authorize_schemas(&self, source: &Source) -> Result<()> {
+        for part in [Part::Key, Part::Value] {
+            if let Some(id) = source.format(part).schema_id
+                && let Err(error) = self.platform.services().registry.schema(SchemaRef::Id(id), &source.subject(part))
+                && error.is_transient()
+            {
+                return Err(Error::new(error));
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails unless an owner has all the `needed` permissions.
+    pub(super) fn authorize_owner(&self, owner: Option<&Owner>, needed: BTreeSet<Permission>) -> Result<()> {
+        let Some((owner, authority)) = owner.zip(self.platform.authority()) else { return Ok(()) };
+        let granted = authority.granted_to(owner, needed.clone())?;
+        needed.difference(&granted).next().map_or(Ok(()), |missing| Err(owner.lacks(missing)))
+    }
+
     /// The queries that `ALL` stands for: those that the caller may stop.
     pub(super) fn controlled_queries(&self) -> Result<Vec<&PersistentQuery>> {
         let mut queries: Vec<_> = self.catalog.queries.values().map(AsRef::as_ref).collect();
@@ -96,68 +133,17 @@ impl Execution<'_> {
         self.check_share(&Vec::from_iter(owners), NAMES_MAX, "streams, tables and types")
     }
 
-    /// Gives something another owner. A query and the source that it has created change hands together.
-    pub(super) fn transfer(&self, kind: Owned, name: &Name, user: &str) -> Result<Definition> {
-        let owner = self.new_owner(user)?;
-        let changes = match kind {
-            Owned::Query => self.transfer_query(self.catalog.query(name)?, &owner)?,
-            Owned::Source(kind) => {
-                let source = self.source_of_kind(kind, name)?;
-                match self.catalog.creating_query(&source.name) {
-                    Some(query) => self.transfer_query(query, &owner)?,
-                    None => {
-                        self.authorize_owner(Some(&owner), read_permission(source))?;
-                        vec![transfer_source(source, &owner)]
-                    }
-                }
-            }
-            Owned::Type if self.catalog.types.contains_key(&name.text) => {
-                vec![Change::OwnType(name.text.clone(), owner.clone())]
-            }
-            Owned::Type => fail!(name.span => "there is no such type"),
-        };
-
-        let message = format!("{} now belongs to {owner}", name.text);
-        Ok(Definition::new((kind.noun(), &name.text, "alter"), message, changes))
-    }
-
     /// `owners` has an element for each entry of the pool.
     fn check_share(&self, owners: &[Option<&Owner>], limit: usize, what: &str) -> Result<()> {
         let Some(caller) = self.caller().filter(|_| owners.len() >= limit) else { return Ok(()) };
         let own = owners.iter().filter(|owner| **owner == Some(&caller)).count();
-        let is_administrator = self.has_any([Permission::Administer])?;
+        let is_administrator = self.is_administrator()?;
 
         let holder = Holder { principal: caller.principal(), is_administrator };
         if own >= Shares::new(limit).allowance(&holder, owners.len() - own) {
             fail!("{caller} has used up its share of the cluster's {what}: remove one of its {own}");
         }
         Ok(())
-    }
-
-    fn new_owner(&self, user: &str) -> Result<Owner> {
-        let Some(caller) = self.caller() else {
-            fail!("owners need a server whose callers authenticate, and brokers of Highwater 0.1.2 or newer")
-        };
-        if !self.has_any([Permission::Administer])? {
-            return Err(Permission::Administer.denial());
-        }
-
-        let name = user.strip_prefix("User:").unwrap_or(user);
-        if !(1..=USER_BYTES_MAX).contains(&name.len()) {
-            fail!("a user's name has 1 to {USER_BYTES_MAX} bytes");
-        }
-        // Only the first administrator can give work its exemption from ACLs.
-        Ok(if name == caller.name { caller } else { Owner { name: name.to_owned(), is_first_administrator: false } })
-    }
-
-    fn transfer_query(&self, query: &PersistentQuery, owner: &Owner) -> Result<Vec<Change>> {
-        self.authorize_owner(Some(owner), self.catalog.permissions_of(query))?;
-
-        let transferred = PersistentQuery { owner: Some(owner.clone()), ..query.clone() };
-        let sink = self.catalog.sources.get(&query.sink).filter(|_| query.owns_sink);
-        let mut changes = Vec::from_iter(sink.map(|sink| transfer_source(sink, owner)));
-        changes.push(Change::PutQuery(transferred));
-        Ok(changes)
     }
 
     /// Fails unless both the caller and the owner may read and write what a query does.
@@ -167,12 +153,6 @@ impl Execution<'_> {
         }
         self.authorize_sources(&query.plan()?)?;
         self.authorize_owner(query.owner.as_ref(), self.catalog.permissions_of(query))
-    }
-
-    fn authorize_owner(&self, owner: Option<&Owner>, needed: BTreeSet<Permission>) -> Result<()> {
-        let Some((owner, authority)) = owner.zip(self.platform.authority()) else { return Ok(()) };
-        let granted = authority.granted_to(owner, needed.clone())?;
-        needed.difference(&granted).next().map_or(Ok(()), |missing| Err(owner.lacks(missing)))
     }
 
     fn manages(&self, owner: Option<&Owner>, name: &str) -> Result<bool> {
@@ -191,10 +171,6 @@ impl Execution<'_> {
     }
 }
 
-fn read_permission(source: &Source) -> BTreeSet<Permission> {
+pub(super) fn read_permission(source: &Source) -> BTreeSet<Permission> {
     [Permission::Topic(Access::Read, source.topic.clone())].into()
-}
-
-fn transfer_source(source: &Source, owner: &Owner) -> Change {
-    Change::PutSource(Source { owner: Some(owner.clone()), ..source.clone() })
 }
