@@ -24,15 +24,19 @@ mod prefetch;
 mod probe;
 mod progress;
 mod protocol;
+mod rebalance;
+mod rejection;
 mod replica;
+mod replicas;
 mod search;
+mod shutdown;
 mod slice;
 mod stalls;
 mod stats;
 mod topics;
+mod work;
 mod writer;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,7 +48,7 @@ use highwater_client_machine::{
 };
 use highwater_wire::AnyRequest;
 
-use self::checkpoint_log::LogReader;
+use self::checkpoint_log::CheckpointLog;
 use self::client_clock::ClientClock;
 pub(crate) use self::commit::log_changes;
 use self::destinations::Destinations;
@@ -54,15 +58,17 @@ use self::leftovers::Leftovers;
 use self::prefetch::Fetching;
 use self::progress::Inquiries;
 pub use self::protocol::{Endpoint, Routes};
-use self::replica::{Converting, Replica, Role};
+use self::replica::{Converter, Role, StateFolder};
 pub use self::replica::{Flush, Flushed};
-use self::slice::Pacing;
+use self::replicas::Replicas;
+use self::shutdown::Shutdown;
+use self::slice::Scheduler;
 pub use self::stalls::Stall;
 use self::stalls::Stalls;
 pub use self::stats::Stats;
 use self::topics::Topics;
 use self::writer::Writer;
-use crate::context::Output;
+use crate::context::{Output, Shared};
 use crate::error::fail;
 use crate::layout::{Layout, TaskId};
 use crate::topology::SubTopology;
@@ -75,23 +81,23 @@ use crate::{
 const REVIEW_INTERVAL: Duration = Duration::from_millis(100);
 /// The pause after a step has failed for a reason that may pass.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// How long a member that stops waits for its last commit and its group.
-const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 /// The replica with the global tables. It is in no assignment.
 const GLOBALS: TaskId = TaskId { part: usize::MAX, partition: 0 };
 
 /// One thread of an application: its membership of the group, its tasks and its transactions.
+///
+/// Each of these has its own type. The member routes inputs to them, and orders the steps that involve several.
 pub struct Member {
     topology: Topology,
     settings: Settings,
-    directory: Box<dyn Directory>,
+    folder: StateFolder,
     client: Client,
     client_clock: ClientClock,
     requests: Requests,
     topics: Topics,
     /// `None` until the topics are ready.
     layout: Option<Layout>,
-    converting: Option<Converting>,
+    converter: Converter,
     group: Group,
     writer: Writer,
     destinations: Destinations,
@@ -99,18 +105,14 @@ pub struct Member {
     stalls: Stalls,
     inquiries: Inquiries,
     leftovers: Leftovers,
-    log_reader: Option<LogReader>,
-    replicas: BTreeMap<TaskId, Replica>,
+    checkpoint_log: CheckpointLog,
+    replicas: Replicas,
     output: Output,
     stats: Stats,
-    /// When the tasks take their next steps, unless something arrives before.
-    work_at: Option<Instant>,
-    pacing: Pacing,
+    scheduler: Scheduler,
     review_at: Instant,
     fetching: Fetching,
-    /// Once it stops: until when it waits, and why it stops.
-    ending: Option<(Instant, Result<()>)>,
-    has_ended: bool,
+    shutdown: Shutdown,
 }
 
 /// What the parts of a member ask of its client. It is passed on after all events are handled.
@@ -135,7 +137,7 @@ impl Member {
         let transactional_id = format!("{}-{process}-{}", settings.application, endpoint.thread);
         Self {
             topics: Topics::new(&topology.0, &settings),
-            destinations: Destinations::new(may_auto_create),
+            destinations: Destinations::new(may_auto_create, &settings),
             diagnosis: Diagnosis::default(),
             stalls: Stalls::default(),
             client_clock: ClientClock::new(&settings),
@@ -144,22 +146,20 @@ impl Member {
             client: Client::new(&client),
             topology: topology.clone(),
             settings,
-            directory,
+            folder: StateFolder::new(directory),
             requests: Requests::default(),
             inquiries: Inquiries::default(),
             leftovers: Leftovers::Due(Instant(0)),
-            log_reader: None,
+            checkpoint_log: CheckpointLog::default(),
             layout: None,
-            converting: None,
-            replicas: BTreeMap::new(),
+            converter: Converter::default(),
+            replicas: Replicas::default(),
             output: Output::default(),
             stats: Stats::default(),
-            work_at: None,
-            pacing: Pacing::default(),
+            scheduler: Scheduler::default(),
             review_at: Instant(0),
             fetching: Fetching::default(),
-            ending: None,
-            has_ended: false,
+            shutdown: Shutdown::default(),
         }
     }
 
@@ -237,13 +237,18 @@ impl Member {
                 self.adopt(now, layout, out)?;
             }
         } else if self.inquiries.waits_for(id) {
-            self.handle_inquiry(now, id, answer.as_ref());
+            let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
+            let may_continue =
+                self.inquiries.handle_response(id, answer.as_ref(), shared, &mut self.replicas, &mut self.requests);
+            if may_continue {
+                self.scheduler.wake(now.mono);
+            }
         } else if self.destinations.waits_for(id) {
             self.handle_destinations(now, id, answer.as_ref(), out);
         } else if self.diagnosis.waits_for(id) {
-            self.handle_topic_config(answer.as_ref());
+            self.diagnosis.handle_topic_config(answer.as_ref(), &mut self.output.rejections);
         } else {
-            self.handle_offsets(now, id, answer, out)?;
+            self.handle_offsets(now, id, answer.as_ref(), out)?;
         }
         Ok(())
     }
@@ -255,18 +260,19 @@ impl Member {
         else {
             return Ok(());
         };
-        self.fetching.is_allowed &= !matches!(completion, Completion::Fetched { .. });
+        self.fetching.note_completion(&completion);
 
-        if self.log_reader.as_ref().is_some_and(|reader| reader.reads(partition)) {
-            return self.handle_log_fetch(now.mono, completion);
+        if self.checkpoint_log.reads(partition) {
+            let replicas = &mut self.replicas;
+            return self.checkpoint_log.handle_fetch(now.mono, completion, replicas, &self.client, &mut self.requests);
         }
         if self.leftovers.reads(partition) {
-            return self.handle_leftovers_fetch(now.mono, completion);
+            return self.leftovers.handle_fetch(now.mono, completion, &self.client, &mut self.requests);
         }
         let reader = self.reader_of(partition);
         let Some(replica) = reader.and_then(|task| self.replicas.get_mut(&task)) else { return Ok(()) };
-        self.work_at = Some(now.mono);
-        self.fetching.received_at = now.mono;
+        self.scheduler.wake(now.mono);
+        self.fetching.note_received(now.mono);
         replica.handle_fetch(now.mono, completion, &self.topology.0, &mut self.stats, out)
     }
 
@@ -287,17 +293,21 @@ impl Member {
         if self.settings.starts_at_end && self.settings.first_partitions.is_empty() {
             self.settings.first_partitions = self.topics.first_partitions(&self.topology.0, &layout);
         }
-        if self.layout.is_none() && self.maybe_convert(&layout, out)? {
+
+        let shared = shared_of(&self.topology, Some(&layout), &self.settings);
+        if self.layout.is_none() && self.converter.maybe_convert(shared, &self.folder, &mut self.requests, out)? {
             return Ok(());
         }
         if self.layout.replace(layout).is_some() {
             self.roll_back(now);
-            self.group.wants_rejoin = true;
-            self.revoke_all();
+            self.group.request_rejoin();
+            self.replicas.revoke_all();
             return self.open_globals(now, out);
         }
+
         self.open_local_state(now, out)?;
-        self.join();
+        let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
+        self.group.join(shared, &self.replicas, &self.client, &mut self.requests);
         Ok(())
     }
 
@@ -306,12 +316,10 @@ impl Member {
         if self.review_at <= now.mono {
             self.review_at = now.mono + REVIEW_INTERVAL;
             self.review_stalls(now.mono, out);
-            self.work_at = Some(now.mono);
+            self.scheduler.wake(now.mono);
         }
-        if self.ending.as_ref().is_some_and(|(deadline, _)| *deadline <= now.mono)
-            || self.ending.is_some() && self.layout.is_none()
-        {
-            self.has_ended = true;
+        if self.shutdown.is_overdue(now.mono) || self.shutdown.has_begun() && self.layout.is_none() {
+            self.shutdown.set_complete(true);
             return Ok(());
         }
 
@@ -324,31 +332,24 @@ impl Member {
             self.review_destinations(now.mono);
             self.review_group(now.mono);
             self.review_offsets(now);
-            self.review_fetching(now);
+            self.review_fetching(now.mono);
         }
         Ok(())
     }
 
-    /// The memory of the state's changes, by layer: open, committing, committed, and being flushed.
-    fn state_bytes(&self) -> [usize; 4] {
-        let add = |sums: [usize; 4], bytes: [usize; 4]| std::array::from_fn(|layer| sums[layer] + bytes[layer]);
-        self.replicas.values().map(|replica| replica.state.bytes()).fold([0; 4], add)
+    fn review_fetching(&mut self, now: Instant) {
+        let is_full = self.is_full();
+        self.fetching.review(now, is_full, &self.scheduler, &mut self.replicas, &self.settings, &mut self.requests);
     }
 
     /// Changes of the state may take half of the budget, and records to send an eighth. The caches of the local disk have a
     /// quarter, and fetched records the rest.
     fn is_full(&self) -> bool {
         let budget = self.settings.memory_bytes;
-        let state = self.state_bytes();
+        let state = self.replicas.state_bytes();
         state.iter().sum::<usize>() > budget / 2
             || state[0] > budget / 8
             || self.output.bytes + self.client.buffered_bytes_of(self.writer.handle) >= budget / 8
-    }
-
-    fn revoke_all(&mut self) {
-        for replica in self.replicas.values_mut() {
-            replica.is_revoked = replica.is_active();
-        }
     }
 
     fn stop_on_error(&mut self, now: Now, outcome: Result<()>) {
@@ -359,10 +360,10 @@ impl Member {
 
     /// After an error nothing more is committed.
     fn stop(&mut self, now: Now, outcome: Result<()>) {
-        let has_failed = outcome.is_err() && self.ending.as_ref().is_none_or(|(_, first)| first.is_ok());
-        if self.ending.is_none() || has_failed {
-            self.ending = Some((now.mono + STOP_TIMEOUT, outcome));
-            self.revoke_all();
+        let has_failed = outcome.is_err() && !self.shutdown.has_failed();
+        if !self.shutdown.has_begun() || has_failed {
+            self.shutdown.begin(now.mono, outcome);
+            self.replicas.revoke_all();
         }
         if has_failed {
             self.abandon(now);
@@ -372,7 +373,7 @@ impl Member {
 
 impl Machine for Member {
     fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
-        if self.has_ended {
+        if self.shutdown.is_complete() {
             return;
         }
         let client_now = self.client_clock.advance(now);
@@ -409,12 +410,12 @@ impl Machine for Member {
 
     fn poll_timeout(&self) -> Instant {
         let client = self.client.poll_timeout().map(|at| self.client_clock.to_real(at));
-        let work = self.work_at.map(|at| at.max(self.pacing.paused_until));
+        let work = self.scheduler.poll_timeout();
         [client, work, self.writer.due_at(&self.settings)].into_iter().flatten().fold(self.review_at, Instant::min)
     }
 
     fn outcome(&self) -> Option<&Result<()>> {
-        self.ending.as_ref().filter(|_| self.has_ended).map(|(_, outcome)| outcome)
+        self.shutdown.outcome()
     }
 
     fn attach(&mut self, driver: Arc<dyn Driver>) {
@@ -444,7 +445,7 @@ impl Machine for Member {
         }
 
         let mut is_dirty = false;
-        for (id, replica) in &self.replicas {
+        for (id, replica) in self.replicas.iter() {
             let is_sealed = self.writer.sealed().iter().any(|sealed| sealed.task == *id);
             let Role::Running(task) = &replica.role else {
                 assert!(!is_sealed, "a task is given up only after its commit has ended");
@@ -473,6 +474,11 @@ impl Requests {
     fn command(&mut self, command: Command) {
         self.operations.push(Operation::Command(command));
     }
+}
+
+/// What all tasks share, without the global tables. It takes fields, so that the member's others stay mutable.
+fn shared_of<'a>(topology: &'a Topology, layout: Option<&'a Layout>, settings: &'a Settings) -> Shared<'a> {
+    Shared { graph: &topology.0, layout: layout.expect("the topics are ready"), settings, globals: None }
 }
 
 /// Sets what the guarantees and the memory budget depend on, whatever the keys say.

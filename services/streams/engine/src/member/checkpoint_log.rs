@@ -11,12 +11,20 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use highwater_base::time::Instant;
-use highwater_client_machine::{Command, Completion, ConsumeError, Position, TopicPartition};
+use highwater_client_machine::{Client, Command, Completion, ConsumeError, Position, TopicPartition};
 
-use super::{Member, RETRY_PAUSE, permanent};
+use super::replicas::Replicas;
+use super::{RETRY_PAUSE, Requests, permanent};
 use crate::Result;
 use crate::checkpoint::LoggedCommit;
+use crate::context::Shared;
 use crate::error::fail;
+
+/// Reads the checkpoint log for the replicas that want it, one read at a time.
+#[derive(Default)]
+pub(super) struct CheckpointLog {
+    reader: Option<LogReader>,
+}
 
 /// What a task has of the log.
 #[derive(Default)]
@@ -30,12 +38,81 @@ pub(super) enum LogState {
 }
 
 /// One read of the log.
-pub(super) struct LogReader {
+struct LogReader {
     partition: TopicPartition,
     /// The last offset and value of each key.
     latest: BTreeMap<Vec<u8>, (i64, Bytes)>,
     /// The offset to read up to, once it is known.
     end: Option<i64>,
+}
+
+impl CheckpointLog {
+    pub fn reads(&self, partition: &TopicPartition) -> bool {
+        self.reader.as_ref().is_some_and(|reader| reader.partition == *partition)
+    }
+
+    pub fn maybe_read(&mut self, shared: Shared<'_>, replicas: &mut Replicas, requests: &mut Requests) {
+        let Some(log) = shared.graph.checkpoint_log.filter(|_| self.reader.is_none()) else { return };
+        let mut is_wanted = false;
+        for replica in replicas.values_mut().filter(|replica| matches!(replica.lookup.log, LogState::Wanted)) {
+            replica.lookup.log = LogState::Reading;
+            is_wanted = true;
+        }
+
+        if is_wanted {
+            let partition = shared.layout.partition(log, 0);
+            requests.command(Command::Assign { partition: partition.clone(), from: Position::Earliest });
+            self.reader = Some(LogReader { partition, latest: BTreeMap::new(), end: None });
+        }
+    }
+
+    pub fn handle_fetch(
+        &mut self,
+        now: Instant,
+        completion: Completion,
+        replicas: &mut Replicas,
+        client: &Client,
+        requests: &mut Requests,
+    ) -> Result<()> {
+        let reader = self.reader.as_mut().expect("the partition is its reader's");
+        match completion {
+            Completion::Fetched { records, .. } => {
+                for record in records {
+                    // Copies, since a slice would keep its whole response in memory.
+                    let value = Bytes::copy_from_slice(&record.value.unwrap_or_default());
+                    reader.latest.insert(record.key.unwrap_or_default().to_vec(), (record.offset, value));
+                }
+            }
+            Completion::ReachedEnd { partition, offset } => {
+                let high_watermark = offset.0.saturating_add_unsigned(client.lag(&partition).unwrap_or(0));
+                if offset.0 >= *reader.end.get_or_insert(high_watermark) {
+                    requests.command(Command::Unassign(partition));
+                    self.finish_read(now, replicas);
+                }
+            }
+            Completion::ConsumeFailed { partition, error } => {
+                self.reader = None;
+                for replica in replicas.values_mut().filter(|replica| replica.lookup.log.is_awaited()) {
+                    replica.lookup.log = LogState::Unread;
+                    replica.retry_at = now + RETRY_PAUSE;
+                }
+                check_retriable(&partition, &error)?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn finish_read(&mut self, now: Instant, replicas: &mut Replicas) {
+        let commits = self.reader.take().expect("it has reached the end").into_commits();
+        for (task, replica) in replicas.iter_mut() {
+            if matches!(replica.lookup.log, LogState::Reading) {
+                let own = commits.iter().filter(|commit| commit.partition == task.partition);
+                replica.lookup.log = LogState::Read(own.cloned().collect());
+                replica.retry_at = now;
+            }
+        }
+    }
 }
 
 impl LogState {
@@ -49,72 +126,10 @@ impl LogState {
 }
 
 impl LogReader {
-    pub fn reads(&self, partition: &TopicPartition) -> bool {
-        self.partition == *partition
-    }
-
     fn into_commits(self) -> Vec<LoggedCommit> {
         let mut records: Vec<_> = self.latest.into_values().collect();
         records.sort_by_key(|(offset, _)| Reverse(*offset));
         records.iter().filter_map(|(_, value)| LoggedCommit::parse(value)).collect()
-    }
-}
-
-impl Member {
-    pub(super) fn maybe_read_checkpoint_log(&mut self) {
-        let Some(log) = self.topology.0.checkpoint_log.filter(|_| self.log_reader.is_none()) else { return };
-        let mut is_wanted = false;
-        for replica in self.replicas.values_mut().filter(|replica| matches!(replica.lookup.log, LogState::Wanted)) {
-            replica.lookup.log = LogState::Reading;
-            is_wanted = true;
-        }
-
-        if is_wanted {
-            let partition = self.layout.as_ref().expect("it has tasks").partition(log, 0);
-            self.requests.command(Command::Assign { partition: partition.clone(), from: Position::Earliest });
-            self.log_reader = Some(LogReader { partition, latest: BTreeMap::new(), end: None });
-        }
-    }
-
-    pub(super) fn handle_log_fetch(&mut self, now: Instant, completion: Completion) -> Result<()> {
-        let reader = self.log_reader.as_mut().expect("the partition is its reader's");
-        match completion {
-            Completion::Fetched { records, .. } => {
-                for record in records {
-                    // Copies, since a slice would keep its whole response in memory.
-                    let value = Bytes::copy_from_slice(&record.value.unwrap_or_default());
-                    reader.latest.insert(record.key.unwrap_or_default().to_vec(), (record.offset, value));
-                }
-            }
-            Completion::ReachedEnd { partition, offset } => {
-                let high_watermark = offset.0.saturating_add_unsigned(self.client.lag(&partition).unwrap_or(0));
-                if offset.0 >= *reader.end.get_or_insert(high_watermark) {
-                    self.requests.command(Command::Unassign(partition));
-                    self.finish_log_read(now);
-                }
-            }
-            Completion::ConsumeFailed { partition, error } => {
-                self.log_reader = None;
-                for replica in self.replicas.values_mut().filter(|replica| replica.lookup.log.is_awaited()) {
-                    replica.lookup.log = LogState::Unread;
-                    replica.retry_at = now + RETRY_PAUSE;
-                }
-                check_retriable(&partition, &error)?;
-            }
-            _ => {}
-        }
-        Ok(())
-    }
-
-    fn finish_log_read(&mut self, now: Instant) {
-        let commits = self.log_reader.take().expect("it has reached the end").into_commits();
-        for (task, replica) in &mut self.replicas {
-            if matches!(replica.lookup.log, LogState::Reading) {
-                let own = commits.iter().filter(|commit| commit.partition == task.partition);
-                replica.lookup.log = LogState::Read(own.cloned().collect());
-                replica.retry_at = now;
-            }
-        }
     }
 }
 

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_base::ids::{CommandId, Offset, PartitionIndex};
 use highwater_base::time::{Now, WallMs};
 use highwater_client_machine::{
-    Operation, PackedRecord, ProduceError, ProduceErrorReason, ProducerHandle, TopicPartition, TransactionError,
+    PackedRecord, ProduceError, ProduceErrorReason, ProducerHandle, TopicPartition, TransactionError,
 };
 use highwater_wire::ErrorCode;
 use highwater_wire::records::RecordParts;
@@ -21,8 +21,8 @@ use highwater_wire::records::RecordParts;
 use super::diagnosis::is_searchable;
 use super::replica::Role;
 use super::writer::{Phase, Sealed};
-use super::{GLOBALS, Member, Outbox, RETRY_PAUSE};
-use crate::checkpoint::{Checkpoint, LoggedCommit};
+use super::{GLOBALS, Member, Outbox, RETRY_PAUSE, shared_of};
+use crate::checkpoint::LoggedCommit;
 use crate::context::{Output, Shared};
 use crate::error::fail;
 use crate::state::{State, join, split_stamp};
@@ -62,7 +62,9 @@ impl Member {
             self.writer.send(&mut self.output, &mut self.requests);
         }
 
-        if self.writer.transaction.in_flight.is_empty() && self.maybe_commit().is_none() {
+        let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
+        let is_acknowledged = self.writer.transaction.in_flight.is_empty();
+        if is_acknowledged && self.writer.maybe_commit(shared, &self.client, &mut self.requests).is_none() {
             self.roll_back(now);
         }
         self.release(now);
@@ -79,10 +81,10 @@ impl Member {
         if !self.writer.transaction.in_flight.remove(&id) {
             return Ok(());
         }
-        self.work_at = Some(now.mono);
+        self.scheduler.wake(now.mono);
 
         match outcome {
-            Ok(_) if self.diagnosis.is_searching() => self.handle_trial_accepted(),
+            Ok(_) if self.diagnosis.is_searching() => self.diagnosis.handle_trial_accepted(&mut self.writer),
             Ok(ends) => self.writer.note_ends(ends),
             Err(error) => self.handle_produce_error(now, &error, out)?,
         }
@@ -99,7 +101,7 @@ impl Member {
         if producer != self.writer.handle || matches!(self.writer.phase, Phase::Absent(_)) {
             return Ok(());
         }
-        self.work_at = Some(now.mono);
+        self.scheduler.wake(now.mono);
 
         let Err(error) = outcome else {
             if let Phase::Committing(sealed) = std::mem::replace(&mut self.writer.phase, Phase::Open) {
@@ -197,7 +199,7 @@ impl Member {
     }
 
     fn is_send_due(&self, now: Now) -> bool {
-        let has_work = self.work_at.is_some_and(|at| at.max(self.pacing.paused_until) <= now.mono);
+        let has_work = self.scheduler.is_due(now.mono);
         let has_enough = self.output.bytes >= SEND_BYTES.min(self.settings.memory_bytes / 64);
         !self.is_slow(now.mono) && (has_enough || !has_work)
     }
@@ -206,8 +208,8 @@ impl Member {
         let Some(due) = self.writer.due_at(&self.settings) else { return false };
         let bytes_max = self.settings.memory_bytes / 16;
         due <= now.mono
-            || self.replicas.values().any(|replica| replica.is_revoked)
-            || self.state_bytes()[0] > bytes_max
+            || self.replicas.has_revoked()
+            || self.replicas.state_bytes()[0] > bytes_max
             || self.writer.transaction.copied_bytes > bytes_max
             || self.steps_left_in_transaction() == 0
             || self.is_slow(now.mono) && (self.writer.has_begun() || self.output.bytes > bytes_max)
@@ -216,22 +218,15 @@ impl Member {
     fn begin_commit(&mut self, now: Now) {
         // Only a damaged local copy fails here, and the next review rebuilds it.
         let Ok(sealed) = self.seal(now) else { return self.roll_back(now) };
-        self.writer.transaction.dropped = std::mem::take(&mut self.output.dropped);
-        self.writer.send(&mut self.output, &mut self.requests);
-
-        self.writer.phase = Phase::Draining(sealed);
-        self.writer.sealed_at = now.mono;
-        self.writer.dirty_since = None;
-        self.writer.steps = 0;
-        self.work_at = Some(now.mono);
+        self.writer.begin_commit(now.mono, sealed, &mut self.output, &mut self.requests);
+        self.scheduler.wake(now.mono);
     }
 
     fn seal(&mut self, now: Now) -> Result<Vec<Sealed>> {
-        let layout = self.layout.as_ref().expect("it has tasks");
-        let shared = Shared { graph: &self.topology.0, layout, settings: &self.settings, globals: None };
+        let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
 
         let mut sealed = Vec::new();
-        for (id, replica) in &mut self.replicas {
+        for (id, replica) in self.replicas.iter_mut() {
             let Role::Running(task) = &mut replica.role else { continue };
             if !std::mem::take(&mut task.is_dirty) {
                 continue;
@@ -254,49 +249,13 @@ impl Member {
         Ok(sealed)
     }
 
-    /// Commits the sealed tasks, whose records are all acknowledged. Returns `None` if the member has no generation, or
-    /// if an offset is unknown, as it can be for a batch that a broker has recognized as a retry.
-    fn maybe_commit(&mut self) -> Option<()> {
-        let Phase::Draining(sealed) = &mut self.writer.phase else { return Some(()) };
-        let layout = self.layout.as_ref().expect("it has tasks");
-        let shared = Shared { graph: &self.topology.0, layout, settings: &self.settings, globals: None };
-
-        let mut offsets = self.client.group_offsets()?;
-        if self.settings.has(Bug::NoGeneration) {
-            offsets.member_id.clear();
-            offsets.generation = -1;
-        }
-
-        let mut metadata = BTreeMap::new();
-        for sealed in sealed.iter_mut() {
-            let mut checkpoint = complete_checkpoint(sealed, &self.writer.transaction.ends, shared)?;
-            for (topic, position) in &sealed.committed.positions {
-                let partition = layout.partition(*topic, sealed.task.partition);
-                offsets.offsets.insert(partition.clone(), Offset(*position));
-
-                if shared.graph.parts[sealed.task.part].progress.contains(topic) {
-                    metadata.insert(partition.clone(), checkpoint.print_id_of(&partition.topic));
-                } else {
-                    metadata.insert(partition, checkpoint.print());
-                    checkpoint.deviations = Deviations::default();
-                }
-            }
-        }
-        let progress = std::mem::take(&mut self.writer.transaction.ledger).into_records(shared)?;
-
-        self.writer.phase = Phase::Committing(std::mem::take(sealed));
-        self.writer.produce(progress, &mut self.requests);
-        self.requests.operations.push(Operation::CommitTransaction { producer: self.writer.handle, offsets, metadata });
-        Some(())
-    }
-
     fn finish_commit(&mut self, now: Now, sealed: Vec<Sealed>, out: &mut Outbox) {
         let transaction = std::mem::take(&mut self.writer.transaction);
         self.stats.note_commit(now.mono, &self.topology.0, &transaction.dropped, out);
         self.pace_commits(now.mono);
 
         if sealed.iter().any(|sealed| sealed.has_advanced) {
-            self.relax_diagnosis(now.mono);
+            self.diagnosis.relax(now.mono, &mut self.output.rejections);
         }
         for Sealed { task, committed, has_advanced, .. } in sealed {
             let replica = self.replicas.get_mut(&task).expect("a sealed task is not released");
@@ -314,11 +273,14 @@ impl Member {
                 continue;
             }
             // The next run would start at a later end, and skip the records in between.
-            if self.ending.is_some() && self.settings.starts_at_end && replica.lacks_committed_start(&self.topology.0) {
+            if self.shutdown.has_begun()
+                && self.settings.starts_at_end
+                && replica.lacks_committed_start(&self.topology.0)
+            {
                 replica.maybe_mark_dirty();
                 continue;
             }
-            let is_standby = self.group.assignment.standbys.contains(id) && self.ending.is_none();
+            let is_standby = self.group.assignment().standbys.contains(id) && !self.shutdown.has_begun();
             replica.take_role(if is_standby { Role::Standby } else { Role::Dormant }, now.mono, &mut self.requests);
         }
     }
@@ -341,20 +303,6 @@ pub(crate) fn log_changes(shared: Shared<'_>, task: &Task, state: &mut State, ou
         });
     });
     changed
-}
-
-/// Enters the new ends of a task's changelogs into its checkpoint, and returns that.
-fn complete_checkpoint(
-    sealed: &mut Sealed,
-    ends: &BTreeMap<TopicPartition, Offset>,
-    shared: Shared<'_>,
-) -> Option<Checkpoint> {
-    let checkpoint = sealed.committed.checkpoint.as_mut().expect("it was sealed with one");
-    for spec in sealed.changed.iter().map(|store| &shared.graph.stores[*store]) {
-        let end = ends.get(&shared.layout.partition(spec.topic, sealed.task.partition))?;
-        checkpoint.stores.get_mut(&spec.name).expect("it has a mark for each store").end = end.0;
-    }
-    Some(checkpoint.clone())
 }
 
 fn is_dirty(role: &Role) -> bool {

@@ -9,13 +9,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_base::ids::CommandId;
-use highwater_base::time::{Instant, Now};
+use highwater_base::time::Instant;
 use highwater_client_machine::{Answer, Target, admin};
 use highwater_wire::ErrorCode;
 use highwater_wire::create_topics::CreateTopicsRequest;
 use highwater_wire::metadata::MetadataRequest;
 
-use super::{Level, Member, Outbox};
+use super::writer::Transaction;
+use super::{Level, Outbox, Requests};
+use crate::Settings;
+use crate::context::Shared;
+use crate::rejections::Rejections;
 
 /// How long records wait before the first request, and the time between requests.
 const FIRST_DELAY: Duration = Duration::from_millis(100);
@@ -24,10 +28,12 @@ const REQUEST_INTERVAL: Duration = Duration::from_millis(500);
 const MISSING_TIMEOUT: Duration = Duration::from_secs(3);
 const CREATE_TIMEOUT_MS: i32 = 10_000;
 
+/// Checks that the computed and dead-letter topics exist.
 #[derive(Default)]
 pub(super) struct Destinations {
     /// The client's `allow.auto.create.topics`.
     may_auto_create: bool,
+    dead_letter_topic: Option<String>,
     ask_at: Option<Instant>,
     describing: Option<CommandId>,
     creating: Option<CommandId>,
@@ -37,81 +43,91 @@ pub(super) struct Destinations {
 }
 
 impl Destinations {
-    pub fn new(may_auto_create: bool) -> Self {
-        Self { may_auto_create, ..Self::default() }
+    pub fn new(may_auto_create: bool, settings: &Settings) -> Self {
+        let dead_letter_topic = settings.dead_letter_topic().map(str::to_owned);
+        Self { may_auto_create, dead_letter_topic, ..Self::default() }
     }
 
     pub fn waits_for(&self, id: CommandId) -> bool {
         self.describing == Some(id) || self.creating == Some(id)
     }
-}
 
-impl Member {
     /// Asks about the topics that records wait for, and about the missing ones, which may have been created since.
-    pub(super) fn review_destinations(&mut self, now: Instant) {
-        let own = &mut self.destinations;
-        let transaction = &self.writer.transaction;
-        let missing = &self.output.rejections.missing;
+    pub fn review(
+        &mut self,
+        now: Instant,
+        shared: Shared<'_>,
+        transaction: &Transaction,
+        rejections: &Rejections,
+        requests: &mut Requests,
+    ) {
+        let missing = &rejections.missing;
         if (transaction.in_flight.is_empty() || transaction.destinations.is_empty()) && missing.is_empty() {
-            own.ask_at = None;
-            own.unknown_since.clear();
+            self.ask_at = None;
+            self.unknown_since.clear();
             return;
         }
-        if *own.ask_at.get_or_insert(now + FIRST_DELAY) > now || own.describing.is_some() {
+        if *self.ask_at.get_or_insert(now + FIRST_DELAY) > now || self.describing.is_some() {
             return;
         }
-        own.ask_at = Some(now + REQUEST_INTERVAL);
+        self.ask_at = Some(now + REQUEST_INTERVAL);
 
-        let declared = &self.layout.as_ref().expect("it has sent records").names;
+        let declared = &shared.layout.names;
         let in_use = transaction.destinations.iter().filter(|topic| !declared.contains(topic));
         let mut request = admin::topics::describe(in_use.chain(missing.keys()));
-        request.allow_auto_topic_creation = own.may_auto_create;
-        own.describing = Some(self.requests.call(Target::Any, request));
+        request.allow_auto_topic_creation = self.may_auto_create;
+        self.describing = Some(requests.call(Target::Any, request));
     }
 
-    pub(super) fn handle_destinations(&mut self, now: Now, id: CommandId, answer: Option<&Answer>, out: &mut Outbox) {
-        if self.destinations.creating.take_if(|asked| *asked == id).is_some() {
-            return self.handle_letters_created(answer, out);
+    /// Returns a topic that has just been declared missing. The transaction that waits for it must be rolled back.
+    pub fn handle_response(
+        &mut self,
+        now: Instant,
+        id: CommandId,
+        answer: Option<&Answer>,
+        rejections: &mut Rejections,
+        requests: &mut Requests,
+        out: &mut Outbox,
+    ) -> Option<Arc<str>> {
+        if self.creating.take_if(|asked| *asked == id).is_some() {
+            self.handle_letters_created(answer, out);
+            return None;
         }
-        self.destinations.describing = None;
-        let Some(metadata) = answer.and_then(|answer| answer.decode::<MetadataRequest>().ok()) else { return };
+        self.describing = None;
+        let metadata = answer?.decode::<MetadataRequest>().ok()?;
 
-        let earlier = std::mem::take(&mut self.destinations.unknown_since);
+        let earlier = std::mem::take(&mut self.unknown_since);
         let mut found_missing = None;
         for topic in metadata.topics {
             let name: Arc<str> = topic.name.unwrap_or_default().into();
             if topic.error_code != ErrorCode::UnknownTopicOrPartition.code() {
-                self.output.rejections.missing.remove(&name);
+                rejections.missing.remove(&name);
                 continue;
             }
 
-            let since = earlier.get(&name).copied().unwrap_or(now.mono);
-            self.destinations.unknown_since.insert(Arc::clone(&name), since);
-            if let Some(why) = self.handle_unknown(&name).filter(|_| since + MISSING_TIMEOUT <= now.mono)
-                && self.output.rejections.missing.insert(Arc::clone(&name), why).is_none()
+            let since = earlier.get(&name).copied().unwrap_or(now);
+            self.unknown_since.insert(Arc::clone(&name), since);
+            if let Some(why) = self.handle_unknown(&name, requests).filter(|_| since + MISSING_TIMEOUT <= now)
+                && rejections.missing.insert(Arc::clone(&name), why).is_none()
             {
                 found_missing = Some(name);
             }
         }
 
-        if let Some(name) = found_missing {
-            self.stats.note_retry(now.mono, "rejection", &format_args!("topic {name} does not exist"), out);
-            self.end_search(now);
-            self.roll_back(now);
-        }
+        found_missing
     }
 
     /// Returns the error for the topic's records, unless the topic is about to be created.
-    fn handle_unknown(&mut self, topic: &str) -> Option<String> {
-        if self.settings.dead_letter_topic() != Some(topic) {
+    fn handle_unknown(&mut self, topic: &str, requests: &mut Requests) -> Option<String> {
+        if self.dead_letter_topic.as_deref() != Some(topic) {
             return Some("the topic does not exist".to_owned());
         }
-        if self.destinations.creating.is_none() {
+        if self.creating.is_none() {
             let topics = vec![admin::topics::new_topic(topic, -1, -1, [])];
             let request = admin::topics::create(topics, CREATE_TIMEOUT_MS);
-            self.destinations.creating = Some(self.requests.call(Target::Controller, request));
+            self.creating = Some(requests.call(Target::Controller, request));
         }
-        self.destinations.creation_error.map(|code| format!("the topic does not exist, and cannot be created: {code}"))
+        self.creation_error.map(|code| format!("the topic does not exist, and cannot be created: {code}"))
     }
 
     fn handle_letters_created(&mut self, answer: Option<&Answer>, out: &mut Outbox) {
@@ -122,8 +138,8 @@ impl Member {
             out.lines.push((Level::Info, format!("created topic {}", result.name)));
         }
 
-        // Another member has been faster, or brokers are down.
+        // Another member has been faster, or brokers are dself.
         let may_pass = matches!(code, ErrorCode::TopicAlreadyExists | ErrorCode::InvalidReplicationFactor);
-        self.destinations.creation_error = (code != ErrorCode::None && !may_pass && !code.retriable()).then_some(code);
+        self.creation_error = (code != ErrorCode::None && !may_pass && !code.retriable()).then_some(code);
     }
 }

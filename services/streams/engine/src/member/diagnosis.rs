@@ -13,19 +13,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_base::ids::CommandId;
-use highwater_base::time::{Instant, Now};
+use highwater_base::time::Instant;
 use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::{Answer, OutgoingRecord, ProduceError, Target, admin};
 use highwater_wire::ErrorCode;
 use highwater_wire::describe_configs::DescribeConfigsRequest;
 use highwater_wire::records::Compression;
 
+use super::Requests;
 use super::search::Search;
-use super::writer::Phase;
-use super::{Member, Outbox};
-use crate::context::payload_bytes;
+use super::writer::{Transaction, Writer};
+use crate::context::{Shared, payload_bytes};
 use crate::error::fail;
-use crate::rejections::{Cause, Rule};
+use crate::rejections::{Cause, Rejections, Rule};
 use crate::topology::{Graph, TopicRole};
 use crate::{Result, Schedule};
 
@@ -36,6 +36,7 @@ const CULPRITS_MAX: usize = 256;
 /// How long findings hold, besides the time for which a topology delays results.
 const FINDINGS_LIFETIME: Duration = Duration::from_secs(10);
 
+/// Traces rejections and searches for the records that cause them.
 #[derive(Default)]
 pub(super) struct Diagnosis {
     investigation: Option<Investigation>,
@@ -69,196 +70,165 @@ impl Diagnosis {
         let describing = self.investigation.as_ref().and_then(|investigation| investigation.describing.as_ref());
         describing.is_some_and(|(asked, _)| *asked == id)
     }
-}
 
-impl Member {
-    pub(super) fn steps_left_in_transaction(&self) -> usize {
-        if self.diagnosis.is_searching() {
+    pub fn steps_left_in_transaction(&self, writer: &Writer, rejections: &Rejections) -> usize {
+        if self.is_searching() {
             0
-        } else if self.output.rejections.is_tracing {
-            self.diagnosis.steps_max.saturating_sub(self.writer.steps)
+        } else if rejections.is_tracing {
+            self.steps_max.saturating_sub(writer.steps)
         } else {
             usize::MAX
         }
     }
 
-    pub(super) fn handle_rejection(
-        &mut self,
-        now: Now,
-        code: ErrorCode,
-        error: &ProduceError,
-        out: &mut Outbox,
-    ) -> Result<()> {
-        if let Some(investigation) = &mut self.diagnosis.investigation {
-            investigation.last_code = code;
-            self.writer.discard(now.mono, &mut self.requests);
-            let culprit = investigation.search.handle_rejected();
-            return culprit.map_or(Ok(()), |culprit| self.handle_culprit(culprit, code, error.to_string()));
-        }
-        if matches!(self.writer.phase, Phase::Committing(_)) {
-            if code != ErrorCode::InvalidRecord {
-                fail!(Topic, "the brokers reject the application's records for a progress topic: {error}");
-            }
-            // The commit fails, and the next check of the topics' configurations names the cause.
-            self.stats.note_retry(
-                now.mono,
-                "rejection",
-                &format_args!("a progress topic rejects records: {error}"),
-                out,
-            );
-            return Ok(());
-        }
-
-        let copies = std::mem::take(&mut self.writer.transaction.copies);
-        self.diagnosis.investigation = (!copies.is_empty()).then(|| Investigation {
+    /// Begins to search a rejected transaction, if the writer has kept copies of its records.
+    pub fn maybe_begin_search(&mut self, code: ErrorCode, transaction: &mut Transaction) {
+        let copies = std::mem::take(&mut transaction.copies);
+        self.investigation = (!copies.is_empty()).then(|| Investigation {
             search: Search::new(copies),
-            destinations: std::mem::take(&mut self.writer.transaction.destinations),
+            destinations: std::mem::take(&mut transaction.destinations),
             last_code: code,
             culprits: 0,
             is_recurring: false,
             described: BTreeSet::new(),
             describing: None,
         });
-        self.stats.note_retry(now.mono, "rejection", &format_args!("the brokers have rejected a batch: {error}"), out);
-        self.roll_back(now);
-        self.trace(now.mono);
-        Ok(())
     }
 
-    pub(super) fn handle_trial_accepted(&mut self) {
-        let Some(investigation) = &mut self.diagnosis.investigation else { return };
+    pub fn handle_trial_accepted(&mut self, writer: &mut Writer) {
+        let Some(investigation) = &mut self.investigation else { return };
         // Each part was accepted by itself, so the batch was too large and no record is at fault.
         if investigation.search.handle_accepted() && is_about_size(investigation.last_code) {
-            self.writer.config.batch_bytes = self.writer.config.batch_bytes.div_ceil(2);
+            writer.config.batch_bytes = writer.config.batch_bytes.div_ceil(2);
             investigation.search.remove(|_| true);
         }
     }
 
+    /// Narrows the search. Fails if it finds that the setup is at fault, and not a record.
+    pub fn handle_trial_rejected(
+        &mut self,
+        code: ErrorCode,
+        error: &ProduceError,
+        shared: Shared<'_>,
+        compression: Compression,
+        rejections: &mut Rejections,
+        requests: &mut Requests,
+    ) -> Result<()> {
+        let investigation = self.investigation.as_mut().expect("only a search sends trials");
+        investigation.last_code = code;
+        let Some(culprit) = investigation.search.handle_rejected() else { return Ok(()) };
+
+        let why = error.to_string();
+        let rule = decide_rule(shared, &culprit, code, &why)?;
+        self.note_culprit(&culprit, rule, code, why, rejections);
+
+        // A topic's limit is for compressed bytes.
+        if !is_about_size(code) || compression == Compression::None {
+            self.maybe_describe_topic(culprit, code, requests);
+        }
+        Ok(())
+    }
+
     /// Adds the rule that the last record at fault has broken. Without the permission to describe its topic, each
     /// record needs a search.
-    pub(super) fn handle_topic_config(&mut self, answer: Option<&Answer>) {
-        let Some(investigation) = &mut self.diagnosis.investigation else { return };
+    pub fn handle_topic_config(&mut self, answer: Option<&Answer>, rejections: &mut Rejections) {
+        let Some(investigation) = &mut self.investigation else { return };
         let Some((_, culprit)) = investigation.describing.take() else { return };
         let code = investigation.last_code;
 
         let result = answer.and_then(|answer| answer.decode::<DescribeConfigsRequest>().ok()?.results.pop());
         for config in result.into_iter().flat_map(|result| result.configs) {
             if let Some(rule) = Rule::of_config(&config.name, config.value.as_deref().unwrap_or_default(), code) {
-                self.output.rejections.add_rule(rule, &culprit, code);
+                rejections.add_rule(rule, &culprit, code);
             }
         }
-        investigation.search.remove(|record| self.output.rejections.violation(record).is_some());
+        investigation.search.remove(|record| rejections.violation(record).is_some());
     }
 
-    /// Sends the next trial, or ends the search.
-    pub(super) fn review_diagnosis(&mut self, now: Now) {
-        let Some(investigation) = &self.diagnosis.investigation else {
-            if self.writer.is_idle() && self.writer.steps == 0 {
-                self.maybe_forget(now.mono);
+    /// Whether there is a search, and it has nothing more to try or to wait for.
+    pub fn is_search_over(&self) -> bool {
+        let Some(investigation) = &self.investigation else { return false };
+        investigation.describing.is_none() && (investigation.search.is_over() || investigation.culprits == CULPRITS_MAX)
+    }
+
+    /// Sends the next trial. Without a search, lets the findings of an idle member expire.
+    pub fn review(&mut self, now: Instant, writer: &mut Writer, rejections: &mut Rejections, requests: &mut Requests) {
+        let Some(investigation) = &self.investigation else {
+            if writer.is_idle() && writer.steps == 0 {
+                self.maybe_forget(now, rejections);
             }
             return;
         };
-        let is_interrupted = self.ending.is_some() || self.replicas.values().any(|replica| replica.is_revoked);
-        if investigation.describing.is_some() && !is_interrupted {
-            return;
-        }
 
-        if is_interrupted || investigation.search.is_over() || investigation.culprits == CULPRITS_MAX {
-            self.end_search(now);
-        } else if self.writer.is_settled() {
-            self.writer.transaction.destinations.clone_from(&investigation.destinations);
-            self.writer.produce(investigation.search.trial().cloned().collect(), &mut self.requests);
+        if investigation.describing.is_none() && writer.is_settled() {
+            writer.transaction.destinations.clone_from(&investigation.destinations);
+            writer.produce(investigation.search.trial().cloned().collect(), requests);
         }
     }
 
-    /// Ends the search, if there is one, and aborts the trials that were accepted.
-    pub(super) fn end_search(&mut self, now: Now) {
-        if self.diagnosis.investigation.take().is_some() {
-            self.writer.discard(now.mono, &mut self.requests);
-            self.trace(now.mono);
-            self.diagnosis.forget_at.get_or_insert(self.diagnosis.trace_until);
-            self.work_at = Some(now.mono);
-        }
+    /// Ends the search. Its findings stay for the work that is repeated next.
+    pub fn end_search(&mut self, now: Instant, graph: &Graph, rejections: &mut Rejections) {
+        self.investigation = None;
+        self.trace(now, graph, rejections);
+        self.forget_at.get_or_insert(self.trace_until);
     }
 
     /// Follows a commit that has made progress.
-    pub(super) fn relax_diagnosis(&mut self, now: Instant) {
-        self.diagnosis.steps_max = self.diagnosis.steps_max.saturating_mul(2);
-        self.output.rejections.trim();
-        self.maybe_forget(now);
+    pub fn relax(&mut self, now: Instant, rejections: &mut Rejections) {
+        self.steps_max = self.steps_max.saturating_mul(2);
+        rejections.trim();
+        self.maybe_forget(now, rejections);
     }
 
-    fn trace(&mut self, now: Instant) {
-        self.output.rejections.is_tracing = true;
-        self.diagnosis.steps_max = STEPS_MIN;
-        self.diagnosis.trace_until = now + FINDINGS_LIFETIME + result_delay_max(&self.topology.0);
+    /// Makes the next transactions small, and the writer keep copies of their records.
+    pub fn trace(&mut self, now: Instant, graph: &Graph, rejections: &mut Rejections) {
+        rejections.is_tracing = true;
+        self.steps_max = STEPS_MIN;
+        self.trace_until = now + FINDINGS_LIFETIME + result_delay_max(graph);
     }
 
-    fn maybe_forget(&mut self, now: Instant) {
+    fn maybe_forget(&mut self, now: Instant, rejections: &mut Rejections) {
         // The work that is repeated first after a search still needs its findings.
-        let is_repeating = self.diagnosis.steps_max == STEPS_MIN && now < self.diagnosis.trace_until;
-        if self.diagnosis.forget_at.take_if(|at| *at <= now && !is_repeating).is_some() {
-            self.output.rejections.forget();
-            self.diagnosis.first_cause = None;
+        let is_repeating = self.steps_max == STEPS_MIN && now < self.trace_until;
+        if self.forget_at.take_if(|at| *at <= now && !is_repeating).is_some() {
+            rejections.forget();
+            self.first_cause = None;
         }
-        self.output.rejections.is_tracing &= now < self.diagnosis.trace_until;
+        rejections.is_tracing &= now < self.trace_until;
     }
 
-    fn handle_culprit(&mut self, culprit: OutgoingRecord, code: ErrorCode, why: String) -> Result<()> {
-        let rule = self.decide_rule(&culprit, code, &why)?;
-        let investigation = self.diagnosis.investigation.as_mut().expect("its search has found the record");
-        let rejections = &mut self.output.rejections;
+    fn note_culprit(
+        &mut self,
+        culprit: &OutgoingRecord,
+        rule: Option<Rule>,
+        code: ErrorCode,
+        why: String,
+        rejections: &mut Rejections,
+    ) {
+        let investigation = self.investigation.as_mut().expect("its search has found the record");
         if let Some(rule) = rule {
-            rejections.add_rule(rule, &culprit, code);
+            rejections.add_rule(rule, culprit, code);
             investigation.search.remove(|record| rejections.violation(record).is_some());
         }
 
-        let cause = rejections.add_record(&culprit, code, why.clone());
+        let cause = rejections.add_record(culprit, code, why.clone());
         if investigation.culprits == 0 {
-            let previous = std::mem::replace(&mut self.diagnosis.first_cause, cause);
+            let previous = std::mem::replace(&mut self.first_cause, cause);
             investigation.is_recurring = cause.is_some() && previous == cause;
         }
         if let Some(cause) = cause.filter(|_| investigation.is_recurring) {
             rejections.add_cause(cause, why);
         }
         investigation.culprits += 1;
-
-        // A topic's limit is for compressed bytes.
-        let has_rule = !is_about_size(code) || self.writer.config.compression == Compression::None;
-        if has_rule && investigation.described.insert((Arc::clone(&culprit.topic), code.code())) {
-            let request = admin::configs::describe([Resource::Topic(&culprit.topic)], None);
-            let id = self.requests.call(Target::Any, request);
-            investigation.describing = Some((id, culprit));
-        }
-        Ok(())
     }
 
-    /// The rule that follows from a rejection itself. Fails if the fault is not the record's but the setup's, where
-    /// skipping would lose good records.
-    fn decide_rule(&self, culprit: &OutgoingRecord, code: ErrorCode, why: &str) -> Result<Option<Rule>> {
-        let graph = &self.topology.0;
-        let names = &self.layout.as_ref().expect("it has sent records").names;
-        let topic = names.iter().position(|name| *name == culprit.topic);
-        let role = topic.and_then(|topic| graph.topics.get(topic)).map(|spec| spec.role);
-        let store = graph.stores.iter().position(|store| Some(store.topic) == topic);
-
-        // Only the records for computed and dead-letter topics lack a partition.
-        let is_destination = culprit.partition.is_none();
-        if is_about_topic(code) {
-            if is_destination && self.settings.dead_letter_topic() != Some(&culprit.topic) {
-                return Ok(Some(Rule::Unwritable));
-            }
-        } else if is_destination || role == Some(TopicRole::External) {
-            return Ok(None);
-        } else if is_about_size(code) {
-            if matches!(role, Some(TopicRole::Repartition(_))) {
-                return Ok(None);
-            }
-            if store.is_some_and(|store| !graph.is_buffer(store)) {
-                return Ok(Some(Rule::BytesMax(payload_bytes(culprit).saturating_sub(1))));
-            }
+    fn maybe_describe_topic(&mut self, culprit: OutgoingRecord, code: ErrorCode, requests: &mut Requests) {
+        let investigation = self.investigation.as_mut().expect("its search has found the record");
+        if investigation.described.insert((Arc::clone(&culprit.topic), code.code())) {
+            let request = admin::configs::describe([Resource::Topic(&culprit.topic)], None);
+            let id = requests.call(Target::Any, request);
+            investigation.describing = Some((id, culprit));
         }
-        fail!(Topic, "the brokers reject the application's records for topic {}: {why}", culprit.topic)
     }
 }
 
@@ -267,6 +237,34 @@ pub(super) fn is_searchable(code: ErrorCode) -> bool {
     is_about_size(code)
         || is_about_topic(code)
         || matches!(code, ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp | ErrorCode::PolicyViolation)
+}
+
+/// The rule that follows from a rejection itself. Fails if the fault is not the record's but the setup's, where
+/// skipping would lose good records.
+fn decide_rule(shared: Shared<'_>, culprit: &OutgoingRecord, code: ErrorCode, why: &str) -> Result<Option<Rule>> {
+    let graph = shared.graph;
+    let names = &shared.layout.names;
+    let topic = names.iter().position(|name| *name == culprit.topic);
+    let role = topic.and_then(|topic| graph.topics.get(topic)).map(|spec| spec.role);
+    let store = graph.stores.iter().position(|store| Some(store.topic) == topic);
+
+    // Only the records for computed and dead-letter topics lack a partition.
+    let is_destination = culprit.partition.is_none();
+    if is_about_topic(code) {
+        if is_destination && shared.settings.dead_letter_topic() != Some(&culprit.topic) {
+            return Ok(Some(Rule::Unwritable));
+        }
+    } else if is_destination || role == Some(TopicRole::External) {
+        return Ok(None);
+    } else if is_about_size(code) {
+        if matches!(role, Some(TopicRole::Repartition(_))) {
+            return Ok(None);
+        }
+        if store.is_some_and(|store| !graph.is_buffer(store)) {
+            return Ok(Some(Rule::BytesMax(payload_bytes(culprit).saturating_sub(1))));
+        }
+    }
+    fail!(Topic, "the brokers reject the application's records for topic {}: {why}", culprit.topic)
 }
 
 fn is_about_size(code: ErrorCode) -> bool {

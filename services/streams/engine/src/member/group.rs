@@ -1,38 +1,37 @@
-//! A member in its group: joining, leading, and taking an assignment.
-//!
-//! While the group has a member of an older [`VERSION`], the older members run all tasks. An older leader gives this
-//! member none, since its fingerprint differs. This member cannot know their tasks, so as a leader it leaves the group
-//! until one of them has taken over.
+//! A member's side of the group protocol: when it joins and leaves, and what it sends to the coordinator.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_base::ids::BrokerId;
-use highwater_base::time::{Instant, Now};
-use highwater_client_machine::{Event, GroupConfig, MemberError, Operation};
+use highwater_base::time::Instant;
+use highwater_client_machine::{Answer, Client, GroupConfig, MemberError, Operation};
+use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchResponseGroup};
 
 use super::assignment::assign;
 use super::protocol::{self, Assignment, Endpoint, Routes, StoreRoute, Subscription, VERSION};
-use super::replica::{Replica, Role};
-use super::{GLOBALS, Level, Member, Outbox};
-use crate::Result;
+use super::replicas::Replicas;
+use super::{GLOBALS, Requests, permanent};
+use crate::context::Shared;
 use crate::error::fail;
 use crate::layout::{Layout, TaskId};
 use crate::topology::Graph;
+use crate::{Result, Settings};
 
+/// The state of one membership in the group.
 pub(super) struct Group {
     process: String,
     endpoint: Endpoint,
     nonce: u64,
     phase: Phase,
-    pub wants_rejoin: bool,
+    wants_rejoin: bool,
     /// After it has resigned as the leader: when it joins again.
     return_at: Option<Instant>,
     /// The coordinator that has completed the last rebalance. It has every offset that was committed before, which a
     /// coordinator that is found later need not have: it may be a deposed one.
-    pub coordinator: Option<BrokerId>,
-    pub assignment: Assignment,
+    coordinator: Option<BrokerId>,
+    assignment: Assignment,
     routes: Arc<Routes>,
 }
 
@@ -64,118 +63,165 @@ impl Group {
         self.phase == Phase::Stable && !self.wants_rejoin && self.assignment.version >= VERSION
     }
 
+    pub fn is_outside(&self) -> bool {
+        self.phase == Phase::Outside
+    }
+
+    pub fn is_joining(&self) -> bool {
+        self.phase == Phase::Joining
+    }
+
+    pub fn coordinator(&self) -> Option<BrokerId> {
+        self.coordinator
+    }
+
+    pub fn assignment(&self) -> &Assignment {
+        &self.assignment
+    }
+
+    pub fn routes(&self) -> &Arc<Routes> {
+        &self.routes
+    }
+
+    pub fn request_rejoin(&mut self) {
+        self.wants_rejoin = true;
+    }
+
     /// Makes the member take part in a rebalance before it reads offsets again.
     pub fn distrust_coordinator(&mut self) {
         self.coordinator = None;
         self.wants_rejoin = true;
     }
-}
 
-impl Member {
-    /// Who has which part of the stores.
-    pub fn routes(&self) -> &Arc<Routes> {
-        &self.group.routes
+    /// The group's part of a response to OffsetFetch. `None` if it must be asked for again, after a rebalance.
+    pub fn decode_offsets(&mut self, answer: Option<&Answer>) -> Result<Option<OffsetFetchResponseGroup>> {
+        match answer.and_then(|answer| answer.decode::<OffsetFetchRequest>().ok()?.groups.pop()) {
+            Some(group) if group.error_code == 0 => return Ok(Some(group)),
+            Some(group) => permanent(group.error_code, "cannot read the group's offsets")?,
+            None => {}
+        }
+        self.distrust_coordinator();
+        Ok(None)
     }
 
-    pub(super) fn join(&mut self) {
-        let mut group = GroupConfig::new(&self.settings.application);
-        group.session_timeout = self.settings.session_timeout;
-        group.heartbeat_interval = self.settings.heartbeat_interval;
+    pub fn join(&mut self, shared: Shared<'_>, replicas: &Replicas, client: &Client, requests: &mut Requests) {
+        let settings = shared.settings;
+        let mut group = GroupConfig::new(&settings.application);
+        group.session_timeout = settings.session_timeout;
+        group.heartbeat_interval = settings.heartbeat_interval;
         // As long as a member may need for a slow record, or for the commit before it joins.
         group.rebalance_timeout =
-            self.settings.poll_interval_max.max(self.settings.session_timeout + self.settings.transaction_timeout);
+            settings.poll_interval_max.max(settings.session_timeout + settings.transaction_timeout);
 
-        let metadata = self.subscription();
-        self.requests.operations.push(Operation::Join {
+        let metadata = self.subscription(shared, replicas, client);
+        requests.operations.push(Operation::Join {
             group,
             protocol_type: "consumer".to_owned(),
             protocol_name: "highwater-streams".to_owned(),
             metadata,
         });
-        self.group.phase = Phase::Joining;
-        self.group.wants_rejoin = false;
-        self.group.return_at = None;
+        self.phase = Phase::Joining;
+        self.wants_rejoin = false;
+        self.return_at = None;
     }
 
-    pub(super) fn handle_group_event(&mut self, now: Now, event: Event, out: &mut Outbox) -> Result<()> {
-        match event {
-            Event::RebalanceNeeded => self.group.wants_rejoin = true,
-            Event::Elected { generation, members } => self.lead(now, generation, members, out),
-            Event::Synced { generation, assignment, .. } if self.group.phase == Phase::Joining => {
-                let empty = Assignment { version: VERSION, ..Assignment::default() };
-                self.take_assignment(now, generation, protocol::decode(&assignment, true).unwrap_or(empty), out)?;
+    /// Joins again, if that is due.
+    pub fn review(
+        &mut self,
+        now: Instant,
+        shared: Shared<'_>,
+        replicas: &Replicas,
+        client: &Client,
+        requests: &mut Requests,
+    ) {
+        match self.phase {
+            Phase::Outside if self.return_at.is_some_and(|at| at <= now) => {
+                self.join(shared, replicas, client, requests);
             }
-            Event::Lost { reason } => {
-                out.lines.push((Level::Warn, format!("has lost its tasks: {reason}")));
-                self.drop_assignment(now);
+            Phase::Joining | Phase::Stable if self.wants_rejoin => self.rejoin(shared, replicas, client, requests),
+            Phase::Stable if self.has_warmed_up(shared, replicas, client) => {
+                self.rejoin(shared, replicas, client, requests);
             }
-            Event::Left(outcome) => self.handle_left(outcome)?,
-            _ => {}
-        }
-        Ok(())
-    }
-
-    /// Joins again or leaves, once no task is left to give up.
-    pub(super) fn review_group(&mut self, now: Instant) {
-        if self.replicas.values().any(|replica| replica.is_revoked) {
-            return;
-        }
-
-        let is_ending = self.ending.is_some();
-        match self.group.phase {
-            Phase::Outside if is_ending => self.has_ended = !self.replicas.values().any(Replica::is_flushing),
-            Phase::Outside if self.group.return_at.is_some_and(|at| at <= now) => self.join(),
-            Phase::Joining | Phase::Stable if is_ending && self.writer.is_settled() => self.leave(),
-            Phase::Joining | Phase::Stable if !is_ending && self.group.wants_rejoin => self.rejoin(),
-            Phase::Stable if !is_ending && self.has_warmed_up() => self.rejoin(),
             Phase::Outside | Phase::Joining | Phase::Stable | Phase::Leaving => {}
         }
     }
 
-    fn rejoin(&mut self) {
-        let metadata = self.subscription();
-        self.requests.operations.push(Operation::Rejoin { metadata });
-        self.group.phase = Phase::Joining;
-        self.group.wants_rejoin = false;
+    /// Completes a rebalance. `owners` has the tasks of every member.
+    pub fn handle_synced(
+        &mut self,
+        owners: Vec<(Endpoint, BTreeSet<TaskId>)>,
+        coordinator: Option<BrokerId>,
+        shared: Shared<'_>,
+    ) {
+        self.routes = Arc::new(routes(shared.graph, shared.layout, owners));
+        self.phase = Phase::Stable;
+        self.coordinator = coordinator;
     }
 
-    fn leave(&mut self) {
-        self.requests.operations.push(Operation::Leave);
-        self.group.phase = Phase::Leaving;
+    pub fn set_assignment(&mut self, assignment: Assignment) {
+        self.assignment = assignment;
     }
 
-    fn handle_left(&mut self, outcome: Result<(), MemberError>) -> Result<()> {
-        let was_leaving = std::mem::replace(&mut self.group.phase, Phase::Outside) == Phase::Leaving;
+    pub fn drop_assignment(&mut self) {
+        self.coordinator = None;
+        self.assignment = Assignment::default();
+    }
+
+    pub fn maybe_leave(&mut self, requests: &mut Requests) {
+        if matches!(self.phase, Phase::Joining | Phase::Stable) {
+            self.leave(requests);
+        }
+    }
+
+    pub fn leave_until(&mut self, return_at: Instant, requests: &mut Requests) {
+        self.leave(requests);
+        self.return_at = Some(return_at);
+    }
+
+    pub fn handle_left(&mut self, outcome: Result<(), MemberError>, settings: &Settings) -> Result<()> {
+        let was_leaving = std::mem::replace(&mut self.phase, Phase::Outside) == Phase::Leaving;
         match outcome {
-            Err(error) if !was_leaving => fail!(Topic, "cannot join the group {}: {error}", self.settings.application),
+            Err(error) if !was_leaving => fail!(Topic, "cannot join the group {}: {error}", settings.application),
             Ok(()) | Err(_) => Ok(()),
         }
     }
 
-    /// Whether a task that is to move here can do so now.
-    fn has_warmed_up(&self) -> bool {
-        let mut warm_ups = self.group.assignment.warm_ups.iter().filter_map(|task| self.replicas.get(task));
-        warm_ups.any(|replica| replica.is_warm(&self.client, &self.settings))
+    fn rejoin(&mut self, shared: Shared<'_>, replicas: &Replicas, client: &Client, requests: &mut Requests) {
+        let metadata = self.subscription(shared, replicas, client);
+        requests.operations.push(Operation::Rejoin { metadata });
+        self.phase = Phase::Joining;
+        self.wants_rejoin = false;
     }
 
-    fn subscription(&mut self) -> Bytes {
-        let graph = &self.topology.0;
-        let layout = self.layout.as_ref().expect("it joins once its topics are ready");
-        self.group.nonce = self.group.nonce.wrapping_add(1);
+    fn leave(&mut self, requests: &mut Requests) {
+        requests.operations.push(Operation::Leave);
+        self.phase = Phase::Leaving;
+    }
+
+    /// Whether a task that is to move here can do so now.
+    fn has_warmed_up(&self, shared: Shared<'_>, replicas: &Replicas, client: &Client) -> bool {
+        let mut warm_ups = self.assignment.warm_ups.iter().filter_map(|task| replicas.get(task));
+        warm_ups.any(|replica| replica.is_warm(client, shared.settings))
+    }
+
+    fn subscription(&mut self, shared: Shared<'_>, replicas: &Replicas, client: &Client) -> Bytes {
+        let graph = shared.graph;
+        let layout = shared.layout;
+        self.nonce = self.nonce.wrapping_add(1);
         let mut subscription = Subscription {
             version: VERSION,
             topology: fingerprint(graph),
-            process: self.group.process.clone(),
-            endpoint: self.group.endpoint.clone(),
-            nonce: self.group.nonce,
+            process: self.process.clone(),
+            endpoint: self.endpoint.clone(),
+            nonce: self.nonce,
             ..Subscription::default()
         };
 
-        for (task, replica) in self.replicas.iter().filter(|(task, _)| **task != GLOBALS) {
+        for (task, replica) in replicas.iter().filter(|(task, _)| **task != GLOBALS) {
             if replica.is_active() {
                 subscription.owned.insert(*task);
             }
-            if replica.is_warm(&self.client, &self.settings) {
+            if replica.is_warm(client, shared.settings) {
                 subscription.warm.insert(*task);
             }
             if replica.position() > 0 {
@@ -184,104 +230,17 @@ impl Member {
         }
         protocol::encode(&partitions(graph, layout, &layout.tasks(graph).collect()), false, &subscription)
     }
+}
 
-    fn lead(&mut self, now: Now, generation: i32, members: Vec<(String, Bytes)>, out: &mut Outbox) {
-        let subscriptions: Vec<Subscription> =
-            members.iter().map(|(_, bytes)| protocol::decode(bytes, false).unwrap_or_default()).collect();
-        let current = subscriptions.iter().filter(|member| member.version >= VERSION).count();
-        if current < members.len() {
-            return self.resign(now, current as u32, out);
-        }
+/// The leader's assignment for each subscription, in their order.
+pub(super) fn encoded_assignments(subscriptions: &[Subscription], shared: Shared<'_>) -> Vec<Bytes> {
+    let graph = shared.graph;
+    let layout = shared.layout;
+    let tasks = layout.tasks(graph).map(|task| (task, !graph.parts[task.part].stores.is_empty())).collect();
+    let shares = assign(&tasks, fingerprint(graph), subscriptions, shared.settings);
 
-        let graph = &self.topology.0;
-        let layout = self.layout.as_ref().expect("it has joined");
-        let tasks = layout.tasks(graph).map(|task| (task, !graph.parts[task.part].stores.is_empty())).collect();
-        let shares = assign(&tasks, fingerprint(graph), &subscriptions, &self.settings);
-
-        let encode = |share: &Assignment| protocol::encode(&partitions(graph, layout, &share.active), true, share);
-        let assignments = members.into_iter().map(|(id, _)| id).zip(shares.iter().map(encode)).collect();
-        self.requests.operations.push(Operation::Sync { generation, assignments });
-    }
-
-    /// Leaves for as long as it takes all `current` members of this version to be elected and resign in turn.
-    fn resign(&mut self, now: Now, current: u32, out: &mut Outbox) {
-        self.note_older_instances(true, out);
-        self.drop_assignment(now);
-        self.leave();
-        self.group.return_at = Some(now.mono + self.settings.heartbeat_interval * (current + 1));
-    }
-
-    fn note_older_instances(&mut self, are_present: bool, out: &mut Outbox) {
-        if are_present && !self.stats.waits_for_older_instances {
-            let line = "the group has instances of an older version of Streams: this one takes no task until the last \
-                        of them has stopped";
-            out.lines.push((Level::Warn, line.to_owned()));
-        }
-        self.stats.waits_for_older_instances = are_present;
-    }
-
-    fn drop_assignment(&mut self, now: Now) {
-        self.group.coordinator = None;
-        self.group.assignment = Assignment::default();
-        self.abandon(now);
-    }
-
-    fn take_assignment(
-        &mut self,
-        now: Now,
-        generation: i32,
-        mut assignment: Assignment,
-        out: &mut Outbox,
-    ) -> Result<()> {
-        self.note_older_instances(assignment.version < VERSION, out);
-        let graph = &self.topology.0;
-        let layout = self.layout.as_ref().expect("it has joined");
-
-        // The leader may have seen new partitions first. This member joins again when it does too.
-        let known: BTreeSet<_> = layout.tasks(graph).collect();
-        assignment.active.retain(|task| known.contains(task));
-        assignment.standbys.retain(|task| known.contains(task));
-
-        let active = list(&assignment.active);
-        let standbys = list(&assignment.standbys);
-        out.lines.push((Level::Info, format!("generation {generation}: tasks [{active}], standbys [{standbys}]")));
-        self.stats.rebalances += 1;
-
-        // Members with another topology may have run meanwhile.
-        if self.group.assignment.active.is_empty() {
-            self.leftovers.restart(now.mono, &mut self.requests);
-        }
-
-        self.group.routes = Arc::new(routes(graph, layout, std::mem::take(&mut assignment.owners)));
-        self.group.phase = Phase::Stable;
-        self.group.coordinator = self.client.coordinator();
-        if self.ending.is_none() {
-            self.assign_roles(now, &assignment, out)?;
-        }
-        self.group.assignment = assignment;
-        Ok(())
-    }
-
-    fn assign_roles(&mut self, now: Now, assignment: &Assignment, out: &mut Outbox) -> Result<()> {
-        for task in assignment.active.union(&assignment.standbys) {
-            self.open(now, *task, out)?;
-        }
-
-        for (task, replica) in self.replicas.iter_mut().filter(|(task, _)| **task != GLOBALS) {
-            if replica.is_active() {
-                // It keeps its role until its work is committed.
-                replica.is_revoked |= !assignment.active.contains(task);
-                self.group.wants_rejoin |= replica.is_revoked;
-            } else if assignment.active.contains(task) {
-                replica.take_role(Role::Pending, now.mono, &mut self.requests);
-            } else if assignment.standbys.contains(task) {
-                replica.take_role(Role::Standby, now.mono, &mut self.requests);
-            } else {
-                replica.take_role(Role::Dormant, now.mono, &mut self.requests);
-            }
-        }
-        Ok(())
-    }
+    let encode = |share: &Assignment| protocol::encode(&partitions(graph, layout, &share.active), true, share);
+    shares.iter().map(encode).collect()
 }
 
 /// Covers all that a task's id stands for.
@@ -316,8 +275,4 @@ fn routes(graph: &Graph, layout: &Layout, owners: Vec<(Endpoint, BTreeSet<TaskId
         Some(StoreRoute { part, key_partitions, tasks: layout.tasks_of(graph, &graph.parts[part]) })
     };
     Routes { stores: graph.feeders().into_iter().enumerate().map(route).collect(), owners }
-}
-
-fn list(tasks: &BTreeSet<TaskId>) -> String {
-    tasks.iter().map(TaskId::to_string).collect::<Vec<_>>().join(" ")
 }

@@ -9,13 +9,17 @@ use std::collections::BTreeSet;
 
 use highwater_base::ids::{BrokerId, CommandId, Offset, PartitionIndex};
 use highwater_base::time::Instant;
-use highwater_client_machine::{Answer, Command, Completion, ConsumeError, Position, Target, TopicPartition, admin};
+use highwater_client_machine::{
+    Answer, Client, Command, Completion, ConsumeError, Position, Target, TopicPartition, admin,
+};
 use highwater_wire::metadata::{MetadataRequest, MetadataResponseTopic};
 use highwater_wire::offset_fetch::{OffsetFetchResponseGroup, OffsetFetchResponseTopics};
 
 use super::checkpoint_log::check_retriable;
+use super::group::Group;
 use super::offsets::checkpoints;
-use super::{Member, RETRY_PAUSE, Requests};
+use super::{RETRY_PAUSE, Requests};
+use crate::context::Shared;
 use crate::{Error, Fault, Remedy, Result};
 
 const REPARTITION_SUFFIXES: [&str; 3] =
@@ -54,120 +58,130 @@ impl Leftovers {
             }
         }
     }
-}
 
-impl Member {
-    pub(super) fn maybe_search_leftovers(&mut self, now: Instant, coordinator: BrokerId) {
-        if matches!(self.leftovers, Leftovers::Due(at) if at <= now) {
-            let request = admin::group_offsets::fetch_all(&self.settings.application);
-            self.leftovers = Leftovers::FetchingOffsets(self.requests.call(Target::Broker(coordinator), request));
+    pub fn maybe_search(&mut self, now: Instant, coordinator: BrokerId, shared: Shared<'_>, requests: &mut Requests) {
+        if matches!(*self, Self::Due(at) if at <= now) {
+            let request = admin::group_offsets::fetch_all(&shared.settings.application);
+            *self = Self::FetchingOffsets(requests.call(Target::Broker(coordinator), request));
         }
     }
 
-    pub(super) fn handle_leftovers_response(&mut self, now: Instant, answer: Option<&Answer>) -> Result<()> {
-        match std::mem::replace(&mut self.leftovers, Leftovers::Due(now + RETRY_PAUSE)) {
-            Leftovers::FetchingOffsets(_) => {
-                if let Some(group) = self.decode_offsets(answer)? {
-                    self.leftovers = self.maybe_list_topics(group);
+    pub fn handle_response(
+        &mut self,
+        now: Instant,
+        answer: Option<&Answer>,
+        shared: Shared<'_>,
+        group: &mut Group,
+        requests: &mut Requests,
+    ) -> Result<()> {
+        match std::mem::replace(self, Self::Due(now + RETRY_PAUSE)) {
+            Self::FetchingOffsets(_) => {
+                if let Some(offsets) = group.decode_offsets(answer)? {
+                    *self = maybe_list_topics(shared, offsets, requests);
                 }
             }
-            Leftovers::ListingTopics(_, group) => {
+            Self::ListingTopics(_, offsets) => {
                 if let Some(metadata) = answer.and_then(|answer| answer.decode::<MetadataRequest>().ok()) {
-                    self.leftovers = self.read_removed_topics(&group, &metadata.topics)?;
+                    *self = read_removed_topics(shared, &offsets, &metadata.topics, requests)?;
                 }
             }
-            Leftovers::Due(_) | Leftovers::Reading(_) => unreachable!("these steps wait for no response"),
+            Self::Due(_) | Self::Reading(_) => unreachable!("these steps wait for no response"),
         }
         Ok(())
     }
 
-    pub(super) fn handle_leftovers_fetch(&mut self, now: Instant, completion: Completion) -> Result<()> {
-        let Leftovers::Reading(partitions) = &mut self.leftovers else { unreachable!("only this step reads") };
+    pub fn handle_fetch(
+        &mut self,
+        now: Instant,
+        completion: Completion,
+        client: &Client,
+        requests: &mut Requests,
+    ) -> Result<()> {
+        let Self::Reading(partitions) = self else { unreachable!("only this step reads") };
         match completion {
             Completion::Fetched { partition, .. } => return Err(unprocessed(&partition.topic)),
-            Completion::ReachedEnd { partition, .. } if self.client.lag(&partition) == Some(0) => {
+            Completion::ReachedEnd { partition, .. } if client.lag(&partition) == Some(0) => {
                 partitions.remove(&partition);
-                self.requests.command(Command::Unassign(partition));
+                requests.command(Command::Unassign(partition));
             }
             Completion::ConsumeFailed { partition, error: ConsumeError::OutOfRange(_) } => {
-                self.requests.command(Command::Assign { partition, from: Position::Earliest });
+                requests.command(Command::Assign { partition, from: Position::Earliest });
             }
             Completion::ConsumeFailed { partition, error } => {
-                self.leftovers.restart(now + RETRY_PAUSE, &mut self.requests);
+                self.restart(now + RETRY_PAUSE, requests);
                 check_retriable(&partition, &error)?;
             }
             _ => {}
         }
         Ok(())
     }
+}
 
-    /// Ends the search unless the group's offsets name a topic that the topology lacks.
-    fn maybe_list_topics(&mut self, group: OffsetFetchResponseGroup) -> Leftovers {
-        let layout = self.layout.as_ref().expect("it has tasks");
-        let is_known = |listed: &OffsetFetchResponseTopics| {
-            (0..layout.names.len()).any(|topic| layout.is_named(topic, &listed.name, listed.topic_id))
-        };
-        if group.topics.iter().all(is_known) && self.removed_topics(&group).is_empty() {
-            return Leftovers::Reading(BTreeSet::new());
+/// Ends the search unless the group's offsets name a topic that the topology lacks.
+fn maybe_list_topics(shared: Shared<'_>, group: OffsetFetchResponseGroup, requests: &mut Requests) -> Leftovers {
+    let layout = shared.layout;
+    let is_known = |listed: &OffsetFetchResponseTopics| {
+        (0..layout.names.len()).any(|topic| layout.is_named(topic, &listed.name, listed.topic_id))
+    };
+    if group.topics.iter().all(is_known) && removed_topics(shared, &group).is_empty() {
+        return Leftovers::Reading(BTreeSet::new());
+    }
+
+    let request = admin::topics::describe_all();
+    Leftovers::ListingTopics(requests.call(Target::Any, request), group)
+}
+
+fn read_removed_topics(
+    shared: Shared<'_>,
+    group: &OffsetFetchResponseGroup,
+    topics: &[MetadataResponseTopic],
+    requests: &mut Requests,
+) -> Result<Leftovers> {
+    let removed = removed_topics(shared, group);
+    let mut partitions = BTreeSet::new();
+
+    for topic in topics {
+        let Some(name) = topic.name.as_deref().filter(|name| is_unused_own_name(shared, name)) else { continue };
+        if removed.contains(name) && name.ends_with("-buffer-changelog") {
+            return Err(unprocessed(name));
         }
 
-        let request = admin::topics::describe_all();
-        Leftovers::ListingTopics(self.requests.call(Target::Any, request), group)
-    }
-
-    fn read_removed_topics(
-        &mut self,
-        group: &OffsetFetchResponseGroup,
-        topics: &[MetadataResponseTopic],
-    ) -> Result<Leftovers> {
-        let removed = self.removed_topics(group);
-        let mut partitions = BTreeSet::new();
-
-        for topic in topics {
-            let Some(name) = topic.name.as_deref().filter(|name| self.is_unused_own_name(name)) else { continue };
-            if removed.contains(name) && name.ends_with("-buffer-changelog") {
-                return Err(unprocessed(name));
-            }
-
-            let offsets = group
-                .topics
-                .iter()
-                .find(|listed| listed.name == name || listed.name.is_empty() && listed.topic_id == topic.topic_id);
-            let was_used = offsets.is_some() || removed.contains(name);
-            if !was_used || !REPARTITION_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) {
-                continue;
-            }
-
-            for index in topic.partitions.iter().map(|partition| partition.partition_index) {
-                let row =
-                    offsets.and_then(|offsets| offsets.partitions.iter().find(|row| row.partition_index == index));
-                let from = Position::Offset(Offset(row.map_or(0, |row| row.committed_offset.max(0))));
-                let partition = TopicPartition::new(name, PartitionIndex(index));
-                self.requests.command(Command::Assign { partition: partition.clone(), from });
-                partitions.insert(partition);
-            }
+        let offsets = group
+            .topics
+            .iter()
+            .find(|listed| listed.name == name || listed.name.is_empty() && listed.topic_id == topic.topic_id);
+        let was_used = offsets.is_some() || removed.contains(name);
+        if !was_used || !REPARTITION_SUFFIXES.iter().any(|suffix| name.ends_with(suffix)) {
+            continue;
         }
-        Ok(Leftovers::Reading(partitions))
-    }
 
-    /// The topics that the checkpoints name and the topology lacks. Changelogs count only if their task held records.
-    fn removed_topics(&self, group: &OffsetFetchResponseGroup) -> BTreeSet<String> {
-        let mut topics = BTreeSet::new();
-        for checkpoint in checkpoints(group) {
-            if checkpoint.holds {
-                let application = &self.settings.application;
-                topics.extend(checkpoint.stores.keys().map(|store| format!("{application}-{store}-changelog")));
-            }
-            topics.extend(checkpoint.topics.into_keys());
+        for index in topic.partitions.iter().map(|partition| partition.partition_index) {
+            let row = offsets.and_then(|offsets| offsets.partitions.iter().find(|row| row.partition_index == index));
+            let from = Position::Offset(Offset(row.map_or(0, |row| row.committed_offset.max(0))));
+            let partition = TopicPartition::new(name, PartitionIndex(index));
+            requests.command(Command::Assign { partition: partition.clone(), from });
+            partitions.insert(partition);
         }
-        topics.retain(|name| self.is_unused_own_name(name));
-        topics
     }
+    Ok(Leftovers::Reading(partitions))
+}
 
-    fn is_unused_own_name(&self, name: &str) -> bool {
-        let layout = self.layout.as_ref().expect("it has tasks");
-        name.starts_with(&self.settings.application) && !layout.names.iter().any(|used| **used == *name)
+/// The topics that the checkpoints name and the topology lacks. Changelogs count only if their task held records.
+fn removed_topics(shared: Shared<'_>, group: &OffsetFetchResponseGroup) -> BTreeSet<String> {
+    let mut topics = BTreeSet::new();
+    for checkpoint in checkpoints(group) {
+        if checkpoint.holds {
+            let application = &shared.settings.application;
+            topics.extend(checkpoint.stores.keys().map(|store| format!("{application}-{store}-changelog")));
+        }
+        topics.extend(checkpoint.topics.into_keys());
     }
+    topics.retain(|name| is_unused_own_name(shared, name));
+    topics
+}
+
+fn is_unused_own_name(shared: Shared<'_>, name: &str) -> bool {
+    name.starts_with(&shared.settings.application) && !shared.layout.names.iter().any(|used| **used == *name)
 }
 
 fn unprocessed(topic: &str) -> Error {

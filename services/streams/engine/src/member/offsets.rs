@@ -14,7 +14,8 @@ use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchResponseGroup}
 
 use super::checkpoint_log::LogState;
 use super::replica::{Replica, Role};
-use super::{Level, Member, Outbox, permanent};
+use super::replicas::Replicas;
+use super::{Level, Member, Outbox, Requests, permanent, shared_of};
 use crate::checkpoint::{Checkpoint, GroupOffset, Resumption};
 use crate::context::Shared;
 use crate::layout::TaskId;
@@ -37,20 +38,24 @@ pub(super) struct Lookup {
 
 impl Member {
     pub(super) fn review_offsets(&mut self, now: Now) {
-        self.maybe_read_checkpoint_log();
+        let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
+        self.checkpoint_log.maybe_read(shared, &mut self.replicas, &mut self.requests);
         self.maybe_look_up(now);
-        self.maybe_purge(now);
+
+        let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
+        maybe_purge(now, shared, &mut self.replicas, &mut self.requests);
     }
 
     pub(super) fn handle_offsets(
         &mut self,
         now: Now,
         id: CommandId,
-        answer: Option<Answer>,
+        answer: Option<&Answer>,
         out: &mut Outbox,
     ) -> Result<()> {
         if self.leftovers.waits_for(id) {
-            return self.handle_leftovers_response(now.mono, answer.as_ref());
+            let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
+            return self.leftovers.handle_response(now.mono, answer, shared, &mut self.group, &mut self.requests);
         }
 
         let mut waiting = Vec::new();
@@ -63,29 +68,19 @@ impl Member {
             return Ok(());
         }
 
-        let Some(group) = self.decode_offsets(answer.as_ref())? else { return Ok(()) };
+        let Some(group) = self.group.decode_offsets(answer)? else { return Ok(()) };
         for task in waiting {
-            if let Some(offsets) = self.offsets_of(task, &group)? {
+            let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
+            if let Some(offsets) = offsets_of(shared, task, &group)? {
                 self.resume(now, task, offsets, out)?;
             }
         }
         Ok(())
     }
 
-    /// The group's part of a response to OffsetFetch. `None` if it must be asked for again, after a rebalance.
-    pub(super) fn decode_offsets(&mut self, answer: Option<&Answer>) -> Result<Option<OffsetFetchResponseGroup>> {
-        match answer.and_then(|answer| answer.decode::<OffsetFetchRequest>().ok()?.groups.pop()) {
-            Some(group) if group.error_code == 0 => return Ok(Some(group)),
-            Some(group) => permanent(group.error_code, "cannot read the group's offsets")?,
-            None => {}
-        }
-        self.group.distrust_coordinator();
-        Ok(None)
-    }
-
     /// The producer starts first, since that ends the transaction of this member's predecessor.
     fn maybe_look_up(&mut self, now: Now) {
-        let Some(coordinator) = self.group.coordinator.filter(|_| self.writer.has_started()) else { return };
+        let Some(coordinator) = self.group.coordinator().filter(|_| self.writer.has_started()) else { return };
         let is_due = |replica: &Replica| {
             let is_waiting = replica.lookup.request.is_some() || replica.lookup.log.is_awaited();
             matches!(replica.role, Role::Pending) && !is_waiting && replica.retry_at <= now.mono
@@ -93,58 +88,18 @@ impl Member {
         if !self.replicas.values().any(is_due) {
             return;
         }
+
+        let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
         if !self.leftovers.is_cleared() {
-            return self.maybe_search_leftovers(now.mono, coordinator);
+            return self.leftovers.maybe_search(now.mono, coordinator, shared, &mut self.requests);
         }
 
         let due = self.replicas.iter().filter(|(_, replica)| is_due(replica));
-        let request = self.offsets_request(due.map(|(task, _)| *task));
+        let request = offsets_request(shared, due.map(|(task, _)| *task));
         let id = self.requests.call(Target::Broker(coordinator), request);
         for replica in self.replicas.values_mut().filter(|replica| is_due(replica)) {
             replica.lookup.request = Some(id);
         }
-    }
-
-    fn offsets_request(&self, tasks: impl Iterator<Item = TaskId>) -> OffsetFetchRequest {
-        let layout = self.layout.as_ref().expect("it has tasks");
-        let mut partitions = BTreeMap::<TopicId, Vec<_>>::new();
-        for task in tasks {
-            for topic in layout.inputs(&self.topology.0, task) {
-                partitions.entry(topic).or_default().push(task.partition);
-            }
-        }
-
-        let topics = partitions
-            .into_iter()
-            .map(|(topic, indexes)| (layout.names[topic].to_string(), Uuid(layout.ids[topic]), indexes));
-        let mut request = admin::group_offsets::fetch(&self.settings.application, topics);
-        request.require_stable = !self.settings.has(Bug::UnstableOffsets);
-        request
-    }
-
-    /// A task's offsets in a response. `None` if one of them is not stable yet.
-    fn offsets_of(
-        &self,
-        task: TaskId,
-        group: &OffsetFetchResponseGroup,
-    ) -> Result<Option<BTreeMap<TopicId, GroupOffset>>> {
-        let layout = self.layout.as_ref().expect("it has tasks");
-        let mut offsets = BTreeMap::new();
-        for topic in layout.inputs(&self.topology.0, task) {
-            let listed = group.topics.iter().filter(|listed| layout.is_named(topic, &listed.name, listed.topic_id));
-            let mut rows = listed.flat_map(|listed| &listed.partitions);
-            let Some(row) = rows.find(|row| row.partition_index == task.partition) else { return Ok(None) };
-
-            permanent(row.error_code, format_args!("cannot read the offset of {}", layout.names[topic]))?;
-            if row.error_code != 0 {
-                return Ok(None);
-            }
-            if row.committed_offset >= 0 {
-                let checkpoint = row.metadata.as_deref().and_then(Checkpoint::parse);
-                offsets.insert(topic, GroupOffset { offset: row.committed_offset, checkpoint });
-            }
-        }
-        Ok(Some(offsets))
     }
 
     /// Begins to restore a task, unless more must be read first.
@@ -155,8 +110,7 @@ impl Member {
         offsets: BTreeMap<TopicId, GroupOffset>,
         out: &mut Outbox,
     ) -> Result<()> {
-        let layout = self.layout.as_ref().expect("it has tasks");
-        let shared = Shared { graph: &self.topology.0, layout, settings: &self.settings, globals: None };
+        let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
         let replica = self.replicas.get_mut(&task).expect("it has asked");
 
         let log = replica.lookup.log.commits();
@@ -184,31 +138,72 @@ impl Member {
         }
         Ok(())
     }
-
-    /// Its responses are ignored: the next request deletes whatever this one has not.
-    fn maybe_purge(&mut self, now: Now) {
-        let Some(layout) = &self.layout else { return };
-        for (task, replica) in &mut self.replicas {
-            if !matches!(replica.role, Role::Running(_)) || now.mono < replica.purge_at {
-                continue;
-            }
-            replica.purge_at = now.mono + PURGE_INTERVAL;
-
-            for (topic, offset) in &replica.committed.positions {
-                if *offset == 0 || !self.topology.0.is_queue(*topic) {
-                    continue;
-                }
-                let partition = layout.partition(*topic, task.partition);
-                // The timeout is 0: waiting for the followers would hold up the requests behind this one.
-                let request = admin::partitions::delete_records([(&partition, *offset)], 0);
-                self.requests.call(Target::Leader(partition), request);
-            }
-        }
-    }
 }
 
 /// The checkpoints among a group's offsets.
 pub(super) fn checkpoints(group: &OffsetFetchResponseGroup) -> impl Iterator<Item = Checkpoint> {
     let rows = group.topics.iter().flat_map(|topic| &topic.partitions);
     rows.filter_map(|row| Checkpoint::parse(row.metadata.as_ref()?))
+}
+
+fn offsets_request(shared: Shared<'_>, tasks: impl Iterator<Item = TaskId>) -> OffsetFetchRequest {
+    let layout = shared.layout;
+    let mut partitions = BTreeMap::<TopicId, Vec<_>>::new();
+    for task in tasks {
+        for topic in layout.inputs(shared.graph, task) {
+            partitions.entry(topic).or_default().push(task.partition);
+        }
+    }
+
+    let topics = partitions
+        .into_iter()
+        .map(|(topic, indexes)| (layout.names[topic].to_string(), Uuid(layout.ids[topic]), indexes));
+    let mut request = admin::group_offsets::fetch(&shared.settings.application, topics);
+    request.require_stable = !shared.settings.has(Bug::UnstableOffsets);
+    request
+}
+
+/// A task's offsets in a response. `None` if one of them is not stable yet.
+fn offsets_of(
+    shared: Shared<'_>,
+    task: TaskId,
+    group: &OffsetFetchResponseGroup,
+) -> Result<Option<BTreeMap<TopicId, GroupOffset>>> {
+    let layout = shared.layout;
+    let mut offsets = BTreeMap::new();
+    for topic in layout.inputs(shared.graph, task) {
+        let listed = group.topics.iter().filter(|listed| layout.is_named(topic, &listed.name, listed.topic_id));
+        let mut rows = listed.flat_map(|listed| &listed.partitions);
+        let Some(row) = rows.find(|row| row.partition_index == task.partition) else { return Ok(None) };
+
+        permanent(row.error_code, format_args!("cannot read the offset of {}", layout.names[topic]))?;
+        if row.error_code != 0 {
+            return Ok(None);
+        }
+        if row.committed_offset >= 0 {
+            let checkpoint = row.metadata.as_deref().and_then(Checkpoint::parse);
+            offsets.insert(topic, GroupOffset { offset: row.committed_offset, checkpoint });
+        }
+    }
+    Ok(Some(offsets))
+}
+
+/// Its responses are ignored: the next request deletes whatever this one has not.
+fn maybe_purge(now: Now, shared: Shared<'_>, replicas: &mut Replicas, requests: &mut Requests) {
+    for (task, replica) in replicas.iter_mut() {
+        if !matches!(replica.role, Role::Running(_)) || now.mono < replica.purge_at {
+            continue;
+        }
+        replica.purge_at = now.mono + PURGE_INTERVAL;
+
+        for (topic, offset) in &replica.committed.positions {
+            if *offset == 0 || !shared.graph.is_queue(*topic) {
+                continue;
+            }
+            let partition = shared.layout.partition(*topic, task.partition);
+            // The timeout is 0: waiting for the followers would hold up the requests behind this one.
+            let request = admin::partitions::delete_records([(&partition, *offset)], 0);
+            requests.call(Target::Leader(partition), request);
+        }
+    }
 }

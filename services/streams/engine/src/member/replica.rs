@@ -21,8 +21,9 @@ use std::time::Duration;
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::{Client, TopicPartition};
 
-pub(super) use self::conversion::Converting;
+pub(super) use self::conversion::Converter;
 use self::local::LocalFile;
+pub(super) use self::local::StateFolder;
 pub use self::local::{Flush, Flushed};
 use super::offsets::Lookup;
 use super::{GLOBALS, Level, Outbox, Requests};

@@ -7,11 +7,15 @@ use std::fmt;
 use std::time::Duration;
 
 use highwater_base::time::Instant;
+use highwater_client_machine::Client;
 
 use super::replica::{Replica, Role};
-use super::{GLOBALS, Level, Member, Outbox};
+use super::replicas::Replicas;
+use super::writer::Sealed;
+use super::{GLOBALS, Level, Outbox, Stats};
 use crate::layout::TaskId;
 use crate::task::Task;
+use crate::topology::Graph;
 
 /// How often the warning about a stall is repeated.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -33,6 +37,20 @@ pub struct Stall {
 #[derive(Default)]
 pub(super) struct Stalls(BTreeMap<TaskId, Watch>);
 
+/// A read-only view of a member, from which the cause of a stall is derived.
+pub(super) struct Symptoms<'a> {
+    pub graph: &'a Graph,
+    pub client: &'a Client,
+    pub stats: &'a Stats,
+    /// The tasks of the commit in progress.
+    pub sealed: &'a [Sealed],
+    pub has_topics: bool,
+    pub has_globals: bool,
+    pub is_group_stable: bool,
+    /// Whether the memory budget is used up.
+    pub is_full: bool,
+}
+
 struct Watch {
     since: Instant,
     /// Since when the cause has been in this instance.
@@ -52,6 +70,29 @@ enum Cause {
 impl Stalls {
     pub fn list(&self) -> Vec<Stall> {
         self.0.values().filter_map(|watch| watch.stall.clone()).collect()
+    }
+
+    pub fn review(
+        &mut self,
+        now: Instant,
+        timeout: Duration,
+        replicas: &Replicas,
+        symptoms: &Symptoms<'_>,
+        out: &mut Outbox,
+    ) {
+        self.0.retain(|id, _| *id == GLOBALS || replicas.get(id).is_some_and(Replica::is_active));
+
+        for (id, replica) in replicas.iter().filter(|(_, replica)| replica.is_active()) {
+            if matches!(replica.role, Role::Restoring) {
+                self.note_position(*id, replica.position(), out);
+            }
+            self.observe(*id, symptoms.cause_of(replica), now, timeout, out);
+        }
+
+        if let Some(globals) = replicas.get(&GLOBALS).filter(|globals| !globals.is_loaded()) {
+            self.note_position(GLOBALS, globals.position(), out);
+        }
+        self.observe(GLOBALS, symptoms.cause_of_member(), now, timeout, out);
     }
 
     pub fn note_progress(&mut self, task: TaskId, out: &mut Outbox) {
@@ -104,32 +145,15 @@ impl fmt::Display for Stall {
     }
 }
 
-impl Member {
-    pub(super) fn review_stalls(&mut self, now: Instant, out: &mut Outbox) {
-        let timeout = self.settings.stall_timeout;
-        self.stalls.0.retain(|id, _| *id == GLOBALS || self.replicas.get(id).is_some_and(Replica::is_active));
-
-        for (id, replica) in self.replicas.iter().filter(|(_, replica)| replica.is_active()) {
-            if matches!(replica.role, Role::Restoring) {
-                self.stalls.note_position(*id, replica.position(), out);
-            }
-            self.stalls.observe(*id, self.cause_of(replica), now, timeout, out);
-        }
-
-        if let Some(globals) = self.replicas.get(&GLOBALS).filter(|globals| !globals.is_loaded()) {
-            self.stalls.note_position(GLOBALS, globals.position(), out);
-        }
-        self.stalls.observe(GLOBALS, self.cause_of_member(), now, timeout, out);
-    }
-
+impl Symptoms<'_> {
     fn cause_of_member(&self) -> Option<Cause> {
         if self.stats.waits_for_older_instances {
             Some(Cause::External("it waits until the instances of an older version have stopped".to_owned()))
-        } else if self.layout.is_none() {
+        } else if !self.has_topics {
             Some(Cause::Own("it waits for the brokers, or for its topics".to_owned()))
-        } else if !self.group.is_stable() {
+        } else if !self.is_group_stable {
             Some(Cause::External("it waits for its group's coordinator, or for a rebalance to end".to_owned()))
-        } else if !self.has_globals() {
+        } else if !self.has_globals {
             Some(Cause::Own("it cannot read its global tables".to_owned()))
         } else {
             None
@@ -141,16 +165,16 @@ impl Member {
             Role::Dormant | Role::Standby => None,
             Role::Pending => Some(self.own_cause("it waits for its committed offsets")),
             Role::Restoring => Some(self.own_cause("it waits for its changelogs")),
-            Role::Running(task) => self.cause_of_running(task).filter(|_| self.has_globals()),
+            Role::Running(task) => self.cause_of_running(task).filter(|_| self.has_globals),
         }
     }
 
     fn cause_of_running(&self, task: &Task) -> Option<Cause> {
-        let is_sealed = self.writer.sealed().iter().any(|sealed| sealed.task == task.id && sealed.has_advanced);
+        let is_sealed = self.sealed.iter().any(|sealed| sealed.task == task.id && sealed.has_advanced);
         if task.has_advanced || is_sealed {
             return Some(self.own_cause("its transaction does not commit"));
         }
-        if let Some(reason) = task.awaited_call(&self.topology.0) {
+        if let Some(reason) = task.awaited_call(self.graph) {
             return Some(Cause::Own(reason));
         }
         if let Some(reason) = task.awaited_task() {
@@ -160,11 +184,11 @@ impl Member {
             return Some(self.own_cause(&format!("it cannot fetch {}", input.partition)));
         }
 
-        if task.lag(&self.client) == 0 {
+        if task.lag(self.client) == 0 {
             None
         } else if task.is_waiting && task.inputs.iter().all(|input| input.is_at_end || input.buffered() > 0) {
             Some(Cause::External("it waits for an input that is idle, or has an open transaction".to_owned()))
-        } else if self.is_full() {
+        } else if self.is_full {
             Some(self.own_cause("its memory is full of records for the brokers, or of changes for the local disk"))
         } else {
             Some(self.own_cause("its records are not processed"))

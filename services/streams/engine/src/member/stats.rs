@@ -7,6 +7,7 @@ use std::time::Duration;
 use highwater_base::time::Instant;
 
 use super::replica::Role;
+use super::stalls::Symptoms;
 use super::{GLOBALS, Level, Member, Outbox, Stall};
 use crate::context::{Drops, Output};
 use crate::topology::Graph;
@@ -83,7 +84,7 @@ impl Member {
     /// Its counters, and its present state.
     pub fn stats(&self) -> Stats {
         let mut stats = Stats {
-            state_bytes: self.state_bytes().iter().sum(),
+            state_bytes: self.replicas.state_bytes().iter().sum(),
             is_idle: self.writer.is_idle(),
             ..self.stats.clone()
         };
@@ -116,14 +117,28 @@ impl Member {
         let is_stalled = stats.stalled.iter().any(|stall| !stall.is_external);
         stats.is_ready = self.group.is_stable()
             && stats.restoring == 0
-            && self.has_globals()
-            && self.ending.is_none()
+            && self.replicas.has_globals()
+            && !self.shutdown.has_begun()
             && !is_stalled;
         stats.is_idle &= stats.is_ready;
 
         // A rolling update stops the older instances only when this one is ready.
-        stats.is_ready |= stats.waits_for_older_instances && self.ending.is_none();
+        stats.is_ready |= stats.waits_for_older_instances && !self.shutdown.has_begun();
         stats
+    }
+
+    pub(super) fn review_stalls(&mut self, now: Instant, out: &mut Outbox) {
+        let symptoms = Symptoms {
+            graph: &self.topology.0,
+            client: &self.client,
+            stats: &self.stats,
+            sealed: self.writer.sealed(),
+            has_topics: self.layout.is_some(),
+            has_globals: self.replicas.has_globals(),
+            is_group_stable: self.group.is_stable(),
+            is_full: self.is_full(),
+        };
+        self.stalls.review(now, self.settings.stall_timeout, &self.replicas, &symptoms, out);
     }
 }
 
@@ -139,6 +154,11 @@ impl Stats {
     pub(super) fn note_retry(&mut self, now: Instant, kind: &'static str, error: &dyn Display, out: &mut Outbox) {
         self.last_retry = Some(error.to_string());
         self.warn(now, kind, out, || format!("{error}; the work since the last commit is repeated"));
+    }
+
+    pub(super) fn note_rebuild(&mut self, name: &str, reason: &str, out: &mut Outbox) {
+        self.rebuilds += 1;
+        out.lines.push((Level::Warn, format!("the local state in {name} is rebuilt from its changelog: {reason}")));
     }
 
     pub(super) fn note_output(&mut self, now: Instant, output: &mut Output, out: &mut Outbox) {

@@ -13,17 +13,18 @@ use std::sync::Arc;
 use highwater_base::ids::{CommandId, Offset};
 use highwater_base::time::Instant;
 use highwater_client_machine::{
-    Operation, OutgoingRecord, PackedRecords, ProducerConfig, ProducerHandle, TopicPartition, TransactionStep,
+    Client, Operation, OutgoingRecord, PackedRecords, ProducerConfig, ProducerHandle, TopicPartition, TransactionStep,
     TransactionalConfig,
 };
 
 use super::Requests;
 use super::replica::Committed;
-use crate::Settings;
-use crate::context::{Drops, Output};
+use crate::checkpoint::Checkpoint;
+use crate::context::{Drops, Output, Shared};
 use crate::layout::TaskId;
 use crate::progress::Ledger;
 use crate::topology::StoreId;
+use crate::{Bug, Deviations, Settings};
 
 pub(super) struct Writer {
     pub handle: ProducerHandle,
@@ -161,6 +162,51 @@ impl Writer {
         requests.operations.push(Operation::ProducePacked { producer: self.handle, id, records });
     }
 
+    /// Sends the last records of the transaction, which commits once all are acknowledged.
+    pub fn begin_commit(&mut self, now: Instant, sealed: Vec<Sealed>, output: &mut Output, requests: &mut Requests) {
+        self.transaction.dropped = std::mem::take(&mut output.dropped);
+        self.send(output, requests);
+
+        self.phase = Phase::Draining(sealed);
+        self.sealed_at = now;
+        self.dirty_since = None;
+        self.steps = 0;
+    }
+
+    /// Commits the sealed tasks, whose records are all acknowledged. Returns `None` if the member has no generation, or
+    /// if an offset is unknown, as it can be for a batch that a broker has recognized as a retry.
+    pub fn maybe_commit(&mut self, shared: Shared<'_>, client: &Client, requests: &mut Requests) -> Option<()> {
+        let Phase::Draining(sealed) = &mut self.phase else { return Some(()) };
+
+        let mut offsets = client.group_offsets()?;
+        if shared.settings.has(Bug::NoGeneration) {
+            offsets.member_id.clear();
+            offsets.generation = -1;
+        }
+
+        let mut metadata = BTreeMap::new();
+        for sealed in sealed.iter_mut() {
+            let mut checkpoint = complete_checkpoint(sealed, &self.transaction.ends, shared)?;
+            for (topic, position) in &sealed.committed.positions {
+                let partition = shared.layout.partition(*topic, sealed.task.partition);
+                offsets.offsets.insert(partition.clone(), Offset(*position));
+
+                if shared.graph.parts[sealed.task.part].progress.contains(topic) {
+                    metadata.insert(partition.clone(), checkpoint.print_id_of(&partition.topic));
+                } else {
+                    metadata.insert(partition, checkpoint.print());
+                    checkpoint.deviations = Deviations::default();
+                }
+            }
+        }
+        let progress = std::mem::take(&mut self.transaction.ledger).into_records(shared)?;
+
+        self.phase = Phase::Committing(std::mem::take(sealed));
+        self.produce(progress, requests);
+        requests.operations.push(Operation::CommitTransaction { producer: self.handle, offsets, metadata });
+        Some(())
+    }
+
     /// Drops the producer. Its successor has the same transactional id, so its start ends the open transaction.
     pub fn discard(&mut self, until: Instant, requests: &mut Requests) {
         requests.operations.push(Operation::RemoveProducer(self.handle));
@@ -188,4 +234,18 @@ impl Writer {
         assert!(self.has_started() || !has_records, "records are sent only after earlier producers are fenced");
         assert!(*has_records || in_flight.is_empty() && ends.is_empty(), "no offset is of an earlier transaction");
     }
+}
+
+/// Enters the new ends of a task's changelogs into its checkpoint, and returns that.
+fn complete_checkpoint(
+    sealed: &mut Sealed,
+    ends: &BTreeMap<TopicPartition, Offset>,
+    shared: Shared<'_>,
+) -> Option<Checkpoint> {
+    let checkpoint = sealed.committed.checkpoint.as_mut().expect("it was sealed with one");
+    for spec in sealed.changed.iter().map(|store| &shared.graph.stores[*store]) {
+        let end = ends.get(&shared.layout.partition(spec.topic, sealed.task.partition))?;
+        checkpoint.stores.get_mut(&spec.name).expect("it has a mark for each store").end = end.0;
+    }
+    Some(checkpoint.clone())
 }

@@ -3,67 +3,84 @@
 //! They are converted one at a time, which needs the least disk space. An old file is removed once the new one is
 //! durable. As long as it exists, its conversion starts over.
 
-use highwater_base::time::Now;
-
-use super::local::{FILE_SUFFIX, Flush, Work, unusable};
+use super::local::{FILE_SUFFIX, Flush, StateFolder, Work, unusable};
 use crate::Result;
+use crate::context::Shared;
 use crate::layout::Layout;
-use crate::member::{Level, Member, Outbox};
+use crate::member::{Level, Outbox, Requests, Stats};
 use crate::state::{Conversion, DiskError, DiskOptions};
 
 const OLD_SUFFIX: &str = ".redb";
 
+/// Converts the old files of a state folder, one after another.
+#[derive(Default)]
+pub(in crate::member) struct Converter {
+    converting: Option<Converting>,
+}
+
 /// The conversion under way.
-pub(in crate::member) struct Converting {
+struct Converting {
     /// The name of both files, without a suffix.
     stem: String,
     /// Is adopted afterwards.
     layout: Layout,
 }
 
-impl Member {
+impl Converter {
     /// Returns whether the first layout must wait for a conversion.
-    pub(in crate::member) fn maybe_convert(&mut self, layout: &Layout, out: &mut Outbox) -> Result<bool> {
+    pub fn maybe_convert(
+        &mut self,
+        shared: Shared<'_>,
+        folder: &StateFolder,
+        requests: &mut Requests,
+        out: &mut Outbox,
+    ) -> Result<bool> {
         if let Some(converting) = &mut self.converting {
-            converting.layout = layout.clone();
+            converting.layout = shared.layout.clone();
             return Ok(true);
         }
-        let names = self.directory.list().map_err(unusable)?;
+        let names = folder.list()?;
         let Some(stem) = names.iter().find_map(|name| name.strip_suffix(OLD_SUFFIX)) else { return Ok(false) };
 
         let [old_name, new_name] = both_names(stem);
-        self.directory.remove(&new_name).map_err(unusable)?;
+        folder.remove(&new_name)?;
         let conversion = Conversion {
-            old: self.directory.open(&old_name).map_err(unusable)?,
-            new: self.directory.open(&new_name).map_err(unusable)?,
-            shapes: self.topology.0.stores.iter().map(|spec| (spec.name.clone(), spec.shape)).collect(),
-            options: DiskOptions::new(&self.settings),
+            old: folder.open(&old_name)?,
+            new: folder.open(&new_name)?,
+            shapes: shared.graph.stores.iter().map(|spec| (spec.name.clone(), spec.shape)).collect(),
+            options: DiskOptions::new(shared.settings),
         };
 
         out.lines.push((Level::Info, format!("converting the local state in {old_name} to {new_name}")));
-        out.flushes.push(Flush::new(self.requests.next_id(), Work::Convert(conversion)));
-        self.converting = Some(Converting { stem: stem.to_owned(), layout: layout.clone() });
+        out.flushes.push(Flush::new(requests.next_id(), Work::Convert(conversion)));
+        self.converting = Some(Converting { stem: stem.to_owned(), layout: shared.layout.clone() });
         Ok(true)
     }
 
-    pub(super) fn handle_converted(
+    pub fn is_converting(&self) -> bool {
+        self.converting.is_some()
+    }
+
+    /// Ends the conversion under way, and returns the layout that has waited for it.
+    pub fn finish(
         &mut self,
-        now: Now,
-        converted: Converting,
         error: Option<DiskError>,
+        folder: &StateFolder,
+        stats: &mut Stats,
         out: &mut Outbox,
-    ) -> Result<()> {
+    ) -> Result<Layout> {
+        let converted = self.converting.take().expect("a conversion is under way");
         let [old_name, new_name] = both_names(&converted.stem);
         if let Some(error) = error {
-            self.directory.remove(&new_name).map_err(unusable)?;
+            folder.remove(&new_name)?;
             match error {
-                DiskError::Damaged(reason) => self.note_rebuild(&old_name, &reason, out),
+                DiskError::Damaged(reason) => stats.note_rebuild(&old_name, &reason, out),
                 DiskError::Failed(reason) => return Err(unusable(reason)),
             }
         }
 
-        self.directory.remove(&old_name).map_err(unusable)?;
-        self.adopt(now, converted.layout, out)
+        folder.remove(&old_name)?;
+        Ok(converted.layout)
     }
 }
 

@@ -4,19 +4,27 @@
 //! its entries correspond to, and in which leader epochs.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use highwater_base::ids::{CommandId, LeaderEpoch};
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::restore;
 
 use super::{Replica, stores_of};
+use crate::context::Shared;
 use crate::layout::TaskId;
-use crate::member::{GLOBALS, Level, Member, Outbox};
+use crate::member::topics::Topics;
+use crate::member::{GLOBALS, Level, Outbox, Requests, Stats};
 use crate::state::{Changes, Conversion, Disk, DiskError, DiskOptions, Marks};
 use crate::topology::Graph;
-use crate::{Error, ErrorKind, Result, Settings};
+use crate::{Directory, Error, ErrorKind, File, Result, Settings};
 
 pub(super) const FILE_SUFFIX: &str = ".state";
+
+/// The folder with the state files of one member.
+pub(in crate::member) struct StateFolder {
+    directory: Box<dyn Directory>,
+}
 
 pub(super) struct LocalFile {
     pub name: String,
@@ -49,6 +57,68 @@ pub struct Flushed {
     outcome: Result<Disk, DiskError>,
 }
 
+impl StateFolder {
+    pub fn new(directory: Box<dyn Directory>) -> Self {
+        Self { directory }
+    }
+
+    pub(super) fn list(&self) -> Result<Vec<String>> {
+        self.directory.list().map_err(unusable)
+    }
+
+    pub(super) fn open(&self, name: &str) -> Result<Arc<dyn File>> {
+        self.directory.open(name).map_err(unusable)
+    }
+
+    pub(super) fn remove(&self, name: &str) -> Result<()> {
+        self.directory.remove(name).map_err(unusable)
+    }
+
+    /// A replica with the state in a file, which is created if it is missing.
+    pub(super) fn load(
+        &self,
+        now: Now,
+        task: TaskId,
+        name: &str,
+        shared: Shared<'_>,
+        metadata: &Topics,
+        requests: &mut Requests,
+    ) -> Result<Replica, DiskError> {
+        let graph = shared.graph;
+        let layout = shared.layout;
+
+        // A member may get every task, and a cache cannot shrink.
+        let files = layout.tasks(graph).chain([GLOBALS]).filter(|task| !stores_of(graph, *task).is_empty()).count();
+        let cache_bytes = shared.settings.memory_bytes / 4 / files;
+        let file = self.directory.open(name).map_err(|error| DiskError::Failed(error.to_string()))?;
+        let disk = Disk::open(file, DiskOptions::new(shared.settings))?;
+        let mut marks = disk.marks().cloned().unwrap_or(Marks { current_at: now.wall.0, ..Marks::default() });
+
+        // A store that the task has gained starts empty in the same file.
+        let specs = stores_of(graph, task).into_iter().map(|store| &graph.stores[store]);
+        let topics: BTreeMap<_, _> = specs.clone().map(|spec| (spec.name.clone(), layout.ids[spec.topic])).collect();
+        if marks.topics.iter().any(|(store, id)| topics.get(store) != Some(id)) {
+            return Err(DiskError::Damaged("it is of other stores or topics".to_owned()));
+        }
+        for spec in specs {
+            follow_epoch(&mut marks, &spec.name, metadata.leader_epoch(spec.topic))?;
+        }
+        marks.topics = topics;
+
+        let mut replica = Replica::new(graph, layout, task, now);
+        replica.state.attach(&disk, cache_bytes);
+        replica.current_at = marks.current_at;
+        for feed in &mut replica.feeds {
+            feed.position = marks.offsets.get(&feed.partition.to_string()).copied().unwrap_or(0);
+        }
+
+        let id = requests.next_id();
+        let flush_at = now.mono + shared.settings.flush_interval;
+        replica.local = Some(LocalFile { name: name.to_owned(), id, disk, marks, flush_at, is_flushing: false });
+        Ok(replica)
+    }
+}
+
 impl Flush {
     pub(super) fn new(id: CommandId, work: Work) -> Self {
         Self { owner: 0, id, work }
@@ -61,6 +131,12 @@ impl Flush {
             Work::Convert(conversion) => conversion.run(),
         };
         Flushed { owner: self.owner, id: self.id, outcome }
+    }
+}
+
+impl Flushed {
+    pub(super) fn into_error(self) -> Option<DiskError> {
+        self.outcome.err()
     }
 }
 
@@ -89,125 +165,30 @@ impl Replica {
         let work = Work::Write { disk: local.disk.clone(), changes, marks: local.marks.clone() };
         out.flushes.push(Flush::new(local.id, work));
     }
-}
 
-impl Member {
-    /// Opens the files of this topology's tasks, so that the leader learns of them, and deletes those of others.
-    pub(in crate::member) fn open_local_state(&mut self, now: Now, out: &mut Outbox) -> Result<()> {
-        let graph = &self.topology.0;
-        let layout = self.layout.as_ref().expect("it was just adopted");
-        let mut tasks = BTreeMap::new();
-        for task in layout.tasks(graph).chain([GLOBALS]) {
-            tasks.extend(file_names(graph, task).map(|name| (name, task)));
-        }
-
-        for name in self.directory.list().map_err(unusable)?.iter().filter(|name| name.ends_with(FILE_SUFFIX)) {
-            match tasks.get(name).filter(|task| !self.replicas.contains_key(task)) {
-                Some(task) => self.open_file(now, *task, name, out)?,
-                None => self.directory.remove(name).map_err(unusable)?,
-            }
-        }
-        self.open_globals(now, out)
+    pub(super) fn has_file_of(&self, flushed: &Flushed) -> bool {
+        self.local.as_ref().is_some_and(|local| local.id == flushed.id)
     }
 
-    /// Makes sure that a task has a replica.
-    pub(in crate::member) fn open(&mut self, now: Now, task: TaskId, out: &mut Outbox) -> Result<()> {
-        if self.replicas.contains_key(&task) {
-            return Ok(());
-        }
-        let name = file_names(&self.topology.0, task).next();
-        if let Some(name) = name {
-            return self.open_file(now, task, &name, out);
-        }
-
-        let layout = self.layout.as_ref().expect("it has tasks");
-        self.replicas.insert(task, Replica::new(&self.topology.0, layout, task, now));
-        Ok(())
-    }
-
-    pub(in crate::member) fn handle_flushed(&mut self, now: Now, flushed: Flushed, out: &mut Outbox) -> Result<()> {
-        // No replica exists during a conversion, and so no other flush.
-        if let Some(converted) = self.converting.take() {
-            return self.handle_converted(now, converted, flushed.outcome.err(), out);
-        }
-
-        let has_file = |replica: &&mut Replica| replica.local.as_ref().is_some_and(|local| local.id == flushed.id);
-        let Some(replica) = self.replicas.values_mut().find(has_file) else { return Ok(()) };
-        let local = replica.local.as_mut().expect("the replica was found by its file");
-
-        // The tasks may have waited for the memory.
-        self.work_at = Some(Instant(0));
+    pub(super) fn handle_flushed(&mut self, flushed: Flushed, stats: &mut Stats, out: &mut Outbox) -> Result<()> {
+        let local = self.local.as_mut().expect("the replica was found by its file");
         match flushed.outcome {
             Ok(disk) => {
-                replica.state.read_from(&disk);
-                self.stats.partial_compactions += u64::from(disk.is_compacting());
+                self.state.read_from(&disk);
+                stats.partial_compactions += u64::from(disk.is_compacting());
                 local.disk = disk;
                 local.is_flushing = false;
             }
             Err(DiskError::Damaged(reason)) => {
                 out.lines.push((Level::Warn, format!("cannot write the local state: {reason}")));
-                replica.state.is_damaged.set(true);
+                self.state.is_damaged.set(true);
             }
             Err(DiskError::Failed(reason)) => {
-                replica.local = None;
+                self.local = None;
                 return Err(unusable(reason));
             }
         }
         Ok(())
-    }
-
-    pub(super) fn note_rebuild(&mut self, name: &str, reason: &str, out: &mut Outbox) {
-        self.stats.rebuilds += 1;
-        out.lines.push((Level::Warn, format!("the local state in {name} is rebuilt from its changelog: {reason}")));
-    }
-
-    /// Adds a replica with what a file has. A file that does not fit the task is replaced by an empty one.
-    fn open_file(&mut self, now: Now, task: TaskId, name: &str, out: &mut Outbox) -> Result<()> {
-        let loaded = self.load(now, task, name);
-        if let Err(DiskError::Damaged(reason)) = &loaded {
-            self.note_rebuild(name, reason, out);
-            self.directory.remove(name).map_err(unusable)?;
-        }
-
-        let loaded = loaded.or_else(|_| self.load(now, task, name));
-        let replica = loaded.map_err(unusable)?;
-        self.replicas.insert(task, replica);
-        Ok(())
-    }
-
-    fn load(&mut self, now: Now, task: TaskId, name: &str) -> Result<Replica, DiskError> {
-        let graph = &*self.topology.0;
-        let layout = self.layout.as_ref().expect("it has tasks");
-
-        // A member may get every task, and a cache cannot shrink.
-        let files = layout.tasks(graph).chain([GLOBALS]).filter(|task| !stores_of(graph, *task).is_empty()).count();
-        let cache_bytes = self.settings.memory_bytes / 4 / files;
-        let file = self.directory.open(name).map_err(|error| DiskError::Failed(error.to_string()))?;
-        let disk = Disk::open(file, DiskOptions::new(&self.settings))?;
-        let mut marks = disk.marks().cloned().unwrap_or(Marks { current_at: now.wall.0, ..Marks::default() });
-
-        // A store that the task has gained starts empty in the same file.
-        let specs = stores_of(graph, task).into_iter().map(|store| &graph.stores[store]);
-        let topics: BTreeMap<_, _> = specs.clone().map(|spec| (spec.name.clone(), layout.ids[spec.topic])).collect();
-        if marks.topics.iter().any(|(store, id)| topics.get(store) != Some(id)) {
-            return Err(DiskError::Damaged("it is of other stores or topics".to_owned()));
-        }
-        for spec in specs {
-            follow_epoch(&mut marks, &spec.name, self.topics.leader_epoch(spec.topic))?;
-        }
-        marks.topics = topics;
-
-        let mut replica = Replica::new(graph, layout, task, now);
-        replica.state.attach(&disk, cache_bytes);
-        replica.current_at = marks.current_at;
-        for feed in &mut replica.feeds {
-            feed.position = marks.offsets.get(&feed.partition.to_string()).copied().unwrap_or(0);
-        }
-
-        let id = self.requests.next_id();
-        let flush_at = now.mono + self.settings.flush_interval;
-        replica.local = Some(LocalFile { name: name.to_owned(), id, disk, marks, flush_at, is_flushing: false });
-        Ok(replica)
     }
 }
 
@@ -224,7 +205,7 @@ fn follow_epoch(marks: &mut Marks, store: &str, current: LeaderEpoch) -> Result<
 
 /// The names that a task's file may have; a new file gets the first. They are those of its stores, which stay when
 /// sub-topologies get other numbers.
-fn file_names(graph: &Graph, task: TaskId) -> impl Iterator<Item = String> {
+pub(super) fn file_names(graph: &Graph, task: TaskId) -> impl Iterator<Item = String> {
     stores_of(graph, task).into_iter().map(move |store| {
         if task == GLOBALS {
             format!("global{FILE_SUFFIX}")

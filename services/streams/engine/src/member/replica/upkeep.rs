@@ -1,20 +1,72 @@
-//! The review of a member's replicas: starts those that are restored, and replaces those that cannot be trusted.
+//! Opens a member's replicas, starts those that are restored, and replaces those that cannot be trusted.
 //!
 //! A *replica* is a member's local copy of one task's state. A *feed* is a partition of a changelog or global table
 //! that a replica is restored from.
 
-use highwater_base::time::Now;
+use std::collections::BTreeMap;
 
-use super::local::unusable;
+use highwater_base::time::{Instant, Now};
+
+use super::local::{FILE_SUFFIX, Flushed, file_names, unusable};
 use super::{Feed, Replica, Role, feeds_of};
 use crate::Result;
 use crate::context::Shared;
 use crate::layout::TaskId;
 use crate::member::topics::Topics;
-use crate::member::{GLOBALS, Level, Member, Outbox};
+use crate::member::{GLOBALS, Level, Member, Outbox, shared_of};
+use crate::state::DiskError;
 use crate::topology::Graph;
 
 impl Member {
+    /// Opens the files of this topology's tasks, so that the leader learns of them, and deletes those of others.
+    pub(in crate::member) fn open_local_state(&mut self, now: Now, out: &mut Outbox) -> Result<()> {
+        let graph = &self.topology.0;
+        let layout = self.layout.as_ref().expect("it was just adopted");
+        let mut tasks = BTreeMap::new();
+        for task in layout.tasks(graph).chain([GLOBALS]) {
+            tasks.extend(file_names(graph, task).map(|name| (name, task)));
+        }
+
+        for name in self.folder.list()?.iter().filter(|name| name.ends_with(FILE_SUFFIX)) {
+            match tasks.get(name).filter(|task| !self.replicas.contains(task)) {
+                Some(task) => self.open_file(now, *task, name, out)?,
+                None => self.folder.remove(name)?,
+            }
+        }
+        self.open_globals(now, out)
+    }
+
+    /// Makes sure that a task has a replica.
+    pub(in crate::member) fn open(&mut self, now: Now, task: TaskId, out: &mut Outbox) -> Result<()> {
+        if self.replicas.contains(&task) {
+            return Ok(());
+        }
+        let name = file_names(&self.topology.0, task).next();
+        if let Some(name) = name {
+            return self.open_file(now, task, &name, out);
+        }
+
+        let layout = self.layout.as_ref().expect("it has tasks");
+        self.replicas.insert(task, Replica::new(&self.topology.0, layout, task, now));
+        Ok(())
+    }
+
+    pub(in crate::member) fn handle_flushed(&mut self, now: Now, flushed: Flushed, out: &mut Outbox) -> Result<()> {
+        // No replica exists during a conversion, and so no other flush.
+        if self.converter.is_converting() {
+            let layout = self.converter.finish(flushed.into_error(), &self.folder, &mut self.stats, out)?;
+            return self.adopt(now, layout, out);
+        }
+
+        let Some(replica) = self.replicas.values_mut().find(|replica| replica.has_file_of(&flushed)) else {
+            return Ok(());
+        };
+
+        // The tasks may have waited for the memory.
+        self.scheduler.wake(Instant(0));
+        replica.handle_flushed(flushed, &mut self.stats, out)
+    }
+
     /// Opens the global tables, or adds the partitions that their topics have got since.
     pub(in crate::member) fn open_globals(&mut self, now: Now, out: &mut Outbox) -> Result<()> {
         if self.topology.0.global_stores().next().is_none() {
@@ -35,7 +87,7 @@ impl Member {
 
     pub(in crate::member) fn review_replicas(&mut self, now: Now, out: &mut Outbox) -> Result<()> {
         // After a failure, the review must go on so that the member can leave its group.
-        if self.ending.as_ref().is_none_or(|(_, outcome)| outcome.is_ok()) {
+        if !self.shutdown.has_failed() {
             self.topics.check_epochs(&self.client)?;
             self.topics.check_ids(&self.client, &self.topology.0, &self.settings)?;
         }
@@ -50,7 +102,7 @@ impl Member {
         let layout = self.layout.as_ref().expect("it was adopted");
         let shared = Shared { graph, layout, settings: &self.settings, globals: None };
         let share = self.settings.memory_bytes / 8;
-        let must_flush = self.has_much_to_flush() || self.ending.is_some();
+        let must_flush = self.replicas.has_much_to_flush(&self.settings) || self.shutdown.has_begun();
 
         // Progress topics are small. A share for them would pause the others early.
         let inputs = self.replicas.values().filter_map(Replica::task).flat_map(|task| &task.inputs);
@@ -75,12 +127,21 @@ impl Member {
         Ok(())
     }
 
-    /// Larger flushes need less compaction. Changes may take half of the budget: an eighth for two transactions, and
-    /// the rest for one flush under way and the next.
-    fn has_much_to_flush(&self) -> bool {
-        let ready = self.replicas.values().filter(|replica| !replica.is_flushing());
-        let committed_bytes: usize = ready.map(|replica| replica.state.bytes()[2]).sum();
-        committed_bytes > self.settings.memory_bytes / 16 * 3
+    /// Adds a replica with what a file has. A file that does not fit the task is replaced by an empty one.
+    fn open_file(&mut self, now: Now, task: TaskId, name: &str, out: &mut Outbox) -> Result<()> {
+        let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
+        let mut load = || self.folder.load(now, task, name, shared, &self.topics, &mut self.requests);
+
+        let loaded = load();
+        if let Err(DiskError::Damaged(reason)) = &loaded {
+            self.stats.note_rebuild(name, reason, out);
+            self.folder.remove(name)?;
+        }
+
+        let loaded = loaded.or_else(|_| load());
+        let replica = loaded.map_err(unusable)?;
+        self.replicas.insert(task, replica);
+        Ok(())
     }
 
     fn start_restored(&mut self, now: Now, out: &mut Outbox) -> Result<()> {
@@ -88,7 +149,7 @@ impl Member {
         let layout = self.layout.as_ref().expect("it was adopted");
         let shared = Shared { graph, layout, settings: &self.settings, globals: None };
 
-        for (task, replica) in &mut self.replicas {
+        for (task, replica) in self.replicas.iter_mut() {
             if !matches!(replica.role, Role::Restoring) || replica.is_revoked {
                 continue;
             }
@@ -102,7 +163,7 @@ impl Member {
                 Err(_) if replica.state.is_damaged.get() => {}
                 outcome => outcome?,
             }
-            self.work_at = Some(now.mono);
+            self.scheduler.wake(now.mono);
         }
         Ok(())
     }
@@ -127,13 +188,13 @@ impl Member {
 
     /// Deletes a copy. One that has a role starts over.
     fn discard_replica(&mut self, now: Now, task: TaskId, out: &mut Outbox) -> Result<()> {
-        if self.replicas[&task].task().is_some() {
+        if self.replicas.get(&task).and_then(Replica::task).is_some() {
             self.roll_back(now);
         }
         let mut old = self.replicas.remove(&task).expect("it was just listed");
         old.unassign_all(&mut self.requests);
         let Some(file) = &old.local else { return Ok(()) };
-        self.directory.remove(&file.name).map_err(unusable)?;
+        self.folder.remove(&file.name)?;
         if matches!(old.role, Role::Dormant) {
             return Ok(());
         }
