@@ -16,6 +16,7 @@ use highwater_core::metadata::OFFSETS_TOPIC;
 use highwater_core::outbox::{Halt, Job, Outbox};
 
 use super::budget::Loss;
+use super::checks::membership::judge_removal;
 use super::{Event, Inside, Phase, Simulation};
 use crate::boot::boot;
 use crate::broker::Process;
@@ -51,7 +52,7 @@ impl Simulation {
         if let Some(until) = broker.pace.hangs_until(now) {
             return self.queue.schedule(until, Event::Start { broker: index });
         }
-        if now >= self.quiet_until && Arc::ptr_eq(&broker.config, &broker.config_forgotten) {
+        if !self.budget.is_quiet(now) && Arc::ptr_eq(&broker.config, &broker.config_forgotten) {
             broker.config = Arc::clone(&broker.config_after_loss);
         }
         broker.is_there = true;
@@ -369,13 +370,17 @@ impl Simulation {
                 self.brokers[broker.0 as usize - 1].fenced_at = self.queue.now();
             }
             CoreEvent::Controller(ControllerEvent::DataKeysRetired { topic_id, offset, .. }) => {
-                self.retired_keys.insert(*topic_id, *offset);
+                self.retired_keys.retire(*topic_id, *offset);
             }
             CoreEvent::Controller(ControllerEvent::DataKeyAdded { .. }) => self.outcome.branch("data key added"),
             CoreEvent::Controller(ControllerEvent::MasterKeyChanged { .. }) => {
                 self.outcome.branch("master key changed")
             }
-            CoreEvent::KeysErased { offset } => self.judge_erasure(index, *offset),
+            CoreEvent::KeysErased { offset } => {
+                self.outcome.branch("retired keys erased");
+                let broker = &self.brokers[index];
+                self.retired_keys.judge_erasure(index, *offset, broker, &self.damage_rng, &mut self.oracle);
+            }
             CoreEvent::Controller(_) | CoreEvent::Access(_) | CoreEvent::SlowRequest { .. } => {}
             CoreEvent::DiskHangs { .. } => self.outcome.branch("hung disk detected"),
             CoreEvent::Isolated => self.outcome.branch("leader isolated"),
@@ -390,7 +395,8 @@ impl Simulation {
             CoreEvent::Roster(_) => self.outcome.branch("roster changed"),
             CoreEvent::ForeignNodeRejected { .. } => self.outcome.branch("unknown node rejected"),
             CoreEvent::Left => {
-                self.judge_leaving(index);
+                let now = self.queue.now();
+                self.shutdowns.judge_leaving(now, index, self.phase, &self.options, &self.brokers, &mut self.oracle);
                 self.stop_process(index);
             }
             CoreEvent::ReplicaLeft { partition, .. } => _ = process.left.insert(*partition),
@@ -411,13 +417,13 @@ impl Simulation {
     fn quorum_event(&mut self, event: &QuorumEvent) {
         match event {
             QuorumEvent::Standing(standing) if standing.role == Role::Leader => {
-                self.controller_since = self.queue.now();
+                self.shutdowns.note_election(self.queue.now());
                 self.outcome.branch("controller elected");
             }
             QuorumEvent::VoteChanged { is_voter: true, .. } => self.outcome.branch("voter added"),
             QuorumEvent::SnapshotInstalled { .. } => self.outcome.branch("metadata snapshot installed"),
             QuorumEvent::MessageRefused { .. } => self.outcome.branch("Raft message rejected"),
-            QuorumEvent::MemberRemoved(member) => self.judge_removal(member),
+            QuorumEvent::MemberRemoved(member) => judge_removal(member, &self.brokers, &mut self.oracle),
             QuorumEvent::Standing(_) | QuorumEvent::VoteChanged { .. } | QuorumEvent::MemberAdded(_) => {}
         }
     }
@@ -523,7 +529,7 @@ impl Simulation {
                 broker.config = Arc::clone(config);
                 broker.votes = false;
                 self.oracle.disk_lost();
-                self.recovering.insert(index, Loss::Disk(self.oracle.directory_of(index)));
+                self.budget.note_loss(index, Loss::Disk(self.oracle.directory_of(index)));
                 true
             }
             Death::Kill | Death::Stop => broker.disk.kill(),
@@ -571,7 +577,7 @@ impl Simulation {
             && self.network.is_undisturbed(now)
             && !self.brokers[index].goes_silently;
         if is_quiet {
-            self.quiet_until = until;
+            self.budget.keep_quiet_until(until);
         }
         is_quiet
     }

@@ -10,9 +10,13 @@
 //! * *All other faults* (kills, pauses, partitions, clocks, failing and full disks) must lose nothing, however often
 //!   they are injected.
 
+use std::collections::BTreeMap;
+
 use highwater_core::ids::PartitionId;
 
-use super::Simulation;
+use crate::broker::Broker;
+use crate::clock::SimTime;
+use crate::oracle::Oracle;
 
 /// The smallest minimum ISR size at which a disk may be lost.
 const INSYNC_MIN: usize = 2;
@@ -31,49 +35,77 @@ pub(super) enum Loss {
     Directory { epoch: Option<i64>, was_voter: bool },
 }
 
-impl Simulation {
+/// Tracks the losses that are not repaired yet, and decides which faults they allow.
+#[derive(Default)]
+pub(super) struct FaultBudget {
+    /// Brokers that have lost data and not recovered it yet.
+    recovering: BTreeMap<usize, Loss>,
+    /// No new fault is injected before this time.
+    quiet_until: SimTime,
+}
+
+impl FaultBudget {
+    pub fn note_loss(&mut self, broker: usize, loss: Loss) {
+        self.recovering.insert(broker, loss);
+    }
+
+    /// Whether a broker is recovering from the loss of a metadata log with which it was a voter.
+    pub fn has_lost_vote(&self, broker: usize) -> bool {
+        matches!(self.recovering.get(&broker), Some(Loss::Directory { was_voter: true, .. }))
+    }
+
+    pub fn keep_quiet_until(&mut self, until: SimTime) {
+        self.quiet_until = until;
+    }
+
+    /// Whether no new fault may be injected.
+    pub fn is_quiet(&self, now: SimTime) -> bool {
+        now < self.quiet_until
+    }
+
     /// Whether these brokers may lose their disks now.
-    pub(super) fn may_wipe(&mut self, targets: &[usize]) -> bool {
-        self.review_losses();
+    pub fn may_wipe(&mut self, targets: &[usize], brokers: &[Broker], oracle: &Oracle) -> bool {
+        self.review_losses(brokers, oracle);
         let &[target] = targets else { return false };
-        let oracle = &self.oracle;
         let are_whole = self.recovering.keys().all(|recovering| *recovering == target);
-        let voters = self.voters() + usize::from(self.recovering.contains_key(&target) && !self.brokers[target].votes);
+        let voters =
+            count_voters(brokers) + usize::from(self.recovering.contains_key(&target) && !brokers[target].votes);
         are_whole && oracle.insync_min() >= INSYNC_MIN && oracle.can_spare(target) && voters >= VOTERS_MIN
     }
 
     /// Whether a broker may lose its replica of a partition now.
-    pub(super) fn may_lose_replica(&mut self, broker: usize, partition: PartitionId) -> bool {
-        self.review_losses();
-        self.recovering.is_empty() && self.oracle.can_spare_replica(broker, partition)
+    pub fn may_lose_replica(
+        &mut self,
+        broker: usize,
+        partition: PartitionId,
+        brokers: &[Broker],
+        oracle: &Oracle,
+    ) -> bool {
+        self.review_losses(brokers, oracle);
+        self.recovering.is_empty() && oracle.can_spare_replica(broker, partition)
     }
 
     /// Whether a broker may lose its log of the metadata now.
-    pub(super) fn may_lose_metadata(&mut self) -> bool {
-        self.review_losses();
-        self.recovering.is_empty() && self.voters() >= VOTERS_MIN
+    pub fn may_lose_metadata(&mut self, brokers: &[Broker], oracle: &Oracle) -> bool {
+        self.review_losses(brokers, oracle);
+        self.recovering.is_empty() && count_voters(brokers) >= VOTERS_MIN
     }
 
     /// Whether a broker's whole data directory may become untrusted now: each of its partitions has another complete
     /// replica, or never had a second one.
-    pub(super) fn may_doubt(&mut self, broker: usize) -> bool {
-        self.review_losses();
-        self.recovering.is_empty() && self.oracle.can_doubt(broker, self.brokers.len())
+    pub fn may_doubt(&mut self, broker: usize, brokers: &[Broker], oracle: &Oracle) -> bool {
+        self.review_losses(brokers, oracle);
+        self.recovering.is_empty() && oracle.can_doubt(broker, brokers.len())
     }
 
     /// Whether all earlier losses are repaired.
-    pub(super) fn is_nothing_lost(&mut self) -> bool {
-        self.review_losses();
+    pub fn is_nothing_lost(&mut self, brokers: &[Broker], oracle: &Oracle) -> bool {
+        self.review_losses(brokers, oracle);
         self.recovering.is_empty()
     }
 
-    fn voters(&self) -> usize {
-        self.brokers.iter().filter(|broker| broker.votes).count()
-    }
-
     /// Drops the losses that have been repaired.
-    fn review_losses(&mut self) {
-        let (brokers, oracle) = (&self.brokers, &self.oracle);
+    fn review_losses(&mut self, brokers: &[Broker], oracle: &Oracle) {
         self.recovering.retain(|index, loss| {
             let broker = &brokers[*index];
             !match *loss {
@@ -87,4 +119,8 @@ impl Simulation {
             }
         });
     }
+}
+
+fn count_voters(brokers: &[Broker]) -> usize {
+    brokers.iter().filter(|broker| broker.votes).count()
 }

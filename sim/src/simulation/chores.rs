@@ -19,9 +19,13 @@ use super::restore::sync_all;
 use super::store::{CommandStore, describe};
 use super::{Event, Phase, Simulation};
 use crate::boot::config_of_incarnation;
+use crate::broker::Broker;
 use crate::clock::SimTime;
 use crate::options::{Chore, Options};
+use crate::oracle::Oracle;
+use crate::report::Outcome;
 use crate::rng::{Concern, Stream};
+use crate::trace::Trace;
 
 /// The length of a turn.
 const TURN: Duration = Duration::from_millis(20);
@@ -48,13 +52,50 @@ pub(super) struct Neighbour {
     strays: Vec<String>,
 }
 
+/// Performs one turn of a chore. It may change the bucket, but only reads the first cluster's brokers.
+struct BucketOperator<'a> {
+    now: SimTime,
+    seed: u64,
+    options: &'a Options,
+    brokers: &'a [Broker],
+    oracle: &'a mut Oracle,
+    trace: &'a mut Trace,
+    outcome: &'a mut Outcome,
+}
+
 impl Simulation {
     pub(super) fn advance_chore(&mut self) {
         let (chore, _, lasting) =
             self.options.tiers.as_ref().and_then(|tiers| tiers.chore).expect("the run has a chore");
         let now = self.queue.now();
-        let stage = match std::mem::replace(&mut self.chore, Stage::Done) {
-            Stage::Due | Stage::Copied(..) if self.phase != Phase::Chaos => Ok(Stage::Done),
+        let mut operator = BucketOperator {
+            now,
+            seed: self.seed,
+            options: &self.options,
+            brokers: &self.brokers,
+            oracle: &mut self.oracle,
+            trace: &mut self.trace,
+            outcome: &mut self.outcome,
+        };
+        let current = std::mem::replace(&mut self.chore, Stage::Done);
+        let stage = operator.advance(current, chore, lasting, self.phase);
+
+        match stage {
+            Ok(Stage::Done) => {}
+            Ok(stage) => {
+                self.chore = stage;
+                self.queue.schedule(now + TURN, Event::Chore);
+            }
+            Err(error) => self.oracle.require(false, "Restores", || format!("the chore {chore:?} fails: {error}")),
+        }
+    }
+}
+
+impl BucketOperator<'_> {
+    fn advance(&mut self, stage: Stage, chore: Chore, lasting: Duration, phase: Phase) -> Result<Stage, RestoreError> {
+        let now = self.now;
+        match stage {
+            Stage::Due | Stage::Copied(..) if phase != Phase::Chaos => Ok(Stage::Done),
             Stage::Due => self.begin_chore(chore),
             Stage::Copied(copy, sequence) if self.stored_sequence() > Some(sequence) => Ok(self.start_neighbour(copy)),
             Stage::Running(neighbour) if now.since(neighbour.began) >= lasting => self.remove_neighbour(&neighbour),
@@ -68,20 +109,11 @@ impl Simulation {
                 Ok(Stage::Done)
             }
             waiting @ (Stage::Copied(..) | Stage::Holding(..) | Stage::Done) => Ok(waiting),
-        };
-
-        match stage {
-            Ok(Stage::Done) => {}
-            Ok(stage) => {
-                self.chore = stage;
-                self.queue.schedule(now + TURN, Event::Chore);
-            }
-            Err(error) => self.oracle.require(false, "Restores", || format!("the chore {chore:?} fails: {error}")),
         }
     }
 
     fn begin_chore(&mut self, chore: Chore) -> Result<Stage, RestoreError> {
-        let now = self.queue.now();
+        let now = self.now;
         let generation = self.generation();
         let Some(sequence) = self.stored_sequence() else { return Ok(Stage::Due) };
 
@@ -120,10 +152,10 @@ impl Simulation {
         }
     }
 
-    fn second_cluster(&self) -> Box<Self> {
+    fn second_cluster(&self) -> Box<Simulation> {
         let seed = Stream::new(self.seed, Concern::Tiers, 7).bits();
-        let options = Options { heal_at: SimTime::NEVER, ..self.options.of_restored_cluster(self.queue.now()) };
-        let mut cluster = Box::new(Self::new(seed, options, None));
+        let options = Options { heal_at: SimTime::NEVER, ..self.options.of_restored_cluster(self.now) };
+        let mut cluster = Box::new(Simulation::new(seed, options, None));
         cluster.oracle.tiers = Default::default();
         for broker in &mut cluster.brokers {
             broker.has_new_master_key = self.options.is_encrypted;
@@ -133,7 +165,7 @@ impl Simulation {
     }
 
     /// `None` if the backup is damaged.
-    fn copy_disks(&self, is_backup: bool) -> Option<Box<Self>> {
+    fn copy_disks(&self, is_backup: bool) -> Option<Box<Simulation>> {
         let mut copy = self.second_cluster();
         for (original, broker) in self.brokers.iter().zip(&mut copy.brokers) {
             broker.disk = original.disk.durable(Stream::new(self.seed, Concern::Tiers, 8));
@@ -146,15 +178,15 @@ impl Simulation {
         Some(copy)
     }
 
-    fn start_neighbour(&mut self, cluster: Box<Self>) -> Stage {
-        let now = self.queue.now();
+    fn start_neighbour(&mut self, cluster: Box<Simulation>) -> Stage {
+        let now = self.now;
         self.trace.log(now, "operator", || "starts a second cluster on the bucket".to_owned());
         self.outcome.branch("tier: second cluster started");
         Stage::Running(Box::new(Neighbour { cluster, began: now, renewed_at: now, strays: Vec::new() }))
     }
 
     fn run_neighbour(&mut self, neighbour: &mut Neighbour) {
-        let now = self.queue.now();
+        let now = self.now;
         let logs = names::logs_prefix(self.generation());
         let cluster = &mut neighbour.cluster;
         cluster.queue.schedule(SimTime(0) + now.since(neighbour.began), Event::Chore);
@@ -180,7 +212,7 @@ impl Simulation {
     }
 
     fn remove_neighbour(&mut self, neighbour: &Neighbour) -> Result<Stage, RestoreError> {
-        let now = self.queue.now();
+        let now = self.now;
         let own = self.generation();
         self.oracle.tiers.protection = None;
         if neighbour.renewed_at > neighbour.began {
@@ -211,12 +243,12 @@ impl Simulation {
     }
 
     fn command_store(&mut self) -> CommandStore<impl FnMut(&Operation) -> StoreResult> {
-        let wall = self.brokers[0].now(self.queue.now()).wall;
+        let wall = self.brokers[0].now(self.now).wall;
         CommandStore(wall, |operation: &Operation| self.apply_foreign(operation))
     }
 
     fn apply_foreign(&mut self, operation: &Operation) -> StoreResult {
-        let now = self.queue.now();
+        let now = self.now;
         self.trace.log(now, "store", || format!("applies {} for the chore", describe(operation)));
         self.oracle.judge_foreign_operation(self.generation(), operation);
         self.oracle.tiers.bucket.apply(operation, now, now)

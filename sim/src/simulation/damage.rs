@@ -48,7 +48,7 @@ impl Simulation {
             self.oracle.bit_flipped(index, partition, is_scrubbed);
         }
         if rot != Rot::Derived {
-            self.recovering.insert(index, Loss::Damage);
+            self.budget.note_loss(index, Loss::Damage);
         }
     }
 
@@ -60,8 +60,10 @@ impl Simulation {
         for (partition, dir) in logs(&disk) {
             let may_rot = match (rot, partition == METADATA_PARTITION) {
                 (Rot::Derived, _) => true,
-                (Rot::Metadata, true) => self.may_lose_metadata(),
-                (Rot::Batches | Rot::Marks, false) => self.may_lose_replica(index, partition),
+                (Rot::Metadata, true) => self.budget.may_lose_metadata(&self.brokers, &self.oracle),
+                (Rot::Batches | Rot::Marks, false) => {
+                    self.budget.may_lose_replica(index, partition, &self.brokers, &self.oracle)
+                }
                 (Rot::Metadata, false) | (Rot::Batches | Rot::Marks, true) => false,
             };
             let names = disk.list(&dir).ok().filter(|_| may_rot).into_iter().flatten().map(|entry| entry.name);

@@ -30,7 +30,7 @@ impl Simulation {
     /// Injects a scheduled fault into these brokers, within the fault budget.
     pub(super) fn inject_all(&mut self, index: usize, targets: &[usize]) {
         let now = self.queue.now();
-        if now < self.quiet_until {
+        if self.budget.is_quiet(now) {
             return;
         }
         let scheduled = self.options.faults[index];
@@ -38,7 +38,9 @@ impl Simulation {
         self.trace.event(now, "fault", index as u64);
         self.trace.log(now, "fault", || format!("injected: {scheduled}"));
         match fault {
-            Fault::Death { death: Death::Wipe, .. } if !self.may_wipe(targets) => return,
+            Fault::Death { death: Death::Wipe, .. } if !self.budget.may_wipe(targets, &self.brokers, &self.oracle) => {
+                return;
+            }
             // Deaths are counted when they happen, which one death in a row may do several times.
             Fault::Death { .. } if scheduled.class() != FaultClass::Blackout => {}
             // These are counted only if they find a target.
@@ -159,7 +161,7 @@ impl Simulation {
             Degradation::SlowSync => broker.sync_slowness = times,
             Degradation::Noise => broker.noise_per_mille = times,
             Degradation::Echo => broker.echo_per_mille = times,
-            Degradation::Repeat => self.repeats_per_mille = times,
+            Degradation::Repeat => self.duplicates.set_repeats_per_mille(times),
             Degradation::NarrowLink => broker.record_bytes_per_s = Some(amount),
             Degradation::SlowNetwork => self.network.slowness = times,
             Degradation::LostPackets => self.network.lost_per_mille = times,
@@ -180,7 +182,7 @@ impl Simulation {
             Degradation::SlowSync => broker.sync_slowness = 1,
             Degradation::Noise => broker.noise_per_mille = 0,
             Degradation::Echo => broker.echo_per_mille = 0,
-            Degradation::Repeat => self.repeats_per_mille = 0,
+            Degradation::Repeat => self.duplicates.set_repeats_per_mille(0),
             Degradation::NarrowLink => broker.record_bytes_per_s = None,
             Degradation::SlowNetwork => self.network.slowness = 1,
             Degradation::LostPackets => self.network.lost_per_mille = 0,
@@ -193,7 +195,7 @@ impl Simulation {
             return;
         }
         self.network.heal();
-        self.repeats_per_mille = 0;
+        self.duplicates.set_repeats_per_mille(0);
         for broker in &mut self.brokers {
             broker.limits.descriptors = None;
             broker.set_disk_faults(DiskFaults::default());

@@ -64,8 +64,12 @@ impl Simulation {
     pub(super) fn lose_directory(&mut self, index: usize, directory: Directory) {
         let lost = match directory {
             Directory::Partition => self.draw_replica_to_lose(index),
-            Directory::Metadata => Some(METADATA_LOG).filter(|_| self.may_lose_metadata()).map(below_root),
-            Directory::RecoveryPoints => Some(RECOVERY_POINTS).filter(|_| self.may_doubt(index)).map(below_root),
+            Directory::Metadata => Some(METADATA_LOG)
+                .filter(|_| self.budget.may_lose_metadata(&self.brokers, &self.oracle))
+                .map(below_root),
+            Directory::RecoveryPoints => Some(RECOVERY_POINTS)
+                .filter(|_| self.budget.may_doubt(index, &self.brokers, &self.oracle))
+                .map(below_root),
         };
         let Some(dir) = lost.filter(|dir| self.brokers[index].disk.has(dir)) else { return };
         self.outcome.fault(FaultClass::LostDirectory);
@@ -95,7 +99,9 @@ impl Simulation {
             return;
         }
         match &copy.directory {
-            None if self.may_wipe(&[index]) => self.put_disk_back(index, &copy.disk),
+            None if self.budget.may_wipe(&[index], &self.brokers, &self.oracle) => {
+                self.put_disk_back(index, &copy.disk)
+            }
             Some(dir) => self.put_directory_back(index, &copy.disk, dir),
             None => {}
         }
@@ -116,7 +122,9 @@ impl Simulation {
 
     fn put_directory_back(&mut self, index: usize, copy: &SimDisk, dir: &LogPath) {
         let known = self.brokers[index].disk.undisturbed(logs).into_iter().find(|(_, known)| known == dir);
-        let Some((partition, _)) = known.filter(|(partition, _)| self.may_lose_replica(index, *partition)) else {
+        let Some((partition, _)) =
+            known.filter(|(partition, _)| self.budget.may_lose_replica(index, *partition, &self.brokers, &self.oracle))
+        else {
             return;
         };
         if !self.lacks_what_was_durable(index, partition, (copy, dir)) {
@@ -127,7 +135,7 @@ impl Simulation {
         self.log_operator(index, || format!("restores an old copy of {dir}"));
         self.brokers[index].disk.put_back(copy, dir);
         self.brokers[index].outdated = Some(dir.clone());
-        self.recovering.insert(index, Loss::Damage);
+        self.budget.note_loss(index, Loss::Damage);
     }
 
     /// Whether a copy ends before the recovery point. One that lacks only the last synced batches looks like a torn
@@ -146,7 +154,10 @@ impl Simulation {
 
     fn draw_replica_to_lose(&mut self, index: usize) -> Option<LogPath> {
         let mut logs = self.brokers[index].disk.undisturbed(logs);
-        logs.retain(|(partition, _)| *partition != METADATA_PARTITION && self.may_lose_replica(index, *partition));
+        logs.retain(|(partition, _)| {
+            *partition != METADATA_PARTITION
+                && self.budget.may_lose_replica(index, *partition, &self.brokers, &self.oracle)
+        });
         Some(logs.get(self.damage_rng.index(logs.len().max(1)))?.1.clone())
     }
 
@@ -163,9 +174,9 @@ impl Simulation {
         broker.disk.take_away(dir);
         broker.has_lost_directory = true;
         broker.outdated.take_if(|outdated| outdated == dir);
-        let had_voted = matches!(self.recovering.get(&index), Some(Loss::Directory { was_voter: true, .. }));
+        let had_voted = self.budget.has_lost_vote(index);
         let was_voter = had_voted || is_metadata && broker.votes;
-        self.recovering.insert(index, Loss::Directory { epoch, was_voter });
+        self.budget.note_loss(index, Loss::Directory { epoch, was_voter });
         if is_metadata {
             broker.config = Arc::clone(&broker.config_after_loss);
             broker.votes = false;

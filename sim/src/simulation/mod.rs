@@ -5,30 +5,23 @@
 //! read back, all brokers restart, and every record is read back again.
 
 mod access;
-mod availability;
 mod brokers;
 mod budget;
+mod checks;
 mod chores;
+mod clients;
 mod connections;
-mod crash_copies;
 mod damage;
 mod disk_watch;
 mod drain;
 mod duplicates;
-mod encryption;
 mod faults;
-mod growth;
-mod history;
-mod leaks;
-mod leftovers;
 mod limits;
 mod losses;
-mod membership;
 mod narrow_links;
 mod peers;
 mod phases;
 mod restore;
-mod shutdown;
 mod store;
 mod syncs;
 mod tenancy;
@@ -36,24 +29,19 @@ mod tenancy;
 mod tests;
 mod triggered_faults;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_core::disk::TailSlot;
-use highwater_core::ids::{ConnectionId, JobId, Offset, ShardId, TopicId};
+use highwater_core::ids::{ConnectionId, JobId, ShardId};
 use highwater_core::message::ShardMessage;
 use highwater_core::outbox::{Job, Outbox, Reply};
 use highwater_core::planted::{self, Bug};
 use highwater_core::remote::store::{StoreId, StoreResult};
-use highwater_wire::ApiKey;
 
 use crate::broker::Broker;
-use crate::client::{
-    Absent, Action, Admin, Client, ClientEvent, ConnectionFlood, Consumer, Context, Garbage, LibraryMember, Member,
-    Producer, Witness, Zombie, secured, sharing, tiering, transactional,
-};
+use crate::client::{Action, ClientEvent, Context};
 use crate::clock::SimTime;
 use crate::faults::Death;
 use crate::network::Network;
@@ -65,13 +53,18 @@ use crate::report::Outcome;
 use crate::rng::{Concern, Stream};
 use crate::tenant::TenantEvent;
 use crate::trace::{EventLog, Trace};
-use budget::Loss;
-use duplicates::Echo;
+use budget::FaultBudget;
+use checks::crash_copies::CrashCopies;
+use checks::encryption::RetiredKeys;
+use checks::history::judge_history;
+use checks::shutdown::ShutdownCheck;
+use clients::Clients;
+use duplicates::{Duplicates, Echo};
 use losses::SavedCopy;
 pub(crate) use peers::api_of;
 pub use phases::Phase;
 
-/// The whole state of one run.
+/// One run: the event loop, and the driver that connects brokers, clients, faults and checks.
 pub struct Simulation {
     seed: u64,
     options: Options,
@@ -82,9 +75,7 @@ pub struct Simulation {
     network: Network,
     store: store::Store,
     chore: chores::Stage,
-    clients: Vec<Box<dyn Client>>,
-    /// When each client wakes next.
-    alarms: Vec<SimTime>,
+    clients: Clients,
     /// The buffer for a client's actions.
     actions: Vec<Action>,
     tenancy: Option<tenancy::Tenancy>,
@@ -95,20 +86,12 @@ pub struct Simulation {
     process_rng: Stream,
     fault_rng: Stream,
     damage_rng: Stream,
-    crash_rng: Stream,
-    /// Brokers that have lost data and not recovered it yet.
-    recovering: BTreeMap<usize, Loss>,
-    /// Where in the metadata log encrypted topics were deleted.
-    retired_keys: BTreeMap<TopicId, Offset>,
-    /// Each broker's last request to a controller, by API and incarnation.
-    last_requests: BTreeMap<(usize, ApiKey, u64), Bytes>,
-    /// How many of a thousand requests among brokers arrive once more.
-    repeats_per_mille: u32,
+    budget: FaultBudget,
+    duplicates: Duplicates,
     triggered_faults: triggered_faults::TriggeredFaults,
-    /// No new fault is injected before this time.
-    quiet_until: SimTime,
-    /// When the newest controller was elected.
-    controller_since: SimTime,
+    crash_copies: CrashCopies,
+    retired_keys: RetiredKeys,
+    shutdowns: ShutdownCheck,
     /// When a broker last deleted a segment.
     segment_deleted_at: SimTime,
     phase: Phase,
@@ -223,8 +206,7 @@ impl Simulation {
             network: Network::new(&options, frame_bytes_max, Stream::new(seed, Concern::Network, 0)),
             store: store::Store::new(seed),
             chore: chores::Stage::Due,
-            clients: clients(seed, &options),
-            alarms: Vec::new(),
+            clients: Clients::new(seed, &options),
             actions: Vec::new(),
             spare_outbox: None,
             tenancy: None,
@@ -236,14 +218,12 @@ impl Simulation {
             fault_rng: Stream::new(seed, Concern::Faults, 1),
             // The first streams are those of the schedule.
             damage_rng: Stream::new(seed, Concern::Damage, DAMAGE_STREAM),
-            crash_rng: Stream::new(seed, Concern::Stress, 3),
-            recovering: BTreeMap::new(),
-            retired_keys: BTreeMap::new(),
-            last_requests: BTreeMap::new(),
-            repeats_per_mille: 0,
+            budget: FaultBudget::default(),
+            duplicates: Duplicates::default(),
             triggered_faults: triggered_faults::TriggeredFaults::default(),
-            quiet_until: SimTime::default(),
-            controller_since: SimTime::default(),
+            crash_copies: CrashCopies::new(seed, &options),
+            retired_keys: RetiredKeys::default(),
+            shutdowns: ShutdownCheck::default(),
             segment_deleted_at: SimTime::default(),
             phase: Phase::Chaos,
             compared_times: 0,
@@ -275,7 +255,7 @@ impl Simulation {
         }
         let is_canary = self.trace.hash().is_multiple_of(100) && planted::is(Bug::Canary);
         self.oracle.require(!is_canary, "Canary", || "one run in a hundred fails".to_owned());
-        self.judge_history();
+        judge_history(&mut self.notes, &mut self.oracle, &mut self.outcome);
         if self.oracle.tiers.origin.is_none() {
             self.oracle.judge_cuts();
             self.maybe_run_restored(events_max);
@@ -288,7 +268,7 @@ impl Simulation {
             self.queue.schedule(SimTime(0), Event::Start { broker });
         }
         for client in 0..self.clients.len() {
-            self.set_alarm(client, SimTime(client as u64));
+            self.clients.set_alarm(client, SimTime(client as u64), &mut self.queue);
         }
         for (index, scheduled) in self.options.faults.iter().enumerate() {
             self.queue.schedule(scheduled.at, Event::Fault { index });
@@ -308,7 +288,8 @@ impl Simulation {
             Event::Start { broker } => self.start(broker),
             Event::Die { broker, incarnation, death } => {
                 if self.is_running(broker, incarnation) {
-                    let is_allowed = death != Death::Wipe || self.may_wipe(&[broker]);
+                    let is_allowed =
+                        death != Death::Wipe || self.budget.may_wipe(&[broker], &self.brokers, &self.oracle);
                     self.die(broker, if is_allowed { death } else { Death::Kill });
                 }
             }
@@ -325,9 +306,7 @@ impl Simulation {
             }
             Event::Connection { id, what } => self.on_connection(id, what),
             Event::Wake { client } => {
-                // A client has one alarm: an earlier one has replaced it if it is set to another time.
-                if self.alarms[client] == now {
-                    self.alarms[client] = SimTime::NEVER;
+                if self.clients.take_alarm(client, now) {
                     self.trace.event(now, "wake", client as u64);
                     self.notify_client(client, ClientEvent::Woken);
                 }
@@ -345,7 +324,7 @@ impl Simulation {
             Event::Repair { broker } => self.repair(broker),
             Event::Echo(echo) => self.echo(echo),
             Event::Repeat { broker, incarnation, echo } => {
-                if self.is_running(broker, incarnation) && !self.is_open_proposal(&echo) {
+                if self.is_running(broker, incarnation) && !echo.is_open_proposal(&self.oracle) {
                     self.echo(echo);
                 }
             }
@@ -379,7 +358,7 @@ impl Simulation {
             connections_made: &mut self.connections_made,
             actions: &mut actions,
         };
-        self.clients[client].handle(event, context);
+        self.clients.handle(client, event, context);
         for action in actions.drain(..) {
             self.act(client, action);
         }
@@ -392,18 +371,7 @@ impl Simulation {
             Action::Send(id, bytes) => self.send(id, bytes),
             Action::Close(id) => self.close_by_client(id, Duration::ZERO),
             Action::Abandon(id, after) => self.close_by_client(id, after),
-            Action::Wake(at) => self.set_alarm(client, at),
-        }
-    }
-
-    /// Lets a client wake at a time, or earlier if it was to wake earlier.
-    fn set_alarm(&mut self, client: usize, at: SimTime) {
-        if self.alarms.len() <= client {
-            self.alarms.resize(client + 1, SimTime::NEVER);
-        }
-        if at < self.alarms[client] {
-            self.alarms[client] = at;
-            self.queue.schedule(at, Event::Wake { client });
+            Action::Wake(at) => self.clients.set_alarm(client, at, &mut self.queue),
         }
     }
 
@@ -435,43 +403,4 @@ impl Simulation {
     fn violate(&mut self, violation: Violation) {
         self.oracle.violate(violation);
     }
-}
-
-/// All clients, by number.
-fn clients(seed: u64, options: &Options) -> Vec<Box<dyn Client>> {
-    let brokers = options.brokers.len();
-    let mut clients: Vec<Box<dyn Client>> = vec![Box::new(Admin::new(0, seed, options))];
-    for drawn in &options.producers {
-        clients.push(Box::new(Producer::new(clients.len(), seed, brokers, drawn.clone())));
-    }
-    for drawn in &options.consumers {
-        clients.push(Box::new(Consumer::new(clients.len(), seed, brokers, drawn.clone())));
-    }
-    if let Some(think) = options.garbage_think {
-        clients.push(Box::new(Garbage::new(clients.len(), seed, brokers, think)));
-    }
-    for (group, drawn) in options.groups.iter().enumerate() {
-        for member in 0..drawn.members.len() {
-            clients.push(Box::new(Member::new(clients.len(), seed, brokers, (group, member), drawn)));
-        }
-    }
-    if options.has_witness {
-        clients.push(Box::new(Witness::new(options.producers.len())));
-    }
-    if let Some(library) = &options.library {
-        let members = library.members.iter().map(|number| LibraryMember::new(*number, seed, brokers, library));
-        clients.extend(members.map(|member| Box::new(member) as Box<dyn Client>));
-    }
-    if options.has_zombie {
-        clients.push(Box::new(Zombie::new(clients.len(), seed, options.producers.len())));
-    }
-    clients.extend(options.transactions.iter().flat_map(|options| transactional(seed, brokers, options)));
-    clients.extend(secured(seed, options));
-    if let Some(flood) = ConnectionFlood::of(seed, options) {
-        clients.push(Box::new(flood));
-    }
-    clients.extend(sharing(seed, options));
-    clients.extend(tiering(seed, options));
-    options.left_out.iter().for_each(|number| clients[*number] = Box::new(Absent));
-    clients
 }

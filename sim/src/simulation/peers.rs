@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use highwater_core::Input;
 use highwater_core::client::{Address, Effect};
 use highwater_core::ids::{ConnectionId, ShardId};
 use highwater_core::outbox::PeerInput;
 use highwater_wire::ApiKey;
 
+use super::duplicates::Echo;
 use super::tenancy::TENANT_SHARD;
 use super::{Event, OnConnection, Simulation};
 use crate::client::ClientEvent;
@@ -38,8 +40,7 @@ impl Simulation {
                     if api_of(&frame) == Some(ApiKey::TakeRestorePoint) {
                         self.maybe_trigger_in_restore_point(index);
                     }
-                    self.maybe_echo(index, id, &frame);
-                    self.maybe_repeat(index, id, &frame);
+                    self.maybe_duplicate(index, id, &frame);
                     self.send(id, frame);
                 }
             }
@@ -53,6 +54,33 @@ impl Simulation {
                 }
             }
         }
+    }
+
+    fn maybe_duplicate(&mut self, broker: usize, id: ConnectionId, frame: &Bytes) {
+        let to = self.network.find(id).map(|connection| (connection.broker, connection.listener));
+        let sender = &self.brokers[broker];
+        self.duplicates.maybe_echo(broker, sender, to, frame, &mut self.fault_rng, &mut self.queue);
+
+        if let Some((delay, echo)) = self.duplicates.draw_repeat(broker, to, frame, &mut self.fault_rng) {
+            let at = self.before_heal(self.queue.now() + delay);
+            self.queue.schedule(at, Event::Repeat { broker, incarnation: sender.incarnation, echo });
+        }
+    }
+
+    /// Sends a duplicate on a connection of its own.
+    pub(super) fn echo(&mut self, Echo { frame, broker, incarnation, to }: Echo) {
+        self.connections_made += 1;
+        let id = ConnectionId(self.connections_made);
+        // Shards count the names of their connections up, so these are free.
+        let name = ConnectionId(u64::MAX - id.0);
+        let at = self.network.dial(
+            id,
+            Dialler::Shard { broker, incarnation, shard: ShardId::CONTROLLER, name },
+            to,
+            self.queue.now(),
+        );
+        self.queue.schedule(at, Event::Connection { id, what: OnConnection::Dialled });
+        self.send(id, frame);
     }
 
     fn log_request(&mut self, index: usize, shard: ShardId, id: ConnectionId, frame: &[u8]) {

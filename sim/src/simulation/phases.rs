@@ -3,6 +3,12 @@
 use std::time::Duration;
 
 use super::brokers::RESTART_AFTER;
+use super::checks::availability::{healthy_group, patience};
+use super::checks::encryption::judge_encryption;
+use super::checks::growth::unneeded_files;
+use super::checks::leaks::judge_leaks;
+use super::checks::leftovers::judge_remains;
+use super::checks::membership::judge_votes;
 use super::{Event, Simulation};
 use crate::client::{Auditor, ClientEvent, ledger_auditor, share_auditor};
 use crate::faults::Death;
@@ -62,7 +68,23 @@ const AGEING_TIMES: u32 = 60;
 /// The heartbeats within which every member must have reached its target assignment.
 const HEARTBEATS_TO_RECONCILE: u32 = 3;
 
+/// The interval of the availability check.
+const LOOKED_AT_EVERY: Duration = Duration::from_millis(100);
+
 impl Simulation {
+    /// Records the healthy brokers, and checks availability.
+    pub(super) fn look_at_health(&mut self) {
+        let now = self.queue.now();
+        if self.phase != Phase::Chaos {
+            return;
+        }
+        self.queue.schedule(now + LOOKED_AT_EVERY, Event::Look);
+
+        let healthy = healthy_group(now, &self.brokers, &self.network);
+        judge_votes(now, &healthy, &self.options, &mut self.brokers, &mut self.oracle);
+        self.oracle.health(now, healthy, patience(&self.brokers));
+    }
+
     pub(super) fn heal(&mut self) {
         let now = self.queue.now();
         self.trace.event(now, "heal", 0);
@@ -86,7 +108,7 @@ impl Simulation {
     /// Goes on to the next phase once this one has what it waits for.
     pub(super) fn maybe_advance(&mut self) {
         let waits_for_clients = matches!(self.phase, Phase::Settle | Phase::CatchUp | Phase::Audit | Phase::LastAudit);
-        if !waits_for_clients || !self.clients.iter().all(|client| client.is_done()) {
+        if !waits_for_clients || !self.clients.are_done() {
             return;
         }
         let is_waiting = match self.phase {
@@ -109,7 +131,7 @@ impl Simulation {
             Phase::CatchUp if self.options.tiers.is_some() => self.drain(Phase::Drain),
             Phase::CatchUp => self.audit(Phase::Audit),
             Phase::Audit => {
-                self.judge_leaks();
+                judge_leaks(self.queue.now(), &mut self.brokers, &mut self.network, &mut self.oracle);
                 self.oracle.allow_instability();
                 let death = self.options.last_death;
                 (0..self.brokers.len()).for_each(|broker| self.last_death(broker, death));
@@ -154,7 +176,9 @@ impl Simulation {
             self.clients.extend(share_auditor(self.seed, &self.options));
             self.maybe_audit_restore();
         }
-        (client..self.clients.len()).for_each(|client| self.set_alarm(client, self.queue.now()));
+        for added in client..self.clients.len() {
+            self.clients.set_alarm(added, self.queue.now(), &mut self.queue);
+        }
     }
 
     /// The time limit of a phase. A member that crashed just before the heal stays in its group for a session, which a
@@ -181,8 +205,8 @@ impl Simulation {
     pub(super) fn maybe_over(&mut self) {
         if self.phase == Phase::Stopping && self.brokers.iter().all(|broker| broker.process.is_none()) {
             self.phase = Phase::Over;
-            self.judge_remains();
-            self.judge_encryption();
+            judge_remains(&self.brokers, &mut self.oracle);
+            judge_encryption(&self.options, &self.brokers, &self.damage_rng, &mut self.oracle);
         }
     }
 
@@ -196,7 +220,8 @@ impl Simulation {
             self.violate(violation);
         }
         if phase == Phase::Rest {
-            let (unneeded, rested_at) = (self.unneeded_files(), self.segment_deleted_at + REST_LASTS);
+            let unneeded = unneeded_files(&self.brokers);
+            let rested_at = self.segment_deleted_at + REST_LASTS;
             // Retention goes on without load, and the rest begins anew with each segment that it deletes.
             if unneeded.is_some() && rested_at > self.queue.now() {
                 return self.queue.schedule(rested_at, Event::Deadline { phase });
@@ -204,8 +229,7 @@ impl Simulation {
             self.oracle.require(unneeded.is_none(), "NothingLeftOver", || unneeded.unwrap_or_default());
             return self.stop_everybody();
         }
-        let mut waiting: Vec<String> =
-            self.clients.iter().filter(|client| !client.is_done()).map(|client| client.describe()).collect();
+        let mut waiting = self.clients.describe_unfinished();
         if phase == Phase::CatchUp {
             waiting.extend((0..self.options.groups.len()).map(|group| self.oracle.describe_group(group)));
             waiting.extend(

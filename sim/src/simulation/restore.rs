@@ -71,7 +71,7 @@ impl Simulation {
     pub(super) fn maybe_audit_restore(&mut self) {
         if let Some(origin) = &self.oracle.tiers.origin {
             self.clients.push(Box::new(RestoreAuditor::new(origin.logs.keys().copied().collect())));
-            self.set_alarm(self.clients.len() - 1, self.queue.now());
+            self.clients.set_alarm(self.clients.len() - 1, self.queue.now(), &mut self.queue);
         }
     }
 

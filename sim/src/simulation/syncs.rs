@@ -42,8 +42,9 @@ impl Simulation {
         if self.maybe_hang(index, shard, Inside::SyncEnds) {
             return;
         }
-        self.crash_copies(index, shard);
         let broker = &mut self.brokers[index];
+        self.crash_copies.judge(self.queue.now(), index, shard, broker, &mut self.oracle, &mut self.outcome);
+
         let Some(process) = &mut broker.process else { return };
         process.note_disk_progress();
         let lane = &mut process.shard(shard).lane;
@@ -64,8 +65,9 @@ impl Simulation {
         if self.maybe_hang(index, shard, Inside::TailSyncEnds(slot)) {
             return;
         }
-        self.crash_copies(index, shard);
         let broker = &mut self.brokers[index];
+        self.crash_copies.judge(self.queue.now(), index, shard, broker, &mut self.oracle, &mut self.outcome);
+
         let Some(process) = &mut broker.process else { return };
         process.note_disk_progress();
         let hosted = process.shard(shard);

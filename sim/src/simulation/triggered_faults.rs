@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use highwater_core::ids::ShardId;
 
-use super::crash_copies::SYNCS_AFTER_RARE_STEP;
+use super::checks::crash_copies::SYNCS_AFTER_RARE_STEP;
 use super::{Event, Simulation};
 use crate::clock::SimTime;
 use crate::disk::LogStep;

@@ -18,6 +18,22 @@ use crate::disk::{INJECTED, OUT_OF_DESCRIPTORS, SimDisk};
 use crate::simulation::Simulation;
 
 impl Simulation {
+    /// An operator rotates the master key, broker by broker as they restart. This begins once all have joined: the
+    /// controller does not wait for unknown brokers, and rejects a later one that has only the old key.
+    pub(super) fn maybe_give_new_master_key(&mut self, index: usize) {
+        let have_joined =
+            || self.oracle.newest_image().is_some_and(|image| image.brokers().count() == self.brokers.len());
+        if self.options.is_encrypted && have_joined() {
+            self.brokers[index].has_new_master_key = true;
+        }
+    }
+
+    /// Whether a broker has only the old master key and was unregistered while running, so that the rotation did not
+    /// wait for it.
+    pub(super) fn may_lack_master_key(&self, index: usize) -> bool {
+        !self.brokers[index].has_new_master_key && self.oracle.may_be_forgotten(index)
+    }
+
     /// Measures what a broker that is about to start has reserved.
     pub(super) fn note_reserved(&mut self, index: usize) {
         let broker = &mut self.brokers[index];

@@ -39,7 +39,7 @@ impl Simulation {
         let is_in_cluster = self.brokers.len() > 1;
         let broker = &mut self.brokers[index];
         if damage != WalDamage::FlushedWrite {
-            self.recovering.insert(index, Loss::Directory { epoch: self.oracle.epoch_of(index), was_voter: false });
+            self.budget.note_loss(index, Loss::Directory { epoch: self.oracle.epoch_of(index), was_voter: false });
             broker.intact_disk = Some(broker.disk.durable(self.damage_rng.clone()));
         }
         if damage == WalDamage::LastWrite {
@@ -110,6 +110,6 @@ impl Simulation {
         let hosted = image.partitions().filter(|(_, _, row)| row.replicas.contains(&id));
         let hosted: Vec<_> = hosted.map(|(topic, index, _)| PartitionId { topic: topic.id, index }).collect();
         let is_spare = hosted.into_iter().all(|partition| self.oracle.can_spare_replica(index, partition));
-        (refuses || is_spare) && self.is_nothing_lost()
+        (refuses || is_spare) && self.budget.is_nothing_lost(&self.brokers, &self.oracle)
     }
 }

@@ -9,22 +9,20 @@ use highwater_core::disk::LogPath;
 use highwater_core::log::Log;
 use highwater_core::partition::directory;
 
-use super::Simulation;
+use crate::broker::Broker;
 use crate::disk::SimDisk;
 
-impl Simulation {
-    /// Describes unneeded files, if a broker has any.
-    pub(super) fn unneeded_files(&self) -> Option<String> {
-        self.brokers.iter().enumerate().find_map(|(index, broker)| {
-            let logs = broker.process.iter().flat_map(|process| process.partitions());
-            let mut logs = logs.flat_map(|partitions| partitions.copies());
-            let found = broker.disk.undisturbed(|disk| {
-                let leftover = logs.find_map(|copy| left_over(disk, copy.log));
-                leftover.or_else(|| removed_directory(disk))
-            });
-            Some(format!("broker {} still has {}", index + 1, found?))
-        })
-    }
+/// Describes unneeded files, if a broker has any.
+pub fn unneeded_files(brokers: &[Broker]) -> Option<String> {
+    brokers.iter().enumerate().find_map(|(index, broker)| {
+        let logs = broker.process.iter().flat_map(|process| process.partitions());
+        let mut logs = logs.flat_map(|partitions| partitions.copies());
+        let found = broker.disk.undisturbed(|disk| {
+            let leftover = logs.find_map(|copy| left_over(disk, copy.log));
+            leftover.or_else(|| removed_directory(disk))
+        });
+        Some(format!("broker {} still has {}", index + 1, found?))
+    })
 }
 
 /// The surplus files in a log's directory.

@@ -16,17 +16,20 @@ use highwater_core::ids::{Offset, ShardId};
 use highwater_core::log::Log;
 use highwater_core::{Disk, Now};
 
-use super::Simulation;
+use crate::broker::Broker;
+use crate::clock::SimTime;
 use crate::disk::SimDisk;
 use crate::faults::Death;
-use crate::options::Stress;
+use crate::options::{Options, Stress};
+use crate::oracle::Oracle;
+use crate::report::Outcome;
 use crate::rng::{Concern, Stream};
 
 /// How often a log with unsynced changes is copied during a sync.
 const PER_MILLE: u32 = 150;
 
 /// After a rare step of one of its logs, a shard's logs are copied during each of this many syncs.
-pub(super) const SYNCS_AFTER_RARE_STEP: u32 = 3;
+pub const SYNCS_AFTER_RARE_STEP: u32 = 3;
 
 /// The crashes of such a sync. A power loss has many more outcomes than a kill.
 const DEATHS: [Death; 3] = [Death::Kill, Death::PowerLoss, Death::PowerLoss];
@@ -34,14 +37,32 @@ const DEATHS: [Death; 3] = [Death::Kill, Death::PowerLoss, Death::PowerLoss];
 /// The bytes of a batch's base offset and length.
 const BATCH_PREFIX_LEN: usize = 12;
 
-impl Simulation {
+/// Chooses the syncs during which copies of logs are crashed, and judges their recovery.
+pub struct CrashCopies {
+    is_enabled: bool,
+    rng: Stream,
+}
+
+impl CrashCopies {
+    pub fn new(seed: u64, options: &Options) -> Self {
+        let is_enabled = matches!(options.stress, Stress::Recycling | Stress::Truncations);
+        Self { is_enabled, rng: Stream::new(seed, Concern::Stress, 3) }
+    }
+
     /// Checks the logs of a shard whose sync is about to end, which is when most is unsynced.
-    pub(super) fn crash_copies(&mut self, index: usize, shard: ShardId) {
-        if !matches!(self.options.stress, Stress::Recycling | Stress::Truncations) {
+    pub fn judge(
+        &mut self,
+        now: SimTime,
+        index: usize,
+        shard: ShardId,
+        broker: &mut Broker,
+        oracle: &mut Oracle,
+        outcome: &mut Outcome,
+    ) {
+        if !self.is_enabled {
             return;
         }
-        let broker = &mut self.brokers[index];
-        let now = broker.now(self.queue.now());
+        let now = broker.now(now);
         let Some(process) = &mut broker.process else { return };
         let hosted = process.shard(shard);
         let deaths = match hosted.syncs_to_crash.checked_sub(1) {
@@ -49,7 +70,7 @@ impl Simulation {
                 hosted.syncs_to_crash = left;
                 &DEATHS[..]
             }
-            None if self.crash_rng.chance(PER_MILLE) => std::slice::from_ref(self.crash_rng.pick(&DEATHS)),
+            None if self.rng.chance(PER_MILLE) => std::slice::from_ref(self.rng.pick(&DEATHS)),
             None => return,
         };
         // A halted shard may have stopped halfway through a change.
@@ -59,11 +80,11 @@ impl Simulation {
         let is_at_risk = |log: &&Log| !log.config().compact && broker.disk.has_unsynced(log.dir());
         for log in partitions.copies().map(|view| view.log).filter(is_at_risk) {
             for death in deaths {
-                self.outcome.branch("copy of a log crashed");
-                let rng = Stream::new(self.crash_rng.bits(), Concern::Disk, 0);
+                outcome.branch("copy of a log crashed");
+                let rng = Stream::new(self.rng.bits(), Concern::Disk, 0);
                 if let Err(what) = crash_and_recover(log, broker.disk.fork(log.dir(), rng), *death, now) {
                     let witness = || format!("broker {}, {} after a {death:?} now: {what}", index + 1, log.dir());
-                    self.oracle.require(false, "RecoversAnyTime", witness);
+                    oracle.require(false, "RecoversAnyTime", witness);
                 }
             }
         }

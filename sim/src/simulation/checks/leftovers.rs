@@ -12,25 +12,22 @@ use highwater_core::ids::{BrokerId, PartitionId};
 use highwater_core::log::RecoveryPoints;
 use highwater_core::partition::directory;
 
-use super::Simulation;
+use crate::broker::Broker;
 use crate::disk::SimDisk;
-use crate::oracle::Violation;
+use crate::oracle::{Oracle, Violation};
 
-impl Simulation {
-    /// Judges what is on the disks when all brokers have stopped.
-    pub(super) fn judge_remains(&mut self) {
-        let Some(newest) = self.oracle.newest_image() else { return };
-        let known = self.brokers.iter().enumerate().filter(|(index, _)| !self.oracle.may_be_forgotten(*index));
-        for (index, broker) in known {
-            let id = BrokerId(index as i32 + 1);
-            let has_left =
-                |partition: &PartitionId| newest.partition(*partition).is_none_or(|row| !row.replicas.contains(&id));
-            if let Some(partition) = known_partitions(&mut broker.disk.clone()).into_iter().find(has_left) {
-                let witness = format!(
-                    "broker {id} keeps a directory of partition {partition}, which is no longer assigned to it"
-                );
-                return self.violate(Violation { property: "NothingLeftBehind", witness });
-            }
+/// Judges what is on the disks when all brokers have stopped.
+pub fn judge_remains(brokers: &[Broker], oracle: &mut Oracle) {
+    let Some(newest) = oracle.newest_image() else { return };
+    let known = brokers.iter().enumerate().filter(|(index, _)| !oracle.may_be_forgotten(*index));
+    for (index, broker) in known {
+        let id = BrokerId(index as i32 + 1);
+        let has_left =
+            |partition: &PartitionId| newest.partition(*partition).is_none_or(|row| !row.replicas.contains(&id));
+        if let Some(partition) = known_partitions(&mut broker.disk.clone()).into_iter().find(has_left) {
+            let witness =
+                format!("broker {id} keeps a directory of partition {partition}, which is no longer assigned to it");
+            return oracle.violate(Violation { property: "NothingLeftBehind", witness });
         }
     }
 }
