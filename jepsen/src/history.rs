@@ -48,7 +48,7 @@ number!(ProcessId, "A process: a client that does one thing after the other.");
 number!(KeyId, "A key: one partition of one topic. Groups, members and topics are numbered along with them.");
 number!(MessageId, "A value in its partition.");
 
-/// See the [module](self).
+/// The requests and responses of all clients, in real-time order.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     processes: Interner<Box<str>>,

@@ -1,6 +1,6 @@
 //! A small seeded random number generator (SplitMix64, Steele and others 2014).
 
-/// See the [module](self).
+/// A seeded SplitMix64 generator.
 #[derive(Clone, Debug)]
 pub struct Random(u64);
 

@@ -8,7 +8,7 @@ use highwater_core::remote::store::{NAMES_MAX, Operation, StoreError, StoreRespo
 
 use crate::clock::SimTime;
 
-/// See the [module](self).
+/// The objects in the simulated object store.
 #[derive(Clone, Debug, Default)]
 pub struct Bucket {
     objects: BTreeMap<String, Object>,

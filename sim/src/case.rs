@@ -19,7 +19,7 @@ use crate::trace::EventLog;
 pub use subject::{Subject, load};
 pub use text::ParseError;
 
-/// See the [module](self).
+/// A replayable run: its seed, overrides and fault schedule.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Case {
     /// Determines machines, topics, clients and their behaviour.

@@ -22,7 +22,7 @@ use std::process::ExitCode;
 use clap::Subcommand;
 use highwater_sim::report::count;
 
-/// See the [module](self).
+/// A subcommand of the simulator.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     Demo(demo::Demo),

@@ -17,7 +17,7 @@ use crate::clock::SimTime;
 use crate::oracle::Place;
 use crate::records::RecordId;
 
-/// See the [module](self).
+/// The recorder of client operations for the black-box checkers.
 #[derive(Debug, Default)]
 pub struct Notes(Option<Box<Book>>);
 

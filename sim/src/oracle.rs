@@ -110,7 +110,7 @@ pub struct Topic {
     insync_min: i16,
 }
 
-/// See the [module](self).
+/// The model of what was written, acknowledged and read, against which a run's properties are checked.
 #[derive(Debug)]
 pub struct Oracle {
     seed: u64,

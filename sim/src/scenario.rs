@@ -12,7 +12,7 @@ pub use crate::faults::{Fault, Target};
 use crate::options::Options;
 pub use named::NamedScenario;
 
-/// See the [module](self).
+/// A scripted run with a fixed cluster size and fault schedule.
 #[derive(Clone, Debug)]
 pub struct Scenario {
     brokers: usize,

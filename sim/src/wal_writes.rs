@@ -12,7 +12,7 @@ use crate::clock::SimTime;
 const NUMBER_AT: usize = 8;
 const FIRST_PATH_AT: usize = 39;
 
-/// See the [module](self).
+/// The durable and in-flight WAL writes of a broker's latest process.
 #[derive(Debug, Default)]
 pub struct WalWrites {
     /// The completed writes that no other has overwritten, the oldest first.

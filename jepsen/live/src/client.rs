@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout_at};
 /// The backoff after no broker was reachable.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
-/// See the [module](self).
+/// A blocking Kafka client with its own runtime.
 pub struct Client {
     runtime: Runtime,
     session: Session,

@@ -36,7 +36,7 @@ pub struct Program {
     pub bug: Option<&'static str>,
 }
 
-/// See the [module](self).
+/// The broker processes of a live run.
 pub struct Cluster {
     program: Program,
     folder: PathBuf,

@@ -25,7 +25,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The producer's delivery timeout.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// See the [module](self).
+/// The state that all clients of a live run share.
 pub struct RunContext {
     bootstrap: Vec<Address>,
     seed: u64,

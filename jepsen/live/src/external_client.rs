@@ -15,7 +15,7 @@ use crate::context::{PARTITIONS, QUEUE};
 /// How long a client may take to finish its open operations.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// See the [module](self).
+/// A client that runs as a separate program.
 pub struct ExternalClient {
     program: PathBuf,
     process: Child,

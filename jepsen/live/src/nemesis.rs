@@ -71,7 +71,7 @@ const REPLACE_BROKERS_MIN: usize = 3;
 /// How long the cluster may take to become fully replicated.
 const REPLICATED_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// See the [module](self).
+/// The fault injector of a live run.
 pub struct Nemesis<'a> {
     cluster: &'a mut Cluster,
     admin: Client,

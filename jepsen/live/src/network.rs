@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 
 use highwater_client_machine::Address;
 
-/// See the [module](self).
+/// The network between a live run's brokers and clients.
 pub enum Network {
     /// Ports of each broker: for clients, and for other brokers.
     Loopback(Vec<[u16; 2]>),

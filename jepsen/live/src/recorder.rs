@@ -10,7 +10,7 @@ use highwater_jepsen::{History, Report};
 
 use crate::context::monotonic;
 
-/// See the [module](self). Clones share one timeline.
+/// A recorder of the brokers' events. Clones share one timeline.
 #[derive(Clone)]
 pub struct Recorder {
     began: i64,

@@ -6,7 +6,7 @@
 
 use crate::history::{Detail, Entry, History, KeyId, MessageId, Operation, OperationId, Outcome};
 
-/// See the [module](self).
+/// The partitions' logs, as reconstructed from a history.
 pub(crate) struct Logs<'a> {
     pub history: &'a History,
     /// Each record at each of its offsets, in the order of partitions and offsets.

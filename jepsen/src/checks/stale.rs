@@ -39,7 +39,7 @@ struct Place {
     has_caught_up: bool,
 }
 
-/// See the [module](self).
+/// Measures the stale reads of a history.
 pub fn measure(logs: &Logs<'_>) -> Stale {
     let history = logs.history;
     let mut lags = Lags { history, known: known(history), stale: Stale::default(), worst: None };

@@ -5,7 +5,7 @@ use std::hash::{BuildHasher, Hash};
 use hashbrown::hash_table::{Entry, HashTable};
 use hashbrown::{DefaultHashBuilder, HashMap};
 
-/// See the [module](self). Numbers are given in the order in which things are first met.
+/// A table that numbers distinct items in the order of their first appearance.
 #[derive(Clone, Debug)]
 pub struct Interner<T> {
     items: Vec<T>,

@@ -14,7 +14,7 @@ pub(crate) struct Finding {
     reasons: Vec<String>,
 }
 
-/// See the [module](self). Counts all, keeps the first few of each kind.
+/// The findings of the checks: a count of all, and the first few of each kind.
 pub(crate) struct Findings<'a> {
     history: &'a History,
     /// By kind and, for allowed anomalies, by reason.

@@ -9,7 +9,7 @@ use crate::{Outcome, Record};
 /// The most records that wait.
 const RECORDS_MAX: usize = 16_384;
 
-/// See the [module](self).
+/// A bounded queue of the audit records that wait for the brokers.
 #[derive(Debug, Default)]
 pub(crate) struct Backlog {
     records: BTreeMap<u64, Record>,

@@ -25,7 +25,7 @@ const CALLERS_MAX: usize = 512;
 /// Stands for the values that a sum does not tell apart.
 const VARIOUS: &str = "*";
 
-/// See the [module](self).
+/// The counts of repeated rejections in the current period.
 #[derive(Debug, Default)]
 pub(crate) struct Summing {
     /// How much of its allowance each user has used.

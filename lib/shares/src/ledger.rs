@@ -7,7 +7,7 @@ use highwater_security::Principal;
 
 use crate::{Holder, Shares, with_reserve};
 
-/// See the [module](self).
+/// The holders of a pool and its waiters.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     limit: usize,

@@ -33,7 +33,7 @@ const PASSED_CHUNKS_KEPT: usize = 16;
 /// After this time, a chunk whose reader has not passed it is left to the kernel.
 const ABANDONED_AFTER: Duration = Duration::from_secs(5);
 
-/// See the [module](self).
+/// The read-ahead state of one shard's lagging readers.
 #[derive(Debug, Default)]
 pub(super) struct ReadAhead {
     ahead: BTreeMap<ChunkId, State>,

@@ -46,7 +46,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// The sweeps without an append after which headroom is released, as that of a closed segment.
 pub(super) const IDLE_SWEEPS_MAX: u32 = 10;
 
-/// See the [module](self). The locks are taken in the order of the fields.
+/// The preallocated space of one file. The locks are taken in the order of the fields.
 #[derive(Debug)]
 pub(super) struct Allocation {
     descriptor: Arc<Descriptor>,

@@ -21,7 +21,7 @@ const FREE_SPACE_PARTS: u64 = 32;
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// See the [module](self).
+/// The budget and the threads for a broker's preallocated disk space.
 #[derive(Debug)]
 pub(super) struct Preallocator {
     root: PathBuf,

@@ -37,7 +37,7 @@ const REMEMBERED_MAX: usize = 10_000;
 /// The most requests of one user or address that wait for a check, or for the delay after a failed one.
 const CHECKS_MAX: usize = 256;
 
-/// See the [module](self).
+/// The authenticator of HTTP callers, with a cache of verified credentials.
 pub(super) struct Authenticator {
     config: Arc<BrokerConfig>,
     images: Images,

@@ -21,7 +21,7 @@ pub(super) struct Brokers {
     pub(super) log: Logger,
 }
 
-/// See the [module](self).
+/// The connections from one service's client to the brokers.
 pub(super) struct Connections {
     brokers: Brokers,
     peers: PeerConnections,

@@ -33,7 +33,7 @@ const PATH: &str = "/console/api/oidc";
 const CALLS_MAX: usize = 8;
 const WAITING_MAX: usize = 128;
 
-/// See the [module](self).
+/// The broker's side of the console's OpenID Connect sign-in.
 pub(super) struct SignIn {
     provider: Arc<Provider>,
     calling: Shares,

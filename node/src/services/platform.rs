@@ -46,7 +46,7 @@ const MEMBER_REQUESTS_MAX: usize = 16;
 /// The mechanisms that a member can use, the best first.
 const MECHANISMS: [Mechanism; 3] = [Mechanism::Scram(Hash::Sha512), Mechanism::Scram(Hash::Sha256), Mechanism::Plain];
 
-/// See the [module](self).
+/// The API through which Connect workers and SQL servers join the cluster and are found.
 pub(super) struct PlatformApi {
     host: Rc<dyn Host>,
     directory: Directory,

@@ -4,7 +4,7 @@ use std::pin::Pin;
 
 use tokio::time::{Instant, Sleep};
 
-/// See the [module](self).
+/// A reusable timer for a shard's loop.
 #[derive(Default)]
 pub struct Alarm(Option<(Instant, Pin<Box<Sleep>>)>);
 

@@ -14,7 +14,7 @@ use crate::session::Lease;
 /// The result of a handler.
 pub(crate) type Outcome = Result<Response, Failure>;
 
-/// See the [module](self).
+/// A routed HTTP request, with what its handler needs.
 pub(crate) struct Call {
     pub(crate) proxy: Rc<Proxy>,
     pub(crate) request: Request,

@@ -28,7 +28,7 @@ pub(crate) const FETCHES_MAX: usize = 96;
 /// The longest wait for memory or for a worker.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// See the [module](self).
+/// The memory budgets for records, one for each stage.
 pub(crate) struct Memory {
     /// A permit for each of [`FETCHES_MAX`].
     pub(crate) fetch_slots: Shares,

@@ -28,7 +28,7 @@ const LIGHT_BYTES_MAX: usize = 128 << 10;
 /// How long a request works on the proxy's thread before the others get a turn.
 const TIME_SLICE: Duration = Duration::from_millis(1);
 
-/// See the [module](self).
+/// The queues of slow jobs that run off the proxy's thread.
 #[derive(Clone)]
 pub(crate) struct Workers {
     host: Rc<dyn Host>,

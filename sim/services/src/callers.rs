@@ -75,7 +75,7 @@ pub struct Serving {
     pub believes_it_leads: bool,
 }
 
-/// See the [module](self).
+/// The simulated callers of the schema registry, with the checks of their responses.
 pub struct Callers {
     /// In a failover run, callers do not wait for responses.
     failover: Option<Failover>,

@@ -42,7 +42,7 @@ const RUNS_PER_CHECK: u32 = 32;
 /// A connector's name, and the number if the job is a task.
 type Job = (String, Option<u32>);
 
-/// See the [module](self).
+/// A simulated Connect cluster of three workers.
 pub struct Workers {
     machines: Vec<Machine>,
     world: World,

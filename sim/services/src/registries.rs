@@ -23,7 +23,7 @@ const STREAM: u64 = 60_000;
 /// The longest job, in microseconds.
 const JOB_US_MAX: u64 = 200_000;
 
-/// See the [module](self).
+/// The schema registries of all simulated brokers.
 pub struct Registries {
     /// By broker.
     running: Vec<Option<Running>>,

@@ -2,7 +2,7 @@
 
 use super::{Client, ClientEvent, Context};
 
-/// See the [module](self).
+/// A placeholder for a client that a case leaves out.
 #[derive(Debug)]
 pub struct Absent;
 

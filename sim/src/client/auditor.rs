@@ -16,7 +16,7 @@ use super::{Client, ClientEvent, Context};
 use crate::oracle::Place;
 use crate::rng::{Concern, Stream};
 
-/// See the [module](self).
+/// A client that reads back all records and committed offsets after the heal.
 #[derive(Debug)]
 pub struct Auditor {
     links: Links<About>,

@@ -15,7 +15,7 @@ use crate::options::ConsumerOptions;
 use crate::oracle::Place;
 use crate::rng::{Concern, Stream};
 
-/// See the [module](self).
+/// A simulated consumer without a group.
 #[derive(Debug)]
 pub struct Consumer {
     options: ConsumerOptions,

@@ -10,7 +10,7 @@ use crate::clock::SimTime;
 use crate::options::Options;
 use crate::rng::{Concern, Stream};
 
-/// See the [module](self).
+/// A client that uses up one broker's connection limit.
 #[derive(Debug)]
 pub struct ConnectionFlood {
     broker: usize,

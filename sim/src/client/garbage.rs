@@ -8,7 +8,7 @@ use super::{Client, ClientEvent, Context};
 use crate::options::Range;
 use crate::rng::{Concern, Stream};
 
-/// See the [module](self).
+/// A client that sends malformed requests.
 #[derive(Debug)]
 pub struct Garbage {
     rng: Stream,

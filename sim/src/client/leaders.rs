@@ -14,7 +14,7 @@ use crate::clock::SimTime;
 use crate::oracle::{Oracle, Place};
 use crate::rng::{Concern, Stream};
 
-/// See the [module](self).
+/// One client's cache of partition leaders.
 #[derive(Debug)]
 pub struct Leaders {
     brokers: usize,

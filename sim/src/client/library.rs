@@ -28,7 +28,7 @@ const RESTARTS_WITHIN_MS: u64 = 2_000;
 /// How often it checks for unread records once producers have stopped.
 const LOOKS_EVERY: Duration = Duration::from_millis(100);
 
-/// See the [module](self).
+/// A group member that runs on Highwater's own client.
 #[derive(Debug)]
 pub struct LibraryMember {
     name: String,

@@ -13,7 +13,7 @@ use super::{Action, ClientEvent, Context};
 use crate::clock::SimTime;
 use crate::rng::Stream;
 
-/// See the [module](self).
+/// A simulated process that runs Highwater's own client.
 #[derive(Debug)]
 pub struct Process {
     library: Library,

@@ -29,7 +29,7 @@ use crate::records::{RecordId, Sent};
 use crate::report::PRODUCED;
 use crate::rng::{Concern, Stream};
 
-/// See the [module](self).
+/// A simulated producer, with or without idempotence.
 #[derive(Debug)]
 pub struct Producer {
     options: ProducerOptions,

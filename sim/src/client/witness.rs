@@ -14,7 +14,7 @@ use super::{Client, ClientEvent, Context};
 use crate::options::TOPIC_IDS_VERSION;
 use crate::oracle::Place;
 
-/// See the [module](self).
+/// A client that probes availability by writing to every partition that must be writable.
 #[derive(Debug)]
 pub struct Witness {
     writer: usize,

@@ -24,7 +24,7 @@ use crate::options::TOPIC_IDS_VERSION;
 use crate::oracle::{Oracle, Place};
 use crate::rng::{Concern, Stream};
 
-/// See the [module](self).
+/// A client that sends requests with an identity that has been fenced.
 #[derive(Debug)]
 pub struct Zombie {
     writer: usize,

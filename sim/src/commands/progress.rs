@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use highwater_sim::options::Variation;
 use highwater_sim::report::{Outcome, Summary, how_to_replay};
 
-/// See the [module](self).
+/// The progress output of a run over many seeds.
 pub struct Progress<'a> {
     began: Instant,
     reported: Instant,

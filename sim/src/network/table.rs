@@ -6,7 +6,7 @@ use highwater_core::ids::ConnectionId;
 
 use super::Connection;
 
-/// See the [module](self).
+/// The open connections, indexed by id.
 #[derive(Debug, Default)]
 pub(super) struct ConnectionTable {
     by_id: Vec<Option<Box<Connection>>>,

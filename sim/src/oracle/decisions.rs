@@ -17,7 +17,7 @@ use highwater_core::partition::ReplicaView;
 
 use super::Violation;
 
-/// See the [module](self).
+/// The checker of the controller's individual decisions.
 #[derive(Debug, Default)]
 pub struct Decisions {
     /// Every new member that was ever proposed, with its broker epoch.

@@ -35,7 +35,7 @@ pub const TOPICS: [&str; 3] = [LEDGER, BALANCES, COPIES];
 /// The group that copies the ledger.
 pub const COPIERS: &str = "copiers";
 
-/// See the [module](self).
+/// The outcomes of transactions, against which `read_committed` reads are checked.
 #[derive(Debug, Default)]
 pub struct Ledger {
     transactions: Vec<Transaction>,

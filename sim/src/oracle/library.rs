@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Place, Violation};
 
-/// See the [module](self).
+/// The progress of the group whose members use Highwater's own client.
 #[derive(Debug, Default)]
 pub struct LibraryGroup {
     processed: BTreeMap<Place, BTreeSet<i64>>,

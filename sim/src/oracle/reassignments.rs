@@ -13,7 +13,7 @@ use highwater_core::metadata::{Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 
 use super::{Oracle, Violation};
 
-/// See the [module](self).
+/// The requested reassignments, against which the final placement is checked.
 #[derive(Debug, Default)]
 pub struct Reassignments {
     requested: BTreeMap<PartitionId, Requested>,

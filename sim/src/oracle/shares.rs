@@ -43,7 +43,7 @@ pub const JOBS: &str = "jobs";
 /// Their dead-letter topic.
 pub const LETTERS: &str = "dlq.jobs";
 
-/// See the [module](self).
+/// The checker of share groups' deliveries and acknowledgements.
 #[derive(Debug, Default)]
 pub struct ShareGroupOracle {
     groups: Vec<ShareGroupOptions>,

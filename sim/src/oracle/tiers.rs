@@ -42,7 +42,7 @@ use crate::bucket::Bucket;
 use crate::clock::SimTime;
 use crate::disk::SimDisk;
 
-/// See the [module](self).
+/// The simulated bucket, with the state for checking tiered storage.
 #[derive(Debug, Default)]
 pub struct Tiers {
     /// The store's objects.

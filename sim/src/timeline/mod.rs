@@ -31,7 +31,7 @@ use names::Names;
 use replicas::Replicas;
 use requests::Requests;
 
-/// See the [module](self).
+/// The recorder of a run's timeline.
 #[derive(Debug)]
 pub struct Recorder {
     timeline: Timeline,

@@ -44,7 +44,7 @@ const SYNC_MAX: Duration = Duration::from_millis(5);
 /// In this time a broker has stopped that was asked to.
 const STOPS_WITHIN: Duration = Duration::from_secs(31);
 
-/// See the [module](self).
+/// The simulated machines of all brokers.
 pub struct Cluster(Vec<Machine>);
 
 struct Machine {

@@ -23,7 +23,7 @@ pub struct Edge {
     pub kind: Kinds,
 }
 
-/// See the [module](self).
+/// The graph of which operations must precede which.
 pub struct Graph<'a> {
     logs: &'a Logs<'a>,
     /// Edges between operations that follow from records, and the index of each operation's first edge.

@@ -17,7 +17,7 @@ const HALF_CLOSE_GRACE: Duration = Duration::from_millis(500);
 /// How often the socket is checked after that. Pipelined input keeps it readable, so its end cannot be awaited.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// See the [module](self). Dropping it closes the connection.
+/// A client's TCP socket. Dropping it closes the connection.
 pub(crate) struct Socket(Rc<RefCell<TcpStream>>);
 
 /// Notices that a client has closed a [`Socket`].

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::Failure;
 use crate::slots::{EVICTION_INTERVAL, Slot, evict_oldest};
 
-/// See the [module](self).
+/// The connection slots of authenticated users.
 pub(crate) struct UserSlots {
     shares: Shares,
     taken: RefCell<Vec<Weak<Slot>>>,

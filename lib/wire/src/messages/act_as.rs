@@ -3,7 +3,7 @@
 
 use crate::Message;
 
-/// The user. See the [module](self).
+/// A node's request to continue its connection as a user.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct ActAsRequest {

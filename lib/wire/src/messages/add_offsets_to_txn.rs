@@ -4,7 +4,7 @@
 
 use crate::Message;
 
-/// The request. See the [module](self).
+/// A request to add a group's offsets partition to a transaction.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=4, flexible = 3..)]
 pub struct AddOffsetsToTxnRequest {

@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use crate::Message;
 
-/// The node to admit. See the [module](self).
+/// A request to add a node's key to the cluster's roster.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct AdmitNodeRequest {

@@ -4,7 +4,7 @@
 
 use crate::Message;
 
-/// Who asks. See the [module](self).
+/// A broker's request for more producer ids.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct AllocateProducerIdsRequest {

@@ -5,7 +5,7 @@
 use super::describe_client_quotas::EntityData;
 use crate::{Message, Part};
 
-/// The request. See the [module](self).
+/// A request to set or remove client quotas.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1, flexible = 1..)]
 pub struct AlterClientQuotasRequest {

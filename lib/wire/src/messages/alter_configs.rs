@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// The request. See the [module](self).
+/// A request to replace the configuration of topics or brokers.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=2, flexible = 2..)]
 pub struct AlterConfigsRequest {

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part, Uuid};
 
-/// What a leader asks for. See the [module](self).
+/// A leader's request to change the ISR of its partitions.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 2..=3, flexible = 0..)]
 pub struct AlterPartitionRequest {

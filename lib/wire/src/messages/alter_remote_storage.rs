@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::Message;
 
-/// See the [module](self).
+/// A broker's request to commit its changes to tiered storage.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct AlterRemoteStorageRequest {

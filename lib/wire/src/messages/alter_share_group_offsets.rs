@@ -4,7 +4,7 @@
 
 use crate::{Message, Part, Uuid};
 
-/// The request. See the [module](self).
+/// A request to reset a share group's start offsets.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct AlterShareGroupOffsetsRequest {

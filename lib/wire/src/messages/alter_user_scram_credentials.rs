@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::{Message, Part};
 
-/// The request. See the [module](self).
+/// A request to set or delete users' SCRAM credentials.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct AlterUserScramCredentialsRequest {

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// The request. See the [module](self).
+/// A request for the APIs, versions and features that a broker supports.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=5, flexible = 3..)]
 pub struct ApiVersionsRequest {

@@ -4,7 +4,7 @@
 
 use crate::{Message, Uuid};
 
-/// What a broker says. See the [module](self).
+/// A broker's heartbeat to the controller.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=2, flexible = 0..)]
 pub struct BrokerHeartbeatRequest {

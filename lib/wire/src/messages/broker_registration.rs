@@ -4,7 +4,7 @@
 
 use crate::{Message, Part, Uuid};
 
-/// What a broker says of itself. See the [module](self).
+/// A starting broker's request to register with the controller.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=4, flexible = 0..)]
 pub struct BrokerRegistrationRequest {

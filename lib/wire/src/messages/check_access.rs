@@ -5,7 +5,7 @@
 
 use crate::{Message, Part};
 
-/// The request. See the [module](self).
+/// A request to check which of some operations a user may perform.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct CheckAccessRequest {

@@ -5,7 +5,7 @@
 use crate::describe_groups::LastRebalance;
 use crate::{Message, Part, Uuid};
 
-/// The request. See the [module](self).
+/// A request to describe consumer groups and their members.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1, flexible = 0..)]
 pub struct ConsumerGroupDescribeRequest {

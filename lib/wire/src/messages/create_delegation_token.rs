@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::{Message, Part};
 
-/// The request. See the [module](self).
+/// A request to create a delegation token.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=3, flexible = 2..)]
 pub struct CreateDelegationTokenRequest {

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// The request. See the [module](self).
+/// A request to add partitions to topics.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=3, flexible = 2..)]
 pub struct CreatePartitionsRequest {

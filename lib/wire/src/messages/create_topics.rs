@@ -4,7 +4,7 @@
 
 use crate::{Message, Part, Uuid};
 
-/// The request. See the [module](self).
+/// A request to create topics.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 2..=7, flexible = 5..)]
 pub struct CreateTopicsRequest {

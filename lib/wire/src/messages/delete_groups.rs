@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// The request. See the [module](self).
+/// A request to delete empty groups and their offsets.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=3, flexible = 2..)]
 pub struct DeleteGroupsRequest {

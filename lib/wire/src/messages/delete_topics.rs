@@ -4,7 +4,7 @@
 
 use crate::{Message, Part, Uuid};
 
-/// The request. See the [module](self).
+/// A request to delete topics, by name or by id.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=6, flexible = 4..)]
 pub struct DeleteTopicsRequest {

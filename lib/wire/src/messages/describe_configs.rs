@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// The request. See the [module](self).
+/// A request for the configuration of topics or brokers.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=4, flexible = 4..)]
 pub struct DescribeConfigsRequest {

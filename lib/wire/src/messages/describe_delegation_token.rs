@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::create_delegation_token::TokenPrincipal;
 use crate::{Message, Part};
 
-/// The request. See the [module](self).
+/// A request to list delegation tokens.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=3, flexible = 2..)]
 pub struct DescribeDelegationTokenRequest {

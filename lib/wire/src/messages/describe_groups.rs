@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::{Message, Part};
 
-/// The request. See the [module](self).
+/// A request to describe classic groups and their members.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=6, flexible = 5..)]
 pub struct DescribeGroupsRequest {

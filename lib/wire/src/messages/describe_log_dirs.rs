@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// The request. See the [module](self).
+/// A request for the disk usage of a broker's partitions.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=5, flexible = 2..)]
 pub struct DescribeLogDirsRequest {

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// The request. See the [module](self).
+/// A request for the producer state of partitions.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct DescribeProducersRequest {

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part, Uuid};
 
-/// The request. See the [module](self).
+/// A request for the start offsets and the lag of share groups.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1, flexible = 0..)]
 pub struct DescribeShareGroupOffsetsRequest {

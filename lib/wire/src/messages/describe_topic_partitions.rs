@@ -4,7 +4,7 @@
 
 use crate::{Message, Part, Uuid};
 
-/// The request. See the [module](self).
+/// A request for one page of topics and their partitions.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct DescribeTopicPartitionsRequest {

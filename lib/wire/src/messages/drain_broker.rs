@@ -3,7 +3,7 @@
 
 use crate::Message;
 
-/// The request. See the [module](self).
+/// A request to start or cancel the draining of a broker.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct DrainBrokerRequest {

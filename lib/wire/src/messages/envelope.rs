@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::Message;
 
-/// What is forwarded. See the [module](self).
+/// A client's request, wrapped by the broker that forwards it to the controller.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct EnvelopeRequest {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::Message;
 
-/// The request. See the [module](self).
+/// A request to expire a delegation token.
 #[derive(Message, Clone, PartialEq)]
 #[message(versions = 1..=2, flexible = 2..)]
 pub struct ExpireDelegationTokenRequest {

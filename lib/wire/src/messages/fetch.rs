@@ -5,7 +5,7 @@
 
 use crate::{Message, Part, Records, Uuid};
 
-/// The request. See the [module](self).
+/// A consumer's or a follower's request for records.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 4..=18, flexible = 12..)]
 pub struct FetchRequest {

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// The request. See the [module](self).
+/// A request for the coordinators of groups or transactional ids.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=6, flexible = 3..)]
 pub struct FindCoordinatorRequest {

@@ -4,7 +4,7 @@
 
 use crate::Message;
 
-/// The request. See the [module](self).
+/// The heartbeat of a classic group's member.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=4, flexible = 4..)]
 pub struct HeartbeatRequest {

@@ -4,7 +4,7 @@
 
 use crate::Message;
 
-/// The request. See the [module](self).
+/// A producer's request for its id and epoch.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=5, flexible = 2..)]
 pub struct InitProducerIdRequest {

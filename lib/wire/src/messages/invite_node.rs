@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::Message;
 
-/// The request. See the [module](self).
+/// A request to create an invitation for a new node.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct InviteNodeRequest {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::{Message, Part};
 
-/// The request. See the [module](self).
+/// A request to join the next generation of a classic group.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=9, flexible = 6..)]
 pub struct JoinGroupRequest {

@@ -3,7 +3,7 @@
 
 use crate::{Message, Uuid};
 
-/// The joining node. See the [module](self).
+/// A node's request to join the metadata quorum.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct JoinQuorumRequest {

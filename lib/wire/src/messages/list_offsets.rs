@@ -8,7 +8,7 @@ use crate::{Message, Part};
 /// followers that it still leads. The request must name a single partition.
 pub const CONFIRMED_LATEST: i64 = -1000;
 
-/// The request. See the [module](self).
+/// A request to look up offsets by timestamp.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=11, flexible = 6..)]
 pub struct ListOffsetsRequest {

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part, Uuid};
 
-/// The request. See the [module](self).
+/// A request for the metadata of brokers, topics and partitions.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=13, flexible = 9..)]
 pub struct MetadataRequest {

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part, Uuid};
 
-/// The request. See the [module](self).
+/// A request to commit a group's offsets.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 2..=10, flexible = 8..)]
 pub struct OffsetCommitRequest {

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// The request. See the [module](self).
+/// A request to delete some of a group's committed offsets.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0)]
 pub struct OffsetDeleteRequest {

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part, Uuid};
 
-/// The request. See the [module](self).
+/// A request for the committed offsets of groups.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=10, flexible = 6..)]
 pub struct OffsetFetchRequest {

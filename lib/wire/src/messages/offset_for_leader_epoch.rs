@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// The request. See the [module](self).
+/// A request for the end offsets of leader epochs.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 2..=4, flexible = 4..)]
 pub struct OffsetForLeaderEpochRequest {

@@ -3,7 +3,7 @@
 
 use crate::{Message, Part};
 
-/// The asking node. See the [module](self).
+/// A node's request for another node's identity and view of its cluster.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct ProbeNodeRequest {

@@ -10,7 +10,7 @@ use crate::{Message, Part, Records, Uuid};
 /// know it return INVALID_REQUIRED_ACKS, so none can ignore the condition.
 pub const ACKS_ALL_AT_BASE_OFFSET: i16 = -1000;
 
-/// The request. See the [module](self).
+/// A request to append records to partitions.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 3..=13, flexible = 9..)]
 pub struct ProduceRequest {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::Message;
 
-/// A batch of messages, oldest first. See the [module](self).
+/// A batch of Raft messages for one member of the quorum, oldest first.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct RaftMessagesRequest {

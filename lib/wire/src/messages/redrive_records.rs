@@ -6,7 +6,7 @@ use crate::{Message, Uuid};
 /// The most offsets in one request.
 pub const OFFSETS_MAX: usize = 1000;
 
-/// The request. See the [module](self).
+/// A request to make finished records available to a share group again.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct RedriveRecordsRequest {

@@ -4,7 +4,7 @@
 
 use crate::{Message, Uuid};
 
-/// The request. See the [module](self).
+/// A request to remove a voter from the metadata quorum.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct RemoveRaftVoterRequest {

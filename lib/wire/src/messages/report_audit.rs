@@ -4,7 +4,7 @@
 
 use crate::Message;
 
-/// The request. See the [module](self).
+/// A service's request to add records to the audit log.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct ReportAuditRequest {

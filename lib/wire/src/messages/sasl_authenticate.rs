@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::Message;
 
-/// The request. See the [module](self).
+/// One message of a client in a SASL authentication.
 #[derive(Message, Clone, PartialEq)]
 #[message(versions = 0..=2, flexible = 2..)]
 pub struct SaslAuthenticateRequest {

@@ -5,7 +5,7 @@
 
 use crate::Message;
 
-/// The request. See the [module](self).
+/// A request to select the SASL mechanism.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=1)]
 pub struct SaslHandshakeRequest {

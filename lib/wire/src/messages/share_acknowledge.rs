@@ -4,7 +4,7 @@
 
 use crate::{Message, Part, Uuid};
 
-/// The request. See the [module](self).
+/// A share consumer's request to acknowledge records.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=2, flexible = 0..)]
 pub struct ShareAcknowledgeRequest {

@@ -5,7 +5,7 @@
 pub use super::share_acknowledge::{AcknowledgementBatch, LeaderIdAndEpoch, NodeEndpoint};
 use crate::{Message, Part, Records, Uuid};
 
-/// The request. See the [module](self).
+/// A share consumer's request to acquire records and acknowledge earlier ones.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=2, flexible = 0..)]
 pub struct ShareFetchRequest {

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part, Uuid};
 
-/// The request. See the [module](self).
+/// A request to describe share groups and their members.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=1, flexible = 0..)]
 pub struct ShareGroupDescribeRequest {

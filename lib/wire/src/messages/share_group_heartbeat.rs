@@ -5,7 +5,7 @@
 pub use super::consumer_group_heartbeat::{Assignment, TopicPartitions};
 use crate::Message;
 
-/// The request. See the [module](self).
+/// The heartbeat with which a member joins, stays in or leaves a share group.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=1, flexible = 0..)]
 pub struct ShareGroupHeartbeatRequest {

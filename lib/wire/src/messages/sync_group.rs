@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::{Message, Part};
 
-/// The request. See the [module](self).
+/// A classic group member's request for its assignment. The leader's request has those of all members.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=5, flexible = 4..)]
 pub struct SyncGroupRequest {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::Message;
 
-/// See the [module](self).
+/// A request to perform one step of a restore point.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=0, flexible = 0..)]
 pub struct TakeRestorePointRequest {

@@ -4,7 +4,7 @@
 
 use crate::{Message, Part, Uuid};
 
-/// The request. See the [module](self).
+/// A request to commit a group's offsets in a transaction.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 0..=6, flexible = 3..)]
 pub struct TxnOffsetCommitRequest {

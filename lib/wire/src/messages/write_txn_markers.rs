@@ -4,7 +4,7 @@
 
 use crate::{Message, Part};
 
-/// The request. See the [module](self).
+/// A request to write commit or abort markers to partitions.
 #[derive(Message, Clone, Debug, PartialEq)]
 #[message(versions = 1..=2, flexible = 1..)]
 pub struct WriteTxnMarkersRequest {

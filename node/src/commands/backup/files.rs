@@ -24,7 +24,7 @@ pub const PRIVATE_FILE: u32 = 0o600;
 /// The mode of new directories.
 pub const PRIVATE_DIRECTORY: u32 = 0o700;
 
-/// See the [module](self).
+/// A disk of plain system calls, which can read the directory of a running broker.
 #[derive(Debug)]
 pub struct PlainDisk {
     root: PathBuf,

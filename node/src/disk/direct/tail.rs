@@ -28,7 +28,7 @@ use crate::disk::OpenFile;
 /// Pieces of memory that one read gets.
 const PIECES_MAX: usize = 64;
 
-/// See the [module](self).
+/// The directly appended end of a file that is still in memory.
 #[derive(Debug, Default)]
 pub struct DirectTail {
     /// Held while the file is written or trimmed.

@@ -17,7 +17,7 @@ use crate::shard::Images;
 
 const PREFIX: &str = "service:";
 
-/// See the [module](self). Clones share their cache.
+/// The directory of a cluster's services, read from its ACLs. Clones share their cache.
 #[derive(Clone)]
 pub(in crate::services) struct Directory {
     images: Images,

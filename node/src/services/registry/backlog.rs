@@ -13,7 +13,7 @@ const BYTES_MAX: usize = 128 << 20;
 /// What a waiting batch takes beside its own bytes, roughly.
 const OVERHEAD_BYTES: usize = 1024;
 
-/// See the [module](self).
+/// The queue of batches that wait for the registry's thread.
 pub(super) struct Backlog {
     arriving: ValidationRequests,
     data_shards: Vec<InboxSender>,

@@ -24,7 +24,7 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
 const CREATE_TIMEOUT_MS: i32 = 10_000;
 
-/// See the [module](self).
+/// A worker's admin client, which retries transient errors.
 pub(crate) struct Admin {
     pub host: Rc<dyn Host>,
     pub session: Session,

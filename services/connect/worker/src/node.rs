@@ -19,7 +19,7 @@ use crate::{Host, Level, Scope, Settings};
 /// The name of the logger that applies where a connector has no level of its own.
 pub(crate) const ROOT_LOGGER: &str = "root";
 
-/// See the [module](self).
+/// The state that all parts of one worker share.
 pub(crate) struct Node {
     pub host: Rc<dyn Host>,
     pub settings: Arc<Settings>,

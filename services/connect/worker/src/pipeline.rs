@@ -33,7 +33,7 @@ const VERBATIM_PREFIX: &str = "__highwater.";
 const REPLACEMENT_HEADER: &str = "__highwater.replace";
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(300);
 
-/// See the [module](self).
+/// One task's transforms, converters and error policy.
 pub(crate) struct Pipeline {
     steps: Vec<Step>,
     key: Instance<dyn Converter>,

@@ -24,7 +24,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 const BACKOFF: Duration = Duration::from_millis(10);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
 
-/// See the [module](self).
+/// A registry's connections to brokers, with at most one request in flight.
 pub(super) struct Link {
     network: Network<()>,
     out: Outbox,

@@ -20,7 +20,7 @@ const INLINE_TEXT_BYTES_MAX: usize = 32 << 10;
 /// How long a call may take, including its jobs.
 const SLOW_CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// See the [module](self).
+/// An API call that waits for its response.
 pub(super) struct Pending {
     pub(super) id: RequestId,
     /// The call's position in the order of arrival.

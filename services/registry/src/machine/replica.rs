@@ -23,7 +23,7 @@ const APPEND_HEADER: &str = "highwater.append";
 /// A registry that was cut off for less than this never reads the topic again, however soon tombstones expire.
 const ABSENCE_MIN: Duration = Duration::from_secs(60);
 
-/// See the [module](self).
+/// A registry's copy of `_schemas`, and its position in that topic.
 pub(super) struct Replica {
     topic: Option<TopicId>,
     /// A job shares it, so the first record that arrives during a job copies the indexes.

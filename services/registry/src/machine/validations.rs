@@ -19,7 +19,7 @@ const WAITING_BYTES_MAX: usize = 256 << 20;
 /// What a waiting batch takes beside its own bytes, roughly.
 const OVERHEAD_BYTES: usize = 1024;
 
-/// See the [module](self).
+/// The produced batches that wait for the registry to validate them.
 #[derive(Default)]
 pub(super) struct Validations {
     /// Oldest first, and numbered together with the calls.

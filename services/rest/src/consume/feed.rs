@@ -37,7 +37,7 @@ const FETCH_WAIT: Duration = Duration::from_millis(250);
 /// How soon a group's leader notices new topics and partitions.
 const METADATA_AGE_MAX: Duration = Duration::from_secs(5);
 
-/// See the [module](self). It serves one assignment, or one membership of a group.
+/// A consumer instance's fetched records and positions, for one assignment or one membership of a group.
 pub(super) struct Feed {
     fetcher: Fetcher,
     reset: Boundary,

@@ -63,7 +63,7 @@ pub(super) enum Action {
     SeekTo(Boundary, Partitions),
 }
 
-/// See the [module](self).
+/// One consumer instance, which serves its requests one at a time.
 pub(super) struct Instance {
     cluster: Cluster,
     group: String,

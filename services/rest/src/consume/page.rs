@@ -12,7 +12,7 @@ const RESPONSE_BYTES_MAX: usize = 4 << 20;
 /// The most bytes of a row's names, numbers and punctuation.
 const ROW_FRAME_BYTES: usize = 128;
 
-/// See the [module](self).
+/// A response with records, as a JSON array within the memory budget.
 #[derive(Default)]
 pub(super) struct Page {
     /// The array without its closing bracket; empty without a row.

@@ -19,7 +19,7 @@ const ENCODER_AGE_MAX: Duration = Duration::from_secs(60);
 /// How long the failure to find a schema is kept.
 const FAILURE_AGE_MAX: Duration = Duration::from_secs(1);
 
-/// See the [module](self).
+/// A cache of one request's encoders.
 #[derive(Default)]
 pub(super) struct Encoders(BTreeMap<(Part, SchemaChoice), Cached>);
 

@@ -10,7 +10,7 @@ use crate::failure::Failure;
 const OBJECT_BYTES_MAX: usize = 4 << 20;
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
-/// See the [module](self). It must not be used after a failure.
+/// A splitter of a body into consecutive JSON objects. It must not be used after a failure.
 #[derive(Default)]
 pub(super) struct Objects {
     /// What is not scanned yet of the last chunk.

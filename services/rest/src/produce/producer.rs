@@ -24,7 +24,7 @@ const HEADER_COST: usize = 64;
 /// The most bytes of a record's error message, which may quote the record.
 const MESSAGE_BYTES_MAX: usize = 1000;
 
-/// See the [module](self). `T` is what the handler keeps about a record.
+/// The producer of one request's records. `T` is what the handler keeps about a record.
 pub(super) struct Producer<T> {
     session: Lease,
     topic: String,

@@ -85,7 +85,7 @@ pub trait Folders {
     fn retain(&self, is_kept: &dyn Fn(&str) -> bool);
 }
 
-/// See the [crate](self).
+/// The state machine for a SQL server's command log and persistent queries.
 pub struct Node {
     config: Config,
     log: CommandLog,

@@ -32,7 +32,7 @@ const FAILURES_MAX: u64 = 10;
 /// Each thread of queries waits for one inquiry at most.
 const INQUIRIES_MAX: usize = 256;
 
-/// See the [module](self).
+/// The thread that checks the permissions of the queries' owners.
 pub(super) struct Guard {
     pub identity: Identity,
     /// Whether callers authenticate, and so expect their queries to be checked.

@@ -31,7 +31,7 @@ pub(super) struct Setup {
     plant: Option<Bug>,
 }
 
-/// See the [module](self).
+/// The Connect worker on one broker's machine, across its restarts.
 pub(super) struct Machine {
     index: usize,
     setup: Setup,

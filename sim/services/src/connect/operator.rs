@@ -19,7 +19,7 @@ const SOURCE: &str = "source";
 pub(super) const COUNTER: &str = "counter";
 const DEAD_LETTERS: &str = "dead-letters";
 
-/// See the [module](self).
+/// A simulated user of Connect's REST API.
 pub(super) struct Operator {
     rng: Stream,
     /// The configuration that each connector is to have at the end.

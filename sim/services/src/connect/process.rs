@@ -24,7 +24,7 @@ const POLLS_MAX: usize = 1_000_000;
 /// The simulator's faults are short, so clients give up on a connection sooner than by default.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// See the [module](self).
+/// One simulated process of a Connect worker.
 pub(super) struct Process {
     pub now: Cell<Now>,
     /// With the ids that the simulated network knows.

@@ -21,7 +21,7 @@ const FAILURE_PER_MILLE: u32 = 5;
 /// A change of the source: its table, and its number there.
 pub(super) type Change = (usize, u64);
 
-/// See the [module](self). Connectors are shared between threads, so it has a lock.
+/// The simulated systems outside Kafka. Connectors are shared between threads, so these have a lock.
 #[derive(Clone)]
 pub(super) struct World(Arc<Mutex<Systems>>);
 

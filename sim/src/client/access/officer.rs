@@ -25,7 +25,7 @@ use crate::options::{AccessOptions, Options};
 use crate::oracle::access::{ADMINISTRATOR, AccessChange, Password, Window};
 use crate::rng::{Concern, Stream};
 
-/// See the [module](self).
+/// A super user that keeps changing users, ACLs and quotas.
 #[derive(Debug)]
 pub(super) struct Officer {
     rng: Stream,

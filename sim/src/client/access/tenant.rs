@@ -23,7 +23,7 @@ use crate::oracle::Place;
 use crate::oracle::access::{Password, Tenant, Window};
 use crate::rng::{Concern, Stream};
 
-/// See the [module](self).
+/// A client that tries every operation, whatever its permissions are.
 #[derive(Debug)]
 pub(super) struct TenantClient {
     who: Tenant,

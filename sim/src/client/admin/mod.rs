@@ -30,7 +30,7 @@ use crate::options::{Options, Range, TopicOptions, segment_bytes};
 use crate::oracle::Place;
 use crate::rng::{Concern, Stream};
 
-/// See the [module](self).
+/// The admin client, which creates and changes a run's topics.
 #[derive(Debug)]
 pub struct Admin {
     topics: Vec<TopicOptions>,

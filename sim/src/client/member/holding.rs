@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::oracle::{GroupHistory, Place};
 
-/// See the [module](self).
+/// The partitions that a group member owns, and its positions in them.
 #[derive(Debug, Default)]
 pub struct Holding {
     owned: BTreeSet<Place>,

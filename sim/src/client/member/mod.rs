@@ -40,7 +40,7 @@ use crate::options::{GroupOptions, GroupProtocol, MemberOptions};
 use crate::oracle::{Generation, Place};
 use crate::rng::{Concern, Stream};
 
-/// See the [module](self).
+/// A simulated member of a consumer group.
 #[derive(Debug)]
 pub struct Member {
     number: usize,

@@ -22,7 +22,7 @@ const RECORDS_MAX: u64 = 150;
 
 const KEYS: u64 = 12;
 
-/// See the [module](self).
+/// A producer of the records that share groups consume.
 #[derive(Debug)]
 pub struct Feeder {
     name: String,

@@ -17,7 +17,7 @@ const LEAVING: i32 = -1;
 
 const RETRY_AFTER: Duration = Duration::from_millis(60);
 
-/// See the [module](self).
+/// A share consumer's membership of its group.
 #[derive(Debug)]
 pub struct Membership {
     pub link: Link<()>,

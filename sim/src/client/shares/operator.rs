@@ -28,7 +28,7 @@ const PATIENCE_AFTER_HEAL: Duration = Duration::from_secs(5);
 const SETUP_THINK: Duration = Duration::from_millis(15);
 const THINK: Duration = Duration::from_millis(100);
 
-/// See the [module](self).
+/// An operator that sets up share groups and keeps changing them.
 #[derive(Debug)]
 pub struct Operator {
     brokers: usize,

@@ -22,7 +22,7 @@ const CLOSING: i32 = -1;
 /// The fetches that a flooding consumer sends at once.
 const FLOOD_FETCHES: usize = 8;
 
-/// See the [module](self).
+/// A share consumer's session with one broker.
 #[derive(Debug)]
 pub struct Session {
     broker: usize,

@@ -20,7 +20,7 @@ const MEMBERS_PER_WORKER: u32 = 1_000;
 /// How often a step refreshes the leaders although no request has failed.
 const REFRESH_PER_MILLE: u32 = 150;
 
-/// See the [module](self).
+/// A simulated share consumer.
 #[derive(Debug)]
 pub struct Worker {
     profile: Profile,

@@ -15,7 +15,7 @@ use crate::client::{Client, ClientEvent, Context};
 /// The pause before a retry, and the time that a fetch may wait.
 const PAUSE_MS: u16 = 50;
 
-/// See the [module](self).
+/// A client that reads back the partitions of a restored cluster.
 #[derive(Debug)]
 pub struct RestoreAuditor {
     /// The context of a request is the committed end offset when it was sent.

@@ -19,7 +19,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// The settings that turn tiering off.
 const OFF: [(&str, &str); 2] = [("remote.storage.enable", "false"), ("remote.log.delete.on.disable", "true")];
 
-/// See the [module](self).
+/// An operator that turns tiering on and off.
 #[derive(Debug)]
 pub struct Operator {
     brokers: usize,

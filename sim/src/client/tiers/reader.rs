@@ -20,7 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// How often it seeks instead of reading on, and how often a fetch is followed by a lookup.
 const SEEK_PER_MILLE: u32 = 250;
 
-/// See the [module](self).
+/// A consumer that keeps rereading tiered offsets.
 #[derive(Debug)]
 pub struct Reader {
     think: Range,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Generation, Place};
 
-/// See the [module](self).
+/// The offset commits of a group, against which offset fetches are checked.
 #[derive(Debug, Default)]
 pub struct Commits {
     all: Vec<Commit>,

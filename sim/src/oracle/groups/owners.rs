@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Place;
 
-/// See the [module](self).
+/// The owners of a group's partitions, as its members see them.
 #[derive(Debug, Default)]
 pub struct Owners {
     /// How often the group has been removed.

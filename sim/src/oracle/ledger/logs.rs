@@ -26,7 +26,7 @@ use crate::oracle::{Oracle, Violation};
 /// How many of the newest transactions are checked after a change. All are checked in a new role or incarnation.
 const NEWEST: usize = 16;
 
-/// See the [module](self).
+/// The transactions as they appear in the replicas' logs.
 #[derive(Debug, Default)]
 pub struct Logs {
     histories: BTreeMap<PartitionId, History>,

@@ -16,7 +16,7 @@ use super::compacted::Compacted;
 use super::{Brokers, Failure, Retention, Seen};
 use crate::disk::{SimDisk, as_written};
 
-/// See the [module](self).
+/// The committed contents of one partition.
 #[derive(Debug, Default)]
 pub struct Committed {
     /// Each batch, by its first offset.

@@ -15,7 +15,7 @@ use highwater_core::partition::{Partitions, ReplicaView};
 use super::Failure;
 use crate::disk::{SimDisk, is_flipped};
 
-/// See the [module](self). A replica is named by its broker's index and its partition.
+/// The replicas with flipped bits, each named by its broker's index and its partition.
 #[derive(Debug, Default)]
 pub struct Flips {
     ever: BTreeSet<(usize, PartitionId)>,

@@ -19,7 +19,7 @@ use super::{Failure, require};
 use crate::clock::SimTime;
 use crate::options::{DRIFT_PPM_MAX, ShareGroupOptions};
 
-/// See the [module](self).
+/// The deliveries and acknowledgements of one record in one share group.
 #[derive(Debug, Default)]
 pub(super) struct History {
     pub deliveries: Vec<Delivery>,

@@ -15,7 +15,7 @@ use crate::oracle::replicas::Failure;
 /// A batch as consumers get it.
 pub type Batch = (BatchHeader, Bytes);
 
-/// See the [module](self).
+/// Every batch that a leader of one partition has had, including deleted ones.
 #[derive(Debug, Default)]
 pub struct Journal {
     /// By base offset. An offset has several after a truncation or a compaction.

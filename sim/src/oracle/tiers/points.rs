@@ -31,7 +31,7 @@ static CONFIG: LazyLock<Arc<BrokerConfig>> = LazyLock::new(|| {
     Arc::new(BrokerConfig::from_pairs(pairs).expect("the master keys are valid"))
 });
 
-/// See the [module](self).
+/// The restore points that have reached the bucket, and the objects that must stay for them.
 #[derive(Debug, Default)]
 pub struct Points {
     /// By number.

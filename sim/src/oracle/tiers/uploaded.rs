@@ -19,7 +19,7 @@ use crate::bucket::Bucket;
 use crate::clock::SimTime;
 use crate::oracle::replicas::Failure;
 
-/// See the [module](self).
+/// The objects and batches that one log's pointers have referred to.
 #[derive(Debug, Default)]
 pub struct UploadedLog {
     /// The newest pointer.

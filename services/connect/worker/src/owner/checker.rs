@@ -35,7 +35,7 @@ const CALLS_MAX: usize = 16;
 /// The code that matches any operation or pattern type in a filter of ACLs.
 const ANY: i8 = 1;
 
-/// See the [module](self).
+/// A client that asks the brokers for a user's permissions.
 pub(crate) struct Checker {
     host: Rc<dyn Host>,
     settings: Arc<Settings>,

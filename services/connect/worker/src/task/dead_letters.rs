@@ -23,7 +23,7 @@ use crate::session::Producer;
 /// The exception that Java reports for a record that cannot be converted or transformed.
 const EXCEPTION_CLASS: &str = "org.apache.kafka.connect.errors.DataException";
 
-/// See the [module](self).
+/// The writer of a sink task's dead letters.
 pub(super) struct DeadLetters<'a> {
     run: &'a Run,
     /// The producer and the dead-letter topic; `None` if the connector has no such topic.

@@ -21,7 +21,7 @@ use crate::client::link::Link;
 use crate::clock::SimTime;
 use crate::options::{Duty, Options};
 
-/// See the [module](self).
+/// The operator actions of a run, which take turns on the admin client.
 #[derive(Debug)]
 pub struct Operators {
     reassignments: Option<Reassignments>,

@@ -13,7 +13,7 @@ use crate::client::admin::About;
 use crate::client::link::Link;
 use crate::rng::Stream;
 
-/// See the [module](self).
+/// An operator that reassigns partitions and drains brokers.
 #[derive(Debug)]
 pub struct Reassignments {
     rng: Stream,

@@ -12,7 +12,7 @@ use crate::client::link::Link;
 use crate::clock::SimTime;
 use crate::rng::Stream;
 
-/// See the [module](self).
+/// An operator that deletes topics in use, so that they are recreated.
 #[derive(Debug)]
 pub struct Recreations {
     rng: Stream,

@@ -17,7 +17,7 @@ use crate::faults::FaultClass;
 use crate::options::Options;
 use crate::rng::Stream;
 
-/// See the [module](self).
+/// An operator that changes the configuration and the partition count of topics in use.
 #[derive(Debug)]
 pub struct Settings {
     rng: Stream,

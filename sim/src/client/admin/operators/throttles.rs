@@ -12,7 +12,7 @@ use crate::client::admin::{About, TOPIC_RESOURCE, may_come_right};
 use crate::client::link::Link;
 use crate::rng::Stream;
 
-/// See the [module](self).
+/// An operator that throttles replication.
 #[derive(Debug)]
 pub struct Throttles {
     rng: Stream,

@@ -14,7 +14,7 @@ use crate::faults::FaultClass;
 use crate::options::Options;
 use crate::rng::Stream;
 
-/// See the [module](self).
+/// An operator that adds and removes voters, and unregisters brokers.
 #[derive(Debug)]
 pub struct Votes {
     rng: Stream,
