@@ -138,7 +138,7 @@ impl Destinations {
             out.lines.push((Level::Info, format!("created topic {}", result.name)));
         }
 
-        // Another member has been faster, or brokers are dself.
+        // Another member has been faster, or brokers are down.
         let may_pass = matches!(code, ErrorCode::TopicAlreadyExists | ErrorCode::InvalidReplicationFactor);
         self.creation_error = (code != ErrorCode::None && !may_pass && !code.retriable()).then_some(code);
     }
