@@ -21,6 +21,7 @@ use highwater_sql_postgres::Limits;
 use highwater_sql_syntax::ast::Statement;
 use highwater_sql_syntax::{fail, split};
 use highwater_streams::internal::STACK_BYTES;
+use http::Uri;
 use slog::{Logger, info, warn};
 use tokio::sync::watch;
 
@@ -240,8 +241,8 @@ fn advertised_url(config: &Config, http: &[Listener], certified_host: Option<&st
 }
 
 fn https_port(url: &str) -> Option<u16> {
-    let authority = url.strip_prefix("https://")?.trim_end_matches('/');
-    Some(authority.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or(443))
+    let uri: Uri = url.parse().ok()?;
+    (uri.scheme_str() == Some("https")).then(|| uri.port_u16().unwrap_or(443))
 }
 
 /// The file that makes the server headless. The flag takes precedence over the key.
@@ -343,5 +344,18 @@ impl Admission {
             Some(callers) => callers.find(principal).map(|caller| Identity::of(callers, &caller, peer)),
             None => Some(self.own.lent_to(peer)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::https_port;
+
+    #[test]
+    fn the_https_port_comes_from_the_authority() {
+        assert_eq!(https_port("https://h:8443/path"), Some(8443));
+        assert_eq!(https_port("https://[::1]:8443"), Some(8443));
+        assert_eq!(https_port("https://h/a:1"), Some(443));
+        assert_eq!(https_port("http://h:8088"), None);
     }
 }
