@@ -101,9 +101,25 @@ impl WorkerConfig {
         Ok(Self { keys, connectors, providers: Arc::new(providers), access })
     }
 
-    /// The keys that are unknown or have no effect, each with the nearest known key or the reason.
+    /// The keys that are unknown, have no effect or endanger a restore, each with the nearest known key or the reason.
     pub fn warnings(&self) -> Vec<String> {
-        highwater_keys::warnings(self.keys.properties(), WORKER_KEYS, highwater_keys::did_you_mean)
+        let mut warnings = highwater_keys::warnings(self.keys.properties(), WORKER_KEYS, highwater_keys::did_you_mean);
+        warnings.extend(self.restore_warning());
+        warnings
+    }
+
+    /// Restore points recognize the offsets topic by its name. Transactions keep offsets and records together anyway.
+    fn restore_warning(&self) -> Option<String> {
+        let topic = self.keys.optional("offset.storage.topic")?.trim();
+        let is_exactly_once = self.keys.string("exactly.once.source.support") == "enabled";
+        if is_exactly_once || topic.is_empty() || topic.contains("offset") {
+            return None;
+        }
+
+        Some(format!(
+            "the name of the offsets topic {topic} lacks \"offset\", so after a restore from a bucket, sources that \
+             write to compacted topics can skip records. Set exactly.once.source.support=enabled"
+        ))
     }
 
     /// Whether a replacement of this worker is likely to get another host name, and with it other offsets.
@@ -298,6 +314,14 @@ pub(crate) mod tests {
         ] {
             let failure = config(line).and_then(|config| config.settings_to_run("w")).err().unwrap();
             assert!(failure.message.contains(expected), "{failure:?}");
+        }
+    }
+
+    #[test]
+    fn an_offsets_topic_that_a_restore_cannot_recognize_gets_a_warning() {
+        for (topic, support, count) in [("p", "disabled", 1), ("p", "enabled", 0), ("offsets", "disabled", 0)] {
+            let lines = format!("offset.storage.topic={topic} exactly.once.source.support={support}");
+            assert_eq!(config(&lines).unwrap().warnings().len(), count, "{lines}");
         }
     }
 }
