@@ -66,8 +66,7 @@ impl Indices {
         }
 
         let name: Rc<str> = settings.target_of(&record.topic)?.into();
-        let mapping = schema.and_then(|schema| mapping::of(schema, settings.has_compact_maps));
-        let prepared = ensure_target(cluster, settings, &name, mapping, &self.warnings).await;
+        let prepared = ensure_target(cluster, settings, &name, schema.map(Arc::as_ref), &self.warnings).await;
         prepared.map_err(|error| error.about(format_args!("the index {name}")))?;
 
         if self.targets.len() == TOPICS_MAX {
@@ -129,9 +128,10 @@ async fn ensure_target(
     cluster: &mut Cluster,
     settings: &Settings,
     name: &str,
-    mapping: Option<Json>,
+    schema: Option<&Schema>,
     warnings: &Warnings,
 ) -> Result<()> {
+    let mapping = schema.and_then(|schema| mapping::of(schema, settings.has_compact_maps));
     if !exists(cluster, name).await? {
         if settings.has_external_targets {
             return Err(Error::config("it does not exist").with_remedy("Create it, or unset external.resource.usage."));
@@ -143,9 +143,9 @@ async fn ensure_target(
         check_created(&cluster.call(Method::PUT, &encode(name), Some(&json!({}))).await?)?;
     }
 
-    match mapping {
+    match schema.zip(mapping) {
         _ if settings.data_stream.is_some() => Ok(()),
-        Some(mapping) => ensure_mapping(cluster, name, mapping, warnings).await,
+        Some((schema, mapping)) => ensure_mapping(cluster, name, schema, mapping, warnings).await,
         None => maybe_infer_doubles(cluster, name).await,
     }
 }
@@ -160,7 +160,13 @@ async fn maybe_infer_doubles(cluster: &mut Cluster, name: &str) -> Result<()> {
     Ok(())
 }
 
-async fn ensure_mapping(cluster: &mut Cluster, name: &str, mut mapping: Json, warnings: &Warnings) -> Result<()> {
+async fn ensure_mapping(
+    cluster: &mut Cluster,
+    name: &str,
+    schema: &Schema,
+    mut mapping: Json,
+    warnings: &Warnings,
+) -> Result<()> {
     #[derive(Deserialize)]
     struct Index {
         mappings: Json,
@@ -171,6 +177,14 @@ async fn ensure_mapping(cluster: &mut Cluster, name: &str, mut mapping: Json, wa
     let existing: Vec<_> = indices.values().map(|index| &index.mappings).filter(|own| **own != json!({})).collect();
     if !existing.iter().all(|own| mapping::is_generated(own)) {
         return Ok(());
+    }
+
+    for field in mapping::numeric_dates(schema) {
+        let message = format!(
+            "The field {field} of the index {name} is a date of Debezium, and is indexed as a number. To search it as \
+             a date, set time.precision.mode=connect at the source, and use a new index."
+        );
+        warnings.raise(WarningKind::Other, &format!("{name}.{field}"), message);
     }
 
     if !existing.is_empty() {

@@ -43,6 +43,17 @@ pub(crate) fn is_generated(mapping: &Json) -> bool {
     mapping["_meta"]["generated_by"] == GENERATOR
 }
 
+/// The top-level fields that are dates or timestamps of Debezium, and are mapped as integers.
+pub(crate) fn numeric_dates(schema: &Schema) -> Vec<&str> {
+    let Kind::Struct(id) = schema.root().kind else { return Vec::new() };
+    let dates = schema[id].fields().iter().filter(|field| {
+        let name = field.ty.name.as_deref().and_then(|name| name.strip_prefix("io.debezium.time."));
+        matches!(field.ty.kind, Kind::Int32 | Kind::Int64)
+            && matches!(name, Some("Date" | "Timestamp" | "MicroTimestamp" | "NanoTimestamp"))
+    });
+    dates.map(|field| field.name.as_str()).collect()
+}
+
 /// Removes the fields that `existing` has, whose types cannot change. Returns the paths of those that lose digits there.
 pub(crate) fn remove_mapped(wanted: &mut Json, existing: &Json) -> Vec<String> {
     let mut narrowed = Vec::new();
