@@ -11,6 +11,9 @@ use super::{Result, columns_to_read};
 use crate::Source;
 use crate::source::{Column, Format};
 
+/// What Debezium puts in the place of a large value that PostgreSQL has not repeated.
+pub(crate) const PLACEHOLDER: &str = "__debezium_unavailable_value";
+
 /// From the year 10001 to below PostgreSQL's `infinity`. Microseconds since 1978 end up here if no schema names the unit.
 const IMPLAUSIBLE_MS: Range<u64> = 253_433_923_200_000..9_000_000_000_000_000;
 
@@ -49,5 +52,16 @@ pub(crate) fn row_after(mut event: Vec<Value>, width: usize) -> Result<Option<Ve
              without --replace, and create the table's queries again",
         )),
         _ => Err(SerdeError::new(format!("the change event with op '{operation:.20}' has no row"))),
+    }
+}
+
+/// Whether a column is the [`PLACEHOLDER`]. An array or a map has it as its only element.
+pub(crate) fn is_placeholder(column: &Value) -> bool {
+    match column {
+        Value::String(text) => text == PLACEHOLDER,
+        Value::Bytes(bytes) => *bytes == PLACEHOLDER.as_bytes(),
+        Value::Array(elements) => matches!(&elements[..], [only] if is_placeholder(only)),
+        Value::Map(entries) => matches!(&entries[..], [(key, _)] if is_placeholder(key)),
+        _ => false,
     }
 }

@@ -241,6 +241,29 @@ fn a_query_that_may_rely_on_rounding_keeps_it_and_counts_it() {
 }
 
 #[test]
+fn debeziums_placeholder_counts_in_the_queries_that_read_its_column() {
+    let placeholder = super::debezium::PLACEHOLDER;
+    for (ty, value, column, expected) in [
+        ("STRING", json!(placeholder), "v", 1),
+        ("ARRAY<STRING>", json!([placeholder]), "v", 1),
+        ("STRING", json!(placeholder), "n", 0),
+        ("STRING", json!(format!("about {placeholder}")), "v", 0),
+    ] {
+        let mut fixture = Fixture::default();
+        fixture.produce_values("T", [""; 0]);
+        fixture
+            .run(&format!("CREATE TABLE t (id INT PRIMARY KEY, n INT, v {ty}) WITH (VALUE_FORMAT='DEBEZIUM_JSON');"));
+
+        let event = json!({"op": "u", "after": {"n": 1, "v": value}}).to_string();
+        fixture.produce("T", 0, Some(r#"{"id":1}"#), Some(event.as_bytes()));
+        fixture.run(&format!("CREATE TABLE copy WITH (VALUE_FORMAT='JSON') AS SELECT id, {column} FROM t;"));
+
+        let altered = fixture.status_of("COPY").counts.altered_by_reason();
+        assert_eq!(altered["unavailable_value"], expected, "{column} of {event}");
+    }
+}
+
+#[test]
 fn a_column_counts_as_missing_if_it_was_dropped_and_not_if_it_was_added() {
     let record = |name| json!({"type": "record", "name": "R", "fields": [{"name": name, "type": "int", "default": 0}]});
     for (column, expected) in [("amount", 1), ("cents", 0)] {

@@ -30,10 +30,11 @@ pub(crate) enum Alteration {
     Rounded,
     MissingField,
     LateUpdate,
+    UnavailableValue,
 }
 
 impl Alteration {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::FailedExpression,
         Self::Overflow,
         Self::FullCollection,
@@ -41,6 +42,7 @@ impl Alteration {
         Self::Rounded,
         Self::MissingField,
         Self::LateUpdate,
+        Self::UnavailableValue,
     ];
 
     /// The name in checkpoints, metrics and JSON.
@@ -53,6 +55,7 @@ impl Alteration {
             Self::Rounded => "rounded",
             Self::MissingField => "missing_field",
             Self::LateUpdate => Deviations::LATE_UPDATE,
+            Self::UnavailableValue => "unavailable_value",
         }
     }
 
@@ -66,6 +69,10 @@ impl Alteration {
             Self::MissingField => "their schema lacks a column of the source, or has it under another field number",
             Self::LateUpdate => "updates of a table were out of order, and lookups may have missed them",
             Self::FullCollection => "COLLECT_LIST, COLLECT_SET or HISTOGRAM has 1,000 elements, and lacks their values",
+            Self::UnavailableValue => {
+                "a column has Debezium's placeholder for a large unchanged value. Give the table REPLICA IDENTITY FULL \
+                 in PostgreSQL, and take a new snapshot"
+            }
             Self::MisplacedKey => {
                 "their keys were placed by another partitioner. KSQL_PROCESSING_LOG has the topic and the remedy"
             }

@@ -8,14 +8,12 @@ use highwater_sql_syntax::Result;
 use highwater_sql_syntax::ast::SourceKind;
 use highwater_streams_engine::RawRecord;
 
+use crate::codec::debezium::PLACEHOLDER;
 use crate::records::Reader;
 use crate::source::Part;
 use crate::topics::{self, Edge};
 use crate::topology::Row;
 use crate::{DEFAULT_RETENTION_MS, NewTopic, Plan, Platform, Source};
-
-/// What Debezium puts in the place of a large value that PostgreSQL has not repeated.
-const PLACEHOLDER: &str = "__debezium_unavailable_value";
 
 /// A warning for each schema of these sinks that has encryption rules. A registry that fails is not asked again.
 pub(super) fn of_encryption_rules<'a>(

@@ -15,6 +15,7 @@ use highwater_streams_engine::{RawRecord, Record};
 
 use super::{Assembly, Changes, Flow, Key, KeyEncoding, Row, scattered};
 use crate::codec::Leniency;
+use crate::codec::debezium::{PLACEHOLDER, is_placeholder};
 use crate::observer::{Alteration, Stage, StepObserver};
 use crate::plan::Step;
 use crate::records::{Decoded, Reader, RecordError};
@@ -28,6 +29,7 @@ pub(crate) struct Scanner {
     rounding: Option<Reader>,
     /// Whether its records name their schemas, which may change.
     has_schemas: bool,
+    is_debezium: bool,
     topic: String,
     key_encoding: KeyEncoding,
     observer: StepObserver,
@@ -46,7 +48,16 @@ impl Scanner {
         let needs_time = true;
         let reader = Reader::new(source, columns, needs_time, &services.registry)?;
         let has_schemas = [&source.key, &source.value].iter().any(|format| format.encoding.language().is_some());
-        Ok(Self { reader, rounding: None, has_schemas, topic: source.topic.clone(), key_encoding, observer })
+        let is_debezium = source.value.encoding.is_debezium();
+        Ok(Self {
+            reader,
+            rounding: None,
+            has_schemas,
+            is_debezium,
+            topic: source.topic.clone(),
+            key_encoding,
+            observer,
+        })
     }
 
     /// Decodes a record. The row is `None` for a null value, which in a table is a deletion.
@@ -59,6 +70,10 @@ impl Scanner {
             let message =
                 format!("offset {} of partition {partition}: a column is missing or has moved", record.offset);
             self.observer.report_altered(Alteration::MissingField, &message);
+        }
+        if self.is_debezium && decoded.row.iter().flatten().any(is_placeholder) {
+            let message = format!("offset {} of partition {partition}: a column is {PLACEHOLDER}", record.offset);
+            self.observer.report_altered(Alteration::UnavailableValue, &message);
         }
 
         // A key of several columns is null only if all of them are.
