@@ -60,6 +60,7 @@ impl<'a> QueryDefiner<'a> {
             replace::check_sink(old, &sink.source)?;
         }
         let mut warnings = Vec::from_iter(plan.root.unrepeatable());
+        warnings.extend(warnings::of_empty_groups(self.context.catalog, &plan));
         if let Some(old) = &old_plan {
             replace::check_state(old, &plan).map_err(|error| error.at(name.span))?;
             warnings.extend(replace::check_old_rows(old, &plan).map_err(|error| error.at(name.span))?);
