@@ -130,7 +130,17 @@ impl Decoding {
 
     /// Reads one whole payload.
     pub fn decode(&self, payload: &[u8]) -> Result<Value, CodecError> {
-        let value = self.codec.decode(payload)?;
+        self.project(self.codec.decode(payload)?)
+    }
+
+    /// Like [`decode`](Self::decode), with the name of the first property that was dropped because a JSON Schema does
+    /// not declare it. A null does not count.
+    pub fn decode_with_dropped(&self, payload: &[u8]) -> Result<(Value, Option<String>), CodecError> {
+        let (value, dropped) = self.codec.decode_with_dropped(payload)?;
+        Ok((self.project(value)?, dropped))
+    }
+
+    fn project(&self, value: Value) -> Result<Value, CodecError> {
         if self.projection.is_identity() { Ok(value) } else { self.projection.apply(&value) }
     }
 }

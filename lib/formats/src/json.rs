@@ -11,7 +11,7 @@ mod size;
 mod tests;
 mod tree;
 
-pub(crate) use self::decode::decode;
+pub(crate) use self::decode::{decode, decode_with_dropped};
 pub(crate) use self::encode::encode;
 pub(crate) use self::printer::{Budget, Printer, Sink};
 pub use self::scalar::{describe as describe_kind, parse as parse_scalar};

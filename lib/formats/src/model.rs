@@ -99,6 +99,12 @@ pub trait Codec: fmt::Debug + Send + Sync {
     /// Reads one whole payload. Bytes that are left over are an error.
     fn decode(&self, payload: &[u8]) -> Result<Value, CodecError>;
 
+    /// Like [`decode`](Self::decode), with the name of the first undeclared property whose value was dropped. Only
+    /// Connect's mapping of JSON Schema reports one.
+    fn decode_with_dropped(&self, payload: &[u8]) -> Result<(Value, Option<String>), CodecError> {
+        Ok((self.decode(payload)?, None))
+    }
+
     /// Appends the payload of `value` to `out`. After an error, `out` may end in a part of it.
     fn encode(&self, value: &Value, out: &mut Vec<u8>) -> Result<(), CodecError>;
 

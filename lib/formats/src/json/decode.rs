@@ -20,8 +20,19 @@ const WORK_BASE: usize = 8 << 20;
 const WORK_PER_DEFAULT: usize = 64;
 
 pub(crate) fn decode(schema: &Schema, dialect: Dialect, payload: &[u8]) -> Result<Value, CodecError> {
+    decode_with_dropped(schema, dialect, payload).map(|(value, _)| value)
+}
+
+/// Also returns the name of the first member that is not null, and was dropped because its struct lacks it.
+pub(crate) fn decode_with_dropped(
+    schema: &Schema,
+    dialect: Dialect,
+    payload: &[u8],
+) -> Result<(Value, Option<String>), CodecError> {
     let work_left = payload.len().saturating_mul(WORK_PER_BYTE).saturating_add(WORK_BASE);
-    Decoder { schema, dialect, work_left, failure: None }.text(schema.root(), utf8(payload)?, 0)
+    let mut decoder = Decoder { schema, dialect, work_left, failure: None, first_dropped: None };
+    let value = decoder.text(schema.root(), utf8(payload)?, 0)?;
+    Ok((value, decoder.first_dropped))
 }
 
 struct Decoder<'a> {
@@ -30,6 +41,7 @@ struct Decoder<'a> {
     work_left: usize,
     /// The error that is on its way out through the parser, whose own errors are only text.
     failure: Option<CodecError>,
+    first_dropped: Option<String>,
 }
 
 impl Decoder<'_> {
@@ -258,7 +270,11 @@ impl<'a> Typed<'_, 'a> {
                         Some(value.map_err(|error| self.decoder.locate(error, |error| error.in_field(name)))?);
                     next = position + 1;
                 }
-                Err(_) if self.decoder.dialect == Dialect::Connect => drop(members.next_value::<IgnoredAny>()?),
+                Err(name) if self.decoder.dialect == Dialect::Connect => {
+                    if members.next_value::<Option<IgnoredAny>>()?.is_some() {
+                        self.decoder.first_dropped.get_or_insert(name);
+                    }
+                }
                 Err(name) => return Err(self.decoder.fail(CodecError::new("unknown field").in_field(name))),
             }
         }

@@ -37,6 +37,11 @@ impl Codec for ConnectCodec {
         json::decode(&self.model, Dialect::Connect, payload)
     }
 
+    fn decode_with_dropped(&self, payload: &[u8]) -> Result<(Value, Option<String>), CodecError> {
+        self.maybe_validate(payload)?;
+        json::decode_with_dropped(&self.model, Dialect::Connect, payload)
+    }
+
     fn encode(&self, value: &Value, out: &mut Vec<u8>) -> Result<(), CodecError> {
         let start = out.len();
         json::encode(&self.model, Dialect::Connect, value, out)?;

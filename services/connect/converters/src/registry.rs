@@ -15,7 +15,7 @@ mod omissions;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -34,7 +34,7 @@ use highwater_formats::{ParsedSchema, SchemaType};
 use self::client::Registry;
 use crate::SchemaCache;
 
-/// The most topics for which a schema's id is remembered.
+/// The most topics for which a schema's id, or a warning, is remembered.
 const TOPICS_MAX: usize = 4096;
 /// The most pairs of a topic and an id whose schema is remembered for reading.
 const READ_IDS_MAX: usize = 65_536;
@@ -53,6 +53,8 @@ struct RegistryConverter {
     registry: Registry,
     side: Side,
     warnings: Warnings,
+    /// The topics that have had a warning about an undeclared property.
+    warned_topics: BTreeSet<String>,
     subjects: Subjects,
     choice: Choice,
     /// The schemas of data without one: those of the scalars, and last that of anything.
@@ -117,6 +119,7 @@ impl RegistryConverter {
             registry: Registry::new(setup)?,
             side: setup.side,
             warnings: setup.warnings.clone(),
+            warned_topics: BTreeSet::new(),
             subjects: Subjects::of(setup)?,
             choice: Choice::of(&setup.config, setup.is_trial),
             implied: kinds.map(|kind| Arc::new(Schema::new(kind))).collect(),
@@ -268,8 +271,29 @@ impl RegistryConverter {
         })?;
         let (indexes, payload) = framed.payload(self.language)?;
         let Reader { decoding, is_raw } = &*self.reader(topic, framed.schema, indexes).await?;
-        let value = if *is_raw { Value::Bytes(bytes.slice_ref(payload)) } else { decoding.decode(payload)? };
+        if *is_raw {
+            return Ok(Data::new(decoding.schema(), Value::Bytes(bytes.slice_ref(payload))));
+        }
+
+        let (value, dropped) = decoding.decode_with_dropped(payload)?;
+        if let Some(property) = dropped {
+            self.note_undeclared(topic, &property);
+        }
         Ok(Data::new(decoding.schema(), value))
+    }
+
+    /// Warns once for each topic: all its records may have the property, and the worker stores each lasting warning.
+    fn note_undeclared(&mut self, topic: &str, property: &str) {
+        if self.warned_topics.len() == TOPICS_MAX || self.warned_topics.contains(topic) {
+            return;
+        }
+        self.warned_topics.insert(topic.to_owned());
+
+        let message = format!(
+            "records of {topic} lose the properties that their JSON Schema does not declare, such as {property:?}. \
+             Declare them in the producer's schema, and send such records again"
+        );
+        self.warnings.raise_lasting(WarningKind::OmittedColumn, &self.topic_subject(topic), message);
     }
 
     async fn reader(&mut self, topic: &str, id: SchemaRef, indexes: Vec<usize>) -> Result<Rc<Reader>> {

@@ -11,6 +11,16 @@ const ORDER: &[u8] = br#"{"schema":{"type":"struct","name":"shop.Order","fields"
     "payload":{"id":3}}"#;
 
 fn create(class: &str, url: &str, keys: &[(&str, &str)], is_trial: bool) -> Result<Box<dyn Converter>> {
+    create_with(class, url, keys, is_trial, Warnings::default())
+}
+
+fn create_with(
+    class: &str,
+    url: &str,
+    keys: &[(&str, &str)],
+    is_trial: bool,
+    warnings: Warnings,
+) -> Result<Box<dyn Converter>> {
     let plugin = find_plugin(&PLUGINS, class, |plugin| &plugin.description).unwrap();
     let keys = keys.iter().copied().chain([("schema.registry.url", url)]);
     let config = Config::new(keys.map(|(key, value)| (key.into(), value.into())).collect(), plugin.description.keys)?;
@@ -20,7 +30,7 @@ fn create(class: &str, url: &str, keys: &[(&str, &str)], is_trial: bool) -> Resu
         access: Arc::new(Access::OPERATOR),
         permit: Default::default(),
         is_trial,
-        warnings: Warnings::default(),
+        warnings,
     })
 }
 
@@ -189,6 +199,32 @@ fn a_null_becomes_its_default_only_on_request() {
             let server = Server::start(|_| response(200, r#"{"id":7}"#)).await;
             let mut converter = create("JsonSchema", &server.url, keys, false).unwrap();
             assert_eq!(converter.encode("t", &data).await.unwrap().unwrap().slice(5..), expected);
+        }
+    });
+}
+
+#[test]
+fn the_first_undeclared_property_of_a_topic_raises_a_warning() {
+    let schema = json!({"type": "object", "properties": {"id": {"type": "integer"}, "tags": {"type": "object"}}});
+    let body = json!({"schemaType": "JSON", "schema": schema.to_string()}).to_string();
+    mock::run(async {
+        let server = Server::start(move |_| response(200, &body)).await;
+        let warnings = Warnings::default();
+        let mut converter = create_with("JsonSchema", &server.url, &[], false, warnings.clone()).unwrap();
+
+        for (topic, payload, expected) in [
+            ("a", r#"{"id":1,"tags":{"any":1}}"#, 0),
+            ("a", r#"{"id":1,"note":null}"#, 0),
+            ("a", r#"{"id":1,"note":"x"}"#, 1),
+            ("a", r#"{"id":1,"other":"x"}"#, 1),
+            ("b", r#"{"note":[1],"id":1}"#, 2),
+        ] {
+            let record = Bytes::from(format!("\0\0\0\0\x07{payload}"));
+            converter.decode(topic, Some(&record)).await.unwrap();
+            assert_eq!(warnings.unstored().len(), expected, "{payload}");
+        }
+        for warning in warnings.active() {
+            assert!(warning.kind == WarningKind::OmittedColumn && warning.message.contains("note"), "{warning:?}");
         }
     });
 }
