@@ -15,6 +15,7 @@ mod event_time;
 mod input;
 mod order;
 mod outliers;
+mod partitioners;
 mod queue;
 #[cfg(test)]
 mod tests;

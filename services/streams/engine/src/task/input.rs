@@ -7,6 +7,7 @@ use highwater_client_machine::TopicPartition;
 use highwater_wire::records::Record as Fetched;
 
 use super::outliers::Outliers;
+use super::partitioners::KeySample;
 use super::queue::Queue;
 use crate::Result;
 use crate::context::{Shared, TIME_MAX, catching};
@@ -33,6 +34,7 @@ pub(crate) struct Input {
     /// Whether the first record is ahead of the wall clock, once it was read.
     is_head_ahead: bool,
     pub outliers: Outliers,
+    pub key_sample: KeySample,
     /// The highest timestamp that was processed since the task has started, apart from outliers, or -1.
     pub time: i64,
     /// The records that were processed since then, and not skipped.
@@ -69,6 +71,7 @@ impl Input {
             successors: VecDeque::new(),
             is_head_ahead: false,
             outliers: Outliers::default(),
+            key_sample: KeySample::new(task.partition, shared.layout.partitions[topic]),
             time: -1,
             processed: 0,
             position,

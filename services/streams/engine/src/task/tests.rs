@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
+use highwater_client_machine::partition_of_key;
 use highwater_serdes::Data;
 
 use super::*;
@@ -238,4 +239,45 @@ fn the_next_owner_reports_the_time_of_the_records_in_flight() {
     fixture.run();
     fixture.run();
     assert_eq!(fixture.reported_time(), 500);
+}
+
+#[test]
+fn only_a_join_of_inputs_with_different_partitioners_has_a_conflict() {
+    type Place = fn(&[u8]) -> usize;
+    let java: Place = |key| partition_of_key(key, 4);
+    let librdkafka: Place = |key| crc32fast::hash(key) as usize % 4;
+    let custom: Place = |key| usize::from(key[7]) % 4;
+
+    for (is_join, partitioners, expected) in [
+        (true, [java, librdkafka], 1),
+        (true, [librdkafka, java], 1),
+        (true, [java, java], 0),
+        (true, [librdkafka, librdkafka], 0),
+        (true, [custom, custom], 0),
+        (false, [java, librdkafka], 0),
+    ] {
+        let Fixture { topology, mut layout, settings, .. } = Fixture::new(|builder, _| {
+            let left = builder.stream::<i64, i64>("left");
+            let right = builder.stream::<i64, i64>("right");
+            if is_join {
+                left.join_table("join", &right.group_by_key().count("counts"), |_, count| count).to("out");
+            } else {
+                left.merge(&right).to("out");
+            }
+        });
+        layout.partitions.fill(4);
+        let graph = &*topology.0;
+        let mut task = start(Shared { graph, layout: &layout, settings: &settings, globals: None }, -1);
+
+        let mut conflicts = Vec::new();
+        for (input, place) in partitioners.into_iter().enumerate() {
+            for key in (0..400).map(i64::to_be_bytes).filter(|key| place(key) == 0) {
+                let record = RawRecord { key: Some(key.to_vec().into()), ..RawRecord::default() };
+                if task.inputs[input].key_sample.add(&[record]) {
+                    conflicts.extend(task.partitioner_conflict(graph));
+                }
+            }
+        }
+        assert_eq!(conflicts.len(), expected, "{conflicts:?}");
+    }
 }

@@ -35,7 +35,7 @@ impl Replica {
     ) -> Result<()> {
         match completion {
             Completion::Fetched { partition, records, .. } if self.assigned.contains_key(&partition) => {
-                self.handle_records(&partition, records, stats)
+                self.handle_records(now, &partition, records, graph, stats, out)
             }
             Completion::ReachedEnd { partition, offset } if self.assigned.contains_key(&partition) => {
                 self.handle_end(&partition, offset.0);
@@ -88,9 +88,23 @@ impl Replica {
         }
     }
 
-    fn handle_records(&mut self, partition: &TopicPartition, records: Vec<Fetched>, stats: &mut Stats) -> Result<()> {
+    fn handle_records(
+        &mut self,
+        now: Instant,
+        partition: &TopicPartition,
+        records: Vec<Fetched>,
+        graph: &Graph,
+        stats: &mut Stats,
+        out: &mut Outbox,
+    ) -> Result<()> {
         if let Role::Running(task) = &mut self.role {
-            find_input(&mut task.inputs, partition).extend(records);
+            let input = find_input(&mut task.inputs, partition);
+            let has_found_partitioner = input.key_sample.add(&records);
+            input.extend(records);
+
+            if has_found_partitioner && let Some(warning) = task.partitioner_conflict(graph) {
+                stats.warn(now, "partitioner", out, || warning);
+            }
             return Ok(());
         }
 
