@@ -304,7 +304,7 @@ pub enum ProduceErrorReason {
         /// The broker's error message, possibly empty.
         message: String,
     },
-    /// `delivery_timeout` expired, or the retries were exhausted.
+    /// `delivery_timeout` expired, the retries were exhausted, or the topic was recreated without the partition.
     #[error("not acknowledged in time; last error: {last}")]
     TimedOut {
         /// The last retriable error.

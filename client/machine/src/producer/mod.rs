@@ -11,6 +11,7 @@
 //! KIP-126 (splitting a batch that the broker finds too large).
 
 mod partition;
+mod partition_count;
 mod records;
 mod request;
 mod topic;
@@ -166,7 +167,7 @@ impl Producer {
         for OutgoingRecord { topic, partition, timestamp, key, value, headers } in records {
             if watched.as_ref() != Some(&topic) {
                 self.watch(&topic, metadata);
-                self.queue_mut(&topic).grow(metadata.partition_count(&topic));
+                self.queue_mut(&topic).apply_metadata(&topic, metadata);
             }
             let timestamp = timestamp.unwrap_or(now.wall).0;
             let pending = Pending::new(id, now.mono, Record { offset: 0, timestamp, key, value, headers });
@@ -189,7 +190,7 @@ impl Producer {
         let list = Arc::new(PendingList { id, created_at: now, records });
         for (topic, indexes) in list.records.topic_runs() {
             self.watch(topic, metadata);
-            self.queue_mut(topic).grow(metadata.partition_count(topic));
+            self.queue_mut(topic).apply_metadata(topic, metadata);
             self.enqueue_listed(topic, &list, indexes);
         }
     }
@@ -208,6 +209,7 @@ impl Producer {
         out: &mut Outbox,
     ) {
         self.place_waiting(now, metadata, network, wake);
+        self.fail_removed_partitions();
         self.expire(now, network, wake);
         if self.topics.values().all(|topic| topic.partitions.iter().all(PartitionQueue::is_empty)) {
             return;
@@ -342,7 +344,7 @@ impl Producer {
     /// earlier than was known before.
     fn enqueue(&mut self, topic: &str, wish: Option<PartitionIndex>, pending: Pending) -> bool {
         let queue = self.topics.get_mut(topic).expect("a record is placed in a known topic");
-        if queue.partitions.is_empty() || !queue.unplaced.is_empty() || (self.handle.is_some() && queue.lacks(wish)) {
+        if queue.partition_count() == 0 || !queue.unplaced.is_empty() || (self.handle.is_some() && queue.lacks(wish)) {
             queue.unplaced.push_back((wish, pending));
             return true;
         }
@@ -373,7 +375,7 @@ impl Producer {
         let out = &mut self.settled;
         for (name, queue) in &mut self.topics {
             let count = metadata.partition_count(name);
-            queue.grow(count);
+            queue.apply_metadata(name, metadata);
             match count {
                 Some(Ok(_)) => {
                     while let Some((wish, pending)) = queue.unplaced.pop_front() {
@@ -414,6 +416,26 @@ impl Producer {
                     }
                 }
             }
+        }
+    }
+
+    /// Fails the batches that wait for partitions which a recreated topic lacks. Moving their records to other
+    /// partitions could put them behind later records with the same key.
+    fn fail_removed_partitions(&mut self) {
+        let mut removed = Vec::new();
+        for (name, topic) in &self.topics {
+            for (index, queue) in topic.partitions.iter().enumerate().skip(topic.partition_count()) {
+                if !queue.is_empty() {
+                    removed.push(TopicPartition::new(&**name, partition_index(index)));
+                }
+            }
+        }
+
+        for partition in removed {
+            // Callers treat `NoSuchPartition` as permanent, but these records can succeed if they are sent again.
+            let last = format!("the topic was created again without partition {}", partition.index);
+            let reason = ProduceErrorReason::TimedOut { last };
+            self.with_partition(&partition, |queue, context, out| queue.fail_queued(&reason, context, out));
         }
     }
 

@@ -3,13 +3,14 @@
 use std::collections::VecDeque;
 
 use highwater_base::ids::{CommandId, PartitionIndex};
-use highwater_wire::ErrorCode;
 
 use super::partition::PartitionQueue;
+use super::partition_count::PartitionCount;
 use super::records::Pending;
 use super::{Settled, fail};
 use crate::boundary::ProduceErrorReason;
 use crate::config::ProducerConfig;
+use crate::metadata::Metadata;
 use crate::partitioner::Partitioner;
 use crate::random::Random;
 
@@ -19,7 +20,9 @@ pub(super) struct TopicQueue {
     pub unplaced: VecDeque<(Option<PartitionIndex>, Pending)>,
     /// Where records without a key go until the batch there is full.
     sticky: Option<usize>,
+    /// Never shrinks: a partition beyond `count` may have batches in flight, and needs its sequence if it returns.
     pub partitions: Vec<PartitionQueue>,
+    count: PartitionCount,
     partitioner: Partitioner,
 }
 
@@ -32,22 +35,29 @@ impl TopicQueue {
         !self.unplaced.is_empty() || !self.partitions.iter().all(PartitionQueue::is_empty)
     }
 
-    /// Adopts the partition count of the metadata, if it is higher.
-    pub fn grow(&mut self, count: Option<Result<usize, ErrorCode>>) {
-        if let Some(Ok(count)) = count {
+    /// The number of partitions that take records; 0 before the first metadata.
+    #[inline]
+    pub fn partition_count(&self) -> usize {
+        self.count.current()
+    }
+
+    /// Updates the partition count from the metadata of this topic, which is called `name`.
+    pub fn apply_metadata(&mut self, name: &str, metadata: &Metadata) {
+        if let Some(Ok(count)) = metadata.partition_count(name) {
+            self.count.apply(metadata.topic_id(name), count);
             self.partitions.resize_with(count.max(self.partitions.len()), PartitionQueue::default);
         }
     }
 
     /// Whether a record needs a partition beyond the known ones.
     pub fn lacks(&self, wish: Option<PartitionIndex>) -> bool {
-        usize::try_from(wish.unwrap_or_default().0).is_ok_and(|index| index >= self.partitions.len())
+        usize::try_from(wish.unwrap_or_default().0).is_ok_and(|index| index >= self.partition_count())
     }
 
     /// The queue of the partition that a record names, unless that is unknown or earlier records wait for metadata.
     #[inline]
     pub fn ready_queue(&mut self, wish: Option<PartitionIndex>) -> Option<&mut PartitionQueue> {
-        let index = usize::try_from(wish?.0).ok()?;
+        let index = usize::try_from(wish?.0).ok().filter(|index| *index < self.partition_count())?;
         self.partitions.get_mut(index).filter(|_| self.unplaced.is_empty())
     }
 
@@ -63,7 +73,7 @@ impl TopicQueue {
         random: &mut Random,
         next_batch: &mut u64,
     ) -> Result<bool, (CommandId, usize, ProduceErrorReason)> {
-        let count = self.partitions.len();
+        let count = self.partition_count();
         let index = match wish {
             Some(wish) => usize::try_from(wish.0).unwrap_or(usize::MAX),
             None if count == 0 => 0,
@@ -72,7 +82,7 @@ impl TopicQueue {
                 by_key.unwrap_or_else(|| self.sticky_partition(&pending, config, random))
             }
         };
-        let Some(partition) = self.partitions.get_mut(index) else {
+        let Some(partition) = self.partitions[..count].get_mut(index) else {
             let reason = ProduceErrorReason::NoSuchPartition { partition: wish.unwrap_or_default(), count };
             return Err((pending.id, pending.size, reason));
         };
@@ -90,8 +100,11 @@ impl TopicQueue {
 
     /// Stays with one partition until its batch is full or gone, so that batches become large.
     fn sticky_partition(&mut self, pending: &Pending, config: &ProducerConfig, random: &mut Random) -> usize {
-        let current = self.sticky.filter(|index| self.partitions[*index].has_open_batch_for(pending.size, config));
-        let chosen = current.unwrap_or_else(|| random.below(self.partitions.len()));
+        let count = self.partition_count();
+        let current = self
+            .sticky
+            .filter(|index| *index < count && self.partitions[*index].has_open_batch_for(pending.size, config));
+        let chosen = current.unwrap_or_else(|| random.below(count));
         self.sticky = Some(chosen);
         chosen
     }

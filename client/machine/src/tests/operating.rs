@@ -4,6 +4,7 @@ use highwater_base::ids::Offset;
 use highwater_wire::{AddPartitionsToTxnResponse, EndTxnResponse};
 
 use super::membership::coordinator;
+use super::topics::recreated;
 use super::*;
 
 impl Script {
@@ -91,6 +92,21 @@ fn offsets_are_reported_only_to_the_producer_that_asks() {
     script.operate(Operation::ReportOffsets(ProducerHandle(1)));
     assert_eq!(script.answer(0, produced(0, Ok(5))), ["appended 10 t-0@5..7", "produced 10 t-0@7"]);
     assert_eq!(script.answer(0, produced(0, Ok(7))), ["produced 20 t-0@8"]);
+}
+
+#[test]
+fn a_record_for_a_partition_that_a_recreated_topic_lacks_aborts_its_transaction() {
+    let mut script = Script::with_topic(&config(), 2);
+    script.start_producer(1);
+    let records = records_of("t", &["a"]).map(|record| OutgoingRecord { partition: Some(PartitionIndex(1)), ..record });
+    script.write_packed(1, 10, records);
+    assert_eq!(script.answer(0, added()), ["send 0 Produce v11 1:a#0/0"]);
+    script.advance(200);
+    assert_eq!(script.answer(0, produced(1, Err(ErrorCode::UnknownTopicOrPartition))), ["send 0 Metadata v13"]);
+
+    script.answer(0, recreated());
+    assert_eq!(script.transact(1, TransactionStep::Commit(None)), ["send 0 EndTxn v4"]);
+    assert_eq!(script.ending(), ("id-1", 1, false));
 }
 
 #[test]

@@ -62,7 +62,7 @@ fn reading(policy: OutOfRange, offset: i64) -> Script {
     script
 }
 
-fn recreated() -> MetadataResponse {
+pub(super) fn recreated() -> MetadataResponse {
     let mut response = metadata(&[(1, "boot")], &[1]);
     response.topics[0].topic_id = Uuid(0x71);
     response
@@ -94,4 +94,36 @@ fn a_position_keeps_its_topic_id_while_the_topic_is_missing() {
     assert_eq!(script.assign(0, Position::Offset(Offset(1))), ["send 0 Metadata v13"]);
     assert_eq!(script.answer(0, recreated()), ["failed t-0 offset 1 is out of range"]);
     assert_eq!(script.assign(0, Position::Offset(Offset(1))), ["send 0 Fetch v18 session 9/0 0@1"], "it was reported");
+}
+
+#[test]
+fn a_producer_adopts_the_fewer_partitions_of_a_recreated_topic() {
+    let mut script = Script::with_topic(&config(), 3);
+    script.produce(1, Some(2), "a");
+    assert_eq!(script.answer(0, producer_id(7)), ["send 0 Produce v13 2:a#0/0"]);
+    script.advance(200);
+    assert_eq!(script.answer(0, produced(2, Err(ErrorCode::UnknownTopicId))), ["send 0 Metadata v13"]);
+
+    let failure = "fail 1 not acknowledged in time; last error: the topic was created again without partition 2";
+    assert_eq!(script.answer(0, recreated()), [failure]);
+    assert_eq!(script.produce(2, None, "b"), ["send 0 Produce v13 0:b#1/0"], "an abandoned sequence bumps the epoch");
+    assert_eq!(script.produce(3, Some(2), "c"), ["fail 3 partition 2 does not exist; the topic has 1 partitions"]);
+}
+
+#[test]
+fn a_partition_that_stale_metadata_omits_keeps_its_batch_in_flight_and_its_sequence() {
+    let config = ClientConfig { metadata_age_max: Duration::from_secs(1), ..config() };
+    let mut script = Script::with_topic(&config, 3);
+    script.produce(1, Some(2), "a");
+    script.answer(0, producer_id(7));
+    script.answer(0, produced(2, Ok(0)));
+
+    assert_eq!(script.advance(1_000), ["send 0 Metadata v13"]);
+    assert_eq!(script.produce(2, Some(2), "b"), ["send 0 Produce v13 2:b#0/1"]);
+    assert_eq!(script.answer(0, recreated()), [""; 0]);
+    assert_eq!(script.answer(0, produced(2, Ok(1))), ["ok 2 2@1"]);
+
+    assert_eq!(script.advance(1_000), ["send 0 Metadata v13"]);
+    script.answer(0, metadata(&[(1, "boot")], &[1, 1, 1]));
+    assert_eq!(script.produce(3, Some(2), "c"), ["send 0 Produce v13 2:c#0/2"]);
 }
