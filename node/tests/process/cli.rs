@@ -440,3 +440,21 @@ fn bench_writes_the_value_of_a_file_that_fits_a_record() {
     assert_eq!(fixture.json(&write)[0]["bytes_in_all"], 12);
     assert_eq!(fixture.lines(&["consume", "t", "--from", "earliest", "--exit-at-end"]), ["same"; 3]);
 }
+
+#[test]
+fn a_restore_warns_of_retention_and_of_reused_offsets() {
+    let data = Fixture::new().stop();
+    let work = tempfile::tempdir().unwrap();
+    let stderr_of = |args: &[&str]| {
+        let mut command = highwater();
+        command.args(args).current_dir(work.path());
+        let done = finish(command, "");
+        assert_eq!(done.code, OK, "{args:?}: {done:?}");
+        done.stderr
+    };
+    stderr_of(&["backup", "monday", "--data", data.path().to_str().unwrap()]);
+    assert_eq!(stderr_of(&["restore", "monday", "--check"]), "");
+
+    let notes = stderr_of(&["restore", "monday", "--data", "restored"]);
+    assert!(notes.contains("log.retention.check.interval.ms") && notes.contains("assigned again"), "{notes}");
+}

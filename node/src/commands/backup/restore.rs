@@ -16,6 +16,14 @@ use super::manifest::{Contents, Manifest, PERMISSIONS, damaged};
 use super::target::{Target, sync_tree};
 use super::{DEFAULT_DATA, Failure};
 
+/// What can lose records after a restore, unless the operator acts before the node starts.
+const NOTES: &str = "\
+Before you start the node:
+* Retention will delete any records that have expired since the backup. To keep them, start the node with a large
+  log.retention.check.interval.ms, and raise retention.ms.
+* Offsets and schema ids after the backup will be assigned again. Restart the clients that use this node, and reset
+  the positions that they store elsewhere.";
+
 /// The arguments of `restore`.
 #[derive(Debug, Args)]
 pub struct RestoreArgs {
@@ -39,7 +47,13 @@ pub struct RestoreArgs {
 pub fn run(args: &RestoreArgs) -> Result<(), CliError> {
     let manifest = if args.check { check(&args.backup) } else { restore(args) };
     let done = if args.check { "Verified the backup of" } else { "Restored" };
-    manifest.map_err(|Failure(error)| error)?.print(done, args.json)
+    manifest.map_err(|Failure(error)| error)?.print(done, args.json)?;
+
+    if !args.check {
+        // A closed standard error must not fail a finished restore.
+        _ = writeln!(io::stderr(), "{NOTES}");
+    }
+    Ok(())
 }
 
 fn check(backup: &Path) -> Result<Manifest, Failure> {
