@@ -29,6 +29,7 @@ pub(super) struct Settings {
 
 impl Settings {
     pub fn parse(config: &Config) -> Result<Self, Error> {
+        config.warn_of_default("partitioner", "consistent_random");
         let config = config.translated()?;
         let default_class = "org.apache.kafka.clients.producer.internals.DefaultPartitioner";
         config.ignore("partitioner.class", &[default_class], "set partitioner, or each record's partition");
