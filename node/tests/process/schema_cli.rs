@@ -95,6 +95,22 @@ fn check_and_diff_follow_the_compatibility_level() {
 }
 
 #[test]
+fn another_scale_of_a_decimal_is_compatible_with_a_warning() {
+    let fixture = Fixture::new();
+    for scale in [2, 4] {
+        let decimal = json!({ "type": "bytes", "logicalType": "decimal", "precision": 9, "scale": scale });
+        fixture.write(&format!("{scale}.avsc"), decimal.to_string());
+    }
+    fixture.text("schema register s 2.avsc");
+    assert_eq!(fixture.run("schema check s 2.avsc", "").stderr, "");
+
+    for command in ["check", "diff", "register"] {
+        let done = fixture.run(&format!("schema {command} s 4.avsc"), "");
+        assert!(done.code == 0 && done.stderr.contains("scale 2 to decimal with scale 4"), "{command}: {done:?}");
+    }
+}
+
+#[test]
 fn a_file_from_windows_is_the_same_schema() {
     let fixture = Fixture::new();
     let windows = format!("\u{feff}{}", V2.replace('\n', "\r\n"));

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::graph::{Field, Graph, Named, Node, NodeId, Primitive, Record, Shape, Union};
+use super::graph::{Field, Graph, Logical, Named, Node, NodeId, Primitive, Record, Shape, Union};
 use crate::{CLOSURE_BYTES_MAX, INCOMPATIBILITIES_MAX, Incompatibility};
 
 /// The budget of one comparison, in bytes of names looked up. Only types that meet many different types exhaust it.
@@ -24,13 +24,20 @@ struct Pair {
 }
 
 pub(super) fn check(reader: &Graph, writer: &Graph) -> Vec<Incompatibility> {
-    let mut comparison = Comparison { reader, writer, pairs: BTreeMap::new(), unions: BTreeMap::new(), cost: 0 };
+    let mut comparison = Comparison::new(reader, writer);
     let root = Pair { reader: reader.root, writer: writer.root };
     if comparison.settle(root) {
         return comparison.report(root);
     }
     let message = "the schemas have too many combinations of types to compare".to_owned();
     vec![Incompatibility { rule: "COMPARISON_TOO_COMPLEX", path: "/".to_owned(), message }]
+}
+
+/// Where the reader resolves a type of the writer, but gives its values another meaning.
+pub(super) fn logical_changes(reader: &Graph, writer: &Graph) -> Vec<String> {
+    let mut comparison = Comparison::new(reader, writer);
+    let root = Pair { reader: reader.root, writer: writer.root };
+    if comparison.settle(root) { comparison.report_logical_changes(root) } else { Vec::new() }
 }
 
 /// One condition for the compatibility of a pair, and the path to it from that pair.
@@ -75,6 +82,10 @@ struct Comparison<'a> {
 }
 
 impl<'a> Comparison<'a> {
+    fn new(reader: &'a Graph, writer: &'a Graph) -> Self {
+        Self { reader, writer, pairs: BTreeMap::new(), unions: BTreeMap::new(), cost: 0 }
+    }
+
     /// Finds the pairs that fail. False if the budget ends first.
     fn settle(&mut self, root: Pair) -> bool {
         let mut unexamined = vec![root];
@@ -141,6 +152,35 @@ impl<'a> Comparison<'a> {
                 }
                 Need::Pair(_) => {}
             }
+        }
+        found
+    }
+
+    /// Walks all pairs depth first, also the failed ones: a change may be compatible only in the other direction.
+    fn report_logical_changes(&mut self, root: Pair) -> Vec<String> {
+        let mut found = Vec::new();
+        let mut visited = BTreeSet::new();
+        let mut path = String::new();
+
+        let mut pending = vec![(0, Condition::pair("", root.reader, root.writer))];
+        while found.len() < INCOMPATIBILITIES_MAX
+            && let Some((parent_end, Condition { step, need })) = pending.pop()
+        {
+            let Need::Pair(pair) = need else { continue };
+            if !visited.insert(pair) {
+                continue;
+            }
+            path.truncate(parent_end);
+            path.push_str(&step);
+
+            if let Some(ours) = self.reader[pair.reader].logical.map(meaning)
+                && let Some(theirs) = self.writer[pair.writer].logical.map(meaning)
+                && ours != theirs
+            {
+                let path = if path.is_empty() { "/" } else { &path };
+                found.push(format!("{path} changes from {theirs} to {ours}"));
+            }
+            pending.extend(self.conditions(pair).into_iter().rev().map(|condition| (path.len(), condition)));
         }
         found
     }
@@ -325,6 +365,17 @@ fn readers(writer: Primitive) -> &'static [Primitive] {
         Double => &[Double],
         Bytes => &[Bytes, String],
         String => &[String, Bytes],
+    }
+}
+
+/// What a logical type's values mean. A decimal's precision only bounds them.
+fn meaning(logical: Logical) -> String {
+    match logical {
+        Logical::Decimal { scale, .. } => format!("decimal with scale {scale}"),
+        Logical::Date => "date".to_owned(),
+        Logical::TimeMillis => "time-millis".to_owned(),
+        Logical::TimestampMillis => "timestamp-millis".to_owned(),
+        Logical::Other(name) => name.to_owned(),
     }
 }
 

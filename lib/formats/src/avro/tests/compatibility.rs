@@ -125,3 +125,22 @@ fn cost_and_the_number_of_reasons_are_limited() {
     let many = format!("[{}]", joined(1000, |n| record(&format!("n{n}.V"), "", &[])));
     check(&wide(5, &"f".repeat(20_000)), &many, &["COMPARISON_TOO_COMPLEX /"]);
 }
+
+#[test]
+fn a_logical_type_is_reported_only_if_its_values_change_their_meaning() {
+    let list_of = |ty: &str| {
+        let value = format!("'name':'value','type':['null',{ty}]");
+        schema(&record("R", "", &["'name':'next','type':['null','R']", &value]))
+    };
+    let changes = |old: &str, new: &str| list_of(new).logical_changes(&list_of(old));
+    let decimal = |precision: u8, scale: u8| {
+        format!("{{'type':'bytes','logicalType':'decimal','precision':{precision},'scale':{scale}}}")
+    };
+    let millis = "{'type':'long','logicalType':'timestamp-millis'}";
+    let micros = "{'type':'long','logicalType':'timestamp-micros'}";
+
+    assert_eq!(changes(millis, micros), ["/fields/1/type changes from timestamp-millis to timestamp-micros"]);
+    assert_eq!(changes(&decimal(9, 2), &decimal(9, 4)).len(), 1);
+    assert!(changes(&decimal(9, 2), &decimal(12, 2)).is_empty());
+    assert!(changes("'long'", millis).is_empty());
+}
