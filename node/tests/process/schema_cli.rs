@@ -111,6 +111,21 @@ fn another_scale_of_a_decimal_is_compatible_with_a_warning() {
 }
 
 #[test]
+fn reading_an_id_with_different_schemas_in_two_contexts_is_logged() {
+    let fixture = Fixture::new();
+    for (topic, context, file) in [("same", "us", "v1.avsc"), ("different", "eu", "v2.avsc")] {
+        assert_eq!(fixture.json(&format!("schema register {topic}-value v1.avsc"))["id"], 1);
+        assert_eq!(fixture.json(&format!("schema register :.{context}:{topic}-value {file}"))["id"], 1);
+
+        // The framing of id 1, and an order.
+        fixture.text(&format!("topic create {topic}"));
+        assert_eq!(fixture.run(&format!("produce {topic}"), "\0\0\0\0\x01\x02\n").code, 0);
+        fixture.text(&format!("consume {topic} --decode --from earliest --exit-at-end"));
+    }
+    assert_eq!(fixture.broker.wait_for_log("a schema id is ambiguous")["other_subject"], ":.eu:different-value");
+}
+
+#[test]
 fn a_file_from_windows_is_the_same_schema() {
     let fixture = Fixture::new();
     let windows = format!("\u{feff}{}", V2.replace('\n', "\r\n"));

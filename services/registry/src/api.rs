@@ -39,7 +39,7 @@ pub use self::loader::Cache;
 pub(crate) use self::loader::Loader;
 use self::routes::{API, MEDIA_TYPES, Op};
 pub use crate::state::Compatibility;
-use crate::state::{ContextName, State, Subject};
+use crate::state::{ContextName, SchemaId, State, Subject};
 
 /// What a call needs to know besides the state.
 #[derive(Clone, Copy, Debug)]
@@ -110,6 +110,12 @@ impl Call {
         matches!(self.operation, Op::SchemaById | Op::TextById)
             && handler.find_by_id().is_ok()
             && state.contexts().len() == 1
+    }
+
+    /// For a lookup by id that fits different schemas: the id, the subject that answers, and one in another context.
+    pub(crate) fn find_ambiguity(&self, state: &State, context: &Context<'_>) -> Option<(SchemaId, [Subject; 2])> {
+        let handler = Handler { call: self, state, context };
+        if matches!(self.operation, Op::SchemaById | Op::TextById) { handler.find_ambiguity() } else { None }
     }
 
     /// Decides the call on a state that is up to date.

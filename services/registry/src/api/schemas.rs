@@ -87,6 +87,21 @@ impl<'a> Handler<'a> {
         self.first_visible(own.chain(elsewhere).chain(in_context), id)
     }
 
+    /// The subject in which a lookup finds its id, and a namesake that fits the lookup too but has another schema.
+    pub(super) fn find_ambiguity(self) -> Option<(SchemaId, [Subject; 2])> {
+        let hint = self.named_subject();
+        if !hint.context.is_default() || hint.name.is_empty() {
+            return None;
+        }
+
+        let (chosen, registration) = self.find_by_id().ok()?;
+        let mut later = self.state.with_id_from(registration.id, &chosen.subject.context.successor().scope());
+        let (namesake, _) = later.find(|(at, other)| {
+            at.subject.name == hint.name && other.schema.text != registration.schema.text && self.may_see(&at.subject)
+        })?;
+        Some((registration.id, [chosen.subject.clone(), namesake.subject.clone()]))
+    }
+
     /// Whether the id is found where no newer record could take precedence. If a subject of the default context lacks
     /// the id, its namesake in another context may have just got it.
     pub(super) fn has_id_where_named(self) -> bool {
