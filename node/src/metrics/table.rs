@@ -473,6 +473,12 @@ pub const METRICS: &[Metric] = &[
          its consumers run and keep up.",
     ),
     gauge(
+        "highwater_group_partitions_without_offset",
+        GROUP_AND_TOPIC,
+        "Partitions that the lag omits because the group has no committed offset there, in topics where it has one.",
+        |scrape, out| scrape.partitions_without_offset(out),
+    ),
+    gauge(
         "highwater_share_lag_records",
         GROUP_AND_TOPIC,
         "Records that a share group has not finished. Reported by its coordinator.",
@@ -764,6 +770,20 @@ impl Scrape<'_> {
 
     fn logs<T: Display>(&self, out: &mut Series<'_>, sample: fn(&LogMeasures) -> T) {
         self.measures.logs.iter().for_each(|log| self.of_partition(out, &[], log.partition, sample(log)));
+    }
+
+    fn partitions_without_offset(&self, out: &mut Series<'_>) {
+        let Some(image) = &self.measures.image else { return };
+        let mut committed: BTreeMap<_, usize> = BTreeMap::new();
+        for (group, partition, _) in self.measures.groups.iter().flat_map(|known| known.offsets()) {
+            *committed.entry((group, partition.topic)).or_default() += 1;
+        }
+
+        for ((group, id), count) in committed {
+            let Some(topic) = image.topic_by_id(id) else { continue };
+            // The coordinator's image may be newer than this one.
+            self.of_topic(out, &[group], id, topic.partition_count().saturating_sub(count));
+        }
     }
 
     fn share_backlogs(&self, out: &mut Series<'_>, count: fn(&Backlog) -> i64) {

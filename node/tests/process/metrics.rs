@@ -54,6 +54,21 @@ fn a_scrape_counts_what_was_written_and_read_and_what_a_group_has_not() {
 }
 
 #[test]
+fn partitions_that_the_lag_omits_are_counted() {
+    let fixture = Fixture::over(tempfile::tempdir().unwrap(), ANY_PORT);
+    let series = r#"highwater_group_partitions_without_offset{group="g",topic="t"}"#;
+    let omitted = || sample(&get(fixture.broker.metrics(), "/metrics"), series);
+    fixture.lines(&["topic", "create", "t", "--partitions", "1"]);
+    fixture.produce("a\n", &["t"]);
+    fixture.lines(&["consume", "t", "--group", "g", "--from", "earliest", "--exit-at-end"]);
+    assert_eq!(omitted(), Some(0.0));
+
+    fixture.lines(&["topic", "alter", "t", "--partitions", "3"]);
+    fixture.produce("b\n", &["t", "--partition", "2"]);
+    assert_eq!(omitted(), Some(2.0));
+}
+
+#[test]
 fn what_is_no_scrape_is_refused_and_harms_nothing() {
     let data = tempfile::tempdir().unwrap();
     let broker = Broker::start_with(data.path(), ANY_PORT);
