@@ -50,6 +50,9 @@ use crate::tls::cluster::Files;
 /// The name of the thread.
 pub const THREAD: &str = "http";
 
+const BROWSER_ADVICE: &str =
+    "import the cluster's CA only into a separate browser profile: every node has its key, which can sign for any site";
+
 /// Starts the services, and serves the HTTP listeners if the broker has any. `shards` are the data shards.
 /// Returns the counters of the REST proxy.
 ///
@@ -84,6 +87,10 @@ pub fn serve(
         if console.is_some() {
             info!(setup.log, "console on {}/console/", socket.url_for_browsers(https.as_ref()));
         }
+    }
+    // `https` is set only if the certificate is from the cluster's CA.
+    if console.is_some() && https.is_some() {
+        info!(setup.log, "{}", BROWSER_ADVICE);
     }
 
     let config = Arc::clone(&setup.config);

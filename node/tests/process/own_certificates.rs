@@ -267,3 +267,11 @@ fn a_listener_without_a_keystore_gets_certificates_that_renew_themselves() {
     fs::remove_file(data.join("tls/ca.key")).unwrap();
     assert!(refused(&data, &flags).stderr.contains("ca.key is missing or damaged: copy it from another node"));
 }
+
+#[test]
+fn a_console_with_the_clusters_certificate_advises_a_separate_browser_profile() {
+    let data = tempfile::tempdir().unwrap();
+    let flags = ["--listen", "SSL://127.0.0.1:0", "--set", "http.listeners=https://127.0.0.1:0"];
+    let broker = Broker::launch(serve(data.path(), &flags));
+    broker.wait_for_log("import the cluster's CA only into a separate browser profile");
+}
