@@ -194,7 +194,7 @@ pub enum Acks {
     None,
     /// 1: when the leader has it, which by default means durably.
     Leader,
-    /// −1: when every member of the in-sync replica set has it.
+    /// −1: when every member of the in-sync replica set has it, which by default means durably.
     All,
 }
 

@@ -3,9 +3,9 @@
 //! Appends batches, tracks each replica's progress, advances the high watermark, and parks the responses that wait for
 //! it.
 //!
-//! Invariants, asserted by [`Leader::check`]:
+//! Invariants:
 //! * The high watermark never decreases within a leader epoch.
-//! * Every parked batch waits for an offset that has not been reached.
+//! * Every parked batch waits for an offset that has not been reached, as [`Leader::check`] asserts.
 //! * At most one ISR change is in flight.
 //!
 //! Sources: KIP-497 (maximal ISR), KIP-101 (leader epochs), KIP-966 (no progress below `min.insync.replicas`).
@@ -311,9 +311,9 @@ impl Leader {
 
     /// The lowest position of the replicas that count. `None` if one of them has not fetched in this epoch.
     fn reached(&self, now: Instant) -> Option<Offset> {
+        // The local log limits the result too: a follower may have records that the leader has not fsynced.
         let mut lowest = self.replica.counted();
         for &replica in self.state().replicas.iter().filter(|&&replica| self.counts(replica, now)) {
-            // The local log limits the result too: a follower may have records that the leader has not fsynced.
             lowest = lowest.min(self.followers.end_of(replica)?);
         }
         Some(lowest)

@@ -19,7 +19,7 @@
 //! No part has access to [`Partitions`]. Each borrows what it needs as arguments, and returns any work that is left for
 //! another part.
 //!
-//! Invariants, asserted by [`Partitions::check`]:
+//! Invariants, of which [`Partitions::check`] asserts the first and the last:
 //! * A partition is led, or followed, or its log is being removed, or its log could not be opened for lack of space.
 //! * Appended data waits for a WAL write or an fsync until it is durable.
 //! * Between inputs, no woken fetch is left to evaluate, except followers' fetches, which wait for the next timeout.

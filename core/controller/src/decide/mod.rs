@@ -155,7 +155,7 @@ impl StateMachine for Controller {
                 soft.extend(last_active.map(|broker| brokers::suspect(&draft, now, broker)));
             }
             Request::ConnectionLost { broker, is_refused: false } => soft.push(brokers::suspect(&draft, now, *broker)),
-            // The broker no longer accepts connections, so its process has ended.
+            // Reconnecting has failed too: the process has ended, or is unreachable.
             Request::ConnectionLost { broker, is_refused: true } => {
                 soft.push(Soft::Suspected { broker: *broker, deadline: now });
             }

@@ -1,7 +1,11 @@
-//! A broker's evidence that the controller has not given its partitions to others.
+//! A broker's evidence that it is still in contact with the controller.
 //!
 //! That takes both directions: heartbeats that the controller accepts, and Raft messages that bring the metadata. The
 //! lease outlasts an ordinary change of the controller. Without it, a leader relies on its followers' fetches.
+//!
+//! The lease also outlasts the broker's session, so a new leader may be elected while it holds. It only bounds the loss
+//! with `acks=1`. `acks=all` relies on leader epochs: the new leader no longer fetches from the old one, whose high
+//! watermark therefore stops.
 
 use std::time::Duration;
 

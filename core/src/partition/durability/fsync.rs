@@ -54,7 +54,7 @@ impl SyncQueue {
         &self.latencies
     }
 
-    /// Adds a partition to the next fsync.
+    /// Adds a partition to the next full sync.
     pub(in crate::partition) fn mark_dirty(&mut self, partition: PartitionId) {
         self.dirty.insert(partition);
     }

@@ -1,6 +1,6 @@
 //! One fetch loop: the partitions that a shard fetches from one leader.
 //!
-//! Invariants, asserted by [`Fetcher::check`]:
+//! Invariants:
 //! * The session's position for a partition is the one in the last request that named it.
 //! * A paused partition is not in the session, or is about to be removed from it.
 

@@ -9,7 +9,7 @@
 //! A leader of an older version takes no reports. The loop then fetches at most one response ahead, only while it is
 //! behind, and without waiting for records, because only the next fetch can report the end of the sync.
 //!
-//! Invariants, asserted by [`ReplicaFetchers::check`]:
+//! Invariants, of which [`ReplicaFetchers::check`] asserts the first:
 //! * A partition is fetched by at most one loop.
 //! * A response is used only for the request in flight, and only for partitions that are still in the leader epoch of
 //!   that request.
