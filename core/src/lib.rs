@@ -7,7 +7,19 @@
 //! This crate has the gateway, the partitions and the shards. It re-exports the crates below it, so a driver needs no
 //! other.
 //!
-//! Architecture invariants, for all of them:
+//! A broker consists of *shards*, each a machine on its own thread. Shard 0 runs the [`controller`], and sends the
+//! others each committed *image*, an immutable snapshot of the cluster metadata. Every other [`shard`] has a
+//! [`gateway`] for its connections, and owns some [`partition`] replicas.
+//!
+//! Where to start reading:
+//! * A produce request: `gateway/produce.rs`, then `partition/commit.rs` for fsync and replication.
+//! * A failover: `decide/mod.rs` in `highwater-controller` for the election, then `partition/dispatch/metadata.rs` for
+//!   the new leader and its followers.
+//!
+//! The [`planted`] bugs test the simulator. In a normal build `planted::is` returns false, and `planted::refuses`
+//! returns its condition.
+//!
+//! Architecture invariants, for this crate and those below it:
 //! * No clock, thread, socket, file, global or entropy: everything arrives as an input, through [`Disk`] or as a seed.
 //! * Sorted containers only, so that a run is a function of its seed.
 //! * Every queue, buffer, loop and retry has a named maximum in [`limits`].

@@ -47,7 +47,8 @@ pub enum ShardMessage {
     Stopped,
     /// The quota usage of the sender's clients since its last report.
     QuotaUsed(crate::gateway::QuotaUse),
-    /// The sender suspects this broker: its connection to it, as a follower, broke.
+    /// The sender suspects this broker: its connection to it, as a follower, broke. This only affects Metadata
+    /// responses. The controller detects the failure on its own Raft connection.
     Suspected(BrokerId),
     /// Whether other brokers have taken over from this one, while its hung disk keeps it from applying that change.
     ImageStale(bool),

@@ -137,7 +137,7 @@ pub struct Outbox {
     pub replies: Vec<(ConnectionId, Reply)>,
     /// Syncs to carry out, in order, off the shard's thread. A [tail sync](crate::disk::TailSlot) may overtake others.
     pub syncs: Vec<SyncRequest>,
-    /// Writes to carry out off the shard's thread, without waiting for its syncs. They may complete in any order.
+    /// WAL writes to carry out off the shard's thread, without waiting for its syncs. They may complete in any order.
     pub overwrites: Vec<Overwrite>,
     /// Work that may read much or cold, to carry out off the shard's thread.
     pub jobs: Vec<(JobId, Job)>,

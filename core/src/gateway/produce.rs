@@ -2,7 +2,8 @@
 //!
 //! A request takes these steps, which `docs/contributing/requests.md` follows down to the disk:
 //! 1. [`ProduceCall::begin`] resolves and authorizes each partition, and sends one message to each owning shard.
-//! 2. The owner appends the batches, and parks its response until they are as durable as `acks` requires.
+//! 2. The owner appends the batches, and parks its response until they are as durable as `acks` requires
+//!    (`partition/commit.rs`).
 //! 3. [`ProduceCall::place`] collects each owner's outcomes, and [`ProduceCall::end`] builds the response.
 //!
 //! Only [schema validation](super::validation) reads records here. The partition's owner validates the rest of a batch.

@@ -1,6 +1,17 @@
 //! The path from an append on a leader to its commit: making it durable, advancing the high watermark, and releasing
 //! the fetches and produce requests that wait for it.
 //!
+//! A batch with `acks=all` takes these steps, over several inputs:
+//! 1. [`Leader::append`] appends it and parks its response. [`CommitPath::after_append`] schedules the next step.
+//! 2. The shard's timeout submits a WAL write or a sync (`durability`). The followers' waiting fetches get the batch
+//!    without waiting for that.
+//! 3. Each follower appends the batch and makes it durable. Unlike in Kafka, its fetch offset may be ahead of what it
+//!    acknowledges: it names its synced offset in a fetch or a sync report (`replication::fetchers`).
+//! 4. Each completion on the leader's disk, each fetch and each report leads to [`CommitPath::advance`]. The one that
+//!    takes the high watermark past the batch releases its response.
+//!
+//! Bytes *count* towards the high watermark once they are durable or, with `flush=page-cache`, written ([`Counting`]).
+//!
 //! Producers' batches and the coordinators' records share this path. Coordinators also wait for commits and may append
 //! again when released, so they are not called from here: the caller releases them afterwards.
 

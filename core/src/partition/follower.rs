@@ -77,9 +77,10 @@ impl Follower {
         *self.lane.insert(lane)
     }
 
-    /// The position to fetch from. `None` until the log's start and any truncation are durable enough to count: the
-    /// leader treats everything below the log start as deleted. The same holds for the log's end, unless the leader
-    /// supports fetching ahead of syncs.
+    /// The position to fetch from. `None` while the fetch must wait for a sync of one of these:
+    /// * A new log start offset, since the leader treats everything below it as deleted.
+    /// * A truncation, since a power loss could restore the removed bytes below newer appends.
+    /// * Appended records, if the leader's version would take the fetch offset for the synced offset.
     pub(super) fn position(&self, image: &Image, me: BrokerId) -> Option<Position> {
         let log = &self.replica.log;
         let end = log.end_offset();

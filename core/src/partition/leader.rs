@@ -297,7 +297,8 @@ impl Leader {
     /// Advances the high watermark to the lowest position of the replicas that count.
     ///
     /// It does not advance while the ISR is smaller than `min.insync.replicas`: visible records must survive the loss
-    /// of all but one of that many replicas.
+    /// of all but one of that many replicas. Parked batches then wait until the ISR grows or their requests time out;
+    /// they never get NOT_ENOUGH_REPLICAS_AFTER_APPEND.
     fn advance_high_watermark(&mut self, now: Instant) {
         if self.is_under_minimum() && !planted::is(Bug::HighWatermarkBelowMinimum) {
             return;

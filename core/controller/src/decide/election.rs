@@ -1,4 +1,4 @@
-//! Requested leader elections, and the periodic preferred leader election.
+//! Requested leader elections, and the periodic preferred leader election. A failover elects in `transition`.
 //!
 //! Sources: KIP-183, KIP-460.
 

@@ -1,10 +1,12 @@
 //! The controller's decisions, as a state machine over the metadata log.
 //!
 //! The failover of a broker takes these steps:
-//! 1. Its session expires (`liveness`), early if its connection has broken.
+//! 1. Its session expires (`liveness`): early if the Raft connection to it breaks, and at once if reconnecting fails.
+//!    If its node was the active controller, the quorum first elects another.
 //! 2. `brokers::decide_fencing` fences it.
 //! 3. In the same decision, `transition` removes it from every ISR and elects new leaders, in new leader epochs.
 //! 4. `QuorumHost` appends the records as one Raft entry. Each node publishes the new image once that is committed.
+//!    The replicas then change roles (`partition/dispatch/metadata.rs` in `highwater-core`).
 //! 5. The broker returns: after a restart it registers again (`registration`), a heartbeat unfences it, and the leaders
 //!    propose it for their ISRs when it has caught up (`isr`).
 

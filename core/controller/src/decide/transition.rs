@@ -1,6 +1,8 @@
 //! Partition state transitions. Every change of an existing partition passes through here, and this is the only place
 //! where a leader is elected.
 //!
+//! The *ELR* (eligible leader replicas) are the replicas outside the ISR that are known to have every committed record.
+//!
 //! Invariants of the state after every transition:
 //! * No fenced broker is in the ISR. A broker in controlled shutdown or with a full disk stays only if the ISR would
 //!   be below its minimum without such brokers. A full leader also stays until it names a successor.

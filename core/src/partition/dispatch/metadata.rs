@@ -1,4 +1,14 @@
 //! Metadata images: which logs the shard opens, leads, follows, reconfigures and removes.
+//!
+//! A failover arrives as an image with a new leader and a new leader epoch:
+//! 1. The elected replica keeps its whole log (`become_leader`). Its high watermark stays where it was until every
+//!    other ISR member has fetched in the new epoch.
+//! 2. The others fetch from it (`keep_following`). An old leader that still runs fails its parked batches first
+//!    (`become_follower`). No log is truncated yet, and followers send no OffsetForLeaderEpoch.
+//! 3. Each fetch names the epoch of the follower's last record. If the logs diverge, the leader responds with a
+//!    diverging epoch instead of records (`Replica::position` in `requests::fetch`).
+//! 4. The follower finds the offset ([`Follower::divergence`]), truncates (`durability::truncations`), and repeats
+//!    step 3.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

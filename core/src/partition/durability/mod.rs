@@ -3,6 +3,14 @@
 //! Other parts mark logs as dirty in the [`SyncQueue`] or hand appends to the [`Wal`]. [`Durability`] turns both into
 //! disk requests, and records in the logs how far each completed request reached.
 //!
+//! An append becomes durable in one of three ways:
+//! * A *WAL write* copies it to the shard's write-ahead log (`wal`). That is the usual way for small appends.
+//! * A *tail sync* fsyncs the log's active segment (`tails`).
+//! * A *full sync* also covers indexes, directories and recovery points (`fsync`), and is needed after a segment roll.
+//!
+//! All three advance the log's *synced* offset, which acknowledgements wait for. Only syncs advance its *flushed*
+//! offset, which becomes its recovery point.
+//!
 //! Invariant: a recovery point never exceeds the offset up to which its log's segments are fsynced.
 
 mod checkpoints;

@@ -198,7 +198,8 @@ impl Wal {
         }
     }
 
-    /// Schedules the WAL write or the sync that makes a leader's append of `bytes` durable.
+    /// Schedules the WAL write or the sync that makes a leader's append of `bytes` durable. Appends take this path
+    /// even if the WAL is configured off.
     pub(in crate::partition) fn schedule_produced(
         &mut self,
         now: Instant,

@@ -212,6 +212,8 @@ impl Fetcher {
         let mut unsynced_bytes = 0;
         for &id in self.changed.iter().filter(|id| !self.paused.contains_key(id)) {
             let entry = self.partitions.get_mut(&id).expect("only what is fetched is named");
+
+            // One partition that must wait for a sync delays the whole fetch.
             let position = position(id)?;
             entry.unsynced.release(&position);
             named.push((id, position));
@@ -219,6 +221,7 @@ impl Fetcher {
                 continue;
             }
 
+            // The first fetch in a leader epoch, or after a pause, must not be ahead: the logs may have diverged.
             let sent = entry.sent_in_epoch()?;
             unsynced_bytes += entry.unsynced.bytes();
             let may_fetch = if takes_reports {
