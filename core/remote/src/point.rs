@@ -165,19 +165,7 @@ impl RestorePoint {
 
     /// Rewraps the point and its data keys with the first of `masters`. Returns whether anything changed.
     pub fn rewrap(&mut self, masters: &MasterKeys) -> bool {
-        let first = masters.iter().next().map(|key| key.id().0);
-        let mut is_changed = self.cluster.master_key != first;
-        self.cluster.master_key = first;
-
-        for value in &mut self.cluster.records {
-            if let Some(Record::DataKey(key)) = decode(value)
-                && let Some(rewrapped) = key.rewrapped(masters).filter(|rewrapped| *rewrapped != key)
-            {
-                *value = Record::DataKey(rewrapped).to_key_value().1.expect("a metadata record has a value");
-                is_changed = true;
-            }
-        }
-        is_changed
+        self.cluster.rewrap(masters)
     }
 
     /// Whether it has the records of a topic with connectors' configurations in clear text.
@@ -244,7 +232,8 @@ impl RestorePoint {
 impl ClusterState {
     /// The state in an image. `None` if it has credentials, and the node has no master key to encrypt them.
     pub fn of(image: &Image) -> Option<Self> {
-        let master_key = image.broker_config().encryption.master_keys.iter().next().map(|key| key.id().0);
+        let masters = &image.broker_config().encryption.master_keys;
+        let master_key = masters.iter().next().map(|key| key.id().0);
         let has_credentials = image.access().credentials().len() + image.access().tokens().len() > 0;
         if has_credentials && master_key.is_none() {
             return None;
@@ -253,7 +242,28 @@ impl ClusterState {
         let kept = image.to_records().into_iter().filter(|record| is_kept(image, record));
         let records = kept.filter_map(|record| record.to_key_value().1).collect();
         let inherited = image.with_layers(inherited_settings);
-        Some(Self { records, master_key, has_authorizer: image.authorizer().is_some(), inherited })
+        let mut state = Self { records, master_key, has_authorizer: image.authorizer().is_some(), inherited };
+
+        // During a rotation the image has its data keys under the old master key until the last broker has restarted.
+        // The point may be kept for longer than that key.
+        state.rewrap(masters);
+        Some(state)
+    }
+
+    fn rewrap(&mut self, masters: &MasterKeys) -> bool {
+        let first = masters.iter().next().map(|key| key.id().0);
+        let mut is_changed = self.master_key != first;
+        self.master_key = first;
+
+        for value in &mut self.records {
+            if let Some(Record::DataKey(key)) = decode(value)
+                && let Some(rewrapped) = key.rewrapped(masters).filter(|rewrapped| *rewrapped != key)
+            {
+                *value = Record::DataKey(rewrapped).to_key_value().1.expect("a metadata record has a value");
+                is_changed = true;
+            }
+        }
+        is_changed
     }
 }
 
@@ -331,5 +341,31 @@ fn is_kept(image: &Image, record: &Record) -> bool {
         | Record::Roster(_)
         | Record::Bucket(_)
         | Record::RetiredLog(_) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_base::ids::{KeyVersion, TopicId};
+    use highwater_metadata::DataKeyRecord;
+    use highwater_metadata::record::TopicRecord;
+
+    use super::*;
+
+    /// A point from between the first and the last restart of a rotation could not be restored without the old key.
+    #[test]
+    fn a_point_that_is_taken_during_a_rotation_needs_only_the_new_master_key() {
+        let keys = format!("{},{}", "1e".repeat(32), "0d".repeat(32));
+        let config = Arc::new(BrokerConfig::from_pairs([("encryption.master.keys", &*keys, "the test")]).unwrap());
+        let [new, old] = config.encryption.master_keys.iter().collect::<Vec<_>>()[..] else { panic!("two keys") };
+
+        let topic = TopicId(7);
+        let key = DataKey::new(&Seed::default(), b"key");
+        let under = |master| Record::DataKey(DataKeyRecord::wrap(master, topic, KeyVersion(1), &key));
+        let records = [Record::Topic(TopicRecord { topic_id: topic.into(), name: "t".to_owned() }), under(old)];
+        let state = ClusterState::of(&Image::from_snapshot(Arc::clone(&config), Offset(1), &records)).unwrap();
+
+        let stored = state.records.iter().filter_map(decode).filter(|record| matches!(record, Record::DataKey(_)));
+        assert_eq!(stored.collect::<Vec<_>>(), [under(new)]);
     }
 }
