@@ -21,7 +21,7 @@ use super::draft::{Draft, Seen, Soft};
 use super::event::Standing;
 use super::offsets::{Offsets, committed};
 use super::request::write_error_code;
-use super::share::{Pages, ShareGroup};
+use super::share::ShareGroup;
 use super::timers::{GroupTimer, Sweep, TimerKey, Timers};
 use super::{GroupEvent, GroupId, GroupRequest, GroupResponse, KnownGroups, dispatch};
 
