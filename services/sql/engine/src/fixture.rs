@@ -11,7 +11,7 @@ use crate::{
 
 pub(crate) struct Fixture {
     pub sandbox: Sandbox,
-    session: Session,
+    pub session: Session,
 }
 
 /// Rows as texts, with `|` between their columns.

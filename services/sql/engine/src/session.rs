@@ -346,20 +346,3 @@ fn check_property(key: &str, value: &str) -> Result<()> {
     let keys = [("application.id", "check"), (key, value)].map(|(key, value)| (key.to_owned(), value.to_owned()));
     highwater_streams_engine::Settings::parse(&keys.into()).map(drop).map_err(Error::new)
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::fixture::Fixture;
-
-    #[test]
-    fn a_push_query_follows_the_server_s_offset_reset_in_any_case() {
-        let mut fixture = Fixture::at(Venue::Shell);
-        fixture.session.properties.clear();
-        fixture.session.settings.properties.insert("ksql.streams.auto.offset.reset".into(), "EARLIEST ".into());
-        fixture.run("CREATE STREAM s (n INT) WITH (kafka_topic = 's', partitions = 1, value_format = 'JSON');");
-        fixture.run("INSERT INTO s VALUES (7);");
-
-        assert_eq!(fixture.rows("SELECT n FROM s EMIT CHANGES LIMIT 1;"), ["7"]);
-    }
-}

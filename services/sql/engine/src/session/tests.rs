@@ -145,3 +145,14 @@ fn each_value_that_a_collection_leaves_out_is_counted() {
         assert_eq!(fixture.status_of("T").counts.altered_by_reason()["full_collection"], omitted, "{call}");
     }
 }
+
+#[test]
+fn a_push_query_follows_the_server_s_offset_reset_in_any_case() {
+    let mut fixture = Fixture::default();
+    fixture.session.properties.clear();
+    fixture.session.settings.properties.insert("ksql.streams.auto.offset.reset".into(), "EARLIEST ".into());
+    fixture.run("CREATE STREAM s (n INT) WITH (kafka_topic = 's', partitions = 1, value_format = 'JSON');");
+    fixture.run("INSERT INTO s VALUES (7);");
+
+    assert_eq!(fixture.rows("SELECT n FROM s EMIT CHANGES LIMIT 1;"), ["7"]);
+}
