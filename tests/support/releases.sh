@@ -2,8 +2,9 @@
 # To be sourced after lib.sh. What these functions need of a commit is built once, in the folder WORK.
 #
 #   need_release RELEASE WORK           sets OLD_HIGHWATER. RELEASE is a binary, or a commit
-#   need_platform COMMIT WORK SOURCE    the same with Connect and SQL beside it. Also sets OLD_EXAMPLE to the Rust file
-#                                       SOURCE, built as an example of that commit's Streams
+#   need_programs RELEASE WORK          the same with Connect and SQL beside it. RELEASE is their folder, or a commit
+#   need_platform COMMIT WORK SOURCE    also sets OLD_EXAMPLE to the Rust file SOURCE, built as an example of that
+#                                       commit's Streams
 
 need_release() {
   export OLD_HIGHWATER=$1
@@ -12,11 +13,17 @@ need_release() {
   locked releases build_release "$1" "$2" highwater
 }
 
-need_platform() {
+need_programs() {
+  export OLD_HIGHWATER=$1/highwater
+  [ ! -f "$OLD_HIGHWATER" ] || return 0
   OLD_HIGHWATER=$CACHE/release-$1/highwater
-  OLD_EXAMPLE=$(cached "release-$1/example" "$3")
-  export OLD_HIGHWATER OLD_EXAMPLE
   locked releases build_release "$1" "$2" highwater highwater-connect highwater-sql
+}
+
+need_platform() {
+  need_programs "$1" "$2"
+  OLD_EXAMPLE=$(cached "release-$1/example" "$3")
+  export OLD_EXAMPLE
   locked releases build_release_example "$@" "$OLD_EXAMPLE"
 }
 
