@@ -2,7 +2,6 @@
 
 import logging
 import os
-import secrets
 import shutil
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -10,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from confluent_kafka import Message
-from harness import Server, free_ports
+from harness import Server
 from harness.command_line import CommandLine
 from processes import OLD_HIGHWATER, PASSWORD, Node, Service
 from servers import consume
@@ -71,11 +70,7 @@ class Deployment(CommandLine):
         self.settings = [*SETTINGS, f"remote.storage.url=file://{work}/bucket",
                          f"encryption.master.keys.file={self.key_file}"]
 
-        # Runs side by side get different addresses, also with the same seed.
-        network = f"127.{1 + secrets.randbelow(254)}.{secrets.randbelow(256)}"
-        (http_port,) = free_ports(1)
-        self.nodes = [Node(number, rack, f"{network}.{number}", http_port, work)
-                      for number, rack in enumerate(2 * RACKS, 1)]
+        self.nodes = [Node(number, rack, work) for number, rack in enumerate(2 * RACKS, 1)]
         self.bootstrap = ",".join(node.bootstrap for node in self.nodes)
         self.endpoint = Endpoint(self.bootstrap, work / "ca.pem")
 

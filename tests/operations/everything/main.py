@@ -7,7 +7,7 @@ import shutil
 import sys
 import tempfile
 import time
-from collections.abc import Sequence
+from collections import Counter
 from contextlib import ExitStack
 from pathlib import Path
 from random import Random
@@ -19,7 +19,8 @@ from monitor import Monitor
 from operations import RESTARTING, STEADY, Operations
 
 PAUSE_SECONDS_MAX = 30
-# The judge of resources needs a few samples in each quarter.
+# The judge of resources compares quarters, so each needs a round of the operations, and a few samples.
+STEADY_ROUNDS_MIN = 4
 STEADY_SECONDS_MIN = 60
 
 
@@ -75,26 +76,24 @@ def operate(operations: Operations, monitor: Monitor, options: argparse.Namespac
 
     deadline = time.monotonic() + half_seconds
     operations.perform("upgrade")
-    perform_until(deadline, operations, required=restarting, optional=steady)
+    perform_until(deadline, operations, restarting + steady, required=restarting)
 
     logging.info("no process restarts from here on")
     # The speed of the machine decides how many operations the first half had, and must not change the second.
     operations.random.seed(f"{options.seed} steady")
     monitor.watch_resources()
-    perform_until(time.monotonic() + max(half_seconds, STEADY_SECONDS_MIN), operations, required=steady)
+    deadline = time.monotonic() + max(half_seconds, STEADY_SECONDS_MIN)
+    perform_until(deadline, operations, steady, required=STEADY_ROUNDS_MIN * steady)
 
 
-def perform_until(
-    deadline: float, operations: Operations, required: Sequence[str], optional: Sequence[str] = ()
-) -> None:
-    """Performs rounds in random orders. The required operations run once even after the deadline."""
-    names = [*required, *optional]
-    outstanding = set(required)
+def perform_until(deadline: float, operations: Operations, names: list[str], required: list[str]) -> None:
+    """Performs rounds in random orders. The required operations run even after the deadline."""
+    outstanding = Counter(required)
     while names and (outstanding or time.monotonic() < deadline):
         for name in operations.random.sample(names, len(names)):
             if name in outstanding or time.monotonic() < deadline:
                 operations.perform(name)
-                outstanding.discard(name)
+                outstanding -= Counter([name])
                 time.sleep(min(operations.random.uniform(0, PAUSE_SECONDS_MAX), seconds_until(deadline)))
     time.sleep(seconds_until(deadline))
 

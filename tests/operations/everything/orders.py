@@ -87,8 +87,6 @@ class Orders:
         self._create_pipeline(database)
 
     def start(self, writers: Loops, readers: Loops) -> None:
-        # The ledger leaves out the rows of snapshots, so the changes begin after the first snapshot.
-        wait_for("the snapshot", lambda: self.target.execute("SELECT 1 FROM replica").fetchall(), 180, interval=1)
         writers.start(self._write, BURST_SECONDS)
         readers.start(self._observe, 1)
 
@@ -105,6 +103,8 @@ class Orders:
     def _create_pipeline(self, database: Postgres) -> None:
         self.deployment.cli(f"topic create {TOPIC} shop-ledger --partitions 2 {TIERED}")
         self._create_connector(CAPTURE, database.capture("shop-db") | {"table.include.list": "public.orders"})
+        # The ledger leaves out the rows of snapshots, so the changes must begin after the first snapshot.
+        wait_for("the snapshot", lambda: self.deployment.endpoint.read("shop", TOPIC), 180, interval=3)
         self.deployment.sql("shop", QUERIES)
 
         sink = {"connector.class": "JdbcSinkConnector", "connection.user": "postgres", "connection.password": "secret",

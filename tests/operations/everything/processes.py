@@ -20,19 +20,19 @@ SETTINGS = {
 
 
 class Node(TlsBroker):
-    """A broker with a loopback address of its own, since services expect the same HTTPS port on all brokers."""
+    """A broker with an address of its own, since services expect the same HTTPS port on all brokers."""
 
-    def __init__(self, number: int, rack: str, host: str, http_port: int, work: Path) -> None:
+    def __init__(self, number: int, rack: str, work: Path) -> None:
         super().__init__(binary=OLD_HIGHWATER, folder=work / f"broker-{number}")
         self.name = self.dir.name
         self.number = number
         self.rack = rack
 
+        host = f"{os.environ['NETWORK']}.{number}"
         self.bootstrap = f"{host}:{self.port}"
         self.internal = f"{host}:{self.internal.rpartition(':')[2]}"
-        self.metrics = f"{host}:{self.metrics.rpartition(':')[2]}"
         self.configure(f"listeners=SASL_SSL://{self.bootstrap},INTERNAL://{self.internal}", f"broker.rack={rack}",
-                       f"http.listeners=https://{host}:{http_port}", f"metrics.listener={self.metrics}")
+                       f"http.listeners=https://{host}:8081")
 
     def is_ready(self) -> bool:
         return self.is_serving()
