@@ -122,7 +122,7 @@ pub enum ConnectionInput {
     OpenedInProcess,
     /// One whole request frame, without its length prefix, and when its first byte was read, if the driver knows.
     Frame(Bytes, Option<Instant>),
-    /// The driver wants to follow a [`Flow::PreferShard`]. No frame follows until [`Outbox::released`] has the response.
+    /// The driver follows a [`Flow::PreferShard`]. No frame follows until [`Outbox::released`] has the response.
     Release,
     /// Another shard has released the connection. This takes the place of `Opened`.
     Adopt(Box<ReleasedConnection>),
