@@ -166,7 +166,8 @@ mod tests {
     /// leader retried forever, and the follower never rejoined the ISR.
     #[test]
     fn a_proposal_with_a_member_that_has_started_again_is_dropped() {
-        let (mut pending, now) = (PendingProposal::default(), Instant::default());
+        let mut pending = PendingProposal::default();
+        let now = Instant::default();
         pending.propose(proposal(7));
         assert_eq!(pending.handle_response(now, BASE, ErrorCode::RequestTimedOut), ProposalStatus::Unknown);
         assert_eq!(pending.handle_response(now, BASE, ErrorCode::IneligibleReplica), ProposalStatus::Unknown);
