@@ -62,7 +62,7 @@ pub use self::member::{Assignor, MemberError};
 use self::member::{Context, Cooperative, Member};
 use self::metadata::Metadata;
 use self::network::Lane;
-pub use self::network::{Arrival, Network, NetworkConfig};
+pub use self::network::{Arrival, BOOTSTRAP_ATTEMPT_DELAY, Network, NetworkConfig};
 use self::operation::Events;
 pub use self::operation::{Event, GroupConfig, Operation, OutgoingRecord, Output, ProducerHandle, Topics};
 #[doc(hidden)]

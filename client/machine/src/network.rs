@@ -4,6 +4,7 @@
 //! * There is at most one connection per broker and lane, opened on demand.
 //! * After a failure, reconnects back off exponentially.
 //! * Bootstrap addresses are used while no broker is connected, and again when none is reachable.
+//! * A bootstrap server that hangs delays a new client by seconds, however long its timeouts are.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,6 +24,11 @@ use super::connection::{Connection, ConnectionConfig, ConnectionError};
 use super::purpose::Ticket;
 use super::random::Random;
 use super::wake::Wake;
+
+/// How long a new client waits for one bootstrap server before it also connects to the next.
+pub const BOOTSTRAP_ATTEMPT_DELAY: Duration = Duration::from_secs(2);
+/// With timeouts up to this, an attempt fails soon enough by itself, and attempts do not overlap.
+const SHORT_TIMEOUT_MAX: Duration = Duration::from_secs(4);
 
 /// A broker by its id, or an address whose broker is not known. Brokers come first in the order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -123,6 +129,8 @@ pub struct Network<P> {
     next_connection: u64,
     next_ticket: u64,
     last_failure: Option<String>,
+    /// When to try another bootstrap server, unless a connection is ready by then.
+    next_attempt_at: Option<Instant>,
 }
 
 /// How long to wait after failures in a row.
@@ -168,6 +176,7 @@ impl<P> Network<P> {
             next_connection: config.first_connection.0,
             next_ticket: 0,
             last_failure: None,
+            next_attempt_at: None,
         };
         for (number, address) in config.bootstrap.into_iter().enumerate() {
             network.nodes.insert(NodeId::Bootstrap(number), Node::new(address));
@@ -199,6 +208,9 @@ impl<P> Network<P> {
 
     /// Adds the deadlines of connections and reconnects to `wake`.
     pub fn wake(&self, wake: &mut Wake) {
+        if let Some(next_attempt_at) = self.next_attempt_at {
+            wake.at(next_attempt_at);
+        }
         for node in self.nodes.values() {
             if node.wanted {
                 wake.at(node.retry_at);
@@ -276,10 +288,13 @@ impl<P> Network<P> {
         if let Some(id) = least_loaded {
             return self.ready_node(now, id, out);
         }
-        if !rest.is_empty() {
+
+        let is_attempt_due = rest.is_empty() || self.next_attempt_at.is_some_and(|at| at <= now);
+        if !is_attempt_due {
             return None;
         }
-        let next = main().filter(|(id, node)| !self.is_known_broker(**id, node));
+
+        let next = main().filter(|(id, node)| node.connection.is_none() && !self.is_known_broker(**id, node));
         // Rotate: a broker that responds without being useful has no more failures than one that was down.
         let next = next.min_by_key(|(id, node)| (node.failed_at, **id)).map(|(id, _)| *id);
         self.ready_node(now, next?, out)
@@ -317,6 +332,7 @@ impl<P> Network<P> {
             Ok(answered) => {
                 if ready {
                     self.node_mut(node).failures = 0;
+                    self.next_attempt_at = None;
                 }
                 answered.map(|(purpose, answer)| Arrival::Answered(purpose, answer))
             }
@@ -416,6 +432,10 @@ impl<P> Network<P> {
             self.owners.insert(connection, id);
             out.effects.push(Effect::Connect { connection, address: node.address.clone() });
             node.connection = Some(Connection::new(connection, self.connection_config.clone(), now));
+
+            let timeout = self.connection_config.connect_timeout.max(self.connection_config.request_timeout);
+            let may_overlap = matches!(id, NodeId::Bootstrap(_)) && timeout > SHORT_TIMEOUT_MAX;
+            self.next_attempt_at = may_overlap.then(|| now + BOOTSTRAP_ATTEMPT_DELAY);
         }
         let connection = node.connection.as_mut()?;
         connection.maybe_reauthenticate(now, out);

@@ -45,6 +45,37 @@ fn a_leader_whose_address_is_missing_is_asked_for_again() {
     assert_eq!(script.answer(0, metadata(&[(1, "one"), (2, "two")], &[2])), ["connect 1 two:9092"]);
 }
 
+/// While the first broker hung, each new client waited for it until its own call had timed out.
+#[test]
+fn a_bootstrap_server_that_hangs_delays_a_call_by_two_seconds() {
+    let mut config = config();
+    config.bootstrap.extend(["second", "third", "fourth"].map(|host| Address { host: host.into(), port: 9092 }));
+    let mut script = Script::new(&config);
+    assert_eq!(script.call(1, Target::Any, describe_cluster()), ["connect 0 boot:9092"]);
+    assert_eq!(script.advance(1_999), [""; 0]);
+    assert_eq!(script.advance(1), ["connect 1 second:9092"]);
+
+    // The kernel accepts connections for a process that is stopped.
+    script.connected(1);
+    assert_eq!(script.advance(2_000), ["connect 2 third:9092"]);
+
+    script.connected(2);
+    assert_eq!(script.answer(2, api_versions()), ["send 2 DescribeCluster v2"]);
+    assert_eq!(script.advance(2_000), [""; 0]);
+}
+
+#[test]
+fn a_slow_bootstrap_server_is_still_used_while_the_next_is_tried() {
+    let mut config = config();
+    config.bootstrap.push(Address { host: "second".into(), port: 9092 });
+    let mut script = Script::new(&config);
+    script.call(1, Target::Any, describe_cluster());
+    assert_eq!(script.advance(5_000), ["connect 1 second:9092"]);
+
+    script.connected(0);
+    assert_eq!(script.answer(0, api_versions()), ["send 0 DescribeCluster v2"]);
+}
+
 #[test]
 fn a_call_that_was_sent_is_never_repeated() {
     let mut script = Script::with_topic(&config(), 1);

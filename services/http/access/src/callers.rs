@@ -15,7 +15,7 @@ use std::time::Duration;
 use highwater_audit::{Interface, Record};
 use highwater_base::config::SecurityProtocol;
 use highwater_client::{Config, Connector, Session, SessionError};
-use highwater_client_machine::{CallError, ClientConfig, Completion, Target, admin};
+use highwater_client_machine::{BOOTSTRAP_ATTEMPT_DELAY, CallError, ClientConfig, Completion, Target, admin};
 use highwater_http_server::{Authorization, Rejection};
 use highwater_security::Principal;
 use highwater_security::acl::{Operation, Resource};
@@ -251,10 +251,12 @@ impl Callers {
     /// Like [`identify`], and demotes the bootstrap servers that the new session has tried in vain.
     async fn identify_and_reorder(&self, session: &mut Session) -> Result<Option<Holder>, SessionError> {
         let first = self.bootstrap_order.first();
+        let started = Instant::now();
         let outcome = identify(session).await;
 
-        // A call that times out does not report its servers.
-        if let (Err(SessionError::Call(_)), Some(first)) = (&outcome, &first) {
+        // A session does not report a server that it is still waiting for.
+        let is_suspect = matches!(outcome, Err(SessionError::Call(_))) || started.elapsed() >= BOOTSTRAP_ATTEMPT_DELAY;
+        if is_suspect && let Some(first) = &first {
             self.bootstrap_order.demote(first);
         }
         while let Some(completion) = session.take_completion() {
