@@ -491,7 +491,7 @@ mod tests {
         let mut net = Net::new();
         net.ask("who");
         let events = net.peers.set_brokers(net.now, &BTreeMap::new(), &mut net.out);
-        assert_eq!(shown(events), ["who: b:1: the broker's address has changed"]);
+        assert_eq!(shown(events), ["who: b:1: the cluster no longer lists a broker at this address"]);
         assert_eq!(net.ask("again"), ["again: the broker's address is not known"]);
     }
 }

@@ -30,6 +30,9 @@ pub const BOOTSTRAP_ATTEMPT_DELAY: Duration = Duration::from_secs(2);
 /// With timeouts up to this, an attempt fails soon enough by itself, and attempts do not overlap.
 const SHORT_TIMEOUT_MAX: Duration = Duration::from_secs(4);
 
+/// Why a connection is closed after a metadata response. The broker is fenced, unregistered or has moved.
+const REMOVED_FROM_METADATA: &str = "the cluster no longer lists a broker at this address";
+
 /// A broker by its id, or an address whose broker is not known. Brokers come first in the order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum NodeId {
@@ -393,7 +396,7 @@ impl<P> Network<P> {
             let connection = self.node_mut(id).connection.as_ref().map(Connection::id);
             if let Some(connection) = connection {
                 out.effects.push(Effect::Close { connection });
-                lost.push(self.drop_connection(now, connection, "the broker's address has changed", out));
+                lost.push(self.drop_connection(now, connection, REMOVED_FROM_METADATA, out));
             }
             self.nodes.remove(&id);
         }
