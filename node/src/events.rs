@@ -272,7 +272,10 @@ fn log_controller(log: &Logger, event: &ControllerEvent) {
         ControllerEvent::BrokerUnfenced { broker } => {
             info!(log, "broker unfenced: eligible as leader and ISR member"; "broker" => broker.0);
         }
-        ControllerEvent::BrokerFenced { broker } => {
+        ControllerEvent::BrokerFenced { broker, was_stopping: true } => {
+            info!(log, "broker fenced after its controlled shutdown"; "broker" => broker.0);
+        }
+        ControllerEvent::BrokerFenced { broker, was_stopping: false } => {
             warn!(log, "broker fenced: its heartbeats stopped"; "broker" => broker.0)
         }
         ControllerEvent::BrokerUnregistered { broker } => info!(log, "broker unregistered"; "broker" => broker.0),

@@ -30,6 +30,8 @@ pub enum ControllerEvent {
     BrokerFenced {
         /// The broker.
         broker: BrokerId,
+        /// Whether it had begun a controlled shutdown.
+        was_stopping: bool,
     },
     /// A broker is unregistered.
     BrokerUnregistered {
@@ -129,8 +131,9 @@ fn of_record(image: &Image, record: &Record) -> Option<ControllerEvent> {
         }),
         Record::BrokerChange(record) => {
             let broker = BrokerId(record.broker_id);
+            let was_stopping = image.broker(broker).is_some_and(|known| known.stopping_since.is_some());
             record.is_fenced.map(|is_fenced| match is_fenced {
-                true => ControllerEvent::BrokerFenced { broker },
+                true => ControllerEvent::BrokerFenced { broker, was_stopping },
                 false => ControllerEvent::BrokerUnfenced { broker },
             })
         }

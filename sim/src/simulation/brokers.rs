@@ -366,7 +366,7 @@ impl Simulation {
             CoreEvent::Group(event) => self.group_event(index, event),
             CoreEvent::Share(_) | CoreEvent::Tiering(_) | CoreEvent::RestorePoint(_) => {}
             CoreEvent::Quorum(event) => self.quorum_event(event),
-            CoreEvent::Controller(ControllerEvent::BrokerFenced { broker }) => {
+            CoreEvent::Controller(ControllerEvent::BrokerFenced { broker, .. }) => {
                 self.brokers[broker.0 as usize - 1].fenced_at = self.queue.now();
             }
             CoreEvent::Controller(ControllerEvent::DataKeysRetired { topic_id, offset, .. }) => {

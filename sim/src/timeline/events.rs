@@ -133,7 +133,7 @@ fn of_controller(event: &ControllerEvent) -> String {
             format!("registers broker {broker} in epoch {broker_epoch}")
         }
         ControllerEvent::BrokerUnfenced { broker } => format!("unfences broker {broker}"),
-        ControllerEvent::BrokerFenced { broker } => format!("fences broker {broker}: no heartbeat"),
+        ControllerEvent::BrokerFenced { broker, .. } => format!("fences broker {broker}: no heartbeat"),
         ControllerEvent::BrokerUnregistered { broker } => format!("unregisters broker {broker}"),
         ControllerEvent::UncleanLeaderElected { topic, partition: id, leader, .. } => {
             format!("elects broker {leader} for {} in an unclean election", partition(topic, id.index.0))

@@ -758,13 +758,22 @@ fn a_controller_that_has_slept_gives_no_id_away_before_it_has_fenced_its_broker(
 }
 
 #[test]
+fn the_end_of_a_controlled_shutdown_is_not_reported_as_a_failure() {
+    let mut cluster = Cluster::new(2);
+    cluster.stop(1);
+    cluster.told.clear();
+    cluster.kill(&[1]);
+    assert_eq!(cluster.told, [ControllerEvent::BrokerFenced { broker: BrokerId(1), was_stopping: true }]);
+}
+
+#[test]
 fn an_unclean_election_is_reported() {
     let mut cluster = Cluster::with(2, &[("unclean.leader.election.enable", "true")]);
     cluster.create("t", &[1, 2]);
     cluster.kill(&[2]);
     cluster.told.clear();
     cluster.kill(&[1]);
-    assert_eq!(cluster.told, [ControllerEvent::BrokerFenced { broker: BrokerId(1) }]);
+    assert_eq!(cluster.told, [ControllerEvent::BrokerFenced { broker: BrokerId(1), was_stopping: false }]);
     cluster.start(2, Start::Clean);
     let is_unclean = |event: &ControllerEvent| matches!(event, ControllerEvent::UncleanLeaderElected { leader: BrokerId(2), topic, .. } if topic == "t");
     assert!(cluster.told.iter().any(is_unclean), "{:?}", cluster.told);
