@@ -33,6 +33,10 @@ pub enum MessageError {
     /// The term is out of range.
     #[error("term {0} is out of range")]
     Term(u64),
+    /// A heartbeat commits entries that this member lacks. A leader sends no commit index above what the member has
+    /// acknowledged, so the member has lost entries.
+    #[error("the commit index is beyond the end of the log")]
+    CommitBeyondLog,
     /// It contradicts the log or itself.
     #[error("{0}")]
     Impossible(&'static str),
@@ -62,9 +66,7 @@ pub(super) fn check(
     let kind = kind_of(message.kind)?;
     match kind {
         MessageType::MsgAppend => check_append(node, message)?,
-        MessageType::MsgHeartbeat => {
-            require(message.commit <= last(node), "the commit index is beyond the end of the log")?
-        }
+        MessageType::MsgHeartbeat if message.commit > last(node) => return Err(MessageError::CommitBeyondLog),
         MessageType::MsgSnapshot => check_snapshot(message, is_usable)?,
         MessageType::MsgAppendResponse => check_append_response(node, message)?,
         MessageType::MsgTimeoutNow => check_timeout_now(node, message)?,
