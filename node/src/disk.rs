@@ -78,6 +78,9 @@ pub(crate) const SCRATCH_DIRECTORY: &str = ".scratch";
 /// Parts of one vectored write: the kernel takes at most 1024 (`IOV_MAX`).
 const PARTS_PER_WRITE: usize = 1024;
 
+/// Counts `EDQUOT`, since the free space that `statvfs` reports ignores the quotas of users and groups.
+static QUOTA_ERRORS: AtomicU64 = AtomicU64::new(0);
+
 /// The files below one data directory, as one shard sees them.
 #[derive(Debug)]
 pub struct DirectoryDisk {
@@ -531,6 +534,11 @@ pub(crate) fn space_of(directory: &Path) -> io::Result<Space> {
     })
 }
 
+/// How many writes of this process have failed because a disk quota was exceeded.
+pub(crate) fn quota_errors() -> u64 {
+    QUOTA_ERRORS.load(Ordering::Relaxed)
+}
+
 fn inode_of(metadata: &fs::Metadata) -> Inode {
     Inode { device: metadata.dev(), number: metadata.ino() }
 }
@@ -574,12 +582,14 @@ fn discard(scratch: &Path) {
     let _ = fs::remove_file(scratch);
 }
 
-/// Treats an exceeded disk quota as a full disk.
+/// Treats an exceeded disk quota as a full disk, and counts it.
 fn storage_full_or(error: io::Error) -> io::Error {
-    match Errno::from_io_error(&error) {
-        Some(Errno::DQUOT) => io::Error::new(io::ErrorKind::StorageFull, error),
-        _ => error,
+    if Errno::from_io_error(&error) != Some(Errno::DQUOT) {
+        return error;
     }
+
+    QUOTA_ERRORS.fetch_add(1, Ordering::Relaxed);
+    io::Error::new(io::ErrorKind::StorageFull, error)
 }
 
 #[cfg(test)]
@@ -592,6 +602,19 @@ mod tests {
         let targets = descriptors.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
         let mappings = fs::read_to_string("/proc/self/maps").unwrap();
         (targets.filter(|target| target.starts_with(root)).count(), mappings.matches(root.to_str().unwrap()).count())
+    }
+
+    #[test]
+    fn only_an_exceeded_quota_is_counted_and_only_once() {
+        for (errno, expected) in [(Errno::NOSPC, 0), (Errno::DQUOT, 1)] {
+            let before = quota_errors();
+
+            // The error of a direct write is converted by the writer, and again by the syncer.
+            let error = storage_full_or(storage_full_or(errno.into()));
+
+            assert_eq!(error.kind(), io::ErrorKind::StorageFull);
+            assert_eq!(quota_errors() - before, expected);
+        }
     }
 
     /// A broker with more partitions than descriptors halted, at every start again.

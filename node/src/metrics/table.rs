@@ -179,6 +179,19 @@ pub const METRICS: &[Metric] = &[
         "{{ $labels.instance }} rejects records because its disk is full. Delete a topic, lower retention.ms or \
          enlarge the disk.",
     ),
+    counter(
+        "highwater_disk_quota_errors_total",
+        &[],
+        "Writes to the data directory that failed because a disk quota was exceeded.",
+        |_, out| out.put(&[], crate::disk::quota_errors()),
+    )
+    .alerts(
+        "DiskQuotaExceeded",
+        "increase($[15m]) > 0",
+        "1m",
+        "Writes of {{ $labels.instance }} have failed because its disk quota is exceeded. Raise the quota, delete a \
+         topic or lower retention.ms.",
+    ),
     gauge("highwater_connections", &[], "Open connections from clients and other brokers.", |it, out| {
         it.gauge(out, Gauge::Connections);
     }),
