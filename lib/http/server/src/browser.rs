@@ -6,10 +6,10 @@
 use std::net::IpAddr;
 
 use highwater_http::Response;
-use hyper::Method;
 use hyper::header::{ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, HOST, HeaderName, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
+use hyper::{Method, Uri};
 
 use crate::{BrowserPolicy, Failure};
 
@@ -36,9 +36,7 @@ impl Origin {
             return Err(Failure::new(403, format!("the host {host} is not allowed: {reason}")));
         }
         let Some(origin) = header(head, ORIGIN) else { return Ok(Self::Own) };
-        // The scheme is not compared, since a proxy may terminate TLS.
-        if origin.split_once("://").zip(host).is_some_and(|((_, authority), host)| host.eq_ignore_ascii_case(authority))
-        {
+        if host.is_some_and(|host| is_origin_of(&origin, &host)) {
             return Ok(Self::Own);
         }
         let is_listed = |origin: &str| policy.cors_origins.iter().any(|listed| listed.eq_ignore_ascii_case(origin));
@@ -78,6 +76,15 @@ impl Origin {
     }
 }
 
+/// Whether an `Origin` header names this host and port. Any scheme passes, since a proxy may terminate TLS.
+fn is_origin_of(origin: &str, host: &str) -> bool {
+    let Ok(uri) = origin.parse::<Uri>() else { return false };
+
+    // `Uri` takes a bare word, such as the opaque origin `null`, for an authority.
+    let is_origin = uri.scheme().is_some() && uri.path() == "/" && uri.query().is_none();
+    is_origin && uri.authority().is_some_and(|authority| host.eq_ignore_ascii_case(authority.as_str()))
+}
+
 /// Only a name can be rebound, so beyond loopback any address passes.
 fn is_allowed(authority: &str, policy: &BrowserPolicy, is_loopback: bool) -> bool {
     let Ok(authority) = authority.parse::<Authority>() else { return false };
@@ -97,6 +104,20 @@ fn header(head: &Parts, name: HeaderName) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_own_origin_has_a_scheme_and_the_same_authority() {
+        for (origin, host, expected) in [
+            ("http://my_broker:8081", "My_Broker:8081", true),
+            ("https://[::1]", "[::1]", true),
+            ("http://broker:8082", "broker:8081", false),
+            ("http://user@broker", "broker", false),
+            ("http://broker/path", "broker", false),
+            ("null", "null", false),
+        ] {
+            assert_eq!(is_origin_of(origin, host), expected, "{origin}");
+        }
+    }
 
     #[test]
     fn beyond_loopback_names_are_checked_once_any_is_listed() {

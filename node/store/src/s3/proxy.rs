@@ -22,7 +22,8 @@ pub(super) struct Proxy {
 }
 
 impl Proxy {
-    /// The user and the password are taken literally, without percent-decoding.
+    /// The user and the password are taken literally, without percent-decoding. They may contain `/` or `#`, so only
+    /// the rest is parsed as a URI.
     pub(super) fn parse(url: &str) -> Result<Self, OpenError> {
         let invalid = || OpenError::invalid(KEY, "it must be http://HOST:PORT or http://USER:PASSWORD@HOST:PORT");
         let rest = url.strip_prefix("http://").ok_or_else(invalid)?;

@@ -2,6 +2,8 @@
 
 use highwater_http::{Response, percent};
 use highwater_sql_engine::{Catalog, QueryStatus};
+use http::Uri;
+use http::uri::Authority;
 use serde_json::{Map, json};
 
 use super::{JSON, error};
@@ -79,7 +81,8 @@ pub(super) fn cluster(server: &Server, catalog: &Catalog) -> Response {
         queries.insert(id, json!({"activeTasks": status.tasks, "lag": status.lag}));
     }
 
-    let host = server.url.split_once("://").map_or("", |(_, host)| host);
+    let uri: Uri = server.url.parse().unwrap_or_default();
+    let host = uri.authority().map_or("", Authority::as_str);
     let status = json!({
         "hostAlive": true,
         "lastStatusUpdateMs": server.context.services.environment.now_ms(),

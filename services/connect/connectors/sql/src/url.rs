@@ -86,6 +86,7 @@ impl Url {
         Ok(url)
     }
 
+    /// A URL parser would take a `#` in a password for the start of a fragment.
     fn parse(text: &str) -> Result<Self, UrlError> {
         let (dialect, default_port, rest) = match text.split_once("://") {
             Some(("jdbc:postgresql", rest)) => (Dialect::Postgres, 5432, rest),
