@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_base::ids::BrokerId;
-use highwater_base::time::Instant;
 use highwater_client_machine::admin::configs::{self, Resource};
 use highwater_client_machine::admin::coordinators::{self, FindError};
 use highwater_client_machine::admin::{error_of, offsets, share_groups, topics};
 use highwater_client_machine::{Isolation, Target};
+use highwater_client_session::{Attempts, Retry};
 use highwater_wire::metadata::MetadataResponseTopic;
 use highwater_wire::redrive_records::RedriveOutcome;
 use highwater_wire::{ErrorCode, RedriveRecordsRequest};
@@ -22,24 +22,20 @@ pub(crate) type Offsets = BTreeMap<(String, i32), i64>;
 
 /// The retries of one step.
 pub(crate) struct Backoff {
-    timeout: Duration,
-    /// It counts from the first failure, since a call to a dead leader may itself take the whole timeout.
-    deadline: Option<Instant>,
+    retry: Retry,
+    /// They start at the first failure, since a call to a dead leader may itself take the whole timeout.
+    attempts: Option<Attempts<Duration>>,
 }
 
 impl Backoff {
     pub fn new(timeout: Duration) -> Self {
-        Self { timeout, deadline: None }
+        Self { retry: Retry { timeout, backoff: RETRY_INTERVAL }, attempts: None }
     }
 
     /// Waits for the next attempt, or returns the cause if there is none.
     pub async fn wait(&mut self, driver: &mut impl Driver, cause: Cause) -> Result<(), Cause> {
-        let now = driver.now();
-        if !cause.is_retriable() || now >= *self.deadline.get_or_insert(now + self.timeout) {
-            return Err(cause);
-        }
-        driver.sleep(RETRY_INTERVAL).await;
-        Ok(())
+        let attempts = self.attempts.get_or_insert_with(|| self.retry.start(driver));
+        if cause.is_retriable() && attempts.back_off(driver).await { Ok(()) } else { Err(cause) }
     }
 }
 

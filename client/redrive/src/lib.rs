@@ -21,8 +21,9 @@ mod run;
 
 use std::time::Duration;
 
-use highwater_base::time::{Instant, WallMs};
+use highwater_base::time::WallMs;
 use highwater_client_machine::{CallError, Target, TopicPartition};
+use highwater_client_session::Timer;
 use highwater_wire::{AnyRequest, ErrorCode, RequestMessage};
 use serde::Serialize;
 
@@ -65,7 +66,7 @@ pub struct Report {
 }
 
 /// The connections and the clock of a run.
-pub trait Driver {
+pub trait Driver: Timer {
     /// Sends a request and waits for its response.
     fn call<R>(&mut self, target: Target, request: R) -> impl Future<Output = Result<R::Response, Cause>>
     where
@@ -77,12 +78,6 @@ pub trait Driver {
 
     /// Shows the progress between requests. Returns whether the run shall continue.
     fn report(&mut self, report: &Report) -> impl Future<Output = bool>;
-
-    /// Reads the monotonic clock.
-    fn now(&self) -> Instant;
-
-    /// Waits before a retry.
-    fn sleep(&mut self, duration: Duration) -> impl Future<Output = ()>;
 }
 
 /// Why a run has ended early.

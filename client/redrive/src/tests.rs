@@ -1,9 +1,11 @@
 //! Runs against a model of a cluster with the topics `jobs` and `dlq`.
 
+use std::cell::Cell;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
 use highwater_base::ids::BrokerId;
+use highwater_base::time::Instant;
 use highwater_client_machine::admin::offsets::LATEST;
 use highwater_wire::records::{BatchBuilder, Compression, Record};
 use highwater_wire::redrive_records::{OFFSETS_MAX, RedriveOutcome};
@@ -29,7 +31,7 @@ struct Cluster {
     /// The number of redriven records at which the driver asks to stop.
     stop_at: Option<usize>,
     leader: i32,
-    elapsed: Duration,
+    elapsed: Cell<Duration>,
 }
 
 impl Cluster {
@@ -170,13 +172,15 @@ impl Driver for Cluster {
     async fn report(&mut self, _: &Report) -> bool {
         self.stop_at != Some(self.redriven.len())
     }
+}
 
-    fn now(&self) -> Instant {
-        Instant(0) + self.elapsed
+impl Timer for Cluster {
+    fn instant(&self) -> Instant {
+        Instant(0) + self.elapsed.get()
     }
 
-    async fn sleep(&mut self, duration: Duration) {
-        self.elapsed += duration;
+    async fn sleep(&self, duration: Duration) {
+        self.elapsed.set(self.elapsed.get() + duration);
     }
 }
 
@@ -253,7 +257,7 @@ fn busy_and_moving_leaders_are_retried_beyond_the_timeout_while_there_is_progres
     let letters = (0..100).map(|offset| letter(i32::from(offset >= 50), offset));
     let mut cluster = Cluster { capacity: 0, is_churning: true, ..Cluster::new(letters) };
     assert_eq!(cluster.run(), (Report { redriven: 100, ..Report::default() }, None));
-    assert!(cluster.elapsed > Duration::from_secs(5));
+    assert!(cluster.elapsed.get() > Duration::from_secs(5));
 }
 
 #[test]

@@ -72,12 +72,14 @@ impl<B: Backoff> Retry<B> {
 impl<B: Backoff> Attempts<B> {
     /// Waits for the next attempt. After the timeout it returns false at once.
     pub async fn back_off(&mut self, timer: &(impl Timer + ?Sized)) -> bool {
-        if timer.instant() >= self.deadline {
-            return false;
-        }
-
-        timer.sleep(self.backoff.next_pause()).await;
+        let Some(pause) = self.next_pause(timer) else { return false };
+        timer.sleep(pause).await;
         true
+    }
+
+    /// The pause before the next attempt, for a caller that blocks its thread. `None` after the timeout.
+    pub fn next_pause(&mut self, timer: &(impl Timer + ?Sized)) -> Option<Duration> {
+        (timer.instant() < self.deadline).then(|| self.backoff.next_pause())
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use highwater_base::time::Instant;
 use highwater_client_machine::{Target, TopicPartition};
-use highwater_client_session::RequestError;
+use highwater_client_session::{RequestError, Timer};
 use highwater_http::Stream;
 use highwater_redrive::{Cause, Driver, Options, RedriveError, Report, Scan};
 use highwater_rest::reading::FetchEvent;
@@ -71,7 +71,7 @@ async fn respond(call: &Call, stream: &mut dyn Stream, is_dry_run: bool) -> Resu
 impl ConsoleDriver<'_> {
     /// Returns whether the page is still there.
     async fn write(&mut self, line: Value) -> bool {
-        if self.written_at.replace(self.now()).is_none() {
+        if self.written_at.replace(self.instant()).is_none() {
             self.stream.begin(lines_head(200));
         }
         let is_open = poll_fn(|context| self.stream.poll_writable(context)).await.is_ok();
@@ -113,16 +113,18 @@ impl Driver for ConsoleDriver<'_> {
     }
 
     async fn report(&mut self, report: &Report) -> bool {
-        let is_due = self.written_at.is_none_or(|at| self.now() >= at + PROGRESS_INTERVAL);
+        let is_due = self.written_at.is_none_or(|at| self.instant() >= at + PROGRESS_INTERVAL);
         !is_due || self.write(json!({"report": report})).await
     }
+}
 
-    fn now(&self) -> Instant {
+impl Timer for ConsoleDriver<'_> {
+    fn instant(&self) -> Instant {
         self.call.host().now().mono
     }
 
-    async fn sleep(&mut self, duration: Duration) {
-        self.call.host().sleep_until(self.now() + duration).await;
+    async fn sleep(&self, duration: Duration) {
+        self.call.host().sleep_until(self.instant() + duration).await;
     }
 }
 

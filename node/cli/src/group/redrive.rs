@@ -5,6 +5,7 @@ use std::time::Duration;
 use highwater_base::time::Instant;
 use highwater_client::{Clock, Session, SessionError};
 use highwater_client_machine::{Command, Isolation, OutOfRange, Position, Target, TopicPartition};
+use highwater_client_session::Timer;
 use highwater_program::signals::Signals;
 use highwater_program::terminal::table::{counted, print_line};
 use highwater_redrive::{Cause, Driver, Options, RedriveError, Report, Scan};
@@ -129,12 +130,14 @@ impl Driver for CliDriver<'_> {
             () = std::future::ready(()) => true,
         }
     }
+}
 
-    fn now(&self) -> Instant {
+impl Timer for CliDriver<'_> {
+    fn instant(&self) -> Instant {
         self.clock.mono()
     }
 
-    async fn sleep(&mut self, duration: Duration) {
+    async fn sleep(&self, duration: Duration) {
         tokio::time::sleep(duration).await;
     }
 }

@@ -3,10 +3,11 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use highwater_client::{Session, SessionError};
+use highwater_client::{Clock, Session, SessionError};
 use highwater_client_machine::{Acks, Isolation, OutOfRange, Target};
+use highwater_client_session::Retry;
 use highwater_sql_engine::{Error, Result};
 use highwater_sql_postgres::check_planning;
 use highwater_sql_syntax::fail;
@@ -96,17 +97,21 @@ async fn interruptible<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
 
 /// Repeats an attempt while it is rejected with a retriable error. `about` starts the message of the final rejection.
 pub(super) fn retry<T>(about: &str, mut attempt: impl FnMut() -> Result<Attempt<T>>) -> Result<T> {
-    let deadline = Instant::now() + RETRY_TIMEOUT;
-    loop {
+    let clock = Clock::start();
+    let mut attempts = Retry { timeout: RETRY_TIMEOUT, backoff: RETRY_PAUSE }.start(&clock);
+    let (code, message) = loop {
         match attempt()? {
             Attempt::Done(result) => return Ok(result),
-            Attempt::Rejected(code, _) if code.retriable() && Instant::now() < deadline => {
-                std::thread::sleep(RETRY_PAUSE)
-            }
-            Attempt::Rejected(code @ ErrorCode::TopicAuthorizationFailed, message) => {
-                return Err(Error::denied(format_args!("{about}: {}", message.unwrap_or_else(|| code.to_string()))));
-            }
-            Attempt::Rejected(code, message) => fail!("{about}: {}", message.unwrap_or_else(|| code.to_string())),
+            Attempt::Rejected(code, message) => match attempts.next_pause(&clock) {
+                Some(pause) if code.retriable() => std::thread::sleep(pause),
+                Some(_) | None => break (code, message),
+            },
         }
+    };
+
+    let message = message.unwrap_or_else(|| code.to_string());
+    match code {
+        ErrorCode::TopicAuthorizationFailed => Err(Error::denied(format_args!("{about}: {message}"))),
+        _ => fail!("{about}: {message}"),
     }
 }
