@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use highwater_client::{Session, SessionError};
+use highwater_client::{Clock, Session, SessionError};
 use highwater_client_machine::admin::cluster::describe_quorum;
 use highwater_client_machine::{CallError, Target};
+use highwater_client_session::Retry;
 use highwater_program::terminal::table::Table;
 use highwater_wire::add_raft_voter::{self, AddRaftVoterRequest};
 use highwater_wire::describe_quorum::{DescribeQuorumResponse, ReplicaState};
@@ -20,11 +21,8 @@ use crate::timestamp::format_timestamp;
 /// How long a node may take to become a voter, in milliseconds.
 const ADD_MAX_MS: i32 = 10_000;
 
-/// Maximum attempts while there is no active controller.
-const ATTEMPTS_MAX: u32 = 50;
-
-/// The pause between two attempts.
-const BETWEEN_ATTEMPTS: Duration = Duration::from_millis(100);
+/// The retries while there is no active controller.
+const RETRY: Retry = Retry { timeout: Duration::from_secs(5), backoff: Duration::from_millis(100) };
 
 /// How long a command that works without the active controller waits for it. Readiness probes often allow one second.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -154,15 +152,22 @@ pub(crate) async fn decide<R: RequestMessage + Clone + Into<AnyRequest>>(
     request: R,
     outcome: impl Fn(R::Response) -> (i16, Option<String>),
 ) -> Result<(), CliError> {
-    for _ in 0..ATTEMPTS_MAX {
+    let clock = Clock::start();
+    let mut attempts = None;
+    loop {
         let (code, message) = outcome(session.call(target.clone(), request.clone()).await?);
         match error_of(code) {
             None => return Ok(()),
-            Some(ErrorCode::NotController) => tokio::time::sleep(BETWEEN_ATTEMPTS).await,
+            Some(ErrorCode::NotController) => {}
             Some(code) => return Err(CliError::rejected(what, code, message.as_deref())),
         }
+
+        // The timeout starts at the first rejection, since adding a voter may itself take longer.
+        let attempts = attempts.get_or_insert_with(|| RETRY.start(&clock));
+        if !attempts.back_off(&clock).await {
+            return Err(CliError::Failed(format!("cannot {what}: there is no active controller")));
+        }
     }
-    Err(CliError::Failed(format!("cannot {what}: there is no active controller")))
 }
 
 /// The number of voters, according to the session's broker.
