@@ -57,6 +57,7 @@ struct RegistryConverter {
     warned_topics: BTreeSet<String>,
     subjects: Subjects,
     choice: Choice,
+    rejects_encryption_rules: bool,
     /// The schemas of data without one: those of the scalars, and last that of anything.
     implied: Vec<Arc<Schema>>,
     writers: SchemaCache<Writers>,
@@ -122,6 +123,7 @@ impl RegistryConverter {
             warned_topics: BTreeSet::new(),
             subjects: Subjects::of(setup)?,
             choice: Choice::of(&setup.config, setup.is_trial),
+            rejects_encryption_rules: setup.config.boolean("reject.encryption.rules"),
             implied: kinds.map(|kind| Arc::new(Schema::new(kind))).collect(),
             writers: SchemaCache::default(),
             readers: registry_client::SchemaCache::new(READ_SCHEMA_BYTES_MAX),
@@ -161,7 +163,7 @@ impl RegistryConverter {
                 self.registry.authorize(AclOperation::Write, &subject).await?;
                 let registered = self.registry.send(&Call::register(&subject, &definition, normalize)).await;
                 let registered = registered.map_err(|error| error.about(format_args!("registering in {subject}")))?;
-                self.note_rules(topic, registered.has_encryption_rules);
+                self.check_rules(topic, registered.has_encryption_rules)?;
                 (registered.id, None, None)
             }
             Choice::LookUp { normalize } => {
@@ -170,7 +172,7 @@ impl RegistryConverter {
                 self.registry.authorize(AclOperation::Describe, &subject).await?;
                 let found = self.registry.send(&Call::look_up(&subject, &definition, normalize)).await;
                 let found = found.map_err(|error| error.about(format_args!("looking up the schema in {subject}")))?;
-                self.note_rules(topic, found.definition.has_encryption_rules);
+                self.check_rules(topic, found.definition.has_encryption_rules)?;
                 (found.id, None, None)
             }
             Choice::Id(id) => {
@@ -189,7 +191,7 @@ impl RegistryConverter {
 
         let encoding = match target {
             Some(target) => {
-                self.note_rules(topic, target.has_encryption_rules);
+                self.check_rules(topic, target.has_encryption_rules)?;
                 let closure = self.resolve(target).await.map_err(unusable)?;
                 let target = closure.parse().map_err(Error::data).map_err(unusable)?;
                 self.note_omissions(topic, schema, &target);
@@ -206,11 +208,21 @@ impl RegistryConverter {
         Ok(Writer { prefix, is_raw: is_raw(encoding.target()), encoding, expires })
     }
 
-    fn note_rules(&self, topic: &str, has_encryption_rules: bool) {
-        if has_encryption_rules {
-            let subject = self.topic_subject(topic);
-            self.warnings.raise(WarningKind::Other, &subject, registry_client::clear_text_warning(&subject));
+    /// Fails or warns if the schema asks for encryption, which no converter applies.
+    fn check_rules(&self, topic: &str, has_encryption_rules: bool) -> Result<()> {
+        if !has_encryption_rules {
+            return Ok(());
         }
+
+        let subject = self.topic_subject(topic);
+        if self.rejects_encryption_rules {
+            let cause = format!("the schema of {subject} has encryption rules, which are not supported");
+            return Err(Error::config(cause).with_remedy(
+                "Use a producer that applies them, or unset reject.encryption.rules to write clear text.",
+            ));
+        }
+        self.warnings.raise(WarningKind::Other, &subject, registry_client::clear_text_warning(&subject));
+        Ok(())
     }
 
     /// Warns of the fields that `target` lacks. Data without a schema is not checked.

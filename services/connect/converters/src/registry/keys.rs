@@ -49,6 +49,12 @@ macro_rules! keys {
             "Whether a null stays null. Otherwise it is written as the default of its field, if there is one.",
         )
         .default("true"),
+        Key::new(
+            "reject.encryption.rules",
+            Boolean,
+            "Whether a source fails on a schema with encryption rules. Otherwise it writes clear text, with a warning.",
+        )
+        .default("false"),
         Key::new("basic.auth.credentials.source", Choice(&["URL", "USER_INFO"]), "Where the user and password are.")
             .default("URL")
             .aliases(&["schema.registry.basic.auth.credentials.source"]),

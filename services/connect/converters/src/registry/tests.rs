@@ -204,6 +204,30 @@ fn a_null_becomes_its_default_only_on_request() {
 }
 
 #[test]
+fn encryption_rules_fail_the_task_only_if_they_are_to_be_rejected() {
+    let schema = r#"{"type":"record","name":"R","fields":[{"name":"id","type":"int"}]}"#;
+    let manual = ("auto.register.schemas", "false");
+    let choices =
+        [vec![], vec![manual], vec![manual, ("use.latest.version", "true")], vec![manual, ("use.schema.id", "7")]];
+    let reject = Some(("reject.encryption.rules", "true"));
+
+    for (rule, key, expected) in
+        [("ENCRYPT", reject, Some(ErrorKind::Config)), ("ENCRYPT", None, None), ("CEL", reject, None)]
+    {
+        let rules = json!({"domainRules": [{"type": rule}]});
+        let body = json!({"subject": "s", "version": 1, "id": 7, "schema": schema, "ruleSet": rules}).to_string();
+        mock::run(async {
+            let server = Server::start(move |_| response(200, &body)).await;
+            for choice in &choices {
+                let keys: Vec<_> = choice.iter().copied().chain(key).collect();
+                let error = avro(&server, &keys).encode("t", &order()).await.err();
+                assert_eq!(error.map(|error| error.kind), expected, "{rule}: {keys:?}");
+            }
+        });
+    }
+}
+
+#[test]
 fn the_first_undeclared_property_of_a_topic_raises_a_warning() {
     let schema = json!({"type": "object", "properties": {"id": {"type": "integer"}, "tags": {"type": "object"}}});
     let body = json!({"schemaType": "JSON", "schema": schema.to_string()}).to_string();
