@@ -140,6 +140,20 @@ def upserts_merge_through_an_alias(it):
     it.expect("merge", 5, {"a": {"x": "long", "y": 1, "z": 2}, "b": {"z": 3}}, "back")
 
 
+def the_deletion_of_an_index_behind_an_alias_is_reported(it):
+    def is_reported():
+        it.write("aliased", [("b", {"n": 2})])
+        return "was deleted" in str(it.worker.status("aliased"))
+
+    it.search.call("PUT", "/aliased-1", {"aliases": {"aliased": {}}})
+    it.write("aliased", [("a", {"n": 1})])
+    it.start("aliased")
+    it.expect("aliased", 1, {"a": {"n": 1}}, "aliased-1")
+
+    it.search.call("DELETE", "/aliased-1")
+    wait_for("a warning", is_reported)
+
+
 def bad_records_stop_the_task_until_they_are_tolerated(it):
     bad = [("conflict", {"n": "private"}), ("text", "no object"), ("k" * 513, {}), ("tombstone", None),
            ("meta", {"_id": 1}), ("unnamed", {"": 1}), ("toast", {"x": "__debezium_unavailable_value"})]
@@ -281,6 +295,7 @@ TESTS = [
     a_second_topic_with_lower_offsets_changes_the_same_documents,
     a_header_can_supply_the_version,
     upserts_merge_through_an_alias,
+    the_deletion_of_an_index_behind_an_alias_is_reported,
     bad_records_stop_the_task_until_they_are_tolerated,
     a_blocked_or_closed_index_skips_nothing,
     an_alias_without_a_write_index_skips_nothing,

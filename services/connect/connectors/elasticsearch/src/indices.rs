@@ -36,6 +36,8 @@ pub(crate) struct Destination {
     /// `None` for an alias or a data stream, whose indices come and go.
     pub uuid: Option<Rc<str>>,
     pub is_time_series: bool,
+    /// The UUIDs of the indices that the name resolves to, by index. Empty if the server has not described it.
+    backing: Rc<BTreeMap<String, String>>,
 }
 
 struct Target {
@@ -81,17 +83,58 @@ impl Indices {
     /// A write creates a missing index, so only its UUID shows that it was deleted.
     async fn maybe_forget_deleted(&mut self, cluster: &mut Cluster, topic: &str) -> Result<()> {
         let Some(target) = self.targets.get_mut(topic) else { return Ok(()) };
-        if target.destination.uuid.is_none() || target.checked_at.elapsed() < CHECK_INTERVAL {
+        if target.destination.backing.is_empty() || target.checked_at.elapsed() < CHECK_INTERVAL {
             return Ok(());
         }
 
         target.checked_at = Instant::now();
-        let Destination { name, uuid, .. } = &target.destination;
-        if describe(cluster, name).await?.uuid != *uuid {
-            warn_of_deletion(name, &self.warnings);
+        let current = describe(cluster, &target.destination.name).await?;
+        if target.destination.is_replaced_by(&current) {
+            warn_of_deletion(&current.name, &self.warnings);
             self.targets.remove(topic);
+        } else if !current.backing.is_empty() {
+            target.destination.backing = current.backing;
         }
         Ok(())
+    }
+}
+
+impl Destination {
+    /// `indices` is the server's response with the settings of each index.
+    fn new(name: &Rc<str>, indices: &BTreeMap<String, Json>) -> Self {
+        let mut backing = BTreeMap::new();
+        for (index, description) in indices {
+            if let Some(uuid) = description["settings"]["index"]["uuid"].as_str() {
+                backing.insert(index.clone(), uuid.to_owned());
+            }
+        }
+
+        let uuid = backing.get(&**name).map(|uuid| Rc::from(uuid.as_str()));
+        let is_time_series = indices.values().any(|index| index["settings"]["index"]["mode"] == "time_series");
+        Self { name: Rc::clone(name), uuid, is_time_series, backing: Rc::new(backing) }
+    }
+
+    /// Whether a later description shows a deletion. An alias that has moved does not, since a reindex ends that way.
+    fn is_replaced_by(&self, current: &Self) -> bool {
+        // An alias is deleted with its last index, and the next write creates a plain index of that name.
+        if self.uuid.is_some() || current.uuid.is_some() {
+            return self.uuid != current.uuid;
+        }
+
+        // Retention can also remove all known indices of a data stream, but only after a rollover.
+        let Some((earlier, later)) = self.generation().zip(current.generation()) else { return false };
+        later <= earlier && !self.backing.iter().any(|(index, uuid)| current.backing.get(index) == Some(uuid))
+    }
+
+    /// A data stream's generation, which each rollover raises. Its indices are named `.ds-NAME-[DATE-]GENERATION`.
+    fn generation(&self) -> Option<u64> {
+        let prefix = format!(".ds-{}-", self.name);
+        let generation_of = |index: &String| {
+            let suffix = index.strip_prefix(&prefix)?;
+            let dated = suffix.split_once('-').filter(|(date, _)| date.split('.').map(str::len).eq([4, 2, 2]));
+            dated.map_or(suffix, |(_, number)| number).parse::<u64>().ok()
+        };
+        self.backing.keys().filter_map(generation_of).max()
     }
 }
 
@@ -253,13 +296,44 @@ async fn exists(cluster: &mut Cluster, name: &str) -> Result<bool> {
 async fn describe(cluster: &mut Cluster, name: &Rc<str>) -> Result<Destination> {
     let path = format!("{}/_settings/index.uuid,index.mode", encode(name));
     let indices: BTreeMap<String, Json> = cluster.call(Method::GET, &path, None).await?.parse().unwrap_or_default();
-
-    let uuid = indices.get(&**name).and_then(|index| index["settings"]["index"]["uuid"].as_str());
-    let is_time_series = indices.values().any(|index| index["settings"]["index"]["mode"] == "time_series");
-    Ok(Destination { name: Rc::clone(name), uuid: uuid.map(Rc::from), is_time_series })
+    Ok(Destination::new(name, &indices))
 }
 
 /// Another task may have created the same.
 fn check_created(reply: &Reply) -> Result<()> {
     if reply.server_error().kind == "resource_already_exists_exception" { Ok(()) } else { reply.check() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The target `t`, from `index=uuid` pairs between spaces.
+    fn destination(pairs: &str) -> Destination {
+        let mut indices = BTreeMap::new();
+        for (index, uuid) in pairs.split(' ').filter_map(|pair| pair.split_once('=')) {
+            indices.insert(index.to_owned(), json!({"settings": {"index": {"uuid": uuid}}}));
+        }
+        Destination::new(&Rc::from("t"), &indices)
+    }
+
+    #[test]
+    fn a_deletion_is_distinguished_from_a_rollover_and_a_moved_alias() {
+        for (before, after, expected) in [
+            ("t=a", "t=a", false),
+            ("t=a", "t=b", true),
+            ("t=a", "", true),
+            ("v1=a", "t=b", true),
+            ("v1=a", "v2=b", false),
+            ("v1=a", "", false),
+            (".ds-t-000001=a", ".ds-t-000001=a", false),
+            (".ds-t-000001=a", ".ds-t-000001=b", true),
+            (".ds-t-000001=a", ".ds-t-000002=b", false),
+            (".ds-t-000001=a .ds-t-000002=b", ".ds-t-000002=b", false),
+            (".ds-t-2030.01.01-000003=a", ".ds-t-2030.01.02-000001=b", true),
+            (".ds-t-old-000003=a", ".ds-t-new-000001=b", false),
+        ] {
+            assert_eq!(destination(before).is_replaced_by(&destination(after)), expected, "{before} to {after}");
+        }
+    }
 }
