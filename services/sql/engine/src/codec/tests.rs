@@ -301,6 +301,28 @@ fn a_field_whose_name_and_number_disagree_is_counted_and_keeps_its_name_in_a_que
     }
 }
 
+#[test]
+fn a_value_that_is_missed_after_a_rename_in_a_oneof_is_counted() {
+    let schema = |oneof: &str| format!(r#"syntax = "proto3"; message R {{ oneof {oneof} }}"#);
+    for (new, expected) in [
+        ("paid { int32 coins = 1; int32 card = 2; }", 1),
+        ("paid { int32 card = 1; int32 cash = 2; }", 1),
+        ("means { int32 cash = 1; int32 card = 2; }", 1),
+        ("paid { int32 cash = 1; int32 credit = 2; }", 0),
+        ("paid { int32 cash = 1; int32 card = 2; int32 voucher = 3; }", 0),
+    ] {
+        // The record has a value in field 1.
+        let mut fixture = Fixture::default();
+        let old = schema("paid { int32 cash = 1; int32 card = 2; }");
+        fixture.produce_values("t", [framed(&fixture, SchemaType::Protobuf, &old, &[0, 8, 7])]);
+        framed(&fixture, SchemaType::Protobuf, &schema(new), &[]);
+
+        fixture.run("CREATE STREAM s WITH (KAFKA_TOPIC='t', VALUE_FORMAT='PROTOBUF', VALUE_SCHEMA_ID=2);");
+        fixture.run("CREATE STREAM copy WITH (VALUE_FORMAT='JSON') AS SELECT * FROM s;");
+        assert_eq!(fixture.status_of("COPY").counts.altered_by_reason()["missing_field"], expected, "{new}");
+    }
+}
+
 /// A plain SELECT ignored a truncation like any record without a key, and returned the removed rows without a warning.
 #[test]
 fn a_truncation_is_reported_by_persistent_and_plain_queries() {

@@ -17,6 +17,9 @@ use super::Result;
 use super::model::{field_of, items_of, scalar_type};
 use crate::source::position_of_name;
 
+/// How the name of the struct for a Protobuf `oneof` starts in a view.
+const ONEOF_PREFIX: &str = "io.confluent.connect.protobuf.Union.";
+
 /// Reads the values of a writer's schema.
 #[derive(Clone, Copy)]
 pub(super) struct Conversion<'a> {
@@ -29,7 +32,8 @@ pub(super) struct Conversion<'a> {
     pub leniency: super::Leniency,
     /// Whether it is unexpected that the writer's schema lacks a column.
     pub has_dropped_columns: bool,
-    /// Is set for such a column, and for one whose name and number are those of different fields.
+    /// Is set for such a column, for one whose name and number are those of different fields, and for a value that
+    /// is missed in a renamed `oneof` or branch.
     pub has_missed_field: &'a AtomicBool,
 }
 
@@ -83,6 +87,10 @@ impl<'a> Conversion<'a> {
         wanted: Option<&Model>,
         fields: &[(String, Type)],
     ) -> Result<Value> {
+        if wanted.is_some_and(|wanted| self.misses_branch(&parts, written, wanted, fields)) {
+            self.has_missed_field.store(true, Relaxed);
+        }
+
         let has_aliases = !self.former_names.is_empty() || self.reader.is_some_and(|reader| !reader.aliases.is_empty());
         let mut values = Vec::with_capacity(fields.len());
         for (name, ty) in fields {
@@ -105,6 +113,24 @@ impl<'a> Conversion<'a> {
             });
         }
         Ok(Value::Struct(values))
+    }
+
+    /// Whether a message has a value in a `oneof` that belongs to a column by its number, but not by its name.
+    ///
+    /// Branches are matched by name, since the state of existing queries depends on it.
+    fn misses_branch(self, parts: &[Value], written: &Model, wanted: &Model, columns: &[(String, Type)]) -> bool {
+        let Some(reader) = self.reader else { return false };
+        let Kind::Struct(id) = written.kind else { return false };
+
+        self.writer[id].fields().iter().zip(parts).any(|(oneof, part)| {
+            let Value::Struct(values) = part else { return false };
+            let mut branches = branches_of(self.writer, &oneof.ty).iter().zip(values);
+            let Some((branch, _)) = branches.find(|(_, value)| !matches!(value, Value::Null)) else { return false };
+            let Some((column, field)) = reader.branch(wanted, &branch.name) else { return false };
+
+            let is_found = column.eq_ignore_ascii_case(&oneof.name) && field.eq_ignore_ascii_case(&branch.name);
+            !is_found && has_nested_field(columns, column, field)
+        })
     }
 
     /// A column's aliases, or else its own name.
@@ -174,6 +200,35 @@ impl ReaderSchema {
         let aliases = self.aliases.get(self.view[id].name()).and_then(|fields| fields.get(&field.name));
         Some((&field.ty, aliases.map(Vec::as_slice)))
     }
+
+    /// The names of the `oneof` and the branch that correspond to a field of the writer's message.
+    fn branch(&self, message: &Model, written_name: &str) -> Option<(&str, &str)> {
+        let Kind::Struct(id) = message.kind else { return None };
+        let aliases = self.aliases.get(self.view[id].name());
+
+        for oneof in self.view[id].fields() {
+            for branch in branches_of(&self.view, &oneof.ty) {
+                let own = std::slice::from_ref(&branch.name);
+                let names = aliases.and_then(|fields| fields.get(&branch.name)).map_or(own, Vec::as_slice);
+                if names.iter().any(|name| name == written_name) {
+                    return Some((oneof.name.as_str(), branch.name.as_str()));
+                }
+            }
+        }
+        None
+    }
+}
+
+/// The branches of a Protobuf `oneof`. Any other type has none.
+fn branches_of<'a>(view: &'a Schema, model: &Model) -> &'a [Field] {
+    let Kind::Struct(id) = model.kind else { return &[] };
+    if view[id].name().starts_with(ONEOF_PREFIX) { view[id].fields() } else { &[] }
+}
+
+fn has_nested_field(columns: &[(String, Type)], column: &str, field: &str) -> bool {
+    let found = columns.iter().find(|(name, _)| name.eq_ignore_ascii_case(column));
+    let Some((_, Type::Struct(fields))) = found else { return false };
+    fields.iter().any(|(name, _)| name.eq_ignore_ascii_case(field))
 }
 
 /// A value of `ty` as one of the part `model` of a schema.
