@@ -50,6 +50,20 @@ impl HeaderConverter for SimpleHeaderConverter {
         };
         Ok(Data { schema: Some(self.schema(kind)), value })
     }
+
+    /// Arrays and maps are not checked, since equal ones have many spellings.
+    fn alters(&self, bytes: &[u8]) -> bool {
+        let Ok(text) = str::from_utf8(bytes) else { return true };
+        let Some((_, value)) = infer::parse(text) else { return false };
+
+        match value {
+            Value::String(_) | Value::Boolean(_) | Value::Array(_) | Value::Map(_) => false,
+            Value::Date(days) => print_date(i64::from(days) * DAY_MS) != text,
+            Value::Time(ms) => print_time(ms.into()) != text,
+            Value::Timestamp(ms) => print_timestamp(ms) != text,
+            number => !is_spelling_of(text, number),
+        }
+    }
 }
 
 impl SimpleHeaderConverter {
@@ -61,6 +75,16 @@ impl SimpleHeaderConverter {
         self.recent.push_front(Arc::new(Schema::new(kind)));
         Arc::clone(&self.recent[0])
     }
+}
+
+/// Whether `number` prints as `text`. A fraction need only have the same value, as `1.50` and `1.5` do.
+fn is_spelling_of(text: &str, number: Value) -> bool {
+    let mut bytes = Vec::new();
+    Typed::of(&Data::schemaless(number)).write_scalar(&mut bytes);
+    let printed = String::from_utf8_lossy(&bytes);
+
+    let is_fraction = text.contains('.') || printed.contains('.');
+    printed == text || (is_fraction && text.parse::<f64>() == printed.parse::<f64>())
 }
 
 fn write(typed: Typed<'_>, out: &mut Vec<u8>) {
@@ -115,5 +139,26 @@ fn instant(ms: i64) -> String {
         ..DAY_MS => print_time(ms),
         _ if ms % DAY_MS == 0 => print_date(ms),
         _ => print_timestamp(ms),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_header_is_altered_only_if_it_loses_information() {
+        let converter = SimpleHeaderConverter { recent: VecDeque::new() };
+        for text in ["007", "+4930123", "1,2", "12:30", "12e3", "1700000000.123", "2030-13-45"] {
+            assert!(converter.alters(text.as_bytes()), "{text}");
+        }
+        assert!(converter.alters(&[0xff]));
+
+        let numbers = ["7", "-7", "1.0", "1.50", "0.0001", "1e-05", "18446744073709551615"];
+        let instants = ["1969-12-31", "12:30:00.000Z", "2030-01-02T00:00:00.000Z"];
+        let others = ["", "null", "true", "1.2.3", "2030-01-02T03:04:05Z", "[1, 2]"];
+        for text in numbers.into_iter().chain(instants).chain(others) {
+            assert!(!converter.alters(text.as_bytes()), "{text}");
+        }
     }
 }
