@@ -45,7 +45,7 @@ impl RegistryOption {
 impl Transport for Connection {
     fn send(&self, method: Method, target: &str, body: Option<&[u8]>) -> Result<Response, String> {
         let hint = "is a schema registry running there? (use --registry URL for another address)";
-        self.0.call(method, target, MEDIA_TYPE, body).map_err(|why| format!("{why}; {hint}"))
+        self.0.call_registry(method, target, MEDIA_TYPE, body).map_err(|why| format!("{why}; {hint}"))
     }
 }
 

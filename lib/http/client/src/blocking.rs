@@ -32,6 +32,9 @@ pub enum FetchError {
     /// The keystore or truststore is invalid.
     #[error(transparent)]
     Tls(#[from] TlsError),
+    /// The response has not arrived within this time.
+    #[error("timed out after {} s", .0.as_secs_f32())]
+    Timeout(Duration),
     /// The request fails, or the server returns an error.
     #[error(transparent)]
     Server(#[from] ureq::Error),

@@ -1,5 +1,7 @@
 //! Blocking requests to a REST API.
 
+mod hedging;
+
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -24,12 +26,13 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(2);
 /// It connects with its first request. Clones share their connections.
 ///
 /// Several equivalent servers are used one at a time, until that one fails. The failed request goes to the next server
-/// only if it is a GET or was never sent.
+/// only if it is a GET or was never sent. [`call_hedged`](Self::call_hedged) does not wait for the failure.
 #[derive(Clone)]
 pub struct Endpoint {
-    servers: Arc<[Server]>,
+    servers: Arc<[Arc<Server>]>,
     /// The index of the server in use.
     current: Arc<AtomicUsize>,
+    timeout: Duration,
     credentials: Option<Credentials>,
 }
 
@@ -61,7 +64,8 @@ impl Endpoint {
         let urls = if is_list { url.split(',').map(str::trim).collect() } else { vec![url] };
 
         let servers = urls.into_iter().map(|url| Server::new(url, tls, timeout, is_list.then_some(FAILOVER_TIMEOUT)));
-        Ok(Self { servers: servers.collect::<Result<_, _>>()?, current: Arc::default(), credentials: None })
+        let servers = servers.map(|server| server.map(Arc::new)).collect::<Result<_, _>>()?;
+        Ok(Self { servers, current: Arc::default(), timeout, credentials: None })
     }
 
     /// The server at a base URL, with the Kafka credentials and TLS settings of a `client.properties`.
@@ -122,10 +126,10 @@ impl Endpoint {
 
         match self.send(method.name(), target, &headers, body) {
             Ok((status, body)) => Ok(Response::new(status, media_type, body)),
-            Err(cause) => {
-                let urls: Vec<_> = self.servers.iter().map(|server| server.url.as_str()).collect();
-                Err(NoResponse { url: urls.join(","), cause })
+            Err(FetchError::Server(ureq::Error::Timeout(ureq::Timeout::Global))) => {
+                Err(self.no_response(FetchError::Timeout(self.timeout)))
             }
+            Err(cause) => Err(self.no_response(cause)),
         }
     }
 
@@ -158,6 +162,11 @@ impl Endpoint {
     ) -> Result<(u16, impl std::io::Read + use<>), FetchError> {
         let response = self.run(method, target, headers, body)?;
         Ok((response.status().as_u16(), response.into_body().into_reader()))
+    }
+
+    fn no_response(&self, cause: FetchError) -> NoResponse {
+        let urls: Vec<_> = self.servers.iter().map(|server| server.url.as_str()).collect();
+        NoResponse { url: urls.join(","), cause }
     }
 
     fn run(
