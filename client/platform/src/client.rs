@@ -57,7 +57,7 @@ impl Platform {
     /// There is none, or it rejects the request.
     pub fn call<C: Call>(&self, request: &C) -> Result<C::Response, PlatformError> {
         let body = serde_json::to_vec(request).expect("a request has texts and numbers");
-        let response = self.post(&format!("{PREFIX}{}", C::ROUTE), &body)?;
+        let response = self.post(C::ROUTE, &body)?;
 
         let foreign = || PlatformError::Foreign(self.endpoint.url().to_owned());
         if response.is_success() {
@@ -82,8 +82,22 @@ impl Platform {
         }
     }
 
+    /// Only `Describe` is hedged, so that two brokers do not make a change at once. It chooses the broker for the rest.
+    fn post(&self, route: &str, body: &[u8]) -> Result<Response, NoResponse> {
+        if self.broker_count > 1 {
+            let path = format!("{PREFIX}{}", Describe::ROUTE);
+            let response = self.endpoint.call_hedged(Method::Post, &path, "application/json", Some(b"{}"))?;
+
+            // A wrong password must count as one failed authentication.
+            if route == Describe::ROUTE || response.status == 401 {
+                return Ok(response);
+            }
+        }
+        self.post_in_turn(&format!("{PREFIX}{route}"), body)
+    }
+
     /// An endpoint moves on from a broker that hangs, but repeats no POST. Repeating a call of this API does no harm.
-    fn post(&self, path: &str, body: &[u8]) -> Result<Response, NoResponse> {
+    fn post_in_turn(&self, path: &str, body: &[u8]) -> Result<Response, NoResponse> {
         let mut untried = self.broker_count;
         loop {
             let began = Instant::now();
@@ -102,5 +116,32 @@ impl PlatformError {
     /// Whether the same call may succeed later.
     pub fn is_transient(&self) -> bool {
         matches!(self, Self::NoResponse(_) | Self::Rejected { status: 408 | 429 | 500 | 502..=504, .. })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead as _, BufReader, Write as _};
+    use std::net::TcpListener;
+
+    use super::*;
+    use crate::messages::Announce;
+
+    #[test]
+    fn a_call_does_not_wait_for_a_broker_that_hangs() {
+        let hanging = TcpListener::bind("127.0.0.1:0").unwrap();
+        let spare = TcpListener::bind("127.0.0.1:0").unwrap();
+        let urls = format!("http://{},http://{}", hanging.local_addr().unwrap(), spare.local_addr().unwrap());
+        std::thread::spawn(move || {
+            for socket in spare.incoming() {
+                let mut socket = socket.unwrap();
+                BufReader::new(&socket).skip_until(b'}').unwrap();
+                socket.write_all(b"HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 4\r\n\r\nnull").unwrap();
+            }
+        });
+
+        let began = Instant::now();
+        Platform::new(&urls, None, None).unwrap().call(&Announce { port: 8083 }).unwrap();
+        assert!(began.elapsed() < TIMEOUT / 2);
     }
 }
