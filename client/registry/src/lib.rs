@@ -31,6 +31,7 @@ mod connection;
 mod format;
 mod mapping;
 mod mock;
+mod retries;
 
 use std::sync::Arc;
 
@@ -131,6 +132,12 @@ impl Registry {
     /// ```
     pub fn json_schema(&self, subject: &str, schema: &str) -> Result<Format, Error> {
         Format::new(self, subject, SchemaType::Json, schema)
+    }
+
+    /// For SQL's statements, which are in no group: it waits longer for a response, and retries transient failures.
+    #[doc(hidden)]
+    pub fn retrying(config: &Config) -> Result<Self, Error> {
+        Ok(Self::over(Connection::retrying(config)?, true))
     }
 
     /// For SQL, which has formats of its own.

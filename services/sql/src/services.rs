@@ -10,7 +10,6 @@ use highwater_formats::ParsedSchema;
 use highwater_formats::framing::SchemaRef;
 use highwater_formats::registry_client::{Definition, RegistryError, Version};
 use highwater_keys::with_prefix;
-use highwater_program::failure::{Failure, invalid};
 use highwater_sql_engine::{Environment, Registry, Services};
 
 pub(crate) use self::restricted::Restricted;
@@ -30,12 +29,11 @@ pub(crate) fn of(registry: highwater_registry_serdes::Registry, prints_brackets:
     Services { environment: Arc::new(System { prints_brackets }), registry: Arc::new(Remote(registry)) }
 }
 
-/// The registry with the credentials of the configuration.
-pub(crate) fn registry(config: &Config) -> Result<highwater_registry_serdes::Registry, Failure> {
+/// The registry's URLs, credentials and TLS settings, as its client names them.
+pub(crate) fn registry_keys(config: &Config) -> highwater_client::Config {
     let credentials =
         with_prefix(&config.0, "ksql.schema.registry.").into_iter().filter(|(key, _)| key.contains(".auth."));
-    let keys = with_prefix(&config.0, "ksql.").into_iter().chain(credentials).collect();
-    highwater_registry_serdes::Registry::new(&keys).map_err(|error| invalid(format_args!("ksql.{error}")))
+    with_prefix(&config.0, "ksql.").into_iter().chain(credentials).collect()
 }
 
 impl Environment for System {

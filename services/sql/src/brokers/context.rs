@@ -7,6 +7,7 @@ use highwater_base::config::TlsConfig;
 use highwater_http_client::Endpoint;
 use highwater_platform::{Kind, Platform, PlatformError, URL_KEY};
 use highwater_program::failure::{Failure, invalid};
+use highwater_registry_serdes::Registry;
 use highwater_sql_engine::{Error, Services};
 use tokio::runtime::Handle;
 
@@ -22,7 +23,9 @@ pub(crate) struct Context {
     /// With the service's own credentials, for persistent queries.
     pub services: Services,
     /// The registry, if it gets the credentials of callers.
-    pub callers_registry: Option<highwater_registry_serdes::Registry>,
+    pub callers_registry: Option<Registry>,
+    /// The registry with the service's own credentials, and with retries.
+    statements_registry: Registry,
     /// The service's own credentials.
     pub own: Identity,
     pub tls: Option<TlsConfig>,
@@ -51,12 +54,17 @@ impl Context {
             given("ksql.connect.url").map(|url| Endpoint::new(url, tls.as_ref(), CONNECT_TIMEOUT)).transpose();
         let connect = connect.map_err(|error| invalid(format_args!("ksql.connect.url: {error}")))?;
 
-        let registry = services::registry(config)?;
+        let registry_keys = services::registry_keys(config);
+        let invalid_key = |error: highwater_client::Error| invalid(format_args!("ksql.{error}"));
+        let registry = Registry::new(&registry_keys).map_err(invalid_key)?;
+        let statements_registry = Registry::retrying(&registry_keys).map_err(invalid_key)?;
+
         let kafka_user = client.login.as_ref().map(|login| login.user.as_str());
         let callers_registry = config.calls_registry_as_caller(kafka_user)?.then(|| registry.clone());
         Ok(Self {
             services: services::of(registry, config.parsed(PRINTS_BRACKETS)?),
             callers_registry,
+            statements_registry,
             own,
             tls,
             connect,
@@ -90,11 +98,10 @@ impl Context {
 
     /// The services for one caller's statements, which reach the registry as that caller if it is so configured.
     pub(super) fn services_of(&self, identity: &Identity) -> Services {
-        match (&self.callers_registry, &identity.authorization) {
-            (Some(registry), Some(header)) => {
-                services::of(registry.with_authorization(header.expose()), self.services.environment.prints_brackets())
-            }
-            _ => self.services.clone(),
-        }
+        let registry = match &identity.authorization {
+            Some(header) if !self.lends_registry_user() => self.statements_registry.with_authorization(header.expose()),
+            Some(_) | None => self.statements_registry.clone(),
+        };
+        services::of(registry, self.services.environment.prints_brackets())
     }
 }
