@@ -1,11 +1,16 @@
 //! Requests to the registry, and what their failures mean for a task.
 
 mod permissions;
+mod servers;
 
+use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_connect_api::{Access, AclOperation, Config, Error, Permit, Result, Setup, with_prefix};
+use highwater_connect_api::{
+    Access, AclOperation, Config, Error, ErrorKind, Permit, Result, Setup, WarningKind, Warnings, with_prefix,
+};
 use highwater_connect_net::http::{self, Client, HeaderMap, HeaderValue, Limits, Request, StatusCode, Uri, header};
 use highwater_connect_net::{Authorization, Grant};
 use highwater_formats::CLOSURE_BYTES_MAX;
@@ -14,21 +19,26 @@ use highwater_formats::registry_client::{Call, Closure, Definition, ErrorCode, M
 use highwater_http::Method;
 use serde::de::DeserializeOwned;
 
+use self::servers::Servers;
+
 /// The subject's or the registry's mode allows no registration.
 const OPERATION_NOT_PERMITTED: ErrorCode = ErrorCode(42205);
+/// After this long, a wait for the registry is reported.
+const WARNING_DELAY: Duration = Duration::from_secs(5);
+const WARNING_SUBJECT: &str = "schema registry";
 
 pub(super) struct Registry {
     client: Client,
-    /// Without user information and the last slash. The first is the one that has responded last.
-    urls: Vec<String>,
+    servers: Arc<Servers>,
     headers: HeaderMap,
     authorization: Authorization,
     limits: Limits,
     permit: Permit,
+    warnings: Warnings,
 }
 
 impl Registry {
-    pub(super) fn new(Setup { config, access, permit, .. }: &Setup) -> Result<Self> {
+    pub(super) fn new(Setup { config, access, permit, warnings, .. }: &Setup) -> Result<Self> {
         let urls = config.list("schema.registry.url").into_iter().map(|url| http::parse_url(access, url));
         let urls = urls.collect::<Result<Vec<_>>>().map_err(|error| error.about("schema.registry.url"))?;
         let first = urls.first().ok_or_else(|| Error::config("schema.registry.url: is required"))?;
@@ -40,9 +50,10 @@ impl Registry {
             client: Client::new(access.clone(), &ssl_keys)?,
             headers: headers(config)?,
             authorization: authorization(config, access, first)?,
-            urls: urls.iter().map(base).collect(),
+            servers: Servers::shared(urls.iter().map(base).collect()),
             limits: Limits { timeout, response_bytes_max: CLOSURE_BYTES_MAX },
             permit: permit.clone(),
+            warnings: warnings.clone(),
         })
     }
 
@@ -53,17 +64,37 @@ impl Registry {
         call.read(&response).map_err(|error| classify(head.status, &error))
     }
 
-    /// Tries each URL once.
+    /// Shows `stalled_input` during a long wait. After a failure it stays, since the worker may retry for long.
     async fn request(&mut self, method: Method, target: &str, body: &[u8]) -> Result<http::Response<Bytes>> {
-        let mut response = self.exchange(method, target, body).await;
-        for _ in 1..self.urls.len() {
-            if response.as_ref().is_ok_and(|response| !http::is_transient(response.status())) {
-                break;
-            }
-            self.urls.rotate_left(1);
-            response = self.exchange(method, target, body).await;
-        }
+        let warnings = self.warnings.clone();
+        let warn = |message: &str| warnings.raise(WarningKind::StalledInput, WARNING_SUBJECT, message);
 
+        let mut pending = pin!(self.exchange_with_valid_token(method, target, body));
+        let outcome = match tokio::time::timeout(WARNING_DELAY, &mut pending).await {
+            Ok(outcome) => outcome,
+            Err(_) => {
+                warn(&format!("the schema registry has not responded for more than {WARNING_DELAY:?}"));
+                pending.await
+            }
+        };
+
+        match &outcome {
+            Err(error) if error.kind == ErrorKind::Unavailable => warn(&error.cause),
+            Ok(response) if http::is_transient(response.status()) => {
+                warn(&format!("the schema registry responded with {}", response.status()));
+            }
+            Ok(_) | Err(_) => warnings.clear(WarningKind::StalledInput, WARNING_SUBJECT),
+        }
+        outcome
+    }
+
+    async fn exchange_with_valid_token(
+        &mut self,
+        method: Method,
+        target: &str,
+        body: &[u8],
+    ) -> Result<http::Response<Bytes>> {
+        let mut response = self.exchange(method, target, body).await;
         if response.as_ref().is_ok_and(|response| response.status() == StatusCode::UNAUTHORIZED)
             && self.authorization.discard_token()
         {
@@ -94,11 +125,16 @@ impl Registry {
     }
 
     async fn exchange(&mut self, method: Method, target: &str, body: &[u8]) -> Result<http::Response<Bytes>> {
-        let request = Request::builder().method(method.name()).uri(format!("{}{target}", self.urls[0]));
-        let mut request = request.body(body.to_vec().into()).map_err(Error::data)?;
-        request.headers_mut().clone_from(&self.headers);
-        self.authorization.apply(&self.client, request.headers_mut()).await?;
-        self.client.send(request, self.limits).await
+        let mut headers = self.headers.clone();
+        self.authorization.apply(&self.client, &mut headers).await?;
+
+        let send = async |url: &str| -> Result<http::Response<Bytes>> {
+            let request = Request::builder().method(method.name()).uri(format!("{url}{target}"));
+            let mut request = request.body(body.to_vec().into()).map_err(Error::data)?;
+            request.headers_mut().clone_from(&headers);
+            self.client.send(request, self.limits).await
+        };
+        self.servers.hedge(send).await
     }
 }
 

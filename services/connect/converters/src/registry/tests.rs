@@ -142,6 +142,49 @@ fn only_what_concerns_the_record_is_a_data_error() {
     });
 }
 
+/// While the first broker was frozen, each converter waited for it for a minute.
+#[test]
+fn only_one_converter_waits_for_a_url_that_hangs() {
+    mock::run(async {
+        let hanging = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let spare = Server::start(|_| response(200, r#"{"id":7}"#)).await;
+        let urls = format!("http://{},{}", hanging.local_addr().unwrap(), spare.url);
+        let mut converters = [(); 2].map(|()| create("Avro", &urls, &[], false).unwrap());
+
+        let began = Instant::now();
+        for converter in &mut converters {
+            converter.encode("t", &order()).await.unwrap();
+        }
+        assert!(began.elapsed() < Duration::from_secs(10));
+
+        hanging.set_nonblocking(true).unwrap();
+        assert_eq!(hanging.incoming().map_while(std::io::Result::ok).count(), 1);
+    });
+}
+
+#[test]
+fn a_slow_registry_raises_a_warning_until_it_responds() {
+    use tokio::io::AsyncWriteExt as _;
+
+    mock::run(async {
+        let slow = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let failing = Server::start(|_| response(503, "")).await;
+        let urls = format!("http://{},{}", slow.local_addr().unwrap(), failing.url);
+        let warnings = Warnings::default();
+        let mut converter = create_with("Avro", &urls, &[], false, warnings.clone()).unwrap();
+
+        let order = order();
+        let mut encoded = converter.encode("t", &order);
+        assert!(tokio::time::timeout(Duration::from_secs(7), &mut encoded).await.is_err());
+        assert_eq!(warnings.active()[0].kind, WarningKind::StalledInput);
+
+        let (mut socket, _) = slow.accept().await.unwrap();
+        socket.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 8\r\n\r\n{\"id\":7}").await.unwrap();
+        encoded.await.unwrap();
+        assert!(warnings.active().is_empty());
+    });
+}
+
 #[test]
 fn requests_carry_the_credentials_and_a_rejected_token_is_replaced() {
     mock::run(async {
