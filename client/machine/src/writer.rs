@@ -130,7 +130,9 @@ impl Writer {
             ProducerPurpose::Produce(sent) => self.producer.on_answer(now, &sent, answer, metadata, out),
             ProducerPurpose::Receipt(sent) => self.producer.complete_unanswered(&sent),
             ProducerPurpose::Transaction => {
-                self.transactions.iter_mut().for_each(|it| it.on_answer(now, answer, &mut self.producer));
+                if let Some(transactions) = &mut self.transactions {
+                    transactions.on_answer(now, answer, &mut self.producer, metadata);
+                }
             }
         }
     }

@@ -1,6 +1,7 @@
 //! Added producers, pausing, and the lag of a partition.
 
 use highwater_base::ids::Offset;
+use highwater_wire::add_partitions_to_txn::{AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult};
 use highwater_wire::{AddPartitionsToTxnResponse, EndTxnResponse};
 
 use super::membership::coordinator;
@@ -107,6 +108,25 @@ fn a_record_for_a_partition_that_a_recreated_topic_lacks_aborts_its_transaction(
     script.answer(0, recreated());
     assert_eq!(script.transact(1, TransactionStep::Commit(None)), ["send 0 EndTxn v4"]);
     assert_eq!(script.ending(), ("id-1", 1, false));
+}
+
+/// The producer kept trying to add a partition that a recreated topic lacked, until its records expired.
+#[test]
+fn a_partition_that_the_coordinator_does_not_know_refreshes_the_metadata() {
+    let mut script = Script::with_topic(&config(), 2);
+    script.start_producer(1);
+    let records = records_of("t", &["a"]).map(|record| OutgoingRecord { partition: Some(PartitionIndex(1)), ..record });
+    script.write_packed(1, 10, records);
+    script.advance(200);
+
+    let partition_error_code = ErrorCode::UnknownTopicOrPartition.code();
+    let partition = AddPartitionsToTxnPartitionResult { partition_index: 1, partition_error_code };
+    let topic = AddPartitionsToTxnTopicResult { name: "t".into(), results_by_partition: vec![partition] };
+    let response = AddPartitionsToTxnResponse { results_by_topic_v3_and_below: vec![topic], ..Default::default() };
+    assert_eq!(script.answer(0, response), ["send 0 Metadata v13"]);
+
+    let lines = script.answer(0, recreated());
+    assert!(lines.iter().any(|line| line.starts_with("fail 10 ")), "{lines:?}");
 }
 
 #[test]

@@ -195,12 +195,18 @@ impl Transactions {
         false
     }
 
-    pub fn on_answer(&mut self, now: Instant, answer: &Answer, records: &mut Records) {
+    pub fn on_answer(&mut self, now: Instant, answer: &Answer, records: &mut Records, metadata: &mut Metadata) {
         let Some(question) = self.asked.take() else { return };
         match question.parse_reply(answer) {
             Ok(heard) => self.go_on(question, heard, records),
             Err(code @ (ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable)) => {
                 self.forget_coordinators();
+                self.back_off(now, code.name());
+            }
+            // The topic may have been deleted, or recreated with fewer partitions. No produce response will reveal
+            // that, since a partition's batches wait until it is added.
+            Err(code @ ErrorCode::UnknownTopicOrPartition) if matches!(question, Question::AddPartitions(_)) => {
+                metadata.refresh();
                 self.back_off(now, code.name());
             }
             Err(code) if code.retriable() => self.back_off(now, code.name()),
