@@ -26,13 +26,20 @@ def facts(source: Path) -> Iterator[str]:
 
 def keys(source: Path) -> Iterator[str]:
     for page, page_scope in KEY_PAGES.items():
+        common_keys: dict[str, str] = {}
         for section in read(source, f"docs/{page}").split("\n## "):
             heading = section.partition("\n")[0]
+            # These keys belong to the later sections that link to them.
+            if heading.startswith("Common keys of "):
+                common_keys[heading.lower().replace(" ", "-")] = section
+                continue
+
+            linked = [common_keys[anchor] for anchor in re.findall(r"\(#(common-keys-of-.+?)\)", section)]
             classes = quoted(heading) + re.findall(r"`(\S+)` has the same keys", section)
             scopes = [".".join(re.findall(r"^io\.\w+|\w+$", name)) for name in classes]
             yield from (f"connector {name}" for name in classes)
             for scope in scopes or [KEY_SECTIONS.get(heading, page_scope)]:
-                yield from section_keys(scope, section)
+                yield from section_keys(scope, "\n".join([section, *linked]))
 
 
 def section_keys(scope: str, section: str) -> Iterator[str]:

@@ -41,7 +41,9 @@ const OWN_KEYS: &[Key] = &[
     Key::new("database.hostname", KeyType::String, "The host of the server.").required(),
     Key::new("database.port", KeyType::Integer(1, 65535), "Its port.").default("3306"),
     Key::new("database.user", KeyType::String, "A user who may read the tables and the binlog.").required(),
-    Key::new("database.password", KeyType::Password, "Its password.").default("").importance(Importance::High),
+    Key::new("database.password", KeyType::Password, "The password of `database.user`.")
+        .default("")
+        .importance(Importance::High),
     Key::new(
         "database.server.id",
         KeyType::Integer(1, u32::MAX as i64),

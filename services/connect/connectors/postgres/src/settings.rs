@@ -19,7 +19,9 @@ const OWN_KEYS: &[Key] = &[
     Key::new("database.hostname", KeyType::String, "The host of the primary server.").required(),
     Key::new("database.port", KeyType::Integer(1, 65535), "Its port.").default("5432"),
     Key::new("database.user", KeyType::String, "A role with the REPLICATION attribute.").required(),
-    Key::new("database.password", KeyType::Password, "Its password.").default("").importance(Importance::High),
+    Key::new("database.password", KeyType::Password, "The password of `database.user`.")
+        .default("")
+        .importance(Importance::High),
     Key::new("database.dbname", KeyType::String, "The database to capture.").required(),
     Key::new("database.sslmode", KeyType::Choice(SSL_MODES), "Whether to use and verify TLS.").default("prefer"),
     Key::new("database.sslrootcert", KeyType::String, "A PEM file with the CAs to trust."),
