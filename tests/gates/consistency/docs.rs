@@ -2,7 +2,6 @@
 //!
 //! `UPDATE_DOCS=1 cargo test --test consistency` writes the tables anew.
 
-use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use highwater::config::{KAFKA_KEYS, KafkaKeys};
@@ -78,9 +77,11 @@ fn key_row(key: &Key) -> String {
         Some(value) => format!("`{value}`"),
     };
     let runs = if key.update == Update::Dynamic { "yes" } else { "" };
-    let mut row = String::new();
-    writeln!(row, "| `{}` | {default} | {} | {runs} | {} |", key.name, values(key), key.documentation()).unwrap();
-    row
+
+    // The documentation of these keys only repeats Kafka's.
+    let is_ignored = IGNORED_KEYS.iter().any(|ignored| ignored.name == key.name);
+    let description = if is_ignored { "Ignored.".to_owned() } else { key.documentation() };
+    format!("| `{}` | {default} | {} | {runs} | {description} |\n", key.name, values(key))
 }
 
 /// What a key takes, as people read it.
