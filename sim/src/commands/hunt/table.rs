@@ -139,8 +139,7 @@ impl Row {
 impl Display for Row {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { plant, properties, needs, median, worst, searches, example } = self;
-        let what = plant.description().trim_end_matches('.');
-        write!(f, "| {what} (`{plant}`) | {properties} | {needs} | {median} | {worst} | {searches} | {example} |")
+        write!(f, "| `{plant}` | {properties} | {needs} | {median} | {worst} | {searches} | {example} |")
     }
 }
 
