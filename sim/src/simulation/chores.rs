@@ -15,9 +15,9 @@ use highwater_core::remote::store::{Operation, StoreResult};
 use highwater_core::restore::{self, Generations, Prune, RestoreError, RestoreOptions};
 use highwater_core::time::WallMs;
 
-use super::restore::sync_all;
+use super::restore::{founder, sync_all};
 use super::store::{CommandStore, describe};
-use super::{Event, Phase, Simulation};
+use super::{Environment, Event, Phase, Simulation};
 use crate::boot::config_of_incarnation;
 use crate::broker::Broker;
 use crate::clock::SimTime;
@@ -63,30 +63,31 @@ struct BucketOperator<'a> {
     outcome: &'a mut Outcome,
 }
 
-impl Simulation {
-    pub(super) fn advance_chore(&mut self) {
+impl Stage {
+    /// Performs one turn, and schedules the next unless the chore is done.
+    pub fn advance(&mut self, env: &mut Environment) {
         let (chore, _, lasting) =
-            self.options.tiers.as_ref().and_then(|tiers| tiers.chore).expect("the run has a chore");
-        let now = self.queue.now();
+            env.options.tiers.as_ref().and_then(|tiers| tiers.chore).expect("the run has a chore");
+        let now = env.queue.now();
         let mut operator = BucketOperator {
             now,
-            seed: self.seed,
-            options: &self.options,
-            brokers: &self.brokers,
-            oracle: &mut self.oracle,
-            trace: &mut self.trace,
-            outcome: &mut self.outcome,
+            seed: env.seed,
+            options: &env.options,
+            brokers: &env.brokers,
+            oracle: &mut env.oracle,
+            trace: &mut env.trace,
+            outcome: &mut env.outcome,
         };
-        let current = std::mem::replace(&mut self.chore, Stage::Done);
-        let stage = operator.advance(current, chore, lasting, self.phase);
+        let current = std::mem::replace(self, Self::Done);
+        let stage = operator.advance(current, chore, lasting, env.phase);
 
         match stage {
-            Ok(Stage::Done) => {}
+            Ok(Self::Done) => {}
             Ok(stage) => {
-                self.chore = stage;
-                self.queue.schedule(now + TURN, Event::Chore);
+                *self = stage;
+                env.queue.schedule(now + TURN, Event::Chore);
             }
-            Err(error) => self.oracle.require(false, "Restores", || format!("the chore {chore:?} fails: {error}")),
+            Err(error) => env.oracle.require(false, "Restores", || format!("the chore {chore:?} fails: {error}")),
         }
     }
 }
@@ -142,8 +143,9 @@ impl BucketOperator<'_> {
             }
             (Chore::Drill { is_declared }, Some(point)) => {
                 let mut drill = self.second_cluster();
-                let founder = drill.founder(RestoreOptions { is_drill: is_declared, ..RestoreOptions::default() });
-                let disk = &mut drill.brokers[0].disk;
+                let options = RestoreOptions { is_drill: is_declared, ..RestoreOptions::default() };
+                let founder = founder(&mut drill.env, options);
+                let disk = &mut drill.env.brokers[0].disk;
                 let restored = restore::restore(disk, &mut self.command_store(), &point, &founder, &mut ())?;
                 sync_all(disk, &LogPath::root())?;
                 self.oracle.protect_newest_point(names::lease(restored.generation), &names::logs_prefix(generation));
@@ -156,8 +158,8 @@ impl BucketOperator<'_> {
         let seed = Stream::new(self.seed, Concern::Tiers, 7).bits();
         let options = Options { heal_at: SimTime::NEVER, ..self.options.of_restored_cluster(self.now) };
         let mut cluster = Box::new(Simulation::new(seed, options, None));
-        cluster.oracle.tiers = Default::default();
-        for broker in &mut cluster.brokers {
+        cluster.env.oracle.tiers = Default::default();
+        for broker in &mut cluster.env.brokers {
             broker.has_new_master_key = self.options.is_encrypted;
             broker.down = TURN;
         }
@@ -167,7 +169,7 @@ impl BucketOperator<'_> {
     /// `None` if the backup is damaged.
     fn copy_disks(&self, is_backup: bool) -> Option<Box<Simulation>> {
         let mut copy = self.second_cluster();
-        for (original, broker) in self.brokers.iter().zip(&mut copy.brokers) {
+        for (original, broker) in self.brokers.iter().zip(&mut copy.env.brokers) {
             broker.disk = original.disk.durable(Stream::new(self.seed, Concern::Tiers, 8));
             if is_backup {
                 let now = broker.now(SimTime(0));
@@ -189,8 +191,8 @@ impl BucketOperator<'_> {
         let now = self.now;
         let logs = names::logs_prefix(self.generation());
         let cluster = &mut neighbour.cluster;
-        cluster.queue.schedule(SimTime(0) + now.since(neighbour.began), Event::Chore);
-        while let Some(event) = cluster.queue.pop().filter(|event| !matches!(event, Event::Chore)) {
+        cluster.env.queue.schedule(SimTime(0) + now.since(neighbour.began), Event::Chore);
+        while let Some(event) = cluster.env.queue.pop().filter(|event| !matches!(event, Event::Chore)) {
             let Event::Store(transfer) = event else {
                 cluster.dispatch(event);
                 continue;
@@ -203,7 +205,7 @@ impl BucketOperator<'_> {
             {
                 neighbour.strays.push(name.clone());
             }
-            cluster.respond_from_store(&transfer, self.apply_foreign(&transfer.operation));
+            cluster.store.respond(&mut cluster.env, &transfer, self.apply_foreign(&transfer.operation));
         }
 
         if now.since(neighbour.renewed_at) > SILENCE_MAX {
@@ -229,7 +231,7 @@ impl BucketOperator<'_> {
             own,
         )?;
 
-        let config = config_of_incarnation(&neighbour.cluster.brokers[0]);
+        let config = config_of_incarnation(&neighbour.cluster.env.brokers[0]);
         let store = &mut self.command_store();
         for generation in Generations::read(store)?.claimed {
             // The operator passes `--discard-newest` only for the second cluster.

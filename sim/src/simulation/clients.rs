@@ -1,11 +1,15 @@
 //! The clients of a run, and when each of them wakes.
 
-use super::Event;
+use std::time::Duration;
+
+use super::connections::Connections;
+use super::{Environment, Event};
 use crate::client::{
-    Absent, Admin, Client, ClientEvent, ConnectionFlood, Consumer, Context, Garbage, LibraryMember, Member, Producer,
-    Witness, Zombie, secured, sharing, tiering, transactional,
+    Absent, Action, Admin, Client, ClientEvent, ConnectionFlood, Consumer, Context, Garbage, LibraryMember, Member,
+    Producer, RestoreAuditor, Witness, Zombie, secured, sharing, tiering, transactional,
 };
 use crate::clock::SimTime;
+use crate::notes::Notes;
 use crate::options::Options;
 use crate::queue::EventQueue;
 
@@ -14,11 +18,20 @@ pub(super) struct Clients {
     all: Vec<Box<dyn Client>>,
     /// When each client wakes next.
     alarms: Vec<SimTime>,
+    /// The buffer for a client's actions.
+    actions: Vec<Action>,
+    /// The history of their operations.
+    pub notes: Notes,
 }
 
 impl Clients {
     pub fn new(seed: u64, options: &Options) -> Self {
-        Self { all: initial_clients(seed, options), alarms: Vec::new() }
+        Self {
+            all: initial_clients(seed, options),
+            alarms: Vec::new(),
+            actions: Vec::new(),
+            notes: Notes::new(options.judge.reads_history()),
+        }
     }
 
     pub fn len(&self) -> usize {
@@ -34,8 +47,41 @@ impl Clients {
         self.all.extend(clients);
     }
 
-    pub fn handle(&mut self, client: usize, event: ClientEvent, context: &mut Context<'_>) {
+    /// Adds a client that reads everything back, if this cluster is restored.
+    pub fn maybe_audit_restore(&mut self, env: &mut Environment) {
+        if let Some(origin) = &env.oracle.tiers.origin {
+            self.push(Box::new(RestoreAuditor::new(origin.logs.keys().copied().collect())));
+            self.set_alarm(self.len() - 1, env.queue.now(), &mut env.queue);
+        }
+    }
+
+    /// Passes an event to a client, and carries out its actions.
+    pub fn pass_on(&mut self, env: &mut Environment, connections: &mut Connections, client: usize, event: ClientEvent) {
+        let mut actions = std::mem::take(&mut self.actions);
+        let context = &mut Context {
+            now: env.queue.now(),
+            oracle: &mut env.oracle,
+            notes: &mut self.notes,
+            trace: &mut env.trace,
+            connections_made: &mut connections.made,
+            actions: &mut actions,
+        };
         self.all[client].handle(event, context);
+
+        for action in actions.drain(..) {
+            self.act(env, connections, client, action);
+        }
+        self.actions = actions;
+    }
+
+    fn act(&mut self, env: &mut Environment, connections: &mut Connections, client: usize, action: Action) {
+        match action {
+            Action::Dial(id, broker, entrance) => connections.dial_as_client(env, client, id, broker, entrance),
+            Action::Send(id, bytes) => connections.send(env, id, bytes),
+            Action::Close(id) => connections.close_by_client(env, id, Duration::ZERO),
+            Action::Abandon(id, after) => connections.close_by_client(env, id, after),
+            Action::Wake(at) => self.set_alarm(client, at, &mut env.queue),
+        }
     }
 
     pub fn are_done(&self) -> bool {

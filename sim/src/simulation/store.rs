@@ -9,7 +9,8 @@ use highwater_core::remote::store::{
 use highwater_core::time::WallMs;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Event, Inside, Simulation};
+use super::triggered_faults::TriggeredFaults;
+use super::{Environment, Event, Inside};
 use crate::bucket::Bucket;
 use crate::clock::SimTime;
 use crate::faults::{StoreFault, Trigger};
@@ -22,7 +23,7 @@ const LATE_MS_MAX: u64 = 4_000;
 /// How far a stale list lags behind.
 const LIST_LAG: Duration = Duration::from_secs(1);
 
-/// The faults of the store, and its random choices.
+/// Carries requests to the bucket and results back, under the active faults.
 #[derive(Debug)]
 pub(super) struct Store {
     pub faults: Vec<ActiveFault>,
@@ -61,74 +62,77 @@ struct Sender {
     id: StoreId,
 }
 
-impl Simulation {
+impl Store {
+    pub fn new(seed: u64) -> Self {
+        Self { faults: Vec::new(), copy: None, rng: Stream::new(seed, Concern::Tiers, 2) }
+    }
+
     /// Sends a shard's request, which completes once and within its timeout.
-    pub(super) fn submit_to_store(&mut self, broker: usize, shard: ShardId, request: StoreRequest) {
-        let now = self.queue.now();
+    pub fn submit(&mut self, env: &mut Environment, broker: usize, shard: ShardId, request: StoreRequest) {
+        let now = env.queue.now();
         let StoreRequest { id, operation, timeout } = request;
-        let sender = Sender { broker, incarnation: self.brokers[broker].incarnation, shard, id };
-        let latency = self.options.tiers.as_ref().expect("only brokers with a store send requests").latency;
-        let fault = self.store.draw_fault(broker, &operation, now);
+        let sender = Sender { broker, incarnation: env.brokers[broker].incarnation, shard, id };
+        let latency = env.options.tiers.as_ref().expect("only brokers with a store send requests").latency;
+        let fault = self.draw_fault(broker, &operation, now);
         if let Some(fault) = fault {
-            self.outcome.branch(fault.describe());
+            env.outcome.branch(fault.describe());
         }
-        self.trace.log(now, format_args!("broker {}/{shard}", broker + 1), || {
+        env.trace.log(now, format_args!("broker {}/{shard}", broker + 1), || {
             format!("sends {} to the store, fault: {fault:?}", describe(&operation))
         });
-        self.oracle.tiers.note_request(&operation, now);
+        env.oracle.tiers.note_request(&operation, now);
 
-        let lasts = self.store.draw_duration(fault, latency, timeout);
+        let lasts = self.draw_duration(fault, latency, timeout);
         let error = fault.and_then(error_of);
         let returns_at = error.is_none().then_some(now + lasts);
         if let Some(error) = error {
-            self.return_from_store(sender, now + lasts, Err(error));
+            return_from_store(env, sender, now + lasts, Err(error));
         }
 
         let arrives_at = if fault == Some(StoreFault::LateEffect) {
-            let delay = Duration::from_millis(self.store.rng.skewed(50, LATE_MS_MAX));
-            self.before_heal(now + timeout + delay)
+            let delay = Duration::from_millis(self.rng.skewed(50, LATE_MS_MAX));
+            env.before_heal(now + timeout + delay)
         } else if returns_at.is_some() || fault == Some(StoreFault::LostResponse) {
             now + lasts / 2
         } else {
             return;
         };
-        self.queue.schedule(arrives_at, Event::Store(Transfer { sender, operation, fault, returns_at }.into()));
+        env.queue.schedule(arrives_at, Event::Store(Transfer { sender, operation, fault, returns_at }.into()));
     }
 
     /// A request takes effect.
-    pub(super) fn reach_store(&mut self, transfer: &Transfer) {
-        let now = self.queue.now();
+    pub fn apply(&mut self, env: &mut Environment, triggers: &mut TriggeredFaults, transfer: &Transfer) {
+        let now = env.queue.now();
         let Transfer { sender, operation, fault, .. } = transfer;
-        self.trace.event(now, "store", sender.id.number);
-        self.trace.log(now, "store", || format!("applies {}", describe(operation)));
+        env.trace.event(now, "store", sender.id.number);
+        env.trace.log(now, "store", || format!("applies {}", describe(operation)));
 
         let lag = if *fault == Some(StoreFault::StaleList) { LIST_LAG } else { Duration::ZERO };
         let listed_at = SimTime(now.0.saturating_sub(lag.as_nanos() as u64));
-        self.oracle.judge_store_operation(operation);
-        let result = self.oracle.tiers.bucket.apply(operation, now, listed_at);
-        self.maybe_copy_bucket();
-        self.respond_from_store(transfer, result);
+        env.oracle.judge_store_operation(operation);
+        let result = env.oracle.tiers.bucket.apply(operation, now, listed_at);
+        self.maybe_copy_bucket(env);
+        self.respond(env, transfer, result);
         if matches!(operation, Operation::Put { .. }) {
-            self.maybe_trigger_fault(Trigger::Uploads, sender.broker);
+            triggers.maybe_trigger_fault(env, Trigger::Uploads, sender.broker);
         }
     }
 
-    pub(super) fn respond_from_store(&mut self, transfer: &Transfer, result: StoreResult) {
+    pub fn respond(&mut self, env: &mut Environment, transfer: &Transfer, result: StoreResult) {
         if let Some(at) = transfer.returns_at {
-            let result = result.map(|response| self.store.maybe_damage(response, transfer.fault));
-            self.return_from_store(transfer.sender, at, result);
+            let result = result.map(|response| self.maybe_damage(response, transfer.fault));
+            return_from_store(env, transfer.sender, at, result);
         }
     }
 
-    fn return_from_store(&mut self, sender: Sender, at: SimTime, result: StoreResult) {
-        let Sender { broker, incarnation, shard, id } = sender;
-        self.queue.schedule(at, Event::Inside { broker, incarnation, shard, what: Inside::Stored(id, result.into()) });
-    }
-}
-
-impl Store {
-    pub fn new(seed: u64) -> Self {
-        Self { faults: Vec::new(), copy: None, rng: Stream::new(seed, Concern::Tiers, 2) }
+    /// Copies the bucket, if the moment of the run's restore has come.
+    fn maybe_copy_bucket(&mut self, env: &mut Environment) {
+        let now = env.queue.now();
+        let is_due = env.options.tiers.as_ref().and_then(|tiers| tiers.restore_at).is_some_and(|at| at <= now);
+        if is_due && self.copy.is_none() && env.oracle.has_restore_point() {
+            env.trace.log(now, "operator", || "will restore the bucket as it is now".to_owned());
+            self.copy = Some((now, env.oracle.tiers.bucket.for_new_run()));
+        }
     }
 
     fn draw_fault(&mut self, broker: usize, operation: &Operation, now: SimTime) -> Option<StoreFault> {
@@ -176,6 +180,11 @@ impl<F: FnMut(&Operation) -> StoreResult> BlockingStore for CommandStore<F> {
     }
 
     fn sleep(&mut self, _: Duration) {}
+}
+
+fn return_from_store(env: &mut Environment, sender: Sender, at: SimTime, result: StoreResult) {
+    let Sender { broker, incarnation, shard, id } = sender;
+    env.queue.schedule(at, Event::Inside { broker, incarnation, shard, what: Inside::Stored(id, result.into()) });
 }
 
 /// The error that a driver reports for a fault, if it notices one.

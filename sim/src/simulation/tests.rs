@@ -13,7 +13,7 @@ fn simulation(seed: u64) -> Simulation {
 }
 
 fn step(simulation: &mut Simulation) {
-    let event = simulation.queue.pop().unwrap();
+    let event = simulation.env.queue.pop().unwrap();
     simulation.dispatch(event);
 }
 
@@ -22,38 +22,42 @@ fn skipping_unchanged_replicas_leaves_the_oracle_in_the_same_state_after_every_e
     for seed in 0..4 {
         let mut incremental = simulation(seed);
         let mut full = simulation(seed);
-        while full.phase != Phase::Over && full.trace.events() < 20_000 {
-            full.oracle.widen_scopes();
+        while full.env.phase != Phase::Over && full.env.trace.events() < 20_000 {
+            full.env.oracle.widen_scopes();
             step(&mut full);
             step(&mut incremental);
-            assert!(incremental.oracle.has_seen_the_same(&full.oracle), "seed {seed}, at {}", full.queue.now());
+            assert!(
+                incremental.env.oracle.has_seen_the_same(&full.env.oracle),
+                "seed {seed}, at {}",
+                full.env.queue.now()
+            );
         }
-        assert_eq!(incremental.trace.hash(), full.trace.hash(), "seed {seed}");
+        assert_eq!(incremental.env.trace.hash(), full.env.trace.hash(), "seed {seed}");
     }
 }
 
 #[test]
 fn a_change_to_the_compared_prefix_of_an_idle_replica_is_found() {
     let (mut simulation, shard) = (0..100).find_map(with_overwritten_batch).expect("some run commits a batch");
-    let at = simulation.queue.now();
-    let broker = &mut simulation.brokers[0];
+    let at = simulation.env.queue.now();
+    let broker = &mut simulation.env.brokers[0];
     let now = broker.now(at);
     let partitions = broker.process.as_mut().unwrap().shard(shard).machine.partitions().unwrap();
     assert!(!partitions.has_changes());
-    assert!(simulation.oracle.violation().is_none());
+    assert!(simulation.env.oracle.violation().is_none());
 
-    simulation.oracle.compare_again();
-    simulation.oracle.replicas_changed((at, now), (0, broker.incarnation, shard), partitions);
-    assert_eq!(simulation.oracle.violation().map(|violation| violation.property), Some("LogMatching"));
+    simulation.env.oracle.compare_again();
+    simulation.env.oracle.replicas_changed((at, now), (0, broker.incarnation, shard), partitions);
+    assert_eq!(simulation.env.oracle.violation().map(|violation| violation.property), Some("LogMatching"));
 }
 
 /// Runs until the first broker leads a partition with a committed batch, and changes that behind the broker's back.
 fn with_overwritten_batch(seed: u64) -> Option<(Simulation, ShardId)> {
     let mut simulation = simulation(seed);
     let shard = ShardId(1);
-    while simulation.phase == Phase::Chaos {
+    while simulation.env.phase == Phase::Chaos {
         step(&mut simulation);
-        let broker = &mut simulation.brokers[0];
+        let broker = &mut simulation.env.brokers[0];
         let Some(process) = &mut broker.process else { continue };
         let partitions = process.shard(shard).machine.partitions().unwrap();
         let committed = partitions.copies().find(|view| view.leads && view.high_watermark > view.log.start_offset());
