@@ -39,6 +39,16 @@ fn a_record_is_accepted_from_the_moment_that_its_schema_is_registered() {
 }
 
 #[test]
+fn health_warns_of_a_payload_check_that_has_no_effect() {
+    let fixture = start();
+    fixture.lines(&["topic", "alter", "t", "-c", "schema.payload.validation=true"]);
+    fixture.lines(&["topic", "create", "unchecked", "-p", "1", "-c", "schema.payload.validation=true"]);
+
+    let report = fixture.run_with(&["cluster", "health"], "").stdout;
+    assert!(report.contains("topic unchecked accepts any record") && !report.contains("topic t accepts"), "{report}");
+}
+
+#[test]
 fn a_permanently_deleted_schema_is_soon_rejected() {
     let fixture = start();
     register(&fixture.broker, "t-value", "int");

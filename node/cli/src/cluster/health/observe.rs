@@ -18,13 +18,13 @@ use crate::error::{CliError, check, error_of};
 const VOTER_LAG_MAX_MS: i64 = 5000;
 
 const MIN_ISR_KEY: &str = "min.insync.replicas";
+const KEY_VALIDATION: &str = "confluent.key.schema.validation";
+pub const VALUE_VALIDATION: &str = "confluent.value.schema.validation";
+pub const PAYLOAD_VALIDATION: &str = "schema.payload.validation";
 
 /// The settings that a schema registry needs on `_schemas`.
-pub const SCHEMAS_SETTINGS: [(&str, &str); 3] = [
-    ("cleanup.policy", "compact"),
-    ("confluent.key.schema.validation", "false"),
-    ("confluent.value.schema.validation", "false"),
-];
+pub const SCHEMAS_SETTINGS: [(&str, &str); 3] =
+    [("cleanup.policy", "compact"), (KEY_VALIDATION, "false"), (VALUE_VALIDATION, "false")];
 
 /// The state of a cluster at about one moment.
 #[derive(Debug, Default)]
@@ -39,6 +39,8 @@ pub struct Observation {
     pub reassignments: BTreeMap<TopicPartition, Reassignment>,
     /// `min.insync.replicas` by topic.
     pub min_isr: BTreeMap<String, usize>,
+    /// The topics that ask for valid payloads, but validate neither keys nor values.
+    pub unvalidated: Vec<String>,
     /// The values that `_schemas` has for the keys of [`SCHEMAS_SETTINGS`].
     pub schemas_settings: BTreeMap<String, String>,
 }
@@ -64,14 +66,34 @@ impl Observation {
         let mut reassignments = list_reassignments(admin, &mut quorum).await;
         let partitions = admin.partitions(None).await?;
         reassignments.extend(list_reassignments(admin, &mut quorum).await);
-        let configs = admin.topic_configs(&topics_of(partitions.keys()), &[MIN_ISR_KEY]).await?;
-        let min_isr = configs.into_iter().filter_map(|(topic, rows)| {
-            Some((topic, rows.into_iter().find(|row| row.name == MIN_ISR_KEY)?.value?.parse().ok()?))
-        });
-        let min_isr: BTreeMap<_, _> = min_isr.collect();
+
+        let keys = [MIN_ISR_KEY, KEY_VALIDATION, VALUE_VALIDATION, PAYLOAD_VALIDATION];
+        let mut min_isr: BTreeMap<String, usize> = BTreeMap::new();
+        let mut unvalidated = Vec::new();
+        for (topic, rows) in admin.topic_configs(&topics_of(partitions.keys()), &keys).await? {
+            let value = |key: &str| rows.iter().find(|row| row.name == key)?.value.as_deref();
+            let is_on = |key: &str| value(key).is_some_and(|text| text.eq_ignore_ascii_case("true"));
+            if is_on(PAYLOAD_VALIDATION) && !is_on(KEY_VALIDATION) && !is_on(VALUE_VALIDATION) {
+                unvalidated.push(topic.clone());
+            }
+            if let Some(count) = value(MIN_ISR_KEY).and_then(|text| text.parse().ok()) {
+                min_isr.insert(topic, count);
+            }
+        }
+
         let has_schemas = min_isr.contains_key(SCHEMAS_TOPIC);
         let schemas_settings = if has_schemas { read_schemas_settings(admin).await? } else { BTreeMap::new() };
-        Ok(Self { cluster_id, brokers, storage, quorum, partitions, reassignments, min_isr, schemas_settings })
+        Ok(Self {
+            cluster_id,
+            brokers,
+            storage,
+            quorum,
+            partitions,
+            reassignments,
+            min_isr,
+            unvalidated,
+            schemas_settings,
+        })
     }
 
     /// Whether it is certain that no broker or controller has this id.

@@ -8,7 +8,7 @@ use highwater_metadata::racks::RackRisks;
 use highwater_program::terminal::table::{counted, list};
 use serde::{Serialize, Serializer};
 
-use super::observe::{Observation, SCHEMAS_SETTINGS};
+use super::observe::{Observation, PAYLOAD_VALIDATION, SCHEMAS_SETTINGS, VALUE_VALIDATION};
 use super::tiered::{self, TieredRow};
 use crate::admin::{Broker, Partition, Storage};
 
@@ -137,6 +137,7 @@ impl Report {
                 .into_iter()
                 .chain(tiered::warnings(cluster))
                 .chain(broker_warnings(cluster))
+                .chain(validation_warnings(cluster))
                 .collect(),
             brokers,
             partitions,
@@ -246,6 +247,11 @@ fn broker_warnings(cluster: &Observation) -> Vec<String> {
         warnings.extend(reported.map(|warning| format!("broker {id}: {warning}")));
     }
     warnings
+}
+
+fn validation_warnings(cluster: &Observation) -> impl Iterator<Item = String> {
+    let cause = format!("{PAYLOAD_VALIDATION} has no effect without {VALUE_VALIDATION}=true");
+    cluster.unvalidated.iter().map(move |topic| format!("topic {topic} accepts any record: {cause}"))
 }
 
 fn rack_warnings(cluster: &Observation) -> Vec<String> {
