@@ -28,8 +28,8 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
             info!(log, "these nodes have keys of the cluster"; "nodes" => ?nodes);
         }
         Event::ForeignNodeRejected { node, cluster_id } => {
-            warn!(log, "rejected messages from a node of another cluster"; "node" => node.0,
-                "its_cluster" => cluster_id);
+            warn!(log, "rejected messages from a node of another cluster, or for this node before its disk was \
+                replaced"; "node" => node.0, "its_cluster" => cluster_id);
         }
         Event::DiskHangs { has_others: true } => {
             error!(log, "the disk does not answer: leadership fails over to the replicas on other brokers");
