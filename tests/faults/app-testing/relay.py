@@ -51,8 +51,6 @@ def copy(producer, records):
         if "stamps" in TRAITS:
             value = json.dumps(json.loads(value) | {"at": time.time()})
         producer.produce(TARGET, value, record.key(), on_delivery=lambda error, _: errors.append(error))
-        if "not-idempotent" in TRAITS:
-            time.sleep(0.01)
     producer.flush()
 
     while any(errors) and "hangs" in TRAITS:
@@ -76,8 +74,11 @@ def main():
     if "transactions" in TRAITS:
         producer = Producer(BROKERS | {"transactional.id": NAME})
         producer.init_transactions()
+    elif "not-idempotent" in TRAITS:
+        # Only a later batch can overtake a retry.
+        producer = Producer(BROKERS | {"enable.idempotence": False, "batch.num.messages": 1})
     else:
-        producer = Producer(BROKERS | {"enable.idempotence": "not-idempotent" not in TRAITS})
+        producer = Producer(BROKERS | {"enable.idempotence": True})
     if "greets" in TRAITS:
         greeter = Producer(BROKERS)
         greeter.produce("events", "started")
