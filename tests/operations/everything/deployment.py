@@ -30,6 +30,7 @@ SETTINGS = (
     "controller.quorum.election.timeout.ms=3000",
     "replica.fetch.wait.max.ms=2000",
     # A large cache would still be filling at the end of the run, which looks like a leak.
+    f"log.direct.io.cache.bytes={4 << 20}",
     f"remote.storage.cache.bytes={4 << 20}",
     f"remote.storage.extent.bytes={1 << 20}",
 )
