@@ -14,6 +14,7 @@ from migrations import Migrations
 from processes import NEW_HIGHWATER, Node, Service
 
 ENCRYPTED_TOPICS = ("bank-transfers", "shop-db.public.orders", "shop-jobs")
+POINTS_REWRAPPED = "all restore points are under the first master key"
 # The names of methods, by whether they restart processes.
 RESTARTING = ("rotate_master_key", "rotate_node_key", "crash_rack", "wipe_rack")
 STEADY = ("drain", "freeze_rack", "migrate", "drill")
@@ -61,6 +62,8 @@ class Operations:
         self._restart(first_half)
         self._do_chores()
         point = hold_new_point(self.deployment)
+        # A broker of the second half can still store a point under the old key.
+        assert not any(POINTS_REWRAPPED in node.log_since_start() for node in first_half)
         self._restart(second_half)
         wait_for("the retirement of the old master key", self._is_old_key_retired, 300, interval=2)
 
@@ -118,7 +121,7 @@ class Operations:
         logs = [node.log_since_start() for node in self.deployment.nodes]
         rewrapped = logged_offset("data keys wrapped anew", "".join(logs))
         erased = min(logged_offset("retired keys are erased", log) for log in logs)
-        return 0 <= rewrapped <= erased and "all restore points are under the first master key" in logs[0]
+        return 0 <= rewrapped <= erased and POINTS_REWRAPPED in logs[0]
 
     def _split_brokers(self) -> tuple[list[Node], list[Node]]:
         nodes = self.random.sample(self.deployment.nodes, len(self.deployment.nodes))

@@ -417,12 +417,13 @@ impl Coordinator {
 /// Expiry.
 impl Coordinator {
     fn maybe_schedule_expiry(&mut self, host: &Host<'_>) {
-        if self.expiry.is_some() {
-            return;
+        let is_rewrapping = self.expiry.as_ref().is_some_and(|expiry| expiry.rewraps_all);
+        if !host.is_new_key_agreed() {
+            self.kept.is_rewrapped = false;
+        } else if !self.kept.is_rewrapped && !is_rewrapping {
+            self.expiry = Some(Expiry::of_rotation(host.now.mono, self.generation, self.expiry.take()));
         }
-        // This pass deletes nothing, so it need not wait.
-        if host.is_rotating_keys() && !self.kept.is_rewrapped {
-            self.expiry = Some(Expiry::new(host.now.mono, self.generation, None, BTreeSet::new()));
+        if self.expiry.is_some() {
             return;
         }
 
@@ -457,12 +458,14 @@ impl Coordinator {
     }
 
     fn finish_expiry(&mut self, host: &mut Host<'_>) -> Progress {
-        if host.is_rotating_keys() && !std::mem::replace(&mut self.kept.is_rewrapped, true) {
+        let mut expiry = self.expiry.take().expect("an expiry outlasts its requests");
+        self.expiry = expiry.postponed.take().map(|postponed| *postponed);
+        if expiry.rewraps_all {
+            self.kept.is_rewrapped = true;
             host.out.events.push(Event::RestorePoint(PointEvent::Rewrapped));
         }
 
         self.kept.failure = None;
-        let mut expiry = self.expiry.take().expect("an expiry outlasts its requests");
         let since = expiry.retained_since(host.image.bucket(), &self.kept);
         self.latest.lost.append(&mut expiry.unseen);
         self.retain_since(host, since)

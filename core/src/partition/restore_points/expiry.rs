@@ -30,6 +30,10 @@ pub(super) struct Expiry {
     /// The points in the bucket.
     stored: BTreeSet<u64>,
     step: Step,
+    /// Whether it reads every point, to put it under the first master key.
+    pub(super) rewraps_all: bool,
+    /// The pass that was scheduled before this one, and follows it.
+    pub(super) postponed: Option<Box<Self>>,
 }
 
 /// Which points expire.
@@ -74,7 +78,27 @@ impl Expiry {
             scope = Scope::Before { number: point.number, metadata_offset: point.metadata_offset };
         }
         let unseen = surviving.clone();
-        Self { due, generation, scope, abandoned, surviving, unseen, stored: BTreeSet::new(), step: Step::ListPoints }
+        Self {
+            due,
+            generation,
+            scope,
+            abandoned,
+            surviving,
+            unseen,
+            stored: BTreeSet::new(),
+            step: Step::ListPoints,
+            rewraps_all: false,
+            postponed: None,
+        }
+    }
+
+    /// The pass that completes the rotation of the master key. It deletes nothing, so it need not wait for `scheduled`.
+    pub(super) fn of_rotation(now: Instant, generation: u64, scheduled: Option<Self>) -> Self {
+        Self {
+            rewraps_all: true,
+            postponed: scheduled.map(Box::new),
+            ..Self::new(now, generation, None, BTreeSet::new())
+        }
     }
 
     /// The expiry of all points, which `bucket` no longer names.
@@ -142,7 +166,7 @@ impl Expiry {
     fn read_next(&mut self, host: &Host<'_>, kept: &mut KeptPoints) -> Operation {
         let config = host.image.remote_config();
         let leased: BTreeSet<_> = host.tiering.leased_points().collect();
-        let reads_all = config.keeps_points() || host.is_rotating_keys() && !kept.is_rewrapped;
+        let reads_all = config.keeps_points() || self.rewraps_all;
         let is_wanted = |number: &u64| reads_all || kept.held.contains(number) || leased.contains(number);
         if let Some(number) = self.stored.iter().copied().find(|number| is_wanted(number) && !kept.knows(*number)) {
             self.step = Step::Read(number);

@@ -185,9 +185,12 @@ impl RestorePoints {
 }
 
 impl Host<'_> {
-    /// Whether the node has an earlier master key besides its first.
-    fn is_rotating_keys(&self) -> bool {
-        self.image.broker_config().encryption.master_keys.iter().nth(1).is_some()
+    /// Whether the node has an earlier master key, and all brokers prefer its first. Until they do, another broker can
+    /// take over, and store a point under the earlier key.
+    fn is_new_key_agreed(&self) -> bool {
+        let mut own = self.image.broker_config().encryption.master_keys.iter();
+        let Some((preferred, _earlier)) = own.next().zip(own.next()) else { return false };
+        self.image.brokers().all(|broker| broker.master_keys.first() == Some(&preferred.id()))
     }
 }
 
