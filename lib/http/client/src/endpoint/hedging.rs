@@ -39,7 +39,7 @@ impl Endpoint {
         self.hedge(move |server| server.call(method, &target, &media_type, body.as_deref()))
     }
 
-    /// Sends a request to a schema registry, and hedges it if that is safe. The API's POSTs are idempotent.
+    /// Sends a request to a schema registry, and hedges it if it is a GET.
     ///
     /// # Errors
     /// There is no complete response.
@@ -50,11 +50,12 @@ impl Endpoint {
         media_type: &str,
         body: Option<&[u8]>,
     ) -> Result<Response, NoResponse> {
-        if matches!(method, Method::Get | Method::Post) {
+        if method == Method::Get {
             return self.call_hedged(method, target, media_type, body);
         }
 
-        // A second DELETE would fail, and a late PUT could undo a newer one. So a read chooses the server.
+        // A frozen server executes its requests when it resumes, and a late registration would undo a deletion. So a
+        // read chooses the server.
         if self.servers.len() > 1 {
             self.call_hedged(Method::Get, "/", media_type, None)?;
         }
@@ -151,7 +152,7 @@ mod tests {
 
     #[test]
     fn a_server_that_hangs_on_a_pooled_connection_is_replaced() {
-        for (method, expected) in [(Method::Post, 201), (Method::Delete, 202)] {
+        for (method, expected) in [(Method::Get, 201), (Method::Post, 202), (Method::Delete, 202)] {
             let spare = serve(&[201, 202], Duration::ZERO);
             let endpoint = endpoint([serve(&[200], Duration::ZERO), spare.clone()]);
             endpoint.call(Method::Get, "/", "text/plain", None).unwrap();

@@ -128,13 +128,18 @@ impl Registry {
         let mut headers = self.headers.clone();
         self.authorization.apply(&self.client, &mut headers).await?;
 
-        let send = async |url: &str| -> Result<http::Response<Bytes>> {
+        let send = async |url: &str, method: Method, target: &str, body: &[u8]| -> Result<http::Response<Bytes>> {
             let request = Request::builder().method(method.name()).uri(format!("{url}{target}"));
             let mut request = request.body(body.to_vec().into()).map_err(Error::data)?;
             request.headers_mut().clone_from(&headers);
             self.client.send(request, self.limits).await
         };
-        self.servers.hedge(send).await
+        if method == Method::Get || self.servers.is_single() {
+            return self.servers.hedge(async |url| send(url, method, target, body).await).await;
+        }
+
+        self.servers.hedge(async |url| send(url, Method::Get, "/", &[]).await).await?;
+        self.servers.try_in_turn(async |url| send(url, method, target, body).await).await
     }
 }
 

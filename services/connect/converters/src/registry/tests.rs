@@ -158,7 +158,13 @@ fn only_one_converter_waits_for_a_url_that_hangs() {
         assert!(began.elapsed() < Duration::from_secs(10));
 
         hanging.set_nonblocking(true).unwrap();
-        assert_eq!(hanging.incoming().map_while(std::io::Result::ok).count(), 1);
+        let sockets: Vec<_> = hanging.incoming().map_while(std::io::Result::ok).collect();
+        assert_eq!(sockets.len(), 1);
+
+        // It would execute a registration when it resumes.
+        let mut method = [0; 4];
+        sockets[0].peek(&mut method).unwrap();
+        assert_eq!(&method, b"GET ");
     });
 }
 
@@ -173,14 +179,15 @@ fn a_slow_registry_raises_a_warning_until_it_responds() {
         let warnings = Warnings::default();
         let mut converter = create_with("Avro", &urls, &[], false, warnings.clone()).unwrap();
 
-        let order = order();
-        let mut encoded = converter.encode("t", &order);
-        assert!(tokio::time::timeout(Duration::from_secs(7), &mut encoded).await.is_err());
+        let record = Bytes::from_static(b"\0\0\0\0\x07\x06");
+        let mut decoded = converter.decode("t", Some(&record));
+        assert!(tokio::time::timeout(Duration::from_secs(7), &mut decoded).await.is_err());
         assert_eq!(warnings.active()[0].kind, WarningKind::StalledInput);
 
         let (mut socket, _) = slow.accept().await.unwrap();
-        socket.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 8\r\n\r\n{\"id\":7}").await.unwrap();
-        encoded.await.unwrap();
+        socket.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 20\r\n\r\n").await.unwrap();
+        socket.write_all(br#"{"schema":"\"int\""}"#).await.unwrap();
+        decoded.await.unwrap();
         assert!(warnings.active().is_empty());
     });
 }

@@ -1,7 +1,7 @@
 //! Hedged requests: while a URL does not respond, the next one gets the same request, and the first response counts.
 //!
-//! A frozen process still accepts connections, so no timeout can tell it from a slow one. All requests of a converter
-//! are idempotent.
+//! A frozen process still accepts connections, so no timeout can tell it from a slow one. It executes their requests
+//! when it resumes, and a late registration would undo a deletion. So only reads are hedged, and one precedes a write.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -41,6 +41,28 @@ impl Servers {
         servers
     }
 
+    pub(super) fn is_single(&self) -> bool {
+        self.urls.len() == 1
+    }
+
+    /// Like [`hedge`](Self::hedge), but a URL gets the request only after the previous one has failed.
+    pub(super) async fn try_in_turn(
+        &self,
+        send: impl AsyncFn(&str) -> Result<Response<Bytes>>,
+    ) -> Result<Response<Bytes>> {
+        let mut index = self.current.load(Ordering::Relaxed);
+        let mut outcome = send(&self.urls[index]).await;
+        for _ in 1..self.urls.len() {
+            if is_conclusive(&outcome) {
+                break;
+            }
+            index = (index + 1) % self.urls.len();
+            self.current.store(index, Ordering::Relaxed);
+            outcome = send(&self.urls[index]).await;
+        }
+        outcome
+    }
+
     /// The first response that is not a transient error, or the last failure once every URL has failed.
     pub(super) async fn hedge(&self, send: impl AsyncFn(&str) -> Result<Response<Bytes>>) -> Result<Response<Bytes>> {
         let first = self.current.load(Ordering::Relaxed);
@@ -61,7 +83,7 @@ impl Servers {
             may_repeat = received.is_err();
             let Ok(attempt) = received else { continue };
             let (index, outcome) = attempt.expect("a URL that has not failed has an attempt in progress");
-            if outcome.as_ref().is_ok_and(|response| !is_transient(response.status())) {
+            if is_conclusive(&outcome) {
                 self.current.store(index, Ordering::Relaxed);
                 return outcome;
             }
@@ -73,4 +95,9 @@ impl Servers {
             }
         }
     }
+}
+
+/// Whether another server would respond in the same way.
+fn is_conclusive(outcome: &Result<Response<Bytes>>) -> bool {
+    outcome.as_ref().is_ok_and(|response| !is_transient(response.status()))
 }
