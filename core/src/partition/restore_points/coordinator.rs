@@ -417,10 +417,12 @@ impl Coordinator {
 /// Expiry.
 impl Coordinator {
     fn maybe_schedule_expiry(&mut self, host: &Host<'_>) {
+        // A pass with a request in flight cannot be postponed.
+        let is_idle = matches!(self.task, Task::Idle);
         let is_rewrapping = self.expiry.as_ref().is_some_and(|expiry| expiry.rewraps_all);
         if !host.is_new_key_agreed() {
             self.kept.is_rewrapped = false;
-        } else if !self.kept.is_rewrapped && !is_rewrapping {
+        } else if !self.kept.is_rewrapped && !is_rewrapping && is_idle {
             self.expiry = Some(Expiry::of_rotation(host.now.mono, self.generation, self.expiry.take()));
         }
         if self.expiry.is_some() {
@@ -460,7 +462,7 @@ impl Coordinator {
     fn finish_expiry(&mut self, host: &mut Host<'_>) -> Progress {
         let mut expiry = self.expiry.take().expect("an expiry outlasts its requests");
         self.expiry = expiry.postponed.take().map(|postponed| *postponed);
-        if expiry.rewraps_all {
+        if expiry.rewraps_all && host.is_new_key_agreed() {
             self.kept.is_rewrapped = true;
             host.out.events.push(Event::RestorePoint(PointEvent::Rewrapped));
         }
