@@ -26,8 +26,18 @@ use crate::tls::cluster::MalformedToken;
 /// What a broker's environment variables begin with.
 const PREFIX: &str = "HIGHWATER_";
 /// Variables with the prefix that are not configuration of a broker.
-const FOREIGN: &[&str] =
-    &["HIGHWATER_BOOTSTRAP", "HIGHWATER_CLIENT_CONFIG", "HIGHWATER_JOIN", "HIGHWATER_KAFKA_ENV", "HIGHWATER_NO_OWNERS"];
+const FOREIGN: &[&str] = &[
+    "HIGHWATER_BOOTSTRAP",
+    "HIGHWATER_CLIENT_CONFIG",
+    "HIGHWATER_CONNECT",
+    "HIGHWATER_IDENTITY",
+    "HIGHWATER_JOIN",
+    "HIGHWATER_KAFKA_ENV",
+    "HIGHWATER_NO_OWNERS",
+    "HIGHWATER_PASSWORD",
+    "HIGHWATER_REGISTRY",
+    "HIGHWATER_SQL_SERVER",
+];
 
 /// Why the configuration cannot be loaded.
 #[derive(Debug, thiserror::Error)]
@@ -300,6 +310,7 @@ mod tests {
             ("HIGHWATER_PORT", "tcp://10.0.0.1:9092"),
             ("HIGHWATER_PORT_9092_TCP_ADDR", "10.0.0.1"),
             ("HIGHWATER_BOOTSTRAP", "localhost:9092"),
+            ("HIGHWATER_REGISTRY", "http://localhost:8081"),
         ];
         assert_eq!(load(&args(None, &[]), environment(&variables)).unwrap(), BrokerConfig::default());
     }
