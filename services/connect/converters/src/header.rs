@@ -77,14 +77,11 @@ impl SimpleHeaderConverter {
     }
 }
 
-/// Whether `number` prints as `text`. A fraction need only have the same value, as `1.50` and `1.5` do.
+/// Whether `number` prints as `text`. An equal value is not enough: `1.10` and `1.1` may be versions.
 fn is_spelling_of(text: &str, number: Value) -> bool {
     let mut bytes = Vec::new();
     Typed::of(&Data::schemaless(number)).write_scalar(&mut bytes);
-    let printed = String::from_utf8_lossy(&bytes);
-
-    let is_fraction = text.contains('.') || printed.contains('.');
-    printed == text || (is_fraction && text.parse::<f64>() == printed.parse::<f64>())
+    bytes == text.as_bytes()
 }
 
 fn write(typed: Typed<'_>, out: &mut Vec<u8>) {
@@ -149,12 +146,12 @@ mod tests {
     #[test]
     fn a_header_is_altered_only_if_it_loses_information() {
         let converter = SimpleHeaderConverter { recent: VecDeque::new() };
-        for text in ["007", "+4930123", "1,2", "12:30", "12e3", "1700000000.123", "2030-13-45"] {
+        for text in ["007", "007.0", "1.10", "+4930123", "1,2", "12:30", "12e3", "1700000000.123", "2030-13-45"] {
             assert!(converter.alters(text.as_bytes()), "{text}");
         }
         assert!(converter.alters(&[0xff]));
 
-        let numbers = ["7", "-7", "1.0", "1.50", "0.0001", "1e-05", "18446744073709551615"];
+        let numbers = ["7", "-7", "1.0", "1.5", "18446744073709551615"];
         let instants = ["1969-12-31", "12:30:00.000Z", "2030-01-02T00:00:00.000Z"];
         let others = ["", "null", "true", "1.2.3", "2030-01-02T03:04:05Z", "[1, 2]"];
         for text in numbers.into_iter().chain(instants).chain(others) {
