@@ -189,6 +189,14 @@ impl RegistryConverter {
             }
         };
 
+        // An earlier version may have the same fields without the rules.
+        if self.rejects_encryption_rules && matches!(self.choice, Choice::Register { .. } | Choice::LookUp { .. }) {
+            let subject = self.subject(topic, schema)?;
+            let latest =
+                self.registry.send(&Call::version(&subject, Version::Latest, false)).await.map_err(unusable)?;
+            self.check_rules(topic, latest.definition.has_encryption_rules)?;
+        }
+
         let encoding = match target {
             Some(target) => {
                 self.check_rules(topic, target.has_encryption_rules)?;

@@ -278,6 +278,21 @@ fn encryption_rules_fail_the_task_only_if_they_are_to_be_rejected() {
 }
 
 #[test]
+fn encryption_rules_are_rejected_although_an_earlier_version_lacks_them() {
+    mock::run(async {
+        let server = Server::start(|request| {
+            let rule = if request.method() == "GET" { "ENCRYPT" } else { "CEL" };
+            let rules = json!({"domainRules": [{"type": rule}]});
+            response(200, &json!({"subject": "s", "version": 1, "id": 7, "schema": "", "ruleSet": rules}).to_string())
+        })
+        .await;
+
+        let error = avro(&server, &[("reject.encryption.rules", "true")]).encode("t", &order()).await.unwrap_err();
+        assert!(error.cause.contains("has encryption rules"), "{}", error.cause);
+    });
+}
+
+#[test]
 fn the_first_undeclared_property_of_a_topic_raises_a_warning() {
     let schema = json!({"type": "object", "properties": {"id": {"type": "integer"}, "tags": {"type": "object"}}});
     let body = json!({"schemaType": "JSON", "schema": schema.to_string()}).to_string();
