@@ -19,6 +19,9 @@ pub enum PointEvent {
     /// The node has several master keys, and the stored points need only the first.
     #[error("all restore points are under the first master key")]
     Rewrapped,
+    /// The same, except for the points with these numbers.
+    #[error("the restore points {0:?} need a master key that this node lacks; the others are under the first one")]
+    NotRewrapped(Vec<u64>),
     /// Expired points could not be deleted, for this reason.
     #[error("cannot delete expired restore points: {0}")]
     NotDeleted(String),

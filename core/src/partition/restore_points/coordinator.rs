@@ -420,8 +420,11 @@ impl Coordinator {
         // A pass with a request in flight cannot be postponed.
         let is_idle = matches!(self.task, Task::Idle);
         let is_rewrapping = self.expiry.as_ref().is_some_and(|expiry| expiry.rewraps_all);
-        if !host.is_new_key_agreed() {
+        if !self.is_active || !host.is_retiring_key() {
             self.kept.is_rewrapped = false;
+            if is_rewrapping && is_idle {
+                self.expiry = self.expiry.take().and_then(|expiry| expiry.postponed).map(|postponed| *postponed);
+            }
         } else if !self.kept.is_rewrapped && !is_rewrapping && is_idle {
             self.expiry = Some(Expiry::of_rotation(host.now.mono, self.generation, self.expiry.take()));
         }
@@ -462,9 +465,13 @@ impl Coordinator {
     fn finish_expiry(&mut self, host: &mut Host<'_>) -> Progress {
         let mut expiry = self.expiry.take().expect("an expiry outlasts its requests");
         self.expiry = expiry.postponed.take().map(|postponed| *postponed);
-        if expiry.rewraps_all && host.is_new_key_agreed() {
+        if expiry.rewraps_all && host.is_retiring_key() {
             self.kept.is_rewrapped = true;
-            host.out.events.push(Event::RestorePoint(PointEvent::Rewrapped));
+            let event = match std::mem::take(&mut expiry.unreadable) {
+                numbers if numbers.is_empty() => PointEvent::Rewrapped,
+                numbers => PointEvent::NotRewrapped(numbers),
+            };
+            host.out.events.push(Event::RestorePoint(event));
         }
 
         self.kept.failure = None;

@@ -32,6 +32,10 @@ pub(super) struct Expiry {
     step: Step,
     /// Whether it reads every point, to put it under the first master key.
     pub(super) rewraps_all: bool,
+    /// The point that was read last.
+    last_read: Option<u64>,
+    /// The points that were read, and need a master key which this node lacks.
+    pub(super) unreadable: Vec<u64>,
     /// The pass that was scheduled before this one, and follows it.
     pub(super) postponed: Option<Box<Self>>,
 }
@@ -88,6 +92,8 @@ impl Expiry {
             stored: BTreeSet::new(),
             step: Step::ListPoints,
             rewraps_all: false,
+            last_read: None,
+            unreadable: Vec::new(),
             postponed: None,
         }
     }
@@ -109,6 +115,8 @@ impl Expiry {
     /// The first request of the pass.
     pub(super) fn begin(&mut self, kept: &mut KeptPoints) -> Operation {
         self.stored.clear();
+        self.last_read = None;
+        self.unreadable.clear();
         kept.held.clear();
         self.list_points(None)
     }
@@ -127,12 +135,12 @@ impl Expiry {
             Step::ListPoints => {
                 self.stored.extend(response.names.iter().filter_map(|name| names::point_number(self.generation, name)));
                 kept.held.extend(response.names.iter().filter_map(|name| names::held_number(self.generation, name)));
-                Ok(Some(if after.is_some() { self.list_points(after) } else { self.read_next(host, kept) }))
+                Ok(if after.is_some() { Some(self.list_points(after)) } else { self.read_next(host, kept) })
             }
-            Step::Read(number) => self.handle_point(host, kept, number, &response.body, seed).map(Some),
+            Step::Read(number) => self.handle_point(host, kept, number, &response.body, seed),
             Step::Rewrap(point) => {
                 kept.note(&point);
-                Ok(Some(self.read_next(host, kept)))
+                Ok(self.read_next(host, kept))
             }
             Step::ListObjects => Ok(self.handle_objects(host, kept, response.names, after)),
             Step::Delete(after) => Ok(self.continue_after(host, kept, after)),
@@ -163,18 +171,24 @@ impl Expiry {
     }
 
     /// Reads the next point that may be kept or needs another key. After the last one, the deletions begin.
-    fn read_next(&mut self, host: &Host<'_>, kept: &mut KeptPoints) -> Operation {
+    fn read_next(&mut self, host: &Host<'_>, kept: &mut KeptPoints) -> Option<Operation> {
+        // Known points are read again, since another broker may have rewrapped them meanwhile.
+        if self.rewraps_all {
+            let number = self.stored.iter().copied().find(|number| Some(*number) > self.last_read)?;
+            self.step = Step::Read(number);
+            return Some(self.read(number));
+        }
+
         let config = host.image.remote_config();
         let leased: BTreeSet<_> = host.tiering.leased_points().collect();
-        let reads_all = config.keeps_points() || self.rewraps_all;
-        let is_wanted = |number: &u64| reads_all || kept.held.contains(number) || leased.contains(number);
+        let is_wanted = |number: &u64| config.keeps_points() || kept.held.contains(number) || leased.contains(number);
         if let Some(number) = self.stored.iter().copied().find(|number| is_wanted(number) && !kept.knows(*number)) {
             self.step = Step::Read(number);
-            return self.read(number);
+            return Some(self.read(number));
         }
 
         kept.choose(config, &self.stored, &leased, self.end());
-        self.list_objects(None)
+        Some(self.list_objects(None))
     }
 
     fn handle_point(
@@ -184,19 +198,23 @@ impl Expiry {
         number: u64,
         object: &[u8],
         seed: &Seed,
-    ) -> Result<Operation, String> {
+    ) -> Result<Option<Operation>, String> {
+        self.last_read = Some(number);
         let masters = &host.image.broker_config().encryption.master_keys;
         let name = names::point(self.id(number));
         match RestorePoint::from_object(self.id(number), object, masters) {
             Ok(mut point) => {
-                if point.rewrap(masters) {
+                if (self.rewraps_all || host.is_first_key_agreed()) && point.rewrap(masters) {
                     let parts = vec![point.to_object(masters, seed)];
                     self.step = Step::Rewrap(Box::new(point));
-                    return Ok(Operation::Put { name, parts });
+                    return Ok(Some(Operation::Put { name, parts }));
                 }
                 kept.note(&point);
             }
-            Err(OpenPointError::MissingKey(_, header)) => kept.note_unreadable(number, header),
+            Err(OpenPointError::MissingKey(_, header)) => {
+                kept.note_unreadable(number, header);
+                self.unreadable.push(number);
+            }
             Err(OpenPointError::Format(error)) => return Err(format!("{name}: {error}; delete it if that persists")),
         }
         Ok(self.read_next(host, kept))

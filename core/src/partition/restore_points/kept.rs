@@ -13,7 +13,7 @@ use crate::remote::point::{LogCopy, PointHeader, RestorePoint};
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
 
-/// What the coordinator knows of the points in the bucket. It reads each at most once.
+/// What the coordinator knows of the points in the bucket. Only a rotation of the master key reads one again.
 #[derive(Default)]
 pub(super) struct KeptPoints {
     summaries: BTreeMap<u64, Summary>,

@@ -185,12 +185,16 @@ impl RestorePoints {
 }
 
 impl Host<'_> {
-    /// Whether the node has an earlier master key, and all brokers prefer its first. Until they do, another broker can
-    /// take over, and store a point under the earlier key.
-    fn is_new_key_agreed(&self) -> bool {
-        let mut own = self.image.broker_config().encryption.master_keys.iter();
-        let Some((preferred, _earlier)) = own.next().zip(own.next()) else { return false };
-        self.image.brokers().all(|broker| broker.master_keys.first() == Some(&preferred.id()))
+    /// Whether all brokers prefer this node's first master key. Until they do, another broker can take over and store
+    /// a point under its own, and the operator can still abandon a rotation.
+    fn is_first_key_agreed(&self) -> bool {
+        let preferred = self.image.broker_config().encryption.master_keys.iter().next().map(|key| key.id());
+        self.image.brokers().all(|broker| broker.master_keys.first() == preferred.as_ref())
+    }
+
+    /// Whether the node has a master key besides the one that all brokers prefer.
+    fn is_retiring_key(&self) -> bool {
+        self.image.broker_config().encryption.master_keys.iter().nth(1).is_some() && self.is_first_key_agreed()
     }
 }
 

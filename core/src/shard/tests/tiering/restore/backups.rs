@@ -6,8 +6,10 @@ use highwater_wire::alter_share_group_offsets::{
 use highwater_wire::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
 };
+use highwater_wire::{BrokerRegistrationRequest, UnregisterBrokerRequest, Uuid};
 
 use super::*;
+use crate::ids::Ticket;
 use crate::restore::{check_complete, hold};
 
 const NEW_KEY: Pairs = &[(KEY[0].0, "AgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgI=")];
@@ -85,6 +87,38 @@ fn a_held_point_survives_the_rotation_of_the_master_key() {
     let masters = broker.founder(NEW_KEY).config.encryption.master_keys.clone();
     let point = find_point(&mut broker, &masters, Selection { generation: None, number }).unwrap();
     assert_eq!(broker.restored_from(&point, NEW_KEY).keys(), ["a"]);
+}
+
+/// A broker that preferred the old key took over for a while. The point that it stored was never rewrapped.
+#[test]
+fn points_are_rewrapped_once_no_broker_prefers_the_old_key() {
+    let mut broker = Tiered::filled(KEY);
+    let held = broker.hold_newest();
+    let name = names::point(held.id());
+    let under_old_key = broker.objects[&name].clone();
+    let mut broker = broker.copied(BOTH_KEYS);
+    broker.wait_s(15);
+
+    let old_keys = broker.founder(KEY).config.encryption.master_keys.clone();
+    let request = ControllerRequest::BrokerRegistration(BrokerRegistrationRequest {
+        broker_id: 2,
+        cluster_id: "test".to_owned(),
+        log_dirs: vec![Uuid(2)],
+        knowledge: broker.image().brokers().next().unwrap().knowledge.code(),
+        master_keys: old_keys.iter().map(|key| key.id().0 as i64).collect(),
+        ..Default::default()
+    });
+    let origin = Origin::client(SHARD, Ticket(0));
+    broker.world.controller_decides(Request::Ask { origin, entropy: 0, seed: Default::default(), request });
+    broker.world.publish();
+    broker.objects.insert(name.clone(), under_old_key.clone());
+    broker.wait_s(4);
+    assert_eq!(broker.objects[&name], under_old_key);
+
+    ask!(broker.world, UnregisterBroker, UnregisterBrokerRequest { broker_id: 2 }, 0);
+    broker.wait_s(4);
+    let new_keys = broker.founder(NEW_KEY).config.encryption.master_keys.clone();
+    find_point(&mut broker, &new_keys, Selection { generation: None, number: Some(held.number) }).unwrap();
 }
 
 #[test]
