@@ -283,7 +283,7 @@ fn encryption_rules_are_rejected_although_an_earlier_version_lacks_them() {
         let server = Server::start(|request| {
             let rule = if request.method() == "GET" { "ENCRYPT" } else { "CEL" };
             let rules = json!({"domainRules": [{"type": rule}]});
-            response(200, &json!({"subject": "s", "version": 1, "id": 7, "schema": "", "ruleSet": rules}).to_string())
+            response(200, json!({"subject": "s", "version": 1, "id": 7, "schema": "", "ruleSet": rules}).to_string())
         })
         .await;
 
