@@ -146,12 +146,13 @@ mod tests {
     #[test]
     fn a_header_is_altered_only_if_it_loses_information() {
         let converter = SimpleHeaderConverter { recent: VecDeque::new() };
-        for text in ["007", "007.0", "1.10", "+4930123", "1,2", "12:30", "12e3", "1700000000.123", "2030-13-45"] {
+        for text in ["007", "007.0", "1.0", "1.10", "+4930123", "1,2", "12:30", "12e3", "1700000000.123", "2030-13-45"]
+        {
             assert!(converter.alters(text.as_bytes()), "{text}");
         }
         assert!(converter.alters(&[0xff]));
 
-        let numbers = ["7", "-7", "1.0", "1.5", "18446744073709551615"];
+        let numbers = ["7", "-7", "1.5", "18446744073709551615"];
         let instants = ["1969-12-31", "12:30:00.000Z", "2030-01-02T00:00:00.000Z"];
         let others = ["", "null", "true", "1.2.3", "2030-01-02T03:04:05Z", "[1, 2]"];
         for text in numbers.into_iter().chain(instants).chain(others) {
