@@ -2,6 +2,8 @@
 //!
 //! Either way the whole broker ends at once, and is recovered when it starts again.
 
+mod heap;
+
 use std::alloc::{GlobalAlloc, Layout};
 
 use mimalloc::MiMalloc;
@@ -32,18 +34,21 @@ pub struct Allocator;
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        heap::maybe_collect(layout.size());
         // SAFETY: the caller upholds the same contract.
         allocated(unsafe { MiMalloc.alloc(layout) })
     }
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        heap::maybe_collect(layout.size());
         // SAFETY: the caller upholds the same contract.
         allocated(unsafe { MiMalloc.alloc_zeroed(layout) })
     }
 
     #[inline]
     unsafe fn realloc(&self, memory: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        heap::maybe_collect(size);
         // SAFETY: the caller upholds the same contract.
         allocated(unsafe { MiMalloc.realloc(memory, layout, size) })
     }
