@@ -460,7 +460,9 @@ fn check_step(before: &Partition, after: &Partition) {
     let is_complete = before.is_reassigning() && !after.is_reassigning();
     let is_target = after.replicas.iter().all(|replica| before.replicas_after().any(|target| target == *replica));
     if is_complete && is_target && after.replicas.len() == before.replicas_after().count() {
-        let added = before.adding.iter().all(|replica| after.isr.contains(replica));
+        // The leader from a replaced reassignment is both added and removed until it hands over, and is no target.
+        let mut new_replicas = before.adding.iter().filter(|replica| !before.removing.contains(replica));
+        let added = new_replicas.all(|replica| after.isr.contains(replica));
         assert!(added, "a reassignment ends when its new replicas are in sync: {before:?} {after:?}");
     }
 }
