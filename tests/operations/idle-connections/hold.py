@@ -15,7 +15,7 @@ FRAME = struct.pack(">i", len(REQUEST)) + REQUEST
 
 def resident_kib():
     with open(f"/proc/{pid}/status") as status:
-        return next(int(line.split()[1]) for line in status if line.startswith("VmRSS"))
+        return next(int(line.split()[1]) for line in status if line.startswith("RssAnon"))
 
 
 def exchange(connection):
@@ -39,7 +39,7 @@ with socket.create_connection((host, int(port))) as one_more:
     exchange(one_more)
 took_ms = (time.monotonic() - started) * 1000
 resident = resident_kib()
-print(f"{count} connections: {resident} KiB resident, {before} before, one more answered in {took_ms:.1f} ms")
+print(f"{count} connections: {resident} KiB of anonymous memory, {before} before, one more answered in {took_ms:.1f} ms")
 
 for number, connection in enumerate(held):
     if number % 2:
