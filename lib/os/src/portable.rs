@@ -24,6 +24,8 @@ const COPY_BYTES_MAX: usize = 64 * 1024;
 /// `OPEN_MAX` of macOS, which reports no hard limit, and yet may reject a higher one.
 const OPEN_MAX: u64 = 10_240;
 
+const MARK_VARIABLE: &str = "STARTED_BY_HIGHWATER_TEST";
+
 /// Opens the file for buffered writes.
 pub fn open_durable(path: &Path, _is_direct: bool) -> io::Result<File> {
     File::options().write(true).open(path)
@@ -89,8 +91,14 @@ pub fn has_flag(pid: Pid, flag: &str, value: &OsStr) -> bool {
     String::from_utf8_lossy(&listed.stdout).replace('\n', " ").contains(&format!(" {flag} {} ", value.display()))
 }
 
+/// Sets a variable, which a process loses if it clears or overwrites its environment.
+pub fn mark_descendants(command: &mut Command, mark: u64) {
+    command.env(MARK_VARIABLE, mark.to_string());
+}
+
 /// Asks `ps`, which prints the environment after the arguments.
-pub fn processes_with_variable(entry: &str) -> Vec<Pid> {
+pub fn marked_processes(mark: u64) -> Vec<Pid> {
+    let entry = format!("{MARK_VARIABLE}={mark}");
     let Ok(listed) = Command::new("ps").args(["axeww", "-o", "pid=", "-o", "args="]).output() else {
         return Vec::new();
     };
@@ -99,6 +107,11 @@ pub fn processes_with_variable(entry: &str) -> Vec<Pid> {
     marked
         .filter_map(|line| Pid::from_raw(line.split_whitespace().next()?.parse().ok().filter(|id| *id > 0)?))
         .collect()
+}
+
+/// A shell command that does nothing, so a daemon outlives a process that is killed.
+pub fn kill_marked_script(_mark: u64) -> String {
+    "true".to_owned()
 }
 
 /// Does nothing, so the children of a process that is killed keep running.

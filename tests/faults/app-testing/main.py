@@ -24,7 +24,7 @@ PASSED, VIOLATED, UNDECIDED = range(3)
 HOSTILE = "</script><img src=x>]]>&\x1b[2J\uffff"
 SCHEMA = {"type": "record", "name": "Order", "fields": [{"name": name, "type": "string"} for name in ("id", "who")]}
 LEDGER = "--env LEDGER={dir}/ledger --faults kill-before-commit"
-DAEMONS = "-- sh -c 'setsid sleep 600 & sleep 600 & touch started; exec sleep 600'"
+DAEMONS = "-- sh -c 'setsid env -i sleep 600 & timeout 600 sleep 600 & echo up; touch started; exec sleep 600'"
 
 # The arguments, the exit code, and what the output must have.
 VERDICTS = {

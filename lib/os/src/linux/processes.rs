@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 use std::{fs, io};
 
-use rustix::process::{Pid, Resource, Signal, getrlimit, set_parent_process_death_signal};
+use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, set_parent_process_death_signal, setrlimit};
 
 /// The highest limit on open files that this process may give itself. `None` is unlimited.
 pub fn descriptors_max() -> Option<u64> {
@@ -46,42 +46,89 @@ pub fn has_flag(pid: Pid, flag: &str, value: &OsStr) -> bool {
     arguments.any(|argument| argument == flag.as_bytes()) && arguments.next() == Some(value.as_bytes())
 }
 
-/// The processes that were started with `NAME=VALUE` in their environment. That finds a daemon that a child has forked.
-pub fn processes_with_variable(entry: &str) -> Vec<Pid> {
-    let has_entry = |pid: &Pid| {
-        let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
-        environment.split(|byte| *byte == 0).any(|other| other == entry.as_bytes())
+/// Marks a child and all that descend from it, so that [`marked_processes`] finds even a daemon.
+///
+/// The mark is a variable, and also the limit on file locks, which Linux passes on but does not enforce. A process can
+/// clear its environment, and Redis and PostgreSQL overwrite theirs with their title.
+pub fn mark_descendants(command: &mut Command, mark: u64) {
+    crate::portable::mark_descendants(command, mark);
+
+    let limit = Rlimit { current: Some(mark), ..getrlimit(Resource::Locks) };
+    if limit.maximum.is_none() {
+        // SAFETY: the closure makes one system call and allocates nothing, as is required between fork and exec.
+        unsafe { command.pre_exec(move || Ok(setrlimit(Resource::Locks, limit)?)) };
+    }
+}
+
+/// The running processes that [`mark_descendants`] has given this mark.
+pub fn marked_processes(mark: u64) -> Vec<Pid> {
+    let mark = mark.to_string();
+    let is_marked = |pid: &Pid| {
+        let read = |file| fs::read(format!("/proc/{pid}/{file}")).unwrap_or_default();
+        let has_mark = |file| read(file).split(|byte| !byte.is_ascii_digit()).any(|number| number == mark.as_bytes());
+        // A zombie keeps its limits, but has no arguments.
+        (has_mark("limits") || has_mark("environ")) && !read("cmdline").is_empty()
     };
+
     let names = fs::read_dir("/proc").into_iter().flatten().flatten().map(|process| process.file_name());
-    names.filter_map(|name| Pid::from_raw(name.to_str()?.parse().ok()?)).filter(has_entry).collect()
+    names.filter_map(|name| Pid::from_raw(name.to_str()?.parse().ok()?)).filter(is_marked).collect()
+}
+
+/// A shell command that kills the [`marked_processes`], for a process that outlives this one.
+pub fn kill_marked_script(mark: u64) -> String {
+    format!("kill -s KILL $(grep -lsw {mark} /proc/[0-9]*/limits /proc/[0-9]*/environ | cut -d / -f 3)")
 }
 
 #[cfg(test)]
 mod tests {
     use std::io::Read as _;
-    use std::process::Stdio;
+    use std::os::unix::process::ExitStatusExt as _;
+    use std::process::{Child, Stdio};
 
     use super::*;
 
+    /// Starts a shell that prints a line and then waits for one.
+    fn start_waiting(mut command: Command) -> Child {
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        child.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
+        child
+    }
+
+    fn new_mark() -> u64 {
+        u64::from_ne_bytes(crate::seed().unwrap())
+    }
+
     #[test]
-    fn a_process_is_known_by_a_flag_and_a_variable_until_it_ends() {
+    fn a_process_is_known_by_a_flag_and_a_mark_until_it_ends() {
         for has_flag in [has_flag, crate::portable::has_flag] {
+            let mark = new_mark();
             let mut command = Command::new("sh");
             command.args(["-c", "echo; read line", "--data", "/x/1/data", "--set"]);
-            let id = std::process::id();
-            command.env("CHILD_OF", id.to_string());
-            let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-            child.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
+            mark_descendants(&mut command, mark);
+            let mut child = start_waiting(command);
             let pid = Pid::from_child(&child);
             let is_over = |data: &str| has_flag(pid, "--data", data.as_ref());
 
-            for find in [processes_with_variable, crate::portable::processes_with_variable] {
-                assert_eq!(find(&format!("CHILD_OF={id}")), [pid]);
+            for find in [marked_processes, crate::portable::marked_processes] {
+                assert_eq!(find(mark), [pid]);
             }
             assert!(is_over("/x/1/data"));
             assert!(!is_over("/x/1") && !is_over("--set"));
             child.wait().unwrap();
             assert!(!is_over("/x/1/data"));
         }
+    }
+
+    #[test]
+    fn a_process_without_its_environment_keeps_its_mark() {
+        let mark = new_mark();
+        let mut command = Command::new("env");
+        command.args(["-i", "/bin/sh", "-c", "echo; read line"]);
+        mark_descendants(&mut command, mark);
+        let mut child = start_waiting(command);
+        assert_eq!(marked_processes(mark), [Pid::from_child(&child)]);
+
+        Command::new("sh").args(["-c", &kill_marked_script(mark)]).status().unwrap();
+        assert_eq!(child.wait().unwrap().signal(), Some(libc::SIGKILL));
     }
 }

@@ -1,8 +1,8 @@
 //! A child process with everything that it starts.
 //!
-//! Commands are often wrappers, so signals go to a process group. Its leader is a *guard*: a shell that kills the group
-//! when its standard input closes, as it does even if this process is killed. A daemon that leaves the group is found by
-//! a variable in its environment.
+//! Commands are often wrappers, so signals go to a process group. A daemon that leaves the group is found by a mark that
+//! it has inherited. The group's leader is a *guard*: a shell that kills them all when its standard input closes, as it
+//! does even if this process is killed.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
@@ -14,9 +14,6 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
-
-const GUARD: &str = "trap '' HUP INT TERM; read -r line; kill -s KILL 0";
-const MARK_VARIABLE: &str = "STARTED_BY_HIGHWATER_TEST";
 
 const LOG_BYTES_MAX: usize = 1 << 20;
 const EXCERPT_LINES: usize = 12;
@@ -31,8 +28,8 @@ const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_millis(500);
 pub struct Process {
     child: RefCell<Child>,
     guard: Child,
-    /// `NAME=VALUE`, with a random value.
-    mark: String,
+    /// A random number that the command and its descendants carry.
+    mark: u64,
     reader: JoinHandle<()>,
     /// A shell command that passes `{signal}` on, as into a container.
     relay: Option<String>,
@@ -47,24 +44,17 @@ pub struct Log(Arc<Mutex<VecDeque<u8>>>);
 
 impl Process {
     pub fn spawn(mut command: Command, log: &Log, relay: Option<String>) -> io::Result<Self> {
-        let mark = u128::from_ne_bytes(highwater_os::seed()?).to_string();
+        let mark = u64::from_ne_bytes(highwater_os::seed()?);
+        highwater_os::mark_descendants(&mut command, mark);
+
         let (output, writer) = io::pipe()?;
-        command.env(MARK_VARIABLE, &mark).stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
+        command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
         let log = log.clone();
         let reader = thread::Builder::new().name("output".to_owned()).spawn(move || log.fill_from(output))?;
 
-        let guard =
-            shell(GUARD).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0).spawn()?;
+        let guard = spawn_guard(mark)?;
         let child = command.process_group(guard.id().cast_signed()).spawn()?.into();
-        Ok(Self {
-            child,
-            guard,
-            mark: format!("{MARK_VARIABLE}={mark}"),
-            reader,
-            relay,
-            is_killed: Cell::new(false),
-            relay_failure: OnceCell::new(),
-        })
+        Ok(Self { child, guard, mark, reader, relay, is_killed: Cell::new(false), relay_failure: OnceCell::new() })
     }
 
     /// How the command itself has ended, if it has.
@@ -74,7 +64,7 @@ impl Process {
 
     /// Whether its children have ended too.
     pub fn is_gone(&self) -> bool {
-        self.has_closed_output() && highwater_os::processes_with_variable(&self.mark).is_empty()
+        self.has_closed_output() && highwater_os::marked_processes(self.mark).is_empty()
     }
 
     pub fn is_killed(&self) -> bool {
@@ -135,7 +125,7 @@ impl Process {
 
         let group = Pid::from_child(&self.guard);
         let _ = kill_process_group(group, signal);
-        for pid in highwater_os::processes_with_variable(&self.mark) {
+        for pid in highwater_os::marked_processes(self.mark) {
             if rustix::process::getpgid(Some(pid)).is_ok_and(|own| own != group) {
                 let _ = kill_process(pid, signal);
             }
@@ -187,6 +177,12 @@ pub fn shell(script: &str) -> Command {
     let mut command = Command::new("/bin/sh");
     command.args(["-c", script]);
     command
+}
+
+fn spawn_guard(mark: u64) -> io::Result<Child> {
+    let kill_daemons = highwater_os::kill_marked_script(mark);
+    let mut guard = shell(&format!("trap '' HUP INT TERM; read -r line; {kill_daemons}; kill -s KILL 0"));
+    guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0).spawn()
 }
 
 fn block_until(timeout: Duration, is_done: impl Fn() -> bool) {
