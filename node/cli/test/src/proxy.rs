@@ -171,6 +171,7 @@ impl Connection {
         let (response, fate) = match action {
             Action::Hold | Action::KillBefore => (None, Fate::Withheld),
             Action::Reject(code) => {
+                let code = responses::possible_error(request, code);
                 sleep(REJECTION_DELAY).await;
                 (responses::rejection(request, code).filter(|_| expects_response), Fate::Rejected(code))
             }

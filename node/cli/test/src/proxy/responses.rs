@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use highwater_client_machine::Acks;
 use highwater_wire::produce::{PartitionProduceResponse, TopicProduceResponse};
 use highwater_wire::{AnyRequest, AnyResponse, ErrorCode, ProduceResponse};
 
@@ -54,6 +55,12 @@ pub fn start_groups_at_zero(request: &AnyRequest, response: &mut AnyResponse, gr
             row.committed_offset = row.committed_offset.max(0);
         }
     }
+}
+
+/// `code`, or another retriable error if Kafka would not return that one. It counts the replicas only for `acks=all`.
+pub fn possible_error(request: &AnyRequest, code: ErrorCode) -> ErrorCode {
+    let awaits_replicas = matches!(request, AnyRequest::Produce(produce) if produce.acks == Acks::All.code());
+    if code == ErrorCode::NotEnoughReplicas && !awaits_replicas { ErrorCode::NotLeaderOrFollower } else { code }
 }
 
 /// The response of a broker that appends no batch of a produce request.

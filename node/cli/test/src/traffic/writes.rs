@@ -1,5 +1,6 @@
 //! Finds the writes in a request, and their errors in its response.
 
+use highwater_client_machine::Acks;
 use highwater_client_machine::admin::{error_of, group_offsets};
 use highwater_wire::records::BatchHeader;
 use highwater_wire::share_acknowledge::{AcknowledgeType, AcknowledgementBatch};
@@ -10,8 +11,6 @@ use highwater_wire::{
 use super::{Hazard, Traffic};
 use crate::Partition;
 use crate::history::{Actor, Event, Fate, Write};
-
-const ACKS_ALL: i16 = -1;
 
 impl Traffic {
     /// Adds writes to the history. Each has the error of the response, or else `fate`.
@@ -76,7 +75,7 @@ impl Traffic {
 
     fn add_batches(&mut self, request: &ProduceRequest, writes: &mut Vec<Write>) {
         self.habits.has_transactions |= request.transactional_id.as_ref().is_some_and(|id| !id.is_empty());
-        if request.acks != ACKS_ALL {
+        if request.acks != Acks::All.code() {
             self.note_hazard(Hazard::WeakAcks);
         }
 
