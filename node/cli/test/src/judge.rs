@@ -72,6 +72,8 @@ pub struct Finding {
 #[derive(Default)]
 struct Difference<'a> {
     missing: Vec<&'a OutputRecord>,
+    /// The missing copies of records that the reference has several times, and the topic at least once.
+    fewer: Vec<&'a OutputRecord>,
     repeated: Vec<&'a OutputRecord>,
     unknown: Vec<&'a OutputRecord>,
     /// The expected and the actual last record of the keys that end with an unknown one.
@@ -82,29 +84,27 @@ impl Reference {
     /// Checks that a second round without faults has the same output.
     pub fn confirm(&self, second: &Output, order: bool) -> Result<()> {
         for (topic, difference) in self.differences(second) {
-            let Difference { missing, repeated, unknown, changed } = &difference;
-            let [first, other] = match changed.first() {
-                Some(pair) => pair.map(Some),
-                None => [missing.first().copied(), unknown.first().or(repeated.first()).copied()],
-            };
-            if first.or(other).is_some() {
+            if let Some(example) = difference.example() {
                 return Err(Undecided(format!(
                     "Two runs without faults, which got the input's partitions in opposite orders, differ in {topic}.\n\
-                     Only in the first:  {}\nOnly in the second: {}\n{ADVICE}",
-                    first.map_or("nothing".to_owned(), shown),
-                    other.map_or("nothing".to_owned(), shown),
+                     {example}\n{ADVICE}"
                 )));
             }
         }
-        if distinct(&second.dead_letters) != distinct(&self.output.dead_letters) {
-            return Err(Undecided("Two runs without faults have different numbers of dead letters.".to_owned()));
+
+        let letters = [&self.output, second].map(Output::distinct_letters);
+        if let Some(letter) = letters[0].symmetric_difference(&letters[1]).next() {
+            return Err(Undecided(format!(
+                "Two runs without faults differ in their dead letters. Only one has {}.\n{ADVICE}",
+                excerpt(letter)
+            )));
         }
         if order { self.confirm_order(second) } else { Ok(()) }
     }
 
     pub fn judge(&self, actual: &Output, demands: Demands) -> Result<Option<Finding>> {
         let mut differences = self.differences(actual);
-        let letters = distinct(&actual.dead_letters).saturating_sub(distinct(&self.output.dead_letters));
+        let letters = actual.distinct_letters().difference(&self.output.distinct_letters()).count();
         let excused = if letters > 0 { self.excuse(&mut differences, &actual.dead_letters, letters) } else { 0 };
         let unknown = differences.iter().find_map(|(topic, found)| Some((*topic, *found.unknown.first()?)));
 
@@ -127,12 +127,31 @@ impl Reference {
                 return Ok(Some(finding));
             }
         }
-        Ok(self.judge_letters(actual, demands.once).or_else(|| self.reordering(actual).filter(|_| demands.order)))
+        let finding = self.judge_usual_letters(actual, demands.once)?;
+        if let Some(finding) = finding.or_else(|| self.reordering(actual).filter(|_| demands.order)) {
+            return Ok(Some(finding));
+        }
+
+        // The application may write such a record once for each process, or for each assignment.
+        if let Some((topic, record)) = differences.iter().find_map(|(topic, found)| Some((topic, found.fewer.first()?)))
+        {
+            return Err(Undecided(format!(
+                "{topic} has fewer copies of {} than without faults. If each copy is a result, use input that makes \
+                 them distinct. Otherwise name the other topics with --output, or use --last-value.",
+                shown(record)
+            )));
+        }
+        if demands.once && letters > excused {
+            return Err(Undecided(format!("A new dead letter may repeat another one, or a result.\n{ADVICE}")));
+        }
+        Ok(None)
     }
 
     /// A topic in which a duplicate could hide the loss of an equal record.
     pub fn topic_with_equal_records(&self) -> Option<&String> {
-        let has_equal = |records: &[OutputRecord]| distinct(records.iter().map(|record| &record.text)) < records.len();
+        let has_equal = |records: &[OutputRecord]| {
+            records.iter().map(|record| &record.text).collect::<BTreeSet<_>>().len() < records.len()
+        };
         self.streams().find(|(_, records)| has_equal(records)).map(|(topic, _)| topic)
     }
 
@@ -189,15 +208,20 @@ impl Reference {
         }
     }
 
-    /// Letters often have a time or an error's text, so only their numbers are compared.
-    fn judge_letters(&self, actual: &Output, once: bool) -> Option<Finding> {
-        let [expected, actual] = [&self.output, actual].map(|output| &output.dead_letters);
-        let (kind, summary) = match distinct(expected).checked_sub(distinct(actual))? {
-            0 if once && actual.len() > expected.len() => (Kind::Duplicated, "Some dead letters are repeated.".into()),
-            0 => return None,
-            missing => (Kind::Lost, format!("The dead letters lack {}.", count(missing))),
-        };
-        Some(Finding { kind, summary, witness: None })
+    /// Judges the dead letters that the application also writes without faults.
+    fn judge_usual_letters(&self, actual: &Output, once: bool) -> Result<Option<Finding>> {
+        let [usual, found] = [&self.output, actual].map(Output::distinct_letters);
+        if let Some(missing) = usual.difference(&found).next() {
+            let summary = format!("The dead letters lack {}.", excerpt(missing));
+            return match found.difference(&usual).next() {
+                Some(new) => Err(Undecided(format!("{summary} But {} is new.\n{ADVICE}", excerpt(new)))),
+                None => Ok(Some(Finding { kind: Kind::Lost, summary, witness: None })),
+            };
+        }
+
+        let has_repeats = actual.dead_letters.len() - found.len() > self.output.dead_letters.len() - usual.len();
+        let summary = "Some dead letters are repeated.".to_owned();
+        Ok((once && has_repeats).then_some(Finding { kind: Kind::Duplicated, summary, witness: None }))
     }
 
     fn confirm_order(&self, second: &Output) -> Result<()> {
@@ -245,6 +269,10 @@ impl Output {
     fn records(&self, topic: &str) -> &[OutputRecord] {
         self.topics.get(topic).map_or(&[], Vec::as_slice)
     }
+
+    fn distinct_letters(&self) -> BTreeSet<&str> {
+        self.dead_letters.iter().map(String::as_str).collect()
+    }
 }
 
 impl<'a> Difference<'a> {
@@ -253,9 +281,12 @@ impl<'a> Difference<'a> {
         let (repeated, unknown) =
             surplus(actual, expected).into_iter().partition(|record| known.contains(&record.text));
 
+        let present: BTreeSet<_> = actual.iter().map(|record| &record.text).collect();
+        let (fewer, missing) = surplus(expected, actual).into_iter().partition(|record| present.contains(&record.text));
+
         let mut changed = Self::of_table(expected, actual).changed;
         changed.retain(|[_, last]| last.key.is_some() && !known.contains(&last.text));
-        Self { missing: surplus(expected, actual), repeated, unknown, changed }
+        Self { missing, fewer, repeated, unknown, changed }
     }
 
     fn of_table(expected: &'a [OutputRecord], actual: &'a [OutputRecord]) -> Self {
@@ -273,6 +304,24 @@ impl<'a> Difference<'a> {
             }
         }
         Self { unknown: actual.into_values().collect(), ..difference }
+    }
+
+    /// Shows one way in which two runs differ, if they do.
+    fn example(&self) -> Option<String> {
+        let records = match self.changed.first() {
+            Some(pair) => pair.map(Some),
+            None => [self.missing.first().copied(), self.unknown.first().copied()],
+        };
+        if records.iter().any(Option::is_some) {
+            let [first, second] = records.map(|record| record.map_or("nothing".to_owned(), shown));
+            return Some(format!("Only in the first:  {first}\nOnly in the second: {second}"));
+        }
+
+        let record = self.fewer.first().or(self.repeated.first())?;
+        Some(format!(
+            "One has more copies of {}. An instance may have restarted, and repeated its input.",
+            shown(record)
+        ))
     }
 }
 
@@ -327,17 +376,17 @@ fn sequences(records: &[OutputRecord]) -> BTreeMap<&str, Vec<&OutputRecord>> {
     by_key
 }
 
-fn distinct<'a>(texts: impl IntoIterator<Item = &'a String>) -> usize {
-    BTreeSet::from_iter(texts).len()
-}
-
 /// The words of a record, by which it is related to others.
 pub fn words(text: &str) -> BTreeSet<String> {
     text.split(|character: char| !character.is_alphanumeric() && character != '-').map(str::to_lowercase).collect()
 }
 
 fn shown(record: &OutputRecord) -> String {
-    highwater_program::terminal::sanitize::one_line(&format!("{:.CHARACTERS_MAX$}", record.text))
+    excerpt(&record.text)
+}
+
+fn excerpt(text: &str) -> String {
+    highwater_program::terminal::sanitize::one_line(&format!("{text:.CHARACTERS_MAX$}"))
 }
 
 pub fn count(records: usize) -> String {
@@ -358,8 +407,14 @@ mod tests {
 
     fn reference(flags: &str) -> Reference {
         let tables = flags.contains("table").then(|| "out".to_owned()).into_iter().collect();
-        let words = if flags.contains("letter") { "a1 b1 a2 a3 !x" } else { "a1 b1 a2 a3" };
-        Reference { output: output(words), tables, targets: Vec::new(), stages: Vec::new() }
+        let letter = if flags.contains("letter") { " !x" } else { "" };
+        let copy = if flags.contains("copy") { " b1" } else { "" };
+        Reference {
+            output: output(&format!("a1 b1 a2 a3{letter}{copy}")),
+            tables,
+            targets: Vec::new(),
+            stages: Vec::new(),
+        }
     }
 
     #[test]
@@ -376,6 +431,13 @@ mod tests {
             ("a1 b1 a3 !x !y", "letter", "undecided"),
             ("a1 b1 a2 a3 !x !x", "letter once", "duplicated"),
             ("a1 b1 a2 a3", "letter", "lost"),
+            ("a1 b1 a2 a3 !y", "letter", "undecided"),
+            ("a1 b1 a2 a3 !x !y", "letter", "passed"),
+            ("a1 b1 a2 a3 !x !y", "letter once", "undecided"),
+            ("a1 b1 a3 !a2 !a2", "once", "duplicated"),
+            ("a1 b1 a2 a3", "copy", "undecided"),
+            ("a1 a2 a3", "copy", "lost"),
+            ("a1 b1 a3", "copy", "lost"),
             ("a1 a2 a1 a2 a3 b1", "order", "passed"),
             ("a1 a2 a2 a3 b1", "once", "duplicated"),
             ("a1 a3 a2 b1", "once", "passed"),
@@ -400,5 +462,12 @@ mod tests {
         let agrees = |second, order| reference("").confirm(&output(second), order).is_ok();
         assert!(agrees("b1 a1 a2 a3", true) && agrees("b1 a2 a1 a3", false));
         assert!(!agrees("b1 a2 a1 a3", true) && !agrees("a1 a2 a3", false) && !agrees("b1 b1 a1 a2 a3", false));
+    }
+
+    /// Only their numbers were compared, so a repeated letter with a new timestamp hid a lost one.
+    #[test]
+    fn dead_letters_that_vary_are_no_reference() {
+        assert!(reference("letter").confirm(&output("a1 b1 a2 a3 !x"), false).is_ok());
+        assert!(reference("letter").confirm(&output("a1 b1 a2 a3 !y"), false).is_err());
     }
 }
