@@ -1,5 +1,6 @@
 //! The instances of the application, and the user's other commands.
 
+use std::collections::BTreeMap;
 use std::process::{Command, ExitStatus};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -29,14 +30,15 @@ pub struct Instance {
     pub log: Log,
     /// How often it has ended by itself since the application last made progress.
     pub exits: u32,
+    pub placeholders: Placeholders,
     start_at: Instant,
-    placeholders: Placeholders,
     proxy: Rc<Proxy>,
     shared: Rc<Shared>,
 }
 
 /// What stands for `{bootstrap}` and the like in one command.
-pub struct Placeholders(Vec<(&'static str, String)>);
+#[derive(Clone)]
+pub struct Placeholders(BTreeMap<&'static str, String>);
 
 impl Instance {
     pub async fn new(number: usize, args: &Args, cluster: &Cluster, shared: &Rc<Shared>) -> Result<Self> {
@@ -107,9 +109,11 @@ impl Drop for Instance {
 }
 
 impl Placeholders {
-    /// Those of `--reset` and `--check`, which reach the brokers directly.
-    pub fn of_scripts(cluster: &Cluster) -> Result<Self> {
-        Self::new(cluster, format!("{HOST}:{}", cluster.addresses()[0].port), 0)
+    /// The same for `--reset` and `--check`, which reach the brokers directly.
+    pub fn for_scripts(&self, cluster: &Cluster) -> Self {
+        let mut placeholders = self.clone();
+        placeholders.0.insert("{bootstrap}", format!("{HOST}:{}", cluster.addresses()[0].port));
+        placeholders
     }
 
     /// Runs the shell command of a flag to its end. What it has started lives as long as the result.
@@ -135,23 +139,23 @@ impl Placeholders {
     fn new(cluster: &Cluster, bootstrap: String, instance: usize) -> Result<Self> {
         let dir = cluster.dir().join("application");
         std::fs::create_dir_all(&dir)?;
-        Ok(Self(vec![
+        Ok(Self(BTreeMap::from([
             ("{bootstrap}", bootstrap),
             ("{registry}", cluster.registry()),
             ("{instance}", instance.to_string()),
             ("{port}", free_port(&[])?.to_string()),
             ("{dir}", dir.display().to_string()),
-        ]))
+        ])))
     }
 
     fn fill(&self, text: &str) -> String {
-        self.0.iter().fold(text.to_owned(), |text, (name, value)| text.replace(name, value))
+        self.0.iter().fold(text.to_owned(), |text, (name, value)| replace_placeholder(&text, name, value))
     }
 
     /// Quotes a folder's name if a shell would split or expand it.
     fn fill_script(&self, script: &str) -> String {
         let dir = self.fill("{dir}");
-        self.fill(&script.replace("{dir}", &quote(&dir)))
+        self.fill(&replace_placeholder(script, "{dir}", &quote(&dir)))
     }
 
     fn set_variables(&self, command: &mut Command, args: &Args) {
@@ -162,7 +166,25 @@ impl Placeholders {
     }
 }
 
+/// Leaves a shell's variable of that name alone, such as `${port}`.
+fn replace_placeholder(text: &str, name: &str, value: &str) -> String {
+    let variable = format!("${name}");
+    text.split(&variable).map(|part| part.replace(name, value)).collect::<Vec<_>>().join(&variable)
+}
+
 fn quote(word: &str) -> String {
     let is_plain = word.chars().all(|character| character.is_alphanumeric() || "/._-".contains(character));
     if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_variable_of_the_shell_is_no_placeholder() {
+        let placeholders = Placeholders([("{dir}", "/a b".to_owned()), ("{port}", "80".to_owned())].into());
+        let filled = placeholders.fill_script("port={port}; ls {dir} ${dir} ${port}");
+        assert_eq!(filled, "port=80; ls '/a b' ${dir} ${port}");
+    }
 }

@@ -137,7 +137,7 @@ impl<'a> Round<'a> {
         }
         let codec = SchemaCodec::new(&cluster.registry())?;
         Ok(Self {
-            scripts: Placeholders::of_scripts(&cluster)?,
+            scripts: instances[0].placeholders.for_scripts(&cluster),
             feeder: Feeder::new(&plan, &codec)?,
             topics: Topics::new(plan.args, codec),
             reset: None,
