@@ -108,13 +108,15 @@ def bad_input_lines(folder):
 
 
 def bad_input_interrupts(folder):
-    for how, command, code in [(signal.SIGINT, DAEMONS, 130), (signal.SIGKILL, DAEMONS.replace("setsid", ""), -9)]:
-        test = start(folder, f"--instances 1 {command}")
+    for how, code in [(signal.SIGKILL, -9), (signal.SIGINT, 130)]:
+        test = start(folder, f"--instances 1 {DAEMONS}")
         wait_for("the application", (folder / "started").exists)
         (folder / "started").unlink()
         test.send_signal(how)
         test.communicate()
         assert test.returncode == code
+        assert ElementTree.parse(folder / "highwater-test/junit.xml").getroot().get("errors") == "1"
+    assert (folder / "highwater-test/logs/reference-1/instance-1.log").read_text() == "up\n"
 
 
 def hostile_text_in_a_file_from_windows(folder):

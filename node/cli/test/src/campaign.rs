@@ -13,7 +13,8 @@ use crate::judge::{Demands, Kind, Reference, count};
 use crate::report::{Case, Report, Verdict};
 use crate::round::{self, Ending, Outcome, Pass, Plan, Script};
 use crate::schedule::{self, Fault, Step};
-use crate::traffic::{Habits, Hazard};
+use crate::story::Story;
+use crate::traffic::Habits;
 use crate::{Args, Result, UNDECIDED, Undecided, VIOLATED};
 
 const SCHEDULE_BYTES_MAX: u64 = 1 << 20;
@@ -26,7 +27,6 @@ struct Campaign<'a> {
     /// What the application does without faults, and how long that takes.
     habits: Habits,
     usual_duration: Duration,
-    warned: BTreeSet<Hazard>,
     /// The faults and the demands of the rounds that have passed.
     passes: Vec<(Vec<Step>, Demands)>,
     /// See [`Plan::is_patient`].
@@ -35,9 +35,9 @@ struct Campaign<'a> {
 
 /// Returns the exit code.
 pub async fn run(args: &Args) -> Result<u8> {
-    let input = input::read(args)?;
     let (origin, rounds) = rounds_of(args)?;
     let report = Report::create(&args.report, format!("highwater test {origin}"))?;
+    let input = input::read(args).inspect_err(|Undecided(reason)| drop(report.write_junit(Some(reason))))?;
     report.write_schedule(&rounds)?;
     say(&format!("Testing with {} of input and {origin}.", count(input.len())));
 
@@ -48,11 +48,13 @@ pub async fn run(args: &Args) -> Result<u8> {
         reference: None,
         habits: Habits::default(),
         usual_duration: Duration::ZERO,
-        warned: BTreeSet::new(),
         passes: Vec::new(),
         is_patient: false,
     };
-    let code = campaign.run(&rounds).await?;
+    let ended = campaign.run(&rounds).await;
+    campaign.report.write_junit(ended.as_ref().err().map(|Undecided(reason)| reason.as_str()))?;
+
+    let code = ended?;
     say(&format!("The logs, junit.xml and timeline.html are in {}.", args.report.display()));
     Ok(code)
 }
@@ -276,11 +278,11 @@ impl Campaign<'_> {
             usual_duration: self.usual_duration,
             is_patient: self.is_patient,
         };
-        let outcome = round::run(plan, &self.report.scratch()).await;
-        self.report.write_logs(name, &outcome.logs)?;
+        let mut logs = self.report.logs_of(name);
+        let outcome = round::run(plan, &self.report.scratch(), &mut logs.by_actor).await;
 
         for hazard in &outcome.traffic.habits.hazards {
-            if self.warned.insert(*hazard) {
+            if self.report.warnings.insert(*hazard) {
                 say(&format!("Warning: {}", hazard.text()));
             }
         }

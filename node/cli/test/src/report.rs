@@ -3,16 +3,20 @@
 mod junit;
 mod timeline;
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+use highwater_program::terminal::sanitize::printable;
 
 use crate::history::Actor;
 use crate::process::Log;
 use crate::round::Outcome;
 use crate::schedule::{self, Step};
 use crate::story::Story;
+use crate::traffic::Hazard;
 use crate::{Result, Undecided};
 
 /// It shows that the folder's contents may be replaced, and is locked during a run.
@@ -22,8 +26,11 @@ const TIMELINE: &str = "timeline.html";
 const LOGS: &str = "logs";
 const SCRATCH: &str = "scratch";
 
+const INTERRUPTED: &str = "The test was interrupted, or is still running.";
+
 pub struct Report {
     pub cases: Vec<Case>,
+    pub warnings: BTreeSet<Hazard>,
     dir: PathBuf,
     /// The command, without the arguments that may have secrets.
     title: String,
@@ -43,13 +50,22 @@ pub enum Verdict {
     Violated(Story),
 }
 
+/// The logs of a round's processes. Dropping it writes them, so an interrupted round has them too.
+pub struct RoundLogs {
+    pub by_actor: Vec<(Actor, Log)>,
+    folder: PathBuf,
+}
+
 impl Report {
     /// Takes a folder that is empty, or has the results of an earlier run.
     pub fn create(dir: &Path, title: String) -> Result<Self> {
         let lock = claim(dir).map_err(|error| {
             Undecided(format!("cannot use the folder {}: {error}; name another with --report", dir.display()))
         })?;
-        Ok(Self { cases: Vec::new(), dir: dir.to_owned(), title, _lock: lock })
+
+        let report = Self { cases: Vec::new(), warnings: BTreeSet::new(), dir: dir.to_owned(), title, _lock: lock };
+        report.write_junit(Some(INTERRUPTED))?;
+        Ok(report)
     }
 
     /// Where a round keeps its data.
@@ -67,7 +83,15 @@ impl Report {
 
     pub fn add(&mut self, case: Case) -> Result<()> {
         self.cases.push(case);
-        write(&self.dir.join(JUNIT), junit::document(&self.title, &self.cases).as_bytes())
+        self.write_junit(Some(INTERRUPTED))
+    }
+
+    /// `unfinished` is the reason why the run has no verdict. It is an error in the file, which would otherwise show a pass.
+    pub fn write_junit(&self, unfinished: Option<&str>) -> Result<()> {
+        let verdict = unfinished.map(|reason| Verdict::Undecided(Undecided(reason.to_owned())));
+        let last = verdict.map(|verdict| Case { name: "unfinished".to_owned(), duration: Duration::ZERO, verdict });
+        let cases: Vec<_> = self.cases.iter().chain(&last).collect();
+        write(&self.dir.join(JUNIT), junit::document(&self.title, &cases, &self.warnings).as_bytes())
     }
 
     pub fn write_schedule(&self, rounds: &[Vec<Step>]) -> Result<()> {
@@ -80,12 +104,20 @@ impl Report {
         write(&self.dir.join(TIMELINE), &page)
     }
 
-    pub fn write_logs(&self, round: &str, logs: &[(Actor, Log)]) -> Result<()> {
+    pub fn logs_of(&self, round: &str) -> RoundLogs {
         let folder = self.dir.join(LOGS).join(round.replace('/', "-of-").replace(' ', "-"));
-        for (actor, log) in logs {
-            write(&folder.join(format!("{actor}.log").replace(' ', "-")), &log.bytes())?;
+        RoundLogs { by_actor: Vec::new(), folder }
+    }
+}
+
+impl Drop for RoundLogs {
+    fn drop(&mut self) {
+        for (actor, log) in &self.by_actor {
+            let path = self.folder.join(format!("{actor}.log").replace(' ', "-"));
+            if let Err(Undecided(reason)) = write(&path, &log.bytes()) {
+                eprintln!("highwater: {}", printable(&reason));
+            }
         }
-        Ok(())
     }
 }
 

@@ -71,7 +71,6 @@ pub enum Script<'a> {
 pub struct Outcome {
     pub ending: Result<Ending>,
     pub traffic: Traffic,
-    pub logs: Vec<(Actor, Log)>,
 }
 
 pub enum Ending {
@@ -109,10 +108,9 @@ struct Round<'a> {
     progress: Progress,
 }
 
-/// Runs a round, with the brokers' data in a new folder.
-pub async fn run(plan: Plan<'_>, dir: &Path) -> Outcome {
+/// Runs a round, with the brokers' data in a new folder. `logs` gets the processes' logs as soon as they exist.
+pub async fn run(plan: Plan<'_>, dir: &Path, logs: &mut Vec<(Actor, Log)>) -> Outcome {
     let shared = Rc::new(Shared::default());
-    let mut logs = Vec::new();
     let round = async {
         let mut round = Round::new(plan, dir, Rc::clone(&shared)).await?;
         logs.extend((1..).map(Actor::Broker).zip(round.cluster.logs.clone()));
@@ -122,7 +120,7 @@ pub async fn run(plan: Plan<'_>, dir: &Path) -> Outcome {
 
     // The proxies end with this set of tasks.
     let ending = LocalSet::new().run_until(Box::pin(round)).await;
-    Outcome { ending, traffic: shared.traffic.take(), logs }
+    Outcome { ending, traffic: shared.traffic.take() }
 }
 
 impl<'a> Round<'a> {

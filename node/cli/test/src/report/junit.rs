@@ -1,21 +1,27 @@
 //! JUnit's XML, with a case for each round. A violation is a failure, and an undecided round an error.
 
+use std::collections::BTreeSet;
+
 use highwater_program::terminal::sanitize::printable;
 
 use super::{Case, Verdict};
 use crate::Undecided;
+use crate::traffic::Hazard;
 
-pub fn document(title: &str, cases: &[Case]) -> String {
+pub fn document(title: &str, cases: &[&Case], warnings: &BTreeSet<Hazard>) -> String {
+    let warnings: Vec<_> = warnings.iter().map(|hazard| format!("Warning: {}", hazard.text())).collect();
     let count = |is: fn(&Verdict) -> bool| cases.iter().filter(|case| is(&case.verdict)).count();
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\
-         <testsuite name=\"{}\" tests=\"{}\" failures=\"{}\" errors=\"{}\" skipped=\"{}\">\n{}</testsuite>\n",
+         <testsuite name=\"{}\" tests=\"{}\" failures=\"{}\" errors=\"{}\" skipped=\"{}\">\n{}  \
+         <system-out>{}</system-out>\n</testsuite>\n",
         escape(title),
         cases.len(),
         count(|verdict| matches!(verdict, Verdict::Violated(_))),
         count(|verdict| matches!(verdict, Verdict::Undecided(_))),
         count(|verdict| matches!(verdict, Verdict::Skipped(_))),
-        cases.iter().map(test_case).collect::<String>(),
+        cases.iter().copied().map(test_case).collect::<String>(),
+        escape(&warnings.join("\n")),
     )
 }
 
