@@ -184,7 +184,7 @@ impl Campaign<'_> {
                 self.passes.push((steps.to_vec(), pass.demands));
                 return Ok(Verdict::Passed);
             }
-            Ok(Ending::Skipped) => return Ok(Verdict::Skipped("no request has triggered it")),
+            Ok(Ending::Skipped) => return Ok(Verdict::Skipped("it was not triggered, or had no effect")),
             Err(undecided) => return Ok(Verdict::Undecided(undecided)),
         };
 

@@ -75,7 +75,7 @@ pub struct Outcome {
 
 pub enum Ending {
     Passed(Pass),
-    /// None of its faults was triggered.
+    /// None of its faults has taken effect.
     Skipped,
     Violated(Story),
 }

@@ -60,6 +60,7 @@ pub enum Hazard {
     UncommittedEnd,
     ReadsAborted,
     NeverRejoins,
+    NoSuccessor,
 }
 
 impl Traffic {
@@ -223,6 +224,10 @@ impl Hazard {
             Self::NeverRejoins => {
                 "An instance has not come back after its fault. It may hang or fail to start, while the others do its work. \
                  Try --instances 1."
+            }
+            Self::NoSuccessor => {
+                "No instance has taken over from a paused one within --timeout, so there was no zombie. The instances \
+                 may not be in one group."
             }
             Self::UncommittedEnd => {
                 "The application does not commit the end of its input, so each round has to wait until it is quiet. If \

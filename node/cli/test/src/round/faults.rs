@@ -6,10 +6,11 @@ use super::{Round, TICK};
 use crate::cluster::{BROKERS, FIRST_BROKER};
 use crate::history::{Actor, Entry, Event};
 use crate::injector::Injector;
+use crate::instances::Instance;
 use crate::judge::Reference;
 use crate::schedule::{Fault, Step};
 use crate::traffic::Hazard;
-use crate::{Offsets, Result};
+use crate::{Offsets, Result, Undecided};
 
 /// The portions that are written for one trigger, and the time between them. Not every record has output.
 const TRIGGER_PORTIONS: usize = 3;
@@ -23,7 +24,7 @@ const RECOVERY_WAIT: Duration = Duration::from_secs(10);
 const OUTAGE: Duration = Duration::from_secs(1);
 
 impl Round<'_> {
-    /// Returns whether any fault was triggered.
+    /// Returns whether any fault has taken effect.
     pub(super) async fn inject_all(&mut self, steps: &[Step]) -> Result<bool> {
         let mut has_fired = false;
         for step in steps {
@@ -89,7 +90,7 @@ impl Round<'_> {
     async fn complete(&mut self, step: Step, victim: usize) -> Result<bool> {
         match step.fault {
             Fault::HoldOutputKill | Fault::KillAfterCommit | Fault::KillBeforeCommit => self.await_kill(victim).await?,
-            Fault::Zombie => self.replace_zombie(victim).await?,
+            Fault::Zombie => return self.replace_zombie(victim).await,
             Fault::Rebalance => self.end_session(victim).await,
             Fault::Terminate => self.await_exit(victim, Instant::now()).await?,
             Fault::CrashBroker => {
@@ -120,10 +121,28 @@ impl Round<'_> {
         };
 
         self.tick("waiting for the instance").await?;
-        if !self.wait_until("waiting for the instance", self.recovery_wait(), has_returned).await? {
-            self.shared.traffic.borrow_mut().note_hazard(Hazard::NeverRejoins);
+        let exits_before = self.instances[victim - 1].exits;
+        if self.wait_until("waiting for the instance", self.recovery_wait(), has_returned).await? {
+            return Ok(());
         }
-        Ok(())
+
+        // One that stays up may be a standby.
+        if self.instances[victim - 1].exits <= exits_before + 1 {
+            self.shared.traffic.borrow_mut().note_hazard(Hazard::NeverRejoins);
+            return Ok(());
+        }
+
+        // A single instance is judged as stuck. Here the starts may succeed again, as when a lease expires.
+        let is_alone = self.instances.len() == 1;
+        if is_alone || self.wait_until("waiting for the instance", self.plan.args.timeout, has_returned).await? {
+            return Ok(());
+        }
+        let Instance { exits, log, .. } = &self.instances[victim - 1];
+        Err(Undecided(format!(
+            "Instance {victim} has ended {exits} times, and has not come back within --timeout after its fault. The \
+             others would hide that, so use --instances 1.{}",
+            log.excerpt()
+        )))
     }
 
     /// Lets the proxy kill an instance at its commit. One that commits nothing is killed all the same.
@@ -135,7 +154,8 @@ impl Round<'_> {
         Ok(())
     }
 
-    async fn replace_zombie(&mut self, victim: usize) -> Result<()> {
+    /// Returns whether another instance has taken over. Otherwise the victim was only paused.
+    async fn replace_zombie(&mut self, victim: usize) -> Result<bool> {
         let (paused_at, partition) = {
             let entries = &self.shared.traffic.borrow().history.entries;
             let last_fetch = entries.iter().rfind(|entry| fetcher(entry) == Some(victim));
@@ -149,14 +169,20 @@ impl Round<'_> {
         };
         let is_replaced =
             |round: &Self| round.shared.traffic.borrow().history.entries[paused_at..].iter().any(is_takeover);
-        self.wait_until("waiting for a successor", self.recovery_wait(), is_replaced).await?;
+        // The others learn of the rebalance only with their next heartbeat.
+        let timeout = self.recovery_wait().max(self.plan.args.timeout);
+        let has_successor = self.wait_until("waiting for a successor", timeout, is_replaced).await?;
+        if !has_successor {
+            self.shared.traffic.borrow_mut().note_hazard(Hazard::NoSuccessor);
+        }
         self.pause("waiting for a successor", OUTAGE).await?;
 
         if let Some(process) = &self.instances[victim - 1].process {
             process.resume();
             self.note_fault(Actor::Instance(victim), "continues");
         }
-        self.pause("waiting for the zombie", OUTAGE).await
+        self.pause("waiting for the zombie", OUTAGE).await?;
+        Ok(has_successor)
     }
 
     async fn end_session(&mut self, victim: usize) {
