@@ -47,6 +47,17 @@ VERDICTS = {
                      VIOLATED, "Send the offsets to the transaction"),
     "share_new_leader": (f"--expect idempotent --faults move-leaders,lose-response {RELAY} share", PASSED),
     "startup_record": (f"--expect exactly-once --faults kill-before-commit {RELAY} transactions greets", PASSED),
+    "startup_overwrites": (f"--last-value copies --expect exactly-once --faults kill-after-commit --instances 1 "
+                           f"{RELAY} seeds", VIOLATED, "no order"),
+    "record_of_each_process": (f"--expect exactly-once --faults kill-before-commit --instances 1 {RELAY} transactions "
+                               "announces", UNDECIDED, "events may only record starts"),
+    "partial_batch": (f"--timeout 20 --faults terminate --instances 1 {RELAY} batches", UNDECIDED, "flush on a timer"),
+    "no_successor": (f"--timeout 20 --faults zombie -- sh -c 'test $INSTANCE = 1 && exec {PROGRAM}; exec sleep 600'",
+                     UNDECIDED, "No instance has taken over", "zombie was skipped"),
+    "stale_lock": (f"--timeout 20 --env LOCK={{dir}}/{{instance}} --faults kill-before-commit {RELAY} locks", UNDECIDED,
+                   "has not come back", "FileExistsError"),
+    "check_of_first_instance": (f"--check 'test -e {{dir}}/{{port}}' --env LOCK={{dir}}/{{port}} --faults lose-response "
+                                f"{RELAY} locks", PASSED),
     "unchecked_output": (f"--output copy --check true {RELAY}", UNDECIDED, "Not compared: copies"),
     "unchecked_promise": (f"--expect idempotent --faults terminate {RELAY}", UNDECIDED, "lose-response"),
     "unchecked_fault": (f"--instances 1 --faults zombie,terminate {RELAY}", UNDECIDED, "zombie was skipped"),

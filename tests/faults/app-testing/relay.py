@@ -2,6 +2,7 @@
 
 import json
 import os
+import signal
 import sys
 import time
 from pathlib import Path
@@ -50,7 +51,8 @@ def copy(producer, records):
         value = record.value()
         if "stamps" in TRAITS:
             value = json.dumps(json.loads(value) | {"at": time.time()})
-        producer.produce(TARGET, value, record.key(), on_delivery=lambda error, _: errors.append(error))
+        key = json.loads(value)["id"] if "seeds" in TRAITS else record.key()
+        producer.produce(TARGET, value, key, on_delivery=lambda error, _: errors.append(error))
     producer.flush()
 
     while any(errors) and "hangs" in TRAITS:
@@ -70,7 +72,42 @@ def copy_in_transaction(consumer, producer, records):
         commit(consumer)
 
 
+def write_at_start():
+    writer = Producer(BROKERS)
+    if "greets" in TRAITS:
+        writer.produce("events", "started")
+    if "seeds" in TRAITS:
+        for number in range(200):
+            writer.produce(TARGET, "no order", f"order-{number}")
+    writer.flush()
+
+
+def announce():
+    writer = Producer(BROKERS)
+    writer.produce("events", "working")
+    writer.flush()
+
+
+def copy_full_batches(consumer, producer):
+    """Holds the rest of the input until SIGTERM."""
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+    held = []
+    try:
+        while True:
+            held += consumer.consume(1, 0.05)
+            if len(held) == 100:
+                copy(producer, held)
+                commit(consumer)
+                held.clear()
+    finally:
+        copy(producer, held)
+        if held:
+            commit(consumer)
+
+
 def main():
+    if "locks" in TRAITS:
+        Path(os.environ["LOCK"]).touch(exist_ok=False)
     if "transactions" in TRAITS:
         producer = Producer(BROKERS | {"transactional.id": NAME})
         producer.init_transactions()
@@ -79,16 +116,21 @@ def main():
         producer = Producer(BROKERS | {"enable.idempotence": False, "batch.num.messages": 1})
     else:
         producer = Producer(BROKERS | {"enable.idempotence": True})
-    if "greets" in TRAITS:
-        greeter = Producer(BROKERS)
-        greeter.produce("events", "started")
-        greeter.flush()
+    if TRAITS & {"greets", "seeds"}:
+        write_at_start()
     consumer = new_consumer()
     consumer.subscribe([SOURCE])
+    if "batches" in TRAITS:
+        copy_full_batches(consumer, producer)
 
+    must_announce = "announces" in TRAITS
     while True:
         if not (records := poll(consumer)):
             continue
+        if must_announce:
+            announce()
+            must_announce = False
+
         if "transactions" in TRAITS:
             copy_in_transaction(consumer, producer, records)
         elif "commits-first" in TRAITS:

@@ -188,12 +188,7 @@ impl Campaign<'_> {
             Err(undecided) => return Ok(Verdict::Undecided(undecided)),
         };
 
-        let mut new_topics = outcome.traffic.habits.written_topics.difference(&self.habits.written_topics);
-        if let Some(topic) = new_topics.find(|topic| !self.args.dead_letters.contains(topic))
-            && matches!(story.kind, Kind::Lost | Kind::CheckFailed)
-        {
-            let doubt =
-                format!("But the application has written to {topic}. If that counts, name it with --dead-letters.");
+        if let Some(doubt) = self.doubt_about(&story, &outcome.traffic.habits) {
             return Ok(Verdict::Undecided(Undecided(format!("{}\n{doubt}", story.summary))));
         }
 
@@ -206,6 +201,30 @@ impl Campaign<'_> {
             Err(Undecided(reason)) => reason,
         };
         Ok(Verdict::Undecided(Undecided(format!("{}\nBut it also fails without faults: {doubt}", story.summary))))
+    }
+
+    /// Why a violation may only be due to the topics that are compared.
+    fn doubt_about(&self, story: &Story, habits: &Habits) -> Option<String> {
+        match story.kind {
+            Kind::Lost | Kind::CheckFailed => {
+                let mut new_topics = habits.written_topics.difference(&self.habits.written_topics);
+                let topic = new_topics.find(|topic| !self.args.dead_letters.contains(topic))?;
+                Some(format!(
+                    "But the application has written to {topic}. If that counts, name it with --dead-letters."
+                ))
+            }
+            Kind::Duplicated if !story.is_traced && self.args.output.is_empty() => {
+                let topic = story.topic.as_ref()?;
+                let has_other_results = self.reference.as_ref()?.output.topics.len() > 1 || self.args.check.is_some();
+                has_other_results.then(|| {
+                    format!(
+                        "But no input record matches it, so {topic} may only record starts or assignments. Name the \
+                         topics of the results with --output."
+                    )
+                })
+            }
+            Kind::Duplicated | Kind::Reordered | Kind::WrongResult | Kind::Stuck => None,
+        }
     }
 
     /// Returns the exit code after a violation.

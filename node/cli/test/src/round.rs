@@ -3,6 +3,7 @@
 mod drain;
 mod faults;
 mod feeder;
+mod output;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -332,23 +333,5 @@ impl<'a> Round<'a> {
     fn story_of(&mut self, finding: Finding) -> Story {
         let written: Vec<_> = self.feeder.written().collect();
         Story::new(finding, &self.shared.traffic.borrow(), &written, &mut self.topics.decoder)
-    }
-
-    async fn as_reference(&mut self) -> Result<Reference> {
-        let output = self.output();
-        let mut tables = BTreeSet::new();
-        for topic in output.topics.keys() {
-            if self.plan.args.last_value.contains(topic) || self.admin.is_compacted(topic).await? {
-                tables.insert(topic.clone());
-            }
-        }
-
-        let traffic = self.shared.traffic.borrow();
-        let written = || traffic.habits.written_topics.iter().cloned();
-        let stages: Vec<_> = written().filter(|topic| traffic.groups.reads(topic)).collect();
-        let has_results =
-            |topic: &String| output.topics.contains_key(topic) || self.plan.args.dead_letters.contains(topic);
-        let targets = written().filter(|topic| has_results(topic) || stages.contains(topic)).collect();
-        Ok(Reference { output, tables, targets, stages })
     }
 }

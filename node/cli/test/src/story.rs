@@ -22,7 +22,9 @@ type Written<'a> = (&'a InputRecord, i64);
 pub struct Story {
     pub kind: Kind,
     pub summary: String,
-    /// Whether the output record in question has an input record that matches it.
+    /// The topic of the output record in question.
+    pub topic: Option<String>,
+    /// Whether that record has an input record that matches it.
     pub is_traced: bool,
     /// Introduces the input record that the lines are about.
     pub subject: Option<String>,
@@ -77,7 +79,16 @@ impl Story {
         lines.truncate(LINES_MAX);
 
         let remedy = narrator.remedy(finding.kind, &traffic.habits);
-        Self { kind: finding.kind, summary: finding.summary, is_traced: matching.is_some(), subject, lines, remedy }
+        let topic = finding.witness.map(|(topic, _)| topic);
+        Self {
+            kind: finding.kind,
+            summary: finding.summary,
+            topic,
+            is_traced: matching.is_some(),
+            subject,
+            lines,
+            remedy,
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use super::{Round, Script, TICK};
 use crate::args::Promise;
 use crate::history::{Actor, Event};
 use crate::instances::Instance;
-use crate::judge::{Demands, Finding, Kind, Output};
+use crate::judge::{Demands, Finding, Kind};
 use crate::schedule::Fault;
 use crate::traffic::Hazard;
 use crate::{Result, Undecided};
@@ -32,7 +32,7 @@ const TIMEOUTS_MAX: u32 = 5;
 
 /// How far the application has got.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-struct Standing {
+pub(super) struct Standing {
     /// The sum of the offsets that it has fetched and committed.
     consumed: i128,
     written: usize,
@@ -90,53 +90,24 @@ impl Round<'_> {
                 return self.judge_stall(quiet, standing).await;
             }
         }
-        Err(Undecided("The application does not stop writing. Name the topics of its results with --output.".into()))
+        Err(Undecided(self.why_not_finished()))
     }
 
-    pub(super) async fn note_startup_records(&mut self) -> Result<()> {
-        if self.has_written() {
-            self.standing().await?;
-            self.startup_records = self.output().topics.into_values().flatten().map(|record| record.text).collect();
-        }
-        Ok(())
-    }
-
-    pub(super) fn output(&self) -> Output {
-        let rejections = &self.shared.traffic.borrow().rejections;
-        let rejected =
-            self.feeder.written().filter(|(record, offset)| rejections.contains(&(record.partition.clone(), *offset)));
-        let mut output = Output::default();
-        output.dead_letters.extend(rejected.map(|(record, _)| record.value.clone()));
-        for (partition, offset) in rejections.iter().filter(|((topic, _), _)| !self.plan.args.is_input(topic)) {
-            let record = self.topics.partitions.get(partition).and_then(|log| log.records.get(offset));
-            output.dead_letters.extend(record.map(|record| record.text.clone()));
-        }
-
-        for ((topic, _), log) in &self.topics.partitions {
-            let records = log.records.values().filter(|record| !self.startup_records.contains(&record.text)).cloned();
-            if self.plan.args.dead_letters.contains(topic) {
-                output.dead_letters.extend(records.map(|record| record.text));
-            } else if self.is_compared(topic) {
-                output.topics.entry(topic.clone()).or_default().extend(records);
-            }
-        }
-        output.topics.retain(|_, records| !records.is_empty());
-        output
+    fn why_not_finished(&self) -> String {
+        let (inputs, others): (Vec<_>, Vec<_>) =
+            self.followed_topics().into_iter().partition(|topic| self.plan.args.is_input(topic));
+        let reason = if inputs.is_empty() {
+            format!("does not stop writing to {}. Name only the topics of its results with --output", others.join(", "))
+        } else {
+            format!("keeps writing its own input to {}, so it never finishes. Turn that off", inputs.join(", "))
+        };
+        format!("The application {reason}.{}", self.instances[0].log.excerpt())
     }
 
     fn grace(&self) -> Duration {
         let usual = if self.plan.reference.is_some() { GRACE } else { REFERENCE_GRACE };
         let longest = self.plan.args.timeout / 2;
         if self.plan.is_patient { longest } else { usual.min(longest) }
-    }
-
-    fn is_compared(&self, topic: &String) -> bool {
-        let args = self.plan.args;
-        if !args.output.is_empty() {
-            return args.output.contains(topic);
-        }
-        let is_internal = topic.ends_with("-changelog") || self.shared.traffic.borrow().groups.reads(topic);
-        !is_internal && !args.is_input(topic) && !args.check_only
     }
 
     fn forget_exits(&mut self) {
@@ -152,7 +123,7 @@ impl Round<'_> {
     }
 
     /// Retries while leaders and coordinators move.
-    async fn standing(&mut self) -> Result<Standing> {
+    pub(super) async fn standing(&mut self) -> Result<Standing> {
         let began = Instant::now();
         loop {
             match self.read_standing().await {
@@ -227,8 +198,10 @@ impl Round<'_> {
     }
 
     async fn judge(&self) -> Result<Option<Finding>> {
-        let compared =
-            self.plan.reference.map_or(Ok(None), |reference| reference.judge(&self.output(), self.demands()));
+        let compared = match self.plan.reference {
+            Some(reference) => reference.judge(&self.output(&reference.tables), self.demands()),
+            None => Ok(None),
+        };
         let Some(script) = self.plan.args.check.as_ref().filter(|_| !matches!(compared, Ok(Some(_)))) else {
             return compared;
         };
@@ -241,8 +214,8 @@ impl Round<'_> {
         Ok(Some(Finding { kind: Kind::CheckFailed, summary, witness: None }))
     }
 
-    /// Lets the application write what it has buffered. A check may need it running, so `before` describes that better.
-    async fn judge_after_shutdown(&mut self, before: Result<Option<Finding>>) -> Result<Option<Finding>> {
+    /// Lets the application write what it has buffered.
+    async fn shut_down(&mut self) -> Result<()> {
         self.shared.note(Actor::Test, Event::Note("stops the application with SIGTERM".to_owned()));
         for process in self.instances.iter().flat_map(|instance| &instance.process) {
             process.terminate();
@@ -256,6 +229,13 @@ impl Round<'_> {
         while !self.standing().await?.is_stable && began.elapsed() < GRACE {
             tokio::time::sleep(TICK).await;
         }
+        Ok(())
+    }
+
+    /// A check may need the application running, so `before` describes its failure better.
+    async fn judge_after_shutdown(&mut self, before: Result<Option<Finding>>) -> Result<Option<Finding>> {
+        self.shut_down().await?;
+
         let has_failed_check =
             |verdict: &Result<_>| matches!(verdict, Ok(Some(Finding { kind: Kind::CheckFailed, .. })));
         let after = self.judge().await;
@@ -296,19 +276,28 @@ impl Round<'_> {
         } else {
             "some records are not committed"
         };
-        let mut summary = match self.crashing(EXITS_MAX) {
+        let summary = match self.crashing(EXITS_MAX) {
             Some(Instance { number, exits, log, .. }) => {
                 format!("Instance {number} has ended {exits} times without any progress.{}", log.excerpt())
             }
             None => format!("There was no progress for {} s (--timeout), and {state}.", quiet.as_secs()),
         };
 
-        let mut witness = None;
-        if let Some(finding) = self.judge().await? {
-            summary = format!("{summary}\n{}", finding.summary);
-            witness = finding.witness;
+        let Some(finding) = self.judge().await? else {
+            return Ok(Some(Finding { kind: Kind::Stuck, summary, witness: None }));
+        };
+        let summary = format!("{summary}\n{}", finding.summary);
+
+        // After a fault, the end of the input may no longer fill a batch.
+        if self.has_fetched_input() && self.crashing(EXITS_MAX).is_none() {
+            self.shut_down().await?;
+            if !matches!(self.judge().await, Ok(Some(Finding { kind, .. })) if kind == finding.kind) {
+                let doubt =
+                    "But more results came at the shutdown. If they wait for a full batch, flush on a timer too.";
+                return Err(Undecided(format!("{summary}\n{doubt}")));
+            }
         }
-        Ok(Some(Finding { kind: Kind::Stuck, summary, witness }))
+        Ok(Some(Finding { kind: Kind::Stuck, summary, witness: finding.witness }))
     }
 }
 
