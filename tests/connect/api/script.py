@@ -24,6 +24,11 @@ class Response(NamedTuple):
     content: dict
 
 
+def without_tombstones(body):
+    """Java lists the partitions before it reads its offsets topic to the end, so a deleted one may still be there."""
+    return body | {"offsets": [entry for entry in body["offsets"] if entry["offset"] is not None]}
+
+
 class Script:
     def __init__(self, broker, worker):
         self.broker, self.worker = broker, worker
@@ -256,10 +261,10 @@ class Script:
         self.send("second stop", "PUT /connectors/source/stop")
         self.wait("source", "STOPPED", [])
         self.alter("deletion of a source offset", "source", FILE, None)
-        self.send("deleted source offsets", f"GET {path}")
+        self.send("deleted source offsets", f"GET {path}", select=without_tombstones)
         self.alter("new source offset", "source", FILE, {"position": 4})
         self.send("reset of a source", f"DELETE {path}")
-        self.send("reset source offsets", f"GET {path}")
+        self.send("reset source offsets", f"GET {path}", select=without_tombstones)
         self.send("change of offsets without the field offset", f"PATCH {path}", {"offsets": [{"partition": FILE}]})
 
     def sink_offsets(self):
