@@ -83,6 +83,18 @@ impl Instance {
         failure.map_or(Ok(()), |output| Err(Undecided(format!("The command of --signal failed.{output}"))))
     }
 
+    /// Kills it. Fails if a process survives, which then had none of the faults that are signals.
+    pub fn end(&self) -> Result<()> {
+        if self.process.as_ref().is_none_or(|process| process.end()) {
+            return Ok(());
+        }
+        Err(Undecided(format!(
+            "A process of instance {} is still running, because signals do not reach it, as behind su or sudo. End it \
+             yourself. Run the test as the application's user, or use --signal.",
+            self.number
+        )))
+    }
+
     /// Returns true once after its process has ended, and kills that one's children.
     pub fn reap(&mut self) -> bool {
         let Some(status) = self.process.as_ref().and_then(|process| process.status()) else { return false };

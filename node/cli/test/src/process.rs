@@ -23,6 +23,8 @@ const EXCERPT_LINE_CHARACTERS: usize = 300;
 const RELAY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the last output of a process that has ended is awaited.
 const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a killed process may take to end on a busy machine.
+const END_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Dropping it kills the processes.
 pub struct Process {
@@ -82,6 +84,13 @@ impl Process {
     pub fn finish(&self) {
         self.kill();
         block_until(LAST_OUTPUT_TIMEOUT, || self.has_closed_output());
+    }
+
+    /// Kills what is left. Returns false if some process that no signal reaches still has the output open.
+    pub fn end(&self) -> bool {
+        self.kill();
+        block_until(END_TIMEOUT, || self.has_closed_output());
+        self.has_closed_output()
     }
 
     pub fn terminate(&self) {

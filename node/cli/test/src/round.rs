@@ -116,7 +116,9 @@ pub async fn run(plan: Plan<'_>, dir: &Path, logs: &mut Vec<(Actor, Log)>) -> Ou
         let mut round = Round::new(plan, dir, Rc::clone(&shared)).await?;
         logs.extend((1..).map(Actor::Broker).zip(round.cluster.logs.clone()));
         logs.extend(round.instances.iter().map(|instance| (Actor::Instance(instance.number), instance.log.clone())));
-        round.run().await
+        let ending = round.run().await;
+        round.instances.iter().try_for_each(Instance::end)?;
+        ending
     };
 
     // The proxies end with this set of tasks.
