@@ -61,6 +61,7 @@ pub enum Hazard {
     ReadsAborted,
     NeverRejoins,
     NoSuccessor,
+    NeverKilled,
 }
 
 impl Traffic {
@@ -228,6 +229,10 @@ impl Hazard {
             Self::NoSuccessor => {
                 "No instance has taken over from a paused one within --timeout, so there was no zombie. The instances \
                  may not be in one group."
+            }
+            Self::NeverKilled => {
+                "The application neither commits offsets nor produces, so no fault kills an instance. A pass says nothing \
+                 about crashes."
             }
             Self::UncommittedEnd => {
                 "The application does not commit the end of its input, so each round has to wait until it is quiet. If \

@@ -117,8 +117,14 @@ impl Round<'_> {
     }
 
     fn maybe_warn_of_uncommitted(&self, standing: Standing) {
-        if !standing.is_committed && self.plan.reference.is_none() {
-            self.shared.traffic.borrow_mut().note_hazard(Hazard::UncommittedEnd);
+        if standing.is_committed || self.plan.reference.is_some() {
+            return;
+        }
+
+        let mut traffic = self.shared.traffic.borrow_mut();
+        traffic.note_hazard(Hazard::UncommittedEnd);
+        if !traffic.habits.commits && traffic.habits.written_topics.is_empty() {
+            traffic.note_hazard(Hazard::NeverKilled);
         }
     }
 
