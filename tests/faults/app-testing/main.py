@@ -58,6 +58,8 @@ VERDICTS = {
                    "has not come back", "FileExistsError"),
     "check_of_first_instance": (f"--check 'test -e {{dir}}/{{port}}' --env LOCK={{dir}}/{{port}} --faults lose-response "
                                 f"{RELAY} locks", PASSED),
+    "compacted_output": (f"--output copies --faults terminate {RELAY} compacts", PASSED, "by each key's last value"),
+    "id_of_a_table": (f"--id who --faults terminate {RELAY} compacts", UNDECIDED, "only the keys of copies"),
     "unchecked_output": (f"--output copy --check true {RELAY}", UNDECIDED, "Not compared: copies"),
     "unchecked_promise": (f"--expect idempotent --faults terminate {RELAY}", UNDECIDED, "lose-response"),
     "unchecked_fault": (f"--instances 1 --faults zombie,terminate {RELAY}", UNDECIDED, "zombie was skipped"),

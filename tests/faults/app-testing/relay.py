@@ -8,6 +8,7 @@ import time
 from pathlib import Path
 
 from confluent_kafka import Consumer, Producer, ShareConsumer
+from confluent_kafka.admin import AdminClient, NewTopic
 
 TRAITS = set(sys.argv[1:])
 SOURCE = os.environ.get("FROM", "orders")
@@ -82,6 +83,13 @@ def write_at_start():
     writer.flush()
 
 
+def create_compacted_target():
+    admin = AdminClient(BROKERS)
+    created = admin.create_topics([NewTopic(TARGET, config={"cleanup.policy": "compact"})])
+    # It may exist already.
+    created[TARGET].exception()
+
+
 def announce():
     writer = Producer(BROKERS)
     writer.produce("events", "working")
@@ -108,6 +116,9 @@ def copy_full_batches(consumer, producer):
 def main():
     if "locks" in TRAITS:
         Path(os.environ["LOCK"]).touch(exist_ok=False)
+    if "compacts" in TRAITS:
+        create_compacted_target()
+
     if "transactions" in TRAITS:
         producer = Producer(BROKERS | {"transactional.id": NAME})
         producer.init_transactions()

@@ -43,7 +43,7 @@ pub struct Args {
     #[arg(long, value_name = "PATH", value_parser = FieldPath::parse, help_heading = "Verdict")]
     pub(crate) id: Option<FieldPath>,
     /// Compare output records without this field, such as created_at or lines.*.id; repeatable.
-    #[arg(long, value_name = "PATH", value_parser = FieldPath::parse, conflicts_with = "id", help_heading = "Verdict")]
+    #[arg(long, value_name = "PATH", value_parser = FieldPath::parse, help_heading = "Verdict")]
     pub(crate) ignore: Vec<FieldPath>,
     /// Compare only each key's last value in this topic, as in a compacted one; repeatable.
     #[arg(long, value_name = "TOPIC", help_heading = "Verdict")]

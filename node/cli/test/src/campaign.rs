@@ -96,9 +96,16 @@ impl Campaign<'_> {
                 None => self.try_faults(&name, &applicable).await?,
             };
 
-            let violated = if let Verdict::Violated(story) = &verdict { Some(story.kind) } else { None };
+            let violated =
+                if let Verdict::Violated(story) = &verdict { Some((story.kind, story.topic.clone())) } else { None };
             self.add_case(&name, began, verdict)?;
-            if let Some(kind) = violated {
+            if let Some((kind, topic)) = violated {
+                // An application that finds the topic does not ask for its compaction.
+                if let Some(topic) =
+                    topic.filter(|topic| self.args.output.contains(topic) && !self.args.last_value.contains(topic))
+                {
+                    say(&format!("If {topic} is compacted in production, add --last-value {topic}."));
+                }
                 return self.follow_up(applicable, kind).await;
             }
         }
@@ -127,6 +134,13 @@ impl Campaign<'_> {
         for topic in topics.keys().chain(&self.args.output).collect::<BTreeSet<_>>() {
             let manner = if reference.tables.contains(topic) { ", compared by each key's last value" } else { "" };
             say(&format!("Output: {} in {topic}{manner}", count(topics.get(topic).map_or(0, Vec::len))));
+        }
+        if let Some(topic) = reference.tables.first().filter(|_| self.args.id.is_some()) {
+            let advice = "To compare the rest of each value, use --ignore instead.";
+            if topics[topic].iter().all(|record| record.is_tombstone || record.key.as_ref() == Some(&record.text)) {
+                return Err(Undecided(format!("With --id, only the keys of {topic} would be compared. {advice}")));
+            }
+            say(&format!("Warning: Only the field of --id is compared in {topic}. {advice}"));
         }
         if let Some(topic) = reference.topic_with_equal_records() {
             say(&format!("Warning: {topic} has equal records, so a duplicate can hide a loss. Use distinct input."));

@@ -30,6 +30,7 @@ pub struct OutputRecord {
     pub key: Option<String>,
     /// What identifies it.
     pub text: String,
+    pub is_tombstone: bool,
 }
 
 /// The output without faults.
@@ -104,8 +105,9 @@ impl Reference {
 
     pub fn judge(&self, actual: &Output, demands: Demands) -> Result<Option<Finding>> {
         let mut differences = self.differences(actual);
-        let letters = actual.distinct_letters().difference(&self.output.distinct_letters()).count();
-        let excused = if letters > 0 { self.excuse(&mut differences, &actual.dead_letters, letters) } else { 0 };
+        let letters: Vec<_> = actual.distinct_letters().difference(&self.output.distinct_letters()).copied().collect();
+        let excused_ids = self.excuse(&mut differences, &letters);
+        let has_unexplained_letter = distinct_ids(letters.iter().copied(), &excused_ids).len() < letters.len();
         let unknown = differences.iter().find_map(|(topic, found)| Some((*topic, *found.unknown.first()?)));
 
         if let Some((topic, found)) = differences.iter().find(|(_, found)| !found.missing.is_empty()) {
@@ -115,15 +117,16 @@ impl Reference {
                 Some((other, record)) => {
                     Err(Undecided(format!("{summary} But {} is new in {other}.\n{ADVICE}", shown(record))))
                 }
-                None if letters > excused => {
-                    Err(Undecided(format!("{summary} There are new dead letters, but none that clearly has its id.")))
+                None if has_unexplained_letter || !words(&first.text).is_disjoint(&excused_ids) => {
+                    let doubt = "A new dead letter may stand for it. Use --id, with a field that the letters have too.";
+                    Err(Undecided(format!("{summary} {doubt}")))
                 }
                 None => Ok(Some(Finding::new(Kind::Lost, summary, topic, first))),
             };
         }
 
         for (topic, found) in &differences {
-            if let Some(finding) = self.judge_surplus(topic, found, demands.once, letters)? {
+            if let Some(finding) = self.judge_surplus(topic, found, demands.once, letters.len())? {
                 return Ok(Some(finding));
             }
         }
@@ -141,7 +144,7 @@ impl Reference {
                 shown(record)
             )));
         }
-        if demands.once && letters > excused {
+        if demands.once && has_unexplained_letter {
             return Err(Undecided(format!("A new dead letter may repeat another one, or a result.\n{ADVICE}")));
         }
         Ok(None)
@@ -155,16 +158,15 @@ impl Reference {
         self.streams().find(|(_, records)| has_equal(records)).map(|(topic, _)| topic)
     }
 
-    /// Removes the missing records for which there is a dead letter, and counts them. Such a letter has a word, as an id
-    /// is, that only missing records have.
-    fn excuse(
-        &self,
-        differences: &mut BTreeMap<&str, Difference<'_>>,
-        letters: &[String],
-        new_letters: usize,
-    ) -> usize {
+    /// Removes the missing records for which there is a new dead letter, and returns their ids. An id is a word of such a
+    /// letter that only missing records of a topic have.
+    fn excuse(&self, differences: &mut BTreeMap<&str, Difference<'_>>, letters: &[&str]) -> BTreeSet<String> {
+        let mut excused_ids = BTreeSet::new();
+        if letters.is_empty() {
+            return excused_ids;
+        }
+
         let usual: BTreeSet<_> = self.output.dead_letters.iter().flat_map(|letter| words(letter)).collect();
-        let mut excused = 0;
         for (topic, found) in differences {
             let missing: BTreeSet<_> = found.missing.iter().map(|record| &record.text).collect();
             let present = self.output.records(topic).iter().filter(|record| !missing.contains(&record.text));
@@ -172,13 +174,15 @@ impl Reference {
 
             let mut ids: BTreeSet<_> = letters.iter().flat_map(|letter| words(letter)).collect();
             ids.retain(|word| !usual.contains(word) && !common.contains(word));
-            let has_letter = |record: &OutputRecord| !words(&record.text).is_disjoint(&ids);
-            // Otherwise some word is no id.
-            if found.missing.iter().filter(|record| has_letter(record)).count() <= new_letters {
-                excused += found.missing.extract_if(.., |record| has_letter(record)).count();
+
+            // One input may have several results. With more inputs than letters, some word is no id.
+            let inputs = distinct_ids(missing.iter().map(|text| text.as_str()), &ids);
+            if inputs.len() <= letters.len() {
+                found.missing.retain(|record| words(&record.text).is_disjoint(&ids));
+                excused_ids.extend(inputs.into_iter().flatten());
             }
         }
-        excused
+        excused_ids
     }
 
     fn judge_surplus(
@@ -195,6 +199,9 @@ impl Reference {
 
         if let Some([expected, last]) = found.changed.first() {
             let summary = format!("A key of {topic} ends with {} instead of {}.", shown(last), shown(expected));
+            if found.changed.iter().all(|[expected, last]| differs_by_instance(&expected.text, &last.text)) {
+                return Err(Undecided(format!("{summary} If that field names the instance, use --ignore.")));
+            }
             if once && letters == 0 {
                 return Ok(Some(Finding::new(Kind::WrongResult, summary, topic, last)));
             }
@@ -217,6 +224,12 @@ impl Reference {
                 Some(new) => Err(Undecided(format!("{summary} But {} is new.\n{ADVICE}", excerpt(new)))),
                 None => Ok(Some(Finding { kind: Kind::Lost, summary, witness: None })),
             };
+        }
+
+        let copies = actual.dead_letters.iter().filter(|letter| usual.contains(letter.as_str())).count();
+        if copies < self.output.dead_letters.len() {
+            let doubt = "There are fewer equal dead letters than without faults. Use input that makes them distinct.";
+            return Err(Undecided(doubt.to_owned()));
         }
 
         let has_repeats = actual.dead_letters.len() - found.len() > self.output.dead_letters.len() - usual.len();
@@ -295,15 +308,17 @@ impl<'a> Difference<'a> {
         };
         let mut actual = last_of_keys(actual);
 
+        // A deleted key is the same as one that was never written.
         let mut difference = Self::default();
         for (key, expected) in last_of_keys(expected) {
             match actual.remove(key) {
+                None if expected.is_tombstone => {}
                 None => difference.missing.push(expected),
                 Some(last) if last.text != expected.text => difference.changed.push([expected, last]),
                 Some(_) => {}
             }
         }
-        Self { unknown: actual.into_values().collect(), ..difference }
+        Self { unknown: actual.into_values().filter(|last| !last.is_tombstone).collect(), ..difference }
     }
 
     /// Shows one way in which two runs differ, if they do.
@@ -376,6 +391,19 @@ fn sequences(records: &[OutputRecord]) -> BTreeMap<&str, Vec<&OutputRecord>> {
     by_key
 }
 
+/// The combinations of ids that some texts have.
+fn distinct_ids<'a>(texts: impl Iterator<Item = &'a str>, ids: &BTreeSet<String>) -> BTreeSet<BTreeSet<String>> {
+    texts.map(|text| &words(text) & ids).filter(|own| !own.is_empty()).collect()
+}
+
+/// Whether two texts differ only in single digits at the ends of JSON strings, as `"worker-1"` and `"worker-2"` do.
+fn differs_by_instance(first: &str, second: &str) -> bool {
+    let [first, second] = [first, second].map(str::as_bytes);
+    let is_instance = |text: &[u8], at: usize| matches!(text.get(at.saturating_sub(1)..at + 2), Some([before, b'1'..=b'8', b'"']) if !before.is_ascii_digit());
+    let is_alike = |at: usize| first[at] == second[at] || is_instance(first, at) && is_instance(second, at);
+    first.len() == second.len() && (0..first.len()).all(is_alike)
+}
+
 /// The words of a record, by which it is related to others.
 pub fn words(text: &str) -> BTreeSet<String> {
     text.split(|character: char| !character.is_alphanumeric() && character != '-').map(str::to_lowercase).collect()
@@ -397,9 +425,14 @@ pub fn count(records: usize) -> String {
 mod tests {
     use super::*;
 
-    /// Each word is a record whose key is its first letter. `!` begins a dead letter.
+    /// Each word is a record whose key is its first letter, and a tombstone if that is all. `!` begins a dead letter.
     fn output(words: &str) -> Output {
-        let record = |word: &str| OutputRecord { partition: 0, key: Some(word[..1].to_owned()), text: word.to_owned() };
+        let record = |word: &str| OutputRecord {
+            partition: 0,
+            key: Some(word[..1].to_owned()),
+            text: word.to_owned(),
+            is_tombstone: word.len() == 1,
+        };
         let records = words.split(' ').filter(|word| !word.starts_with('!')).map(record).collect();
         let dead_letters = words.split(' ').filter_map(|word| word.strip_prefix('!')).map(str::to_owned).collect();
         Output { topics: [("out".to_owned(), records)].into(), dead_letters }
@@ -415,6 +448,12 @@ mod tests {
             targets: Vec::new(),
             stages: Vec::new(),
         }
+    }
+
+    fn verdict(reference: &Reference, actual: &Output, flags: &str) -> &'static str {
+        let demands = Demands { once: flags.contains("once"), order: flags.contains("order") };
+        let judged = reference.judge(actual, demands);
+        judged.map_or("undecided", |finding| finding.map_or("passed", |found| found.kind.name()))
     }
 
     #[test]
@@ -449,12 +488,45 @@ mod tests {
             ("a3 a2 b1", "table once", "wrong result"),
             ("a4 b1", "table", "undecided"),
             ("a3", "table", "lost"),
+            ("a3 b1 c", "table once", "passed"),
         ] {
-            let demands = Demands { once: flags.contains("once"), order: flags.contains("order") };
-            let judged = reference(flags).judge(&output(actual), demands);
-            let verdict = judged.map_or("undecided", |finding| finding.map_or("passed", |found| found.kind.name()));
-            assert_eq!(verdict, expected, "{actual} with {flags}");
+            assert_eq!(verdict(&reference(flags), &output(actual), flags), expected, "{actual} with {flags}");
         }
+    }
+
+    #[test]
+    fn a_table_is_judged_by_its_contents() {
+        for (usual, actual, expected) in [
+            ("a1 b", "a1", "passed"),
+            ("a1 b", "a1 b1", "wrong result"),
+            (r#"a:7,"w-1""#, r#"a:7,"w-2""#, "undecided"),
+            (r#"a:1,"w-1""#, r#"a:2,"w-2""#, "wrong result"),
+            (r#"a:"11""#, r#"a:"12""#, "wrong result"),
+        ] {
+            let reference = Reference { output: output(usual), ..reference("table") };
+            assert_eq!(verdict(&reference, &output(actual), "once"), expected, "{actual} instead of {usual}");
+        }
+    }
+
+    #[test]
+    fn a_dead_letter_stands_for_all_results_of_its_input() {
+        let with_lines = |invoices, lines| {
+            let mut both = output(invoices);
+            both.topics.insert("lines".to_owned(), output(lines).topics["out"].clone());
+            both
+        };
+        let reference = Reference { output: with_lines("a1 a2 a3", "x,a1 y,a1 x,a2 y,a2 x,a3"), ..reference("") };
+        for (lines, expected) in
+            [("x,a1 y,a1 x,a3", "passed"), ("x,a1 y,a1 x,a2 x,a3", "undecided"), ("x,a1 y,a1", "lost")]
+        {
+            assert_eq!(verdict(&reference, &with_lines("a1 a3 !a2", lines), "once"), expected, "{lines}");
+        }
+    }
+
+    #[test]
+    fn a_missing_copy_of_equal_dead_letters_is_no_pass() {
+        let reference = Reference { output: output("a1 !x !x"), ..reference("") };
+        assert_eq!(verdict(&reference, &output("a1 !x"), ""), "undecided");
     }
 
     #[test]

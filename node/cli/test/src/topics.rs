@@ -159,7 +159,7 @@ impl RecordDecoder<'_> {
             (None, Some(key)) => format!("{text} (key {key})"),
             (None, None) => text,
         };
-        OutputRecord { partition: *index, key, text }
+        OutputRecord { partition: *index, key, text, is_tombstone: record.value.is_none() }
     }
 
     /// A schema's id may differ between rounds, so such payloads are compared as JSON.

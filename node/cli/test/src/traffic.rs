@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use highwater_client_machine::admin::topics::names_by_id;
+use highwater_wire::create_topics::CreatableTopic;
 use highwater_wire::records::Batches;
 use highwater_wire::{AnyRequest, AnyResponse, FetchResponse, Isolation, Records, ShareFetchResponse, Uuid};
 
@@ -41,6 +42,8 @@ pub struct Habits {
     pub libraries: BTreeSet<String>,
     pub hazards: BTreeSet<Hazard>,
     pub written_topics: BTreeSet<String>,
+    /// The topics that it creates with compaction, unless `--output` has created them before.
+    pub compacted_topics: BTreeSet<String>,
     pub commits: bool,
     pub joins: bool,
     pub shares: bool,
@@ -73,6 +76,10 @@ impl Traffic {
                 self.note_library(&hello.client_software_name, &hello.client_software_version);
             }
             AnyRequest::SaslHandshake(_) => self.note_hazard(Hazard::NotPlaintext),
+            AnyRequest::CreateTopics(create) => {
+                let compacted = create.topics.iter().filter(|topic| asks_for_compaction(topic));
+                self.habits.compacted_topics.extend(compacted.map(|topic| topic.name.clone()));
+            }
             AnyRequest::InitProducerId(init) => self.note_producer(instance, init.transactional_id.clone()),
             AnyRequest::OffsetFetch(fetch) => {
                 let topics = fetch.topics.iter().flatten().map(|topic| topic.name.clone());
@@ -240,4 +247,9 @@ impl Hazard {
             }
         }
     }
+}
+
+fn asks_for_compaction(topic: &CreatableTopic) -> bool {
+    let mut policies = topic.configs.iter().filter(|config| config.name == "cleanup.policy");
+    policies.any(|policy| policy.value.as_ref().is_some_and(|value| value.contains("compact")))
 }

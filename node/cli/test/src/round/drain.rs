@@ -97,7 +97,10 @@ impl Round<'_> {
         let (inputs, others): (Vec<_>, Vec<_>) =
             self.followed_topics().into_iter().partition(|topic| self.plan.args.is_input(topic));
         let reason = if inputs.is_empty() {
-            format!("does not stop writing to {}. Name only the topics of its results with --output", others.join(", "))
+            format!(
+                "does not stop writing to {}. Name only its results with --output, or use --check-only",
+                others.join(", ")
+            )
         } else {
             format!("keeps writing its own input to {}, so it never finishes. Turn that off", inputs.join(", "))
         };

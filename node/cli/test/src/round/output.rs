@@ -25,6 +25,10 @@ impl Round<'_> {
 
     /// `tables` are the topics of which only each key's last value counts.
     pub(super) fn output(&self, tables: &BTreeSet<String>) -> Output {
+        if self.plan.args.check_only {
+            return Output::default();
+        }
+
         let mut output = Output { dead_letters: self.rejected_records(), ..Output::default() };
         for ((topic, _), log) in &self.topics.partitions {
             let records = self.results_in(log, tables.contains(topic));
@@ -49,7 +53,11 @@ impl Round<'_> {
     pub(super) async fn as_reference(&mut self) -> Result<Reference> {
         let mut tables = BTreeSet::new();
         for topic in self.output(&BTreeSet::new()).topics.into_keys() {
-            if self.plan.args.last_value.contains(&topic) || self.admin.is_compacted(&topic).await? {
+            let is_meant_as_table = self.shared.traffic.borrow().habits.compacted_topics.contains(&topic);
+            if is_meant_as_table
+                || self.plan.args.last_value.contains(&topic)
+                || self.admin.is_compacted(&topic).await?
+            {
                 tables.insert(topic);
             }
         }
