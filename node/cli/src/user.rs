@@ -49,7 +49,7 @@ pub enum Command {
         #[command(flatten)]
         client: ClientOptions,
     },
-    /// Delete a user's credentials. Open connections, ACLs and delegation tokens are not affected.
+    /// Delete a user's credentials, which closes its connections and expires its delegation tokens. Its ACLs stay.
     Delete {
         /// The user name.
         name: String,
