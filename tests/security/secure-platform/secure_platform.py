@@ -159,18 +159,26 @@ def the_shell_runs_nothing_unless_it_can_look_for_a_server(platform):
     assert "large" in platform.admin(f"{shell} --bootstrap {platform.first.address}:9092 -e 'SHOW TOPICS'")
 
 
-def the_shell_of_a_deleted_user_fails_with_the_reason(platform):
+def a_shell_that_loses_its_credentials_fails_with_the_reason(platform):
     platform.admin("user create dave --client-file dave.properties")
     platform.admin("acl create --principal dave --operation Read --topic large")
     shell = "highwater sql --config dave.properties -e"
     wait_for("the ACL", lambda: "Owner: User:admin" in platform.first.run(f"{shell} 'DESCRIBE large'").stdout,
              PATIENCE_S, POLL_S)
 
-    push = f"timeout 60 {shell} 'SELECT item FROM large EMIT CHANGES'"
-    ended = platform.first.run(f"{push} | (read -r head; highwater user delete dave; cat)")
-    assert "no longer accepts the credentials" in ended.stderr, ended
+    def end_of_query(client_file, change):
+        """What the shell says if `change` follows the first row of a push query."""
+        query = "SET 'auto.offset.reset' = 'earliest'; SELECT item FROM large EMIT CHANGES"
+        push = f'timeout 60 highwater sql --config {client_file} --output json -e "{query}"'
+        return platform.first.run(f"{push} | (grep -m 1 ITEM; highwater {change}; cat)").stderr
 
+    # A new password leaves the query's connections open, so the server notices it first.
+    reason = end_of_query("dave.properties", "user create dave --replace --client-file new.properties")
+    assert "no longer accepts the credentials" in reason, reason
     platform.first.fails(f"{shell} 'TERMINATE ALL'", "check the credentials")
+
+    reason = end_of_query("new.properties", "user delete dave")
+    assert "the credentials for SCRAM-SHA-512 are not valid" in reason, reason
 
 
 def a_service_has_no_more_than_it_needs(platform):
@@ -377,7 +385,7 @@ CHECKS = [
     every_console_reaches_both_services_and_nothing_is_open,
     a_client_file_holds_any_password_and_replaces_no_file,
     the_shell_runs_nothing_unless_it_can_look_for_a_server,
-    the_shell_of_a_deleted_user_fails_with_the_reason,
+    a_shell_that_loses_its_credentials_fails_with_the_reason,
     a_service_has_no_more_than_it_needs,
     no_connector_gets_the_workers_password,
     a_token_admits_one_service_as_invited,
