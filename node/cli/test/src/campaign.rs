@@ -37,7 +37,10 @@ struct Campaign<'a> {
 pub async fn run(args: &Args) -> Result<u8> {
     let (origin, rounds) = rounds_of(args)?;
     let report = Report::create(&args.report, format!("highwater test {origin}"))?;
-    let input = input::read(args).inspect_err(|Undecided(reason)| drop(report.write_junit(Some(reason))))?;
+    let input = match input::read(args) {
+        Ok(input) => input,
+        Err(undecided) => return report.write_junit(Some(&undecided.0)).and(Err(undecided)),
+    };
     report.write_schedule(&rounds)?;
     say(&format!("Testing with {} of input and {origin}.", count(input.len())));
 
@@ -96,16 +99,10 @@ impl Campaign<'_> {
                 None => self.try_faults(&name, &applicable).await?,
             };
 
-            let violated =
-                if let Verdict::Violated(story) = &verdict { Some((story.kind, story.topic.clone())) } else { None };
+            let violated = if let Verdict::Violated(story) = &verdict { Some(story.kind) } else { None };
             self.add_case(&name, began, verdict)?;
-            if let Some((kind, topic)) = violated {
-                // An application that finds the topic does not ask for its compaction.
-                if let Some(topic) =
-                    topic.filter(|topic| self.args.output.contains(topic) && !self.args.last_value.contains(topic))
-                {
-                    say(&format!("If {topic} is compacted in production, add --last-value {topic}."));
-                }
+            if let Some(kind) = violated {
+                self.maybe_suggest_last_value();
                 return self.follow_up(applicable, kind).await;
             }
         }
@@ -238,6 +235,15 @@ impl Campaign<'_> {
                 })
             }
             Kind::Duplicated | Kind::Reordered | Kind::WrongResult | Kind::Stuck => None,
+        }
+    }
+
+    /// An application that finds the topic which `--output` has created may not ask for its compaction.
+    fn maybe_suggest_last_value(&self) {
+        let Some(Case { verdict: Verdict::Violated(story), .. }) = self.report.cases.last() else { return };
+        let Some(topic) = story.topic.as_ref().filter(|topic| self.args.output.contains(topic)) else { return };
+        if self.reference.as_ref().is_some_and(|reference| !reference.tables.contains(topic)) {
+            say(&format!("If {topic} is compacted in production, add --last-value {topic}."));
         }
     }
 

@@ -3,8 +3,11 @@
 //! A missing record counts as lost only if nothing else can stand for it. Where records differ instead, the output may
 //! just depend on the instance or the time, so the result is undecided.
 
+mod letters;
+
 use std::collections::{BTreeMap, BTreeSet};
 
+use self::letters::distinct_ids;
 use crate::{Result, Undecided};
 
 /// Of a record in a message.
@@ -93,19 +96,13 @@ impl Reference {
             }
         }
 
-        let letters = [&self.output, second].map(Output::distinct_letters);
-        if let Some(letter) = letters[0].symmetric_difference(&letters[1]).next() {
-            return Err(Undecided(format!(
-                "Two runs without faults differ in their dead letters. Only one has {}.\n{ADVICE}",
-                excerpt(letter)
-            )));
-        }
+        self.confirm_letters(second)?;
         if order { self.confirm_order(second) } else { Ok(()) }
     }
 
     pub fn judge(&self, actual: &Output, demands: Demands) -> Result<Option<Finding>> {
         let mut differences = self.differences(actual);
-        let letters: Vec<_> = actual.distinct_letters().difference(&self.output.distinct_letters()).copied().collect();
+        let letters = self.new_letters(actual);
         let excused_ids = self.excuse(&mut differences, &letters);
         let has_unexplained_letter = distinct_ids(letters.iter().copied(), &excused_ids).len() < letters.len();
         let unknown = differences.iter().find_map(|(topic, found)| Some((*topic, *found.unknown.first()?)));
@@ -158,33 +155,6 @@ impl Reference {
         self.streams().find(|(_, records)| has_equal(records)).map(|(topic, _)| topic)
     }
 
-    /// Removes the missing records for which there is a new dead letter, and returns their ids. An id is a word of such a
-    /// letter that only missing records of a topic have.
-    fn excuse(&self, differences: &mut BTreeMap<&str, Difference<'_>>, letters: &[&str]) -> BTreeSet<String> {
-        let mut excused_ids = BTreeSet::new();
-        if letters.is_empty() {
-            return excused_ids;
-        }
-
-        let usual: BTreeSet<_> = self.output.dead_letters.iter().flat_map(|letter| words(letter)).collect();
-        for (topic, found) in differences {
-            let missing: BTreeSet<_> = found.missing.iter().map(|record| &record.text).collect();
-            let present = self.output.records(topic).iter().filter(|record| !missing.contains(&record.text));
-            let common: BTreeSet<_> = present.flat_map(|record| words(&record.text)).collect();
-
-            let mut ids: BTreeSet<_> = letters.iter().flat_map(|letter| words(letter)).collect();
-            ids.retain(|word| !usual.contains(word) && !common.contains(word));
-
-            // One input may have several results. With more inputs than letters, some word is no id.
-            let inputs = distinct_ids(missing.iter().map(|text| text.as_str()), &ids);
-            if inputs.len() <= letters.len() {
-                found.missing.retain(|record| words(&record.text).is_disjoint(&ids));
-                excused_ids.extend(inputs.into_iter().flatten());
-            }
-        }
-        excused_ids
-    }
-
     fn judge_surplus(
         &self,
         topic: &str,
@@ -213,28 +183,6 @@ impl Reference {
             Some(record) => Err(Undecided(format!("{} is new in {topic}.\n{ADVICE}", shown(record)))),
             None => Ok(None),
         }
-    }
-
-    /// Judges the dead letters that the application also writes without faults.
-    fn judge_usual_letters(&self, actual: &Output, once: bool) -> Result<Option<Finding>> {
-        let [usual, found] = [&self.output, actual].map(Output::distinct_letters);
-        if let Some(missing) = usual.difference(&found).next() {
-            let summary = format!("The dead letters lack {}.", excerpt(missing));
-            return match found.difference(&usual).next() {
-                Some(new) => Err(Undecided(format!("{summary} But {} is new.\n{ADVICE}", excerpt(new)))),
-                None => Ok(Some(Finding { kind: Kind::Lost, summary, witness: None })),
-            };
-        }
-
-        let copies = actual.dead_letters.iter().filter(|letter| usual.contains(letter.as_str())).count();
-        if copies < self.output.dead_letters.len() {
-            let doubt = "There are fewer equal dead letters than without faults. Use input that makes them distinct.";
-            return Err(Undecided(doubt.to_owned()));
-        }
-
-        let has_repeats = actual.dead_letters.len() - found.len() > self.output.dead_letters.len() - usual.len();
-        let summary = "Some dead letters are repeated.".to_owned();
-        Ok((once && has_repeats).then_some(Finding { kind: Kind::Duplicated, summary, witness: None }))
     }
 
     fn confirm_order(&self, second: &Output) -> Result<()> {
@@ -281,10 +229,6 @@ impl Reference {
 impl Output {
     fn records(&self, topic: &str) -> &[OutputRecord] {
         self.topics.get(topic).map_or(&[], Vec::as_slice)
-    }
-
-    fn distinct_letters(&self) -> BTreeSet<&str> {
-        self.dead_letters.iter().map(String::as_str).collect()
     }
 }
 
@@ -391,15 +335,13 @@ fn sequences(records: &[OutputRecord]) -> BTreeMap<&str, Vec<&OutputRecord>> {
     by_key
 }
 
-/// The combinations of ids that some texts have.
-fn distinct_ids<'a>(texts: impl Iterator<Item = &'a str>, ids: &BTreeSet<String>) -> BTreeSet<BTreeSet<String>> {
-    texts.map(|text| &words(text) & ids).filter(|own| !own.is_empty()).collect()
-}
-
 /// Whether two texts differ only in single digits at the ends of JSON strings, as `"worker-1"` and `"worker-2"` do.
 fn differs_by_instance(first: &str, second: &str) -> bool {
     let [first, second] = [first, second].map(str::as_bytes);
-    let is_instance = |text: &[u8], at: usize| matches!(text.get(at.saturating_sub(1)..at + 2), Some([before, b'1'..=b'8', b'"']) if !before.is_ascii_digit());
+    let is_instance = |text: &[u8], at: usize| match text.get(at.saturating_sub(1)..at + 2) {
+        Some([before, digit, b'"']) => digit.is_ascii_digit() && !before.is_ascii_digit(),
+        _ => false,
+    };
     let is_alike = |at: usize| first[at] == second[at] || is_instance(first, at) && is_instance(second, at);
     first.len() == second.len() && (0..first.len()).all(is_alike)
 }
