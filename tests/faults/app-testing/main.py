@@ -56,8 +56,8 @@ VERDICTS = {
                      UNDECIDED, "No instance has taken over", "zombie was skipped"),
     "stale_lock": (f"--timeout 20 --env LOCK={{dir}}/{{instance}} --faults kill-before-commit {RELAY} locks", UNDECIDED,
                    "has not come back", "FileExistsError"),
-    "check_of_first_instance": (f"--check 'test -e {{dir}}/{{port}}' --env LOCK={{dir}}/{{port}} --faults lose-response "
-                                f"{RELAY} locks", PASSED),
+    "check_of_first_instance": (f"--check 'test -e {{dir}}/{{port}}' --env LOCK={{dir}}/{{port}} "
+                                f"--faults lose-response {RELAY} locks", PASSED),
     "compacted_output": (f"--output copies --faults terminate {RELAY} compacts", PASSED, "by each key's last value"),
     "id_of_a_table": (f"--id who --faults terminate {RELAY} compacts", UNDECIDED, "only the keys of copies"),
     "unchecked_output": (f"--output copy --check true {RELAY}", UNDECIDED, "Not compared: copies"),
