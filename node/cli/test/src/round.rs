@@ -273,11 +273,8 @@ impl<'a> Round<'a> {
             self.instances[index].check_relay()?;
             if self.instances[index].reap() {
                 self.evict(index + 1).await;
-                let transactional_ids = self.shared.traffic.borrow_mut().handle_exit(index + 1);
-                for id in transactional_ids {
-                    // If that fails, the transaction's own timeout applies.
-                    let _ = self.admin.fence(id).await;
-                }
+                self.shared.traffic.borrow_mut().handle_exit(index + 1);
+                self.fence(index + 1).await;
             }
             self.instances[index].maybe_start(self.plan.args)?;
         }
@@ -303,6 +300,14 @@ impl<'a> Round<'a> {
         for member in members {
             // If that fails, the member's own session timeout applies.
             let _ = self.admin.evict(member).await;
+        }
+    }
+
+    async fn fence(&mut self, instance: usize) {
+        let transactional_ids = self.shared.traffic.borrow_mut().take_transactional_ids(instance);
+        for id in transactional_ids {
+            // If that fails, the transaction's own timeout applies.
+            let _ = self.admin.fence(id).await;
         }
     }
 

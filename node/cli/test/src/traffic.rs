@@ -134,10 +134,14 @@ impl Traffic {
         ends
     }
 
-    /// Forgets an instance's process. Returns the transactional ids that no other instance has taken over.
-    pub fn handle_exit(&mut self, instance: usize) -> Vec<String> {
+    /// Forgets an instance's process.
+    pub fn handle_exit(&mut self, instance: usize) {
         self.requested.remove(&instance);
         self.groups.handle_exit(instance);
+    }
+
+    /// Returns an instance's transactional ids that no other has taken over.
+    pub fn take_transactional_ids(&mut self, instance: usize) -> Vec<String> {
         self.transactional_ids.extract_if(.., |_, owner| *owner == instance).map(|(id, _)| id).collect()
     }
 

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::{Round, TICK};
 use crate::cluster::{BROKERS, FIRST_BROKER};
-use crate::history::{Actor, Entry, Event};
+use crate::history::{Actor, Entry, Event, Fate, Write};
 use crate::injector::Injector;
 use crate::instances::Instance;
 use crate::judge::Reference;
@@ -171,7 +171,17 @@ impl Round<'_> {
             |round: &Self| round.shared.traffic.borrow().history.entries[paused_at..].iter().any(is_takeover);
         // The others learn of the rebalance only with their next heartbeat.
         let timeout = self.recovery_wait().max(self.plan.args.timeout);
-        let has_successor = self.wait_until("waiting for a successor", timeout, is_replaced).await?;
+        let is_replaced_or_blocked = |round: &Self| is_replaced(round) || round.has_pending_offsets(victim);
+        self.wait_until("waiting for a successor", timeout, is_replaced_or_blocked).await?;
+
+        // A successor cannot read its position until that transaction has timed out, which takes a minute by default.
+        if !is_replaced(self) && self.has_pending_offsets(victim) {
+            self.note_fault(Actor::Instance(victim), "has its transaction aborted, as after a timeout");
+            self.fence(victim).await;
+            self.wait_until("waiting for a successor", timeout, is_replaced).await?;
+        }
+
+        let has_successor = is_replaced(self);
         if !has_successor {
             self.shared.traffic.borrow_mut().note_hazard(Hazard::NoSuccessor);
         }
@@ -183,6 +193,19 @@ impl Round<'_> {
         }
         self.pause("waiting for the zombie", OUTAGE).await?;
         Ok(has_successor)
+    }
+
+    /// Whether an instance has added offsets to a transaction that it has not ended.
+    fn has_pending_offsets(&self, instance: usize) -> bool {
+        let entries = &self.shared.traffic.borrow().history.entries;
+        for entry in entries.iter().rev().filter(|entry| entry.actor == Actor::Instance(instance)) {
+            match entry.event {
+                Event::Write(Write::CommitInTransaction(..), Fate::Done) => return true,
+                Event::Write(Write::EndTransaction { .. }, _) | Event::Lifecycle(_) => return false,
+                Event::Write(..) | Event::Fetch(..) | Event::Fault(_) | Event::Note(_) => {}
+            }
+        }
+        false
     }
 
     async fn end_session(&mut self, victim: usize) {
