@@ -104,9 +104,18 @@ fn outcome_of(change: &Change) -> Outcome {
 }
 
 fn claimed_user(reason: &AuthenticationFailure) -> Option<&str> {
-    let AuthenticationFailure::Unproven(_, failure) = reason else { return None };
-    match failure {
-        Failure::WrongPassword(user) | Failure::UnknownUser(user) | Failure::Impersonation(user) => Some(user),
-        Failure::Malformed | Failure::UnknownToken(_) | Failure::Bearer(_) => None,
+    match reason {
+        AuthenticationFailure::Unproven(_, failure) => match failure {
+            Failure::WrongPassword(user) | Failure::UnknownUser(user) | Failure::Impersonation(user) => Some(user),
+            Failure::Malformed | Failure::UnknownToken(_) | Failure::Bearer(_) => None,
+        },
+        AuthenticationFailure::Deleted(principal)
+        | AuthenticationFailure::OtherPrincipal(_, principal)
+        | AuthenticationFailure::NoNode(principal) => principal.name().map(AsRef::as_ref),
+        AuthenticationFailure::OutOfTurn(_)
+        | AuthenticationFailure::Unfinished
+        | AuthenticationFailure::Expired
+        | AuthenticationFailure::Mechanism(_)
+        | AuthenticationFailure::Unmapped(_) => None,
     }
 }

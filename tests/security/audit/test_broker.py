@@ -121,6 +121,14 @@ class OneBroker(unittest.TestCase):
         expected = [(f"User:{case[0]}", CALLER, *case[4:]) for case in cases if case[4:]]
         self.assertCountEqual(fields(records, "principal", "address", "interface", "resource", "outcome"), expected)
 
+    def test_the_closed_connection_of_a_deleted_user_has_its_name(self):
+        with Connection(self.broker, "eve") as eve:
+            self.broker.ask("user delete eve")
+            self.assertEqual(eve.reader.read(1), b"")
+
+        records = self.broker.records("--outcome unauthenticated")
+        self.assertEqual(fields(records, "principal", "detail"), [("User:eve", "User:eve was deleted")])
+
     def test_a_read_only_console_and_a_quota(self):
         self.restart({"http.console.read.only": "true"})
         self.assertEqual(self.broker.request("DELETE", "/console/api/user?name=root", user="eve")[0], 403)
