@@ -535,6 +535,7 @@ pub(crate) fn space_of(directory: &Path) -> io::Result<Space> {
 }
 
 /// How many writes of this process have failed because a disk quota was exceeded.
+#[cfg(not(madsim))]
 pub(crate) fn quota_errors() -> u64 {
     QUOTA_ERRORS.load(Ordering::Relaxed)
 }
