@@ -2,15 +2,13 @@
 //!
 //! Either way the whole broker ends at once, and is recovered when it starts again.
 
-mod heap;
-
 use std::alloc::{GlobalAlloc, Layout};
 
 use mimalloc::MiMalloc;
 
 use crate::exit::Exit;
 use crate::host::EXHAUSTION_REMEDY;
-use crate::services;
+use crate::{heap, services};
 
 /// The beginnings of the panics with which Tokio and the standard library report that a thread cannot be created.
 /// They offer no way to receive that as an error.

@@ -31,6 +31,8 @@ pub mod events;
 pub mod exposure;
 #[cfg(not(madsim))]
 pub mod fatal;
+#[cfg(not(madsim))]
+mod heap;
 pub mod host;
 pub mod limits;
 #[cfg(not(madsim))]

@@ -27,6 +27,7 @@ use crate::data_dir::{DataDir, DataDirError};
 use crate::disk::{self, DataDirectory};
 use crate::exit::Exit;
 use crate::exposure;
+use crate::heap;
 use crate::host;
 use crate::listeners;
 use crate::master_keys;
@@ -112,6 +113,7 @@ pub(crate) fn prepare(
         info!(log, "master key loaded"; "master_key" => %key.id());
     }
     let store = Store::open(&config)?;
+    store.spawn(heap::collect_runtime());
     let directory = DataDir::lock(Path::new(&config.log_dir))?;
     // For any other node, a missing folder may be a volume that is not mounted.
     if directory.owner().is_none() {

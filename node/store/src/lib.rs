@@ -136,6 +136,13 @@ impl Store {
             .map_err(|error| OpenError::invalid(REMOTE_URL, format_args!("cannot create the folder: {error}")))
     }
 
+    /// Runs a task on the store's thread until the store is dropped. Without a URL, it never runs.
+    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        if let Some(driver) = &self.0 {
+            driver.runtime.spawn(task);
+        }
+    }
+
     /// Starts one attempt. `complete` is called once, on any thread, and must not block.
     pub fn submit(&self, operation: Operation, timeout: Duration, complete: impl FnOnce(StoreResult) + Send + 'static) {
         let Some(driver) = &self.0 else {

@@ -10,6 +10,8 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::LocalSet;
 
+use crate::heap;
+
 /// Maximum threads for blocking jobs, per runtime.
 const BLOCKING_THREADS_MAX: usize = 4;
 
@@ -61,6 +63,7 @@ fn runtime(name: &str) -> io::Result<Runtime> {
         .thread_name(format!("{name}-jobs"))
         .build()?;
     runtime.spawn_blocking(|| ());
+    runtime.spawn(heap::collect_runtime());
     Ok(runtime)
 }
 
