@@ -28,7 +28,8 @@ def main():
                     traceback.print_exc()
                     failed.append(check.__name__)
                 it.delete_connectors()
-    assert checks and not failed, failed
+            # Inside, so that the servers show their logs.
+            assert checks and not failed, failed
 
 
 if __name__ == "__main__":
