@@ -73,6 +73,19 @@ def an_unconfirmed_write_is_neither_committed_nor_skipped(it):
     it.check_dead_letters("unconfirmed", [])
 
 
+def a_standalone_server_confirms_only_after_its_journal(it):
+    it.sink("journal", numbered([1]))
+    it.client.admin.command("configureFailPoint", "pauseJournalFlusherBeforeFlush", mode="alwaysOn")
+    try:
+        it.produce("journal", numbered([2]))
+        wait_for("a warning or a commit",
+                 lambda: "has not confirmed" in str(it.worker.status("journal")) or it.committed("journal") > 1)
+        assert it.committed("journal") == 1
+    finally:
+        it.client.admin.command("configureFailPoint", "pauseJournalFlusherBeforeFlush", mode="off")
+    it.wait_for_offset("journal", 2)
+
+
 def crashes_lose_nothing(it):
     it.put("crashes", ids("KafkaMetaData") | tolerant("crashes") | {
         "max.batch.size": 20, "rate.limiting.every.n": 1, "rate.limiting.timeout": 50})
@@ -82,7 +95,8 @@ def crashes_lose_nothing(it):
         victim.kill()
         victim.start()
         it.wait_for_offset("crashes", start + 1000)
-    assert sorted(found["n"] for found in it.shop.crashes.find()) == list(range(2000))
+    numbers = sorted(found["n"] for found in it.shop.crashes.find())
+    assert numbers == list(range(2000)), (len(numbers), sorted(set(range(2000)) - set(numbers)))
 
 
 def elect(member):
@@ -114,5 +128,5 @@ def failover_follows_only_allowed_members(it):
 
 
 CHECKS = [only_bad_records_are_skipped, a_document_over_the_limit_is_reported, credentials_are_checked_and_never_shown,
-          an_unconfirmed_write_is_neither_committed_nor_skipped, crashes_lose_nothing,
-          failover_follows_only_allowed_members]
+          an_unconfirmed_write_is_neither_committed_nor_skipped, a_standalone_server_confirms_only_after_its_journal,
+          crashes_lose_nothing, failover_follows_only_allowed_members]

@@ -46,8 +46,8 @@ impl Primary {
             let server = Server::new(member.clone(), deployment, context)?;
             match server.hello(deployment).await {
                 Ok(hello) if hello.get_bool("isWritablePrimary").unwrap_or(false) => {
-                    maybe_warn_of_rollback(&hello, deployment, context);
-                    let write_concern = (&deployment.write_concern).try_into().map_err(Error::config)?;
+                    let write_concern = choose_write_concern(&hello, deployment, context);
+                    let write_concern = (&write_concern).try_into().map_err(Error::config)?;
                     let timeout = deployment.command_timeout.unwrap_or(Duration::MAX);
                     return Ok(Self { server, write_concern, timeout, warnings: context.warnings.clone() });
                 }
@@ -181,12 +181,21 @@ fn add_members(hello: &Document, candidates: &mut Vec<Member>) -> Result<()> {
     Ok(())
 }
 
-fn maybe_warn_of_rollback(hello: &Document, deployment: &Deployment, context: &Context) {
+/// The write concern for this kind of server. It warns if a failover could undo confirmed writes.
+fn choose_write_concern(hello: &Document, deployment: &Deployment, context: &Context) -> Document {
+    let mut write_concern = deployment.write_concern.clone();
+    let is_majority = write_concern.get_str("w").ok() == Some("majority");
     let is_replicated = hello.contains_key("setName") || hello.get_str("msg").ok() == Some("isdbgrid");
-    if is_replicated && deployment.write_concern.get_str("w").ok() != Some("majority") {
+
+    if is_replicated && !is_majority {
         let message = "w is not majority, so a failover may lose written records. Remove w from connection.uri.";
         context.warnings.raise(WarningKind::WeakDelivery, "connection.uri", message);
     }
+    if !is_replicated && is_majority {
+        // For a majority, a standalone server of version 8.3 responds before it flushes its journal, despite `j`.
+        write_concern.insert("w", 1);
+    }
+    write_concern
 }
 
 fn first_id(response: &Document) -> Option<&Bson> {
