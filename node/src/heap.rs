@@ -34,7 +34,7 @@ pub(crate) fn maybe_collect(size: usize) {
 }
 
 /// Collects the heaps of the runtime's own thread and of its threads for blocking jobs. It never ends.
-pub(crate) async fn collect_runtime() {
+pub(crate) async fn keep_collecting() {
     loop {
         tokio::time::sleep(COLLECTION_INTERVAL).await;
         collect_next_threads().await;

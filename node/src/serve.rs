@@ -113,7 +113,8 @@ pub(crate) fn prepare(
         info!(log, "master key loaded"; "master_key" => %key.id());
     }
     let store = Store::open(&config)?;
-    store.spawn(heap::collect_runtime());
+    // The store creates its own runtime, so `host` has not started this there.
+    store.spawn(heap::keep_collecting());
     let directory = DataDir::lock(Path::new(&config.log_dir))?;
     // For any other node, a missing folder may be a volume that is not mounted.
     if directory.owner().is_none() {

@@ -28,7 +28,7 @@ def main():
                     traceback.print_exc()
                     failed.append(check.__name__)
                 it.delete_connectors()
-            # Inside, so that the servers show their logs.
+            # A server shows its log only if the failure leaves its `with` block.
             assert checks and not failed, failed
 
 

@@ -63,7 +63,7 @@ fn runtime(name: &str) -> io::Result<Runtime> {
         .thread_name(format!("{name}-jobs"))
         .build()?;
     runtime.spawn_blocking(|| ());
-    runtime.spawn(heap::collect_runtime());
+    runtime.spawn(heap::keep_collecting());
     Ok(runtime)
 }
 
