@@ -106,8 +106,8 @@ def configure_logging(work: Path) -> None:
     """Times are in UTC, like those of the servers' logs."""
     formatter = logging.Formatter("%(asctime)s %(message)s", "%H:%M:%S")
     formatter.converter = time.gmtime
-    handlers = {"root": logging.StreamHandler(sys.stdout), "clients": logging.FileHandler(work / "clients.log"),
-                "signals": logging.FileHandler(work / "signals.log")}
+    files = {name: logging.FileHandler(work / f"{name}.log") for name in ("clients", "signals", "resources")}
+    handlers = {"root": logging.StreamHandler(sys.stdout), **files}
     for name, handler in handlers.items():
         handler.setFormatter(formatter)
         logger = logging.getLogger(name)

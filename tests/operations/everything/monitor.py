@@ -9,7 +9,7 @@ from deployment import Deployment
 from judges import judge_flat, judge_signals, quarter_medians, stalls
 from loops import Flow, Loops
 from processes import PASSWORD, Node, Service, http_session
-from resources import RESOURCES
+from resources import NOISE, amounts, read
 from signals import concerns, find_signals
 
 INTERVAL_SECONDS = 5
@@ -20,6 +20,7 @@ class Monitor:
         self.deployment = deployment
         self.signals: list[tuple[float, str]] = []
         self.usage: dict[tuple[str, str], list[float]] = defaultdict(list)
+        self.latest_metrics: dict[str, str] = defaultdict(str)
         self.loops = Loops()
         deployment.stack.callback(self.loops.stop)
 
@@ -31,9 +32,11 @@ class Monitor:
         pids = {process.name: process.process.pid for process in self.deployment.processes}
 
         def sample() -> None:
-            for name, pid in pids.items():
-                for unit, (measure, _) in RESOURCES.items():
-                    self.usage[name, unit].append(measure(pid))
+            readings = {name: read(pid, self.latest_metrics[name]) for name, pid in pids.items()}
+            for name, reading in readings.items():
+                logging.getLogger("resources").info("%s: %s", name, reading)
+            for holder_and_unit, amount in amounts(readings).items():
+                self.usage[holder_and_unit].append(amount)
 
         self.loops.start(sample, INTERVAL_SECONDS)
 
@@ -43,8 +46,7 @@ class Monitor:
         for (name, unit), samples in self.usage.items():
             medians = " ".join(f"{median:.0f}" for median in quarter_medians(samples))
             logging.info("%s, %s by quarter: %s", name, unit, medians)
-            _, noise = RESOURCES[unit]
-            complaints += judge_flat(f"{name}, {unit}", samples, noise)
+            complaints += judge_flat(f"{name}, {unit}", samples, NOISE[unit])
         return complaints
 
     def judge_stalls(self, flow: Flow) -> list[str]:
@@ -77,6 +79,7 @@ class Monitor:
                 log.info("%s: no metrics: %s", process.name, error)
                 return
 
+            self.latest_metrics[process.name] = response.text
             (process.dir / "metrics").write_text(response.text)
             for series in find_signals(response.text):
                 log.info("%s: %s", process.name, series)

@@ -1,7 +1,49 @@
-"""The memory and the file descriptors of a process."""
+"""The memory and the file descriptors of the processes.
 
+A broker that takes over partitions or groups also takes over their clients and their cached records. That is no leak,
+so its own amounts leave both out. The connections are counted for all brokers together, and the cache has a limit.
+"""
+
+import re
+from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
+from typing import NamedTuple
+
+TIERED_CACHE_MIB = 4
+# How much each resource varies without a leak.
+NOISE = {"MiB": 8, "descriptors": 16, "connections": 16}
+
+
+class Reading(NamedTuple):
+    """What one process holds at one moment."""
+
+    anonymous_mib: float
+    descriptors: int
+    tiered_cache_mib: float
+    connections: float
+
+
+def read(pid: int, metrics: str) -> Reading:
+    tiered_cache_mib = gauge(metrics, "highwater_tiered_cache_bytes") / (1 << 20)
+    return Reading(anonymous_mib(pid), descriptor_count(pid), tiered_cache_mib, gauge(metrics, "highwater_connections"))
+
+
+def amounts(readings: Mapping[str, Reading]) -> dict[tuple[str, str], float]:
+    """The amounts that must stay flat, by their holder and unit."""
+    found = {}
+    for name, reading in readings.items():
+        found[name, "MiB"] = reading.anonymous_mib - min(reading.tiered_cache_mib, TIERED_CACHE_MIB)
+        found[name, "descriptors"] = reading.descriptors - reading.connections
+
+    found["all brokers", "connections"] = sum(reading.connections for reading in readings.values())
+    return found
+
+
+def gauge(metrics: str, name: str) -> float:
+    """0 for a process without that metric."""
+    sample = re.search(rf"^{name} (\S+)$", metrics, re.MULTILINE)
+    return float(sample[1]) if sample else 0
 
 
 def anonymous_mib(pid: int) -> float:
@@ -21,7 +63,3 @@ def descriptor_count(pid: int) -> int:
     of_replicas = {(path.parent, path.suffix) for path in targets
                    if path.match("partitions/*/*") and path.suffix in (".log", ".index")}
     return len(targets) - len(of_replicas)
-
-
-# How each resource is measured, and how much it varies without a leak as partitions and tasks move.
-RESOURCES = {"MiB": (anonymous_mib, 8), "descriptors": (descriptor_count, 16)}

@@ -5,8 +5,18 @@ import unittest
 from contextlib import ExitStack
 
 from judges import Delivery, Period, judge_deliveries, judge_exact, judge_flat, judge_prefix, judge_signals
-from resources import RESOURCES
+from resources import NOISE, Reading, amounts, read
 from signals import concerns, find_signals
+
+IDLE = Reading(anonymous_mib=26, descriptors=100, tiered_cache_mib=0, connections=20)
+BUSY = Reading(anonymous_mib=38, descriptors=150, tiered_cache_mib=4, connections=70)
+
+
+def growing(history: list[dict[str, Reading]]) -> set[tuple[str, str]]:
+    """The holders and units of the amounts that are not flat."""
+    samples = [amounts(readings) for readings in history]
+    return {(name, unit) for name, unit in samples[0]
+            if judge_flat(name, [sample[name, unit] for sample in samples], NOISE[unit])}
 
 
 class Results(unittest.TestCase):
@@ -41,13 +51,31 @@ class Resources(unittest.TestCase):
         self.assertTrue(judge_flat("MiB", samples, noise=8))
 
     def test_real_leaks_of_this_process_are_found(self) -> None:
-        for unit, (measure, noise) in RESOURCES.items():
-            samples = []
-            with ExitStack() as leaked:
-                for _ in range(80):
-                    leaked.enter_context(open("/dev/zero", "rb", buffering=1 << 20)).peek()
-                    samples.append(measure(os.getpid()))
-            self.assertTrue(judge_flat(unit, samples, noise), unit)
+        history = []
+        with ExitStack() as leaked:
+            for _ in range(80):
+                leaked.enter_context(open("/dev/zero", "rb", buffering=1 << 20)).peek()
+                history.append({"self": read(os.getpid(), metrics="")})
+        self.assertEqual(growing(history), {("self", "MiB"), ("self", "descriptors")})
+
+    def test_the_cache_and_the_connections_come_from_the_metrics(self) -> None:
+        metrics = ("# TYPE highwater_connections gauge\n"
+                   "highwater_connections 40\n"
+                   "highwater_tiered_cache_bytes 3145728\n")
+        reading = read(os.getpid(), metrics)
+        self.assertEqual((reading.tiered_cache_mib, reading.connections), (3, 40))
+
+    def test_clients_and_cached_records_may_move_to_another_broker(self) -> None:
+        self.assertEqual(growing(4 * [{"a": IDLE, "b": BUSY}] + 4 * [{"a": BUSY, "b": IDLE}]), set())
+
+    def test_moved_work_hides_no_leak(self) -> None:
+        leaks = {
+            ("a", "MiB"): BUSY._replace(anonymous_mib=44, tiered_cache_mib=18),
+            ("a", "descriptors"): BUSY._replace(descriptors=180),
+            ("all brokers", "connections"): BUSY._replace(descriptors=180, connections=100),
+        }
+        for leak, reading in leaks.items():
+            self.assertEqual(growing(4 * [{"a": IDLE, "b": BUSY}] + 4 * [{"a": reading, "b": IDLE}]), {leak})
 
     def test_too_few_samples_prove_nothing(self) -> None:
         self.assertTrue(judge_flat("MiB", [60, 60], noise=8))
