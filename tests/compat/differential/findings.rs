@@ -24,17 +24,25 @@ pub struct Findings {
     pub unexplained: usize,
     /// What was asked, and what Kafka answered.
     pub coverage: Coverage,
-    /// How often each unexplained difference occurred: API and version, and what differs where.
-    pub seen: BTreeMap<(ApiKey, Difference), usize>,
+    /// The kinds of unexplained differences: the API, and what differs where.
+    pub seen: BTreeMap<(ApiKey, Difference), Occurrences>,
+}
+
+/// How often one kind of difference has occurred, and where first.
+#[derive(Debug)]
+pub struct Occurrences {
+    count: usize,
+    first: String,
 }
 
 impl Findings {
     /// Takes note of an unexplained difference, and tells how many of its kind there are by now.
-    pub fn add_unexplained(&mut self, api: ApiKey, difference: &Difference) -> usize {
+    pub fn add_unexplained(&mut self, step: &Step, difference: &Difference, how: &str) -> usize {
         self.unexplained += 1;
-        let count = self.seen.entry((api, pattern(difference))).or_default();
-        *count += 1;
-        *count
+        let first = format!("{how}, step {}, {}", step.number, difference.path);
+        let seen = self.seen.entry((step.api(), pattern(difference))).or_insert(Occurrences { count: 0, first });
+        seen.count += 1;
+        seen.count
     }
 
     /// Prints everything.
@@ -43,8 +51,9 @@ impl Findings {
     /// What `out` fails with.
     pub fn report(&self, out: &mut impl io::Write, took: Duration) -> io::Result<()> {
         writeln!(out, "\ncoverage, as version:answers in which Kafka gave the code\n{}", self.coverage)?;
-        for ((api, Difference { path, kafka, highwater }), count) in &self.seen {
-            writeln!(out, "unexplained, {count} times: {api} | {path} | {kafka} | {highwater}")?;
+        for ((api, Difference { path, kafka, highwater }), Occurrences { count, first }) in &self.seen {
+            // CI shows only the end of a log, so this repeats where to look.
+            writeln!(out, "unexplained, {count} times: {api} | {path} | {kafka} | {highwater}\n  first at {first}")?;
         }
         let combinations = self.coverage.combinations();
         writeln!(

@@ -95,7 +95,7 @@ impl<B: Brokers, W: io::Write> Run<'_, B, W> {
                 self.findings.explained += 1;
                 continue;
             }
-            let is_new = self.findings.add_unexplained(step.api(), difference) == 1;
+            let is_new = self.findings.add_unexplained(step, difference, how) == 1;
             if !is_new || (self.shrink && self.findings.seen.len() > PRINTED_MAX) {
                 continue;
             }
