@@ -105,6 +105,32 @@ def elect(member):
     wait_for("a primary", lambda: admin.command("hello")["isWritablePrimary"])
 
 
+def a_standalone_server_that_joins_a_replica_set_needs_a_majority(it):
+    flags = ["--replSet", "rs", "--oplogSize", "50"]
+    with MongoDb() as server, MongoDb(*flags) as secondary:
+        it.sink("joined", numbered([1]), {"connection.uri": f"{server.uri}/?wtimeoutMS=1000"})
+
+        server.stop()
+        server.flags = flags
+        server.start()
+        members = [{"_id": 0, "host": f"127.0.0.1:{server.port}"},
+                   {"_id": 1, "host": f"127.0.0.1:{secondary.port}", "priority": 0}]
+        server.client().admin.command("replSetInitiate", {"_id": "rs", "members": members})
+        admin = secondary.client().admin
+        wait_for("the initial sync", lambda: admin.command("hello")["secondary"])
+        elect(server)
+
+        # A locked secondary replicates nothing.
+        admin.command("fsync", lock=True)
+        it.produce("joined", numbered([2]))
+        wait_for("a failure or a commit",
+                 lambda: "not confirmed as durable" in str(it.worker.status("joined")) or it.committed("joined") > 1)
+        assert it.committed("joined") == 1
+
+        admin.command("fsyncUnlock")
+        it.wait_for_offset("joined", 2)
+
+
 def failover_follows_only_allowed_members(it):
     flags = ["--replSet", "rs", "--oplogSize", "50"]
     with MongoDb(*flags) as seed, MongoDb(*flags) as allowed, MongoDb(*flags) as denied:
@@ -129,4 +155,5 @@ def failover_follows_only_allowed_members(it):
 
 CHECKS = [only_bad_records_are_skipped, a_document_over_the_limit_is_reported, credentials_are_checked_and_never_shown,
           an_unconfirmed_write_is_neither_committed_nor_skipped, a_standalone_server_confirms_only_after_its_journal,
-          crashes_lose_nothing, failover_follows_only_allowed_members]
+          crashes_lose_nothing, a_standalone_server_that_joins_a_replica_set_needs_a_majority,
+          failover_follows_only_allowed_members]

@@ -26,6 +26,7 @@ const FIND_TIMEOUT: Duration = Duration::from_secs(30);
 /// A connection to a standalone server, the primary of a replica set, or a `mongos`.
 pub(crate) struct Primary {
     server: Server,
+    is_replicated: bool,
     write_concern: RawDocumentBuf,
     timeout: Duration,
     warnings: Warnings,
@@ -46,10 +47,12 @@ impl Primary {
             let server = Server::new(member.clone(), deployment, context)?;
             match server.hello(deployment).await {
                 Ok(hello) if hello.get_bool("isWritablePrimary").unwrap_or(false) => {
-                    let write_concern = choose_write_concern(&hello, deployment, context);
+                    let is_replicated = hello.contains_key("setName") || hello.get_str("msg").ok() == Some("isdbgrid");
+                    let write_concern = choose_write_concern(is_replicated, deployment, context);
                     let write_concern = (&write_concern).try_into().map_err(Error::config)?;
                     let timeout = deployment.command_timeout.unwrap_or(Duration::MAX);
-                    return Ok(Self { server, write_concern, timeout, warnings: context.warnings.clone() });
+                    let warnings = context.warnings.clone();
+                    return Ok(Self { server, is_replicated, write_concern, timeout, warnings });
                 }
                 Ok(_) if deployment.is_direct => {}
                 Ok(hello) => failures.extend(add_members(&hello, &mut candidates).err()),
@@ -84,6 +87,12 @@ impl Primary {
         let response = self.server.run(&namespace.database, command, self.timeout).await?;
         if statements[0].is_write_once && response.get_i32("nModified").is_ok_and(|count| count > 0) {
             self.warn_of_reused_ids(namespace);
+        }
+
+        // The driver reconnects to a restarted server by itself. Only replicated servers report an operation time.
+        if !self.is_replicated && response.contains_key("operationTime") {
+            return Err(Error::unavailable("the standalone server has become part of a replica set")
+                .with_remedy("Let the task restart. It then repeats the write, and waits for a majority."));
         }
         response::read(&response, statements.len())
     }
@@ -182,10 +191,9 @@ fn add_members(hello: &Document, candidates: &mut Vec<Member>) -> Result<()> {
 }
 
 /// The write concern for this kind of server. It warns if a failover could undo confirmed writes.
-fn choose_write_concern(hello: &Document, deployment: &Deployment, context: &Context) -> Document {
+fn choose_write_concern(is_replicated: bool, deployment: &Deployment, context: &Context) -> Document {
     let mut write_concern = deployment.write_concern.clone();
     let is_majority = write_concern.get_str("w").ok() == Some("majority");
-    let is_replicated = hello.contains_key("setName") || hello.get_str("msg").ok() == Some("isdbgrid");
 
     if is_replicated && !is_majority {
         let message = "w is not majority, so a failover may lose written records. Remove w from connection.uri.";
