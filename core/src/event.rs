@@ -401,6 +401,8 @@ pub enum AccessEvent {
         listener: String,
         /// The client's address.
         peer: IpAddr,
+        /// The principal of the connection's SASL session, which is anonymous before the first authentication.
+        principal: Principal,
         /// The cause, which the client does not receive.
         reason: AuthenticationFailure,
     },

@@ -39,8 +39,9 @@ pub fn record(journal: &SharedJournal, shard: ShardId, event: &AccessEvent) {
             denials.count = (*count).into();
             record(denials);
         }
-        AccessEvent::AuthenticationFailed { listener, peer, reason } => {
-            let failure = Record::unauthenticated(Interface::Kafka, claimed_user(reason), *peer, reason.to_string());
+        AccessEvent::AuthenticationFailed { listener, peer, principal, reason } => {
+            let user = claimed_user(reason).or(principal.name().map(AsRef::as_ref));
+            let failure = Record::unauthenticated(Interface::Kafka, user, *peer, reason.to_string());
             record(failure.on("Listener", listener));
         }
         AccessEvent::Reported { principal, peer, records } => accept_report(journal, principal, *peer, records),

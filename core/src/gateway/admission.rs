@@ -253,15 +253,20 @@ impl Gateway {
 
     /// Closes a connection after its pending responses, and reports the reason.
     pub(super) fn close(&mut self, id: ConnectionId, reason: CloseReason, out: &mut Outbox) {
-        let connection = self.connections.get_mut(&id).expect(CONNECTION_EXISTS);
         out.events.push(match reason.clone() {
-            CloseReason::Login(reason) => {
-                let listener = self.config.listeners[connection.listener].name.clone();
-                Event::Access(AccessEvent::AuthenticationFailed { listener, peer: connection.peer, reason })
-            }
+            CloseReason::Login(reason) => self.authentication_failed(&self.connections[&id], reason),
             reason => Event::ConnectionClosed { connection: id, reason },
         });
-        connection.close(reason, out);
+        self.connections.get_mut(&id).expect(CONNECTION_EXISTS).close(reason, out);
+    }
+
+    pub(super) fn authentication_failed(&self, connection: &Connection, reason: AuthenticationFailure) -> Event {
+        Event::Access(AccessEvent::AuthenticationFailed {
+            listener: self.config.listeners[connection.listener].name.clone(),
+            peer: connection.peer,
+            principal: self.authenticator.identity(connection.id).principal,
+            reason,
+        })
     }
 }
 

@@ -463,11 +463,10 @@ impl Gateway {
             let connection = self.connections.remove(&id);
             self.bytes_in_progress -= connection.as_ref().map_or(0, |connection| connection.bytes_in_progress());
             self.backpressure.close(id);
-            if let Some((reason, connection)) = self.authenticator.close(id).zip(connection) {
-                let listener = self.config.listeners[connection.listener].name.clone();
-                let peer = connection.peer;
-                out.events.push(Event::Access(AccessEvent::AuthenticationFailed { listener, peer, reason }));
+            if let Some((reason, connection)) = self.authenticator.unacknowledged_failure(id).zip(connection) {
+                out.events.push(self.authentication_failed(&connection, reason));
             }
+            self.authenticator.close(id);
             self.throttle.close(id);
             self.deferred.take(id);
             self.validation.close(id);

@@ -129,6 +129,17 @@ class OneBroker(unittest.TestCase):
         records = self.broker.records("--outcome unauthenticated")
         self.assertEqual(fields(records, "principal", "detail"), [("User:eve", "User:eve was deleted")])
 
+    def test_a_failed_reauthentication_has_the_name_of_the_session(self):
+        with Connection(self.broker, "eve") as eve:
+            eve.call(17, 1, string("SCRAM-SHA-256"))
+        with Connection(self.broker, "eve") as eve:
+            eve.call(17, 1, string("PLAIN"))
+            eve.describe("orders")
+
+        records = self.broker.records("--outcome unauthenticated")
+        self.assertEqual({record["principal"] for record in records}, {"User:eve"})
+        self.assertEqual(sum(record["count"] for record in records), 2)
+
     def test_a_read_only_console_and_a_quota(self):
         self.restart({"http.console.read.only": "true"})
         self.assertEqual(self.broker.request("DELETE", "/console/api/user?name=root", user="eve")[0], 403)

@@ -71,7 +71,7 @@ pub(in crate::gateway) struct AuthenticationCall {
 
 enum Phase {
     Checking(Ticket),
-    /// The failure is reported only at this time, which limits the rate of password guesses.
+    /// The client learns of the failure only at this time, which slows down its retries.
     Delaying(Instant, AuthenticationFailure),
     /// A challenge that reports a failure is delayed until this time, like the failure itself.
     DelayingChallenge(Instant, Vec<u8>),
@@ -148,10 +148,22 @@ impl AuthenticationCall {
         outcome
     }
 
-    /// Drops the queued credential check of a client that has disconnected.
+    /// The client has disconnected. Drops its queued credential check, or reports its delayed failure.
     pub fn cancel(&self, context: &mut Context<'_>) {
-        if let Phase::Checking(ticket) = self.phase {
-            context.authenticator.checks.remove(&ticket);
+        match &self.phase {
+            Phase::Checking(ticket) => drop(context.authenticator.checks.remove(ticket)),
+            // The delay alone tells the client that its guess was wrong, so leaving early must not hide the guess.
+            Phase::Delaying(_, failure) => {
+                let event = AccessEvent::AuthenticationFailed {
+                    listener: context.listener_name().to_owned(),
+                    peer: context.caller.peer,
+                    principal: context.caller.principal().clone(),
+                    reason: failure.clone(),
+                };
+                context.out.events.push(Event::Access(event));
+            }
+            // The session has the failure of a delayed challenge, and has reported it.
+            Phase::DelayingChallenge(..) | Phase::Ended(_) => {}
         }
     }
 }

@@ -150,10 +150,15 @@ impl Authenticator {
         self.deadlines.set(id, now + LOGIN_WAIT_MAX);
     }
 
-    /// Removes the session of a closed connection. Returns its failure if the client left without acknowledging it.
-    pub(super) fn close(&mut self, id: ConnectionId) -> Option<AuthenticationFailure> {
+    /// Removes the session of a closed connection.
+    pub(super) fn close(&mut self, id: ConnectionId) {
         self.deadlines.clear(id);
-        let Stage::Exchanging(method, exchange) = self.sessions.remove(&id)?.stage else { return None };
+        self.sessions.remove(&id);
+    }
+
+    /// The failure that a challenge reports, until the client acknowledges it.
+    pub(super) fn unacknowledged_failure(&self, id: ConnectionId) -> Option<AuthenticationFailure> {
+        let Stage::Exchanging(method, exchange) = &self.sessions.get(&id)?.stage else { return None };
         Some(AuthenticationFailure::Unproven(method.mechanism, exchange.failure()?))
     }
 

@@ -94,6 +94,22 @@ fn a_failure_is_told_late_and_only_the_operator_hears_why() {
 }
 
 #[test]
+fn a_wrong_password_is_logged_once_even_if_the_client_leaves_during_the_delay() {
+    let mut world = unauthenticated(&[]);
+    for mechanism in [SCRAM, Mechanism::Plain] {
+        world.events.clear();
+        assert!(world.log_in(&login(mechanism, "alice", "guess")).is_none());
+        world.connect(1, None);
+        world.advance(Duration::from_secs(1));
+
+        let [AccessEvent::AuthenticationFailed { reason, .. }] = &world.access_events()[..] else {
+            panic!("{mechanism}: not one failure")
+        };
+        assert!(reason.to_string().contains("the password of \"alice\" is wrong"), "{reason}");
+    }
+}
+
+#[test]
 fn a_rejected_token_is_reported_late_and_logged_once_even_if_the_client_leaves() {
     #[derive(Debug)]
     struct NoKey;
