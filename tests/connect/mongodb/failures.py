@@ -73,17 +73,33 @@ def an_unconfirmed_write_is_neither_committed_nor_skipped(it):
     it.check_dead_letters("unconfirmed", [])
 
 
+def check_second_record_waits_for_journal(it, name, admin):
+    admin.command("configureFailPoint", "pauseJournalFlusherBeforeFlush", mode="alwaysOn")
+    try:
+        it.produce(name, numbered([2]))
+        wait_for("a warning or a commit",
+                 lambda: "has not confirmed" in str(it.worker.status(name)) or it.committed(name) > 1)
+        assert it.committed(name) == 1
+    finally:
+        admin.command("configureFailPoint", "pauseJournalFlusherBeforeFlush", mode="off")
+    it.wait_for_offset(name, 2)
+
+
 def a_standalone_server_confirms_only_after_its_journal(it):
     it.sink("journal", numbered([1]))
-    it.client.admin.command("configureFailPoint", "pauseJournalFlusherBeforeFlush", mode="alwaysOn")
-    try:
-        it.produce("journal", numbered([2]))
-        wait_for("a warning or a commit",
-                 lambda: "has not confirmed" in str(it.worker.status("journal")) or it.committed("journal") > 1)
-        assert it.committed("journal") == 1
-    finally:
-        it.client.admin.command("configureFailPoint", "pauseJournalFlusherBeforeFlush", mode="off")
-    it.wait_for_offset("journal", 2)
+    check_second_record_waits_for_journal(it, "journal", it.client.admin)
+
+
+def a_member_that_becomes_standalone_confirms_only_after_its_journal(it):
+    with MongoDb("--replSet", "rs", "--oplogSize", "50") as server:
+        server.client().admin.command("replSetInitiate")
+        elect(server)
+        it.sink("left", numbered([1]), {"connection.uri": server.uri})
+
+        server.stop()
+        server.flags = ["--setParameter", "enableTestCommands=1"]
+        server.start()
+        check_second_record_waits_for_journal(it, "left", server.client().admin)
 
 
 def crashes_lose_nothing(it):
@@ -155,5 +171,5 @@ def failover_follows_only_allowed_members(it):
 
 CHECKS = [only_bad_records_are_skipped, a_document_over_the_limit_is_reported, credentials_are_checked_and_never_shown,
           an_unconfirmed_write_is_neither_committed_nor_skipped, a_standalone_server_confirms_only_after_its_journal,
-          crashes_lose_nothing, a_standalone_server_that_joins_a_replica_set_needs_a_majority,
-          failover_follows_only_allowed_members]
+          a_member_that_becomes_standalone_confirms_only_after_its_journal, crashes_lose_nothing,
+          a_standalone_server_that_joins_a_replica_set_needs_a_majority, failover_follows_only_allowed_members]

@@ -47,7 +47,7 @@ impl Primary {
             let server = Server::new(member.clone(), deployment, context)?;
             match server.hello(deployment).await {
                 Ok(hello) if hello.get_bool("isWritablePrimary").unwrap_or(false) => {
-                    let is_replicated = hello.contains_key("setName") || hello.get_str("msg").ok() == Some("isdbgrid");
+                    let is_replicated = is_replicated(&hello);
                     let write_concern = choose_write_concern(is_replicated, deployment, context);
                     let write_concern = (&write_concern).try_into().map_err(Error::config)?;
                     let timeout = deployment.command_timeout.unwrap_or(Duration::MAX);
@@ -88,13 +88,22 @@ impl Primary {
         if statements[0].is_write_once && response.get_i32("nModified").is_ok_and(|count| count > 0) {
             self.warn_of_reused_ids(namespace);
         }
-
-        // The driver reconnects to a restarted server by itself. Only replicated servers report an operation time.
-        if !self.is_replicated && response.contains_key("operationTime") {
-            return Err(Error::unavailable("the standalone server has become part of a replica set")
-                .with_remedy("Let the task restart. It then repeats the write, and waits for a majority."));
-        }
+        self.check_server_kind().await?;
         response::read(&response, statements.len())
+    }
+
+    /// The write concern depends on the kind of server, and the driver reconnects by itself to one that was converted.
+    async fn check_server_kind(&self) -> Result<()> {
+        if !self.server.tunnel.take_new_connection() {
+            return Ok(());
+        }
+
+        let hello = self.server.run("admin", rawdoc! { "hello": 1 }, self.timeout).await?;
+        if is_replicated(&hello) != self.is_replicated {
+            return Err(Error::unavailable("the server has joined or left a replica set")
+                .with_remedy("Let the task restart. It then repeats the write with the right write concern."));
+        }
+        Ok(())
     }
 
     fn warn_of_reused_ids(&self, namespace: &Namespace) {
@@ -188,6 +197,10 @@ fn add_members(hello: &Document, candidates: &mut Vec<Member>) -> Result<()> {
         }
     }
     Ok(())
+}
+
+fn is_replicated(hello: &Document) -> bool {
+    hello.contains_key("setName") || hello.get_str("msg").ok() == Some("isdbgrid")
 }
 
 /// The write concern for this kind of server. It warns if a failover could undo confirmed writes.

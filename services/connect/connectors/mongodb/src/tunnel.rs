@@ -7,6 +7,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use highwater_connect_api::{Access, Error, Result};
 use highwater_connect_net::{Stream, Tls, connect};
@@ -40,19 +41,26 @@ struct Route {
     access: Arc<Access>,
     tls: Option<Tls>,
     failure: watch::Sender<Option<Error>>,
+    has_new_connection: AtomicBool,
 }
 
 impl Tunnel {
     pub(crate) fn open(member: Member, access: Arc<Access>, tls: Option<Tls>) -> Result<Self> {
         let name = format!("\0highwater-mongodb-{}", Uuid::new());
         let socket = UnixListener::bind(&name).map_err(local_error)?;
-        let route = Arc::new(Route { member, access, tls, failure: watch::Sender::new(None) });
+        let failure = watch::Sender::new(None);
+        let route = Arc::new(Route { member, access, tls, failure, has_new_connection: AtomicBool::new(false) });
         let listener = tokio::spawn(Arc::clone(&route).serve(socket));
         Ok(Self { name, route, listener })
     }
 
     pub(crate) fn member(&self) -> &Member {
         &self.route.member
+    }
+
+    /// Whether a connection to the server has been opened since the last call.
+    pub(crate) fn take_new_connection(&self) -> bool {
+        self.route.has_new_connection.swap(false, Ordering::SeqCst)
     }
 
     /// Waits until a connection cannot be opened, and returns why. The driver sees only a closed socket.
@@ -103,8 +111,9 @@ impl Route {
 
     async fn forward(self: Arc<Self>, mut driver: UnixStream) {
         match self.connect().await {
-            // The driver reports a broken connection itself, if it was in use.
             Ok(mut server) => {
+                self.has_new_connection.store(true, Ordering::SeqCst);
+                // The driver reports a broken connection itself, if it was in use.
                 _ = copy_bidirectional_with_sizes(&mut driver, &mut server, BUFFER_BYTES, BUFFER_BYTES).await
             }
             Err(error) => self.report(error),
