@@ -59,6 +59,17 @@ enum LoginError {
     Stopping,
 }
 
+impl LoginError {
+    /// Clients give up at a wrong password, but try again or elsewhere after the other codes.
+    fn sqlstate(&self) -> &'static str {
+        match self {
+            Self::Rejected(Rejection::Unauthenticated(_)) | Self::Expired => sqlstate::INVALID_PASSWORD,
+            Self::Rejected(Rejection::Throttled(_)) => sqlstate::TOO_MANY_CONNECTIONS,
+            Self::Rejected(Rejection::Unavailable(_)) | Self::Stopping => sqlstate::CANNOT_CONNECT_NOW,
+        }
+    }
+}
+
 /// The state that the listener shares with every connection's thread.
 #[derive(Clone)]
 struct Shared {
@@ -154,7 +165,7 @@ impl Shared {
         let login = Login { shared: self.clone(), authorization, peer, revocation: OnceLock::new() };
         let identity = match login.check() {
             Ok(identity) => identity,
-            Err(error) => return wire.end(sqlstate::INVALID_PASSWORD, &error.to_string()),
+            Err(error) => return wire.end(error.sqlstate(), &error.to_string()),
         };
 
         let Some(_share) = server.admit(&identity, Pool::Statements) else {

@@ -1,6 +1,10 @@
 """secured.py BOOTSTRAP FOLDER, for the broker and the folder of `secure_start`. The servers run as alice."""
 
 import os
+import signal
+import socket
+import ssl
+import struct
 import subprocess
 import sys
 from pathlib import Path
@@ -84,6 +88,37 @@ def callers_need_their_own_permissions(server, bob):
     wait_for("rejection of a deleted user", lambda: not succeeds(LOOKUP))
 
 
+def malformed_credentials_are_audited(server):
+    response = server.get("/info", auth=lambda request: request, headers={"Authorization": "Basic no-base64!"})
+    assert response.status_code == 401
+    wait_for("the audit record", lambda: "the credentials are malformed" in server.log())
+
+
+def rejection_code(server, user):
+    """The SQLSTATE for a wrong password. libpq does not report the code of a failed connection."""
+    with socket.create_connection(("127.0.0.1", server.postgres_port), 60) as plain:
+        plain.sendall(struct.pack(">ihh", 8, 1234, 5679))
+        assert plain.recv(1) == b"S"
+        with ssl.create_default_context(cafile=CA).wrap_socket(plain, server_hostname="127.0.0.1") as tls:
+            startup = struct.pack(">hh", 3, 0) + f"user\0{user}\0\0".encode()
+            tls.sendall(struct.pack(">i", 4 + len(startup)) + startup)
+            assert tls.recv(9).startswith(b"R")
+
+            password = b"not-her-password\0"
+            tls.sendall(b"p" + struct.pack(">i", 4 + len(password)) + password)
+            return tls.recv(4096).split(b"\0C")[1][:5].decode()
+
+
+def an_outage_is_not_reported_as_a_wrong_password(server):
+    assert rejection_code(server, "alice") == "28P01"
+    broker = int(os.environ["BROKER_PID"])
+    os.kill(broker, signal.SIGSTOP)
+    try:
+        assert rejection_code(server, "alice") == "57P03"
+    finally:
+        os.kill(broker, signal.SIGCONT)
+
+
 def main():
     bob = ("bob", as_root("user", "create", "bob"))
     with https_server() as server, https_server() as other:
@@ -93,8 +128,10 @@ def main():
         other.wait_for_rows(LOOKUP, [[1]] * 4)
         callers_need_credentials(server)
         callers_need_their_own_permissions(server, bob)
+        malformed_credentials_are_audited(server)
         shown = str(server.run("SHOW PROPERTIES;")) + server.log() + other.log()
         assert not any(secret in shown for secret in (ALICE[1], bob[1], "not-her-password"))
+        an_outage_is_not_reported_as_a_wrong_password(server)
     print("callers over TLS needed their Kafka credentials and their own permissions")
 
 

@@ -144,7 +144,12 @@ impl Callers {
     /// # Errors
     /// The credentials are wrong, or cannot be checked.
     pub async fn authenticate(&self, authorization: Authorization, peer: IpAddr) -> Result<Principal, Rejection> {
+        if matches!(authorization, Authorization::Invalid) {
+            let reason = "the credentials are malformed".to_owned();
+            self.audit.record(Record::unauthenticated(self.interface, None, peer, reason));
+        }
         let login = self.login(authorization)?;
+
         // The length keeps the boundary between user and secret unambiguous.
         let credentials = format!("{} {} {}{}", login.mechanism, login.user.len(), login.user, login.secret.expose());
         let digest = hmac::sign(&self.key, credentials.as_bytes());
