@@ -100,6 +100,24 @@ def a_member_that_becomes_standalone_confirms_only_after_its_journal(it):
         server.flags = ["--setParameter", "enableTestCommands=1"]
         server.start()
         check_second_record_waits_for_journal(it, "left", server.client().admin)
+        it.wait_for_lasting("left", "has left its replica set")
+
+
+def a_member_under_maintenance_gets_no_write(it):
+    with MongoDb("--replSet", "rs", "--oplogSize", "50") as server:
+        server.client().admin.command("replSetInitiate")
+        elect(server)
+        it.sink("maintenance", numbered([1]), {"connection.uri": f"{server.uri}/?replicaSet=rs&appName=the-sink"})
+
+        server.stop()
+        server.flags = []
+        before = len(server.log())
+        server.start()
+        wait_for("the sink's new connection", lambda: "the-sink" in server.log()[before:])
+
+        it.produce("maintenance", numbered([2]))
+        it.wait_for_status("maintenance", "is not in the replica set rs")
+        assert server.client().shop.maintenance.distinct("_id") == [1]
 
 
 def crashes_lose_nothing(it):
@@ -171,5 +189,6 @@ def failover_follows_only_allowed_members(it):
 
 CHECKS = [only_bad_records_are_skipped, a_document_over_the_limit_is_reported, credentials_are_checked_and_never_shown,
           an_unconfirmed_write_is_neither_committed_nor_skipped, a_standalone_server_confirms_only_after_its_journal,
-          a_member_that_becomes_standalone_confirms_only_after_its_journal, crashes_lose_nothing,
-          a_standalone_server_that_joins_a_replica_set_needs_a_majority, failover_follows_only_allowed_members]
+          a_member_that_becomes_standalone_confirms_only_after_its_journal, a_member_under_maintenance_gets_no_write,
+          crashes_lose_nothing, a_standalone_server_that_joins_a_replica_set_needs_a_majority,
+          failover_follows_only_allowed_members]

@@ -27,6 +27,8 @@ const FIND_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) struct Primary {
     server: Server,
     is_replicated: bool,
+    /// Whether the URI has `replicaSet`, so that a search passes over a member that runs standalone.
+    is_set_named: bool,
     write_concern: RawDocumentBuf,
     timeout: Duration,
     warnings: Warnings,
@@ -51,8 +53,9 @@ impl Primary {
                     let write_concern = choose_write_concern(is_replicated, deployment, context);
                     let write_concern = (&write_concern).try_into().map_err(Error::config)?;
                     let timeout = deployment.command_timeout.unwrap_or(Duration::MAX);
+                    let is_set_named = deployment.replica_set.is_some();
                     let warnings = context.warnings.clone();
-                    return Ok(Self { server, is_replicated, write_concern, timeout, warnings });
+                    return Ok(Self { server, is_replicated, is_set_named, write_concern, timeout, warnings });
                 }
                 Ok(_) if deployment.is_direct => {}
                 Ok(hello) => failures.extend(add_members(&hello, &mut candidates).err()),
@@ -84,26 +87,45 @@ impl Primary {
         command.append(cstr!("ordered"), true);
         command.append(cstr!("writeConcern"), &self.write_concern);
 
+        if self.is_converted().await? {
+            if !self.is_set_named {
+                self.maybe_warn_of_divergence(namespace);
+            }
+            return Err(converted());
+        }
         let response = self.server.run(&namespace.database, command, self.timeout).await?;
+        // The write itself may have opened the first connection to a converted server.
+        if self.is_converted().await? {
+            self.maybe_warn_of_divergence(namespace);
+            return Err(converted());
+        }
+
         if statements[0].is_write_once && response.get_i32("nModified").is_ok_and(|count| count > 0) {
             self.warn_of_reused_ids(namespace);
         }
-        self.check_server_kind().await?;
         response::read(&response, statements.len())
     }
 
-    /// The write concern depends on the kind of server, and the driver reconnects by itself to one that was converted.
-    async fn check_server_kind(&self) -> Result<()> {
+    /// Whether the server has joined or left a replica set. The driver reconnects to it by itself, but the write concern
+    /// depends on its kind.
+    async fn is_converted(&self) -> Result<bool> {
         if !self.server.tunnel.take_new_connection() {
-            return Ok(());
+            return Ok(false);
         }
-
         let hello = self.server.run("admin", rawdoc! { "hello": 1 }, self.timeout).await?;
-        if is_replicated(&hello) != self.is_replicated {
-            return Err(Error::unavailable("the server has joined or left a replica set")
-                .with_remedy("Let the task restart. It then repeats the write with the right write concern."));
+        Ok(is_replicated(&hello) != self.is_replicated)
+    }
+
+    /// A former member keeps a write out of its oplog, and after its return the repeated write changes nothing there.
+    fn maybe_warn_of_divergence(&self, namespace: &Namespace) {
+        if self.is_replicated {
+            let member = self.server.tunnel.member();
+            let message = format_args!(
+                "{member} has left its replica set, so the other members may never get its latest writes to \
+                 {namespace}. If it returns to the set, resync it and replay the records since it left."
+            );
+            self.warnings.raise_lasting(WarningKind::WeakDelivery, &member.to_string(), message);
         }
-        Ok(())
     }
 
     fn warn_of_reused_ids(&self, namespace: &Namespace) {
@@ -197,6 +219,11 @@ fn add_members(hello: &Document, candidates: &mut Vec<Member>) -> Result<()> {
         }
     }
     Ok(())
+}
+
+fn converted() -> Error {
+    Error::unavailable("the server has joined or left a replica set")
+        .with_remedy("Let the task restart. It then searches for the primary again.")
 }
 
 fn is_replicated(hello: &Document) -> bool {
