@@ -148,8 +148,18 @@ def a_trimmed_input_stays_reported_while_its_task_moves(broker: Broker, admin: A
         assert "reset-offsets" in str(query_on(other)["problems"])
 
 
+def an_idle_connection_survives_a_restart_of_the_broker(broker: Broker, server: SqlServer) -> None:
+    with server.connect(autocommit=True) as connection:
+        before = connection.execute("SHOW TOPICS").fetchall()
+        broker.stop()
+        broker.start()
+        wait_for("the broker", broker.reports_ready)
+        assert connection.execute("SHOW TOPICS").fetchall() == before
+
+
 def main() -> None:
     with Broker() as broker, SqlServer(broker) as server:
+        an_idle_connection_survives_a_restart_of_the_broker(broker, server)
         admin = AdminClient({"bootstrap.servers": broker.bootstrap})
         push_queries_follow_new_partitions(broker, admin, server)
         a_pause_right_after_the_start_at_the_end_loses_nothing(broker, server)

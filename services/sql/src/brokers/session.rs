@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::pin::pin;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use highwater_client::{Clock, Session, SessionError};
@@ -54,7 +55,7 @@ impl Brokers {
 
     /// Runs `work` to its end on the cached session, or on a new one.
     pub(super) fn with_session<T>(&self, work: impl AsyncFnOnce(&mut Session) -> Result<T>) -> Result<T> {
-        let mut session = match self.session.idle.take() {
+        let mut session = match self.session.idle.take().and_then(|session| self.catch_up(session)) {
             Some(session) => session,
             None => self.connect()?,
         };
@@ -63,6 +64,20 @@ impl Brokers {
         let result = self.context.runtime.block_on(interruptible(work(&mut session)))?;
         self.session.idle.replace(Some(session));
         Ok(result)
+    }
+
+    /// Lets an idle session notice the connections that brokers have closed meanwhile, or else its next request would be
+    /// sent on one of them. Returns `None` if the session has failed.
+    fn catch_up(&self, mut session: Session) -> Option<Session> {
+        let _runtime = self.context.runtime.enter();
+        loop {
+            let event = pin!(session.next_event()).poll(&mut Context::from_waker(Waker::noop()));
+            match event {
+                Poll::Ready(Ok(_)) => {}
+                Poll::Ready(Err(_)) => return None,
+                Poll::Pending => return Some(session),
+            }
+        }
     }
 
     /// Creates a session with the caller's credentials.
