@@ -112,11 +112,18 @@ def rejection_code(server, user):
 def an_outage_is_not_reported_as_a_wrong_password(server):
     assert rejection_code(server, "alice") == "28P01"
     broker = int(os.environ["BROKER_PID"])
-    os.kill(broker, signal.SIGSTOP)
-    try:
-        assert rejection_code(server, "alice") == "57P03"
-    finally:
-        os.kill(broker, signal.SIGCONT)
+    with server.connect(dbname="highwater_pg", autocommit=True, user="alice", password=ALICE[1]) as connection:
+        os.kill(broker, signal.SIGSTOP)
+        try:
+            # This takes so long that the open connection's credentials are due for another check.
+            assert rejection_code(server, "alice") == "57P03"
+            try:
+                connection.execute("SELECT 1")
+                raise AssertionError("the credentials were not checked again")
+            except psycopg.Error as error:
+                assert error.sqlstate == "57P03", error.sqlstate
+        finally:
+            os.kill(broker, signal.SIGCONT)
 
 
 def main():

@@ -144,11 +144,14 @@ impl Callers {
     /// # Errors
     /// The credentials are wrong, or cannot be checked.
     pub async fn authenticate(&self, authorization: Authorization, peer: IpAddr) -> Result<Principal, Rejection> {
-        if matches!(authorization, Authorization::Invalid) {
-            let reason = "the credentials are malformed".to_owned();
-            self.audit.record(Record::unauthenticated(self.interface, None, peer, reason));
-        }
-        let login = self.login(authorization)?;
+        // Many clients send their credentials only after a 401.
+        let has_credentials = !matches!(authorization, Authorization::None);
+        let login = self.login(authorization).inspect_err(|_| {
+            if has_credentials {
+                let reason = "the credentials are malformed, or of an unsupported kind".to_owned();
+                self.audit.record(Record::unauthenticated(self.interface, None, peer, reason));
+            }
+        })?;
 
         // The length keeps the boundary between user and secret unambiguous.
         let credentials = format!("{} {} {}{}", login.mechanism, login.user.len(), login.user, login.secret.expose());

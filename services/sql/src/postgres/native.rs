@@ -22,7 +22,7 @@ use pgwire::messages::{PgWireBackendMessage as Backend, PgWireFrontendMessage as
 
 use super::messages::{self, Handler};
 use super::rows::CHECK_INTERVAL;
-use super::wire::Wire;
+use super::wire::{Wire, sqlstate};
 use super::{Login, values};
 use crate::brokers::{Brokers, Identity};
 use crate::cluster::lock;
@@ -178,8 +178,11 @@ impl Handler for Connection {
 
 impl Peer {
     fn authenticate(&mut self) -> Result<()> {
-        let identity =
-            self.login.check().map_err(|error| SqlState::INVALID_AUTHORIZATION_SPECIFICATION.error(error))?;
+        let identity = self.login.check().map_err(|error| match error.sqlstate() {
+            // The password was right when the session began.
+            sqlstate::INVALID_PASSWORD => SqlState::INVALID_AUTHORIZATION_SPECIFICATION.error(error),
+            code => SqlState(code).error(error),
+        })?;
         lock(&self.identity).clone_from(&identity);
         self.brokers.identity = identity;
         self.checked_at = Instant::now();
