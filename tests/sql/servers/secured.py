@@ -12,12 +12,15 @@ from types import SimpleNamespace
 
 import psycopg
 from harness import wait_for
+from postgres_wire import message
 from sql_server import SqlServer, declare, shell
 
 BOOTSTRAP, FOLDER = sys.argv[1], Path(sys.argv[2])
 CA, ALICE = os.environ["CLIENT_CA"], ("alice", os.environ["CLIENT_PASSWORD"])
 CLIENT = dict(line.split("=", 1) for line in Path(os.environ["JAVA_CONFIG"]).read_text().splitlines())
 LOOKUP = "SELECT n FROM totals WHERE id IN ('a', 'b', 'c', 'd');"
+SSL_REQUEST = message(b"", struct.pack("!hh", 1234, 5679))
+PROTOCOL_VERSION = struct.pack("!hh", 3, 0)
 
 
 def https_server():
@@ -97,15 +100,13 @@ def malformed_credentials_are_audited(server):
 def rejection_code(server, user):
     """The SQLSTATE for a wrong password. libpq does not report the code of a failed connection."""
     with socket.create_connection(("127.0.0.1", server.postgres_port), 60) as plain:
-        plain.sendall(struct.pack(">ihh", 8, 1234, 5679))
+        plain.sendall(SSL_REQUEST)
         assert plain.recv(1) == b"S"
         with ssl.create_default_context(cafile=CA).wrap_socket(plain, server_hostname="127.0.0.1") as tls:
-            startup = struct.pack(">hh", 3, 0) + f"user\0{user}\0\0".encode()
-            tls.sendall(struct.pack(">i", 4 + len(startup)) + startup)
+            tls.sendall(message(b"", PROTOCOL_VERSION, "user", user, ""))
             assert tls.recv(9).startswith(b"R")
 
-            password = b"not-her-password\0"
-            tls.sendall(b"p" + struct.pack(">i", 4 + len(password)) + password)
+            tls.sendall(message(b"p", "not-her-password"))
             return tls.recv(4096).split(b"\0C")[1][:5].decode()
 
 

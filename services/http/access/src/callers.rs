@@ -144,7 +144,7 @@ impl Callers {
     /// # Errors
     /// The credentials are wrong, or cannot be checked.
     pub async fn authenticate(&self, authorization: Authorization, peer: IpAddr) -> Result<Principal, Rejection> {
-        // Many clients send their credentials only after a 401.
+        // A request without credentials is not audited, since many clients send theirs only after a 401.
         let has_credentials = !matches!(authorization, Authorization::None);
         let login = self.login(authorization).inspect_err(|_| {
             if has_credentials {
