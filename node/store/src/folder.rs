@@ -63,14 +63,15 @@ impl Folder {
 
     pub(crate) async fn perform(self: Arc<Self>, operation: Operation) -> StoreResult {
         let permit = Arc::clone(&self.threads).acquire_owned().await.expect("the semaphore is never closed");
+        let buffer = read_buffer(&operation);
         let job = tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            self.perform_blocking(&operation)
+            self.perform_blocking(&operation, buffer)
         });
         job.await.expect("the runtime outlives its requests")
     }
 
-    fn perform_blocking(&self, operation: &Operation) -> StoreResult {
+    fn perform_blocking(&self, operation: &Operation, buffer: Vec<u8>) -> StoreResult {
         self.check_mount()?;
         let empty = StoreResponse::default();
         let result = match operation {
@@ -78,7 +79,9 @@ impl Folder {
             Operation::Swap { name, expected, body } => self
                 .swap(name, expected.as_ref(), body)
                 .map(|is_locked| StoreResponse { is_unconditional: !is_locked, ..empty }),
-            Operation::Get { name, range } => self.get(name, range.clone()).map(|body| StoreResponse { body, ..empty }),
+            Operation::Get { name, range } => {
+                self.get(name, range.clone(), buffer).map(|body| StoreResponse { body, ..empty })
+            }
             Operation::Delete(names) => self.delete(names).map(|()| empty),
             Operation::List { prefix, after } => {
                 self.list(prefix, after.as_deref().unwrap_or_default()).map(|names| StoreResponse { names, ..empty })
@@ -143,7 +146,7 @@ impl Folder {
             }
         };
 
-        if if_found(self.get(name, None))?.as_ref() != expected {
+        if if_found(self.get(name, None, Vec::new()))?.as_ref() != expected {
             return Err(ErrorKind::AlreadyExists.into());
         }
         self.put(name, std::slice::from_ref(body)).map(|()| is_locked)
@@ -173,8 +176,8 @@ impl Folder {
         fs::rename(temporary, target)
     }
 
-    /// Returns fewer bytes if the file ends within the range.
-    fn get(&self, name: &str, range: Option<Range<u64>>) -> io::Result<Bytes> {
+    /// Reads into the empty `body`. Returns fewer bytes if the file ends within the range.
+    fn get(&self, name: &str, range: Option<Range<u64>>, mut body: Vec<u8>) -> io::Result<Bytes> {
         let mut file = File::open(self.path_of(name)?)?;
         let range = range.unwrap_or(0..u64::MAX);
         let len = range.end.min(file.metadata()?.len()).saturating_sub(range.start);
@@ -182,7 +185,7 @@ impl Folder {
             return Err(ErrorKind::FileTooLarge.into());
         }
 
-        let mut body = Vec::with_capacity(len as usize);
+        body.reserve_exact(len as usize);
         file.seek(SeekFrom::Start(range.start))?;
         file.take(len).read_to_end(&mut body)?;
         Ok(body.into())
@@ -240,6 +243,17 @@ impl Folder {
     /// From a file's own directory upwards, without the root.
     fn directories_above<'a>(&self, file: &'a Path) -> impl Iterator<Item = &'a Path> {
         file.ancestors().take_while(|directory| *directory != self.root).skip(1)
+    }
+}
+
+/// The buffer for a read of a range. It is allocated on the store's own thread, because a cache keeps it: every thread
+/// has its own heap pages for each size, so buffers of many threads would take about twice their size.
+fn read_buffer(operation: &Operation) -> Vec<u8> {
+    match operation {
+        Operation::Get { range: Some(range), .. } => {
+            Vec::with_capacity(range.end.saturating_sub(range.start).min(WHOLE_OBJECT_BYTES_MAX) as usize)
+        }
+        _ => Vec::new(),
     }
 }
 
