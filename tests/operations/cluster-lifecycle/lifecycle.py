@@ -1,5 +1,6 @@
 """The life of a cluster whose nodes share one configuration file: `lifecycle.py HIGHWATER`. See `run`."""
 
+import math
 import signal
 import sys
 import tempfile
@@ -25,6 +26,7 @@ STALL_MAX_S = 1.0
 DOWN_S = 4
 THROTTLE_BYTES_PER_S = 2 * RECORD_BYTES * RECORDS_PER_S
 POLL_S = 0.02
+BLOCK_BYTES = 4096
 
 
 class Node(Broker):
@@ -37,10 +39,11 @@ class Node(Broker):
         return ["serve", "--config", "../server.properties", *self.flags]
 
     def topic_bytes(self) -> int:
+        """In whole blocks, because a replica that was written with direct I/O ends with padding."""
         sizes = 0
         for segment in self.dir.glob(f"highwater-data/partitions/{TOPIC}-*/*.log"):
             try:
-                sizes += segment.stat().st_size
+                sizes += math.ceil(segment.stat().st_size / BLOCK_BYTES) * BLOCK_BYTES
             except FileNotFoundError:
                 continue  # The replica has moved away since.
         return sizes
