@@ -25,7 +25,8 @@ def check_attempts(own, other, inventory):
             wrong.append(f"{attempt.what}: {reply}")
         expected.append((user, attempt, reply))
     assert not wrong, "\n".join(wrong)
-    assert other.state() == before
+    for earlier, later in zip(before, other.state(), strict=True):
+        assert earlier == later, f"an attempt has changed\n{earlier}\nto\n{later}"
 
     def unrecorded():
         denials = [record for record in own.platform.audit_log() if record["outcome"] == "denied"]

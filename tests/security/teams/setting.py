@@ -218,6 +218,7 @@ class Team:
         self.create_connector()
         self.create_clients()
         self.check_flow()
+        self.wait_for_idle_connector()
         assert self.owner.command(f"consume {name}-orders --group {name}-readers --count 1").status == 0
 
     def acl_of_manual(self):
@@ -301,6 +302,14 @@ class Team:
         export = self.platform.connect.dir / self.export
         wait_for(f"{item} in the export", lambda: item in export.read_text())
         assert len(export.read_text().splitlines()) == self.orders, export.read_text()
+
+    def wait_for_idle_connector(self):
+        """A task's status shows its progress only a moment later, which would look like a change of `state`."""
+        def lags():
+            status = ok(self.owner.http(self.platform.connect, f"GET /connectors/{self.name}-export/status"))
+            return [task["lag"]["records"] for task in status["tasks"]]
+
+        wait_for("a connector without lag", lambda: lags() == [0])
 
     def queries(self):
         return ok(self.owner.sql("SHOW QUERIES"))[0]["queries"]
