@@ -136,6 +136,9 @@ fn bad_text_is_rejected_with_its_reason() {
         ("import 'google/type/date.proto'; import 'google/type/date.proto';", "imported twice"),
         ("message M {\n  optional int32 a = ;\n}", "at line 2, column 22"),
         ("option a = 'b\n';", "not closed at line 1, column 12"),
+        ("message M { optional int32 a = 0088; }", "cannot have the digits 8 and 9 at line 1, column 32"),
+        ("message M { optional int32 a = 1 [default = 08]; }", "cannot have the digits 8 and 9"),
+        ("message M { optional int32 a = 1 [default = -019e]; }", "cannot have the digits 8 and 9"),
         (&" ".repeat(10 << 20), "more than 1048576 bytes"),
         (&"message M {".repeat(10_000), "nested more than 32"),
         (&format!("{options} option (r) = {{ {} }};", "r < ".repeat(10_000)), "nested more than 32"),
@@ -151,6 +154,14 @@ fn bad_text_is_rejected_with_its_reason() {
         ("package google.protobuf; message FileOptions {}", "built in"),
     ] {
         check_rejected(text, &[], expected);
+    }
+}
+
+#[test]
+fn only_integers_with_a_leading_zero_are_octal() {
+    for number in ["017", "0.9", "1.089", ".089", "089.5", "089e1", "0089E-1", "1e-09", "1.e+009"] {
+        let text = format!("message M {{ optional double a0089 = 1 [default = {number}]; }} // 0089");
+        Schema::parse(&text, &[]).expect(number);
     }
 }
 

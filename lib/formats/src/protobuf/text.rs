@@ -25,7 +25,12 @@ pub(super) fn screen(text: &str) -> Result<String, SchemaError> {
     let mut limits = Limits::default();
     let mut rest = text;
     while !rest.is_empty() {
-        let at = |message| invalid(place_after(&text[..text.len() - rest.len()]), message);
+        let before = &text[..text.len() - rest.len()];
+        let at = |message| invalid(place_after(before), message);
+        if starts_with_bad_octal(rest) && !continues_float(before) {
+            return Err(at("a number that starts with 0 is octal, and cannot have the digits 8 and 9".to_owned()));
+        }
+
         let (token, after) = rest.split_at(token_length(rest).map_err(|message| at(message.to_owned()))?);
         if token.starts_with('/') {
             screened.extend(token.chars().map(|c| if c == '\n' { c } else { ' ' }));
@@ -68,6 +73,25 @@ pub(super) fn token_length(text: &str) -> Result<usize, &'static str> {
         _ if text.starts_with(is_word_char) => Ok(text.find(|c| !is_word_char(c)).unwrap_or(text.len())),
         _ => Ok(text.chars().next().map_or(0, char::len_utf8)),
     }
+}
+
+/// `protox` reads `08` as 0. It calls `0088` out of range, or panics if it has debug assertions.
+fn starts_with_bad_octal(text: &str) -> bool {
+    if !text.starts_with('0') {
+        return false;
+    }
+
+    let after = text.trim_start_matches(|c: char| c.is_ascii_digit());
+    let is_float = matches!(
+        after.as_bytes(),
+        [b'.', ..] | [b'e' | b'E', b'0'..=b'9', ..] | [b'e' | b'E', b'+' | b'-', b'0'..=b'9', ..]
+    );
+    !is_float && text[..text.len() - after.len()].contains(['8', '9'])
+}
+
+/// Whether digits after this text are the fraction or the exponent of a number.
+fn continues_float(before: &str) -> bool {
+    matches!(before.as_bytes(), [.., b'.'] | [.., b'0'..=b'9' | b'.', b'e' | b'E', b'+' | b'-'])
 }
 
 fn string_length(text: &[u8]) -> Option<usize> {
