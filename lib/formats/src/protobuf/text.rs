@@ -1,4 +1,4 @@
-//! The limits on `.proto` text, checked before `protox` sees it.
+//! The checks of `.proto` text before `protox` sees it: limits, and numbers that it would misread.
 //!
 //! Its parser recurses once for each nested message, that of option values once for each `{` or `<`, and a value as
 //! deep as the option's dotted name is built and dropped recursively. Comments are blanked here, so that the two lexers
@@ -15,7 +15,7 @@ pub(super) const NAME_BYTES_MAX: usize = 512;
 /// The most ranges in an `extensions` statement with options, which `protox` copies for each.
 const RANGES_WITH_OPTIONS_MAX: usize = 16;
 
-/// Checks the limits, and returns the text with spaces in the place of comments.
+/// Checks the limits and the octal numbers, and returns the text with spaces in the place of comments.
 pub(super) fn screen(text: &str) -> Result<String, SchemaError> {
     if text.len() > SCHEMA_BYTES_MAX {
         return Err(too_large());
