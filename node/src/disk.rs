@@ -15,6 +15,7 @@
 //! * Every file and directory that is needed is opened through `descriptor`, which closes others to make that succeed.
 
 mod allocation;
+mod block_buffer;
 mod cache;
 mod chunk;
 mod descriptor;

@@ -6,15 +6,13 @@ use std::path::{Path, PathBuf};
 
 use highwater_core::disk::LogPath;
 use highwater_core::outbox::Overwrite;
-use highwater_core::wal::BLOCK_BYTES;
 use highwater_os::{is_unsupported, open_durable, write_durably};
 use rustix::io::Errno;
 
 use super::absolute;
+use super::block_buffer::BlockBuffer;
 use super::descriptor::with_descriptor;
 use super::waits::Waiter;
-
-const BLOCK: usize = BLOCK_BYTES as usize;
 
 /// Carries out a shard's [`Overwrite`]s one at a time, on a thread of its own.
 #[derive(Debug)]
@@ -22,14 +20,13 @@ pub struct Overwriter {
     root: PathBuf,
     /// The file that was written last. A shared descriptor would report a writeback error to only one of its threads.
     open: Option<(LogPath, File)>,
-    /// `O_DIRECT` takes whole blocks, from an address that is a multiple of their size.
-    blocks: Vec<u8>,
+    blocks: BlockBuffer,
     waiter: Waiter,
 }
 
 impl Overwriter {
     pub(super) fn new(root: PathBuf, waiter: Waiter) -> Self {
-        Self { root, open: None, blocks: Vec::new(), waiter }
+        Self { root, open: None, blocks: BlockBuffer::default(), waiter }
     }
 
     /// What [`OverwriteDurably`](super::OverwriteDurably) promises.
@@ -42,7 +39,7 @@ impl Overwriter {
             Some(open) if open.0 == write.path => open,
             other => other.insert((write.path.clone(), open_direct(&absolute(&self.root, &write.path))?)),
         };
-        let blocks = aligned(&mut self.blocks, &write.bytes);
+        let blocks = self.blocks.aligned(&write.bytes);
         match write_durably(file, blocks, write.position) {
             // Some file systems accept `O_DIRECT` and then reject the write, as do devices with larger blocks.
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
@@ -52,22 +49,6 @@ impl Overwriter {
             written => written,
         }
     }
-}
-
-/// `bytes` in whole, aligned blocks: a copy within `buffer`, unless they are such already, as large allocations often
-/// are.
-pub(super) fn aligned<'a>(buffer: &'a mut Vec<u8>, bytes: &'a [u8]) -> &'a [u8] {
-    if bytes.len().is_multiple_of(BLOCK) && bytes.as_ptr().addr().is_multiple_of(BLOCK) {
-        return bytes;
-    }
-
-    let len = bytes.len().next_multiple_of(BLOCK);
-    buffer.resize(buffer.len().max(len + BLOCK), 0);
-    let start = buffer.as_ptr().addr().next_multiple_of(BLOCK) - buffer.as_ptr().addr();
-    let blocks = &mut buffer[start..start + len];
-    blocks[..bytes.len()].copy_from_slice(bytes);
-    blocks[bytes.len()..].fill(0);
-    blocks
 }
 
 /// Opens a file for durable writes; without the page cache, where the file system can do that.
@@ -88,7 +69,10 @@ fn open_buffered(path: &Path) -> io::Result<File> {
 
 #[cfg(test)]
 mod tests {
+    use highwater_core::wal::BLOCK_BYTES;
+
     use super::*;
+    use crate::disk::block_buffer::BLOCK;
 
     #[test]
     fn a_write_changes_its_own_blocks_and_no_other() {

@@ -14,13 +14,14 @@ use std::{fmt, io};
 
 use highwater_core::disk::LogPath;
 use highwater_core::outbox::Overwrite;
-use highwater_core::wal::{BLOCK_BYTES, WRITES_IN_FLIGHT_MAX};
+use highwater_core::wal::WRITES_IN_FLIGHT_MAX;
 use highwater_os::{EventRing, is_unsupported};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
+use super::block_buffer::{BLOCK, BlockBuffer};
 use super::direct::{RING_RETRY_PAUSE, is_left_to_threads};
-use super::overwriter::{aligned, open_direct};
+use super::overwriter::open_direct;
 use super::waits::{Wait, Waiter};
 use super::{absolute, storage_full_or};
 
@@ -50,15 +51,15 @@ struct Queue {
 struct Slot {
     /// The file that was written last. A shared descriptor would report a writeback error to only one of its writes.
     open: Option<(LogPath, File)>,
-    blocks: Vec<u8>,
+    blocks: BlockBuffer,
     waiter: Waiter,
-    /// The write, padded to whole blocks, and its mark for the watchdog.
+    /// The write, and its mark for the watchdog.
     in_flight: Option<(Overwrite, Wait)>,
 }
 
 impl WalRing {
     pub(super) fn new(root: PathBuf, slots: usize, new_waiter: impl Fn() -> Waiter) -> Self {
-        let slot = |_| Slot { open: None, blocks: Vec::new(), waiter: new_waiter(), in_flight: None };
+        let slot = |_| Slot { open: None, blocks: BlockBuffer::default(), waiter: new_waiter(), in_flight: None };
         Self { root, queue: None, failed_at: None, slots: (0..slots).map(slot).collect() }
     }
 
@@ -111,8 +112,9 @@ impl WalRing {
         };
 
         let (write, _) = self.slots[slot].in_flight.take().expect("a write completes once");
+        let padded_len = write.bytes.len().next_multiple_of(BLOCK);
         Some(match result {
-            Ok(written) if written == write.bytes.len() => RingOutcome::Ended(write.position, Ok(())),
+            Ok(written) if written == padded_len => RingOutcome::Ended(write.position, Ok(())),
             Err(errno) if !is_left_to_threads(errno) => {
                 RingOutcome::Ended(write.position, Err(storage_full_or(errno.into())))
             }
@@ -137,8 +139,11 @@ impl WalRing {
             other => other.insert((write.path.clone(), open_direct(&absolute(&self.root, &write.path))?)),
         };
 
-        write.bytes.resize(write.bytes.len().next_multiple_of(BLOCK_BYTES as usize), 0);
-        let blocks = aligned(blocks, &write.bytes);
+        // Padding a large write in place may save its copy. A small one is cheaper to copy than to pad.
+        if write.bytes.len() > BLOCK {
+            write.bytes.resize(write.bytes.len().next_multiple_of(BLOCK), 0);
+        }
+        let blocks = blocks.aligned(&write.bytes);
         // SAFETY: the bytes outlive the write, by the module's invariant, and `submit` stops using a queue that fails.
         unsafe { ring.submit(slot, file, blocks, write.position) }
     }
