@@ -322,7 +322,8 @@ impl Log {
         let (position, change) = self.tail_start()?;
         let last = self.active();
         let len = u32::try_from(last.size - position).ok()?;
-        Some(Tail { segment: last.path(&self.dir), file: last.file, position, len, upto: last.next, change })
+        let segment = last.path_in_wal.get_or_init(|| last.path(&self.dir)).clone();
+        Some(Tail { segment, file: last.file, position, len, upto: last.next, change })
     }
 
     /// The length of [`Self::tail`].

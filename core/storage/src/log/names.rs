@@ -1,7 +1,5 @@
 //! The names of a log's files.
 
-use std::fmt::Write as _;
-
 use highwater_base::ids::Offset;
 
 use crate::disk::LogPath;
@@ -40,15 +38,10 @@ pub(super) fn index(dir: &LogPath, base: Offset, generation: Generation) -> LogP
 }
 
 fn segment_file(dir: &LogPath, base: Offset, generation: Generation, extension: &str) -> LogPath {
-    const NAME_BYTES_MAX: usize = 40;
-
-    // Every WAL write names its segments, and `format!` would grow the string several times.
-    let mut name = String::with_capacity(NAME_BYTES_MAX);
-    let written = match generation {
-        Generation::ORIGINAL => write!(name, "{:020}.{extension}", base.0),
-        Generation(rewritten) => write!(name, "{:020}.{rewritten}.{extension}", base.0),
+    let name = match generation {
+        Generation::ORIGINAL => format!("{:020}.{extension}", base.0),
+        Generation(rewritten) => format!("{:020}.{rewritten}.{extension}", base.0),
     };
-    written.expect("a string takes any text");
     dir.join(&name)
 }
 

@@ -144,7 +144,8 @@ impl Log {
             && holder == Some((segment.base, segment.file))
             && segment.next <= offset
         {
-            let segment = Segment { index: segment.index.before(segment.size), ..*segment };
+            let index = segment.index.before(segment.size);
+            let segment = Segment { index, path_in_wal: segment.path_in_wal.clone(), ..*segment };
             return Ok(Some(self.point(segment, producers.clone())));
         }
         self.checkpoint_before(disk, offset)

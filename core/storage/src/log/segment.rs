@@ -1,5 +1,6 @@
 //! One segment of a log: a file of batches and its index.
 
+use std::cell::OnceCell;
 use std::io;
 
 use highwater_base::ids::{FileId, Offset};
@@ -34,6 +35,8 @@ pub(super) struct Segment {
     pub encrypted_count: Option<u32>,
     /// The index.
     pub index: Index,
+    /// Its path, kept from its first WAL write, since each one names it.
+    pub path_in_wal: OnceCell<LogPath>,
 }
 
 impl Segment {
@@ -66,6 +69,7 @@ impl Segment {
             undated_since: None,
             encrypted_count: None,
             index: Index::new(base),
+            path_in_wal: OnceCell::new(),
         }
     }
 
