@@ -60,6 +60,9 @@ impl IdleReaders {
     /// Wakes the sessions that are no longer up to date with a replica that was accessed.
     pub fn wake_changed(&mut self, now: Now, reader: &mut Reader<'_>, out: &mut Outbox) {
         self.unreviewed.extend(reader.replicas.take_accessed());
+        if self.unreviewed.is_empty() {
+            return;
+        }
 
         let mut woken: BTreeMap<SessionKey, Vec<PartitionId>> = BTreeMap::new();
         while let Some(id) = self.unreviewed.pop_first() {

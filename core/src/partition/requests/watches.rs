@@ -95,6 +95,11 @@ impl Watches {
 
     /// Evaluates the woken watches again, and responds to each.
     pub(in crate::partition) fn respond_to_changed(&mut self, now: Now, reader: &mut Reader<'_>, out: &mut Outbox) {
+        // This runs several times for each input, and iterating over an empty set is not free.
+        if self.changed.is_empty() {
+            return;
+        }
+
         for id in std::mem::take(&mut self.changed) {
             let watch = self.remove(id).expect("a removed watch is not among the changed");
             match reader.respond_to_probe(now, id, &watch, out) {
