@@ -272,7 +272,8 @@ impl Histogram {
 
     /// Records a duration.
     pub fn note(&mut self, took: Duration) {
-        let bucket = Self::BOUNDS_US.partition_point(|bound| Duration::from_micros((*bound).into()) < took);
+        let nanos = took.as_nanos();
+        let bucket = Self::BOUNDS_US.partition_point(|micros| u128::from(*micros) * 1_000 < nanos);
         self.counts[bucket] += 1;
         self.sum += took;
     }
