@@ -32,6 +32,7 @@ use highwater_core::metadata::Image;
 use highwater_core::metadata::validation::ValidationRequest;
 use highwater_core::outbox::{Halt, Job, Machine};
 use highwater_core::remote::store::StoreRequest;
+use highwater_core::time::Instant;
 use highwater_core::{Input, Outbox};
 use slog::Logger;
 use tokio::sync::mpsc::{self, UnboundedSender};
@@ -162,6 +163,8 @@ async fn drive<M: Machine, S: MakeDurable>(
 
 struct Shard<M, S, O> {
     machine: M,
+    /// The machine's next timeout, as of the end of the last batch. Only an input changes it.
+    due: Option<Instant>,
     context: ShardContext,
     syncs: SyncWorkers<S>,
     overwrites: WalWorkers<O>,
@@ -183,6 +186,7 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
         let mut peers = PeerConnections::new(context.dialer.clone());
         peers.affinity = context.id.0.checked_sub(1).map(|index| Affinity { index, shards: context.data_shards() });
         Self {
+            due: machine.poll_timeout().map(|(at, _)| at),
             machine,
             context,
             syncs,
@@ -214,11 +218,10 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
 
     /// Waits until there is something to handle.
     async fn wait(&mut self) {
-        let due = self.machine.poll_timeout().map(|(at, _)| at);
-        if due.is_some_and(|at| at <= self.context.clock.mono()) {
+        if self.due.is_some_and(|at| at <= self.context.clock.mono()) {
             return;
         }
-        let deadline = due.map(|at| self.context.clock.deadline(at));
+        let deadline = self.due.map(|at| self.context.clock.deadline(at));
         let congested = self.is_congested();
         let frames = self.connections.frames();
         tokio::select! {
@@ -260,11 +263,15 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
 
     fn handle_batch(&mut self) {
         let mut now = self.context.clock.now();
-        let (mut batch, mut timeouts) =
-            (self.batch.drain(..), std::iter::repeat_with(|| Input::Timeout).take(TIMEOUTS_PER_BATCH));
+        let mut batch = self.batch.drain(..);
+        let mut timeouts = std::iter::repeat_with(|| Input::Timeout).take(TIMEOUTS_PER_BATCH);
         while self.out.halt.is_none() {
-            let is_due = || self.machine.poll_timeout().is_some_and(|(at, _)| at <= now.mono);
-            let Some(input) = batch.next().or_else(|| timeouts.next().filter(|_| is_due())) else { return };
+            let due_timeout = || {
+                self.due = self.machine.poll_timeout().map(|(at, _)| at);
+                timeouts.next().filter(|_| self.due.is_some_and(|at| at <= now.mono))
+            };
+            let Some(input) = batch.next().or_else(due_timeout) else { return };
+
             self.machine.handle(now, input, &mut self.out);
             now = self.context.clock.now();
             self.machine.note_handled(now.mono);
