@@ -138,6 +138,8 @@ fn bad_text_is_rejected_with_its_reason() {
         ("option a = 'b\n';", "not closed at line 1, column 12"),
         ("message M { optional int32 a = 0088; }", "cannot have the digits 8 and 9 at line 1, column 32"),
         ("message M { optional int32 a = 1 [default = 08]; }", "cannot have the digits 8 and 9"),
+        ("message M { optional int32 a = 1 [default = a1e-0088]; }", "cannot have the digits 8 and 9"),
+        ("message M { optional int32 a = 1 [default = a.e-0088]; }", "cannot have the digits 8 and 9"),
         ("message M { optional int32 a = 1 [default = -019e]; }", "cannot have the digits 8 and 9"),
         (&" ".repeat(10 << 20), "more than 1048576 bytes"),
         (&"message M {".repeat(10_000), "nested more than 32"),

@@ -91,7 +91,14 @@ fn starts_with_bad_octal(text: &str) -> bool {
 
 /// Whether digits after this text are the fraction or the exponent of a number.
 fn continues_float(before: &str) -> bool {
-    matches!(before.as_bytes(), [.., b'.'] | [.., b'0'..=b'9' | b'.', b'e' | b'E', b'+' | b'-'])
+    let before_exponent = before.strip_suffix(['+', '-']).and_then(|text| text.strip_suffix(['e', 'E']));
+    before.ends_with('.') || before_exponent.is_some_and(ends_with_mantissa)
+}
+
+/// Whether the text ends with digits and an optional point that are not part of a name, as they are in `a1`.
+fn ends_with_mantissa(text: &str) -> bool {
+    let before = text.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
+    !before.ends_with(is_word_char) && text[before.len()..].parse::<f64>().is_ok()
 }
 
 fn string_length(text: &[u8]) -> Option<usize> {
