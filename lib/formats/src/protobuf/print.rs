@@ -13,6 +13,8 @@ use crate::SchemaError;
 
 /// The highest number of a field.
 const FIELD_NUMBER_MAX: i64 = (1 << 29) - 1;
+/// What `max` stands for in the ranges of a message with `message_set_wire_format`.
+const MESSAGE_SET_NUMBER_MAX: i64 = i32::MAX as i64 - 1;
 // The numbers of two fields in `descriptor.proto`.
 const MESSAGE_EXTENSION_RANGES: i32 = 5;
 const RANGE_OPTIONS: u32 = 3;
@@ -128,7 +130,7 @@ impl Printer<'_> {
             extensions: message.child_extensions().collect(),
         };
         out.block(BODY, |out| {
-            self.reserved(out, reserved.collect(), &proto.reserved_name, FIELD_NUMBER_MAX);
+            self.reserved(out, reserved.collect(), &proto.reserved_name, number_max(message));
             self.option_statements(out, &message.options(), message.full_name())?;
             self.scope(out, scope, message.child_enums().collect())?;
             self.extension_ranges(out, message)
@@ -217,10 +219,11 @@ impl Printer<'_> {
         }
 
         for range in self.merged(bare) {
-            out.statement(Section::ExtensionRanges, &format!("extensions {};", range_text(range, FIELD_NUMBER_MAX)));
+            out.statement(Section::ExtensionRanges, &format!("extensions {};", range_text(range, number_max(message))));
         }
         for ((first, last), settings) in self.sorted(with_options, |(bounds, _)| *bounds) {
-            // `protox` takes no options after a single number.
+            // `protox` takes no options after a single number, and a message set's highest number only as `max`.
+            let last = if last == MESSAGE_SET_NUMBER_MAX { "max".to_owned() } else { last.to_string() };
             out.statement(Section::ExtensionRanges, &format!("extensions {first} to {last}"));
             options::write_bracketed(out, &settings, owner)?;
             out.write(";");
@@ -340,6 +343,13 @@ impl Printer<'_> {
         });
         ranges
     }
+}
+
+/// The number that `max` stands for in the ranges of `message`.
+fn number_max(message: &MessageDescriptor) -> i64 {
+    let options = message.descriptor_proto().options.as_ref();
+    let is_message_set = options.is_some_and(|options| options.message_set_wire_format());
+    if is_message_set { MESSAGE_SET_NUMBER_MAX } else { FIELD_NUMBER_MAX }
 }
 
 fn range_text((first, last): (i64, i64), max: i64) -> String {

@@ -168,6 +168,28 @@ fn only_integers_with_a_leading_zero_are_octal() {
 }
 
 #[test]
+fn the_ranges_of_a_message_set_keep_their_ends() {
+    let ends = |schema: &Schema| {
+        let message = descriptor_of(schema).message_type.remove(0);
+        let extensions = message.extension_range.iter().map(|range| range.end());
+        extensions.chain(message.reserved_range.iter().map(|range| range.end())).collect::<Vec<_>>()
+    };
+
+    for (range, end) in [
+        ("extensions 4 to 536870911", 1 << 29),
+        ("extensions 4 to max", i32::MAX),
+        ("extensions 4 to max [verification = UNVERIFIED]", i32::MAX),
+        ("reserved 4 to 536870911", 1 << 29),
+        ("reserved 4 to max", i32::MAX),
+    ] {
+        let schema = parse(&format!("message M {{ option message_set_wire_format = true; {range}; }}"));
+        for form in [schema.canonical(), schema.normalized(), schema.serialized()] {
+            assert_eq!(ends(&parse(&form)), [end], "{range}");
+        }
+    }
+}
+
+#[test]
 fn bad_descriptors_are_rejected_with_their_reason() {
     type Damage = fn(&mut FileDescriptorProto);
     let cases: [(Damage, &str); 9] = [
