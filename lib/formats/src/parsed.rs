@@ -30,7 +30,7 @@ impl ParsedSchema {
     }
 
     /// Parses an invalid schema of a kind that other registries store: Avro with any characters in its names, or
-    /// Protobuf with options that nothing declares. `None` if it has another flaw.
+    /// Protobuf with options that nothing declares or numbers such as `08`. `None` if it has another flaw.
     pub fn parse_nonstandard(kind: SchemaType, text: &str, dependencies: &[Dependency<'_>]) -> Option<Self> {
         match kind {
             SchemaType::Avro => avro::Schema::parse_nonstandard(text, dependencies).map(Self::Avro).ok(),

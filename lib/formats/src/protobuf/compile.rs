@@ -8,29 +8,29 @@ use prost_reflect::{DescriptorPool, FileDescriptor};
 
 use super::guard::Guard;
 use super::source::{Import, ImportKind, Source};
-use super::{builtin, edition, invalid};
+use super::{Dialect, builtin, edition, invalid};
 use crate::{CLOSURE_BYTES_MAX, DEPTH_MAX, Dependency, SchemaError};
 
 /// The name under which the schema itself is linked. No import has it.
 pub(super) const ROOT: &str = "";
 
 pub(super) fn compile(text: &str, dependencies: &[Dependency<'_>]) -> Result<(FileDescriptor, Source), SchemaError> {
-    link(Source::parse(text)?, text, dependencies, false)
+    link(Source::parse(text, Dialect::Standard)?, text, dependencies, Dialect::Standard)
 }
 
-/// Links the `source` that was parsed from `text`. With `ignores_options`, its imports lose their custom options.
+/// Links the `source` that was parsed from `text`. In the nonstandard dialect, imports lose their custom options.
 pub(super) fn link(
     source: Source,
     text: &str,
     dependencies: &[Dependency<'_>],
-    ignores_options: bool,
+    dialect: Dialect,
 ) -> Result<(FileDescriptor, Source), SchemaError> {
     if text.len() + dependencies.iter().map(|dependency| dependency.text.len()).sum::<usize>() > CLOSURE_BYTES_MAX {
         return Err(invalid("", format!("the schema and its references have more than {CLOSURE_BYTES_MAX} bytes")));
     }
     let mut linker = Linker {
         texts: dependencies.iter().map(|dependency| (dependency.name, dependency.text)).collect(),
-        ignores_options,
+        dialect,
         ..Linker::default()
     };
     linker.link(ROOT, &source)?;
@@ -42,7 +42,7 @@ struct Linker<'a> {
     texts: BTreeMap<&'a str, &'a str>,
     pool: DescriptorPool,
     guard: Guard,
-    ignores_options: bool,
+    dialect: Dialect,
     /// The public imports of each linked file.
     exports: BTreeMap<String, Vec<String>>,
     /// The files whose imports are being linked, outermost first.
@@ -80,14 +80,14 @@ impl Linker<'_> {
         }
 
         if let Some(text) = edition::builtin_text(name) {
-            return self.link(name, &Source::parse(&text)?);
+            return self.link(name, &Source::parse(&text, Dialect::Standard)?);
         }
 
         // The libraries read options with types of their own, and panic if `descriptor.proto` disagrees with those.
         let referenced = self.texts.get(name).filter(|_| name != builtin::DESCRIPTOR).map(|text| (*text).to_owned());
         if let Some(text) = referenced.or_else(|| builtin::text(name)) {
-            let mut source = Source::parse(&text).map_err(|error| within(name, error))?;
-            if self.ignores_options {
+            let mut source = Source::parse(&text, self.dialect).map_err(|error| within(name, error))?;
+            if self.dialect == Dialect::Nonstandard {
                 source.take_custom_options();
             }
             return self.link(name, &source);

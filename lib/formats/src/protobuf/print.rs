@@ -8,7 +8,7 @@ use super::layout::{Item, Scope};
 use super::options::{self, OptionNames, Setting};
 use super::source::{ImportKind, Source};
 use super::writer::{Section, Writer, quote};
-use super::{descriptor, invalid, text};
+use super::{Dialect, descriptor, invalid, text};
 use crate::SchemaError;
 
 /// The highest number of a field.
@@ -39,7 +39,8 @@ pub(super) fn print(file: &FileDescriptor, source: &Source, form: Form) -> Resul
     let mut out = Writer::default();
     printer.file(&mut out, file)?;
     let printed = out.finish();
-    text::screen(&printed).map_err(|error| invalid("", format!("{} when it is printed", error.message)))?;
+    text::screen(&printed, Dialect::Standard)
+        .map_err(|error| invalid("", format!("{} when it is printed", error.message)))?;
     Ok(printed)
 }
 

@@ -168,6 +168,19 @@ fn only_integers_with_a_leading_zero_are_octal() {
 }
 
 #[test]
+fn a_nonstandard_schema_and_its_imports_read_a_bad_octal_number_as_decimal() {
+    let import = Dependency { name: "e.proto", text: "enum E { A = 09; }" };
+    let text = "import 'e.proto';
+        message M { optional int32 a = 08 [default = -0089]; optional E e = 011 [(undeclared) = 08]; }";
+    check_rejected(text, &[import], "cannot have the digits 8 and 9");
+
+    let schema = Schema::parse_nonstandard(text, &[import]).unwrap();
+    assert_eq!(schema.canonical(), text);
+    let fields = descriptor_of(&schema).message_type.remove(0).field;
+    assert_eq!((fields[0].number(), fields[0].default_value(), fields[1].number()), (8, "-89", 9));
+}
+
+#[test]
 fn the_ranges_of_a_message_set_keep_their_ends() {
     let ends = |schema: &Schema| {
         let message = descriptor_of(schema).message_type.remove(0);

@@ -4,7 +4,7 @@
 //! deep as the option's dotted name is built and dropped recursively. Comments are blanked here, so that the two lexers
 //! cannot disagree on where one ends.
 
-use super::invalid;
+use super::{Dialect, invalid};
 use crate::{SCHEMA_BYTES_MAX, SchemaError};
 
 /// The most open brackets, and the most dots in a name. `protoc` has the same limit on nested messages, and a
@@ -16,7 +16,7 @@ pub(super) const NAME_BYTES_MAX: usize = 512;
 const RANGES_WITH_OPTIONS_MAX: usize = 16;
 
 /// Checks the limits and the octal numbers, and returns the text with spaces in the place of comments.
-pub(super) fn screen(text: &str) -> Result<String, SchemaError> {
+pub(super) fn screen(text: &str, dialect: Dialect) -> Result<String, SchemaError> {
     if text.len() > SCHEMA_BYTES_MAX {
         return Err(too_large());
     }
@@ -27,7 +27,8 @@ pub(super) fn screen(text: &str) -> Result<String, SchemaError> {
     while !rest.is_empty() {
         let before = &text[..text.len() - rest.len()];
         let at = |message| invalid(place_after(before), message);
-        if starts_with_bad_octal(rest) && !continues_float(before) {
+        let is_bad_octal = starts_with_bad_octal(rest) && !continues_float(before);
+        if is_bad_octal && dialect == Dialect::Standard {
             return Err(at("a number that starts with 0 is octal, and cannot have the digits 8 and 9".to_owned()));
         }
 
@@ -36,7 +37,10 @@ pub(super) fn screen(text: &str) -> Result<String, SchemaError> {
             screened.extend(token.chars().map(|c| if c == '\n' { c } else { ' ' }));
         } else {
             limits.count(token).map_err(|limit| at(limit.to_string()))?;
-            screened.push_str(token);
+            // Spaces in the place of its leading zeros make the number decimal, and keep the columns of errors.
+            let kept = if is_bad_octal { token.trim_start_matches('0') } else { token };
+            screened.extend(std::iter::repeat_n(' ', token.len() - kept.len()));
+            screened.push_str(kept);
         }
         rest = after;
     }

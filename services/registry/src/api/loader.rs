@@ -1,7 +1,8 @@
 //! Parses schemas with their dependencies, through a cache and within the budget of one call.
 //!
 //! The *budget* is `CALL_TEXT_BYTES_MAX` of schema text. A *nonstandard* schema is invalid in a way that other
-//! registries accept: Avro with any characters in its names, or Protobuf with undeclared options.
+//! registries accept: Avro with any characters in its names, or Protobuf with undeclared options or numbers such
+//! as `08`.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
