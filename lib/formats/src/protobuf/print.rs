@@ -224,7 +224,8 @@ impl Printer<'_> {
         }
         for ((first, last), settings) in self.sorted(with_options, |(bounds, _)| *bounds) {
             // `protox` takes no options after a single number, and a message set's highest number only as `max`.
-            let last = if last == MESSAGE_SET_NUMBER_MAX { "max".to_owned() } else { last.to_string() };
+            let is_message_set_max = last == number_max(message) && last > FIELD_NUMBER_MAX;
+            let last = if is_message_set_max { "max".to_owned() } else { last.to_string() };
             out.statement(Section::ExtensionRanges, &format!("extensions {first} to {last}"));
             options::write_bracketed(out, &settings, owner)?;
             out.write(";");

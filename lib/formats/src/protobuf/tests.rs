@@ -203,6 +203,13 @@ fn the_ranges_of_a_message_set_keep_their_ends() {
 }
 
 #[test]
+fn only_a_message_set_has_ranges_beyond_the_field_numbers() {
+    // The descriptor of `message M { extensions 4 to 2147483646 [verification = UNVERIFIED]; }`.
+    let descriptor = b"\x22\x11\x0a\x01M\x2a\x0c\x08\x04\x10\xff\xff\xff\xff\x07\x1a\x02\x18\x01";
+    check_rejected(&STANDARD.encode(descriptor), &[], "message numbers must be between");
+}
+
+#[test]
 fn bad_descriptors_are_rejected_with_their_reason() {
     type Damage = fn(&mut FileDescriptorProto);
     let cases: [(Damage, &str); 9] = [
