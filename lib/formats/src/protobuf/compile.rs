@@ -8,29 +8,30 @@ use prost_reflect::{DescriptorPool, FileDescriptor};
 
 use super::guard::Guard;
 use super::source::{Import, ImportKind, Source};
-use super::{Dialect, builtin, edition, invalid};
+use super::text::BadOctal;
+use super::{builtin, edition, invalid};
 use crate::{CLOSURE_BYTES_MAX, DEPTH_MAX, Dependency, SchemaError};
 
 /// The name under which the schema itself is linked. No import has it.
 pub(super) const ROOT: &str = "";
 
 pub(super) fn compile(text: &str, dependencies: &[Dependency<'_>]) -> Result<(FileDescriptor, Source), SchemaError> {
-    link(Source::parse(text, Dialect::Standard)?, text, dependencies, Dialect::Standard)
+    link(Source::parse(text, BadOctal::Rejected)?, text, dependencies, false)
 }
 
-/// Links the `source` that was parsed from `text`. In the nonstandard dialect, imports lose their custom options.
+/// Links the `source` that was parsed from `text`. With `ignores_options`, its imports lose their custom options.
 pub(super) fn link(
     source: Source,
     text: &str,
     dependencies: &[Dependency<'_>],
-    dialect: Dialect,
+    ignores_options: bool,
 ) -> Result<(FileDescriptor, Source), SchemaError> {
     if text.len() + dependencies.iter().map(|dependency| dependency.text.len()).sum::<usize>() > CLOSURE_BYTES_MAX {
         return Err(invalid("", format!("the schema and its references have more than {CLOSURE_BYTES_MAX} bytes")));
     }
     let mut linker = Linker {
         texts: dependencies.iter().map(|dependency| (dependency.name, dependency.text)).collect(),
-        dialect,
+        ignores_options,
         ..Linker::default()
     };
     linker.link(ROOT, &source)?;
@@ -42,7 +43,7 @@ struct Linker<'a> {
     texts: BTreeMap<&'a str, &'a str>,
     pool: DescriptorPool,
     guard: Guard,
-    dialect: Dialect,
+    ignores_options: bool,
     /// The public imports of each linked file.
     exports: BTreeMap<String, Vec<String>>,
     /// The files whose imports are being linked, outermost first.
@@ -80,14 +81,15 @@ impl Linker<'_> {
         }
 
         if let Some(text) = edition::builtin_text(name) {
-            return self.link(name, &Source::parse(&text, Dialect::Standard)?);
+            return self.link(name, &Source::parse(&text, BadOctal::Rejected)?);
         }
 
         // The libraries read options with types of their own, and panic if `descriptor.proto` disagrees with those.
         let referenced = self.texts.get(name).filter(|_| name != builtin::DESCRIPTOR).map(|text| (*text).to_owned());
         if let Some(text) = referenced.or_else(|| builtin::text(name)) {
-            let mut source = Source::parse(&text, self.dialect).map_err(|error| within(name, error))?;
-            if self.dialect == Dialect::Nonstandard {
+            // A reference is stored already, perhaps by an import, and its numbers are no flaw of its importer.
+            let mut source = Source::parse(&text, BadOctal::Decimal).map_err(|error| within(name, error))?;
+            if self.ignores_options {
                 source.take_custom_options();
             }
             return self.link(name, &source);

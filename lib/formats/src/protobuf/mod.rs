@@ -30,6 +30,7 @@ pub(crate) use self::codec::JsonMapping;
 pub use self::codec::MessageCodec;
 pub(crate) use self::from_connect::from_connect;
 use self::print::Form;
+use self::text::BadOctal;
 pub(crate) use self::to_connect::to_connect;
 use crate::{Dependency, Incompatibility, SchemaError};
 
@@ -41,16 +42,6 @@ pub struct Schema {
     edition: Option<edition::Edition>,
     canonical: String,
     normalized: String,
-}
-
-/// Which flaws of a text are errors.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Dialect {
-    /// All of them.
-    #[default]
-    Standard,
-    /// Custom options need no declaration, and a number such as `08`, which cannot be octal, is decimal.
-    Nonstandard,
 }
 
 impl Schema {
@@ -68,14 +59,15 @@ impl Schema {
         Ok(Self { file, imports: source.imports, edition: source.edition, canonical, normalized })
     }
 
-    /// As [`Self::parse`], but in the nonstandard dialect. Custom options are not interpreted, so they cannot be
-    /// printed: the canonical text is `text`, and the normalized one lists them in a comment, only to be compared.
+    /// As [`Self::parse`], but `08` is decimal, and custom options are not interpreted, so they need no declaration.
+    /// They cannot be printed either: the canonical text is `text`, and the normalized one lists them in a comment,
+    /// only to be compared.
     pub(crate) fn parse_nonstandard(text: &str, dependencies: &[Dependency<'_>]) -> Result<Self, SchemaError> {
-        let mut source = source::Source::parse(text, Dialect::Nonstandard)?;
+        let mut source = source::Source::parse(text, BadOctal::Decimal)?;
         let mut options: Vec<_> = source.take_custom_options().iter().map(|option| format!("{option:?}")).collect();
         options.sort();
 
-        let (file, source) = compile::link(source, text, dependencies, Dialect::Nonstandard)?;
+        let (file, source) = compile::link(source, text, dependencies, true)?;
         let normalized = format!("{}// {}\n", print::print(&file, &source, Form::Normalized)?, options.concat());
         Ok(Self { file, imports: source.imports, edition: source.edition, canonical: text.to_owned(), normalized })
     }

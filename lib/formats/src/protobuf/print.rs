@@ -7,8 +7,9 @@ use super::field::{Field, camel_case, type_name};
 use super::layout::{Item, Scope};
 use super::options::{self, OptionNames, Setting};
 use super::source::{ImportKind, Source};
+use super::text::BadOctal;
 use super::writer::{Section, Writer, quote};
-use super::{Dialect, descriptor, invalid, text};
+use super::{descriptor, invalid, text};
 use crate::SchemaError;
 
 /// The highest number of a field.
@@ -39,7 +40,7 @@ pub(super) fn print(file: &FileDescriptor, source: &Source, form: Form) -> Resul
     let mut out = Writer::default();
     printer.file(&mut out, file)?;
     let printed = out.finish();
-    text::screen(&printed, Dialect::Standard)
+    text::screen(&printed, BadOctal::Rejected)
         .map_err(|error| invalid("", format!("{} when it is printed", error.message)))?;
     Ok(printed)
 }

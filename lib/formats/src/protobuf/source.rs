@@ -5,7 +5,8 @@ use prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, Fi
 use prost_types::{SourceCodeInfo, UninterpretedOption};
 
 use super::edition::{self, Edition};
-use super::{Dialect, builtin, descriptor, invalid, qualify, text};
+use super::text::BadOctal;
+use super::{builtin, descriptor, invalid, qualify, text};
 use crate::{SCHEMA_BYTES_MAX, SchemaError};
 
 // The numbers in `descriptor.proto` of the fields that the path of a declaration goes through.
@@ -50,7 +51,7 @@ pub(super) enum ImportKind {
 
 impl Source {
     /// Parses text or a base64-encoded descriptor.
-    pub(super) fn parse(input: &str, dialect: Dialect) -> Result<Self, SchemaError> {
+    pub(super) fn parse(input: &str, bad_octal: BadOctal) -> Result<Self, SchemaError> {
         let input = input.strip_prefix('\u{feff}').unwrap_or(input);
         if input.len() > SCHEMA_BYTES_MAX {
             return Err(text::too_large());
@@ -58,11 +59,11 @@ impl Source {
         if input.trim().is_empty() {
             return Err(invalid("", "the schema is empty"));
         }
-        if descriptor::is_base64(input) { Self::from_descriptor(input) } else { Self::from_text(input, dialect) }
+        if descriptor::is_base64(input) { Self::from_descriptor(input) } else { Self::from_text(input, bad_octal) }
     }
 
-    fn from_text(input: &str, dialect: Dialect) -> Result<Self, SchemaError> {
-        let (lowered, edition) = edition::lower_text(text::screen(input, dialect)?)?;
+    fn from_text(input: &str, bad_octal: BadOctal) -> Result<Self, SchemaError> {
+        let (lowered, edition) = edition::lower_text(text::screen(input, bad_octal)?)?;
         let file = protox::file::File::from_source("", &lowered).map_err(syntax_error)?;
         let mut proto = file.file_descriptor_proto().clone();
         let origin = Origin::Text(proto.source_code_info.take().unwrap_or_default());

@@ -168,11 +168,12 @@ fn only_integers_with_a_leading_zero_are_octal() {
 }
 
 #[test]
-fn a_nonstandard_schema_and_its_imports_read_a_bad_octal_number_as_decimal() {
+fn a_bad_octal_number_is_decimal_in_a_nonstandard_schema_and_in_a_reference() {
     let import = Dependency { name: "e.proto", text: "enum E { A = 09; }" };
     let text = "import 'e.proto';
         message M { optional int32 a = 08 [default = -0089]; optional E e = 011 [(undeclared) = 08]; }";
     check_rejected(text, &[import], "cannot have the digits 8 and 9");
+    Schema::parse("import 'e.proto'; message M { optional E e = 1; }", &[import]).unwrap();
 
     let schema = Schema::parse_nonstandard(text, &[import]).unwrap();
     assert_eq!(schema.canonical(), text);

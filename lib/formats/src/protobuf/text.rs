@@ -4,7 +4,7 @@
 //! deep as the option's dotted name is built and dropped recursively. Comments are blanked here, so that the two lexers
 //! cannot disagree on where one ends.
 
-use super::{Dialect, invalid};
+use super::invalid;
 use crate::{SCHEMA_BYTES_MAX, SchemaError};
 
 /// The most open brackets, and the most dots in a name. `protoc` has the same limit on nested messages, and a
@@ -15,8 +15,17 @@ pub(super) const NAME_BYTES_MAX: usize = 512;
 /// The most ranges in an `extensions` statement with options, which `protox` copies for each.
 const RANGES_WITH_OPTIONS_MAX: usize = 16;
 
+/// How to read a number such as `08`, which starts like an octal one and is none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum BadOctal {
+    /// As an error, like `protoc`.
+    Rejected,
+    /// As 8, for a text that may come from a more lenient registry.
+    Decimal,
+}
+
 /// Checks the limits and the octal numbers, and returns the text with spaces in the place of comments.
-pub(super) fn screen(text: &str, dialect: Dialect) -> Result<String, SchemaError> {
+pub(super) fn screen(text: &str, bad_octal: BadOctal) -> Result<String, SchemaError> {
     if text.len() > SCHEMA_BYTES_MAX {
         return Err(too_large());
     }
@@ -28,7 +37,7 @@ pub(super) fn screen(text: &str, dialect: Dialect) -> Result<String, SchemaError
         let before = &text[..text.len() - rest.len()];
         let at = |message| invalid(place_after(before), message);
         let is_bad_octal = starts_with_bad_octal(rest) && !continues_float(before);
-        if is_bad_octal && dialect == Dialect::Standard {
+        if is_bad_octal && bad_octal == BadOctal::Rejected {
             return Err(at("a number that starts with 0 is octal, and cannot have the digits 8 and 9".to_owned()));
         }
 
