@@ -79,7 +79,9 @@ impl<'a> Handler<'a> {
         let latest = self.state.live_versions(&subject).next_back().map(|(_, latest)| &*latest.schema);
 
         let sent = self.sent_schema(&subject, latest)?;
+        // Producers may still use a nonstandard version that a standard one has followed.
         if let Some(flaw) = loader.flaw(&subject, &sent)?
+            && self.find_exactly(&subject, &sent, false).is_none()
             && !self.accepts_nonstandard(&subject, latest, loader)
         {
             return Err(flaw);

@@ -67,6 +67,22 @@ fn a_nonstandard_schema_evolves_only_in_a_subject_that_was_taken_over() {
 }
 
 #[test]
+fn an_imported_nonstandard_version_is_found_after_a_standard_one() {
+    let registry = &mut Registry::default();
+    let first = "message M { optional bool a = 1 [(rank) = 1]; }";
+    registry.json("PUT", "/mode/s", &json!({"mode": "IMPORT"}));
+    for (id, text) in [(1, first), (2, "message M { optional bool a = 1; }")] {
+        let request = json!({"schemaType": "PROTOBUF", "schema": text, "id": id, "version": id});
+        assert_eq!(registry.json("POST", "/subjects/s/versions", &request).0, 200);
+    }
+    registry.json("PUT", "/mode/s", &json!({"mode": "READWRITE"}));
+
+    assert_eq!(post(registry, "/subjects/s", "PROTOBUF", first), 1);
+    assert_eq!(post(registry, "/subjects/s/versions", "PROTOBUF", first), 1);
+    assert_eq!(post(registry, "/subjects/s/versions", "PROTOBUF", &first.replace("rank", "other")), 42201);
+}
+
+#[test]
 fn an_empty_value_is_a_tombstone() {
     let registry = &mut taken_over("AVRO", &["\"int\""]);
     registry.json("PUT", "/config/s", &json!({"compatibility": "NONE"}));
