@@ -15,10 +15,6 @@ use crate::{CLOSURE_BYTES_MAX, DEPTH_MAX, Dependency, SchemaError};
 /// The name under which the schema itself is linked. No import has it.
 pub(super) const ROOT: &str = "";
 
-pub(super) fn compile(text: &str, dependencies: &[Dependency<'_>]) -> Result<(FileDescriptor, Source), SchemaError> {
-    link(Source::parse(text, BadOctal::Rejected)?, text, dependencies, false)
-}
-
 /// Links the `source` that was parsed from `text`. With `ignores_options`, its imports lose their custom options.
 pub(super) fn link(
     source: Source,

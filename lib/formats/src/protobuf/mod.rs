@@ -49,7 +49,11 @@ impl Schema {
     ///
     /// An import is the last dependency of that name, or else a built-in file.
     pub fn parse(text: &str, dependencies: &[Dependency<'_>]) -> Result<Self, SchemaError> {
-        let (file, source) = compile::compile(text, dependencies)?;
+        Self::compile(text, dependencies, BadOctal::Rejected)
+    }
+
+    fn compile(text: &str, dependencies: &[Dependency<'_>], bad_octal: BadOctal) -> Result<Self, SchemaError> {
+        let (file, source) = compile::link(source::Source::parse(text, bad_octal)?, text, dependencies, false)?;
         let canonical = print::print(&file, &source, Form::Canonical)?;
         if source.is_descriptor() {
             let place = "the text of the descriptor".to_owned();
@@ -59,10 +63,13 @@ impl Schema {
         Ok(Self { file, imports: source.imports, edition: source.edition, canonical, normalized })
     }
 
-    /// As [`Self::parse`], but `08` is decimal, and custom options are not interpreted, so they need no declaration.
-    /// They cannot be printed either: the canonical text is `text`, and the normalized one lists them in a comment,
-    /// only to be compared.
+    /// As [`Self::parse`], but `08` is decimal, and custom options need no declaration. Undeclared ones cannot be
+    /// printed: the canonical text is then `text`, and the normalized one lists them in a comment, only to be compared.
     pub(crate) fn parse_nonstandard(text: &str, dependencies: &[Dependency<'_>]) -> Result<Self, SchemaError> {
+        if let Ok(schema) = Self::compile(text, dependencies, BadOctal::Decimal) {
+            return Ok(schema);
+        }
+
         let mut source = source::Source::parse(text, BadOctal::Decimal)?;
         let mut options: Vec<_> = source.take_custom_options().iter().map(|option| format!("{option:?}")).collect();
         options.sort();

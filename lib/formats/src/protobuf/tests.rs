@@ -179,6 +179,9 @@ fn a_bad_octal_number_is_decimal_in_a_nonstandard_schema_and_in_a_reference() {
     assert_eq!(schema.canonical(), text);
     let fields = descriptor_of(&schema).message_type.remove(0).field;
     assert_eq!((fields[0].number(), fields[0].default_value(), fields[1].number()), (8, "-89", 9));
+
+    let printable = Schema::parse_nonstandard("message M { optional bool a = 08; }", &[]).unwrap();
+    assert_eq!(printable.canonical(), parse("message M { optional bool a = 8; }").canonical());
 }
 
 #[test]
