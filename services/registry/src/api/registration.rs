@@ -23,6 +23,8 @@ pub(super) struct Candidate {
     /// As it would be stored: canonical or normalized, with the metadata and rules that it inherits.
     pub(super) stored: Schema,
     normalize: bool,
+    /// Why it cannot become a new version, if it is nonstandard and the subject accepts no more of those.
+    flaw: Option<Failure>,
 }
 
 impl<'a> Handler<'a> {
@@ -32,13 +34,8 @@ impl<'a> Handler<'a> {
             Err(failure) => return self.version(self.find_unparsed().ok_or(failure)?, loader),
         };
 
-        let mut found = self.find_registered(&candidate, false, loader);
-        if found.is_none() && self.flag("deleted") {
-            found = self.find_registered(&candidate, true, loader);
-        }
-
         // The same text may have been registered with `normalize`.
-        let found = found.or_else(|| {
+        let found = self.find_requested(&candidate, loader).or_else(|| {
             let normalized = respell(&candidate.subject, &candidate.stored, true, loader).ok()?;
             self.find_exactly(&candidate.subject, &normalized, false)
         });
@@ -58,6 +55,9 @@ impl<'a> Handler<'a> {
             return self.version(found, loader);
         }
 
+        if let Some(flaw) = &candidate.flaw {
+            return Err(flaw.clone());
+        }
         self.check_name(subject, true)?;
         self.check_writable(subject)?;
         self.check_references_are_live(&candidate)?;
@@ -79,16 +79,17 @@ impl<'a> Handler<'a> {
         let latest = self.state.live_versions(&subject).next_back().map(|(_, latest)| &*latest.schema);
 
         let sent = self.sent_schema(&subject, latest)?;
-        // Producers may still use a nonstandard version that a standard one has followed.
-        if let Some(flaw) = loader.flaw(&subject, &sent)?
-            && self.find_exactly(&subject, &sent, false).is_none()
-            && !self.accepts_nonstandard(&subject, latest, loader)
-        {
-            return Err(flaw);
-        }
-
+        let flaw = loader.flaw(&subject, &sent)?.filter(|_| !self.accepts_nonstandard(&subject, latest, loader));
         let stored = inherit(respell(&subject, &sent, normalize, loader)?, latest, &config);
-        Ok(Candidate { subject, config, sent, stored, normalize })
+        let candidate = Candidate { subject, config, sent, stored, normalize, flaw };
+
+        // Producers may still use a nonstandard version that a standard one has followed.
+        if let Some(flaw) = &candidate.flaw
+            && self.find_requested(&candidate, loader).is_none()
+        {
+            return Err(flaw.clone());
+        }
+        Ok(candidate)
     }
 
     /// The request's schema with its references resolved, and with the latest text if it has none.
@@ -161,6 +162,14 @@ impl<'a> Handler<'a> {
             reference.version = latest.version;
         }
         Ok(())
+    }
+
+    /// The live version that has the candidate, or else a soft-deleted one if the request asks for those.
+    fn find_requested(self, candidate: &Candidate, loader: &mut Loader<'_>) -> Option<Found<'a>> {
+        match self.find_registered(candidate, false, loader) {
+            None if self.flag("deleted") => self.find_registered(candidate, true, loader),
+            live => live,
+        }
     }
 
     /// The latest live, or soft-deleted, version of the subject that has the candidate: with the metadata and rules

@@ -68,18 +68,34 @@ fn a_nonstandard_schema_evolves_only_in_a_subject_that_was_taken_over() {
 
 #[test]
 fn an_imported_nonstandard_version_is_found_after_a_standard_one() {
-    let registry = &mut Registry::default();
-    let first = "message M { optional bool a = 1 [(rank) = 1]; }";
-    registry.json("PUT", "/mode/s", &json!({"mode": "IMPORT"}));
-    for (id, text) in [(1, first), (2, "message M { optional bool a = 1; }")] {
-        let request = json!({"schemaType": "PROTOBUF", "schema": text, "id": id, "version": id});
-        assert_eq!(registry.json("POST", "/subjects/s/versions", &request).0, 200);
-    }
-    registry.json("PUT", "/mode/s", &json!({"mode": "READWRITE"}));
+    let record = |name: &str| format!(r#"{{"type":"record","name":"R","fields":[{{"name":"{name}","type":"int"}}]}}"#);
+    let message = |number: &str| format!("message M {{ optional bool a = {number}; }}");
+    for (kind, [first, second, other]) in
+        [("AVRO", ["first-name", "name", "last-name"].map(record)), ("PROTOBUF", ["08", "1", "09"].map(message))]
+    {
+        let registry = &mut Registry::default();
+        registry.json("PUT", "/config/s", &json!({"compatibility": "NONE"}));
+        registry.json("PUT", "/mode/s", &json!({"mode": "IMPORT"}));
+        for (id, text) in [(1, &first), (2, &second)] {
+            let request = json!({"schemaType": kind, "schema": text, "id": id, "version": id});
+            assert_eq!(registry.json("POST", "/subjects/s/versions", &request).0, 200);
+        }
+        registry.json("PUT", "/mode/s", &json!({"mode": "READWRITE"}));
 
-    assert_eq!(post(registry, "/subjects/s", "PROTOBUF", first), 1);
-    assert_eq!(post(registry, "/subjects/s/versions", "PROTOBUF", first), 1);
-    assert_eq!(post(registry, "/subjects/s/versions", "PROTOBUF", &first.replace("rank", "other")), 42201);
+        for spelling in [first.clone(), first.replace('{', "{\n")] {
+            assert_eq!(post(registry, "/subjects/s", kind, &spelling), 1);
+            assert_eq!(post(registry, "/subjects/s/versions", kind, &spelling), 1);
+        }
+
+        // Neither it nor another nonstandard schema becomes a new version.
+        let again = json!({"schemaType": kind, "schema": first, "version": 3});
+        assert_eq!(registry.json("POST", "/subjects/s/versions", &again).1["error_code"], 42201);
+        assert_eq!(post(registry, "/subjects/s/versions", kind, &other), 42201);
+
+        registry.json("DELETE", "/subjects/s/versions/1", &Value::Null);
+        assert_eq!(post(registry, "/subjects/s?deleted=true", kind, &first), 1);
+        assert_eq!(post(registry, "/subjects/s/versions?deleted=true", kind, &first), 42201);
+    }
 }
 
 #[test]
