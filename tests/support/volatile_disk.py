@@ -13,6 +13,7 @@ import errno
 import functools
 import os
 import random
+import subprocess
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -20,6 +21,7 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 
 import fuse_disk
+from harness import wait_for
 
 
 @dataclass
@@ -70,6 +72,18 @@ def attach(image: Path, sector_bytes: int = 512, flush_s: float = 0) -> Iterator
     medium = functools.partial(_VolatileMedium, sector_bytes, flush_s)
     with fuse_disk.attach(image, medium, f"--sector-size={sector_bytes}") as (path, control):
         yield VolatileDisk(path, control)
+
+
+def unmount(folder: Path) -> None:
+    """Waits until it succeeds: the kernel releases the files of a killed process's io_uring asynchronously."""
+    errors = []
+
+    def is_unmounted() -> bool:
+        result = subprocess.run(["umount", folder], capture_output=True, text=True)
+        errors.append(result.stderr)
+        return result.returncode == 0
+
+    wait_for(lambda: f"the unmount: {errors[-1]}", is_unmounted, interval=0.01)
 
 
 class _WriteCache:

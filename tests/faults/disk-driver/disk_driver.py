@@ -102,7 +102,7 @@ def mounted(work: Path, source: str | Path, *options: str) -> Iterator[Path]:
     try:
         yield disk
     finally:
-        run("umount", disk)
+        volatile_disk.unmount(disk)
 
 
 def free_bytes(disk: Path) -> int:

@@ -16,8 +16,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Message, Producer, TopicPartition
-from harness import Broker, wait_for
-from volatile_disk import Damage, PowerCut, VolatileDisk, attach
+from harness import Broker
+from volatile_disk import Damage, PowerCut, VolatileDisk, attach, unmount
 
 BINARY, WORK = sys.argv[1], Path(sys.argv[2])
 IMAGE, MOUNT = WORK / "image", WORK / "mount"
@@ -89,18 +89,6 @@ def value(partition: int, offset: int) -> bytes:
     return struct.pack(">ii", partition, offset) * (sizes[offset % len(sizes)] // 8)
 
 
-def unmount() -> None:
-    errors = []
-
-    def is_unmounted() -> bool:
-        result = subprocess.run(["umount", MOUNT], capture_output=True, text=True)
-        errors.append(result.stderr)
-        return result.returncode == 0
-
-    # The kernel releases the files of a killed process's io_uring asynchronously.
-    wait_for(lambda: f"the unmount: {errors[-1]}", is_unmounted, interval=0.01)
-
-
 @contextlib.contextmanager
 def broker(setup: Setup) -> Iterator[VolatileDisk]:
     """Powers the device on, mounts it and starts a broker."""
@@ -121,7 +109,7 @@ def broker(setup: Setup) -> Iterator[VolatileDisk]:
     flush_s = SLOW_FLUSH_S if setup.is_slow else 0
     with attach(IMAGE, setup.sector_bytes, flush_s) as disk, contextlib.ExitStack() as cleanup:
         run("mount", disk.path, MOUNT)
-        cleanup.callback(unmount)
+        cleanup.callback(unmount, MOUNT)
         cleanup.callback(BROKER.close)
         BROKER.launch()
         BROKER.wait_for("the start of the broker", BROKER.is_serving, interval=0.01)
