@@ -1,7 +1,7 @@
 """The memory and the file descriptors of the processes.
 
 A broker that takes over partitions or groups also takes over their clients and their cached records. That is no leak,
-so its own amounts leave both out. The connections are counted for all brokers together, and the cache has a limit.
+so its own amounts leave both out. The connections are counted for all brokers together, and each cache has a limit.
 """
 
 import re
@@ -11,6 +11,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 TIERED_CACHE_MIB = 4
+DIRECT_CACHE_MIB = 4
+SLAB_KIB = 2048
 # How much each resource varies without a leak.
 NOISE = {"MiB": 8, "descriptors": 16, "connections": 16}
 
@@ -22,18 +24,22 @@ class Reading(NamedTuple):
     descriptors: int
     tiered_cache_mib: float
     connections: float
+    direct_cache_mib: float = 0
 
 
 def read(pid: int, metrics: str) -> Reading:
     tiered_cache_mib = gauge(metrics, "highwater_tiered_cache_bytes") / (1 << 20)
-    return Reading(anonymous_mib(pid), descriptor_count(pid), tiered_cache_mib, gauge(metrics, "highwater_connections"))
+    connections = gauge(metrics, "highwater_connections")
+    direct_cache_mib = slabs_mib(Path(f"/proc/{pid}/smaps").read_text())
+    return Reading(anonymous_mib(pid), descriptor_count(pid), tiered_cache_mib, connections, direct_cache_mib)
 
 
 def amounts(readings: Mapping[str, Reading]) -> dict[tuple[str, str], float]:
     """The amounts that must stay flat, by their holder and unit."""
     found = {}
     for name, reading in readings.items():
-        found[name, "MiB"] = reading.anonymous_mib - min(reading.tiered_cache_mib, TIERED_CACHE_MIB)
+        cached_mib = min(reading.tiered_cache_mib, TIERED_CACHE_MIB) + min(reading.direct_cache_mib, DIRECT_CACHE_MIB)
+        found[name, "MiB"] = reading.anonymous_mib - cached_mib
         found[name, "descriptors"] = reading.descriptors - reading.connections
 
     found["all brokers", "connections"] = sum(reading.connections for reading in readings.values())
@@ -50,6 +56,13 @@ def anonymous_mib(pid: int) -> float:
     """Resident memory without the pages of files, which the kernel loads and evicts by itself."""
     status = Path(f"/proc/{pid}/status").read_text()
     return int(status.split("RssAnon:")[1].split()[0]) / 1024
+
+
+def slabs_mib(smaps: str) -> float:
+    """The resident part of the cache of direct I/O. Each of its slabs is a mapping that asks for one huge page."""
+    mappings = re.findall(r"^Size: +(\d+).*?^Anonymous: +(\d+).*?^VmFlags:([^\n]*)", smaps, re.MULTILINE | re.DOTALL)
+    slabs_kib = [int(resident) for size, resident, flags in mappings if int(size) == SLAB_KIB and "hg" in flags.split()]
+    return sum(slabs_kib) / 1024
 
 
 def descriptor_count(pid: int) -> int:

@@ -5,7 +5,7 @@ import unittest
 from contextlib import ExitStack
 
 from judges import Delivery, Period, judge_deliveries, judge_exact, judge_flat, judge_prefix, judge_signals
-from resources import NOISE, Reading, amounts, read
+from resources import NOISE, Reading, amounts, read, slabs_mib
 from signals import concerns, find_signals
 
 IDLE = Reading(anonymous_mib=26, descriptors=100, tiered_cache_mib=0, connections=20)
@@ -76,6 +76,20 @@ class Resources(unittest.TestCase):
         }
         for leak, reading in leaks.items():
             self.assertEqual(growing(4 * [{"a": IDLE, "b": BUSY}] + 4 * [{"a": reading, "b": IDLE}]), {leak})
+
+    def test_the_cache_of_direct_io_may_fill_but_not_pass_its_limit(self) -> None:
+        filled = IDLE._replace(anonymous_mib=37, direct_cache_mib=4)
+        self.assertEqual(growing(4 * [{"a": IDLE}] + 4 * [{"a": filled}]), set())
+
+        leaked = IDLE._replace(anonymous_mib=42, direct_cache_mib=16)
+        self.assertEqual(growing(4 * [{"a": IDLE}] + 4 * [{"a": leaked}]), {("a", "MiB")})
+
+    def test_neither_a_stack_nor_the_heap_counts_as_a_slab(self) -> None:
+        def mapping(size_kib: int, resident_kib: int, flag: str) -> str:
+            return f"Size: {size_kib} kB\nRss: {resident_kib} kB\nAnonymous: {resident_kib} kB\nVmFlags: rd {flag} \n"
+
+        slabs = mapping(2048, 2048, "hg") + mapping(2048, 512, "hg")
+        self.assertEqual(slabs_mib(mapping(2048, 64, "nh") + slabs + mapping(1 << 20, 20_000, "hg")), 2.5)
 
     def test_too_few_samples_prove_nothing(self) -> None:
         self.assertTrue(judge_flat("MiB", [60, 60], noise=8))
