@@ -12,7 +12,7 @@ from confluent_kafka import Message
 from harness import Server
 from harness.command_line import CommandLine
 from processes import OLD_HIGHWATER, PASSWORD, Node, Service
-from resources import DIRECT_CACHE_MIB, TIERED_CACHE_MIB
+from resources import TIERED_CACHE_MIB
 from servers import consume
 
 RACKS = "abc"
@@ -31,7 +31,7 @@ SETTINGS = (
     "controller.quorum.election.timeout.ms=3000",
     "replica.fetch.wait.max.ms=2000",
     # A large cache would still be filling at the end of the run, which looks like a leak.
-    f"log.direct.io.cache.bytes={DIRECT_CACHE_MIB << 20}",
+    f"log.direct.io.cache.bytes={4 << 20}",
     f"remote.storage.cache.bytes={TIERED_CACHE_MIB << 20}",
     f"remote.storage.extent.bytes={1 << 20}",
 )

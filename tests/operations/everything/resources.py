@@ -1,7 +1,7 @@
 """The memory and the file descriptors of the processes.
 
 A broker that takes over partitions or groups also takes over their clients and their cached records. That is no leak,
-so its own amounts leave both out. The connections are counted for all brokers together, and each cache has a limit.
+so its own amounts leave both out. The connections are counted for all brokers together, and the cache has a limit.
 """
 
 import re
@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import NamedTuple
 
 TIERED_CACHE_MIB = 4
-DIRECT_CACHE_MIB = 4
 SLAB_KIB = 2048
 # How much each resource varies without a leak.
 NOISE = {"MiB": 8, "descriptors": 16, "connections": 16}
@@ -24,6 +23,7 @@ class Reading(NamedTuple):
     descriptors: int
     tiered_cache_mib: float
     connections: float
+    # Only logged, to explain a rise of the memory, of which it is a part.
     direct_cache_mib: float = 0
 
 
@@ -38,8 +38,7 @@ def amounts(readings: Mapping[str, Reading]) -> dict[tuple[str, str], float]:
     """The amounts that must stay flat, by their holder and unit."""
     found = {}
     for name, reading in readings.items():
-        cached_mib = min(reading.tiered_cache_mib, TIERED_CACHE_MIB) + min(reading.direct_cache_mib, DIRECT_CACHE_MIB)
-        found[name, "MiB"] = reading.anonymous_mib - cached_mib
+        found[name, "MiB"] = reading.anonymous_mib - min(reading.tiered_cache_mib, TIERED_CACHE_MIB)
         found[name, "descriptors"] = reading.descriptors - reading.connections
 
     found["all brokers", "connections"] = sum(reading.connections for reading in readings.values())

@@ -77,13 +77,6 @@ class Resources(unittest.TestCase):
         for leak, reading in leaks.items():
             self.assertEqual(growing(4 * [{"a": IDLE, "b": BUSY}] + 4 * [{"a": reading, "b": IDLE}]), {leak})
 
-    def test_the_cache_of_direct_io_may_fill_but_not_pass_its_limit(self) -> None:
-        filled = IDLE._replace(anonymous_mib=37, direct_cache_mib=4)
-        self.assertEqual(growing(4 * [{"a": IDLE}] + 4 * [{"a": filled}]), set())
-
-        leaked = IDLE._replace(anonymous_mib=42, direct_cache_mib=16)
-        self.assertEqual(growing(4 * [{"a": IDLE}] + 4 * [{"a": leaked}]), {("a", "MiB")})
-
     def test_neither_a_stack_nor_the_heap_counts_as_a_slab(self) -> None:
         def mapping(size_kib: int, resident_kib: int, flag: str) -> str:
             return f"Size: {size_kib} kB\nRss: {resident_kib} kB\nAnonymous: {resident_kib} kB\nVmFlags: rd {flag} \n"
