@@ -9,19 +9,17 @@ use highwater_base::config::TlsConfig;
 use highwater_client_machine::Address;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, Side};
-use tokio::io::BufReader;
+use tokio::io::{AsyncRead, AsyncWrite, BufReader};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
+use crate::read_ahead::{self, ReadAhead};
 use crate::source_port::{self, SourcePort};
 use crate::tls::{self, Current, RevocationCheck, Revocations, TlsError};
 
 /// Connect timeout for each address of a host.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Size of the read buffer below TLS. rustls alone would read 4 KiB per system call.
-const READ_BYTES: usize = 128 * 1024;
 
 /// Encrypted bytes that may wait to be written.
 const UNSENT_BYTES_MAX: usize = 256 * 1024;
@@ -92,6 +90,12 @@ pub enum Stream {
     Tls(Box<TlsStream>),
 }
 
+/// A [`Stream`] that has an `S` below TLS. A link's does not hold a buffer while it is idle.
+pub(crate) enum Transport<S = ReadAhead<TcpStream>> {
+    Plain(TcpStream),
+    Tls(Box<tokio_rustls::client::TlsStream<S>>),
+}
+
 /// Why a connection failed or was lost.
 #[derive(Debug, thiserror::Error)]
 pub enum LinkError {
@@ -147,8 +151,8 @@ impl Connector {
     }
 
     /// The revocation check for the server of a connection that has just been opened.
-    pub(crate) fn revocation_check(&self, stream: &Stream) -> Option<RevocationCheck> {
-        let Stream::Tls(stream) = stream else { return None };
+    pub(crate) fn revocation_check(&self, stream: &Transport) -> Option<RevocationCheck> {
+        let Transport::Tls(stream) = stream else { return None };
         Some(RevocationCheck::new(self.revocations.clone()?, stream.get_ref().1.peer_certificates()?, Side::Server))
     }
 
@@ -157,13 +161,26 @@ impl Connector {
     /// # Errors
     /// The connection or the handshake fails.
     pub async fn connect(&self, address: &Address) -> Result<Stream, LinkError> {
+        let buffered = |stream| BufReader::with_capacity(read_ahead::BUFFER_BYTES, stream);
+        Ok(match self.connect_over(address, buffered).await? {
+            Transport::Plain(stream) => Stream::Plain(stream),
+            Transport::Tls(stream) => Stream::Tls(stream),
+        })
+    }
+
+    /// As [`Self::connect`], with TLS over what `wrap` makes of the socket.
+    pub(crate) async fn connect_over<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        address: &Address,
+        wrap: fn(TcpStream) -> S,
+    ) -> Result<Transport<S>, LinkError> {
         let stream = connect(self.resolve(address).await?, self.source_port).await?;
-        let Some(tls) = &self.tls else { return Ok(Stream::Plain(stream)) };
-        match handshake(tls, address, stream).await {
+        let Some(tls) = &self.tls else { return Ok(Transport::Plain(stream)) };
+        match handshake(tls, address, wrap(stream)).await {
             Err(LinkError::NoTls) if self.falls_back => {
-                Ok(Stream::Plain(connect(self.resolve(address).await?, self.source_port).await?))
+                Ok(Transport::Plain(connect(self.resolve(address).await?, self.source_port).await?))
             }
-            outcome => outcome.map(|stream| Stream::Tls(Box::new(stream))),
+            outcome => outcome.map(|stream| Transport::Tls(Box::new(stream))),
         }
     }
 
@@ -184,10 +201,13 @@ impl From<io::Error> for LinkError {
     }
 }
 
-async fn handshake(tls: &Current<ClientConfig>, address: &Address, stream: TcpStream) -> Result<TlsStream, LinkError> {
+async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
+    tls: &Current<ClientConfig>,
+    address: &Address,
+    stream: S,
+) -> Result<tokio_rustls::client::TlsStream<S>, LinkError> {
     let name = ServerName::try_from(address.host.clone());
     let name = name.map_err(|_| LinkError::Tls(format!("{:?} is not a valid TLS server name", address.host)))?;
-    let stream = BufReader::with_capacity(READ_BYTES, stream);
     let connector = TlsConnector::from(tls.read());
     let outcome = connector.connect_with(name, stream, |tls| tls.set_buffer_limit(Some(UNSENT_BYTES_MAX))).await;
     outcome.map_err(|error| match error.kind() {

@@ -45,6 +45,7 @@ mod clock;
 mod connector;
 mod halves;
 pub mod keys;
+mod read_ahead;
 mod socket;
 mod source_port;
 #[cfg(not(madsim))]

@@ -1,5 +1,6 @@
 //! An outgoing connection to a broker, from a client or another broker.
 
+use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
 use std::time::Duration;
@@ -14,8 +15,9 @@ use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::connector::{Connector, LinkError, Stream};
+use crate::connector::{Connector, LinkError, Transport};
 use crate::halves::{self, SendQueue};
+use crate::read_ahead::{Chunk, ReadAhead};
 use crate::tls::RevocationCheck;
 
 /// How long to keep reading after a write fails, to receive a TLS alert.
@@ -91,7 +93,7 @@ impl Link {
         let (frames, outgoing) = mpsc::unbounded_channel();
         let task = tokio::spawn(async move {
             let ended = async {
-                let stream = connector.connect(&address).await?;
+                let stream = connector.connect_over(&address, ReadAhead::new).await?;
                 let check = connector.revocation_check(&stream);
                 tokio::select! {
                     biased;
@@ -140,17 +142,17 @@ async fn wait_for_revocation(check: Option<RevocationCheck>) -> LinkError {
 
 async fn run(
     connection: ConnectionId,
-    stream: Stream,
+    stream: Transport,
     outgoing: mpsc::UnboundedReceiver<Bytes>,
     events: &Events,
 ) -> Result<(), LinkError> {
     let _ = events.send((connection, Event::Connected)).await;
     match stream {
-        Stream::Plain(stream) => {
+        Transport::Plain(stream) => {
             let queue = SendQueue::of(&stream);
             carry(connection, halves::split(stream), queue, outgoing, events).await
         }
-        Stream::Tls(stream) => {
+        Transport::Tls(stream) => {
             let queue = SendQueue::of(stream.get_ref().0.get_ref());
             carry(connection, tokio::io::split(stream), queue, outgoing, events).await
         }
@@ -187,17 +189,19 @@ async fn read_frames(
     events: &Events,
 ) -> Result<(), LinkError> {
     let mut frames = FrameReader::new(RESPONSE_BYTES_MAX);
-    let mut buffer = vec![0; READ_BYTES];
     let mut progress = Progress::new(connection, events);
     loop {
-        let read = stream.read(&mut buffer).await?;
-        if read == 0 {
+        let chunk = poll_fn(|cx| Chunk::poll_read(&mut stream, cx, READ_BYTES)).await?;
+        let mut rest = chunk.unread();
+        if rest.is_empty() {
             return Ok(());
         }
-        let mut rest = &buffer[..read];
+
         while let Some(frame) = frames.next(&mut rest).map_err(bad_frame)? {
             deliver(connection, frame, events).await;
         }
+        drop(chunk);
+
         // The rest of a large frame goes straight to its place.
         while frames.missing() > 0 {
             let missing = frames.missing() as u64;
