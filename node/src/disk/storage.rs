@@ -90,7 +90,7 @@ impl DataDirectory {
     /// Why the system cannot do that.
     pub fn enable_direct_io(&mut self, cache_bytes: u64, shards: u16) -> Result<(), String> {
         direct::probe(&self.root)?;
-        self.slabs = Some(SlabPool::new(cache_bytes, shards));
+        self.slabs.insert(SlabPool::new(cache_bytes, shards)).start_sweeper();
         Ok(())
     }
 }

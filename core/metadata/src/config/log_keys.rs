@@ -115,8 +115,8 @@ pub const LOG_KEYS: &[Key] = &[
         Some("100663296"),
         Check::AtLeast(0),
         "The memory in bytes for the newest records that were written with direct I/O, shared by all partitions. \
-         Consumers and followers that are further behind read from the disk. It is allocated as needed, and is at \
-         least 4 MiB per shard. Highwater's own key.",
+         Consumers and followers that are further behind read from the disk. It is at least 4 MiB per shard. It is \
+         allocated as needed, and freed about half a minute after its records were written. Highwater's own key.",
     )
     .read_only(),
     Key::new(

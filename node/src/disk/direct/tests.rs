@@ -9,12 +9,14 @@ use highwater_core::disk::{FileSlice, LogPath, OpenMode, Pin};
 use highwater_core::ids::FileId;
 use tempfile::TempDir;
 
-use super::{BLOCK, SlabPool, probe};
+use super::slabs::IDLE_SWEEPS_MAX;
+use super::{BLOCK, Location, SlabPool, probe};
 use crate::disk::{DirectoryDisk, FileIds};
 
 /// A file on a disk with the smallest cache, 4 MiB.
 struct Fixture {
     root: TempDir,
+    slabs: SlabPool,
     disk: DirectoryDisk,
     file: FileId,
 }
@@ -23,9 +25,10 @@ impl Fixture {
     fn new() -> Option<Self> {
         let root = directory_with_direct_io()?;
         let disk = DirectoryDisk::new(root.path().to_owned(), FileIds::default());
-        let mut disk = disk.with_direct_io(Some(SlabPool::new(0, 1)));
+        let slabs = SlabPool::new(0, 1);
+        let mut disk = disk.with_direct_io(Some(slabs.clone()));
         let file = disk.open(&LogPath::root().join("file"), OpenMode::New).unwrap();
-        Some(Self { root, disk, file })
+        Some(Self { root, slabs, disk, file })
     }
 
     /// Appends to a file without headroom, which goes through the page cache, and waits until it has some.
@@ -42,6 +45,18 @@ impl Fixture {
 
     fn stored(&self) -> Vec<u8> {
         fs::read(self.root.path().join("file")).unwrap()
+    }
+
+    fn is_in_memory(&self, position: u64) -> bool {
+        let tail = self.disk.node(self.file).bytes.tail().unwrap();
+        matches!(tail.locate(position, 1), Location::Memory(_))
+    }
+}
+
+/// Lets the time pass after which slabs without appends are freed.
+fn age(slabs: &SlabPool) {
+    for _ in 0..=IDLE_SWEEPS_MAX {
+        slabs.sweep();
     }
 }
 
@@ -82,6 +97,44 @@ fn a_full_disk_takes_the_padding_but_not_the_space_of_accepted_appends() {
 
     it.disk.append_direct(it.file, &[&[3; BLOCK]]).unwrap();
     assert!(it.stored().starts_with(&[&[1][..], &[2; BLOCK], &[3; BLOCK]].concat()), "all is in the page cache");
+}
+
+/// A broker kept its whole cache for good once it had copied the replicas of a drained one.
+#[test]
+fn idle_slabs_are_freed_once_written_and_their_budget_is_used_again() {
+    const BURST_BYTES: usize = 3 << 20;
+    let Some(mut it) = Fixture::new() else { return };
+    let mut expected = vec![0; BURST_BYTES];
+    it.append_first(&expected);
+
+    // Each burst fills one slab and half of the other, which the stager still has.
+    for burst in 1..4 {
+        let ends = [expected.len() as u64, (expected.len() + BURST_BYTES - 1) as u64];
+        let bytes = vec![burst; BURST_BYTES];
+        it.disk.append_direct(it.file, &[&bytes]).unwrap();
+        expected.extend(bytes);
+
+        age(&it.slabs);
+        assert_eq!(ends.map(|position| it.is_in_memory(position)), [true; 2], "unwritten blocks stay");
+
+        it.synced();
+        it.slabs.sweep();
+        assert_eq!(ends.map(|position| it.is_in_memory(position)), [false; 2]);
+        assert!(FileSlice::new(it.disk.pin(it.file), 0, expected.len() as u64).read().unwrap() == expected);
+        it.disk.node(it.file).bytes.allocation.await_request();
+    }
+}
+
+#[test]
+fn a_slab_stays_while_it_is_appended_to() {
+    let Some(mut it) = Fixture::new() else { return };
+    it.append_first(&[0; BLOCK]);
+    for _ in 0..3 {
+        it.disk.append_direct(it.file, &[&[1; BLOCK]]).unwrap();
+        it.synced();
+        (0..IDLE_SWEEPS_MAX).for_each(|_| it.slabs.sweep());
+        assert!(it.is_in_memory(BLOCK as u64));
+    }
 }
 
 /// Backups by `cp -al` and by a running `tar` got the records of later segments.
@@ -141,13 +194,16 @@ fn recycling_changes_neither_pinned_bytes_nor_pages_in_a_socket() {
 fn any_mix_of_operations_reads_back_while_another_thread_syncs_and_releases_space() {
     let Some(mut it) = Fixture::new() else { return };
     let (syncer, (requests, received)) = (it.disk.syncer(), mpsc::sync_channel::<(Pin, u64, Vec<u8>)>(1));
-    let preallocator = it.disk.preallocator.clone();
+    let (preallocator, slabs) = (it.disk.preallocator.clone(), it.slabs.clone());
     let thread = std::thread::spawn(move || {
         for (pin, position, expected) in received {
             if position % 8 == 1 {
                 preallocator.sweep(0);
             }
             syncer.sync(&[pin.clone(), pin.clone()], &BTreeSet::new()).unwrap();
+            if position % 8 == 2 {
+                age(&slabs);
+            }
             assert!(FileSlice::new(pin, position, expected.len() as u64).read().unwrap() == expected);
         }
     });
