@@ -66,6 +66,14 @@ impl ParsedSchema {
         }
     }
 
+    /// Whether [`Self::normalized`] has all of the schema. It lacks Protobuf options that nothing declares.
+    pub fn is_printable(&self) -> bool {
+        match self {
+            Self::Avro(_) | Self::Json(_) => true,
+            Self::Protobuf(schema) => schema.is_printable(),
+        }
+    }
+
     /// A Protobuf schema as a file descriptor in Base64. The other languages have no such form.
     pub fn serialized(&self) -> Option<String> {
         let Self::Protobuf(schema) = self else { return None };

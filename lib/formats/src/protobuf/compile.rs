@@ -15,31 +15,41 @@ use crate::{CLOSURE_BYTES_MAX, DEPTH_MAX, Dependency, SchemaError};
 /// The name under which the schema itself is linked. No import has it.
 pub(super) const ROOT: &str = "";
 
-/// Links the `source` that was parsed from `text`. With `ignores_options`, its imports lose their custom options.
+/// How the references of a schema are parsed.
+#[derive(Clone, Copy)]
+pub(super) struct Leniency {
+    pub bad_octal: BadOctal,
+    /// Whether they lose their custom options.
+    pub ignores_options: bool,
+}
+
+/// Links the `source` that was parsed from `text`.
 pub(super) fn link(
     source: Source,
     text: &str,
     dependencies: &[Dependency<'_>],
-    ignores_options: bool,
+    leniency: Leniency,
 ) -> Result<(FileDescriptor, Source), SchemaError> {
     if text.len() + dependencies.iter().map(|dependency| dependency.text.len()).sum::<usize>() > CLOSURE_BYTES_MAX {
         return Err(invalid("", format!("the schema and its references have more than {CLOSURE_BYTES_MAX} bytes")));
     }
     let mut linker = Linker {
         texts: dependencies.iter().map(|dependency| (dependency.name, dependency.text)).collect(),
-        ignores_options,
-        ..Linker::default()
+        pool: DescriptorPool::default(),
+        guard: Guard::default(),
+        leniency,
+        exports: BTreeMap::new(),
+        importers: Vec::new(),
     };
     linker.link(ROOT, &source)?;
     Ok((linker.pool.get_file_by_name(ROOT).expect("the file was just linked"), source))
 }
 
-#[derive(Default)]
 struct Linker<'a> {
     texts: BTreeMap<&'a str, &'a str>,
     pool: DescriptorPool,
     guard: Guard,
-    ignores_options: bool,
+    leniency: Leniency,
     /// The public imports of each linked file.
     exports: BTreeMap<String, Vec<String>>,
     /// The files whose imports are being linked, outermost first.
@@ -83,9 +93,8 @@ impl Linker<'_> {
         // The libraries read options with types of their own, and panic if `descriptor.proto` disagrees with those.
         let referenced = self.texts.get(name).filter(|_| name != builtin::DESCRIPTOR).map(|text| (*text).to_owned());
         if let Some(text) = referenced.or_else(|| builtin::text(name)) {
-            // A reference is stored already, perhaps by an import, and its numbers are no flaw of its importer.
-            let mut source = Source::parse(&text, BadOctal::Decimal).map_err(|error| within(name, error))?;
-            if self.ignores_options {
+            let mut source = Source::parse(&text, self.leniency.bad_octal).map_err(|error| within(name, error))?;
+            if self.leniency.ignores_options {
                 source.take_custom_options();
             }
             return self.link(name, &source);

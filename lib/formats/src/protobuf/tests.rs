@@ -184,6 +184,48 @@ fn a_bad_octal_number_is_decimal_in_a_nonstandard_schema_and_in_a_reference() {
     assert_eq!(printable.canonical(), parse("message M { optional bool a = 8; }").canonical());
 }
 
+/// Release aa540a3 read `08` as 0, and decoded records with these schemas.
+#[test]
+fn a_bad_octal_number_is_zero_where_only_that_is_valid() {
+    let numbers = |schema: Schema| -> Vec<_> {
+        let enumeration = schema.file.parent_pool().get_enum_by_name("E").unwrap();
+        enumeration.enum_descriptor_proto().value.iter().map(|value| value.number()).collect()
+    };
+
+    for (text, expected) in [
+        ("syntax = 'proto3'; enum E { X = 08; Y = 1; }", [0, 1]),
+        ("enum E { X = 010; Y = 08; }", [8, 0]),
+        ("enum E { X = 09999999999; Y = 1; }", [0, 1]),
+        ("option (undeclared) = { a: 09am }; enum E { X = 0; Y = 1; }", [0, 1]),
+        ("syntax = 'proto3'; enum E { X = 08 [(undeclared) = 1]; Y = 1; }", [0, 1]),
+    ] {
+        check_rejected(text, &[], "cannot have the digits 8 and 9");
+        assert_eq!(numbers(Schema::parse_nonstandard(text, &[]).expect(text)), expected, "{text}");
+
+        let imports = [Dependency { name: "e", text }];
+        let importer = "import 'e'; message M { optional E e = 1; }";
+        let parse = if text.contains("undeclared") { Schema::parse_nonstandard } else { Schema::parse };
+        assert_eq!(numbers(parse(importer, &imports).expect(text)), expected, "{text}");
+    }
+
+    Schema::parse_nonstandard("syntax = 'proto3'; enum E { X = 018; }", &[]).unwrap_err();
+}
+
+/// A second attempt in the same pool lost extensions of earlier imports, and printing the option then panicked.
+#[test]
+fn a_reference_that_is_read_again_leaves_the_options_of_others_declared() {
+    let fields: String = (0..60).map(|index| format!("optional int32 o{index} = {};", 50_000 + index)).collect();
+    let options =
+        format!("import 'google/protobuf/descriptor.proto'; extend google.protobuf.FieldOptions {{ {fields} }}");
+    let imports = [
+        Dependency { name: "options", text: &options },
+        Dependency { name: "e", text: "syntax = 'proto3'; enum E { X = 08; }" },
+    ];
+
+    let text = "import 'options'; import 'e'; message M { optional E e = 1 [(o59) = 7]; }";
+    assert!(Schema::parse(text, &imports).unwrap().canonical().contains("(o59) = 7"));
+}
+
 #[test]
 fn the_ranges_of_a_message_set_keep_their_ends() {
     let ends = |schema: &Schema| {

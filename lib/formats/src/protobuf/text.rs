@@ -22,6 +22,24 @@ pub(super) enum BadOctal {
     Rejected,
     /// As 8, for a text that may come from a more lenient registry.
     Decimal,
+    /// As 0, like release aa540a3, which may have stored a text that is invalid otherwise.
+    Zero,
+}
+
+impl BadOctal {
+    /// What the parser gets in the place of `token`.
+    fn rewrite(self, token: &str) -> &str {
+        // `protox` reads these as 0 by itself, as it did for that release.
+        if self == Self::Zero && (token.starts_with("08") || token.starts_with("09")) {
+            return token;
+        }
+        token.trim_start_matches('0')
+    }
+}
+
+/// Whether the reading of numbers such as `08` matters for this text.
+pub(super) fn has_bad_octal(text: &str) -> bool {
+    screen(text, BadOctal::Rejected).is_err() && screen(text, BadOctal::Decimal).is_ok()
 }
 
 /// Checks the limits and the octal numbers, and returns the text with spaces in the place of comments.
@@ -47,7 +65,7 @@ pub(super) fn screen(text: &str, bad_octal: BadOctal) -> Result<String, SchemaEr
         } else {
             limits.count(token).map_err(|limit| at(limit.to_string()))?;
             // Spaces in the place of its leading zeros make the number decimal, and keep the columns of errors.
-            let kept = if is_bad_octal { token.trim_start_matches('0') } else { token };
+            let kept = if is_bad_octal { bad_octal.rewrite(token) } else { token };
             screened.extend(std::iter::repeat_n(' ', token.len() - kept.len()));
             screened.push_str(kept);
         }

@@ -134,9 +134,8 @@ impl<'a> Loader<'a> {
 
     /// The canonical or the normalized text of a schema.
     pub(super) fn print(&mut self, subject: &Subject, schema: &Schema, normalize: bool) -> Result<Arc<str>, Failure> {
-        let Entry { parsed, printed, flaw, .. } = self.entry(subject, schema)?;
-        // Normalizing would drop undeclared options.
-        let normalize = normalize && (flaw.is_none() || schema.kind != SchemaType::Protobuf);
+        let Entry { parsed, printed, .. } = self.entry(subject, schema)?;
+        let normalize = normalize && parsed.is_printable();
         let print = || if normalize { parsed.normalized().into() } else { parsed.canonical().into() };
         Ok(Arc::clone(printed[usize::from(normalize)].get_or_init(print)))
     }

@@ -99,6 +99,19 @@ fn an_imported_nonstandard_version_is_found_after_a_standard_one() {
 }
 
 #[test]
+fn an_imported_schema_with_a_bad_octal_number_is_normalized() {
+    let message = |fields: &str| format!("syntax = 'proto3'; message M {{ {fields} }} enum E {{ X = 08; }}");
+    let registry = &mut Registry::default();
+    registry.json("PUT", "/mode/s", &json!({"mode": "IMPORT"}));
+    let request = json!({"schemaType": "PROTOBUF", "schema": message("E a = 1; bool b = 2;"), "id": 7, "version": 1});
+    assert_eq!(registry.json("POST", "/subjects/s/versions", &request).0, 200);
+    registry.json("PUT", "/mode/s", &json!({"mode": "READWRITE"}));
+
+    let reordered = message("bool b = 2; E a = 1;");
+    assert_eq!(post(registry, "/subjects/s/versions?normalize=true", "PROTOBUF", &reordered), 7);
+}
+
+#[test]
 fn an_empty_value_is_a_tombstone() {
     let registry = &mut taken_over("AVRO", &["\"int\""]);
     registry.json("PUT", "/config/s", &json!({"compatibility": "NONE"}));
