@@ -80,7 +80,11 @@ impl Stalls {
         symptoms: &Symptoms<'_>,
         out: &mut Outbox,
     ) {
-        self.0.retain(|id, _| *id == GLOBALS || replicas.get(id).is_some_and(Replica::is_active));
+        let is_lost = |id: &TaskId| *id != GLOBALS && !replicas.get(id).is_some_and(Replica::is_active);
+        let lost: Vec<_> = self.0.keys().copied().filter(is_lost).collect();
+        for id in lost {
+            self.observe_lost(id, symptoms.is_group_stable, now, timeout, out);
+        }
 
         for (id, replica) in replicas.iter().filter(|(_, replica)| replica.is_active()) {
             if matches!(replica.role, Role::Restoring) {
@@ -105,6 +109,16 @@ impl Stalls {
         let earlier = self.0.get_mut(&task).and_then(|watch| watch.position.replace(position));
         if earlier.is_some_and(|earlier| earlier < position) {
             self.note_progress(task, out);
+        }
+    }
+
+    /// A lost task may return with the same work, so its wait continues until the group has assigned it. Otherwise a
+    /// lost session would divide a stall into parts that are each too short to be reported.
+    fn observe_lost(&mut self, task: TaskId, is_group_stable: bool, now: Instant, timeout: Duration, out: &mut Outbox) {
+        if is_group_stable {
+            self.0.remove(&task);
+        } else {
+            self.observe(task, Some(Cause::waiting_for_group()), now, timeout, out);
         }
     }
 
@@ -133,6 +147,12 @@ impl Stalls {
     }
 }
 
+impl Cause {
+    fn waiting_for_group() -> Self {
+        Self::External("it waits for its group's coordinator, or for a rebalance to end".to_owned())
+    }
+}
+
 impl Stall {
     fn subject(&self) -> String {
         self.task.as_ref().map_or("the thread".to_owned(), |task| format!("task {task}"))
@@ -152,7 +172,7 @@ impl Symptoms<'_> {
         } else if !self.has_topics {
             Some(Cause::Own("it waits for the brokers, or for its topics".to_owned()))
         } else if !self.is_group_stable {
-            Some(Cause::External("it waits for its group's coordinator, or for a rebalance to end".to_owned()))
+            Some(Cause::waiting_for_group())
         } else if !self.has_globals {
             Some(Cause::Own("it cannot read its global tables".to_owned()))
         } else {
@@ -227,6 +247,21 @@ mod tests {
         stalls.note_progress(TASK, &mut out);
         let lines: Vec<_> = out.lines.into_iter().map(|(_, line)| line).collect();
         assert_eq!(lines, ["task 0_3 has made no progress for 10 s: why", "task 0_3 is no longer stalled"]);
+    }
+
+    /// A frozen rack blocked a commit for 10 s, and the rebalance after the lost session took another 12 s.
+    #[test]
+    fn the_wait_of_a_lost_task_continues_until_the_group_is_stable() {
+        let mut stalls = Stalls::default();
+        let mut out = Outbox::default();
+        observe(&mut stalls, 0, Cause::Own, &mut out);
+
+        let seen = [(8, false), (10, false), (12, true)].map(|(second, is_group_stable)| {
+            let now = Instant(0) + Duration::from_secs(second);
+            stalls.observe_lost(TASK, is_group_stable, now, Duration::from_secs(10), &mut out);
+            stalls.list().pop().map(|stall| stall.is_external)
+        });
+        assert_eq!(seen, [None, Some(true), None]);
     }
 
     #[test]
