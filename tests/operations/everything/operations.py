@@ -1,6 +1,7 @@
 """What the operators do, by the manual's procedures. Each operation begins and ends with a healthy cluster."""
 
 import itertools
+import json
 import logging
 import os
 import re
@@ -100,6 +101,7 @@ class Operations:
 
     def drain(self) -> None:
         node = self.random.choice(self.deployment.nodes)
+        placement = self._placement()
         logging.info("  draining %s", node.name)
         self.deployment.cli(f"broker drain {node.number} --no-wait")
         self._do_chores()
@@ -109,12 +111,24 @@ class Operations:
         self.deployment.cli(f"broker drain {node.number} --undo")
         self.deployment.cli("cluster rebalance")
 
+        # The rebalance evens out sizes, so it returns only a few large replicas. The judge of resources would then
+        # compare a broker that has 8 replicas with the same broker that has 46.
+        self.deployment.cli("reassignment start --file -", placement)
+
     def migrate(self) -> None:
         self.migrations.backfill()
         self.migrations.migrate()
 
     def drill(self) -> None:
         self.complaints += run_drill(self.deployment, self.applications)
+
+    def _placement(self) -> str:
+        """The current replicas of all partitions, as a file for `reassignment start`."""
+        names = [json.loads(line)["topic"] for line in self.deployment.cli("topic list --internal --json").splitlines()]
+        topics = map(json.loads, self.deployment.run("topic", "describe", "--json", *names).stdout.splitlines())
+        partitions = [{"topic": topic["topic"], "partition": row["partition"], "replicas": row["replicas"]}
+                      for topic in topics for row in topic["partitions"]]
+        return json.dumps({"version": 1, "partitions": partitions})
 
     def _is_old_key_retired(self) -> bool:
         """Whether the brokers have logged all that docs/encryption.md says to wait for."""
