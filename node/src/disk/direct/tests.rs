@@ -194,7 +194,8 @@ fn recycling_changes_neither_pinned_bytes_nor_pages_in_a_socket() {
 fn any_mix_of_operations_reads_back_while_another_thread_syncs_and_releases_space() {
     let Some(mut it) = Fixture::new() else { return };
     let (syncer, (requests, received)) = (it.disk.syncer(), mpsc::sync_channel::<(Pin, u64, Vec<u8>)>(1));
-    let (preallocator, slabs) = (it.disk.preallocator.clone(), it.slabs.clone());
+    let preallocator = it.disk.preallocator.clone();
+    let slabs = it.slabs.clone();
     let thread = std::thread::spawn(move || {
         for (pin, position, expected) in received {
             if position % 8 == 1 {
