@@ -3,6 +3,7 @@
 import argparse
 import signal
 import statistics
+import subprocess
 import sys
 import time
 
@@ -47,7 +48,7 @@ class Fault:
 
 
 def await_healthy(admin, partitions):
-    """Waits until every replica is in sync and leaders are where they began."""
+    """Waits until every replica is in sync and every partition has a leader."""
     end = time.monotonic() + 60
     while time.monotonic() < end:
         known = admin.list_topics(TOPIC, 5).topics[TOPIC].partitions
@@ -94,11 +95,10 @@ def measure(cluster, admin, name, rounds):
     gaps = []
     while len(gaps) < rounds:
         leaders = await_healthy(admin, 6)
-        partition = pick(cluster, leaders, name)
-        if partition is None:
+        if pick(cluster, leaders, name) is None:
             # Leadership has gathered elsewhere: give it back to whom it was placed with.
-            restore(cluster)
-            continue
+            leaders = restore(cluster, admin)
+        partition = pick(cluster, leaders, name)
         fault = Fault(cluster, name, leaders[partition])
         gaps.append(gap(cluster, partition, fault))
         print(f"  {name}: {gaps[-1]:.2f} s without broker {fault.node}", file=sys.stderr, flush=True)
@@ -108,14 +108,19 @@ def measure(cluster, admin, name, rounds):
     return statistics.median(gaps) <= LIMITS[name]
 
 
-def restore(cluster):
-    """Restarts the active controller, after which another one decides and others lead."""
-    node = cluster.controller()
-    print(f"  restart of broker {node}, to spread leaders", file=sys.stderr, flush=True)
-    cluster.signal(node, signal.SIGTERM)
-    cluster.processes[node].wait()
-    cluster.start(node)
-    cluster.await_answer(node)
+def restore(cluster, admin):
+    """Elects the preferred leaders, after which every broker leads a partition. Returns the leaders."""
+    print("  preferred leader election, to spread leaders", file=sys.stderr, flush=True)
+    command = [cluster.binary, "topic", "elect-leaders", TOPIC, "--bootstrap", cluster.bootstrap]
+    end = time.monotonic() + GIVE_UP_S
+    while time.monotonic() < end:
+        # It fails until a resumed broker has caught up, although that broker's own metadata may show it in sync.
+        election = subprocess.run(command, stdout=subprocess.DEVNULL, check=False, timeout=GIVE_UP_S)
+        leaders = await_healthy(admin, 6)
+        if election.returncode == 0 and set(leaders.values()) == set(NODES):
+            return leaders
+        time.sleep(0.1)
+    sys.exit(f"the preferred leaders do not take over: {leaders}")
 
 
 def main():
