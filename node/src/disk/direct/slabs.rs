@@ -106,7 +106,10 @@ impl SlabPool {
     pub(super) fn sweep(&self) {
         // A stager locks its slab before the pool, so the pool is not locked meanwhile.
         let current = lock(&self.0).current.clone();
-        let abandoned: Vec<_> = current.iter().filter_map(|slab| lock(slab).take_if(Slab::note_sweep)).collect();
+        let mut abandoned = Vec::new();
+        for slab in &current {
+            abandoned.extend(lock(slab).take_if(Slab::note_sweep));
+        }
 
         let mut slabs = lock(&self.0);
         slabs.full.extend(abandoned);
@@ -177,7 +180,9 @@ impl Slab {
 }
 
 fn forget_evicted(tails: &[Weak<DirectTail>]) {
-    tails.iter().filter_map(Weak::upgrade).for_each(|tail| tail.forget_evicted());
+    for tail in tails.iter().filter_map(Weak::upgrade) {
+        tail.forget_evicted();
+    }
 }
 
 impl Stager {
