@@ -115,10 +115,11 @@ impl Stalls {
     /// A lost task may return with the same work, so its wait continues until the group has assigned it. Otherwise a
     /// lost session would divide a stall into parts that are each too short to be reported.
     fn observe_lost(&mut self, task: TaskId, is_group_stable: bool, now: Instant, timeout: Duration, out: &mut Outbox) {
-        if is_group_stable {
-            self.0.remove(&task);
-        } else {
-            self.observe(task, Some(Cause::waiting_for_group()), now, timeout, out);
+        if !is_group_stable {
+            return self.observe(task, Some(Cause::waiting_for_group()), now, timeout, out);
+        }
+        if let Some(stall) = self.0.remove(&task).and_then(|watch| watch.stall) {
+            out.lines.push((Level::Info, format!("{} was stalled, and is no longer active here", stall.subject())));
         }
     }
 
@@ -262,6 +263,7 @@ mod tests {
             stalls.list().pop().map(|stall| stall.is_external)
         });
         assert_eq!(seen, [None, Some(true), None]);
+        assert_eq!(out.lines.last().unwrap().1, "task 0_3 was stalled, and is no longer active here");
     }
 
     #[test]
