@@ -159,7 +159,7 @@ impl Transactions {
         for Settled { outcome, .. } in settled.iter().filter(|_| self.phase == Phase::Writing) {
             self.open.has_begun = true;
             if let Err(error) = outcome {
-                self.open.doom.get_or_insert_with(|| error.to_string());
+                self.open.doom.get_or_insert_with(|| error.reason.to_string());
             }
         }
     }
