@@ -26,6 +26,10 @@ use super::authentication::{Authentication, AuthenticationFailure, Next};
 use super::boundary::{Effect, Outbox};
 use super::error_of;
 
+/// How long a response may be overdue before its connection counts as silent. A frozen broker keeps its connections
+/// open, so nothing else would reveal it before the request timeout.
+pub(crate) const SILENCE_MIN: Duration = Duration::from_secs(2);
+
 /// What every connection of a client has in common.
 #[derive(Clone, Debug)]
 pub(crate) struct ConnectionConfig {
@@ -85,6 +89,8 @@ pub struct Connection<P> {
     renew_at: Option<Instant>,
     next_correlation_id: i32,
     in_flight: VecDeque<InFlight<P>>,
+    /// Since when it has been waiting for the broker without any progress, if it is waiting.
+    waiting_since: Instant,
 }
 
 #[derive(Debug)]
@@ -102,6 +108,8 @@ struct InFlight<P> {
     api: ApiKey,
     version: i16,
     deadline: Instant,
+    /// How long the broker may wait for records before it responds.
+    long_poll: Duration,
     /// `None` for the connection's own requests.
     purpose: Option<P>,
 }
@@ -118,6 +126,7 @@ impl<P> Connection<P> {
             renew_at: None,
             next_correlation_id: 0,
             in_flight: VecDeque::new(),
+            waiting_since: now,
         }
     }
 
@@ -148,6 +157,17 @@ impl<P> Connection<P> {
         }
     }
 
+    /// From when this connection counts as silent unless something arrives; `None` if it is idle.
+    pub(crate) fn silent_at(&self) -> Option<Instant> {
+        let long_poll = match self.state {
+            State::Connecting { .. } => Duration::ZERO,
+            State::Negotiating | State::Authentication(_) | State::ActingAs | State::Ready => {
+                self.in_flight.front()?.long_poll
+            }
+        };
+        Some(self.waiting_since + long_poll + SILENCE_MIN)
+    }
+
     /// Why the connection fails now, if its deadline has passed.
     pub(crate) fn overdue(&self, now: Instant) -> Option<ConnectionError> {
         if let State::Connecting { deadline } = self.state {
@@ -168,6 +188,7 @@ impl<P> Connection<P> {
 
     /// Restarts the request timeout, because a large frame may take longer than that to transfer.
     pub fn on_progress(&mut self, now: Instant) {
+        self.waiting_since = now;
         let deadline = now + self.config.request_timeout;
         for request in &mut self.in_flight {
             request.deadline = request.deadline.max(deadline);
@@ -237,7 +258,7 @@ impl<P> Connection<P> {
     ) -> Result<(), EncodeError> {
         assert!(self.has_room(), "a request needs a connection with room");
         self.transmit(request, version, out)?;
-        self.expect_answer(now, request.key(), version, Some(purpose));
+        self.expect_answer(now, request, version, Some(purpose));
         Ok(())
     }
 
@@ -272,21 +293,29 @@ impl<P> Connection<P> {
         Ok(())
     }
 
-    fn expect_answer(&mut self, now: Instant, api: ApiKey, version: i16, purpose: Option<P>) {
-        let correlation_id = self.next_correlation_id.wrapping_sub(1) & i32::MAX;
-        let deadline = now + self.config.request_timeout;
-        self.in_flight.push_back(InFlight { correlation_id, api, version, deadline, purpose });
+    fn expect_answer(&mut self, now: Instant, request: &AnyRequest, version: i16, purpose: Option<P>) {
+        if self.in_flight.is_empty() {
+            self.waiting_since = now;
+        }
+        self.in_flight.push_back(InFlight {
+            correlation_id: self.next_correlation_id.wrapping_sub(1) & i32::MAX,
+            api: request.key(),
+            version,
+            deadline: now + self.config.request_timeout,
+            long_poll: long_poll(request),
+            purpose,
+        });
     }
 
     fn ask_versions(&mut self, now: Instant, version: i16, out: &mut Outbox) -> Result<(), ConnectionError> {
-        let request = ApiVersionsRequest {
+        let request = AnyRequest::from(ApiVersionsRequest {
             client_software_name: "highwater".to_owned(),
             client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
             ..Default::default()
-        };
+        });
         // Every version can carry the body, and this is the first request with the header.
-        self.transmit(&request.into(), version, out).map_err(ConnectionError::ClientId)?;
-        self.expect_answer(now, ApiKey::ApiVersions, version, None);
+        self.transmit(&request, version, out).map_err(ConnectionError::ClientId)?;
+        self.expect_answer(now, &request, version, None);
         Ok(())
     }
 
@@ -338,16 +367,17 @@ impl<P> Connection<P> {
         match next {
             Next::Send(stage, request) => {
                 self.transmit(&request, VERSION, out).expect("the messages of a login are bytes");
-                self.expect_answer(now, request.key(), VERSION, None);
+                self.expect_answer(now, &request, VERSION, None);
                 self.state = State::Authentication(stage);
             }
             Next::In(lifetime) => {
                 self.renew_at = lifetime.map(|lifetime| now + lifetime / 4 * 3);
                 self.state = State::Ready;
                 // Taken, because it outlasts a reauthentication.
-                if let Some(request) = self.config.act_as.take() {
-                    self.transmit(&ActAsRequest::clone(&request).into(), 0, out).expect("a user's name is short");
-                    self.expect_answer(now, ApiKey::ActAs, 0, None);
+                if let Some(user) = self.config.act_as.take() {
+                    let request = ActAsRequest::clone(&user).into();
+                    self.transmit(&request, 0, out).expect("a user's name is short");
+                    self.expect_answer(now, &request, 0, None);
                     self.state = State::ActingAs;
                 }
             }
@@ -361,6 +391,16 @@ impl<P> Connection<P> {
         self.state = State::Ready;
         Ok(())
     }
+}
+
+/// How long a broker may hold a request back until it has records.
+fn long_poll(request: &AnyRequest) -> Duration {
+    let millis = match request {
+        AnyRequest::Fetch(fetch) => fetch.max_wait_ms,
+        AnyRequest::ShareFetch(fetch) => fetch.max_wait_ms,
+        _ => 0,
+    };
+    Duration::from_millis(u64::try_from(millis).unwrap_or(0))
 }
 
 /// The versions of an API that the client sends.

@@ -475,8 +475,8 @@ impl Client {
 
     fn on_answer(&mut self, now: Instant, purpose: Purpose, answer: Answer, out: &mut Outbox) {
         match purpose {
-            Purpose::Metadata => {
-                self.metadata.on_answer(now, &answer);
+            Purpose::Metadata(refresh) => {
+                self.metadata.on_answer(now, refresh, &answer);
                 self.writers.iter_mut().chain([&mut self.writer]).for_each(|it| it.on_metadata(&self.metadata));
                 self.member.on_metadata(&self.metadata);
                 self.cooperative.on_metadata(&self.metadata);
@@ -512,7 +512,7 @@ impl Client {
 
     fn on_lost(&mut self, now: Instant, purpose: Purpose, reason: &str, out: &mut Outbox) {
         match purpose {
-            Purpose::Metadata => self.metadata.on_lost(now),
+            Purpose::Metadata(refresh) => self.metadata.on_lost(now, refresh),
             Purpose::Topics(ticket) => self.cooperative.on_topics(now, ticket, None),
             Purpose::Producer(handle, purpose) => {
                 if let Some(writer) = handle.map_or(Some(&mut self.writer), |handle| self.writers.get_mut(handle)) {

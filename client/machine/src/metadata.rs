@@ -1,7 +1,10 @@
 //! The client's metadata cache: the brokers, and the leaders of the partitions in use.
 //!
+//! While a broker is silent, another one is asked whether the cluster still lists it. If not, its connections are closed
+//! and their requests go to its successors, long before they would time out.
+//!
 //! Invariants:
-//! * At most one Metadata request is in flight.
+//! * Only such a request is sent while another is in flight. A response never replaces that to a later request.
 //! * What is known about a partition never goes back to an older leader epoch of the same topic (KIP-320).
 //! * A request allows the creation of a topic that is read only while a producer has records for it.
 
@@ -17,9 +20,10 @@ use highwater_wire::{AnyRequest, ErrorCode};
 use super::answer::Answer;
 use super::boundary::{Outbox, TopicPartition};
 use super::config::ClientConfig;
+use super::connection::SILENCE_MIN;
 use super::error_of;
 use super::network::{Backoff, Network};
-use super::purpose::Purpose;
+use super::purpose::{Purpose, Refresh};
 use super::wake::Wake;
 use crate::admin::topics;
 
@@ -62,11 +66,12 @@ pub(super) struct Metadata {
     controller: Option<BrokerId>,
     /// Required metadata is missing or outdated.
     stale: bool,
+    /// The last request, when it was sent, and whether it is still in flight.
+    last: Refresh,
+    sent_at: Instant,
     in_flight: bool,
-    /// Whether the last request named only topics to create.
-    was_partial: bool,
-    /// The numbers of the last request that was sent, and of the last that had a response.
-    sent: u64,
+    /// The numbers of the last request that had a response, and of the last such request that was not partial.
+    applied: u64,
     answered: u64,
     failures: u32,
     retry_at: Instant,
@@ -83,9 +88,10 @@ impl Metadata {
             brokers: BTreeMap::new(),
             controller: None,
             stale: false,
+            last: Refresh::default(),
+            sent_at: Instant::default(),
             in_flight: false,
-            was_partial: false,
-            sent: 0,
+            applied: 0,
             answered: 0,
             failures: 0,
             retry_at: Instant::default(),
@@ -129,7 +135,7 @@ impl Metadata {
     /// Requests a refresh, and returns its number for [`has_refreshed`](Self::has_refreshed).
     pub fn begin_refresh(&mut self) -> u64 {
         self.refresh();
-        self.sent + 1
+        self.last.number + 1
     }
 
     pub fn has_refreshed(&self, number: u64) -> bool {
@@ -201,40 +207,63 @@ impl Metadata {
     }
 
     pub fn maybe_send(&mut self, now: Instant, network: &mut Network<Purpose>, wake: &mut Wake, out: &mut Outbox) {
-        if self.in_flight {
-            return;
+        let refresh_at = self.refresh_at(now);
+        let Some(due_at) = refresh_at.into_iter().chain(self.silence_check_at(network)).min() else { return };
+        let send_at = due_at.max(self.retry_at);
+        if send_at > now {
+            return wake.at(send_at);
         }
-        let expired = self.expires_at.is_some_and(|at| at <= now);
-        if !self.stale && !expired {
-            self.expires_at.iter().for_each(|at| wake.at(*at));
-            return;
-        }
-        if self.retry_at > now {
-            return wake.at(self.retry_at);
-        }
-        let Some(connection) = network.any_ready(now, out) else { return };
+
+        let is_needed = refresh_at.is_some_and(|at| at <= now);
+        let connection = if is_needed { network.any_ready(now, out) } else { network.any_responsive(now, out) };
+        let Some(connection) = connection else { return refresh_at.into_iter().for_each(|at| wake.at(at)) };
+
         let creation = self.creation_request();
-        self.was_partial = creation.is_some();
+        let refresh = Refresh { number: self.last.number + 1, is_partial: creation.is_some() };
         let request = creation.unwrap_or_else(|| request_for(self.topics.keys(), self.may_create_all()));
-        let sent = connection
+        let is_sent = connection
             .version_for(request.key())
-            .is_ok_and(|version| connection.send(now, &request, version, Purpose::Metadata, out).is_ok());
-        if sent {
-            self.in_flight = true;
-            self.sent += 1;
-            self.stale = self.was_partial;
-        } else {
-            self.failed(now);
+            .is_ok_and(|version| connection.send(now, &request, version, Purpose::Metadata(refresh), out).is_ok());
+        if !is_sent {
+            return self.failed(now);
         }
+
+        self.last = refresh;
+        self.sent_at = now;
+        self.in_flight = true;
+        self.stale = refresh.is_partial;
+        // This request may hang too.
+        self.silence_check_at(network).into_iter().for_each(|at| wake.at(at));
     }
 
-    pub fn on_answer(&mut self, now: Instant, answer: &Answer) {
-        self.in_flight = false;
-        let Ok(response) = answer.decode::<MetadataRequest>() else { return self.failed(now) };
-        self.expires_at = Some(now + self.age_max);
-        if !self.was_partial {
-            self.answered = self.sent;
+    /// When the cache is next to be refreshed for its own sake.
+    fn refresh_at(&self, now: Instant) -> Option<Instant> {
+        if self.in_flight {
+            return None;
         }
+        if self.stale { Some(now) } else { self.expires_at }
+    }
+
+    /// When to ask whether a silent broker is still in the cluster. Only another broker can tell.
+    fn silence_check_at(&self, network: &Network<Purpose>) -> Option<Instant> {
+        if self.brokers.len() < 2 {
+            return None;
+        }
+        Some(network.silent_at()?.max(self.sent_at + SILENCE_MIN))
+    }
+
+    pub fn on_answer(&mut self, now: Instant, refresh: Refresh, answer: &Answer) {
+        if refresh.number < self.applied {
+            return;
+        }
+        let Ok(response) = answer.decode::<MetadataRequest>() else { return self.on_lost(now, refresh) };
+        self.in_flight &= refresh != self.last;
+        self.expires_at = Some(now + self.age_max);
+        self.applied = refresh.number;
+        if !refresh.is_partial {
+            self.answered = refresh.number;
+        }
+
         self.apply(response);
         if self.topics.values().any(|topic| topic.is_incomplete(&self.brokers)) {
             return self.failed(now);
@@ -243,9 +272,11 @@ impl Metadata {
         self.retry_at = now + self.backoff.after(1);
     }
 
-    pub fn on_lost(&mut self, now: Instant) {
-        self.in_flight = false;
-        self.failed(now);
+    pub fn on_lost(&mut self, now: Instant, refresh: Refresh) {
+        if refresh == self.last {
+            self.in_flight = false;
+            self.failed(now);
+        }
     }
 
     fn failed(&mut self, now: Instant) {
@@ -261,7 +292,7 @@ impl Metadata {
     /// A request for the missing topics of producers alone, since its flag covers all topics that it names. Such
     /// requests alternate with complete ones, because the brokers may never create the topics.
     fn creation_request(&self) -> Option<AnyRequest> {
-        if self.was_partial || self.may_create_all() || !self.topics.values().any(Topic::needs_creation) {
+        if self.last.is_partial || self.may_create_all() || !self.topics.values().any(Topic::needs_creation) {
             return None;
         }
         let missing = self.topics.iter().filter(|(_, topic)| topic.needs_creation());

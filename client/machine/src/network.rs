@@ -4,7 +4,8 @@
 //! * There is at most one connection per broker and lane, opened on demand.
 //! * After a failure, reconnects back off exponentially.
 //! * Bootstrap addresses are used while no broker is connected, and again when none is reachable.
-//! * A bootstrap server that hangs delays a new client by seconds, however long its timeouts are.
+//! * A request that any broker can serve goes to a silent one only if no other is available. So a bootstrap server that
+//!   hangs delays a new client by seconds, however long its timeouts are.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,15 +21,13 @@ use highwater_wire::ActAsRequest;
 use super::answer::Answer;
 use super::boundary::{Completion, Effect, Outbox};
 use super::config::ClientConfig;
-use super::connection::{Connection, ConnectionConfig, ConnectionError};
+use super::connection::{Connection, ConnectionConfig, ConnectionError, SILENCE_MIN};
 use super::purpose::Ticket;
 use super::random::Random;
 use super::wake::Wake;
 
 /// How long a new client waits for one bootstrap server before it also connects to the next.
-pub const BOOTSTRAP_ATTEMPT_DELAY: Duration = Duration::from_secs(2);
-/// With timeouts up to this, an attempt fails soon enough by itself, and attempts do not overlap.
-const SHORT_TIMEOUT_MAX: Duration = Duration::from_secs(4);
+pub const BOOTSTRAP_ATTEMPT_DELAY: Duration = SILENCE_MIN;
 
 /// Why a connection is closed after a metadata response. The broker is fenced, unregistered or has moved.
 const REMOVED_FROM_METADATA: &str = "the cluster no longer lists a broker at this address";
@@ -40,6 +39,16 @@ enum NodeId {
     Bootstrap(usize),
     /// A further connection to a broker.
     Side(BrokerId, Lane),
+}
+
+impl NodeId {
+    /// The main connection's node for the same broker or address.
+    fn main(self) -> Self {
+        match self {
+            Self::Side(broker, _) => Self::Broker(broker),
+            Self::Broker(_) | Self::Bootstrap(_) => self,
+        }
+    }
 }
 
 /// Which connection to a broker a request takes. A broker responds in order, so a request that it holds back would
@@ -132,7 +141,7 @@ pub struct Network<P> {
     next_connection: u64,
     next_ticket: u64,
     last_failure: Option<String>,
-    /// When to try another bootstrap server, unless a connection is ready by then.
+    /// When to try another server, unless a connection is ready by then.
     next_attempt_at: Option<Instant>,
 }
 
@@ -282,25 +291,59 @@ impl<P> Network<P> {
         self.nodes.contains_key(&NodeId::Broker(broker))
     }
 
-    /// A connection to any broker, the least loaded one.
+    /// A connection to any broker, the least loaded one. A silent broker is the last resort.
     pub fn any_ready(&mut self, now: Instant, out: &mut Outbox) -> Option<&mut Connection<P>> {
-        let main = || self.nodes.iter().filter(|(id, _)| !matches!(id, NodeId::Side(..)));
-        let connected = main().filter_map(|(id, node)| Some((*id, node.connection.as_ref()?)));
-        let (ready, rest): (Vec<_>, Vec<_>) = connected.partition(|(_, connection)| connection.is_ready());
-        let least_loaded = ready.iter().min_by_key(|(id, connection)| (connection.load(), *id)).map(|(id, _)| *id);
-        if let Some(id) = least_loaded {
-            return self.ready_node(now, id, out);
+        let responsive = self.choose_responsive(now);
+        let is_available = |id: &NodeId| self.nodes[id].connection.is_some() || self.nodes[id].retry_at <= now;
+        let id = responsive.filter(is_available).or_else(|| self.least_loaded(&[])).or(responsive)?;
+        self.ready_chosen(now, id, out)
+    }
+
+    /// Like [`any_ready`](Self::any_ready), but never a connection to a silent broker.
+    pub(super) fn any_responsive(&mut self, now: Instant, out: &mut Outbox) -> Option<&mut Connection<P>> {
+        let id = self.choose_responsive(now)?;
+        self.ready_chosen(now, id, out)
+    }
+
+    /// From when the first connection counts as silent. That may be in the past.
+    pub(super) fn silent_at(&self) -> Option<Instant> {
+        self.nodes.values().filter_map(Node::silent_at).min()
+    }
+
+    /// Among the servers that are silent on no lane: a ready connection, else one that is being made, else a new one.
+    fn choose_responsive(&self, now: Instant) -> Option<NodeId> {
+        let silent = self.nodes.iter().filter(|(_, node)| node.silent_at().is_some_and(|at| at <= now));
+        let silent: Vec<NodeId> = silent.map(|(id, _)| id.main()).collect();
+        if let Some(ready) = self.least_loaded(&silent) {
+            return Some(ready);
+        }
+        if let Some((connecting, _)) = self.main_nodes(&silent).find(|(_, node)| node.connection.is_some()) {
+            return Some(connecting);
         }
 
-        let is_attempt_due = rest.is_empty() || self.next_attempt_at.is_some_and(|at| at <= now);
-        if !is_attempt_due {
+        let next = self.main_nodes(&silent).filter(|(id, node)| !self.is_known_broker(*id, node));
+        // Rotate: a broker that responds without being useful has no more failures than one that was down.
+        next.min_by_key(|(id, node)| (node.failed_at, *id)).map(|(id, _)| id)
+    }
+
+    fn least_loaded(&self, excluded: &[NodeId]) -> Option<NodeId> {
+        let connected = self.main_nodes(excluded).filter_map(|(id, node)| Some((id, node.connection.as_ref()?)));
+        let ready = connected.filter(|(_, connection)| connection.is_ready());
+        ready.min_by_key(|(id, connection)| (connection.load(), *id)).map(|(id, _)| id)
+    }
+
+    fn main_nodes(&self, excluded: &[NodeId]) -> impl Iterator<Item = (NodeId, &Node<P>)> {
+        let nodes = self.nodes.iter().map(|(id, node)| (*id, node));
+        nodes.filter(|(id, _)| !matches!(id, NodeId::Side(..)) && !excluded.contains(id))
+    }
+
+    /// Like `ready_node`, and wakes the caller to choose again if that node turns silent meanwhile.
+    fn ready_chosen(&mut self, now: Instant, id: NodeId, out: &mut Outbox) -> Option<&mut Connection<P>> {
+        if self.ready_node(now, id, out).is_none() {
+            self.next_attempt_at = self.nodes[&id].silent_at();
             return None;
         }
-
-        let next = main().filter(|(id, node)| node.connection.is_none() && !self.is_known_broker(**id, node));
-        // Rotate: a broker that responds without being useful has no more failures than one that was down.
-        let next = next.min_by_key(|(id, node)| (node.failed_at, **id)).map(|(id, _)| *id);
-        self.ready_node(now, next?, out)
+        self.node_mut(id).connection.as_mut()
     }
 
     /// Whether a bootstrap address is that of a broker which we know by its id.
@@ -435,10 +478,6 @@ impl<P> Network<P> {
             self.owners.insert(connection, id);
             out.effects.push(Effect::Connect { connection, address: node.address.clone() });
             node.connection = Some(Connection::new(connection, self.connection_config.clone(), now));
-
-            let timeout = self.connection_config.connect_timeout.max(self.connection_config.request_timeout);
-            let may_overlap = matches!(id, NodeId::Bootstrap(_)) && timeout > SHORT_TIMEOUT_MAX;
-            self.next_attempt_at = may_overlap.then(|| now + BOOTSTRAP_ATTEMPT_DELAY);
         }
         let connection = node.connection.as_mut()?;
         connection.maybe_reauthenticate(now, out);
@@ -518,5 +557,9 @@ impl<P> Node<P> {
             retry_at: Instant::default(),
             wanted: false,
         }
+    }
+
+    fn silent_at(&self) -> Option<Instant> {
+        self.connection.as_ref()?.silent_at()
     }
 }

@@ -8,7 +8,7 @@ use super::operation::ProducerHandle;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
     /// Refresh the metadata.
-    Metadata,
+    Metadata(Refresh),
     /// List the topics, for a subscription by pattern.
     Topics(Ticket),
     /// A request of a producer; `None` is the client's own.
@@ -37,6 +37,15 @@ pub(super) enum ProducerPurpose {
     Receipt(Vec<SentBatch>),
     /// Take a step of a transaction.
     Transaction,
+}
+
+/// A Metadata request of the cache.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Refresh {
+    /// Counts the requests from 1.
+    pub number: u64,
+    /// Whether it names only topics to create.
+    pub is_partial: bool,
 }
 
 /// Identifies a request whose sender may have stopped waiting for it when the response arrives.

@@ -10,6 +10,7 @@ mod operating;
 mod producing;
 mod restores;
 mod sharing;
+mod silence;
 mod topics;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -57,6 +58,11 @@ impl Script {
 
     /// A client that is connected to broker 1 as connection 0 and knows topic `t` with `partitions` led by it.
     fn with_topic(config: &ClientConfig, partitions: i32) -> Self {
+        Self::with_brokers(config, &[(1, "boot")], partitions)
+    }
+
+    /// The same in a cluster of `brokers`, by id and host.
+    fn with_brokers(config: &ClientConfig, brokers: &[(i32, &str)], partitions: i32) -> Self {
         let mut script = Self::new(config);
         script.call(
             900,
@@ -65,7 +71,7 @@ impl Script {
         );
         script.connected(0);
         script.answer(0, api_versions());
-        script.answer(0, metadata(&[(1, "boot")], &vec![1; partitions as usize]));
+        script.answer(0, metadata(brokers, &vec![1; partitions as usize]));
         script.answer(0, api_versions());
         script
     }

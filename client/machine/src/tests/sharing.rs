@@ -232,7 +232,7 @@ fn brokers_take_turns_at_a_limit_of_one_and_one_that_hangs_is_passed_over() {
     let mut script = polling(&[1, 2], 1);
     assert_eq!(script.answer(1, acquired(0, &[], &[])), ["send 2 ShareFetch v2 #0 max 1 wait 100"]);
     assert_eq!(script.advance(2_000), NOTHING);
-    assert_eq!(script.advance(100), ["send 1 ShareFetch v2 #1 max 1 wait 100"]);
+    assert_eq!(script.advance(100), ["send 1 ShareFetch v2 #1 max 1 wait 100", "send 0 Metadata v13"]);
 }
 
 #[test]
@@ -278,6 +278,6 @@ fn closing_acknowledges_first_and_does_not_wait_long_for_the_coordinator() {
         script.answer(1, acknowledged(ErrorCode::None)),
         ["send 1 ShareAcknowledge v2 #-1", "send 0 ShareGroupHeartbeat v1 #-1", "Accept 0..1 Ok(())"]
     );
-    assert_eq!(script.advance(5_000), ["close 1", "closed"]);
+    assert_eq!(script.advance(5_000), ["connect 2 two:9092", "close 1", "closed"]);
     assert_eq!(script.poll_share(10), ["NotSubscribed"]);
 }
