@@ -1,14 +1,15 @@
 //! Arbitrary requests that are sent unchanged, as an admin client needs them.
 //!
-//! A call waits for a connection to its target, is sent once, and ends with a response or an error. It is never
-//! retried, because only the caller knows whether that is safe.
+//! A call waits for a connection to its target, is sent once, and ends with a response or an error. It is not
+//! retried, because only the caller knows whether that is safe. The exception is a read whose broker has left the cluster
+//! and has a successor.
 
 use std::collections::BTreeMap;
 
 use highwater_base::ids::{BrokerId, CommandId};
 use highwater_base::limits::CLIENT_CALLS_MAX;
 use highwater_base::time::Instant;
-use highwater_wire::{AnyRequest, EncodeError, ErrorCode};
+use highwater_wire::{AnyRequest, ApiKey, EncodeError, ErrorCode};
 
 use super::answer::Answer;
 use super::boundary::{Completion, Outbox, TopicPartition};
@@ -58,8 +59,8 @@ pub enum CallError {
 #[derive(Debug)]
 struct Call {
     target: Target,
-    /// `None` once it is sent.
-    request: Option<AnyRequest>,
+    request: AnyRequest,
+    is_sent: bool,
     deadline: Instant,
 }
 
@@ -83,7 +84,7 @@ impl Calls {
         {
             return answer(id, Err(CallError::NoTarget(ErrorCode::InvalidTopicException)), out);
         }
-        let call = Call { target, request: Some(request), deadline: now + self.timeout };
+        let call = Call { target, request, is_sent: false, deadline: now + self.timeout };
         assert!(self.calls.insert(id, call).is_none(), "command {id} names two calls");
     }
 
@@ -93,8 +94,20 @@ impl Calls {
         }
     }
 
+    /// Redirects the reads among the requests to a broker that has left the cluster. Their loss is then not reported.
+    pub fn redirect_reads(&mut self, purposes: &[Purpose]) {
+        for purpose in purposes {
+            if let Purpose::Call(id) = purpose
+                && let Some(call) = self.calls.get_mut(id).filter(|call| call.may_be_redirected())
+            {
+                call.is_sent = false;
+            }
+        }
+    }
+
     pub fn on_lost(&mut self, id: CommandId, reason: &str, out: &mut Outbox) {
-        if self.calls.remove(&id).is_some() {
+        if self.calls.get(&id).is_some_and(|call| call.is_sent) {
+            self.calls.remove(&id);
             answer(id, Err(CallError::Unanswered(reason.to_owned())), out);
         }
     }
@@ -122,6 +135,11 @@ impl Calls {
 }
 
 impl Call {
+    /// The caller of a particular broker must find that broker's successor itself.
+    fn may_be_redirected(&self) -> bool {
+        !matches!(self.target, Target::Broker(_)) && is_read(self.request.key())
+    }
+
     fn maybe_send(
         &mut self,
         now: Instant,
@@ -132,13 +150,12 @@ impl Call {
     ) -> Result<(), CallError> {
         if self.deadline <= now {
             let reason = network.last_failure().unwrap_or("the broker did not respond").to_owned();
-            return Err(if self.request.is_some() {
-                CallError::NotSent(reason)
-            } else {
-                CallError::Unanswered(reason)
-            });
+            return Err(if self.is_sent { CallError::Unanswered(reason) } else { CallError::NotSent(reason) });
         }
-        let Some(request) = &self.request else { return Ok(()) };
+        if self.is_sent {
+            return Ok(());
+        }
+
         let connection = match &self.target {
             Target::Any => network.any_ready(now, out),
             Target::Controller => match metadata.controller() {
@@ -158,11 +175,29 @@ impl Call {
             },
         };
         let Some(connection) = connection else { return Ok(()) };
-        let version = connection.version_for(request.key())?;
-        connection.send(now, request, version, Purpose::Call(id), out)?;
-        self.request = None;
+        let version = connection.version_for(self.request.key())?;
+        connection.send(now, &self.request, version, Purpose::Call(id), out)?;
+        self.is_sent = true;
         Ok(())
     }
+}
+
+/// Whether a request only reads, and asks about the cluster rather than about the broker that gets it.
+fn is_read(api: ApiKey) -> bool {
+    matches!(
+        api,
+        ApiKey::DescribeAcls
+            | ApiKey::DescribeClientQuotas
+            | ApiKey::DescribeCluster
+            | ApiKey::DescribeConfigs
+            | ApiKey::DescribeQuorum
+            | ApiKey::DescribeTopicPartitions
+            | ApiKey::DescribeUserScramCredentials
+            | ApiKey::FindCoordinator
+            | ApiKey::ListOffsets
+            | ApiKey::ListPartitionReassignments
+            | ApiKey::Metadata
+    )
 }
 
 fn answer(id: CommandId, outcome: Result<Answer, CallError>, out: &mut Outbox) {

@@ -482,6 +482,9 @@ impl Client {
                 self.cooperative.on_metadata(&self.metadata);
                 self.share.handle_metadata(&mut self.metadata);
                 for lost in self.network.set_brokers(now, self.metadata.brokers(), out) {
+                    if let Arrival::Lost { purposes, .. } = &lost {
+                        self.calls.redirect_reads(purposes);
+                    }
                     self.on_arrival(now, lost, out);
                 }
             }

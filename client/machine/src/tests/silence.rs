@@ -31,6 +31,23 @@ fn a_silent_broker_is_given_up_as_soon_as_the_cluster_no_longer_lists_it() {
     assert!([lines, script.advance(200)].concat().contains(&"send 1 Fetch v18 session 0/0 0@0".to_owned()));
 }
 
+/// The REST proxy failed a produce request, because its lookup of the topic had gone to a broker that then froze.
+#[test]
+fn only_a_read_that_another_broker_can_serve_is_redirected() {
+    let mut script = Script::with_brokers(&config(), &BOTH, 1);
+    let describe = || AnyRequest::DescribeCluster(Default::default());
+    script.call(1, Target::Any, describe());
+    script.call(2, Target::Broker(BrokerId(1)), describe());
+    script.call(3, Target::Controller, AnyRequest::CreateTopics(Default::default()));
+    script.advance(2_000);
+    assert_eq!(script.accept(1), ["send 1 Metadata v13"]);
+
+    let lines = script.answer(1, metadata(&[(2, "other")], &[2]));
+    let unanswered: Vec<_> = lines.iter().filter_map(|line| line.strip_prefix("unanswered ")?.get(..1)).collect();
+    assert_eq!(unanswered, ["2", "3"]);
+    assert_eq!(lines[..2], ["close 0", "send 1 DescribeCluster v2"]);
+}
+
 #[test]
 fn a_slow_broker_keeps_its_requests_and_is_checked_on_until_it_responds() {
     let mut script = Script::with_overdue_fetch();
