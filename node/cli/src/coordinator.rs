@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use highwater_base::ids::BrokerId;
 use highwater_client::{Clock, Session, SessionError};
-use highwater_client_machine::{Target, admin};
+use highwater_client_machine::{CallError, Target, admin};
 use highwater_wire::{AnyRequest, ErrorCode, FindCoordinatorRequest, RequestMessage};
 
 use super::error::{CliError, error_of};
@@ -53,9 +53,10 @@ pub async fn call_all<R: RequestMessage + Into<AnyRequest> + Clone>(
             Ok(responses)
         };
 
-        let Some(limit) = limits.next() else { return calls.await };
-        if let Ok(outcome) = tokio::time::timeout(limit, calls).await {
-            return outcome;
+        let Some(limit) = limits.next() else { return Ok(calls.await?) };
+        match tokio::time::timeout(limit, calls).await {
+            Err(_) | Ok(Err(SessionError::Call(CallError::Unanswered(_)))) => {}
+            Ok(outcome) => return Ok(outcome?),
         }
     }
 }
