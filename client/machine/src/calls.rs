@@ -1,8 +1,8 @@
 //! Arbitrary requests that are sent unchanged, as an admin client needs them.
 //!
-//! A call waits for a connection to its target, is sent once, and ends with a response or an error. It is not
-//! retried, because only the caller knows whether that is safe. The exception is a read whose broker has left the cluster
-//! and has a successor.
+//! A call waits for a connection to its target, is sent once, and ends with a response or an error. It is not retried,
+//! because only the caller knows whether that is safe. The exception is a read that names no particular broker, if the
+//! one that got it leaves the cluster.
 
 use std::collections::BTreeMap;
 
@@ -182,7 +182,7 @@ impl Call {
     }
 }
 
-/// Whether a request only reads, and asks about the cluster rather than about the broker that gets it.
+/// The reads that callers address to any broker, to the controller or to a leader. Repeating them changes nothing.
 fn is_read(api: ApiKey) -> bool {
     matches!(
         api,

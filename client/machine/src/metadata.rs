@@ -1,10 +1,11 @@
 //! The client's metadata cache: the brokers, and the leaders of the partitions in use.
 //!
-//! While a broker is silent, another one is asked whether the cluster still lists it. If not, its connections are closed
-//! and their requests go to its successors, long before they would time out.
+//! While a broker is silent, the client checks with another one whether the cluster still lists it. If not, the
+//! connections to it are closed, long before their requests would time out.
 //!
 //! Invariants:
-//! * Only such a request is sent while another is in flight. A response never replaces that to a later request.
+//! * Only such a check is sent while the last Metadata request is in flight.
+//! * A response is ignored once the response to a later request has been applied.
 //! * What is known about a partition never goes back to an older leader epoch of the same topic (KIP-320).
 //! * A request allows the creation of a topic that is read only while a producer has records for it.
 
