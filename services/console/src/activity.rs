@@ -65,12 +65,20 @@ impl Activity {
 
     /// The samples with a topic's history, for [`traffic_series`](Self::traffic_series).
     pub async fn of_topic(call: &Call, topic: &str) -> Result<Self, Failure> {
-        Self::gather(call, describe_activity(Some(topic), None)).await
+        Self::gather_history(call, describe_activity(Some(topic), None)).await
     }
 
     /// The samples with a group's history, for [`lag_series`](Self::lag_series).
     pub async fn of_group(call: &Call, group: &str) -> Result<Self, Failure> {
-        Self::gather(call, describe_activity(None, Some(group))).await
+        Self::gather_history(call, describe_activity(None, Some(group))).await
+    }
+
+    /// A fenced broker counts as silent here, since the brokers that took over its work do not have its history.
+    async fn gather_history(call: &Call, request: DescribeActivityRequest) -> Result<Self, Failure> {
+        let Self { brokers, .. } = Self::gather(call, request).await?;
+        let has_responded = |id: &i32| brokers.iter().any(|(responded, _)| responded == id);
+        let silent = call.host().image().brokers().map(|broker| broker.id.0).filter(|id| !has_responded(id)).collect();
+        Ok(Self { brokers, silent })
     }
 
     async fn gather(call: &Call, request: DescribeActivityRequest) -> Result<Self, Failure> {

@@ -96,7 +96,7 @@ pub(crate) async fn describe(call: &Call) -> Outcome {
         let mut group = json!(Membership::of_share_group(found));
         group["is_share"] = true.into();
         group["offsets"] = share_groups::partitions(call, id).await?;
-        group["series"] = json!(Activity::of_group(call, id).await?.lag_series());
+        add_history(&mut group, &Activity::of_group(call, id).await?);
         return ok(&group);
     }
 
@@ -112,8 +112,14 @@ pub(crate) async fn describe(call: &Call) -> Outcome {
         json!({"topic": topic, "partition": partition, "committed": offset, "end": ends.get(key), "lag": lag})
     };
     group["offsets"] = committed.iter().map(row).collect();
-    group["series"] = json!(activity.lag_series());
+    add_history(&mut group, &activity);
     ok(&group)
+}
+
+/// Only the coordinator has the history, so the page must warn while that broker is silent.
+fn add_history(group: &mut Value, activity: &Activity) {
+    group["series"] = json!(activity.lag_series());
+    group["silent"] = json!(activity.silent);
 }
 
 pub(crate) async fn delete(call: &Call) -> Outcome {

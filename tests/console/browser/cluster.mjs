@@ -59,6 +59,11 @@ await check(async () => {
       await user.open("cluster/2/configuration?keys=node.id", /\s2\s+Static/);
     },
 
+    async "a history warns that it lacks the samples of a fenced broker"() {
+      await user.open("groups/group-0", "No response from broker 3");
+      await user.open("topics/spread/overview", "No response from broker 3");
+    },
+
     async "emptying a topic names the partitions that it has not reached"() {
       await user.open("topics/single/overview");
       await user.submit("Empty", { "Type the name to confirm": "single" }, "Empty", "Emptied 2 partitions of single.");

@@ -36,7 +36,7 @@ import { backlogStats, queueCards } from "./share-group.js";
  *   assignment: Record<string, number[]>}} Member
  * @typedef {{topic: string, partition: number, committed: number, end: number | null, lag: number | null}} Position
  * @typedef {{state: string, protocol: string, assignor: string, operations: string[], members: Member[],
- *   rebalance: {time: number, reason: string} | null, series: (Lag & {time: number})[]}} Membership
+ *   rebalance: {time: number, reason: string} | null, series: (Lag & {time: number})[], silent: number[]}} Membership
  * @typedef {Membership & {is_share?: false, offsets: Position[]}} ConsumerGroup
  * @typedef {Membership & {is_share: true, offsets: Backlog[]}} ShareGroup
  * @typedef {ConsumerGroup | ShareGroup} Group
@@ -102,7 +102,7 @@ export async function groupPage(view, name) {
   const hasSettings = group.data.is_share && group.data.operations.includes("DescribeConfigs");
   const configs = hasSettings ? await view.poll(() => get("group/configs", name)) : undefined;
   view.show(() => {
-    const { state, operations, members, rebalance, series } = group.data;
+    const { state, operations, members, rebalance, series, silent } = group.data;
     return [
       heading(name, {
         parent: ["Groups", "groups"],
@@ -114,6 +114,7 @@ export async function groupPage(view, name) {
             button("Edit offsets", () => offsetsDialog(view, name, group), { class: "primary" }),
         ],
       }),
+      silentBrokers(silent),
       group.data.is_share ? backlogStats(group.data) : lagStats(group.data),
       h(
         "div",
