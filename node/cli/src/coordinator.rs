@@ -5,6 +5,7 @@ use std::time::Duration;
 use highwater_base::ids::BrokerId;
 use highwater_client::{Clock, Session, SessionError};
 use highwater_client_machine::{CallError, Target, admin};
+use highwater_client_session::relist_if_slow;
 use highwater_wire::{AnyRequest, ErrorCode, FindCoordinatorRequest, RequestMessage};
 
 use super::error::{CliError, error_of};
@@ -34,8 +35,18 @@ pub async fn find(session: &mut Session, options: &ClientOptions, key_type: i8, 
     }
 }
 
-/// The responses of all brokers. One that has just died is still listed for a moment, and others take over its work.
+/// The responses of all brokers.
 pub async fn call_all<R: RequestMessage + Into<AnyRequest> + Clone>(
+    session: &mut Session,
+    options: &ClientOptions,
+    request: R,
+    code_of: impl Fn(&R::Response) -> Option<i16>,
+) -> Result<Vec<(BrokerId, R::Response)>, CliError> {
+    relist_if_slow(&Clock::start(), async || call_listed(session, options, request.clone(), &code_of).await).await
+}
+
+/// A broker that has just died is still listed for a moment, and others take over its work.
+async fn call_listed<R: RequestMessage + Into<AnyRequest> + Clone>(
     session: &mut Session,
     options: &ClientOptions,
     request: R,

@@ -1,9 +1,12 @@
 //! Consumer groups of the classic protocol and of KIP-848, with their consumers and assignments.
 
+use std::rc::Rc;
+
 use highwater_base::ids::BrokerId;
 use highwater_base::limits::TOPIC_NAME_BYTES_MAX;
 use highwater_client_machine::Target;
 use highwater_client_machine::admin::{coordinators, groups};
+use highwater_client_session::relist_if_slow;
 use highwater_metadata::OFFSETS_TOPIC;
 use highwater_wire::{ConsumerProtocolAssignment, ErrorCode, consumer_group_describe, describe_groups};
 use serde_json::{Value, json};
@@ -40,10 +43,8 @@ pub(super) struct Consumer {
 }
 
 pub(super) async fn list(admin: &mut Admin) -> Outcome {
-    let mut groups = Vec::new();
-    for broker in admin.brokers().await? {
-        groups.extend(coordinated_by(admin, BrokerId(broker.node_id)).await?);
-    }
+    let host = Rc::clone(&admin.call.proxy.host);
+    let mut groups = relist_if_slow(&*host, async || ask_each_broker(admin).await).await?;
 
     groups.sort_by(|left, right| left.id.cmp(&right.id));
     // A group whose coordinator has moved meanwhile was listed twice.
@@ -202,6 +203,14 @@ async fn find_coordinator(admin: &mut Admin, group: &str) -> Result<BrokerId, Fa
     let coordinator = only(admin.send(request).await?.coordinators)?;
     Failure::check(coordinator.error_code, coordinator.error_message.as_deref())?;
     Ok(BrokerId(coordinator.node_id))
+}
+
+async fn ask_each_broker(admin: &mut Admin) -> Result<Vec<Group>, Failure> {
+    let mut groups = Vec::new();
+    for broker in admin.brokers().await? {
+        groups.extend(coordinated_by(admin, BrokerId(broker.node_id)).await?);
+    }
+    Ok(groups)
 }
 
 /// The consumer groups of one coordinator that the caller may describe.

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use highwater_base::ids::BrokerId;
+use highwater_client::Clock;
 use highwater_client_machine::{Target, admin};
+use highwater_client_session::relist_if_slow;
 use highwater_program::terminal::sanitize::one_line;
 use highwater_program::terminal::table::print_line;
 use highwater_wire::list_groups::ListedGroup;
@@ -44,6 +46,10 @@ pub async fn run(arguments: &Arguments) -> Result<()> {
 
 /// The groups of all brokers, by id.
 pub async fn all_groups(cluster: &mut Cluster) -> Result<BTreeMap<String, ListedGroup>> {
+    relist_if_slow(&Clock::start(), async || ask_each_broker(cluster).await).await
+}
+
+async fn ask_each_broker(cluster: &mut Cluster) -> Result<BTreeMap<String, ListedGroup>> {
     let mut groups = BTreeMap::new();
     for broker in cluster.brokers.clone() {
         let target = Target::Broker(BrokerId(broker.node_id));
