@@ -49,8 +49,9 @@ class Endpoint:
         return {"bootstrap.servers": self.bootstrap, "security.protocol": "SASL_SSL",
                 "ssl.ca.location": str(self.ca_file), "sasl.mechanism": "SCRAM-SHA-512", "sasl.username": team,
                 "sasl.password": PASSWORD, "logger": logging.getLogger("clients"),
-                # With its defaults, librdkafka waits minutes for a broker that hangs.
-                "socket.timeout.ms": 10_000, "socket.connection.setup.timeout.ms": 5000,
+                # With its defaults, librdkafka waits minutes for a broker that hangs. In a frozen rack it may wait for
+                # its coordinator and then for both brokers, and no running broker can signal such a stall.
+                "socket.timeout.ms": 5000, "socket.connection.setup.timeout.ms": 5000,
                 "topic.metadata.refresh.interval.ms": 10_000, "reconnect.backoff.max.ms": 2000}
 
     def read(self, team: str, topic: str) -> list[Message]:
