@@ -1,6 +1,7 @@
 //! Maps a group id or a transactional id to the partition whose leader is its coordinator.
 
 use highwater_base::ids::{PartitionId, PartitionIndex};
+use highwater_wire::list_groups::Coverage;
 
 use super::{Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::config::{BrokerConfig, CoordinatorTopicConfig};
@@ -15,6 +16,15 @@ pub fn coordinator_partition(image: &Image, topic: &str, key: &str) -> Option<Pa
     let topic = image.topic(topic)?;
     let partitions = i32::try_from(topic.partition_count()).ok().filter(|count| *count > 0)?;
     Some(PartitionId { topic: topic.id, index: coordinator_index(key, partitions) })
+}
+
+/// Describes `partitions` as a share of the coordinators in `topic`.
+pub fn coordinator_coverage(image: &Image, topic: &str, partitions: &[PartitionId]) -> Coverage {
+    let count = image.topic(topic).map_or(0, |topic| topic.partition_count());
+    Coverage {
+        partition_count: i32::try_from(count).unwrap_or(i32::MAX),
+        partitions: partitions.iter().map(|partition| partition.index.0).collect(),
+    }
 }
 
 /// The partition that a key hashes to.

@@ -24,7 +24,7 @@ pub mod replicated;
 mod roster;
 pub mod validation;
 
-pub use coordinators::{coordinator_index, coordinator_partition, coordinator_topics};
+pub use coordinators::{coordinator_coverage, coordinator_index, coordinator_partition, coordinator_topics};
 pub use counts::Counts;
 use highwater_base::ids::{PartitionId, PartitionIndex, TopicId};
 use highwater_security::acl::reserved::AUDIT_TOPIC;

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use highwater_security::Principal;
 use highwater_security::sasl::Identity;
 use highwater_wire::describe_activity::ActivitySample;
+use highwater_wire::list_groups::Coverage;
 use highwater_wire::{ActAsResponse, AnyResponse, ApiKey, DescribeBacklogRequest, IdentifyBrokerResponse, Piece};
 
 use super::authentication::Authenticator;
@@ -28,7 +29,7 @@ use crate::group::{Client, GroupCall, GroupClientRequest};
 use crate::ids::{BrokerId, ConnectionId, PartitionId, ShardId, Ticket};
 use crate::measure::ProduceLatency;
 use crate::message::{PartitionRequest, QuorumRequest, ShardMessage};
-use crate::metadata::Image;
+use crate::metadata::{Image, coordinator_coverage};
 use crate::outbox::{CloseReason, Outbox, Part, Reply};
 use crate::partition::{BrokerRpc, RpcPurpose};
 use crate::replicated::Asker;
@@ -301,6 +302,11 @@ impl<'a> Context<'a> {
         let Some(topic) = self.image.topic(topic) else { return Vec::new() };
         let led = topic.partitions().filter(|(_, partition)| partition.leader == Some(self.config.node_id));
         led.map(|(index, _)| PartitionId { topic: topic.id, index }).collect()
+    }
+
+    /// The same partitions, in the form in which a list of groups or transactions names them.
+    pub(super) fn coverage(&self, topic: &str) -> Coverage {
+        coordinator_coverage(self.image, topic, &self.led_here(topic))
     }
 
     /// Asks the controller. The response comes to this call.

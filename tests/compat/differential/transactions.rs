@@ -355,6 +355,7 @@ impl Draw<'_> {
                     producer_id_filters: vec![self.producer.id],
                     duration_filter: self.dice.pick(&[-1, -1, 600_000]),
                     transactional_id_pattern: self.dice.pick(&[None, Some("k.*"), Some("(")]).map(str::to_owned),
+                    wants_coverage: false,
                 };
                 (request.into(), 2)
             }

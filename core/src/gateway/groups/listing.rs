@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_security::acl::{Operation, Resource};
 use highwater_wire::delete_groups::{DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse};
 use highwater_wire::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup};
-use highwater_wire::list_groups::{ListGroupsRequest, ListGroupsResponse};
+use highwater_wire::list_groups::{Coverage, ListGroupsRequest, ListGroupsResponse};
 use highwater_wire::{
     AnyResponse, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, ErrorCode, consumer_group_describe,
 };
@@ -59,7 +59,8 @@ impl GroupsCall {
     /// Lists the groups of every coordinator that is here.
     pub(in crate::gateway) fn list(context: &mut Context<'_>, request: &ListGroupsRequest) -> Self {
         let here = context.led_here(OFFSETS_TOPIC);
-        let mut call = Self::new(Assemble::List, here.len());
+        let coverage = request.wants_coverage.then(|| context.coverage(OFFSETS_TOPIC));
+        let mut call = Self::new(Assemble::List(coverage), here.len());
         for partition in here {
             call.ask_at(context, Ok(partition), GroupCall::ListGroups(request.clone()));
         }
@@ -161,8 +162,8 @@ pub(super) fn deleted(order: &Order, answers: Vec<GroupResponse>) -> AnyResponse
 }
 
 /// The response to ListGroups: all that the caller may see, or why some of it is missing.
-pub(super) fn listed(context: &Context<'_>, answers: Vec<GroupResponse>) -> AnyResponse {
-    let mut response = ListGroupsResponse::default();
+pub(super) fn listed(context: &Context<'_>, coverage: Option<Coverage>, answers: Vec<GroupResponse>) -> AnyResponse {
+    let mut response = ListGroupsResponse { coverage, ..Default::default() };
     for answer in answers {
         match answer {
             GroupResponse::ListGroups(Ok(groups)) => response.groups.extend(groups),

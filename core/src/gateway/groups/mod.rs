@@ -11,6 +11,7 @@ mod offsets;
 mod transactional;
 
 use highwater_security::acl::{Operation, Resource};
+use highwater_wire::list_groups::Coverage;
 use highwater_wire::{AnyResponse, ErrorCode};
 
 use super::call::Context;
@@ -37,7 +38,7 @@ enum Assemble {
     Fetch(offsets::Fetch),
     Delete(offsets::Delete),
     Describe(listing::Order),
-    List,
+    List(Option<Coverage>),
     DeleteGroups(listing::Order),
     DescribeConsumers(listing::Order),
 }
@@ -91,7 +92,7 @@ impl GroupsCall {
             Assemble::Fetch(fetch) => fetch.end(context, answers),
             Assemble::Delete(delete) => delete.end(answers.pop().expect("one coordinator was asked")),
             Assemble::Describe(order) => listing::described(context, &order, answers),
-            Assemble::List => listing::listed(context, answers),
+            Assemble::List(coverage) => listing::listed(context, coverage, answers),
             Assemble::DeleteGroups(order) => listing::deleted(&order, answers),
             Assemble::DescribeConsumers(order) => listing::consumers_described(context, &order, answers),
         }

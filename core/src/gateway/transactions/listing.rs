@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use highwater_security::acl::{Operation, Resource};
 use highwater_wire::describe_transactions::{TopicData, TransactionState};
+use highwater_wire::list_groups::Coverage;
 use highwater_wire::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ErrorCode, ListTransactionsRequest,
     ListTransactionsResponse, list_transactions,
@@ -38,7 +39,8 @@ impl TransactionsCall {
     /// Lists the ids of every coordinator that is here.
     pub(in crate::gateway) fn list(context: &mut Context<'_>, request: ListTransactionsRequest) -> Self {
         let here = context.led_here(TRANSACTIONS_TOPIC);
-        let mut call = Self::new(Asked::List(request), here.len());
+        let coverage = request.wants_coverage.then(|| context.coverage(TRANSACTIONS_TOPIC));
+        let mut call = Self::new(Asked::List(request, coverage), here.len());
         for (index, partition) in here.into_iter().enumerate() {
             call.answers.expect(context.ask_txn(partition, "", TxnCall::Look), vec![index]);
         }
@@ -78,6 +80,7 @@ pub(super) fn described(
 pub(super) fn listed(
     context: &Context<'_>,
     request: &ListTransactionsRequest,
+    coverage: Option<Coverage>,
     answers: &[TxnResponse],
 ) -> ListTransactionsResponse {
     let is_state = |name: &str| Status::ALL.map(Status::name).contains(&name) || PASSING_STATES.contains(&name);
@@ -86,6 +89,7 @@ pub(super) fn listed(
         Ok(transaction_states) => ListTransactionsResponse {
             transaction_states,
             unknown_state_filters: unknown.into_iter().collect(),
+            coverage,
             ..Default::default()
         },
         Err(code) => ListTransactionsResponse { error_code: code.code(), ..Default::default() },

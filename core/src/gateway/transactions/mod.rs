@@ -7,6 +7,7 @@ mod listing;
 mod partitions;
 
 use highwater_security::acl::{Operation, Resource};
+use highwater_wire::list_groups::Coverage;
 use highwater_wire::records::ControlType;
 use highwater_wire::{
     AddOffsetsToTxnResponse, AnyResponse, EndTxnRequest, EndTxnResponse, ErrorCode, InitProducerIdRequest,
@@ -45,7 +46,7 @@ enum Asked {
     AddPartitions(Vec<adding::Adding>),
     AddOffsets,
     Describe(Vec<String>),
-    List(ListTransactionsRequest),
+    List(ListTransactionsRequest, Option<Coverage>),
 }
 
 impl TransactionsCall {
@@ -144,7 +145,7 @@ impl TransactionsCall {
             Asked::AddOffsets => AddOffsetsToTxnResponse { error_code, ..Default::default() }.into(),
             Asked::AddPartitions(asked) => adding::added(asked, &answers, context.version).into(),
             Asked::Describe(ids) => listing::described(context, ids, &answers).into(),
-            Asked::List(request) => listing::listed(context, &request, &answers).into(),
+            Asked::List(request, coverage) => listing::listed(context, &request, coverage, &answers).into(),
         }
     }
 

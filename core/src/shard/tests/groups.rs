@@ -134,6 +134,18 @@ fn before_the_topic_is_made_there_is_no_coordinator() {
 }
 
 #[test]
+fn a_list_names_the_partitions_that_it_covers_only_on_request() {
+    let coverage = |world: &mut World, wants_coverage| {
+        world.send(ListGroupsRequest { wants_coverage, ..Default::default() }, 4);
+        let Some(AnyResponse::ListGroups(response)) = world.answers.pop() else { panic!("no answer") };
+        response.coverage.map(|coverage| (coverage.partition_count, coverage.partitions))
+    };
+    assert_eq!(coverage(&mut World::new(), true), Some((0, Vec::new())));
+    assert_eq!(coverage(&mut world(), true), Some((16, (0..16).collect())));
+    assert_eq!(coverage(&mut world(), false), None);
+}
+
+#[test]
 fn a_commit_is_answered_after_its_sync_and_so_is_what_the_same_client_asks_next() {
     let mut world = world();
     world.send(commit("g", 7), 5);

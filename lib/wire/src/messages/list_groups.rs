@@ -14,6 +14,9 @@ pub struct ListGroupsRequest {
     /// The types to list; empty is all of them.
     #[field(versions = 5..)]
     pub types_filter: Vec<String>,
+    /// Whether the response is to have its `coverage`.
+    #[field(versions = 3.., tag = 10_000, ignorable, own)]
+    pub wants_coverage: bool,
 }
 
 /// The response to [`ListGroupsRequest`].
@@ -27,6 +30,20 @@ pub struct ListGroupsResponse {
     pub error_code: i16,
     /// The groups.
     pub groups: Vec<ListedGroup>,
+    /// The partitions whose groups these are, if that was asked for.
+    #[field(versions = 3.., tag = 10_000, ignorable, own)]
+    pub coverage: Option<Coverage>,
+}
+
+/// The partitions of a coordinators' topic that one broker has reported on.
+///
+/// Coordinators move while a client asks one broker after the other. With this it can tell whether it has missed any.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct Coverage {
+    /// How many partitions the topic has; 0 before it is created.
+    pub partition_count: i32,
+    /// Those that this broker coordinates.
+    pub partitions: Vec<i32>,
 }
 
 /// A group.

@@ -2,6 +2,7 @@
 //!
 //! Sources: KIP-664, KIP-994 (durations), KIP-1152 (patterns).
 
+use crate::list_groups::Coverage;
 use crate::{Message, Part};
 
 /// A request to list the transactional ids that a broker coordinates.
@@ -18,6 +19,9 @@ pub struct ListTransactionsRequest {
     /// Only those that match this regular expression.
     #[field(versions = 2..)]
     pub transactional_id_pattern: Option<String>,
+    /// Whether the response is to have its `coverage`.
+    #[field(versions = 0.., tag = 10_000, ignorable, own)]
+    pub wants_coverage: bool,
 }
 
 /// The response to [`ListTransactionsRequest`].
@@ -32,6 +36,9 @@ pub struct ListTransactionsResponse {
     pub unknown_state_filters: Vec<String>,
     /// What was found.
     pub transaction_states: Vec<TransactionState>,
+    /// The partitions whose transactional ids these are, if that was asked for.
+    #[field(versions = 0.., tag = 10_000, ignorable, own)]
+    pub coverage: Option<Coverage>,
 }
 
 /// One transactional id.

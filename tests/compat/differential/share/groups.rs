@@ -140,7 +140,8 @@ impl Command<'_> {
             "delete-group" => DeleteGroupsRequest { groups_names: group_ids }.into(),
             "list" => {
                 let states_filter = self.list("states").unwrap_or_default();
-                ListGroupsRequest { states_filter, types_filter: self.list("types").unwrap_or_default() }.into()
+                let types_filter = self.list("types").unwrap_or_default();
+                ListGroupsRequest { states_filter, types_filter, wants_coverage: false }.into()
             }
             "consumer-describe" => ConsumerGroupDescribeRequest { group_ids, ..Default::default() }.into(),
             "classic-describe" => DescribeGroupsRequest { groups: group_ids, ..Default::default() }.into(),

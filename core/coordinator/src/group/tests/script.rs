@@ -105,7 +105,11 @@ impl Runner {
             "delete" => self.ask(&words, "delete", GroupCall::DeleteGroups(vec![words.group()])),
             "list" => {
                 let list = |key| words.list(key).into_iter().map(str::to_owned).collect();
-                let request = ListGroupsRequest { states_filter: list("states"), types_filter: list("types") };
+                let request = ListGroupsRequest {
+                    states_filter: list("states"),
+                    types_filter: list("types"),
+                    ..Default::default()
+                };
                 self.ask(&words, "list", GroupCall::ListGroups(request));
             }
             "beat" => self.ask(&words, "beat", self.beat(&words)),
