@@ -17,7 +17,7 @@ mod shared;
 
 pub use self::driver::RequestError;
 pub use self::pool::{Lease, Pool, PoolExhausted};
-pub use self::retry::{Attempts, Backoff, Retry, Timer, relist_if_slow};
+pub use self::retry::{Attempts, Backoff, Retry, Timer};
 pub use self::runtime::{Runtime, Task, Transport};
 pub use self::session::Session;
 pub use self::shared::SharedSession;

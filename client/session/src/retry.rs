@@ -6,9 +6,6 @@ use highwater_base::time::Instant;
 
 use crate::Runtime;
 
-/// Less than a cluster needs to replace a broker that hangs.
-const QUICK_LISTING_MAX: Duration = Duration::from_secs(1);
-
 /// For how long, and how often, a request is repeated.
 #[derive(Clone, Copy, Debug)]
 pub struct Retry<B = Duration> {
@@ -86,22 +83,6 @@ impl<B: Backoff> Attempts<B> {
     }
 }
 
-/// Runs `list`, which asks one coordinator after the other, and runs it once more if it was slow.
-///
-/// While one broker hangs, its groups and transactions move to those that were already asked. It then resumes and
-/// responds without them, so that no response has them.
-///
-/// # Errors
-/// The first error of `list`.
-pub async fn relist_if_slow<T, E>(
-    timer: &(impl Timer + ?Sized),
-    mut list: impl AsyncFnMut() -> Result<T, E>,
-) -> Result<T, E> {
-    let deadline = timer.instant() + QUICK_LISTING_MAX;
-    let listed = list().await?;
-    if timer.instant() <= deadline { Ok(listed) } else { list().await }
-}
-
 impl Backoff for Duration {
     fn next_pause(&mut self) -> Duration {
         *self
@@ -159,21 +140,5 @@ mod tests {
         check(Retry { timeout, backoff }, 5, 10);
         check(Retry { timeout, backoff }, 99, 30);
         check(Retry::within(timeout, backoff), 99, 20);
-    }
-
-    #[test]
-    fn only_a_slow_listing_is_repeated_and_only_once() {
-        for (seconds, expected_runs) in [(1, 1), (3, 2)] {
-            let timer = Skipping(Cell::default());
-            let mut runs = 0;
-            let list = async || {
-                timer.sleep(Duration::from_secs(seconds)).await;
-                runs += 1;
-                Ok::<_, ()>(runs)
-            };
-
-            let outcome = pin!(relist_if_slow(&timer, list)).poll(&mut Context::from_waker(Waker::noop()));
-            assert_eq!(outcome, Poll::Ready(Ok(expected_runs)));
-        }
     }
 }

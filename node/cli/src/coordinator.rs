@@ -5,7 +5,7 @@ use std::time::Duration;
 use highwater_base::ids::BrokerId;
 use highwater_client::{Clock, Session, SessionError};
 use highwater_client_machine::{CallError, Target, admin};
-use highwater_client_session::relist_if_slow;
+use highwater_wire::list_groups::Coverage;
 use highwater_wire::{AnyRequest, ErrorCode, FindCoordinatorRequest, RequestMessage};
 
 use super::error::{CliError, error_of};
@@ -35,14 +35,26 @@ pub async fn find(session: &mut Session, options: &ClientOptions, key_type: i8, 
     }
 }
 
-/// The responses of all brokers.
+/// The lists of all brokers, which together cover every coordinator unless one of them has an error.
+///
+/// A coordinator that has moved meanwhile can be in two of them.
 pub async fn call_all<R: RequestMessage + Into<AnyRequest> + Clone>(
     session: &mut Session,
     options: &ClientOptions,
     request: R,
     code_of: impl Fn(&R::Response) -> Option<i16>,
+    coverage_of: impl Fn(&R::Response) -> &Option<Coverage>,
 ) -> Result<Vec<(BrokerId, R::Response)>, CliError> {
-    relist_if_slow(&Clock::start(), async || call_listed(session, options, request.clone(), &code_of).await).await
+    let clock = Clock::start();
+    let mut attempts = options.retry().start(&clock);
+    loop {
+        let responses = call_listed(session, options, request.clone(), &code_of).await?;
+        let coverages = responses.iter().map(|(_, response)| coverage_of(response));
+        let Err(incomplete) = admin::coordinators::check_coverage(coverages) else { return Ok(responses) };
+        if !attempts.back_off(&clock).await {
+            return Err(CliError::Failed(format!("{incomplete}; see `highwater cluster health`")));
+        }
+    }
 }
 
 /// A broker that has just died is still listed for a moment, and others take over its work.

@@ -1,16 +1,20 @@
 //! Error responses.
 
 use std::fmt;
+use std::time::Duration;
 
 use highwater_client_machine::admin::coordinators::FindError;
 use highwater_client_machine::admin::error_of;
 use highwater_client_machine::{CallError, ConsumeError, TopicPartition};
-use highwater_client_session::{PoolExhausted, RequestError};
+use highwater_client_session::{PoolExhausted, RequestError, Retry, Timer};
 use highwater_http::Response;
 use highwater_wire::ErrorCode;
 use serde_json::json;
 
 use crate::routes::JSON;
+
+/// How long transient errors are retried.
+const RETRY: Retry = Retry { timeout: Duration::from_secs(10), backoff: Duration::from_millis(50) };
 
 /// A request, or one record of it, that has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -144,4 +148,12 @@ impl From<PoolExhausted> for Failure {
     fn from(error: PoolExhausted) -> Self {
         Self::new(429, error)
     }
+}
+
+/// Repeats an attempt while it fails with status 503, until a timeout.
+pub(crate) async fn retry_unavailable<T>(
+    timer: &(impl Timer + ?Sized),
+    attempt: impl AsyncFnMut() -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    RETRY.run(timer, attempt, |outcome| outcome.as_ref().is_err_and(|failure| failure.status == 503)).await
 }

@@ -1,8 +1,11 @@
 //! Finds the coordinator of a group or of a transactional id. Any broker handles these requests.
 
+use std::collections::BTreeSet;
+
 use highwater_base::ids::BrokerId;
 use highwater_wire::ErrorCode;
 use highwater_wire::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use highwater_wire::list_groups::Coverage;
 
 use super::error_of;
 
@@ -15,6 +18,14 @@ pub enum FindError {
     /// The broker has returned an error code, perhaps with a message.
     #[error("{0}")]
     Rejected(ErrorCode, Option<String>),
+}
+
+/// The brokers' lists of groups or transactions lack those of some coordinators. A later attempt may succeed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the list would be incomplete, since {missing} of {total} coordinator partitions are not available")]
+pub struct IncompleteList {
+    missing: usize,
+    total: usize,
 }
 
 /// Finds a group's coordinator. The first such request in a cluster creates the offsets topic.
@@ -41,5 +52,46 @@ pub fn found(response: FindCoordinatorResponse) -> Result<BrokerId, FindError> {
     match error_of(result.error_code) {
         None => Ok(BrokerId(result.node_id)),
         Some(code) => Err(FindError::Rejected(code, result.error_message)),
+    }
+}
+
+/// Checks that the responses of all brokers to ListGroups, or to ListTransactions, together cover every coordinator.
+///
+/// While one broker hangs, its coordinators move to those that were already asked. It then resumes and responds without
+/// them. Kafka and older brokers report no coverage, so their lists pass.
+///
+/// # Errors
+/// No response covers some partition: it has moved meanwhile, or has no leader.
+pub fn check_coverage<'a>(responses: impl IntoIterator<Item = &'a Option<Coverage>>) -> Result<(), IncompleteList> {
+    let mut total = 0;
+    let mut covered = BTreeSet::<i32>::new();
+    for coverage in responses {
+        let Some(coverage) = coverage else { return Ok(()) };
+        total = usize::try_from(coverage.partition_count).unwrap_or(0).max(total);
+        covered.extend(&coverage.partitions);
+    }
+
+    match total.saturating_sub(covered.len()) {
+        0 => Ok(()),
+        missing => Err(IncompleteList { missing, total }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_is_complete_if_some_broker_covers_each_partition() {
+        let of =
+            |partition_count, partitions: &[i32]| Some(Coverage { partition_count, partitions: partitions.into() });
+        let lacks = |missing| Err(IncompleteList { missing, total: 3 });
+
+        assert_eq!(check_coverage(&[of(3, &[0, 2]), of(3, &[1])]), Ok(()));
+        assert_eq!(check_coverage(&[of(3, &[0, 2]), of(3, &[])]), lacks(1));
+        assert_eq!(check_coverage(&[of(3, &[0, 2]), of(3, &[2])]), lacks(1), "a repeated partition replaces none");
+        assert_eq!(check_coverage(&[of(3, &[0]), of(0, &[])]), lacks(2), "one broker has not seen the topic yet");
+        assert_eq!(check_coverage(&[of(0, &[]), of(0, &[])]), Ok(()), "there is no topic yet");
+        assert_eq!(check_coverage(&[of(3, &[0]), None]), Ok(()), "an older broker may cover the others");
     }
 }

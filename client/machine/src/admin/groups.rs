@@ -7,9 +7,9 @@ use highwater_wire::{
 
 use super::strings;
 
-/// Lists the groups that one broker coordinates.
+/// Lists the groups that one broker coordinates. See [`check_coverage`](super::coordinators::check_coverage).
 pub fn list() -> ListGroupsRequest {
-    ListGroupsRequest::default()
+    ListGroupsRequest { wants_coverage: true, ..Default::default() }
 }
 
 /// Describes groups of the consumer protocol (KIP-848). A classic group gets `GROUP_ID_NOT_FOUND`.

@@ -7,7 +7,12 @@ use super::strings;
 
 /// Lists one coordinator's transactions in these states, and of these producers. An empty filter matches all.
 pub fn list(states: Vec<String>, producer_ids: Vec<i64>) -> ListTransactionsRequest {
-    ListTransactionsRequest { state_filters: states, producer_id_filters: producer_ids, ..Default::default() }
+    ListTransactionsRequest {
+        state_filters: states,
+        producer_id_filters: producer_ids,
+        wants_coverage: true,
+        ..Default::default()
+    }
 }
 
 /// Describes transactions of one coordinator.

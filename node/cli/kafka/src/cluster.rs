@@ -107,6 +107,11 @@ impl Cluster {
         i32::try_from(self.timeout.as_millis()).unwrap_or(i32::MAX)
     }
 
+    /// Retries until the timeout.
+    pub fn retry(&self) -> Retry {
+        Retry::within(self.timeout, RETRY_BACKOFF)
+    }
+
     /// Sends a request. Until the timeout, it is retried if it is lost or its `error_code` is transient.
     pub async fn call<R: RequestMessage + Clone + Into<AnyRequest>>(
         &mut self,
@@ -114,7 +119,7 @@ impl Cluster {
         request: R,
         error_code: fn(&R::Response) -> Option<i16>,
     ) -> Result<R::Response> {
-        let retry = Retry::within(self.timeout, RETRY_BACKOFF);
+        let retry = self.retry();
         let attempt = async move || self.session.call(target.clone(), request.clone()).await;
         Ok(retry.run(&Clock::start(), attempt, |outcome| is_transient(outcome.as_ref().map(error_code))).await?)
     }
@@ -126,7 +131,7 @@ impl Cluster {
         request: R,
         error_code: fn(&R::Response) -> Option<i16>,
     ) -> Result<R::Response> {
-        let retry = Retry::within(self.timeout, RETRY_BACKOFF);
+        let retry = self.retry();
         let attempt = async move || -> Result<_> {
             let (coordinator, _) = self.coordinator(group).await?;
             Ok(self.session.call(Target::Broker(coordinator), request.clone()).await)

@@ -137,8 +137,10 @@ async fn list(options: &ClientOptions, states: Vec<String>, types: Vec<String>) 
     let mut request = admin::groups::list();
     request.states_filter = states;
     request.types_filter = types;
+    let mut session = options.session();
     let responses =
-        coordinator::call_all(&mut options.session(), options, request, |response| Some(response.error_code)).await?;
+        coordinator::call_all(&mut session, options, request, |list| Some(list.error_code), |list| &list.coverage)
+            .await?;
 
     let mut rows = Vec::new();
     for (broker, response) in responses {
@@ -154,6 +156,7 @@ async fn list(options: &ClientOptions, states: Vec<String>, types: Vec<String>) 
         }));
     }
     rows.sort_by(|a, b| a.group.cmp(&b.group));
+    rows.dedup_by(|a, b| a.group == b.group);
     if options.json {
         return Ok(rows.iter().try_for_each(json::print)?);
     }

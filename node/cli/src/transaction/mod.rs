@@ -103,10 +103,11 @@ async fn listed(
     options: &ClientOptions,
     request: ListTransactionsRequest,
 ) -> Result<Vec<ListRow>, CliError> {
+    let responses =
+        coordinator::call_all(session, options, request, |list| Some(list.error_code), |list| &list.coverage).await?;
+
     let mut rows = Vec::new();
-    for (broker, response) in
-        coordinator::call_all(session, options, request, |response| Some(response.error_code)).await?
-    {
+    for (broker, response) in responses {
         require("list transactions", response.error_code)?;
         if let Some(unknown) = response.unknown_state_filters.first() {
             return Err(usage(format!("unknown state {unknown}; valid states: {}", STATES.join(", "))));
@@ -119,6 +120,7 @@ async fn listed(
         }));
     }
     rows.sort_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
+    rows.dedup_by(|a, b| a.transactional_id == b.transactional_id);
     Ok(rows)
 }
 

@@ -6,15 +6,15 @@ use highwater_base::ids::BrokerId;
 use highwater_base::limits::TOPIC_NAME_BYTES_MAX;
 use highwater_client_machine::Target;
 use highwater_client_machine::admin::{coordinators, groups};
-use highwater_client_session::relist_if_slow;
 use highwater_metadata::OFFSETS_TOPIC;
+use highwater_wire::list_groups::ListedGroup;
 use highwater_wire::{ConsumerProtocolAssignment, ErrorCode, consumer_group_describe, describe_groups};
 use serde_json::{Value, json};
 
 use super::resource::Resource;
 use super::{Admin, DESCRIBED_MAX, constant_name, not_found, only};
 use crate::call::Outcome;
-use crate::failure::Failure;
+use crate::failure::{Failure, retry_unavailable};
 
 /// The protocol type of consumers. A group that only stores offsets has an empty one.
 const CONSUMER_PROTOCOL: &str = "consumer";
@@ -44,7 +44,7 @@ pub(super) struct Consumer {
 
 pub(super) async fn list(admin: &mut Admin) -> Outcome {
     let host = Rc::clone(&admin.call.proxy.host);
-    let mut groups = relist_if_slow(&*host, async || ask_each_broker(admin).await).await?;
+    let mut groups = retry_unavailable(&*host, async || ask_each_broker(admin).await).await?;
 
     groups.sort_by(|left, right| left.id.cmp(&right.id));
     // A group whose coordinator has moved meanwhile was listed twice.
@@ -206,19 +206,30 @@ async fn find_coordinator(admin: &mut Admin, group: &str) -> Result<BrokerId, Fa
 }
 
 async fn ask_each_broker(admin: &mut Admin) -> Result<Vec<Group>, Failure> {
-    let mut groups = Vec::new();
+    let mut described = Vec::new();
+    let mut coverages = Vec::new();
     for broker in admin.brokers().await? {
-        groups.extend(coordinated_by(admin, BrokerId(broker.node_id)).await?);
+        let broker = BrokerId(broker.node_id);
+        let list = admin.session.call(Target::Broker(broker), groups::list()).await?;
+        Failure::check(list.error_code, None)?;
+        described.extend(describe_listed(admin, broker, list.groups).await?);
+        coverages.push(list.coverage);
     }
-    Ok(groups)
+
+    match coordinators::check_coverage(&coverages) {
+        Ok(()) => Ok(described),
+        Err(incomplete) => Err(Failure::of_kafka(ErrorCode::CoordinatorNotAvailable, Some(&incomplete.to_string()))),
+    }
 }
 
-/// The consumer groups of one coordinator that the caller may describe.
-async fn coordinated_by(admin: &mut Admin, coordinator: BrokerId) -> Result<Vec<Group>, Failure> {
-    let mut listed = admin.session.call(Target::Broker(coordinator), groups::list()).await?;
-    Failure::check(listed.error_code, None)?;
-    listed.groups.retain(|group| matches!(&*group.protocol_type, "" | CONSUMER_PROTOCOL));
-    let ids: Vec<_> = listed.groups.into_iter().map(|group| group.group_id).collect();
+/// Those of a coordinator's groups that are consumer groups, and that the caller may describe.
+async fn describe_listed(
+    admin: &mut Admin,
+    coordinator: BrokerId,
+    mut listed: Vec<ListedGroup>,
+) -> Result<Vec<Group>, Failure> {
+    listed.retain(|group| matches!(&*group.protocol_type, "" | CONSUMER_PROTOCOL));
+    let ids: Vec<_> = listed.into_iter().map(|group| group.group_id).collect();
 
     let mut described = Vec::new();
     for ids in ids.chunks(DESCRIBED_MAX) {

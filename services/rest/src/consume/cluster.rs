@@ -4,21 +4,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use std::time::Duration;
 
 use highwater_base::ids::{BrokerId, Offset, PartitionIndex};
 use highwater_client_machine::admin::{coordinators, error_of, group_offsets, groups, offsets, topics};
 use highwater_client_machine::{GroupOffsets, Isolation, Target, TopicPartition};
-use highwater_client_session::{Retry, Session};
+use highwater_client_session::Session;
 use highwater_http::Caller;
 use highwater_wire::metadata::MetadataResponseTopic;
 use highwater_wire::{ErrorCode, Uuid};
 
 use crate::Proxy;
-use crate::failure::Failure;
-
-/// How long transient errors are retried.
-const RETRY: Retry = Retry { timeout: Duration::from_secs(10), backoff: Duration::from_millis(50) };
+use crate::failure::{Failure, retry_unavailable};
 
 pub(super) type Partitions = BTreeSet<TopicPartition>;
 /// Offsets, each with its commit metadata.
@@ -174,8 +170,7 @@ impl Cluster {
 
     async fn retry<T>(&self, attempt: impl AsyncFn(&mut Session) -> Result<T, Failure>) -> Result<T, Failure> {
         let mut session = self.proxy.lease(&self.caller)?;
-        let is_transient = |outcome: &Result<T, Failure>| outcome.as_ref().is_err_and(|failure| failure.status == 503);
-        RETRY.run(&*self.proxy.host, async || attempt(&mut session).await, is_transient).await
+        retry_unavailable(&*self.proxy.host, async || attempt(&mut session).await).await
     }
 }
 

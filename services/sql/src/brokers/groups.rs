@@ -58,17 +58,19 @@ pub(super) fn deviations(brokers: &Brokers, group: &str) -> Option<Deviations> {
     Some(Deviations::of_offsets(rows.filter_map(|row| row.metadata.as_deref())))
 }
 
-/// The ids of all groups, unless a broker fails to give its own.
+/// The ids of all groups, unless a coordinator fails to give its own.
 fn list(brokers: &Brokers) -> Option<BTreeSet<String>> {
-    let mut ids = BTreeSet::new();
+    let mut lists = Vec::new();
     for broker in brokers.call(Target::Any, admin::cluster::metadata()).ok()?.brokers {
-        let response = brokers.call(Target::Broker(BrokerId(broker.node_id)), admin::groups::list()).ok()?;
-        if admin::error_of(response.error_code).is_some() {
+        let list = brokers.call(Target::Broker(BrokerId(broker.node_id)), admin::groups::list()).ok()?;
+        if admin::error_of(list.error_code).is_some() {
             return None;
         }
-        ids.extend(response.groups.into_iter().map(|group| group.group_id));
+        lists.push(list);
     }
-    Some(ids)
+
+    admin::coordinators::check_coverage(lists.iter().map(|list| &list.coverage)).ok()?;
+    Some(lists.into_iter().flat_map(|list| list.groups).map(|group| group.group_id).collect())
 }
 
 fn offsets(brokers: &Brokers, group: &str) -> Option<OffsetFetchResponseGroup> {

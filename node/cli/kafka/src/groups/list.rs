@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use highwater_base::ids::BrokerId;
 use highwater_client::Clock;
 use highwater_client_machine::{Target, admin};
-use highwater_client_session::relist_if_slow;
 use highwater_program::terminal::sanitize::one_line;
 use highwater_program::terminal::table::print_line;
-use highwater_wire::list_groups::ListedGroup;
+use highwater_wire::ErrorCode;
+use highwater_wire::list_groups::{ListGroupsResponse, ListedGroup};
 
 use super::columns::Columns;
 use super::connect;
 use crate::cluster::Cluster;
-use crate::error::{Result, check, usage};
+use crate::error::{Result, ToolError, check, usage};
 use crate::flags::Arguments;
 
 const STATES: &[&str] =
@@ -46,18 +46,29 @@ pub async fn run(arguments: &Arguments) -> Result<()> {
 
 /// The groups of all brokers, by id.
 pub async fn all_groups(cluster: &mut Cluster) -> Result<BTreeMap<String, ListedGroup>> {
-    relist_if_slow(&Clock::start(), async || ask_each_broker(cluster).await).await
+    let clock = Clock::start();
+    let mut attempts = cluster.retry().start(&clock);
+    loop {
+        let lists = ask_each_broker(cluster).await?;
+        let Err(incomplete) = admin::coordinators::check_coverage(lists.iter().map(|list| &list.coverage)) else {
+            let groups = lists.into_iter().flat_map(|list| list.groups);
+            return Ok(groups.map(|group| (group.group_id.clone(), group)).collect());
+        };
+        if !attempts.back_off(&clock).await {
+            return Err(ToolError::Rejected(ErrorCode::CoordinatorNotAvailable, incomplete.to_string()));
+        }
+    }
 }
 
-async fn ask_each_broker(cluster: &mut Cluster) -> Result<BTreeMap<String, ListedGroup>> {
-    let mut groups = BTreeMap::new();
-    for broker in cluster.brokers.clone() {
+async fn ask_each_broker(cluster: &mut Cluster) -> Result<Vec<ListGroupsResponse>> {
+    let mut lists = Vec::new();
+    for broker in cluster.call(Target::Any, admin::cluster::metadata(), |_| None).await?.brokers {
         let target = Target::Broker(BrokerId(broker.node_id));
-        let response = cluster.call(target, admin::groups::list(), |response| Some(response.error_code)).await?;
-        check(response.error_code, &None)?;
-        groups.extend(response.groups.into_iter().map(|group| (group.group_id.clone(), group)));
+        let list = cluster.call(target, admin::groups::list(), |list| Some(list.error_code)).await?;
+        check(list.error_code, &None)?;
+        lists.push(list);
     }
-    Ok(groups)
+    Ok(lists)
 }
 
 /// The same without the groups of other protocols, such as Connect's.

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use highwater_base::ids::{BrokerId, PartitionIndex};
 use highwater_client::SessionError;
 use highwater_client_machine::{CallError, Target, admin};
-use highwater_connect_api::{AclOperation, Need, Result, TopicPartition};
+use highwater_connect_api::{AclOperation, Error, Need, Result, TopicPartition};
 use highwater_wire::ErrorCode;
-use highwater_wire::list_groups::ListedGroup;
+use highwater_wire::list_groups::{ListGroupsResponse, ListedGroup};
 use highwater_wire::offset_fetch::OffsetFetchResponse;
 
 use crate::cluster::{Cluster, Listing, check};
@@ -18,22 +18,21 @@ pub(crate) type GroupOffsets = BTreeMap<TopicPartition, (i64, String)>;
 
 impl Cluster {
     /// The groups that may have committed offsets, with their coordinators. A share group has none.
+    ///
+    /// Those whose coordinator is not available are left out, so that they do not hold up the checkpoints of others.
     pub async fn groups(&mut self) -> Result<BTreeMap<String, BrokerId>> {
-        let mut groups = self.list_groups().await?;
-        groups.retain(|(group, _)| group.protocol_type != admin::share_groups::PROTOCOL);
-        Ok(groups.into_iter().map(|(group, broker)| (group.group_id, broker)).collect())
+        let lists = self.retry(async |cluster| cluster.ask_each_broker().await).await?;
+        let groups = with_coordinators(lists).filter(|(group, _)| group.protocol_type != admin::share_groups::PROTOCOL);
+        Ok(groups.map(|(group, broker)| (group.group_id, broker)).collect())
     }
 
-    /// The groups of all kinds, with their coordinators.
+    /// All groups of all kinds, with their coordinators.
     pub async fn list_groups(&mut self) -> Result<Vec<(ListedGroup, BrokerId)>> {
         let attempt = async |cluster: &mut Self| {
-            let mut groups = Vec::new();
-            for broker in cluster.list_once().await?.brokers {
-                let response = cluster.call(Target::Broker(broker), admin::groups::list()).await?;
-                check(response.error_code, None)?;
-                groups.extend(response.groups.into_iter().map(|group| (group, broker)));
-            }
-            Ok(groups)
+            let lists = cluster.ask_each_broker().await?;
+            admin::coordinators::check_coverage(lists.iter().map(|(_, list)| &list.coverage))
+                .map_err(|incomplete| Error::unavailable(format!("cannot list groups: {incomplete}")))?;
+            Ok(with_coordinators(lists).collect())
         };
         self.retry(attempt).await
     }
@@ -88,6 +87,16 @@ impl Cluster {
         self.retry(attempt).await
     }
 
+    async fn ask_each_broker(&mut self) -> Result<Vec<(BrokerId, ListGroupsResponse)>> {
+        let mut lists = Vec::new();
+        for broker in self.list_once().await?.brokers {
+            let list = self.call(Target::Broker(broker), admin::groups::list()).await?;
+            check(list.error_code, None)?;
+            lists.push((broker, list));
+        }
+        Ok(lists)
+    }
+
     async fn offsets_at(&mut self, broker: BrokerId, group: &str, listing: &Listing) -> Result<GroupOffsets> {
         let request = admin::group_offsets::fetch_all(group);
         let response = match self.session.call(Target::Broker(broker), request).await {
@@ -118,6 +127,10 @@ impl Cluster {
         check(code, None)?;
         Ok(BrokerId(broker))
     }
+}
+
+fn with_coordinators(lists: Vec<(BrokerId, ListGroupsResponse)>) -> impl Iterator<Item = (ListedGroup, BrokerId)> {
+    lists.into_iter().flat_map(|(broker, list)| list.groups.into_iter().map(move |group| (group, broker)))
 }
 
 /// The offsets in a response of any version. Topics are named by id in the newest.
