@@ -217,7 +217,12 @@ impl Metadata {
 
         let is_needed = refresh_at.is_some_and(|at| at <= now);
         let connection = if is_needed { network.any_ready(now, out) } else { network.any_responsive(now, out) };
-        let Some(connection) = connection else { return refresh_at.into_iter().for_each(|at| wake.at(at)) };
+        let Some(connection) = connection else {
+            if let Some(at) = refresh_at {
+                wake.at(at);
+            }
+            return;
+        };
 
         let creation = self.creation_request();
         let refresh = Refresh { number: self.last.number + 1, is_partial: creation.is_some() };
@@ -234,7 +239,9 @@ impl Metadata {
         self.in_flight = true;
         self.stale = refresh.is_partial;
         // This request may hang too.
-        self.silence_check_at(network).into_iter().for_each(|at| wake.at(at));
+        if let Some(at) = self.silence_check_at(network) {
+            wake.at(at);
+        }
     }
 
     /// When the cache is next to be refreshed for its own sake.
