@@ -42,6 +42,8 @@ pub struct Measures {
     pub logs: Vec<LogMeasures>,
     /// The groups of each coordinator, as far as they are committed.
     pub groups: Vec<KnownGroups>,
+    /// The partitions of those coordinators.
+    pub group_partitions: Vec<PartitionId>,
     /// The share partitions that are loaded here.
     pub shares: Vec<ShareMeasures>,
     /// The tiered partitions that are led here.
@@ -225,6 +227,7 @@ impl Measures {
         self.tiers.append(&mut other.tiers);
         self.shares.append(&mut other.shares);
         self.groups.append(&mut other.groups);
+        self.group_partitions.append(&mut other.group_partitions);
         self.image = self.image.take().or(other.image);
         self.is_lease_expired |= other.is_lease_expired;
         self.voters.append(&mut other.voters);

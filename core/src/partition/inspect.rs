@@ -65,6 +65,7 @@ impl Partitions {
             (Gauge::RemoteProblems, self.remote_status(now).map_or(0, |status| status.problems.len())),
         ];
 
+        let (group_partitions, groups) = self.coordinators.known_groups().unzip();
         Measures {
             gauges: self.gauges().into_iter().chain(integrity).chain(remote).collect(),
             scrubbed_bytes: self.scrubber.bytes(),
@@ -76,7 +77,8 @@ impl Partitions {
             shares: self.shares.measures(&self.replicas),
             tiers: self.tiering.measures(now, &self.replicas),
             restore_point_age: self.restore_points.age(now),
-            groups: self.coordinators.known_groups(),
+            groups,
+            group_partitions,
             ..Measures::default()
         }
     }

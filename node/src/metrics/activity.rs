@@ -12,14 +12,15 @@ use highwater_core::Input;
 use highwater_core::client::admin::offsets::LATEST;
 use highwater_core::ids::{Offset, TopicId};
 use highwater_core::measure::{Gauge, Histogram, Measures, Traffic};
-use highwater_core::metadata::Image;
+use highwater_core::metadata::{Image, OFFSETS_TOPIC, coordinator_coverage};
 use highwater_wire::ApiKey;
 use highwater_wire::describe_activity::{ActivitySample, BrokerActivity, GroupActivity, LagActivity, TopicActivity};
+use highwater_wire::list_groups::Coverage;
 use tokio::time::Instant;
 
-use super::lag::{HighWatermarks, Lag, Lags};
+use super::lag::{HighWatermarks, Lag, Lags, unmeasured_groups};
 use super::measure;
-use super::shares::ShareLag;
+use super::shares::{ShareLag, ShareLags};
 use crate::shard::{InboxSender, Message};
 
 const INTERVAL_MS: i64 = 5000;
@@ -39,56 +40,92 @@ struct Counters {
 /// How far each group has got in each topic, summed over its partitions, and the number of those.
 type Positions = BTreeMap<(String, TopicId), (i64, usize)>;
 
+/// Takes one sample after the other.
+struct Sampler {
+    ends: HighWatermarks,
+    clock: Clock,
+    counters: Counters,
+    lags: Lags,
+    taken_at: Instant,
+}
+
 /// `shards` begin with the controller's.
 pub(super) async fn record(shards: Vec<InboxSender>, ends: HighWatermarks, clock: Clock) {
-    let (mut counters, mut lags, mut taken_at) = (Counters::default(), Lags::default(), Instant::now());
+    let mut sampler =
+        Sampler { ends, clock, counters: Counters::default(), lags: Lags::default(), taken_at: Instant::now() };
     let mut samples: VecDeque<Arc<ActivitySample>> = VecDeque::new();
     loop {
-        // At least half an interval ahead, so that a timer that fires early does not yield the same time twice.
-        let now_ms = clock.now().wall.0;
-        let time_ms = (now_ms + INTERVAL_MS / 2).div_euclid(INTERVAL_MS) * INTERVAL_MS + INTERVAL_MS;
-        tokio::time::sleep(Duration::from_millis((time_ms - now_ms).unsigned_abs())).await;
-        let Ok(measures) = measure(&shards).await else { continue };
-        let Some(image) = &measures.image else { continue };
-        let seconds = std::mem::replace(&mut taken_at, Instant::now()).elapsed().as_secs_f64();
-        let high_watermarks = ends.of_consumed(&measures).await;
-        let mut lags = lags.of(Instant::now(), &measures, &high_watermarks);
-        let share_lags = ShareLag::read(&shards[1..], &measures, clock.now().wall.0).await;
-        lags.extend(share_lags.iter().map(ShareLag::to_lag));
+        let Some(sample) = sampler.next(&shards).await else { continue };
 
-        let positions = positions(&ends, &measures, image, &share_lags).await;
-        let lags = counters.lags(positions, image, &lags, seconds);
-        let sample = ActivitySample { time_ms, ..counters.advance(&measures, image, lags, seconds) };
         // The wall clock may have been set back.
-        samples.retain(|older| older.time_ms < time_ms);
-        samples.back_mut().into_iter().for_each(|last| *last = Arc::new(abridge(last)));
+        samples.retain(|older| older.time_ms < sample.time_ms);
+        if let Some(last) = samples.back_mut() {
+            *last = Arc::new(abridge(last));
+        }
         samples.push_back(Arc::new(sample));
         samples.drain(..samples.len().saturating_sub(SAMPLES_MAX));
-        shards[1..].iter().for_each(|shard| shard.send(Message::Input(Input::Activity(samples.clone().into()))));
+
+        for shard in &shards[1..] {
+            shard.send(Message::Input(Input::Activity(samples.clone().into())));
+        }
     }
 }
 
+impl Sampler {
+    /// Waits for the end of the interval. `None` if the broker could not be measured at that time.
+    async fn next(&mut self, shards: &[InboxSender]) -> Option<ActivitySample> {
+        // At least half an interval ahead, so that a timer that fires early does not yield the same time twice.
+        let now_ms = self.clock.now().wall.0;
+        let time_ms = (now_ms + INTERVAL_MS / 2).div_euclid(INTERVAL_MS) * INTERVAL_MS + INTERVAL_MS;
+        tokio::time::sleep(Duration::from_millis((time_ms - now_ms).unsigned_abs())).await;
+
+        let measures = measure(shards).await.ok()?;
+        let image = measures.image.as_ref()?;
+        // After a freeze, the sample would show a later state than those of other brokers for the same time.
+        if self.clock.now().wall.0 > time_ms + INTERVAL_MS / 2 {
+            return None;
+        }
+        let seconds = std::mem::replace(&mut self.taken_at, Instant::now()).elapsed().as_secs_f64();
+
+        let ends = self.ends.of_consumed(&measures).await;
+        let mut lags = self.lags.of(Instant::now(), &measures, &ends);
+        let share_lags = ShareLags::read(&shards[1..], &measures, self.clock.now().wall.0).await;
+        lags.extend(share_lags.known.iter().map(ShareLag::to_lag));
+        let positions = positions(&self.ends, &measures, image, &share_lags.known).await;
+        let mut unmeasured = share_lags.unmeasured_groups;
+        unmeasured.extend(unmeasured_groups(&measures, image, &ends).map(str::to_owned));
+
+        let topics = self.counters.topics(&measures, image, seconds);
+        Some(ActivitySample {
+            time_ms,
+            is_complete: true,
+            broker: Some(self.counters.broker(&measures, &topics)),
+            topics,
+            groups: groups_with_members(&measures),
+            lags: self.counters.lags(positions, image, &lags, seconds),
+            coverage: Some(coordinator_coverage(image, OFFSETS_TOPIC, &measures.group_partitions)),
+            unmeasured_groups: unmeasured.into_iter().collect(),
+        })
+    }
+}
+
+/// Each method returns what has happened since its last call.
 impl Counters {
-    /// The sample of the `seconds` since the last call.
-    fn advance(&mut self, measures: &Measures, image: &Image, lags: Vec<LagActivity>, seconds: f64) -> ActivitySample {
-        let topics = self.topics(measures, image, seconds);
+    fn broker(&mut self, measures: &Measures, topics: &[TopicActivity]) -> BrokerActivity {
         let produce = measures.requests.by_api.get(&ApiKey::Produce).cloned().unwrap_or_default();
         let before = std::mem::replace(&mut self.produce, produce.clone());
         let counts: Vec<u64> =
             produce.counts.iter().zip(before.counts).map(|(now, then)| now.saturating_sub(then)).collect();
+
         let total = |rate: fn(&TopicActivity) -> f64| topics.iter().map(rate).fold(0.0, |sum, rate| sum + rate);
-        let broker = BrokerActivity {
+        BrokerActivity {
             records_in_rate: total(|it| it.records_in_rate),
             bytes_in_rate: total(|it| it.bytes_in_rate),
             bytes_out_rate: total(|it| it.bytes_out_rate),
             produce_p50_ms: quantile_ms(&counts, 0.5),
             produce_p99_ms: quantile_ms(&counts, 0.99),
             connections: signed(measures.gauges.get(&Gauge::Connections).copied().unwrap_or(0)),
-        };
-        let standings = measures.groups.iter().flat_map(|known| known.standings()).filter(|(_, it)| it.members > 0);
-        let groups =
-            standings.map(|(group, it)| GroupActivity { group: group.to_owned(), members: signed(it.members) });
-        ActivitySample { time_ms: 0, is_complete: true, broker: Some(broker), topics, groups: groups.collect(), lags }
+        }
     }
 
     fn topics(&mut self, measures: &Measures, image: &Image, seconds: f64) -> Vec<TopicActivity> {
@@ -133,6 +170,11 @@ impl Counters {
     }
 }
 
+fn groups_with_members(measures: &Measures) -> Vec<GroupActivity> {
+    let standings = measures.groups.iter().flat_map(|known| known.standings()).filter(|(_, it)| it.members > 0);
+    standings.map(|(group, it)| GroupActivity { group: group.to_owned(), members: signed(it.members) }).collect()
+}
+
 /// A share group's position is the log's end less its lag, since one waiting record holds its start offset back.
 async fn positions(ends: &HighWatermarks, measures: &Measures, image: &Image, share_lags: &[ShareLag]) -> Positions {
     let partitions = share_lags.iter().map(|lag| lag.partition).collect();
@@ -159,8 +201,23 @@ fn abridge(sample: &ActivitySample) -> ActivitySample {
     }
     let (topics, has_all_topics) = largest(&sample.topics, |it| it.bytes_in_rate + it.bytes_out_rate);
     let (lags, has_all_lags) = largest(&sample.lags, |it| it.records as f64 + it.committed_rate);
-    let (time_ms, broker) = (sample.time_ms, sample.broker.clone());
-    ActivitySample { time_ms, is_complete: has_all_topics && has_all_lags, broker, topics, groups: Vec::new(), lags }
+
+    // A sample that covers no partition says the same about the unmeasured groups, in less memory.
+    let (coverage, unmeasured_groups) = if sample.unmeasured_groups.len() <= ROWS_MAX {
+        (sample.coverage.clone(), sample.unmeasured_groups.clone())
+    } else {
+        (Some(Coverage::default()), Vec::new())
+    };
+    ActivitySample {
+        time_ms: sample.time_ms,
+        is_complete: has_all_topics && has_all_lags,
+        broker: sample.broker.clone(),
+        topics,
+        groups: Vec::new(),
+        lags,
+        coverage,
+        unmeasured_groups,
+    }
 }
 
 /// Interpolates within a bucket, as Prometheus does. It is negative if nothing was counted.
@@ -203,5 +260,17 @@ mod tests {
             (older.topics.len(), older.topics[0].bytes_in_rate, older.is_complete)
         };
         assert_eq!([sample(101), sample(10_000)], [(100, 100.0, true), (100, 9999.0, false)]);
+    }
+
+    #[test]
+    fn an_older_sample_names_its_unmeasured_groups_or_covers_none() {
+        let check = |count: usize, expected: (usize, usize)| {
+            let coverage = Some(Coverage { partition_count: 2, partitions: vec![0, 1] });
+            let unmeasured_groups = vec!["billing".to_owned(); count];
+            let older = abridge(&ActivitySample { coverage, unmeasured_groups, ..Default::default() });
+            assert_eq!((older.unmeasured_groups.len(), older.coverage.unwrap().partitions.len()), expected);
+        };
+        check(100, (100, 2));
+        check(101, (0, 0));
     }
 }

@@ -224,6 +224,17 @@ impl Samples {
     }
 }
 
+/// The groups with an offset in a partition that exists, and whose end is not among `ends`.
+pub(super) fn unmeasured_groups<'a>(
+    measures: &'a Measures,
+    image: &'a Image,
+    ends: &'a BTreeMap<PartitionId, End>,
+) -> impl Iterator<Item = &'a str> {
+    let offsets = measures.groups.iter().flat_map(|known| known.offsets());
+    let lacks_end = |partition| !ends.contains_key(&partition) && image.partition(partition).is_some();
+    offsets.filter(move |(_, partition, _)| lacks_end(*partition)).map(|(group, _, _)| group)
+}
+
 fn partitions_read(measures: &Measures) -> BTreeSet<PartitionId> {
     measures.groups.iter().flat_map(|known| known.offsets()).map(|(_, partition, _)| partition).collect()
 }

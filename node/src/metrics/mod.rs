@@ -34,7 +34,7 @@ use tokio::time::Instant;
 use self::http::{Endpoints, error, text};
 use self::in_sync::InSync;
 use self::lag::{HighWatermarks, Lags};
-use self::shares::{ShareLag, ShareTotals};
+use self::shares::{ShareLags, ShareTotals};
 use self::table::Scrape;
 use crate::broker::Setup;
 use crate::host;
@@ -192,11 +192,11 @@ impl Observed {
         self.share_totals.borrow_mut().advance(&measures.shares);
         let ends = self.ends.of_consumed(&measures).await;
         let lags = self.lags.borrow_mut().of(Instant::now(), &measures, &ends);
-        let share_lags = ShareLag::read(&self.shards[1..], &measures, self.clock.now().wall.0).await;
+        let share_lags = ShareLags::read(&self.shards[1..], &measures, self.clock.now().wall.0).await;
         Ok(table::render(&Scrape {
             measures: &measures,
             lags: &lags,
-            share_lags: &share_lags,
+            share_lags: &share_lags.known,
             share_totals: &self.share_totals.borrow(),
             rest_rejections: &self.rest_rejections,
             audit: &self.audit,

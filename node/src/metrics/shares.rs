@@ -3,13 +3,14 @@
 //! A group's coordinator reports its backlog, which is durable and so exists while no consumer runs. The partitions'
 //! leaders count deliveries, but only while they have the group's state loaded.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_core::client::admin::share_groups::{self, Backlog};
 use highwater_core::group::SHARE_PROTOCOL;
 use highwater_core::ids::{PartitionId, PartitionIndex, TopicId};
 use highwater_core::measure::{Measures, ShareCounters, ShareMeasures};
+use highwater_wire::describe_share_group_offsets::DescribeShareGroupOffsetsResponseGroup;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -32,6 +33,13 @@ pub(super) struct ShareLag {
     pub backlog: Backlog,
 }
 
+/// The backlogs of the share groups that this broker coordinates.
+pub(super) struct ShareLags {
+    pub known: Vec<ShareLag>,
+    /// The groups for which some leader has not responded.
+    pub unmeasured_groups: BTreeSet<String>,
+}
+
 /// The leaders' counters by group and topic.
 ///
 /// A plain sum would fall when one of the partitions is unloaded, which Prometheus would take for a restart from zero.
@@ -41,9 +49,8 @@ pub(super) struct ShareTotals {
     pub by_topic: BTreeMap<(String, TopicId), ShareCounters>,
 }
 
-impl ShareLag {
-    /// The backlogs of the share groups that this broker coordinates, where they are known.
-    pub async fn read(data_shards: &[InboxSender], measures: &Measures, now_ms: i64) -> Vec<Self> {
+impl ShareLags {
+    pub async fn read(data_shards: &[InboxSender], measures: &Measures, now_ms: i64) -> Self {
         let standings = measures.groups.iter().flat_map(|known| known.standings());
         let groups: Vec<&str> =
             standings.filter(|(_, standing)| standing.protocol == SHARE_PROTOCOL).map(|(group, _)| group).collect();
@@ -55,20 +62,36 @@ impl ShareLag {
             calls.spawn_local(timeout(LEADERS_WAIT_MAX, call));
         }
 
-        let mut lags = Vec::new();
+        let unmeasured_groups = groups.into_iter().map(str::to_owned).collect();
+        let mut lags = Self { known: Vec::new(), unmeasured_groups };
         for group in calls.join_all().await.into_iter().flatten().flatten().flat_map(|response| response.groups) {
-            for topic in &group.topics {
-                for row in &topic.partitions {
-                    let Some(backlog) = Backlog::of(row, now_ms) else { continue };
-                    let index = PartitionIndex(row.partition_index);
-                    let partition = PartitionId { topic: TopicId(topic.topic_id.0), index };
-                    lags.push(Self { group: group.group_id.clone(), partition, backlog });
-                }
-            }
+            lags.add(&group, now_ms);
         }
         lags
     }
 
+    fn add(&mut self, group: &DescribeShareGroupOffsetsResponseGroup, now_ms: i64) {
+        let mut is_measured = group.error_code == 0;
+        for topic in &group.topics {
+            for row in &topic.partitions {
+                let Some(backlog) = Backlog::of(row, now_ms) else {
+                    // A partition that the group has not started has no lag.
+                    is_measured &= row.error_code == 0 && row.start_offset < 0;
+                    continue;
+                };
+                let index = PartitionIndex(row.partition_index);
+                let partition = PartitionId { topic: TopicId(topic.topic_id.0), index };
+                self.known.push(ShareLag { group: group.group_id.clone(), partition, backlog });
+            }
+        }
+
+        if is_measured {
+            self.unmeasured_groups.remove(&group.group_id);
+        }
+    }
+}
+
+impl ShareLag {
     /// The unfinished records and the age of the oldest, in the form of a consumer group's lag.
     pub fn to_lag(&self) -> Lag {
         Lag {

@@ -1,8 +1,12 @@
-//! Rates and lags: each broker samples its own, and they are summed here.
+//! Rates and lags, which each broker samples.
+//!
+//! Rates are summed. A group's lag is taken from one broker, since two can report it while its coordinator moves.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use highwater_client_machine::admin::cluster::describe_activity;
+use highwater_metadata::coordinator_index;
 use highwater_rest::Failure;
 use highwater_wire::DescribeActivityRequest;
 use highwater_wire::describe_activity::{ActivitySample, LagActivity, TopicActivity};
@@ -34,6 +38,14 @@ pub(crate) struct Lag {
     lag: i64,
     lag_ms: i64,
     rate: f64,
+}
+
+/// What one sample says about a group.
+pub(crate) struct GroupLags<'a> {
+    time_ms: i64,
+    pub topics: Vec<&'a LagActivity>,
+    /// Whether `topics` lack a partition.
+    is_partial: bool,
 }
 
 #[derive(Serialize)]
@@ -98,42 +110,81 @@ impl Activity {
         sums
     }
 
+    /// The latest lags of each group.
+    pub fn lags(&self) -> BTreeMap<&str, GroupLags<'_>> {
+        // Of two reports for the same time, the former coordinator's lacks the latest commits.
+        let rank = |lags: &GroupLags<'_>| (lags.time_ms, !lags.is_partial, Reverse(lags.sum().lag));
+
+        let mut latest = BTreeMap::new();
+        for (group, lags) in self.newest().flat_map(GroupLags::by_group) {
+            if latest.get(group).is_none_or(|other| rank(&lags) > rank(other)) {
+                latest.insert(group, lags);
+            }
+        }
+        latest
+    }
+
     pub fn readings(&self) -> Vec<Reading<'_>> {
-        let lags = self.newest().flat_map(|sample| &sample.lags);
+        let lags = self.lags().into_values().flat_map(|lags| lags.topics);
         lags.map(|lag| Reading { group: &lag.group, topic: &lag.topic, lag: Lag::default().and(lag) }).collect()
     }
 
     /// The history of the topic that the request has named.
+    ///
+    /// Brokers sample at the same times. A time is left out unless every broker with a replica has reported it.
     pub fn traffic_series(&self) -> Vec<Point<Traffic>> {
-        self.series(|sum: &mut Traffic, sample| {
-            for topic in &sample.topics {
-                sum.add(topic);
-            }
-        })
-    }
+        let has_replica = |samples: &[ActivitySample]| samples.last().is_some_and(|newest| !newest.topics.is_empty());
+        let replicas = self.brokers.iter().filter(|(_, samples)| has_replica(samples)).count();
 
-    /// The history of the group that the request has named.
-    pub fn lag_series(&self) -> Vec<Point<Lag>> {
-        self.series(|sum: &mut Lag, sample| *sum = sample.lags.iter().fold(*sum, Lag::and))
-    }
-
-    /// Brokers sample at the same times. A time is left out if a broker may have dropped the rows that are asked for.
-    fn series<T: Default>(&self, add: impl Fn(&mut T, &ActivitySample)) -> Vec<Point<T>> {
-        // A later sum would lack the brokers that have not taken that sample yet.
-        let last = self.newest().map(|sample| sample.time_ms).min().unwrap_or(0);
-        let samples = self.brokers.iter().flat_map(|(_, samples)| samples);
-
-        let mut sums: BTreeMap<i64, Option<T>> = BTreeMap::new();
-        for sample in samples.filter(|sample| sample.time_ms <= last) {
-            let sum = sums.entry(sample.time_ms).or_insert_with(|| Some(T::default()));
-            let may_lack_rows = !sample.is_complete && sample.topics.is_empty() && sample.lags.is_empty();
-            if may_lack_rows {
-                *sum = None;
-            } else if let Some(sum) = sum {
-                add(sum, sample);
+        let mut sums: BTreeMap<i64, (Traffic, usize)> = BTreeMap::new();
+        for (_, samples) in &self.brokers {
+            // An older sample may have dropped the topic for busier ones.
+            for sample in samples.iter().filter(|sample| sample.is_complete || !sample.topics.is_empty()) {
+                let (sum, reported) = sums.entry(sample.time_ms).or_default();
+                *reported += usize::from(has_replica(samples));
+                for topic in &sample.topics {
+                    sum.add(topic);
+                }
             }
         }
-        sums.into_iter().filter_map(|(time, value)| Some(Point { time, value: value? })).collect()
+
+        sums.retain(|_, (_, reported)| *reported == replicas);
+        sums.into_iter().map(|(time, (value, _))| Point { time, value }).collect()
+    }
+
+    /// The history of the group that the request has named. A time is left out if no coordinator has measured it.
+    pub fn lag_series(&self, group: &str) -> Vec<Point<Lag>> {
+        let mut lags: BTreeMap<i64, Lag> = BTreeMap::new();
+        for sample in self.brokers.iter().flat_map(|(_, samples)| samples) {
+            let Some(lag) = Lag::of_group(sample, group) else { continue };
+            if lags.get(&sample.time_ms).is_none_or(|other| lag.lag < other.lag) {
+                lags.insert(sample.time_ms, lag);
+            }
+        }
+        lags.into_iter().map(|(time, value)| Point { time, value }).collect()
+    }
+}
+
+impl<'a> GroupLags<'a> {
+    fn by_group(sample: &'a ActivitySample) -> BTreeMap<&'a str, Self> {
+        let empty = || Self { time_ms: sample.time_ms, topics: Vec::new(), is_partial: false };
+        let mut groups = BTreeMap::new();
+        for lag in &sample.lags {
+            groups.entry(&*lag.group).or_insert_with(empty).topics.push(lag);
+        }
+        for group in &sample.unmeasured_groups {
+            groups.entry(group).or_insert_with(empty).is_partial = true;
+        }
+        groups
+    }
+
+    /// The lag in all topics, if it is known.
+    pub fn total(&self) -> Option<Lag> {
+        (!self.is_partial).then(|| self.sum())
+    }
+
+    fn sum(&self) -> Lag {
+        self.topics.iter().copied().fold(Lag::default(), Lag::and)
     }
 }
 
@@ -148,11 +199,95 @@ impl Traffic {
 }
 
 impl Lag {
-    pub fn and(self, other: &LagActivity) -> Self {
+    /// The lag in a sample that has only this group's rows. `None` if the broker has not measured it.
+    fn of_group(sample: &ActivitySample, group: &str) -> Option<Self> {
+        let has_rows = !sample.lags.is_empty();
+        let is_coordinator = sample.coverage.as_ref().map_or(has_rows, |coverage| {
+            let count = coverage.partition_count;
+            count > 0 && coverage.partitions.contains(&coordinator_index(group, count).0)
+        });
+        // An older sample has no row for a lag of 0, and may have dropped others for larger ones.
+        let is_measured = sample.unmeasured_groups.is_empty() && (has_rows || sample.is_complete);
+        (is_coordinator && is_measured).then(|| sample.lags.iter().fold(Self::default(), Self::and))
+    }
+
+    fn and(self, other: &LagActivity) -> Self {
         Self {
             lag: self.lag.saturating_add(other.records),
             lag_ms: self.lag_ms.max(other.time_ms),
             rate: self.rate + other.committed_rate,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_wire::list_groups::Coverage;
+
+    use super::*;
+
+    /// A sample of a broker that is not the coordinator.
+    fn other(time_ms: i64) -> ActivitySample {
+        let coverage = Some(Coverage { partition_count: 1, partitions: Vec::new() });
+        ActivitySample { time_ms, is_complete: true, coverage, ..Default::default() }
+    }
+
+    fn coordinator(time_ms: i64, lags: &[i64]) -> ActivitySample {
+        let row = |&records| LagActivity { group: "billing".to_owned(), records, ..Default::default() };
+        let coverage = Some(Coverage { partition_count: 1, partitions: vec![0] });
+        ActivitySample { coverage, lags: lags.iter().map(row).collect(), ..other(time_ms) }
+    }
+
+    fn unmeasured(sample: ActivitySample) -> ActivitySample {
+        ActivitySample { unmeasured_groups: vec!["billing".to_owned()], ..sample }
+    }
+
+    fn activity<const N: usize>(brokers: [Vec<ActivitySample>; N]) -> Activity {
+        Activity { brokers: (1..).zip(brokers).collect(), silent: Vec::new() }
+    }
+
+    #[test]
+    fn a_point_of_the_lag_history_is_one_coordinators_or_missing() {
+        let check = |first, second, expected: Option<i64>| {
+            let series = activity([vec![first], vec![second]]).lag_series("billing");
+            assert_eq!(series.first().map(|point| point.value.lag), expected);
+        };
+
+        check(coordinator(5, &[30, 10]), other(5), Some(40));
+        check(coordinator(5, &[]), other(5), Some(0));
+        check(coordinator(5, &[90]), coordinator(5, &[40]), Some(40));
+        check(other(5), other(5), None);
+        check(unmeasured(coordinator(5, &[30])), other(5), None);
+        check(ActivitySample { is_complete: false, ..coordinator(5, &[]) }, other(5), None);
+        check(ActivitySample { coverage: None, ..coordinator(5, &[40]) }, other(5), Some(40));
+    }
+
+    #[test]
+    fn the_latest_lag_counts_once_and_only_if_it_is_whole() {
+        let check = |first, second, expected: Option<i64>| {
+            let activity = activity([vec![first], vec![second]]);
+            assert_eq!(activity.lags()["billing"].total().map(|total| total.lag), expected);
+            assert_eq!(activity.readings().len(), 1);
+        };
+
+        check(coordinator(5, &[10]), coordinator(10, &[40]), Some(40));
+        check(coordinator(5, &[40]), coordinator(5, &[90]), Some(40));
+        check(unmeasured(coordinator(5, &[10])), coordinator(5, &[40]), Some(40));
+        check(unmeasured(coordinator(5, &[10])), other(5), None);
+    }
+
+    #[test]
+    fn the_traffic_history_lacks_the_times_that_a_replicas_broker_has_missed() {
+        let replica = |time_ms| {
+            let topics = vec![TopicActivity { bytes: 100, ..Default::default() }];
+            ActivitySample { topics, ..other(time_ms) }
+        };
+        let steady = [5, 10, 15].map(replica).into();
+        let frozen_at_10 = [5, 15].map(replica).into();
+        let new_without_replica = vec![other(15)];
+
+        let series = activity([steady, frozen_at_10, new_without_replica]).traffic_series();
+        let points: Vec<_> = series.iter().map(|point| (point.time, point.value.bytes)).collect();
+        assert_eq!(points, [(5, 200), (15, 200)]);
     }
 }

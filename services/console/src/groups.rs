@@ -25,6 +25,8 @@ struct List<'a> {
     groups: Vec<Row<'a>>,
     /// The brokers that have not responded, so that groups or lags may be missing.
     silent: Vec<i32>,
+    /// Whether the groups of some coordinator are missing.
+    is_incomplete: bool,
 }
 
 #[derive(Default, Serialize)]
@@ -35,7 +37,7 @@ struct Row<'a> {
     kind: &'a str,
     members: i64,
     topics: usize,
-    /// `None` until an offset of the group has been sampled.
+    /// `None` until an offset of the group has been sampled, and while the leader of a partition does not respond.
     lag: Option<Lag>,
 }
 
@@ -73,21 +75,20 @@ pub(crate) async fn list(call: &Call) -> Outcome {
     }
 
     let activity = Activity::read(call).await?;
-    for sample in activity.newest() {
-        for group in &sample.groups {
-            let Some(row) = rows.get_mut(&*group.group) else { continue };
-            row.members = group.members;
-        }
-        for lag in &sample.lags {
-            let Some(row) = rows.get_mut(&*lag.group) else { continue };
-            row.topics += 1;
-            row.lag = Some(row.lag.unwrap_or_default().and(lag));
-        }
+    for group in activity.newest().flat_map(|sample| &sample.groups) {
+        let Some(row) = rows.get_mut(&*group.group) else { continue };
+        row.members = group.members;
+    }
+    for (group, lags) in activity.lags() {
+        let Some(row) = rows.get_mut(group) else { continue };
+        row.topics = lags.topics.len();
+        row.lag = lags.total();
     }
 
     // A broker that has responded to neither request is in `silent` already.
     silent.extend(activity.silent.iter().filter(|id| responses.iter().any(|(responded, _)| responded == *id)));
-    ok(&List { groups: rows.into_values().collect(), silent })
+    let is_incomplete = coordinators::check_coverage(responses.iter().map(|(_, list)| &list.coverage)).is_err();
+    ok(&List { groups: rows.into_values().collect(), silent, is_incomplete })
 }
 
 pub(crate) async fn describe(call: &Call) -> Outcome {
@@ -96,7 +97,7 @@ pub(crate) async fn describe(call: &Call) -> Outcome {
         let mut group = json!(Membership::of_share_group(found));
         group["is_share"] = true.into();
         group["offsets"] = share_groups::partitions(call, id).await?;
-        add_history(&mut group, &Activity::of_group(call, id).await?);
+        add_history(&mut group, id, &Activity::of_group(call, id).await?);
         return ok(&group);
     }
 
@@ -112,13 +113,13 @@ pub(crate) async fn describe(call: &Call) -> Outcome {
         json!({"topic": topic, "partition": partition, "committed": offset, "end": ends.get(key), "lag": lag})
     };
     group["offsets"] = committed.iter().map(row).collect();
-    add_history(&mut group, &activity);
+    add_history(&mut group, id, &activity);
     ok(&group)
 }
 
 /// Only the coordinator has the history, so the page must warn while that broker is silent.
-fn add_history(group: &mut Value, activity: &Activity) {
-    group["series"] = json!(activity.lag_series());
+fn add_history(group: &mut Value, id: &str, activity: &Activity) {
+    group["series"] = json!(activity.lag_series(id));
     group["silent"] = json!(activity.silent);
 }
 

@@ -41,7 +41,7 @@ pub(crate) async fn list(call: &Call) -> Outcome {
     let traffic = activity.traffic();
 
     let mut lags = BTreeMap::new();
-    for lag in activity.newest().flat_map(|sample| &sample.lags) {
+    for lag in activity.lags().into_values().flat_map(|group| group.topics) {
         let highest = lags.entry(&*lag.topic).or_insert(lag.records);
         *highest = lag.records.max(*highest);
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use highwater_base::ids::BrokerId;
 use highwater_client_machine::admin::offsets::LATEST;
 use highwater_client_machine::admin::topics::name_of;
-use highwater_client_machine::admin::transactions;
+use highwater_client_machine::admin::{coordinators, transactions};
 use highwater_client_machine::{Isolation, Target};
 use highwater_rest::{Failure, Lease};
 use highwater_wire::metadata::{MetadataResponsePartition, MetadataResponseTopic};
@@ -26,6 +26,8 @@ pub(crate) async fn list(call: &Call) -> Outcome {
     let request = transactions::list(OPEN.map(String::from).into(), Vec::new());
     // `silent` has the ids of the brokers that have not responded, whose transactions are missing from the list.
     let (responses, silent) = call.send_to_all(request).await?;
+    let is_incomplete = coordinators::check_coverage(responses.iter().map(|(_, list)| &list.coverage)).is_err();
+
     let mut open = Vec::new();
     for (broker, listed) in responses {
         Failure::check(listed.error_code, None)?;
@@ -51,7 +53,13 @@ pub(crate) async fn list(call: &Call) -> Outcome {
             "topics": topics,
         })
     });
-    ok(&json!({"open": open.collect::<Value>(), "held_back": held, "now": call.host().now().wall.0, "silent": silent}))
+    ok(&json!({
+        "open": open.collect::<Value>(),
+        "held_back": held,
+        "now": call.host().now().wall.0,
+        "silent": silent,
+        "is_incomplete": is_incomplete,
+    }))
 }
 
 /// The partitions whose last stable offset is below their high watermark. `producer_id` is null if the caller lacks

@@ -143,6 +143,15 @@ export function silentBrokers(brokers) {
 }
 
 /**
+ * Warns if a list of groups or transactions lacks rows.
+ * @param {{silent: number[], is_incomplete: boolean}} list
+ */
+export function incompleteList({ silent, is_incomplete }) {
+  const text = "A coordinator is moving or has no leader. Its part of this list is missing.";
+  return silentBrokers(silent) || (is_incomplete && banner("warning", text));
+}
+
+/**
  * @param {string} title
  * @param {...Child} advice
  */

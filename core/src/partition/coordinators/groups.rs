@@ -66,10 +66,10 @@ impl HostedCoordinators {
         respond::<GroupCoordinator>(incoming.0, call_of(&incoming.1).error_response(error), out);
     }
 
-    /// The groups of every coordinator that has loaded its log.
-    pub(in crate::partition) fn known_groups(&self) -> Vec<KnownGroups> {
-        let live = self.groups.by_partition.values().filter(|hosting| hosting.is_live());
-        live.filter_map(|hosting| hosting.hosted.view().cloned()).collect()
+    /// The partition and the groups of every coordinator that has loaded its log.
+    pub(in crate::partition) fn known_groups(&self) -> impl Iterator<Item = (PartitionId, KnownGroups)> {
+        let live = self.groups.by_partition.iter().filter(|(_, hosting)| hosting.is_live());
+        live.filter_map(|(partition, hosting)| Some((*partition, hosting.hosted.view()?.clone())))
     }
 
     /// Whether the partition's group coordinator is still loading, and would miss a marker that is appended now.

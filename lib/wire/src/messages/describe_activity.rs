@@ -2,6 +2,7 @@
 //!
 //! The response has only the topics and groups that the caller may describe.
 
+use crate::list_groups::Coverage;
 use crate::{Message, Part};
 
 /// The request. The newest sample is always returned in full, unless a topic or a group is named.
@@ -37,6 +38,12 @@ pub struct ActivitySample {
     pub groups: Vec<GroupActivity>,
     /// The lags of the groups that the broker coordinates.
     pub lags: Vec<LagActivity>,
+    /// The partitions of the offsets topic whose groups the broker had loaded. Null from an older broker.
+    #[field(tag = 0, ignorable)]
+    pub coverage: Option<Coverage>,
+    /// The groups whose lags lack a partition, since its leader has not responded.
+    #[field(tag = 1, ignorable)]
+    pub unmeasured_groups: Vec<String>,
 }
 
 /// The totals of a broker.

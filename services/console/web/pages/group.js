@@ -17,6 +17,7 @@ import {
   empty,
   field,
   heading,
+  incompleteList,
   input,
   link,
   select,
@@ -54,12 +55,12 @@ const DESTINATIONS = [
 
 /** @param {View} view */
 export async function groupsPage(view) {
-  /** @type {{data: {groups: GroupRow[], silent: number[]}}} */
+  /** @type {{data: {groups: GroupRow[], silent: number[], is_incomplete: boolean}}} */
   const list = await view.poll(() => get("groups"));
   const isInternal = (/** @type {GroupRow} */ group) => isInternalGroup(group.name);
   view.show(() => [
     heading("Groups"),
-    silentBrokers(list.data.silent),
+    incompleteList(list.data),
     h(
       "div",
       { class: "card" },
@@ -141,12 +142,15 @@ export async function groupPage(view, name) {
 
 /** @param {ConsumerGroup} group */
 function lagStats({ protocol, assignor, members, offsets, series }) {
-  const now = series.at(-1);
+  const known = offsets.filter((it) => it.lag !== null).length;
+  const part = known < offsets.length ? `${count(known)} of ` : "";
+  // While a partition has no leader, the history does not advance.
+  const now = part ? undefined : series.at(-1);
   return stats([
     [
       "Lag",
       count(offsets.reduce((sum, it) => sum + (it.lag ?? 0), 0)),
-      `records in ${counted(offsets.length, "partition")}`,
+      `records in ${part}${counted(offsets.length, "partition")}`,
     ],
     ["Behind", duration(now?.lag_ms), "age of the oldest unread record"],
     ["Progress", rate(now?.rate), "records committed"],
