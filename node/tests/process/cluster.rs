@@ -145,6 +145,32 @@ fn groups_are_listed_right_after_the_death_of_the_controller() {
     assert_eq!(code, 0, "{said}");
 }
 
+/// The command listed the groups of the other coordinators, and exited 0.
+#[test]
+fn a_list_of_groups_fails_while_a_coordinator_has_no_leader() {
+    let fixture = Fixture::new();
+    fixture.start(&["--nodes", "3", "--port", "0", "--set", "offsets.topic.replication.factor=1"]);
+    while fixture.client(&["quorum", "status"], "").contains("learner") {}
+    fixture.client(&["topic", "create", "orders"], "");
+    fixture.client(&["group", "reset-offsets", "billing", "--topic", "orders", "--to", "earliest"], "");
+    assert!(fixture.client(&["group", "list"], "").contains("billing"));
+
+    let (_, rows) = fixture.status();
+    let controller = rows.iter().position(|row| row["controller"] == true).unwrap();
+    let victim = (controller + 1) % 3;
+    let survivor = rows[controller]["address"].as_str().unwrap();
+    let run = |args: &[&str]| said(&highwater().args(args).args(["--bootstrap", survivor]).output().unwrap());
+    fixture.kill(victim + 1);
+    while !run(&["cluster", "describe", "--json"]).1.contains(r#""fenced":true"#) {}
+
+    let (code, said) = run(&["group", "list", "--timeout", "2"]);
+    assert_eq!(code, 1, "{said}");
+    assert!(said.contains("the list would be incomplete"), "{said}");
+
+    fixture.start(&["--only", &(victim + 1).to_string()]);
+    assert!(fixture.client(&["group", "list"], "").contains("billing"));
+}
+
 #[test]
 fn a_broker_whose_directory_was_removed_comes_back_as_itself() {
     let fixture = Fixture::new();
