@@ -64,5 +64,5 @@ cargo_build_release() {
   # The load is light, so the quickest build is enough. The flags override the levels that a release gives its hot crates.
   # Releases share the target directory, since they have most libraries in common.
   (cd "$2/$1" && CARGO_TARGET_DIR=$2/target CARGO_INCREMENTAL=0 RUSTFLAGS="-C opt-level=0 -C debuginfo=0" \
-    cargo build --quiet --locked "${@:3}")
+    online cargo build --quiet --locked "${@:3}")
 }
