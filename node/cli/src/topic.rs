@@ -290,7 +290,7 @@ async fn describe(options: &ClientOptions, names: Vec<String>) -> Result<(), Cli
             internal: topic.is_internal,
             config: configured(&mut session, Resource::Topic(&name)).await?,
             partitions: topic.partitions.iter().map(partition).collect(),
-            open_transactions: open_transactions(&mut session, &name, &topic.partitions).await?,
+            open_transactions: open_transactions(&mut session, &name, &topic.partitions).await?.open,
             topic: name,
         };
         if options.json { json::print(&row)? } else { print_topic(&row)? }

@@ -20,6 +20,9 @@ JAVA = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", f"-Dj
         f"-Dlog4j2.configurationFile={HERE.parents[1] / 'support/kafka/log4j2.yaml'}"]
 PARTITIONS = 3
 PATIENCE_S = 180
+# Only a resource that has ACLs is closed to others.
+OPEN_AUTHORIZER = ["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+                   "allow.everyone.if.no.acl.found=true"]
 
 
 class Cluster(LocalCluster):
@@ -222,6 +225,28 @@ def abort_hanging(cluster):
     assert cluster.cli("transaction", "find-hanging") == []
 
 
+def unchecked(_):
+    """find-hanging aborts nothing that it cannot check, and says so."""
+    def find_hanging():
+        command = [HIGHWATER, "transaction", "find-hanging", "--abort", "--bootstrap", cluster.bootstrap]
+        return subprocess.run(command, capture_output=True, text=True, check=False)
+
+    with Cluster(HIGHWATER, nodes=1, settings=OPEN_AUTHORIZER) as cluster:
+        cluster.create("input")
+        producer = cluster.open_transaction("payments")
+        grant = ["acl", "create", "--operation", "All", "--transactional-id", "payments", "--principal"]
+        cluster.cli(*grant, "treasury")
+        hidden = find_hanging()
+        assert hidden.returncode == 1 and "cannot check 1 partition" in hidden.stderr, hidden
+
+        cluster.cli(*grant, "ANONYMOUS")
+        assert find_hanging().stdout == "No hanging transactions\n"
+        producer.commit_transaction(PATIENCE_S)
+        reader = Reader(cluster, "input")
+        wait_for("reading", lambda: reader.values() == ["payments"])
+        print("unchecked: a transaction with a hidden id is left alone")
+
+
 def growth(_):
     with Cluster(HIGHWATER, nodes=1) as cluster:
         cluster.create("input")
@@ -245,7 +270,7 @@ def growth(_):
 
 
 if __name__ == "__main__":
-    scenes = {scene.__name__: scene for scene in [copies, streams, operator, growth]}
+    scenes = {scene.__name__: scene for scene in [copies, streams, operator, unchecked, growth]}
     parser = argparse.ArgumentParser()
     parser.add_argument("--seconds", type=int, default=60)
     parser.add_argument("scene", nargs="*", default=list(scenes))

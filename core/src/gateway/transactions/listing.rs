@@ -89,6 +89,7 @@ pub(super) fn listed(
         Ok(transaction_states) => ListTransactionsResponse {
             transaction_states,
             unknown_state_filters: unknown.into_iter().collect(),
+            may_omit_producers: request.wants_coverage && may_omit_producers(context, request, answers),
             coverage,
             ..Default::default()
         },
@@ -128,6 +129,19 @@ fn select(
         None | Some("") => Ok(rows.collect()),
         Some(pattern) => Pattern::new(pattern)?.select(rows, |row| &row.transactional_id),
     }
+}
+
+/// A caller who may not describe the cluster always gets true, and so learns nothing about the producers of others.
+fn may_omit_producers(context: &Context<'_>, request: &ListTransactionsRequest, answers: &[TxnResponse]) -> bool {
+    if !context.may(Operation::Describe, Resource::CLUSTER) {
+        return true;
+    }
+
+    let producers: BTreeSet<_> = request.producer_id_filters.iter().collect();
+    let mut all = answers.iter().flat_map(known).flat_map(KnownTransactions::iter);
+    all.any(|(id, state)| {
+        producers.contains(&state.producer.id.0) && !context.may(Operation::Describe, Resource::transactional_id(id))
+    })
 }
 
 fn known(answer: &TxnResponse) -> Result<&KnownTransactions, ErrorCode> {

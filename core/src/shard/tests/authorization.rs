@@ -14,7 +14,7 @@ use highwater_wire::offset_fetch::OffsetFetchRequestGroup;
 use highwater_wire::testing::{Source, Tree};
 use highwater_wire::{
     ConsumerGroupHeartbeatRequest, DeleteTopicsRequest, ExplainAccessRequest, FindCoordinatorRequest,
-    InitProducerIdRequest, ListGroupsRequest, OffsetCommitRequest, OffsetFetchRequest, Uuid,
+    InitProducerIdRequest, ListGroupsRequest, ListTransactionsRequest, OffsetCommitRequest, OffsetFetchRequest, Uuid,
 };
 
 use super::*;
@@ -227,6 +227,29 @@ fn lists_leave_out_what_the_caller_may_not_see() {
             1
         );
     }
+}
+
+/// `find-hanging --abort` took a live transaction for a hanging one, since the list did not have it.
+#[test]
+fn a_list_says_if_it_may_omit_a_producer() {
+    let mut world = World::secured(&[]);
+    transactions::find(&mut world);
+    let transactional_id = Some("x".to_owned());
+    let request = InitProducerIdRequest { transactional_id, transaction_timeout_ms: 1000, ..Default::default() };
+    let known = ask!(world, InitProducerId, request, 4).producer_id;
+    let list = |world: &mut World, producer_id| {
+        let producer_id_filters = vec![producer_id];
+        let request = ListTransactionsRequest { producer_id_filters, wants_coverage: true, ..Default::default() };
+        let response = ask!(world, ListTransactions, request, 2);
+        (response.transaction_states.len(), response.may_omit_producers)
+    };
+
+    world.be("alice");
+    assert_eq!([list(&mut world, known), list(&mut world, known + 1)], [(0, true); 2], "she cannot tell them apart");
+    world.allow(&[(Describe, Resource::CLUSTER)]);
+    assert_eq!([list(&mut world, known), list(&mut world, known + 1)], [(0, true), (0, false)]);
+    world.allow(&[(Describe, Resource::transactional_id("x"))]);
+    assert_eq!(list(&mut world, known), (1, false));
 }
 
 #[test]

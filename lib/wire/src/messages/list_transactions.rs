@@ -19,7 +19,7 @@ pub struct ListTransactionsRequest {
     /// Only those that match this regular expression.
     #[field(versions = 2..)]
     pub transactional_id_pattern: Option<String>,
-    /// Whether the response is to have its `coverage`.
+    /// Whether the response is to have `coverage` and `may_omit_producers`.
     #[field(versions = 0.., tag = 10_000, ignorable, own)]
     pub wants_coverage: bool,
 }
@@ -39,6 +39,9 @@ pub struct ListTransactionsResponse {
     /// The partitions whose transactional ids these are, if that was asked for.
     #[field(versions = 0.., tag = 10_000, ignorable, own)]
     pub coverage: Option<Coverage>,
+    /// Whether a producer of the request's filter may be missing because the caller may not describe its id.
+    #[field(versions = 0.., tag = 10_001, ignorable, own)]
+    pub may_omit_producers: bool,
 }
 
 /// One transactional id.

@@ -80,8 +80,15 @@ struct ListRow {
     coordinator: i32,
 }
 
+struct Listing {
+    rows: Vec<ListRow>,
+    /// Whether a producer that was asked for may be missing, for lack of a permission.
+    may_omit_producers: bool,
+}
+
 async fn list(options: &ClientOptions, state_filters: Vec<String>) -> Result<(), CliError> {
-    let rows = listed(&mut options.session(), options, admin::transactions::list(state_filters, Vec::new())).await?;
+    let request = admin::transactions::list(state_filters, Vec::new());
+    let rows = listed(&mut options.session(), options, request).await?.rows;
     if options.json {
         return Ok(rows.iter().try_for_each(json::print)?);
     }
@@ -102,9 +109,10 @@ async fn listed(
     session: &mut Session,
     options: &ClientOptions,
     request: ListTransactionsRequest,
-) -> Result<Vec<ListRow>, CliError> {
+) -> Result<Listing, CliError> {
     let responses =
         coordinator::call_all(session, options, request, |list| Some(list.error_code), |list| &list.coverage).await?;
+    let may_omit_producers = responses.iter().any(|(_, list)| list.may_omit_producers);
 
     let mut rows = Vec::new();
     for (broker, response) in responses {
@@ -121,7 +129,7 @@ async fn listed(
     }
     rows.sort_by(|a, b| a.transactional_id.cmp(&b.transactional_id));
     rows.dedup_by(|a, b| a.transactional_id == b.transactional_id);
-    Ok(rows)
+    Ok(Listing { rows, may_omit_producers })
 }
 
 #[derive(Serialize)]
