@@ -39,6 +39,8 @@ pub(super) fn describe(context: &Context<'_>, request: &DescribeActivityRequest)
             topics: sample.topics.iter().filter(|it| has_topic(&it.name)).cloned().collect(),
             groups: sample.groups.iter().filter(|it| has_group(&it.group)).cloned().collect(),
             lags: sample.lags.iter().filter(has_lag).cloned().collect(),
+            has_all_topics: sample.has_all_topics,
+            has_all_lags: sample.has_all_lags,
             coverage: sample.coverage.clone(),
             unmeasured_groups: sample.unmeasured_groups.iter().filter(|id| has_group(id)).cloned().collect(),
         }

@@ -26,8 +26,10 @@ use crate::shard::{InboxSender, Message};
 const INTERVAL_MS: i64 = 5000;
 /// Half an hour.
 const SAMPLES_MAX: usize = 360;
-/// The most topics, and the most lags, in a sample that is not the newest.
+/// The most topics, and the most unmeasured groups, in a sample that is not the newest.
 const ROWS_MAX: usize = 100;
+/// The most lags in such a sample. A group has one for each of its topics.
+const LAGS_MAX: usize = 500;
 
 /// The counters at the last sample.
 #[derive(Default)]
@@ -99,6 +101,8 @@ impl Sampler {
         Some(ActivitySample {
             time_ms,
             is_complete: true,
+            has_all_topics: true,
+            has_all_lags: true,
             broker: Some(self.counters.broker(&measures, &topics)),
             topics,
             groups: groups_with_members(&measures),
@@ -194,13 +198,8 @@ async fn positions(ends: &HighWatermarks, measures: &Measures, image: &Image, sh
 
 /// Keeps the busiest topics and the largest lags.
 fn abridge(sample: &ActivitySample) -> ActivitySample {
-    fn largest<T: Clone>(rows: &[T], size: impl Fn(&T) -> f64) -> (Vec<T>, bool) {
-        let mut active: Vec<&T> = rows.iter().filter(|row| size(row) > 0.0).collect();
-        active.sort_by(|left, right| size(right).total_cmp(&size(left)));
-        (active.iter().take(ROWS_MAX).copied().cloned().collect(), active.len() <= ROWS_MAX)
-    }
-    let (topics, has_all_topics) = largest(&sample.topics, |it| it.bytes_in_rate + it.bytes_out_rate);
-    let (lags, has_all_lags) = largest(&sample.lags, |it| it.records as f64 + it.committed_rate);
+    let (topics, has_all_topics) = busiest_topics(&sample.topics);
+    let (lags, has_all_lags) = largest_lags(&sample.lags);
 
     // A sample that covers no partition says the same about the unmeasured groups, in less memory.
     let (coverage, unmeasured_groups) = if sample.unmeasured_groups.len() <= ROWS_MAX {
@@ -211,6 +210,8 @@ fn abridge(sample: &ActivitySample) -> ActivitySample {
     ActivitySample {
         time_ms: sample.time_ms,
         is_complete: has_all_topics && has_all_lags,
+        has_all_topics,
+        has_all_lags,
         broker: sample.broker.clone(),
         topics,
         groups: Vec::new(),
@@ -218,6 +219,33 @@ fn abridge(sample: &ActivitySample) -> ActivitySample {
         coverage,
         unmeasured_groups,
     }
+}
+
+/// Also returns whether these are all topics with traffic.
+fn busiest_topics(topics: &[TopicActivity]) -> (Vec<TopicActivity>, bool) {
+    let traffic = |topic: &TopicActivity| topic.bytes_in_rate + topic.bytes_out_rate;
+    let mut active: Vec<_> = topics.iter().filter(|topic| traffic(topic) > 0.0).collect();
+    active.sort_by(|left, right| traffic(right).total_cmp(&traffic(left)));
+    (active.iter().take(ROWS_MAX).copied().cloned().collect(), active.len() <= ROWS_MAX)
+}
+
+/// Keeps or drops each group as a whole, since its lags are summed. Also returns whether all active groups are kept.
+///
+/// `lags` are sorted by group.
+fn largest_lags(lags: &[LagActivity]) -> (Vec<LagActivity>, bool) {
+    let size = |lag: &LagActivity| lag.records as f64 + lag.committed_rate;
+    let total = |group: &[&LagActivity]| group.iter().copied().map(size).sum::<f64>();
+    let active: Vec<_> = lags.iter().filter(|lag| size(lag) > 0.0).collect();
+    let mut groups: Vec<_> = active.chunk_by(|left, right| left.group == right.group).collect();
+    groups.sort_by(|left, right| total(right).total_cmp(&total(left)));
+
+    let mut kept = Vec::new();
+    for group in groups {
+        if kept.len() + group.len() <= LAGS_MAX {
+            kept.extend(group.iter().copied().cloned());
+        }
+    }
+    (kept, active.len() <= LAGS_MAX)
 }
 
 /// Interpolates within a bucket, as Prometheus does. It is negative if nothing was counted.
@@ -260,6 +288,18 @@ mod tests {
             (older.topics.len(), older.topics[0].bytes_in_rate, older.is_complete)
         };
         assert_eq!([sample(101), sample(10_000)], [(100, 100.0, true), (100, 9999.0, false)]);
+    }
+
+    #[test]
+    fn an_older_sample_has_all_lags_of_a_group_or_none() {
+        let group = |group: &str, records, topics| {
+            vec![LagActivity { group: group.to_owned(), records, ..Default::default() }; topics]
+        };
+        let lags = [group("audit", 1, 100), group("billing", 9, 300), group("mirror", 5, 300)].concat();
+        let older = abridge(&ActivitySample { lags, ..Default::default() });
+
+        assert_eq!(older.lags, [group("billing", 9, 300), group("audit", 1, 100)].concat());
+        assert!(older.has_all_topics && !older.has_all_lags && !older.is_complete);
     }
 
     #[test]

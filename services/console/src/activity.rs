@@ -59,8 +59,9 @@ pub(crate) struct Point<T> {
 pub(crate) struct Reading<'a> {
     group: &'a str,
     topic: &'a str,
+    /// `None` while the group's lags lack a partition.
     #[serde(flatten)]
-    lag: Lag,
+    lag: Option<Lag>,
 }
 
 /// The latest lag of each group in each topic that it consumes.
@@ -125,8 +126,24 @@ impl Activity {
     }
 
     pub fn readings(&self) -> Vec<Reading<'_>> {
-        let lags = self.lags().into_values().flat_map(|lags| lags.topics);
-        lags.map(|lag| Reading { group: &lag.group, topic: &lag.topic, lag: Lag::default().and(lag) }).collect()
+        let mut readings = Vec::new();
+        for (group, lags) in self.lags() {
+            for row in lags.topics {
+                let lag = (!lags.is_partial).then(|| Lag::default().and(row));
+                readings.push(Reading { group, topic: &row.topic, lag });
+            }
+        }
+        readings
+    }
+
+    /// For each topic, the lag in records of the group that is furthest behind. `None` if that of any is not known.
+    pub fn largest_lags(&self) -> BTreeMap<&str, Option<i64>> {
+        let mut largest = BTreeMap::new();
+        for Reading { topic, lag, .. } in self.readings() {
+            let so_far = largest.entry(topic).or_insert(Some(0));
+            *so_far = so_far.zip(lag).map(|(so_far, lag)| lag.lag.max(so_far));
+        }
+        largest
     }
 
     /// The history of the topic that the request has named.
@@ -139,7 +156,8 @@ impl Activity {
         let mut sums: BTreeMap<i64, (Traffic, usize)> = BTreeMap::new();
         for (_, samples) in &self.brokers {
             // An older sample may have dropped the topic for busier ones.
-            for sample in samples.iter().filter(|sample| sample.is_complete || !sample.topics.is_empty()) {
+            let is_known = |it: &&ActivitySample| it.is_complete || it.has_all_topics || !it.topics.is_empty();
+            for sample in samples.iter().filter(is_known) {
                 let (sum, reported) = sums.entry(sample.time_ms).or_default();
                 *reported += usize::from(has_replica(samples));
                 for topic in &sample.topics {
@@ -207,7 +225,8 @@ impl Lag {
             count > 0 && coverage.partitions.contains(&coordinator_index(group, count).0)
         });
         // An older sample has no row for a lag of 0, and may have dropped others for larger ones.
-        let is_measured = sample.unmeasured_groups.is_empty() && (has_rows || sample.is_complete);
+        let is_measured =
+            sample.unmeasured_groups.is_empty() && (has_rows || sample.is_complete || sample.has_all_lags);
         (is_coordinator && is_measured).then(|| sample.lags.iter().fold(Self::default(), Self::and))
     }
 
@@ -267,7 +286,9 @@ mod tests {
         let check = |first, second, expected: Option<i64>| {
             let activity = activity([vec![first], vec![second]]);
             assert_eq!(activity.lags()["billing"].total().map(|total| total.lag), expected);
-            assert_eq!(activity.readings().len(), 1);
+            let readings: Vec<_> = activity.readings().iter().map(|row| row.lag.map(|lag| lag.lag)).collect();
+            assert_eq!(readings, [expected]);
+            assert_eq!(activity.largest_lags()[""], expected);
         };
 
         check(coordinator(5, &[10]), coordinator(10, &[40]), Some(40));

@@ -119,7 +119,9 @@ pub(crate) async fn describe(call: &Call) -> Outcome {
 
 /// Only the coordinator has the history, so the page must warn while that broker is silent.
 fn add_history(group: &mut Value, id: &str, activity: &Activity) {
-    group["series"] = json!(activity.lag_series(id));
+    // Otherwise a group whose topics are hidden from the caller would seem to have no lag.
+    let has_offsets = group["offsets"].as_array().is_some_and(|offsets| !offsets.is_empty());
+    group["series"] = json!(if has_offsets { activity.lag_series(id) } else { Vec::new() });
     group["silent"] = json!(activity.silent);
 }
 

@@ -1,7 +1,5 @@
 //! Topics: the list, and one topic's partitions and configuration.
 
-use std::collections::BTreeMap;
-
 use highwater_client_machine::Isolation;
 use highwater_client_machine::admin::configs::Resource;
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
@@ -39,12 +37,7 @@ pub(crate) async fn list(call: &Call) -> Outcome {
     let topics = all(call).await?;
     let activity = Activity::read(call).await?;
     let traffic = activity.traffic();
-
-    let mut lags = BTreeMap::new();
-    for lag in activity.lags().into_values().flat_map(|group| group.topics) {
-        let highest = lags.entry(&*lag.topic).or_insert(lag.records);
-        *highest = lag.records.max(*highest);
-    }
+    let lags = activity.largest_lags();
 
     let rows = topics.iter().map(|topic| Row {
         name: name_of(topic),
@@ -52,7 +45,7 @@ pub(crate) async fn list(call: &Call) -> Outcome {
         replicas: topic.partitions.first().map_or(0, |partition| partition.replica_nodes.len()),
         unhealthy: topic.partitions.iter().filter(|partition| !is_healthy(partition)).count(),
         traffic: traffic.get(name_of(topic)).copied(),
-        lag: lags.get(name_of(topic)).copied(),
+        lag: lags.get(name_of(topic)).copied().flatten(),
     });
     ok(&List { topics: rows.collect(), silent: &activity.silent })
 }

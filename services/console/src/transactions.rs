@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use highwater_base::ids::BrokerId;
 use highwater_client_machine::admin::offsets::LATEST;
 use highwater_client_machine::admin::topics::name_of;
-use highwater_client_machine::admin::{coordinators, transactions};
+use highwater_client_machine::admin::{coordinators, error_of, transactions};
 use highwater_client_machine::{Isolation, Target};
 use highwater_rest::{Failure, Lease};
+use highwater_wire::ErrorCode;
 use highwater_wire::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 use serde_json::{Value, json};
 
@@ -21,12 +22,13 @@ const LISTED_MAX: usize = 500;
 
 pub(crate) async fn list(call: &Call) -> Outcome {
     // Partitions are read before transactions, so a transaction that holds one back is listed unless it has ended.
-    let held = held_back(call, &topics::all(call).await?).await?;
+    let (held, has_all_partitions) = held_back(call, &topics::all(call).await?).await?;
 
     let request = transactions::list(OPEN.map(String::from).into(), Vec::new());
     // `silent` has the ids of the brokers that have not responded, whose transactions are missing from the list.
     let (responses, silent) = call.send_to_all(request).await?;
-    let is_incomplete = coordinators::check_coverage(responses.iter().map(|(_, list)| &list.coverage)).is_err();
+    let mut has_all_coordinators =
+        coordinators::check_coverage(responses.iter().map(|(_, list)| &list.coverage)).is_ok();
 
     let mut open = Vec::new();
     for (broker, listed) in responses {
@@ -35,6 +37,9 @@ pub(crate) async fn list(call: &Call) -> Outcome {
             listed.transaction_states.into_iter().take(LISTED_MAX).map(|transaction| transaction.transactional_id);
         let request = transactions::describe(ids);
         let described = call.session()?.call(Target::Broker(BrokerId(broker)), request).await?.transaction_states;
+        // A coordinator may have moved between the two requests.
+        let has_moved = |code| error_of(code).is_some_and(ErrorCode::retriable);
+        has_all_coordinators &= !described.iter().any(|transaction| has_moved(transaction.error_code));
         open.extend(
             described
                 .into_iter()
@@ -58,16 +63,18 @@ pub(crate) async fn list(call: &Call) -> Outcome {
         "held_back": held,
         "now": call.host().now().wall.0,
         "silent": silent,
-        "is_incomplete": is_incomplete,
+        "is_incomplete": !(has_all_coordinators && has_all_partitions),
     }))
 }
 
 /// The partitions whose last stable offset is below their high watermark. `producer_id` is null if the caller lacks
-/// the Read permission on the topic, which `DescribeProducers` needs.
-async fn held_back(call: &Call, topics: &[MetadataResponseTopic]) -> Result<Vec<Value>, Failure> {
+/// the Read permission on the topic, which `DescribeProducers` needs. Also returns whether every partition was checked.
+async fn held_back(call: &Call, topics: &[MetadataResponseTopic]) -> Result<(Vec<Value>, bool), Failure> {
     // The end is read first, or every partition that is written to meanwhile would seem held back.
     let ends = offsets::list(call, topics, LATEST, Isolation::ReadUncommitted).await?;
     let stable = offsets::list(call, topics, LATEST, Isolation::ReadCommitted).await?;
+    let partitions: usize = topics.iter().map(|topic| topic.partitions.len()).sum();
+    let has_all_partitions = ends.len() == partitions && stable.len() == partitions;
 
     let mut session = call.session()?;
     let mut rows = Vec::new();
@@ -87,11 +94,11 @@ async fn held_back(call: &Call, topics: &[MetadataResponseTopic]) -> Result<Vec<
                 "producer_id": producer_id,
             }));
             if rows.len() == LISTED_MAX {
-                return Ok(rows);
+                return Ok((rows, has_all_partitions));
             }
         }
     }
-    Ok(rows)
+    Ok((rows, has_all_partitions))
 }
 
 /// The id of the producer whose open transaction begins first in a partition.

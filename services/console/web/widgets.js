@@ -147,7 +147,7 @@ export function silentBrokers(brokers) {
  * @param {{silent: number[], is_incomplete: boolean}} list
  */
 export function incompleteList({ silent, is_incomplete }) {
-  const text = "A coordinator is moving or has no leader. Its part of this list is missing.";
+  const text = "Some partitions are changing their leader, or have none. Rows may be missing.";
   return silentBrokers(silent) || (is_incomplete && banner("warning", text));
 }
 

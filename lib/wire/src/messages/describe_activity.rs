@@ -44,6 +44,12 @@ pub struct ActivitySample {
     /// The groups whose lags lack a partition, since its leader has not responded.
     #[field(tag = 1, ignorable)]
     pub unmeasured_groups: Vec<String>,
+    /// Whether it has every topic with activity, even if it is not complete.
+    #[field(tag = 2, ignorable)]
+    pub has_all_topics: bool,
+    /// The same for lags. A group has all of its lags or none.
+    #[field(tag = 3, ignorable)]
+    pub has_all_lags: bool,
 }
 
 /// The totals of a broker.

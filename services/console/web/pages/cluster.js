@@ -100,16 +100,17 @@ function topicStat({ topics, partitions, internal = { topics: 0, partitions: 0 }
 }
 
 /**
- * Rates are summed, and latencies are those of the slowest broker. It ends where every online broker has a sample.
+ * Rates are summed, and latencies are those of the slowest broker. It has the times that all online brokers have.
  * @param {Broker[]} brokers
  */
 function totals(brokers) {
-  const end = Math.min(...brokers.map((it) => it.series.at(-1)?.time ?? Infinity));
+  const sampled = brokers.filter((it) => it.series.length > 0);
+  const times = sampled.map((it) => new Set(it.series.map((point) => point.time)));
   const slower = (/** @type {number | null} */ a, /** @type {number | null} */ b) =>
     a === null ? b : Math.max(a, b ?? 0);
   /** @type {Map<number, Point>} */
   const sums = new Map();
-  for (const point of brokers.flatMap((it) => it.series).filter((it) => it.time <= end)) {
+  for (const point of sampled.flatMap((it) => it.series).filter(({ time }) => times.every((it) => it.has(time)))) {
     const sum = sums.get(point.time);
     sums.set(
       point.time,

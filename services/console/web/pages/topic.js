@@ -31,7 +31,7 @@ import { emptyDialog } from "./topic-empty.js";
 /** @import { View } from "../view.js" */
 /**
  * @typedef {{bytes: number, offsets: number, records_in: number, bytes_in: number, bytes_out: number}} Traffic
- * @typedef {{group: string, topic: string, lag: number, lag_ms: number, rate: number}} Reading
+ * @typedef {{group: string, topic: string, lag?: number, lag_ms?: number, rate?: number}} Reading
  * @typedef {{name: string, partitions: number, replicas: number, unhealthy: number, traffic: Traffic | null,
  *   lag: number | null}} TopicRow
  * @typedef {object} Topic
