@@ -233,7 +233,7 @@ def unchecked(_):
 
     with Cluster(HIGHWATER, nodes=1, settings=OPEN_AUTHORIZER) as cluster:
         cluster.create("input")
-        producer = cluster.open_transaction("payments")
+        cluster.open_transaction("payments")
         grant = ["acl", "create", "--operation", "All", "--transactional-id", "payments", "--principal"]
         cluster.cli(*grant, "treasury")
         hidden = find_hanging()
@@ -241,9 +241,7 @@ def unchecked(_):
 
         cluster.cli(*grant, "ANONYMOUS")
         assert find_hanging().stdout == "No hanging transactions\n"
-        producer.commit_transaction(PATIENCE_S)
-        reader = Reader(cluster, "input")
-        wait_for("reading", lambda: reader.values() == ["payments"])
+        assert len(cluster.cli("topic", "describe", "input")[0]["open_transactions"]) == 1
         print("unchecked: a transaction with a hidden id is left alone")
 
 
