@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use highwater_base::ids::BrokerId;
 use highwater_client::{Session, SessionError};
 use highwater_client_machine::{CallError, Target, admin};
-use highwater_metadata::TRANSACTIONS_TOPIC;
+use highwater_metadata::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use highwater_program::terminal::table::{Table, counted, print_line};
 use highwater_wire::metadata::{MetadataResponsePartition, MetadataResponseTopic};
 use highwater_wire::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
@@ -67,6 +67,9 @@ enum Tracking {
 
 pub(super) async fn run(options: &ClientOptions, names: Vec<String>, aborts: bool) -> Result<(), CliError> {
     let mut session = options.session();
+    if names.is_empty() {
+        warn_if_offsets_are_hidden(&mut session).await?;
+    }
     let topics = metadata(&mut session, (!names.is_empty()).then_some(names)).await?;
     let Findings { hanging, unchecked } = find(&mut session, options, &topics).await?;
     for transaction in hanging.iter().filter(|_| aborts) {
@@ -84,6 +87,15 @@ pub(super) async fn run(options: &ClientOptions, names: Vec<String>, aborts: boo
     let Some(((topic, partition), reason)) = unchecked.first_key_value() else { return Ok(()) };
     let count = counted(unchecked.len(), "partition");
     Err(CliError::Failed(format!("cannot check {count} for hanging transactions; {topic}-{partition}: {reason}")))
+}
+
+/// The list of all topics silently lacks that one, although the offsets of a caller's own group can hang there.
+async fn warn_if_offsets_are_hidden(session: &mut Session) -> Result<(), CliError> {
+    let topics = session.call(Target::Any, admin::topics::describe([OFFSETS_TOPIC])).await?.topics;
+    if topics.iter().any(|topic| error_of(topic.error_code) == Some(ErrorCode::TopicAuthorizationFailed)) {
+        eprintln!("warning: topics that you may not describe are not checked, and {OFFSETS_TOPIC} is one of them");
+    }
+    Ok(())
 }
 
 fn print_table(hanging: &[OpenTransaction], are_aborted: bool) -> Result<(), CliError> {
