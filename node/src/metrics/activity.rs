@@ -18,7 +18,7 @@ use highwater_wire::describe_activity::{ActivitySample, BrokerActivity, GroupAct
 use highwater_wire::list_groups::Coverage;
 use tokio::time::Instant;
 
-use super::lag::{HighWatermarks, Lag, Lags, unmeasured_groups};
+use super::lag::{HighWatermarks, Lag, Lags};
 use super::measure;
 use super::shares::{ShareLag, ShareLags};
 use crate::shard::{InboxSender, Message};
@@ -94,8 +94,12 @@ impl Sampler {
         let share_lags = ShareLags::read(&shards[1..], &measures, self.clock.now().wall.0).await;
         lags.extend(share_lags.known.iter().map(ShareLag::to_lag));
         let positions = positions(&self.ends, &measures, image, &share_lags.known).await;
-        let mut unmeasured = share_lags.unmeasured_groups;
-        unmeasured.extend(unmeasured_groups(&measures, image, &ends).map(str::to_owned));
+
+        // Their rows tell the console in which topics a lag is missing.
+        let unknown: Vec<_> = Lag::without_end(&measures, image, &ends).chain(share_lags.unknown).collect();
+        let mut unmeasured = share_lags.failed_groups;
+        unmeasured.extend(unknown.iter().map(|lag| lag.group.clone()));
+        lags.extend(unknown);
 
         let topics = self.counters.topics(&measures, image, seconds);
         Some(ActivitySample {
@@ -135,7 +139,9 @@ impl Counters {
     fn topics(&mut self, measures: &Measures, image: &Image, seconds: f64) -> Vec<TopicActivity> {
         let mut topics: BTreeMap<TopicId, TopicActivity> = BTreeMap::new();
         for log in &measures.logs {
-            let topic = topics.entry(log.partition.topic).or_default();
+            let topic =
+                topics.entry(log.partition.topic).or_insert(TopicActivity { led_partitions: 0, ..Default::default() });
+            topic.led_partitions += i32::from(log.high_watermark.is_some());
             topic.bytes += signed(log.bytes);
             topic.offsets += log.high_watermark.map_or(0, |end| (end.0 - log.start.0).max(0));
         }

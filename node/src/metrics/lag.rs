@@ -76,6 +76,23 @@ pub(super) struct Lags(BTreeMap<PartitionId, Samples>);
 struct Samples(Vec<(Instant, Offset)>);
 
 impl Lag {
+    /// Stands for a lag that could not be measured, and adds nothing to a sum.
+    pub(super) fn unknown(group: &str, partition: PartitionId) -> Self {
+        Self { group: group.to_owned(), partition, records: 0, time: Duration::ZERO }
+    }
+
+    /// An [unknown](Self::unknown) lag for each offset in a partition that exists, and that `ends` lack.
+    pub(super) fn without_end(
+        measures: &Measures,
+        image: &Image,
+        ends: &BTreeMap<PartitionId, End>,
+    ) -> impl Iterator<Item = Self> {
+        let offsets = measures.groups.iter().flat_map(|known| known.offsets());
+        offsets
+            .filter(|(_, partition, _)| !ends.contains_key(partition) && image.partition(*partition).is_some())
+            .map(|(group, partition, _)| Self::unknown(group, partition))
+    }
+
     /// For each group and topic, the sum of the records and the longest of the times.
     pub(super) fn by_topic(lags: &[Self]) -> impl Iterator<Item = ((&str, TopicId), (u64, Duration))> {
         let mut by_topic: BTreeMap<_, (u64, Duration)> = BTreeMap::new();
@@ -222,17 +239,6 @@ impl Samples {
         let share = (offset.0 + 1 - lacking.0) as f64 / (reached.0 - lacking.0) as f64;
         Some(before + (after - before).mul_f64(share))
     }
-}
-
-/// The groups with an offset in a partition that exists, and whose end is not among `ends`.
-pub(super) fn unmeasured_groups<'a>(
-    measures: &'a Measures,
-    image: &'a Image,
-    ends: &'a BTreeMap<PartitionId, End>,
-) -> impl Iterator<Item = &'a str> {
-    let offsets = measures.groups.iter().flat_map(|known| known.offsets());
-    let lacks_end = |partition| !ends.contains_key(&partition) && image.partition(partition).is_some();
-    offsets.filter(move |(_, partition, _)| lacks_end(*partition)).map(|(group, _, _)| group)
 }
 
 fn partitions_read(measures: &Measures) -> BTreeSet<PartitionId> {

@@ -36,8 +36,10 @@ pub(super) struct ShareLag {
 /// The backlogs of the share groups that this broker coordinates.
 pub(super) struct ShareLags {
     pub known: Vec<ShareLag>,
-    /// The groups for which some leader has not responded.
-    pub unmeasured_groups: BTreeSet<String>,
+    /// Where a partition's leader has not responded.
+    pub unknown: Vec<Lag>,
+    /// The groups about which nothing is known.
+    pub failed_groups: BTreeSet<String>,
 }
 
 /// The leaders' counters by group and topic.
@@ -62,8 +64,8 @@ impl ShareLags {
             calls.spawn_local(timeout(LEADERS_WAIT_MAX, call));
         }
 
-        let unmeasured_groups = groups.into_iter().map(str::to_owned).collect();
-        let mut lags = Self { known: Vec::new(), unmeasured_groups };
+        let failed_groups = groups.into_iter().map(str::to_owned).collect();
+        let mut lags = Self { known: Vec::new(), unknown: Vec::new(), failed_groups };
         for group in calls.join_all().await.into_iter().flatten().flatten().flat_map(|response| response.groups) {
             lags.add(&group, now_ms);
         }
@@ -71,22 +73,21 @@ impl ShareLags {
     }
 
     fn add(&mut self, group: &DescribeShareGroupOffsetsResponseGroup, now_ms: i64) {
-        let mut is_measured = group.error_code == 0;
-        for topic in &group.topics {
-            for row in &topic.partitions {
-                let Some(backlog) = Backlog::of(row, now_ms) else {
-                    // A partition that the group has not started has no lag.
-                    is_measured &= row.error_code == 0 && row.start_offset < 0;
-                    continue;
-                };
-                let index = PartitionIndex(row.partition_index);
-                let partition = PartitionId { topic: TopicId(topic.topic_id.0), index };
-                self.known.push(ShareLag { group: group.group_id.clone(), partition, backlog });
-            }
+        if group.error_code == 0 {
+            self.failed_groups.remove(&group.group_id);
         }
 
-        if is_measured {
-            self.unmeasured_groups.remove(&group.group_id);
+        for topic in &group.topics {
+            for row in &topic.partitions {
+                let index = PartitionIndex(row.partition_index);
+                let partition = PartitionId { topic: TopicId(topic.topic_id.0), index };
+                match Backlog::of(row, now_ms) {
+                    Some(backlog) => self.known.push(ShareLag { group: group.group_id.clone(), partition, backlog }),
+                    // The group has not started this partition.
+                    None if row.error_code == 0 && row.start_offset < 0 => {}
+                    None => self.unknown.push(Lag::unknown(&group.group_id, partition)),
+                }
+            }
         }
     }
 }

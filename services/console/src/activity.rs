@@ -6,10 +6,12 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use highwater_client_machine::admin::cluster::describe_activity;
+use highwater_client_machine::admin::topics::name_of;
 use highwater_metadata::coordinator_index;
 use highwater_rest::Failure;
 use highwater_wire::DescribeActivityRequest;
 use highwater_wire::describe_activity::{ActivitySample, LagActivity, TopicActivity};
+use highwater_wire::metadata::MetadataResponseTopic;
 use serde::Serialize;
 use serde_json::json;
 
@@ -22,11 +24,19 @@ pub(crate) struct Activity {
     pub silent: Vec<i32>,
 }
 
-/// The size and the rates of a topic, on all brokers. Rates are per second.
-#[derive(Clone, Copy, Default, Serialize)]
+/// The size and the rates of a topic, on all brokers.
+#[derive(Serialize)]
 pub(crate) struct Traffic {
     bytes: i64,
-    offsets: i64,
+    /// `None` while a partition has no leader.
+    offsets: Option<i64>,
+    #[serde(flatten)]
+    rates: Rates,
+}
+
+/// Per second.
+#[derive(Default, Serialize)]
+pub(crate) struct Rates {
     records_in: f64,
     bytes_in: f64,
     bytes_out: f64,
@@ -103,12 +113,15 @@ impl Activity {
         self.brokers.iter().filter_map(|(_, samples)| samples.last())
     }
 
-    pub fn traffic(&self) -> BTreeMap<&str, Traffic> {
-        let mut sums: BTreeMap<_, Traffic> = BTreeMap::new();
-        for topic in self.newest().flat_map(|sample| &sample.topics) {
-            sums.entry(&*topic.name).or_default().add(topic);
+    /// The latest traffic of those of these topics for which it is known.
+    pub fn traffic<'a>(&self, topics: &'a [MetadataResponseTopic]) -> BTreeMap<&'a str, Traffic> {
+        let mut rows: BTreeMap<&str, Vec<&TopicActivity>> = BTreeMap::new();
+        for row in self.newest().flat_map(|sample| &sample.topics) {
+            rows.entry(&row.name).or_default().push(row);
         }
-        sums
+
+        let traffic = |topic| Some((name_of(topic), Traffic::of(rows.get(name_of(topic))?, topic.partitions.len())?));
+        topics.iter().filter_map(traffic).collect()
     }
 
     /// The latest lags of each group.
@@ -149,11 +162,11 @@ impl Activity {
     /// The history of the topic that the request has named.
     ///
     /// Brokers sample at the same times. A time is left out unless every broker with a replica has reported it.
-    pub fn traffic_series(&self) -> Vec<Point<Traffic>> {
+    pub fn traffic_series(&self) -> Vec<Point<Rates>> {
         let has_replica = |samples: &[ActivitySample]| samples.last().is_some_and(|newest| !newest.topics.is_empty());
         let replicas = self.brokers.iter().filter(|(_, samples)| has_replica(samples)).count();
 
-        let mut sums: BTreeMap<i64, (Traffic, usize)> = BTreeMap::new();
+        let mut sums: BTreeMap<i64, (Rates, usize)> = BTreeMap::new();
         for (_, samples) in &self.brokers {
             // An older sample may have dropped the topic for busier ones.
             let is_known = |it: &&ActivitySample| it.is_complete || it.has_all_topics || !it.topics.is_empty();
@@ -207,9 +220,27 @@ impl<'a> GroupLags<'a> {
 }
 
 impl Traffic {
+    /// Sums the brokers' rows of one topic. `None` if they count a partition twice, since its leader has just changed.
+    fn of(rows: &[&TopicActivity], partitions: usize) -> Option<Self> {
+        let counted: Option<usize> = rows.iter().map(|row| usize::try_from(row.led_partitions).ok()).sum();
+        // An older broker does not say.
+        let counted = counted.unwrap_or(partitions);
+        if counted > partitions {
+            return None;
+        }
+
+        let total = |size: fn(&TopicActivity) -> i64| rows.iter().copied().map(size).fold(0, i64::saturating_add);
+        let mut rates = Rates::default();
+        for row in rows {
+            rates.add(row);
+        }
+        let offsets = (counted == partitions).then(|| total(|row| row.offsets));
+        Some(Self { bytes: total(|row| row.bytes), offsets, rates })
+    }
+}
+
+impl Rates {
     fn add(&mut self, topic: &TopicActivity) {
-        self.bytes = self.bytes.saturating_add(topic.bytes);
-        self.offsets = self.offsets.saturating_add(topic.offsets);
         self.records_in += topic.records_in_rate;
         self.bytes_in += topic.bytes_in_rate;
         self.bytes_out += topic.bytes_out_rate;
@@ -298,9 +329,21 @@ mod tests {
     }
 
     #[test]
+    fn offsets_are_summed_only_if_each_partition_counts_once() {
+        let offsets = |led: [i32; 2]| {
+            let rows = led.map(|led_partitions| TopicActivity { offsets: 100, led_partitions, ..Default::default() });
+            Traffic::of(&rows.each_ref(), 3).map(|traffic| traffic.offsets)
+        };
+        assert_eq!(offsets([2, 1]), Some(Some(200)));
+        assert_eq!(offsets([1, 1]), Some(None));
+        assert_eq!(offsets([2, 2]), None);
+        assert_eq!(offsets([2, -1]), Some(Some(200)));
+    }
+
+    #[test]
     fn the_traffic_history_lacks_the_times_that_a_replicas_broker_has_missed() {
         let replica = |time_ms| {
-            let topics = vec![TopicActivity { bytes: 100, ..Default::default() }];
+            let topics = vec![TopicActivity { bytes_in_rate: 100.0, ..Default::default() }];
             ActivitySample { topics, ..other(time_ms) }
         };
         let steady = [5, 10, 15].map(replica).into();
@@ -308,7 +351,7 @@ mod tests {
         let new_without_replica = vec![other(15)];
 
         let series = activity([steady, frozen_at_10, new_without_replica]).traffic_series();
-        let points: Vec<_> = series.iter().map(|point| (point.time, point.value.bytes)).collect();
-        assert_eq!(points, [(5, 200), (15, 200)]);
+        let points: Vec<_> = series.iter().map(|point| (point.time, point.value.bytes_in)).collect();
+        assert_eq!(points, [(5, 200.0), (15, 200.0)]);
     }
 }

@@ -27,8 +27,8 @@ struct Row<'a> {
     partitions: usize,
     replicas: usize,
     unhealthy: usize,
-    /// `None` until the topic has been sampled.
-    traffic: Option<Traffic>,
+    /// `None` until the topic has been sampled, and just after a change of leader.
+    traffic: Option<&'a Traffic>,
     /// The lag, in records, of the group that is furthest behind.
     lag: Option<i64>,
 }
@@ -36,7 +36,7 @@ struct Row<'a> {
 pub(crate) async fn list(call: &Call) -> Outcome {
     let topics = all(call).await?;
     let activity = Activity::read(call).await?;
-    let traffic = activity.traffic();
+    let traffic = activity.traffic(&topics);
     let lags = activity.largest_lags();
 
     let rows = topics.iter().map(|topic| Row {
@@ -44,7 +44,7 @@ pub(crate) async fn list(call: &Call) -> Outcome {
         partitions: topic.partitions.len(),
         replicas: topic.partitions.first().map_or(0, |partition| partition.replica_nodes.len()),
         unhealthy: topic.partitions.iter().filter(|partition| !is_healthy(partition)).count(),
-        traffic: traffic.get(name_of(topic)).copied(),
+        traffic: traffic.get(name_of(topic)),
         lag: lags.get(name_of(topic)).copied().flatten(),
     });
     ok(&List { topics: rows.collect(), silent: &activity.silent })
@@ -74,7 +74,7 @@ pub(crate) async fn describe(call: &Call) -> Outcome {
         "operations": operations(ResourceType::Topic, topic.topic_authorized_operations),
         "is_internal": topic.is_internal,
         "partitions": partitions.collect::<Value>(),
-        "traffic": activity.traffic().get(name),
+        "traffic": activity.traffic(&topics).get(name),
         "series": activity.traffic_series(),
         "lags": activity.readings(),
         "silent": activity.silent,

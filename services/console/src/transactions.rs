@@ -30,6 +30,9 @@ pub(crate) async fn list(call: &Call) -> Outcome {
     let mut has_all_coordinators =
         coordinators::check_coverage(responses.iter().map(|(_, list)| &list.coverage)).is_ok();
 
+    let mut lengths = responses.iter().map(|(_, list)| list.transaction_states.len());
+    let is_truncated = held.len() >= LISTED_MAX || lengths.any(|length| length > LISTED_MAX);
+
     let mut open = Vec::new();
     for (broker, listed) in responses {
         Failure::check(listed.error_code, None)?;
@@ -64,6 +67,7 @@ pub(crate) async fn list(call: &Call) -> Outcome {
         "now": call.host().now().wall.0,
         "silent": silent,
         "is_incomplete": !(has_all_coordinators && has_all_partitions),
+        "is_truncated": is_truncated,
     }))
 }
 

@@ -84,6 +84,9 @@ pub struct TopicActivity {
     pub bytes_in_rate: f64,
     /// Bytes to consumers.
     pub bytes_out_rate: f64,
+    /// How many partitions `offsets` counts; -1 from an older broker.
+    #[field(tag = 0, default = -1, ignorable)]
+    pub led_partitions: i32,
 }
 
 /// The size of a group.

@@ -30,7 +30,8 @@ import { emptyDialog } from "./topic-empty.js";
 /** @import { Child } from "../dom.js" */
 /** @import { View } from "../view.js" */
 /**
- * @typedef {{bytes: number, offsets: number, records_in: number, bytes_in: number, bytes_out: number}} Traffic
+ * @typedef {{records_in: number, bytes_in: number, bytes_out: number}} Rates
+ * @typedef {Rates & {bytes: number, offsets: number | null}} Traffic
  * @typedef {{group: string, topic: string, lag?: number, lag_ms?: number, rate?: number}} Reading
  * @typedef {{name: string, partitions: number, replicas: number, unhealthy: number, traffic: Traffic | null,
  *   lag: number | null}} TopicRow
@@ -40,7 +41,7 @@ import { emptyDialog } from "./topic-empty.js";
  * @property {{partition: number, leader: number, replicas: number[], isr: number[], start: number | null,
  *   end: number | null}[]} partitions
  * @property {Traffic | null} traffic
- * @property {(Traffic & {time: number})[]} series
+ * @property {(Rates & {time: number})[]} series
  * @property {Reading[]} lags
  * @property {number[]} silent
  */

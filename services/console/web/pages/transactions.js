@@ -5,14 +5,15 @@ import { h } from "../dom.js";
 import { duration } from "../format.js";
 import { internalSwitch, isInternalTopic, isInternalTransaction, visibleRows } from "../internal.js";
 import { numbers, table } from "../table.js";
-import { badge, card, empty, heading, incompleteList, link, stateBadge } from "../widgets.js";
+import { badge, banner, card, empty, heading, incompleteList, link, stateBadge } from "../widgets.js";
 
 /** @import { View } from "../view.js" */
 /**
  * @typedef {{id: string, state: string, producer_id: number, since: number, timeout_ms: number,
  *   topics: Record<string, number[]>}} Transaction
  * @typedef {{topic: string, partition: number, stable: number, end: number, producer_id: number | null}} Held
- * @typedef {{open: Transaction[], held_back: Held[], now: number, silent: number[], is_incomplete: boolean}} Listing
+ * @typedef {{open: Transaction[], held_back: Held[], now: number, silent: number[], is_incomplete: boolean,
+ *   is_truncated: boolean}} Listing
  */
 
 /** An internal transaction that has been open for longer is always listed, since it may be why a consumer waits. */
@@ -30,6 +31,7 @@ export async function transactionsPage(view) {
     return [
       heading("Transactions", { actions: internalSwitch(view, hidden) }),
       incompleteList(list.data),
+      list.data.is_truncated && banner("warning", "There are too many rows to show them all."),
       card("What holds readers back", [h("p", { class: "note" }, note), partitionTable(view, heldBack, list.data)]),
       card("Open transactions", transactionTable(view, open, list.data)),
     ];
