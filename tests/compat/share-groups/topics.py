@@ -8,6 +8,7 @@ from live import FINISH_S, READY_S
 from queues import (
     PARTITIONS,
     Config,
+    Delivery,
     Members,
     Queue,
     check_deliveries,
@@ -16,7 +17,6 @@ from queues import (
     drain,
     identity,
     numbered_keys,
-    successive,
     to_record,
 )
 
@@ -176,12 +176,14 @@ def killed_leader(queue: Queue, client: str) -> None:
     Every record is accepted, keys stay in order, and no record returns once the lag has shown it as finished.
     """
     queue.create({**BY_KEY, "share.delivery.count.limit": 100, "share.retry.backoff.ms": 300})
+    kills_us = []
     with Members(queue, client, count=2 * PARTITIONS, faults=True) as members:
         for broker in 1, 2, 3:
             before = len(members.deliveries)
             records = queue.produce(["a", "ra", "a"] * 100, numbered_keys(10))
             members.wait_for([record for record in records if record.offset < records[0].offset + 10])
             queue.cluster.kill(broker)
+            kills_us.append(time.time_ns() // 1000)
             assert len({each.value for each in members.deliveries[before:]}) < len(records), "the kill came too late"
             members.finish(records)
 
@@ -191,5 +193,27 @@ def killed_leader(queue: Queue, client: str) -> None:
             accepted = [each for each in deliveries if each.value.startswith("a") or each.delivery_count > 1]
             check_same(set(map(identity, deliveries)), map(identity, records))
             check_same(set(map(identity, accepted)), map(identity, records))
-    for earlier, later in successive(members.deliveries, "key"):
-        assert earlier.offset <= later.offset, f"out of order: {earlier}, {later}"
+    check_order_across_kills(members.deliveries, kills_us)
+
+
+def check_order_across_kills(deliveries: list[Delivery], kills_us: list[int]) -> None:
+    """Keys stay in order, except for a second copy of the one record of a key that was in flight at a kill.
+
+    A client may have fetched that record from the old leader, and poll it only after the new leader has moved on.
+    """
+    in_flight = set()
+    for kill_us in kills_us:
+        first_after = {(each.partition, each.key): each for each in reversed(deliveries) if each.received_us > kill_us}
+        in_flight.update((each.partition, each.offset) for each in first_after.values())
+
+    latest: dict[tuple[int, str], Delivery] = {}
+    seen = set()
+    for each in deliveries:
+        record = each.partition, each.offset
+        earlier = latest.get((each.partition, each.key), each)
+        if earlier.offset <= each.offset:
+            latest[each.partition, each.key] = each
+        else:
+            assert record in seen and record in in_flight, f"out of order: {earlier}, {each}"
+            in_flight.remove(record)
+        seen.add(record)
