@@ -1,5 +1,6 @@
 //! DescribeActivity: the samples that the driver has taken, as far as the caller may see them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use highwater_security::acl::{Operation, Resource};
@@ -31,6 +32,11 @@ pub(super) fn describe(context: &Context<'_>, request: &DescribeActivityRequest)
                 && context.may_describe_group(&lag.group)
                 && context.may_describe_topic(&lag.topic)
         };
+        let lags: Vec<_> = sample.lags.iter().filter(has_lag).cloned().collect();
+        // Without its flag, an unmeasured lag would look like a small one.
+        let readers: BTreeSet<_> = lags.iter().map(|lag| &lag.group).collect();
+        let unmeasured = sample.unmeasured_groups.iter().filter(|id| readers.contains(id) || has_group(id));
+        let unmeasured_groups = unmeasured.cloned().collect();
 
         ActivitySample {
             time_ms: sample.time_ms,
@@ -38,11 +44,11 @@ pub(super) fn describe(context: &Context<'_>, request: &DescribeActivityRequest)
             broker: sample.broker.clone().filter(|_| has_totals),
             topics: sample.topics.iter().filter(|it| has_topic(&it.name)).cloned().collect(),
             groups: sample.groups.iter().filter(|it| has_group(&it.group)).cloned().collect(),
-            lags: sample.lags.iter().filter(has_lag).cloned().collect(),
+            lags,
             has_all_topics: sample.has_all_topics,
             has_all_lags: sample.has_all_lags,
             coverage: sample.coverage.clone(),
-            unmeasured_groups: sample.unmeasured_groups.iter().filter(|id| has_group(id)).cloned().collect(),
+            unmeasured_groups,
         }
     };
 

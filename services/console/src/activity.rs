@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use highwater_client_machine::admin::cluster::describe_activity;
+use highwater_client_machine::admin::coordinators::check_coverage;
 use highwater_client_machine::admin::topics::name_of;
 use highwater_metadata::coordinator_index;
 use highwater_rest::Failure;
@@ -77,7 +78,7 @@ pub(crate) struct Reading<'a> {
 /// The latest lag of each group in each topic that it consumes.
 pub(crate) async fn lags(call: &Call) -> Outcome {
     let activity = Activity::read(call).await?;
-    ok(&json!({"lags": activity.readings(), "silent": activity.silent}))
+    ok(&json!({"lags": activity.readings(), "silent": activity.silent, "is_incomplete": activity.lacks_groups()}))
 }
 
 impl Activity {
@@ -124,6 +125,11 @@ impl Activity {
         topics.iter().filter_map(traffic).collect()
     }
 
+    /// Whether the newest samples lack the groups of a coordinator, which has no leader or has just moved.
+    pub fn lacks_groups(&self) -> bool {
+        check_coverage(self.newest().map(|sample| &sample.coverage)).is_err()
+    }
+
     /// The latest lags of each group.
     pub fn lags(&self) -> BTreeMap<&str, GroupLags<'_>> {
         // Of two reports for the same time, the former coordinator's lacks the latest commits.
@@ -151,9 +157,10 @@ impl Activity {
 
     /// For each topic, the lag in records of the group that is furthest behind. `None` if that of any is not known.
     pub fn largest_lags(&self) -> BTreeMap<&str, Option<i64>> {
+        let start = (!self.lacks_groups()).then_some(0);
         let mut largest = BTreeMap::new();
         for Reading { topic, lag, .. } in self.readings() {
-            let so_far = largest.entry(topic).or_insert(Some(0));
+            let so_far = largest.entry(topic).or_insert(start);
             *so_far = so_far.zip(lag).map(|(so_far, lag)| lag.lag.max(so_far));
         }
         largest
@@ -326,6 +333,14 @@ mod tests {
         check(coordinator(5, &[40]), coordinator(5, &[90]), Some(40));
         check(unmeasured(coordinator(5, &[10])), coordinator(5, &[40]), Some(40));
         check(unmeasured(coordinator(5, &[10])), other(5), None);
+    }
+
+    #[test]
+    fn the_largest_lag_is_unknown_while_a_coordinator_is_missing() {
+        let coverage = Some(Coverage { partition_count: 2, partitions: vec![0] });
+        let activity = activity([vec![ActivitySample { coverage, ..coordinator(5, &[1]) }]]);
+        assert!(activity.lacks_groups());
+        assert_eq!(activity.largest_lags()[""], None);
     }
 
     #[test]

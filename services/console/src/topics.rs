@@ -78,6 +78,7 @@ pub(crate) async fn describe(call: &Call) -> Outcome {
         "series": activity.traffic_series(),
         "lags": activity.readings(),
         "silent": activity.silent,
+        "is_incomplete": activity.lacks_groups(),
     }))
 }
 

@@ -143,7 +143,7 @@ export function silentBrokers(brokers) {
 }
 
 /**
- * Warns if a list of groups or transactions lacks rows.
+ * Warns if a list of groups, lags or transactions lacks rows.
  * @param {{silent: number[], is_incomplete: boolean}} list
  */
 export function incompleteList({ silent, is_incomplete }) {

@@ -358,7 +358,7 @@ fn activity_has_only_what_the_caller_may_describe() {
         topics: ["t", "u"].map(|name| TopicActivity { name: name.into(), ..Default::default() }).into(),
         groups: ["g", "h"].map(|id| GroupActivity { group: id.into(), members: 1 }).into(),
         lags: [("g", "t"), ("g", "u"), ("h", "t")].map(lag).into(),
-        unmeasured_groups: vec!["h".to_owned()],
+        unmeasured_groups: ["g", "h"].map(String::from).into(),
         ..Default::default()
     });
     world.handle(Input::Activity(vec![Arc::clone(&sample), sample]));
@@ -366,7 +366,10 @@ fn activity_has_only_what_the_caller_may_describe() {
     let mut counts = |topic: Option<&str>, group: Option<&str>| {
         let request = DescribeActivityRequest { topic: topic.map(Into::into), group: group.map(Into::into) };
         let samples = ask!(world, DescribeActivity, request, 0).samples;
-        assert!(samples.iter().all(|it| it.broker.is_none() && it.unmeasured_groups.is_empty()));
+        assert!(samples.iter().all(|it| it.broker.is_none()));
+        for sample in &samples {
+            assert!(sample.unmeasured_groups.iter().eq(sample.lags.iter().map(|lag| &lag.group)), "{sample:?}");
+        }
         samples.iter().map(|it| [it.topics.len(), it.groups.len(), it.lags.len()]).collect::<Vec<_>>()
     };
     assert_eq!(counts(None, None), [[0, 0, 0], [1, 1, 1]]);

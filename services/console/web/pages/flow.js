@@ -6,7 +6,7 @@ import { count, duration, rate, short } from "../format.js";
 import { isInternalGroup, isInternalTopic } from "../internal.js";
 import { layOut } from "../layout.js";
 import { numbers, table } from "../table.js";
-import { address, banner, card, empty, heading, input, silentBrokers } from "../widgets.js";
+import { address, banner, card, empty, heading, incompleteList, input } from "../widgets.js";
 import { listConnectors, stateOf, topicsOf } from "./connector.js";
 import { catalog } from "./sql.js";
 
@@ -16,7 +16,8 @@ import { catalog } from "./sql.js";
 /**
  * @typedef {{kind: "source" | "topic" | "query" | "group" | "sink", name: string, state?: string}} FlowNode
  * @typedef {{from: string, to: string, rate?: number, lag?: number, lag_ms?: number}} Edge
- * @typedef {{nodes: Map<string, FlowNode>, edges: Edge[], problems: string[], silent: number[]}} Graph
+ * @typedef {{nodes: Map<string, FlowNode>, edges: Edge[], problems: string[], silent: number[],
+ *   is_incomplete: boolean}} Graph
  */
 
 const [NODE_WIDTH, NODE_HEIGHT, LABEL_HEIGHT, COLUMN, ROW, BEND, MARGIN] = [138, 54, 24, 260, 76, 36, 16];
@@ -44,7 +45,7 @@ export async function flowPage(view) {
   const graph = await view.poll(() => load(view));
   const oninput = (/** @type {{target: HTMLInputElement}} */ event) => view.set({ around: event.target.value });
   view.show(() => {
-    const { nodes, problems, silent } = graph.data;
+    const { nodes, problems } = graph.data;
     const { edges, ids, omitted } = excerpt(graph.data, view.param("around"));
     const end = (/** @type {string} */ id) => nodeLink(/** @type {FlowNode} */ (nodes.get(id)));
     const label = "Show only what leads to or from…";
@@ -60,7 +61,7 @@ export async function flowPage(view) {
         }),
       }),
       problems.length > 0 && banner("warning", problems.join(" ")),
-      silentBrokers(silent),
+      incompleteList(graph.data),
       omitted > 0 &&
         banner("neutral", `The map leaves out ${count(omitted)} quieter links. Enter a name to see its surroundings.`),
       h(
@@ -103,7 +104,7 @@ async function load(view) {
   const { has_connect, has_sql, connector_operations } = view.session;
   const [topics, lags, connectors, sql] = await Promise.all([
     /** @type {Promise<{topics: TopicRow[]}>} */ (get("topics")),
-    /** @type {Promise<{lags: Reading[], silent: number[]}>} */ (get("lags")),
+    /** @type {Promise<{lags: Reading[], silent: number[], is_incomplete: boolean}>} */ (get("lags")),
     has_connect && connector_operations.includes("Describe") ? withTopics().catch(optional) : undefined,
     has_sql ? catalog().catch(optional) : undefined,
   ]);
@@ -143,7 +144,7 @@ async function load(view) {
     if (owner || !isInternalGroup(reading.group))
       read(reading.topic, () => owner ?? node({ kind: "group", name: reading.group }), reading);
   }
-  return { nodes, edges: [...edges.values()], problems, silent: lags.silent };
+  return { nodes, edges: [...edges.values()], problems, silent: lags.silent, is_incomplete: lags.is_incomplete };
 }
 
 /**

@@ -142,15 +142,14 @@ export async function groupPage(view, name) {
 
 /** @param {ConsumerGroup} group */
 function lagStats({ protocol, assignor, members, offsets, series }) {
-  const known = offsets.filter((it) => it.lag !== null).length;
-  const part = known < offsets.length ? `${count(known)} of ` : "";
+  const isKnown = offsets.every((it) => it.lag !== null);
   // While a partition has no leader, the history does not advance.
-  const now = part ? undefined : series.at(-1);
+  const now = isKnown ? series.at(-1) : undefined;
   return stats([
     [
       "Lag",
-      count(offsets.reduce((sum, it) => sum + (it.lag ?? 0), 0)),
-      `records in ${part}${counted(offsets.length, "partition")}`,
+      count(isKnown ? offsets.reduce((sum, it) => sum + (it.lag ?? 0), 0) : null),
+      `records in ${counted(offsets.length, "partition")}`,
     ],
     ["Behind", duration(now?.lag_ms), "age of the oldest unread record"],
     ["Progress", rate(now?.rate), "records committed"],

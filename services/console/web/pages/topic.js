@@ -15,6 +15,7 @@ import {
   empty,
   field,
   heading,
+  incompleteList,
   input,
   link,
   select,
@@ -44,6 +45,7 @@ import { emptyDialog } from "./topic-empty.js";
  * @property {(Rates & {time: number})[]} series
  * @property {Reading[]} lags
  * @property {number[]} silent
+ * @property {boolean} is_incomplete
  */
 
 /** @param {View} view */
@@ -137,11 +139,11 @@ export async function topicPage(view, name, tab) {
  * @param {View} view
  * @param {Topic} topic
  */
-function overview(view, { partitions, traffic, series, lags, silent }) {
+function overview(view, { partitions, traffic, series, lags, silent, is_incomplete }) {
   const replica = (/** @type {number} */ id, /** @type {number[]} */ isr) =>
     isr.includes(id) ? badge(String(id)) : badge(`${id} out of sync`, "warning");
   return [
-    silentBrokers(silent),
+    incompleteList({ silent, is_incomplete }),
     stats([
       ["Size", bytes(traffic?.bytes), "of all replicas"],
       ["Offsets", count(offsetsOf(partitions)), `in ${counted(partitions.length, "partition")}`],
@@ -183,9 +185,13 @@ function overview(view, { partitions, traffic, series, lags, silent }) {
   ];
 }
 
-/** @param {Topic["partitions"]} partitions */
+/**
+ * Null while a partition is unavailable.
+ * @param {Topic["partitions"]} partitions
+ */
 function offsetsOf(partitions) {
-  return partitions.reduce((sum, { start, end }) => sum + (start === null || end === null ? 0 : end - start), 0);
+  const sizes = partitions.flatMap(({ start, end }) => (start === null || end === null ? [] : [end - start]));
+  return sizes.length === partitions.length ? sizes.reduce((sum, size) => sum + size, 0) : null;
 }
 
 /** @param {View} view */
@@ -260,6 +266,8 @@ function growDialog(view, name, present) {
  * @param {Topic} topic
  */
 function deleteDialog(view, name, { partitions, lags }) {
+  const offsets = offsetsOf(partitions);
+  const records = offsets === null ? "all records" : `up to ${counted(offsets, "record")}`;
   const readers =
     lags.length > 0 &&
     ` It is read by ${lags
@@ -272,7 +280,7 @@ function deleteDialog(view, name, { partitions, lags }) {
     name,
     losesData: true,
     consequence: [
-      `Its ${counted(partitions.length, "partition")} with up to ${counted(offsetsOf(partitions), "record")} will be deleted permanently.`,
+      `Its ${counted(partitions.length, "partition")} with ${records} will be deleted permanently.`,
       readers,
     ],
     run: async () => {
