@@ -1,10 +1,13 @@
 //! A request that fits a route, with what its handler needs.
 
 use std::future::poll_fn;
+use std::pin::pin;
 use std::rc::Rc;
+use std::task::Poll;
 use std::time::Duration;
 
 use highwater_audit::{Interface, Record};
+use highwater_base::ids::BrokerId;
 use highwater_client_machine::Target;
 use highwater_client_session::Retry;
 use highwater_http::{Arguments, Method, Request, Response, Stream};
@@ -20,6 +23,7 @@ use crate::{Console, assets};
 pub(crate) const JSON: &str = "application/json";
 /// The timeout in requests that have one. It is below the session's, so that the broker's error arrives.
 pub(crate) const TIMEOUT_MS: i32 = 10_000;
+const FENCING_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long a GET is retried, which covers the loading of a coordinator.
 const RETRY: Retry = Retry::within(Duration::from_secs(3), Duration::from_millis(100));
@@ -110,12 +114,34 @@ impl Call {
         let brokers: Vec<_> =
             self.host().image().brokers().filter(|broker| !broker.is_fenced).map(|broker| broker.id).collect();
         for broker in brokers {
-            match session.call(Target::Broker(broker), request.clone()).await {
-                Ok(response) => responses.push((broker.0, response)),
-                Err(_) => silent.push(broker.0),
+            match self.send_to(&mut session, broker, request.clone()).await {
+                Some(response) => responses.push((broker.0, response)),
+                None => silent.push(broker.0),
             }
         }
         Ok((responses, silent))
+    }
+
+    /// Sends a request to one broker. It gives up once that broker is fenced, so that a page does not wait for the
+    /// session's timeout during an outage.
+    pub async fn send_to<R>(&self, session: &mut Lease, broker: BrokerId, request: R) -> Option<R::Response>
+    where
+        R: RequestMessage + Into<AnyRequest>,
+    {
+        let mut response = pin!(session.call(Target::Broker(broker), request));
+        let mut fencing = pin!(self.wait_for_fencing(broker));
+        poll_fn(|context| match response.as_mut().poll(context) {
+            Poll::Ready(response) => Poll::Ready(response.ok()),
+            Poll::Pending => fencing.as_mut().poll(context).map(|()| None),
+        })
+        .await
+    }
+
+    async fn wait_for_fencing(&self, broker: BrokerId) {
+        let host = self.host();
+        while host.image().broker(broker).is_some_and(|broker| !broker.is_fenced) {
+            host.sleep_until(host.now().mono + FENCING_CHECK_INTERVAL).await;
+        }
     }
 }
 

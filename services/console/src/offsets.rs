@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use highwater_base::ids::{BrokerId, Offset, PartitionIndex};
 use highwater_client_machine::admin::offsets::{self, EARLIEST, LATEST};
 use highwater_client_machine::admin::topics::name_of;
-use highwater_client_machine::{Isolation, Target, TopicPartition};
+use highwater_client_machine::{Isolation, TopicPartition};
 use highwater_rest::{Cluster, Failure};
 use highwater_wire::metadata::MetadataResponseTopic;
 use serde::{Deserialize, Serialize};
@@ -64,7 +64,7 @@ pub(crate) async fn list(
     let mut found = Offsets::new();
     for (leader, mut request) in offsets::list_by_leader(queries, isolation) {
         request.timeout_ms = TIMEOUT_MS;
-        let Ok(response) = session.call(Target::Broker(leader), request).await else { continue };
+        let Some(response) = call.send_to(&mut session, leader, request).await else { continue };
         for (topic, row) in offsets::rows(&response) {
             if row.error_code == 0 {
                 found.insert((topic.to_owned(), row.partition_index), row.offset);
