@@ -1,7 +1,7 @@
 //! The workers' state in three compacted topics, and every worker's copy of it.
 //!
 //! The topics, or *stores*, hold configurations, source offsets and statuses. A *barrier* is a tombstone that is
-//! written only to learn where its partition ends.
+//! written only to learn where its partition ends. A *receipt* is a tombstone that shows that an update was committed.
 //!
 //! Invariants:
 //! * The copy has only committed records.
@@ -40,7 +40,7 @@ use crate::admin::{Admin, Layout};
 use crate::node::Node;
 use crate::session::{Producer, Session};
 use crate::waiting::{Backoff, sleep, timeout};
-use crate::{Level, Mode, Rejection, Settings, StorageTopic};
+use crate::{Host, Level, Mode, Rejection, Settings, StorageTopic};
 
 /// How long an update may take, with its retries.
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -79,7 +79,8 @@ pub(crate) struct Stores {
     pub unreadable: BTreeMap<TopicPartition, String>,
     /// The next offset to read in each partition.
     positions: BTreeMap<TopicPartition, i64>,
-    awaited: Option<AwaitedRecord>,
+    /// Of the update that is under way.
+    receipt: Option<Receipt>,
     /// Each topic as it was when it was loaded.
     layouts: BTreeMap<Store, Layout>,
     damage: BTreeMap<Store, Damage>,
@@ -89,10 +90,12 @@ pub(crate) struct Stores {
     newest_offsets: BTreeMap<Bytes, (PartitionIndex, i64)>,
 }
 
-/// The last record of an update whose commit is under way.
-struct AwaitedRecord {
-    partition: TopicPartition,
-    offset: i64,
+/// A tombstone with a random key, which is written in the transaction of an update.
+///
+/// The update's own records cannot show that it was committed: other workers may overwrite their keys, and compaction
+/// may then remove them before this worker reads them. A tombstone stays for `delete.retention.ms`.
+struct Receipt {
+    key: String,
     /// Only committed records are read, so this shows that the commit has succeeded.
     is_read: bool,
 }
@@ -119,6 +122,15 @@ impl Store {
             Self::Offsets => r#"["",{}]"#,
             Self::Statuses => "status-connector-",
         }
+    }
+}
+
+impl Receipt {
+    /// The key names the target state of a connector that does not exist, so Java and earlier releases ignore it.
+    const KEY_PREFIX: &str = "target-state-receipt-";
+
+    fn new(host: &dyn Host) -> Self {
+        Self { key: format!("{}{:016x}", Self::KEY_PREFIX, host.random()), is_read: false }
     }
 }
 
@@ -303,8 +315,8 @@ fn apply_fetched(node: &Node, partition: &TopicPartition, offset: i64, wall_ms: 
         }
         *position = offset + 1;
 
-        if let Some(awaited) = &mut stores.awaited {
-            awaited.is_read |= awaited.partition == *partition && awaited.offset == offset;
+        if let Some(receipt) = &mut stores.receipt {
+            receipt.is_read |= receipt.key == entry.key;
         }
 
         let is_loading_offsets = !stores.has_loaded_offsets && entry.store == Store::Offsets;
@@ -408,7 +420,6 @@ pub(crate) async fn update<T>(
         }
 
         let _writing = node.writing.lock().await;
-        node.change(|shared| shared.stores.awaited = None);
         let mut backoff = UPDATE_BACKOFF;
         let mut in_doubt = None;
         loop {
@@ -443,7 +454,7 @@ async fn attempt_update<T>(
     let producer = fence(node, format!("connect-cluster-{}", node.settings.group)).await?;
     catch_up(node, &[Store::Configs]).await?;
 
-    let was_committed = node.change(|shared| shared.stores.awaited.take()).is_some_and(|awaited| awaited.is_read);
+    let was_committed = node.change(|shared| shared.stores.receipt.take()).is_some_and(|receipt| receipt.is_read);
     if let Some(result) = in_doubt.take().filter(|_| was_committed) {
         return Ok(result);
     }
@@ -452,13 +463,13 @@ async fn attempt_update<T>(
     if entries.is_empty() {
         return Ok(result);
     }
-    let ends = producer.produce(entries.into_iter().map(|entry| entry.into_record(&node.settings)).collect()).await?;
 
-    // If the commit returns an error, the next attempt learns its outcome from this record.
-    let last = ends.iter().find(|(partition, _)| partition.topic == node.settings.config_topic.name);
-    let awaited =
-        last.map(|(partition, end)| AwaitedRecord { partition: partition.clone(), offset: end.0 - 1, is_read: false });
-    node.change(|shared| shared.stores.awaited = awaited);
+    // If the commit returns an error, the next attempt learns its outcome from the receipt.
+    let receipt = Receipt::new(&*node.host);
+    let entries = [Entry::tombstone(Store::Configs, receipt.key.clone())].into_iter().chain(entries);
+    node.change(|shared| shared.stores.receipt = Some(receipt));
+
+    let ends = producer.produce(entries.map(|entry| entry.into_record(&node.settings)).collect()).await?;
     if let Err(error) = producer.transact(TransactionStep::Commit(None)).await {
         *in_doubt = Some(result);
         return Err(error.into());

@@ -13,7 +13,7 @@ use highwater_connect_api::Properties;
 use serde::{Deserialize, Serialize};
 use serde_json::{from_slice, json};
 
-use super::{Entry, Store};
+use super::{Entry, Receipt, Store};
 use crate::job::Job;
 use crate::keys::TASKS_MAX;
 use crate::node::ROOT_LOGGER;
@@ -132,7 +132,12 @@ impl Configs {
         if key == Store::Configs.barrier_key() {
             return Ok(());
         }
-        self.end = offset + 1;
+
+        // Workers compare their ends, and one that starts after a receipt has expired would never reach it.
+        let is_receipt = value.is_none() && key.starts_with(Receipt::KEY_PREFIX);
+        if !is_receipt {
+            self.end = offset + 1;
+        }
 
         let Some(value) = value else {
             self.apply_tombstone(key);
@@ -304,6 +309,12 @@ mod tests {
     fn a_target_state_survives_the_compaction_of_the_first_configuration() {
         let configs = read(&[("target-state-a-1", r#"{"state":"PAUSED","state.v2":"STOPPED"}"#), CONNECTOR]);
         assert_eq!(configs.connector("a-1").unwrap().target, Target::Stopped);
+    }
+
+    #[test]
+    fn a_receipt_changes_nothing() {
+        let configs = read(&[CONNECTOR, ("target-state-receipt-0123456789abcdef", "")]);
+        assert_eq!((configs.end(), configs.by_name.len()), (1, 1));
     }
 
     #[test]
