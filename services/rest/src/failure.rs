@@ -60,7 +60,8 @@ impl Failure {
             _ if code.retriable() => 503,
             _ => 40002,
         };
-        match message.filter(|message| !message.is_empty()) {
+        // Some messages only repeat the code.
+        match message.filter(|message| !message.is_empty() && *message != code.to_string()) {
             Some(message) => Self::new(error_code, format_args!("{code}: {message}")),
             None => Self::new(error_code, code),
         }
@@ -156,4 +157,16 @@ pub(crate) async fn retry_unavailable<T>(
     attempt: impl AsyncFnMut() -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     RETRY.run(timer, attempt, |outcome| outcome.as_ref().is_err_and(|failure| failure.status == 503)).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_that_only_repeats_the_code_is_left_out() {
+        let message_for = |text| Failure::of_kafka(ErrorCode::CoordinatorNotAvailable, Some(text)).message;
+        assert_eq!(message_for("COORDINATOR_NOT_AVAILABLE"), "COORDINATOR_NOT_AVAILABLE");
+        assert_eq!(message_for("it is loading"), "COORDINATOR_NOT_AVAILABLE: it is loading");
+    }
 }
