@@ -217,6 +217,15 @@ fn what_cannot_be_is_refused() {
 }
 
 #[test]
+fn a_start_that_cannot_reach_a_broker_names_the_listener_that_it_needs() {
+    let secured = "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,INTERNAL:PLAINTEXT";
+    let flags = ["--nodes", "1", "--port", "0", "--detach", "--timeout", "10", "--set", secured];
+    let (code, said) = Fixture::new().run("start", &flags);
+    assert_eq!(code, 1, "{said}");
+    assert!(said.contains("did not serve clients without TLS or SASL on "), "{said}");
+}
+
+#[test]
 fn ports_that_were_taken_may_be_chosen_anew_until_a_broker_has_served() {
     let fixture = Fixture::new();
     let start = |port: u16| fixture.run("start", &["--nodes", "1", "--detach", "--port", &port.to_string()]);

@@ -189,8 +189,10 @@ impl Started {
         let is_quorum = 2 * running > cluster.brokers().count();
         for broker in wanted.iter().copied() {
             if is_quorum {
+                // `--set` can secure that listener, or move it.
+                let serve = format!("serve clients without TLS or SASL on {}", cluster.address(broker));
                 while status::broker_status(cluster, broker).await.state != State::Serving {
-                    self.pause(cluster, "serve", broker).await?;
+                    self.pause(cluster, &serve, broker).await?;
                 }
             } else {
                 self.wait_until(cluster, "start", broker, || cluster.is_listening(broker)).await?;
