@@ -35,6 +35,7 @@ mod follower;
 mod input;
 mod inspect;
 mod leader;
+mod partition_map;
 #[cfg(planted)]
 mod planted;
 mod replica;

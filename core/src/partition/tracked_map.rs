@@ -3,9 +3,9 @@
 //! The simulator checks only those after a turn. Nothing is recorded for it before the first
 //! [`TrackedMap::forget_changes`]. Idle readers ask about single entries, with [`TrackedMap::report_next_access`].
 
-use std::collections::BTreeMap;
 use std::ops::Deref;
 
+use super::partition_map::PartitionMap;
 use crate::ids::PartitionId;
 
 /// The changes that are listed. Beyond that, all entries count as changed.
@@ -22,7 +22,7 @@ pub enum Scope {
 
 /// A map by partition that records which entries were accessed mutably, and so may have changed.
 pub(super) struct TrackedMap<V> {
-    entries: BTreeMap<PartitionId, V>,
+    entries: PartitionMap<V>,
     changes: Changes,
     accessed: Vec<PartitionId>,
 }
@@ -42,7 +42,7 @@ struct Changes {
 
 impl<V: Tracked> TrackedMap<V> {
     pub(super) fn new() -> Self {
-        Self { entries: BTreeMap::new(), changes: Changes::default(), accessed: Vec::new() }
+        Self { entries: PartitionMap::new(), changes: Changes::default(), accessed: Vec::new() }
     }
 
     pub(super) fn get_mut(&mut self, id: &PartitionId) -> Option<&mut V> {
@@ -81,7 +81,7 @@ impl<V: Tracked> TrackedMap<V> {
         let mut listed = self.changes.listed.iter();
         std::iter::from_fn(move || match &mut all {
             Some(all) => all.next(),
-            None => listed.find_map(|id| self.entries.get_key_value(id)),
+            None => listed.find_map(|id| Some((id, self.entries.get(id)?))),
         })
     }
 
@@ -103,7 +103,7 @@ impl<V: Tracked> TrackedMap<V> {
 }
 
 impl<V> Deref for TrackedMap<V> {
-    type Target = BTreeMap<PartitionId, V>;
+    type Target = PartitionMap<V>;
 
     fn deref(&self) -> &Self::Target {
         &self.entries
