@@ -114,7 +114,8 @@ mod tests {
     #[test]
     fn it_behaves_as_a_b_tree() {
         let mut random = ChaCha8Rng::seed_from_u64(1);
-        let (mut map, mut model) = (PartitionMap::new(), BTreeMap::new());
+        let mut map = PartitionMap::new();
+        let mut model = BTreeMap::new();
 
         for step in 0..10_000 {
             // With so few ids, a lookup often repeats across a change of the same entry or of another.
