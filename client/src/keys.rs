@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use highwater_base::config::secrets::misplaced_secret;
 use highwater_base::config::{Configs, SecurityProtocol, TlsConfig};
 use highwater_client_machine::{Acks, Address, ClientConfig, Isolation, OutOfRange};
+use highwater_keys::secrets::misplaced_secret;
 use highwater_security::Secret;
 use highwater_security::sasl::{Login, Mechanism, jaas_options};
 use highwater_wire::records::Compression;

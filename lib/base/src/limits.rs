@@ -215,10 +215,6 @@ pub const TOPIC_CREATION_WAIT_MAX: Duration = Duration::from_millis(500);
 /// Partitions in one response of DescribeTopicPartitions.
 pub const DESCRIBED_PARTITIONS_MAX: usize = 2000;
 
-/// Bytes of one configuration value: what a string on the wire may have. Values grow when elements are appended to
-/// lists.
-pub const CONFIG_VALUE_BYTES_MAX: usize = i16::MAX as usize;
-
 /// Bytes of a group coordinator's log that one job reads, but for a batch that is larger.
 pub const LOAD_BYTES: u64 = 1024 * 1024;
 

@@ -2,7 +2,6 @@
 
 use std::fmt::{self, Display};
 
-use crate::key::find_word;
 use crate::{Key, KeyType, Presence, Properties, is_protective, list_items};
 
 /// Properties whose values fit their keys, so reading one cannot fail.
@@ -50,14 +49,10 @@ impl Config {
     /// value counts as not set, except in a string, a password or a list.
     pub fn optional(&self, name: &str) -> Option<&str> {
         let key = Key::named(self.keys, name);
-        let Some((_, value)) = key.entry_in(&self.properties) else { return key.default_value() };
+        let Some((_, value)) = key.entry_in(&self.properties) else { return key.default };
 
-        match key.ty {
-            KeyType::String | KeyType::Password | KeyType::List => Some(value),
-            KeyType::Boolean | KeyType::Integer(..) | KeyType::Class if value.is_empty() => key.default_value(),
-            KeyType::Boolean | KeyType::Integer(..) | KeyType::Class => Some(value),
-            KeyType::Choice(words) => find_word(words, value).or(key.default_value()),
-        }
+        let may_be_empty = matches!(key.ty, KeyType::String | KeyType::Password | KeyType::List);
+        if value.is_empty() && !may_be_empty { key.default } else { Some(spelled_for(key, value)) }
     }
 
     /// The value of a key that is required or has a default.
@@ -88,7 +83,11 @@ impl Config {
 
     fn missing_or_invalid(&self, key: &Key) -> Option<Problem> {
         match key.entry_in(&self.properties) {
-            Some((name, value)) if !value.is_empty() => key.check(value).err().map(|why| Problem::new(name, why)),
+            // Unlike a broker's, a service's list may have empty items.
+            Some((_, value)) if !value.is_empty() && key.ty == KeyType::List => None,
+            Some((name, value)) if !value.is_empty() => {
+                key.value_of(spelled_for(key, value)).err().map(|reason| Problem::new(name, reason))
+            }
             _ if key.presence == Presence::Required => Some(Problem::new(key.name, "is required")),
             _ => None,
         }
@@ -126,12 +125,36 @@ impl Problem {
     pub fn new(key: impl Into<String>, message: impl Display) -> Self {
         Self { key: key.into(), message: message.to_string() }
     }
+
+    /// All problems in one line.
+    pub fn joined(problems: &[Self]) -> String {
+        problems.iter().map(Self::to_string).collect::<Vec<_>>().join("; ")
+    }
 }
 
 impl Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.key, self.message)
     }
+}
+
+/// A choice as the table spells it. Only a text keeps the quotes that an environment file may put around a value.
+fn spelled_for<'a>(key: &Key, value: &'a str) -> &'a str {
+    match key.ty {
+        KeyType::Choice(words) => find_word(words, value.trim_matches('"')).unwrap_or(value),
+        KeyType::Boolean
+        | KeyType::Short(..)
+        | KeyType::Integer(..)
+        | KeyType::Long(..)
+        | KeyType::Double
+        | KeyType::Fraction => value.trim_matches('"'),
+        KeyType::String | KeyType::Password | KeyType::Class | KeyType::List | KeyType::Choices(_) => value,
+    }
+}
+
+/// The one of `words` that `value` equals, ignoring case.
+fn find_word(words: &[&'static str], value: &str) -> Option<&'static str> {
+    words.iter().copied().find(|word| word.eq_ignore_ascii_case(value))
 }
 
 #[cfg(test)]
@@ -154,10 +177,6 @@ mod tests {
         Config::new(properties(pairs), KEYS)
     }
 
-    fn joined(problems: Vec<Problem>) -> String {
-        problems.iter().map(Problem::to_string).collect::<Vec<_>>().join("; ")
-    }
-
     #[test]
     fn values_are_read_through_aliases_defaults_and_any_case() {
         let config = config(&[("username", " a "), ("password", " p "), ("port", ""), ("mode", "UPSERT")]).unwrap();
@@ -167,8 +186,15 @@ mod tests {
     }
 
     #[test]
+    fn a_number_may_be_quoted_and_a_text_keeps_its_quotes() {
+        let config = config(&[("user", "\"a\""), ("port", " \"8\" ")]).unwrap();
+        assert_eq!((config.string("user"), config.integer::<u16>("port")), ("\"a\"", 8));
+    }
+
+    #[test]
     fn a_key_that_restricts_is_obeyed_or_rejected() {
-        let cause = |pairs: &[_]| config(&[pairs, &[("user", "a")]].concat()).err().map(joined);
+        let cause =
+            |pairs: &[_]| config(&[pairs, &[("user", "a")]].concat()).err().map(|problems| Problem::joined(&problems));
         assert_eq!(cause(&[("mask.a", "FALSE"), ("mask.b", ""), ("mask.character", "x"), ("blacklist", "a")]), None);
         assert_eq!(cause(&[("security", "a"), ("ssl.key", "b")]), None);
         assert_eq!(cause(&[("mask.a", "b")]).unwrap(), "mask.a: is not supported. Use a transform.");
@@ -182,8 +208,8 @@ mod tests {
     fn every_bad_key_is_named() {
         let problems = config(&[("port", "0"), ("mode", "merge")]).unwrap_err();
         assert_eq!(
-            joined(problems),
-            "user: is required; port: must be an integer from 1 to 65535; mode: must be one of: insert, upsert"
+            Problem::joined(&problems),
+            "user: is required; port: must be between 1 and 65535; mode: must be one of insert, upsert"
         );
     }
 }

@@ -1,55 +1,60 @@
 //! The rows of a table of configuration keys.
 
-use crate::Properties;
+use crate::error::{Refusal, invalid, nearest};
+use crate::secrets::misplaced_secret;
+use crate::{KeyType, Properties, Value};
+
+/// The longest value of a broker's, topic's or group's key: responses carry it with a length of 16 bits.
+const VALUE_BYTES_MAX: usize = i16::MAX as usize;
 
 /// A configuration key. Tables of keys are constants, built with these methods.
 #[derive(Clone, Copy, Debug)]
 pub struct Key {
     /// Its name. A name that ends in `.*` stands for all keys with that prefix.
     pub name: &'static str,
-    /// Other names with the same meaning, as another vendor's connector or an older version has them.
+    /// Other names with the same meaning, as another vendor's connector has them.
     pub aliases: &'static [&'static str],
     /// Which values it takes.
     pub ty: KeyType,
-    /// What holds if it is not set.
+    /// What narrows or widens the values of its type.
+    pub check: Option<Check>,
+    /// The value that it has if it is not set; `None` is Kafka's null.
+    pub default: Option<&'static str>,
+    /// Whether it must be set, and whether setting it has an effect.
     pub presence: Presence,
     /// How prominently a form shows it.
     pub importance: Importance,
+    /// Whether AlterConfigs may not change it.
+    pub is_read_only: bool,
+    /// Whether DescribeConfigs leaves it out: for tests and experts, as in Kafka.
+    pub is_internal: bool,
+    /// The broker keys that provide the default for a topic or group key, highest precedence first.
+    pub synonyms: &'static [Synonym],
     /// What it does, for the manual.
     pub doc: &'static str,
 }
 
-/// Which values a [`Key`] takes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KeyType {
-    /// Any text.
-    String,
-    /// Text that is never shown.
-    Password,
-    /// `true` or `false`, in any case.
-    Boolean,
-    /// An integer between two inclusive bounds.
-    Integer(i64, i64),
-    /// Items separated by commas.
-    List,
-    /// One of these words, in any case.
-    Choice(&'static [&'static str]),
-    /// A class name.
-    Class,
+/// A rule for the values of a [`Key`] that its type does not express.
+#[derive(Clone, Copy, Debug)]
+pub enum Check {
+    /// This integer is valid too, although it is outside the bounds.
+    Or(i64),
+    /// Only this value is valid: any other would enable a feature that Highwater lacks.
+    Only(&'static str),
+    /// Only the values that this function accepts are valid. Its error is the reason for the rejection.
+    With(fn(&str) -> Result<(), String>),
 }
 
-/// What holds if a [`Key`] is not set.
+/// Whether a [`Key`] must be set, and whether setting it has an effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Presence {
-    /// It has no value.
+    /// It may be set.
     Optional,
-    /// The configuration is invalid.
+    /// It must be set.
     Required,
-    /// It has this value.
-    Default(&'static str),
-    /// The same as if it is set: the key is accepted for compatibility, and its documentation says why it has no effect.
+    /// It is accepted for compatibility, and has no effect.
     Ignored,
-    /// It has no value. The key restricts, masks or secures and is not implemented, so it may have only these values.
+    /// It restricts, masks or secures and is not implemented, so it may have only these values.
     Unsupported(&'static [&'static str]),
 }
 
@@ -64,37 +69,47 @@ pub enum Importance {
     Low,
 }
 
-/// Why a value does not fit a [`KeyType`].
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum TypeMismatch {
-    #[error("must be true or false")]
-    Boolean,
-    #[error("must be one of: {}", .0.join(", "))]
-    Choice(&'static [&'static str]),
-    #[error("must be an integer from {min} to {max}")]
-    Integer { min: i64, max: i64 },
+/// A broker key that provides the default for a topic or group key.
+#[derive(Clone, Copy, Debug)]
+pub struct Synonym {
+    /// The broker's key.
+    pub key: &'static str,
+    /// The factor between the units: 3,600,000 for a synonym in hours of a key in milliseconds.
+    pub scale: i64,
 }
 
 impl Key {
-    /// An optional key.
+    /// An optional key without a default.
     pub const fn new(name: &'static str, ty: KeyType, doc: &'static str) -> Self {
-        Self { name, aliases: &[], ty, presence: Presence::Optional, importance: Importance::Medium, doc }
+        Self {
+            name,
+            aliases: &[],
+            ty,
+            check: None,
+            default: None,
+            presence: Presence::Optional,
+            importance: Importance::Medium,
+            is_read_only: false,
+            is_internal: false,
+            synonyms: &[],
+            doc,
+        }
     }
 
-    /// A key that gets its type from the caller of a [`Reader`](crate::Reader). An empty `default` stands for none.
-    pub const fn text(name: &'static str, default: &'static str, doc: &'static str) -> Self {
-        let key = Self::new(name, KeyType::String, doc);
-        if default.is_empty() { key } else { key.default(default) }
-    }
-
-    /// A key that is accepted and has no effect, for the reason `why`.
+    /// A key that takes any text and has no effect, for the reason `why`.
     pub const fn ignored(name: &'static str, why: &'static str) -> Self {
-        Self { presence: Presence::Ignored, importance: Importance::Low, ..Self::new(name, KeyType::String, why) }
+        Self::new(name, KeyType::String, why).without_effect()
     }
 
     /// A key that restricts, masks or secures and is not implemented. Setting it is an error, which ends with `remedy`.
     pub const fn unsupported(name: &'static str, remedy: &'static str) -> Self {
         Self::ignored(name, remedy).accepting(&[])
+    }
+
+    /// The same key, which is validated and has no effect.
+    #[must_use]
+    pub const fn without_effect(self) -> Self {
+        Self { presence: Presence::Ignored, importance: Importance::Low, ..self }
     }
 
     /// The same unsupported key, with the values that ask for nothing but what happens anyway.
@@ -106,13 +121,19 @@ impl Key {
     /// The same key, which must be set.
     #[must_use]
     pub const fn required(self) -> Self {
-        Self { presence: Presence::Required, importance: Importance::High, ..self }
+        Self { presence: Presence::Required, default: None, importance: Importance::High, ..self }
     }
 
     /// The same key with a default.
     #[must_use]
     pub const fn default(self, value: &'static str) -> Self {
-        Self { presence: Presence::Default(value), ..self }
+        Self { default: Some(value), ..self }
+    }
+
+    /// The same key with a further rule for its values.
+    #[must_use]
+    pub const fn check(self, check: Check) -> Self {
+        Self { check: Some(check), ..self }
     }
 
     /// The same key with other names.
@@ -125,6 +146,24 @@ impl Key {
     #[must_use]
     pub const fn importance(self, importance: Importance) -> Self {
         Self { importance, ..self }
+    }
+
+    /// The same key, changeable only with a restart.
+    #[must_use]
+    pub const fn read_only(self) -> Self {
+        Self { is_read_only: true, ..self }
+    }
+
+    /// The same key, left out by DescribeConfigs.
+    #[must_use]
+    pub const fn internal(self) -> Self {
+        Self { is_internal: true, ..self }
+    }
+
+    /// The same key, with the broker keys that provide its default.
+    #[must_use]
+    pub const fn from(self, synonyms: &'static [Synonym]) -> Self {
+        Self { synonyms, ..self }
     }
 
     /// Its name and its aliases.
@@ -148,6 +187,24 @@ impl Key {
         keys.iter().rev().filter(|key| key.covers(name)).max_by_key(specificity)
     }
 
+    /// The same as [`Key::find`] by a binary search, for a table that is sorted and has no aliases or wildcards.
+    pub fn find_sorted<'a>(keys: &'a [Self], name: &str) -> Option<&'a Self> {
+        let row = keys.binary_search_by(|key| key.name.cmp(name)).ok()?;
+        Some(&keys[row])
+    }
+
+    /// Looks up a key in a sorted table and parses a value for it.
+    ///
+    /// # Errors
+    /// The key is unknown or the value is invalid.
+    pub fn parse_in(keys: &[Self], name: &str, value: &str) -> Result<Value, Refusal> {
+        let Some(key) = Self::find_sorted(keys, name) else {
+            let nearest = nearest(name, keys.iter().map(|key| key.name)).map(str::to_owned);
+            return Err(Refusal::UnknownKey { key: name.to_owned(), nearest });
+        };
+        key.parse(value).map_err(|reason| invalid(name, value, reason))
+    }
+
     /// Whether the key is neither ignored nor unsupported.
     pub fn has_effect(&self) -> bool {
         !matches!(self.presence, Presence::Ignored | Presence::Unsupported(_))
@@ -158,11 +215,44 @@ impl Key {
         self.names().any(|name| name.ends_with('*'))
     }
 
-    /// The value that the key has if it is not set.
-    pub fn default_value(&self) -> Option<&'static str> {
-        match self.presence {
-            Presence::Default(value) => Some(value),
-            Presence::Optional | Presence::Required | Presence::Ignored | Presence::Unsupported(_) => None,
+    /// Whether its value must not be shown.
+    pub fn is_sensitive(&self) -> bool {
+        self.ty == KeyType::Password
+    }
+
+    /// The documentation for DescribeConfigs, with a note if the key is ignored.
+    pub fn documentation(&self) -> String {
+        if self.has_effect() {
+            self.doc.to_owned()
+        } else {
+            format!("{} Highwater accepts this key but ignores it.", self.doc)
+        }
+    }
+
+    /// Parses a value that a broker will log and send in responses, unless the key is sensitive.
+    ///
+    /// # Errors
+    /// The reason, as the end of a sentence that starts with the value.
+    pub fn parse(&self, text: &str) -> Result<Value, String> {
+        if text.len() > VALUE_BYTES_MAX {
+            return Err(format!("must not be longer than {VALUE_BYTES_MAX} bytes"));
+        }
+        if let Some(reason) = misplaced_secret(text).filter(|_| !self.is_sensitive()) {
+            return Err(reason.to_owned());
+        }
+        self.value_of(text.trim())
+    }
+
+    /// Applies the type and the check to a trimmed text.
+    pub(crate) fn value_of(&self, text: &str) -> Result<Value, String> {
+        let value = self.ty.parse(self.name, text);
+        match self.check {
+            None => value,
+            Some(Check::Or(other)) if text.parse() == Ok(other) => Ok(Value::Integer(other)),
+            Some(Check::Or(other)) => value.map_err(|reason| format!("{reason}, or {other}")),
+            Some(Check::Only(only)) if text.eq_ignore_ascii_case(only) => value,
+            Some(Check::Only(only)) => value.and(Err(format!("is not supported: Highwater only has {only:?}"))),
+            Some(Check::With(check)) => value.and_then(|value| check(text).map(|()| value)),
         }
     }
 
@@ -175,37 +265,53 @@ impl Key {
     pub(crate) fn entry_in<'a>(&self, properties: &'a Properties) -> Option<(&'static str, &'a str)> {
         let name = self.names().find(|name| properties.contains_key(*name))?;
         let value = &properties[name];
-        Some((name, if self.ty == KeyType::Password { value } else { value.trim() }))
-    }
-
-    /// Checks a value that is not empty.
-    pub(crate) fn check(&self, value: &str) -> Result<(), TypeMismatch> {
-        match self.ty {
-            KeyType::Boolean if find_word(&["true", "false"], value).is_none() => Err(TypeMismatch::Boolean),
-            KeyType::Choice(words) if find_word(words, value).is_none() => Err(TypeMismatch::Choice(words)),
-            KeyType::Integer(min, max) if !value.parse().is_ok_and(|number| (min..=max).contains(&number)) => {
-                Err(TypeMismatch::Integer { min, max })
-            }
-            KeyType::String | KeyType::Password | KeyType::List | KeyType::Class => Ok(()),
-            KeyType::Boolean | KeyType::Choice(_) | KeyType::Integer(..) => Ok(()),
-        }
+        Some((name, if self.is_sensitive() { value } else { value.trim() }))
     }
 }
 
-/// The one of `words` that `value` equals, ignoring case.
-pub(crate) fn find_word(words: &[&'static str], value: &str) -> Option<&'static str> {
-    words.iter().copied().find(|word| word.eq_ignore_ascii_case(value))
+impl Synonym {
+    /// A synonym in the same unit.
+    pub const fn same(key: &'static str) -> Self {
+        Self::scaled(key, 1)
+    }
+
+    /// A synonym whose unit is `scale` times as large.
+    pub const fn scaled(key: &'static str, scale: i64) -> Self {
+        Self { key, scale }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    const fn key(name: &'static str) -> Key {
+        Key::new(name, KeyType::String, "")
+    }
+
     #[test]
     fn an_exact_name_takes_precedence_and_then_the_longest_prefix() {
-        let keys = [Key::text("a.*", "", ""), Key::text("a.b.*", "", ""), Key::text("c", "", "").aliases(&["a.b.c"])];
+        let keys = [key("a.*"), key("a.b.*"), key("c").aliases(&["a.b.c"])];
         for (name, expected) in [("a.x", Some("a.*")), ("a.b.x", Some("a.b.*")), ("a.b.c", Some("c")), ("a", None)] {
             assert_eq!(Key::find(&keys, name).map(|key| key.name), expected, "{name}");
         }
+    }
+
+    #[test]
+    fn a_value_is_trimmed_and_rejected_if_no_response_could_carry_it() {
+        assert_eq!(key("a").parse(" x "), Ok(Value::Text("x".into())));
+        assert_eq!(key("a").parse(&"x".repeat(32767)), Ok(Value::Text("x".repeat(32767))));
+        assert_eq!(key("a").parse(&"x".repeat(32768)).unwrap_err(), "must not be longer than 32767 bytes");
+    }
+
+    #[test]
+    fn a_check_widens_or_narrows_the_type() {
+        let level = Key::new("level", KeyType::Integer(1, 9), "").check(Check::Or(-1));
+        assert_eq!(level.parse("-1"), Ok(Value::Integer(-1)));
+        assert_eq!(level.parse("0").unwrap_err(), "must be between 1 and 9, or -1");
+
+        let switch = Key::new("switch", KeyType::Boolean, "").check(Check::Only("false"));
+        assert_eq!(switch.parse("FALSE"), Ok(Value::Boolean(false)));
+        assert_eq!(switch.parse("true").unwrap_err(), "is not supported: Highwater only has \"false\"");
     }
 }

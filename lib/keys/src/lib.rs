@@ -1,25 +1,32 @@
-//! Tables of configuration keys, for Connect, SQL and Streams.
+//! Tables of configuration keys, for the broker, Connect, SQL and Streams.
 //!
 //! A table is a constant slice of [`Key`]. Validation, defaults, [`warnings`] and the [`manual`] are derived from it.
-//! There are two ways to read a user's [`Properties`] by a table:
-//! * [`Config`] checks all values at once and reports every problem, as Connect's REST API must.
-//! * [`Reader`] checks a value when it is read, so its bounds may depend on another value.
+//! * A broker takes each value from several layers. It validates them with [`Key::parse`], which is as strict as Kafka,
+//!   and reads the effective ones through a [`Reader`].
+//! * A service has one set of [`Properties`]. [`Config`] checks them at once and reports every problem, as Connect's
+//!   REST API must. Its messages contain no value, since any may be a secret.
 //!
-//! Invariant: no message contains a user's value, since it may be a secret.
-//!
-//! Deliberately absent: files and the environment; the broker's keys, whose types are in `highwater-base`.
+//! Deliberately absent: files and the environment.
 
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod amount;
 mod config;
+mod error;
 mod key;
 pub mod manual;
 mod properties;
 mod protective;
 mod reader;
+pub mod secrets;
 mod unknown;
+mod value;
 
 pub use self::config::{Config, Problem};
-pub use self::key::{Importance, Key, KeyType, Presence};
+pub use self::error::{ConfigError, ConfigErrors, Refusal, invalid, nearest};
+pub use self::key::{Check, Importance, Key, Presence, Synonym};
 pub use self::properties::{Properties, list_items, with_prefix};
 pub use self::protective::{asks_for_protection, is_protective};
-pub use self::reader::{ReadError, Reader};
+pub use self::reader::{Reader, known};
 pub use self::unknown::{did_you_mean, nearest_in_sections, warnings};
+pub use self::value::{INT_MAX, KafkaType, KeyType, SHORT_MAX, Value, check_word};

@@ -1,9 +1,7 @@
 //! Warnings about keys that have no effect, and suggestions for mistyped ones.
 
-use highwater_base::config::error::nearest;
-use highwater_base::config::secrets::shown_name;
-
-use crate::{Key, Presence, Properties};
+use crate::secrets::shown_name;
+use crate::{Key, Presence, Properties, nearest};
 
 /// The longest name for which [`nearest_in_sections`] searches, since the search is quadratic.
 const NAME_BYTES_MAX: usize = 128;
@@ -79,10 +77,14 @@ fn completed(known: &str, typed: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::KeyType;
     use crate::properties::tests::properties;
 
-    const KEYS: &[Key] =
-        &[Key::text("group.id", "", ""), Key::text("consumer.*", "", ""), Key::ignored("heap", "There is no JVM.")];
+    const KEYS: &[Key] = &[
+        Key::new("group.id", KeyType::String, ""),
+        Key::new("consumer.*", KeyType::String, ""),
+        Key::ignored("heap", "There is no JVM."),
+    ];
 
     #[test]
     fn only_unknown_and_ignored_keys_get_a_warning() {

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::io::{self, Write as _};
 
-use highwater_base::config::secrets::without_secret_arguments;
+use highwater_keys::secrets::without_secret_arguments;
 
 use crate::exit::Exit;
 

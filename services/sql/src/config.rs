@@ -1,12 +1,11 @@
 //! The configuration of a server, and of a shell that runs statements by itself.
 
 use std::path::{Path, PathBuf};
-use std::str::FromStr;
 
 use highwater_base::config::TlsConfig;
 use highwater_client_options::login::registry_keys;
 use highwater_http_access::UNAUTHENTICATED;
-use highwater_keys::{Key, Properties, Reader, list_items, with_prefix};
+use highwater_keys::{Key, KeyType, Problem, Properties, list_items, with_prefix};
 use highwater_platform::URL_KEY;
 use highwater_program::failure::{Failure, invalid};
 use highwater_service_join::Membership;
@@ -32,96 +31,127 @@ pub(crate) const PRINTS_BRACKETS: &str = "highwater.time.pattern.literal.bracket
 pub(crate) const DEFAULT_CONNECT: &str = "http://127.0.0.1:8083";
 const REGISTRY_PREFIX: &str = "ksql.schema.registry.";
 
+const TEXT: KeyType = KeyType::String;
+const BYTES: KeyType = KeyType::Integer(0, i64::MAX);
+
 /// Each key with its default and its meaning. One that ends in `*` stands for all that start so.
 pub(crate) const KEYS: &[Key] = &[
-    Key::text("bootstrap.servers", "127.0.0.1:9092", "The brokers."),
-    Key::text(
+    Key::new("bootstrap.servers", TEXT, "The brokers.").default("127.0.0.1:9092"),
+    Key::new(
         URL_KEY,
-        "",
+        TEXT,
         "The brokers' HTTP listeners. They are the default registry, get the server's password, and say \
          where Connect is.",
     ),
-    Key::text("listeners", "http://127.0.0.1:8088", "The URLs of the REST API, with `http` or `https`."),
-    Key::text(
+    Key::new("listeners", TEXT, "The URLs of the REST API, with `http` or `https`.").default("http://127.0.0.1:8088"),
+    Key::new(
         "postgres.listener",
-        "127.0.0.1:5433",
+        TEXT,
         "`HOST:PORT` for PostgreSQL's protocol, or empty. It needs TLS if the REST API has it.",
-    ),
-    Key::text(
+    )
+    .default("127.0.0.1:5433"),
+    Key::new(
         "ksql.advertised.listener",
-        "",
+        TEXT,
         "The URL at which other servers reach this one. By default the first listener.",
     ),
-    Key::text(
+    Key::new(
         "ksql.service.id",
-        "default_",
+        TEXT,
         "Servers with the same one form a cluster. Up to 20 letters, digits, `_` and `-`.",
-    ),
-    Key::text(
+    )
+    .default("default_"),
+    Key::new(
         "ksql.queries.file",
-        "",
+        TEXT,
         "Makes the server headless: it runs these statements, and takes no change over REST.",
     ),
-    Key::text("ksql.schema.registry.url", "http://127.0.0.1:8081", "The schema registry."),
-    Key::text("ksql.schema.registry.*", "", "Its `basic.auth.user.info`, `bearer.auth.token` and `ssl.*`."),
-    Key::text(
+    Key::new("ksql.schema.registry.url", TEXT, "The schema registry.").default("http://127.0.0.1:8081"),
+    Key::new("ksql.schema.registry.*", TEXT, "Its `basic.auth.user.info`, `bearer.auth.token` and `ssl.*`."),
+    Key::new(
         REGISTRY_AS_CALLER,
-        "auto",
+        KeyType::Choice(&["auto", "true", "false"]),
         "Whether statements call the registry as their caller. `auto` is `false` if the server is another user there.",
-    ),
-    Key::text("ksql.connect.url", DEFAULT_CONNECT, "Connect's REST API, for the statements about connectors."),
-    Key::text("ksql.streams.state.dir", "sql-state", "The folder for local state. Each server needs its own."),
-    Key::text(
+    )
+    .default("auto"),
+    Key::new("ksql.connect.url", TEXT, "Connect's REST API, for the statements about connectors.")
+        .default(DEFAULT_CONNECT),
+    Key::new("ksql.streams.state.dir", TEXT, "The folder for local state. Each server needs its own.")
+        .default("sql-state"),
+    Key::new(
         "ksql.streams.state.memory.bytes",
-        "268435456",
+        TEXT,
         "The memory of all persistent queries. Their owners share it evenly.",
-    ),
-    Key::text("ksql.streams.num.stream.threads", "1", "The threads that all persistent queries share."),
-    Key::text(
+    )
+    .default("268435456"),
+    Key::new("ksql.streams.num.stream.threads", TEXT, "The threads that all persistent queries share.").default("1"),
+    Key::new(
         "ksql.streams.session.timeout.ms",
-        "6000",
+        TEXT,
         "The time without a heartbeat after which a server loses its tasks.",
-    ),
-    Key::text("ksql.streams.*", "", "Other keys of Streams. `replication.factor` also applies to the command topic."),
-    Key::text("highwater.drop.deletes.subjects", "true", "Whether `DELETE TOPIC` also deletes the topic's subjects."),
-    Key::text("highwater.show.owners", "true", "Whether lists have the column `OWNER` if callers authenticate."),
-    Key::text(PRINTS_BRACKETS, "false", "Whether square brackets in a time pattern are printed, as in version 0.1.0."),
-    Key::text(
+    )
+    .default("6000"),
+    Key::new("ksql.streams.*", TEXT, "Other keys of Streams. `replication.factor` also applies to the command topic."),
+    Key::new(
+        "highwater.drop.deletes.subjects",
+        KeyType::Boolean,
+        "Whether `DELETE TOPIC` also deletes the topic's subjects.",
+    )
+    .default("true"),
+    Key::new(
+        "highwater.show.owners",
+        KeyType::Boolean,
+        "Whether lists have the column `OWNER` if callers authenticate.",
+    )
+    .default("true"),
+    Key::new(
+        PRINTS_BRACKETS,
+        KeyType::Boolean,
+        "Whether square brackets in a time pattern are printed, as in version 0.1.0.",
+    )
+    .default("false"),
+    Key::new(
         "highwater.query.memory.bytes",
-        "268435456",
+        BYTES,
         "The memory of one plain SELECT or push query. With more it fails, or spills in PostgreSQL's dialect.",
-    ),
-    Key::text(
+    )
+    .default("268435456"),
+    Key::new(
         SPILL_FOLDER,
-        "",
+        TEXT,
         "The folder for spill files. By default the state folder, or the temporary folder for a shell.",
     ),
-    Key::text("highwater.query.spill.bytes", "17179869184", "The spill files of one query. With more it fails."),
-    Key::text(
+    Key::new("highwater.query.spill.bytes", BYTES, "The spill files of one query. With more it fails.")
+        .default("17179869184"),
+    Key::new(
         USER_MEMORY,
-        "auto",
+        TEXT,
         "The memory of all plain SELECTs and push queries of one user. `auto` is four times that of one.",
-    ),
-    Key::text(
+    )
+    .default("auto"),
+    Key::new(
         "highwater.statements.max",
-        "100",
+        KeyType::Integer(0, 255),
         "The running statements, push queries, PostgreSQL connections and cursors of one user. At most 255.",
+    )
+    .default("100"),
+    Key::new("security.protocol", TEXT, "Of the server's own clients. With SASL, callers need Kafka credentials too.")
+        .default("PLAINTEXT"),
+    Key::new("ssl.*", TEXT, "TLS to the brokers, other servers and Connect."),
+    Key::new("sasl.*", TEXT, "The server's own credentials."),
+    Key::new("listeners.https.*", TEXT, "The `ssl.*` keys of the listeners, if they differ."),
+    Key::new(
+        "rest.authentication.*",
+        TEXT,
+        "The client keys of another listener of the brokers, which checks callers.",
     ),
-    Key::text(
-        "security.protocol",
-        "PLAINTEXT",
-        "Of the server's own clients. With SASL, callers need Kafka credentials too.",
-    ),
-    Key::text("ssl.*", "", "TLS to the brokers, other servers and Connect."),
-    Key::text("sasl.*", "", "The server's own credentials."),
-    Key::text("listeners.https.*", "", "The `ssl.*` keys of the listeners, if they differ."),
-    Key::text("rest.authentication.*", "", "The client keys of another listener of the brokers, which checks callers."),
-    Key::text(
+    Key::new(
         "http.allowed.hosts",
-        "",
+        TEXT,
         "The host names that are accepted besides localhost. If empty, a listener beyond loopback accepts any.",
     ),
-    Key::text(UNAUTHENTICATED, "false", "Allows a listener beyond loopback without authentication."),
+    Key::new(UNAUTHENTICATED, KeyType::Boolean, "Allows a listener beyond loopback without authentication.")
+        .default("false"),
 ];
 
 /// Where the configuration comes from.
@@ -136,7 +166,7 @@ pub(crate) struct Sources {
 }
 
 /// The keys that are set, and the defaults of all other [`KEYS`].
-pub(crate) struct Config(pub Properties);
+pub(crate) struct Config(pub highwater_keys::Config);
 
 impl Sources {
     fn keys(&self) -> Result<Properties, Failure> {
@@ -199,10 +229,12 @@ impl Config {
     fn with_defaults(mut keys: Properties) -> Result<Self, Failure> {
         add_own_services(&mut keys)?;
         for key in KEYS.iter().filter(|key| !key.has_wildcard()) {
-            let default = key.default_value().unwrap_or_default();
+            let default = key.default.unwrap_or_default();
             keys.entry(key.name.to_owned()).or_insert_with(|| default.to_owned());
         }
-        let config = Self(keys);
+        let checked =
+            highwater_keys::Config::new(keys, KEYS).map_err(|problems| invalid(Problem::joined(&problems)))?;
+        let config = Self(checked);
 
         let is_valid = |letter: char| letter.is_ascii_alphanumeric() || letter == '_' || letter == '-';
         if !(1..=20).contains(&config.service_id().len()) || !config.service_id().chars().all(is_valid) {
@@ -212,28 +244,24 @@ impl Config {
     }
 
     pub fn text(&self, key: &str) -> &str {
-        Reader::new(&self.0, KEYS).text(key)
-    }
-
-    pub fn parsed<T: FromStr>(&self, key: &str) -> Result<T, Failure> {
-        Reader::new(&self.0, KEYS).parsed(key).map_err(invalid)
+        self.0.string(key)
     }
 
     /// Whether statements call the registry with their caller's credentials, given the server's own Kafka user.
-    pub fn calls_registry_as_caller(&self, kafka_user: Option<&str>) -> Result<bool, Failure> {
-        if !self.text(REGISTRY_AS_CALLER).eq_ignore_ascii_case("auto") {
-            return self.parsed(REGISTRY_AS_CALLER);
+    pub fn calls_registry_as_caller(&self, kafka_user: Option<&str>) -> bool {
+        if self.text(REGISTRY_AS_CALLER) != "auto" {
+            return self.0.boolean(REGISTRY_AS_CALLER);
         }
 
         // A registry with users of its own must not get Kafka's passwords, and would reject them.
-        let own = with_prefix(&self.0, REGISTRY_PREFIX);
+        let own = with_prefix(self.0.properties(), REGISTRY_PREFIX);
         let given = |key: &str| own.get(key).map(|value| value.trim()).filter(|value| !value.is_empty());
-        Ok(match (kafka_user, given("basic.auth.user.info")) {
+        match (kafka_user, given("basic.auth.user.info")) {
             (Some(user), Some(credentials)) => credentials.split(':').next() == Some(user),
             // A server that logs in with a token has no name.
             (Some(user), None) => user.is_empty() || given("bearer.auth.token").is_none(),
             (None, _) => true,
-        })
+        }
     }
 
     /// The memory of all statements of one user, given that of one.
@@ -241,11 +269,12 @@ impl Config {
         if self.text(USER_MEMORY).eq_ignore_ascii_case("auto") {
             return Ok(query_bytes.saturating_mul(4));
         }
-        self.parsed(USER_MEMORY)
+        let bytes = self.text(USER_MEMORY).trim_matches('"').parse();
+        bytes.map_err(|_| invalid(format_args!("{USER_MEMORY}: must be a whole number of bytes, or auto")))
     }
 
     pub fn list(&self, key: &str) -> Vec<&str> {
-        list_items(self.text(key)).collect()
+        self.0.list(key)
     }
 
     pub fn service_id(&self) -> &str {
@@ -253,7 +282,7 @@ impl Config {
     }
 
     pub fn streams_keys(&self) -> Properties {
-        with_prefix(&self.0, STREAMS_PREFIX)
+        with_prefix(self.0.properties(), STREAMS_PREFIX)
     }
 
     pub fn client_keys(&self) -> Properties {
@@ -263,7 +292,7 @@ impl Config {
         }
         keys.insert("client.id".to_owned(), "highwater-sql".to_owned());
 
-        for (key, value) in &self.0 {
+        for (key, value) in self.0.properties() {
             if CLIENT_PREFIXES.iter().any(|prefix| key.starts_with(prefix)) {
                 keys.insert(key.clone(), value.clone());
             }
@@ -278,22 +307,26 @@ impl Config {
         TlsConfig::of_client(&keys).map_err(invalid)
     }
 
-    pub fn settings(&self, venue: Venue) -> Result<Settings, Failure> {
+    pub fn settings(&self, venue: Venue) -> Settings {
         // Users can list these properties, and a key that only a wildcard covers may hold a secret.
         let is_shown = |key: &str| {
             KEYS.iter().any(|known| known.name == key)
                 || key.strip_prefix(STREAMS_PREFIX).is_some_and(|name| PROPERTIES.contains(&name))
         };
-        let properties =
-            self.0.iter().filter(|(key, _)| is_shown(key)).map(|(key, value)| (key.clone(), value.trim().to_owned()));
+        let properties = self
+            .0
+            .properties()
+            .iter()
+            .filter(|(key, _)| is_shown(key))
+            .map(|(key, value)| (key.clone(), value.trim().to_owned()));
 
-        Ok(Settings {
-            memory_bytes: self.parsed("highwater.query.memory.bytes")?,
-            deletes_subjects: self.parsed("highwater.drop.deletes.subjects")?,
-            shows_owners: self.parsed("highwater.show.owners")?,
+        Settings {
+            memory_bytes: self.0.integer("highwater.query.memory.bytes"),
+            deletes_subjects: self.0.boolean("highwater.drop.deletes.subjects"),
+            shows_owners: self.0.boolean("highwater.show.owners"),
             venue,
             properties: properties.collect(),
-        })
+        }
     }
 
     /// The limits of a statement in PostgreSQL's dialect.
@@ -304,8 +337,8 @@ impl Config {
             path => return Err(invalid(format_args!("{SPILL_FOLDER}: {path} is not a folder"))),
         };
         Ok(Limits {
-            memory_bytes: self.parsed("highwater.query.memory.bytes")?,
-            spill_bytes: self.parsed("highwater.query.spill.bytes")?,
+            memory_bytes: self.0.integer("highwater.query.memory.bytes"),
+            spill_bytes: self.0.integer("highwater.query.spill.bytes"),
             spill_folder,
         })
     }
@@ -313,7 +346,7 @@ impl Config {
     /// A log line for each unknown key. Suggestions ignore case, like those for the names in statements.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         let suggest = |name: &str, keys: &[Key]| did_you_mean(name, keys.iter().map(|key| key.name));
-        highwater_keys::warnings(&self.0, KEYS, suggest).into_iter()
+        highwater_keys::warnings(self.0.properties(), KEYS, suggest).into_iter()
     }
 }
 
@@ -387,8 +420,8 @@ mod tests {
             ("bearer.auth.token", "token", "auto", false),
         ] {
             let keys = [(format!("ksql.schema.registry.{key}"), value), (REGISTRY_AS_CALLER.to_owned(), setting)];
-            let config = Config(keys.map(|(key, value)| (key, value.to_owned())).into());
-            assert_eq!(config.calls_registry_as_caller(Some("sql")).unwrap(), expected, "{value} with {setting}");
+            let config = Config::with_defaults(keys.map(|(key, value)| (key, value.to_owned())).into()).unwrap();
+            assert_eq!(config.calls_registry_as_caller(Some("sql")), expected, "{value} with {setting}");
         }
     }
 }

@@ -126,7 +126,7 @@ async fn serve(args: &Args, config: &Config, membership: Option<Membership>, log
     if let Some(membership) = membership {
         membership.maintain(https_port(&url), log)?;
     }
-    let settings = config.settings(if fixed.is_some() { Venue::Headless } else { Venue::Interactive })?;
+    let settings = config.settings(if fixed.is_some() { Venue::Headless } else { Venue::Interactive });
     let limits = config.limits(config.text("ksql.streams.state.dir").into())?;
 
     let stop = watch::Sender::new(false);
@@ -150,7 +150,7 @@ async fn serve(args: &Args, config: &Config, membership: Option<Membership>, log
         service_id: config.service_id().to_owned(),
         url,
         audit: listeners.audit.clone(),
-        statements: Shares::new(config.parsed::<u8>("highwater.statements.max")?.into()),
+        statements: Shares::new(config.0.integer("highwater.statements.max")),
         probes: Shares::new(PROBES_MAX),
         memory: listeners.callers.is_some().then_some(memory),
         log: log.clone(),
@@ -210,9 +210,9 @@ fn bind(config: &Config, log: &Logger) -> Result<(Listeners, Vec<Listener>), Fai
     let mut listeners = Listeners::secure(
         Interface::Sql,
         bound,
-        &config.0,
+        config.0.properties(),
         config.client_keys(),
-        config.parsed(UNAUTHENTICATED)?,
+        config.0.boolean(UNAUTHENTICATED),
         log,
     )?;
     let postgres = listeners.bound.pop_if(|_| !address.is_empty()).unwrap_or_default();
@@ -254,7 +254,7 @@ fn queries_file<'a>(args: &'a Args, config: &'a Config) -> Option<&'a Path> {
 /// Builds the catalog of a headless server from its queries file.
 async fn run_file(path: &Path, config: &Config, context: &Arc<Context>) -> Result<Catalog, Failure> {
     let script = config::read(path)?;
-    let session = Session::new(config.settings(Venue::QueriesFile)?);
+    let session = Session::new(config.settings(Venue::QueriesFile));
     let empty = Catalog::new(&highwater_sql_cluster::log_topic(config.service_id()));
     let local = Arc::new(Local(Mutex::new(Arc::new(empty))));
 

@@ -31,9 +31,10 @@ pub(crate) fn of(registry: highwater_registry_serdes::Registry, prints_brackets:
 
 /// The registry's URLs, credentials and TLS settings, as its client names them.
 pub(crate) fn registry_keys(config: &Config) -> highwater_client::Config {
-    let credentials =
-        with_prefix(&config.0, "ksql.schema.registry.").into_iter().filter(|(key, _)| key.contains(".auth."));
-    with_prefix(&config.0, "ksql.").into_iter().chain(credentials).collect()
+    let credentials = with_prefix(config.0.properties(), "ksql.schema.registry.")
+        .into_iter()
+        .filter(|(key, _)| key.contains(".auth."));
+    with_prefix(config.0.properties(), "ksql.").into_iter().chain(credentials).collect()
 }
 
 impl Environment for System {

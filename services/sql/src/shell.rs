@@ -104,7 +104,7 @@ impl Shell {
         let runtime = background(Arc::clone(&is_interrupted)).map_err(Failure::failed)?;
         let backend = Backend::choose(args, &config, runtime)?;
 
-        let mut session = Session::new(config.settings(Venue::Shell)?);
+        let mut session = Session::new(config.settings(Venue::Shell));
         for pair in &args.define {
             let (name, value) = pair.split_once('=').ok_or_else(|| Failure::usage("--define: expected NAME=VALUE"))?;
             session.define(name, Some(value.to_owned())).map_err(Failure::usage)?;

@@ -11,7 +11,7 @@ const DIFFERENCES: &str = include_str!("../../compat/differential/differences.tx
 fn every_broker_key_that_kafka_lacks_is_a_known_difference() {
     let keys = [BROKER_KEYS, LOG_KEYS, COORDINATOR_KEYS, TLS_KEYS, ACCESS_KEYS, ENCRYPTION_KEYS].concat();
     let own: Vec<_> =
-        keys.iter().filter(|key| !key.internal && key.documentation().contains("Highwater's own")).collect();
+        keys.iter().filter(|key| !key.is_internal && key.documentation().contains("Highwater's own")).collect();
     assert!(!own.is_empty(), "the documentation of such keys marks them");
     for key in own {
         assert_known(&format!("DescribeConfigs | 1-4 | results[4:1].configs[{}]", key.name));

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 
 use highwater::config::{KAFKA_KEYS, KafkaKeys};
 use highwater_core::config::{
-    ACCESS_KEYS, BROKER_KEYS, COORDINATOR_KEYS, Check, ENCRYPTION_KEYS, GROUP_KEYS, IGNORED_KEYS, Key, LOG_KEYS,
-    TLS_KEYS, TOPIC_KEYS, Update,
+    ACCESS_KEYS, BROKER_KEYS, COORDINATOR_KEYS, ENCRYPTION_KEYS, GROUP_KEYS, IGNORED_KEYS, Key, LOG_KEYS, TLS_KEYS,
+    TOPIC_KEYS, Update,
 };
 use highwater_core::gateway::served;
 use highwater_wire::ApiKey;
@@ -35,7 +35,7 @@ fn the_tables_of_keys_are_what_can_be_configured() {
         ("Topics", TOPIC_KEYS),
         ("Groups", GROUP_KEYS),
     ] {
-        let rows: String = keys.iter().filter(|key| !key.internal).map(key_row).collect();
+        let rows: String = keys.iter().filter(|key| !key.is_internal).map(key_row).collect();
         let head =
             format!("## {heading}\n\n| Key | Default | Values | Dynamic | Description |\n|---|---|---|---|---|\n");
         check("configuration.md", &head, &rows);
@@ -76,23 +76,10 @@ fn key_row(key: &Key) -> String {
         Some("") => "empty".to_owned(),
         Some(value) => format!("`{value}`"),
     };
-    let runs = if key.update == Update::Dynamic { "yes" } else { "" };
+    let runs = if key.is_read_only { "" } else { "yes" };
 
     // The documentation of these keys only repeats Kafka's.
     let is_ignored = IGNORED_KEYS.iter().any(|ignored| ignored.name == key.name);
     let description = if is_ignored { "Ignored.".to_owned() } else { key.documentation() };
-    format!("| `{}` | {default} | {} | {runs} | {description} |\n", key.name, values(key))
-}
-
-/// What a key takes, as people read it.
-fn values(key: &Key) -> String {
-    match key.check {
-        Check::Any | Check::With(_) => format!("{:?}", key.kind).to_lowercase(),
-        Check::AtLeast(min) => format!("from {min}"),
-        Check::Between(min, max) => format!("{min} to {max}"),
-        Check::BetweenOr(min, max, other) => format!("{min} to {max}, or {other}"),
-        Check::Fraction => "0 to 1".to_owned(),
-        Check::OneOf(texts) => texts.join(", "),
-        Check::Only(only) => format!("only {only}"),
-    }
+    format!("| `{}` | {default} | {} | {runs} | {description} |\n", key.name, highwater_keys::manual::values(key))
 }

@@ -254,7 +254,7 @@ impl Owner<'_> {
             }
             Self::Broker(_) => {
                 for (name, value) in changed {
-                    let is_read_only = key_of(name).is_some_and(|key| key.update == Update::ReadOnly);
+                    let is_read_only = key_of(name).is_some_and(|key| key.is_read_only);
                     if is_read_only {
                         return Err(invalid_request(format!(
                             "{name} cannot be updated dynamically; it is read at startup"

@@ -4,15 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_keys::{Reader, Refusal, Value};
 use highwater_security::acl::Policy;
 use highwater_security::sasl::{BearerRules, Credential, Login, Mechanism, jaas_options};
 use highwater_security::{MappingRules, Secret};
 
 use super::access_keys::super_users;
-use super::error::Refusal;
-use super::key::Value;
 use super::listener::Listener;
-use super::reader::Reader;
 use super::{Configs, TlsConfig, listener_keys};
 
 /// The authentication and authorization settings of a broker.

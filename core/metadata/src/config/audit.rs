@@ -1,6 +1,7 @@
 //! The settings of the audit topic.
 
-use super::reader::Reader;
+use highwater_keys::Reader;
+
 use super::{BrokerConfig, ClientAuth, Configs, Value};
 
 /// The audit topic has one partition for changes and one for rejections, so that neither displaces the other.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use highwater_base::Address;
 use highwater_base::ids::BrokerId;
+use highwater_keys::{ConfigError, ConfigErrors, Key, Reader, Refusal, Value, invalid, known, nearest};
 use highwater_security::HIDDEN;
 use highwater_storage::disk::space::SpaceConfig;
 
@@ -14,16 +15,12 @@ use super::SecurityProtocol;
 use super::broker_keys::{ALIASES, RACK_AWARE_SELECTOR, broker_key, supported_keys};
 use super::direct_io::DirectIoConfig;
 use super::encryption::EncryptionConfig;
-use super::error::invalid;
-use super::error::{ConfigError, ConfigErrors, Refusal, nearest};
 use super::group::check_group_defaults;
 use super::http::HttpConfig;
-use super::key::{Key, Value};
 use super::layers::{Layers, effective};
 use super::listener::Listener;
 use super::listener_keys::{self, ListenerKey};
 use super::quorum::{self, ListedNode};
-use super::reader::{Reader, known};
 use super::replication::ReplicationListener;
 use super::s3::S3Config;
 use super::topic::TopicDefaults;
@@ -231,7 +228,7 @@ impl BrokerConfig {
 
     /// The keys that were set but are ignored.
     pub fn ignored_keys(&self) -> impl Iterator<Item = &str> {
-        let is_ignored = |key: &&String| broker_key(key).is_some_and(|key| !key.has_effect);
+        let is_ignored = |key: &&String| broker_key(key).is_some_and(|key| !key.has_effect());
         self.settings.keys().filter(is_ignored).map(String::as_str)
     }
 

@@ -11,12 +11,13 @@ mod replication;
 mod share;
 mod topics;
 
+use highwater_keys::Key;
+
 use super::TLS_KEYS;
 use super::access_keys::ACCESS_KEYS;
 use super::coordinator_keys::COORDINATOR_KEYS;
 use super::encryption::ENCRYPTION_KEYS;
 use super::ignored_keys::IGNORED_KEYS;
-use super::key::{self, Key};
 use super::log_keys::LOG_KEYS;
 
 pub(super) use fetch::RACK_AWARE_SELECTOR;
@@ -46,7 +47,7 @@ pub(super) const ALIASES: &[(&str, &str)] = &[("broker.id", "node.id"), ("log.di
 
 /// The key with this name.
 pub fn broker_key(name: &str) -> Option<&'static Key> {
-    TABLES.into_iter().chain([IGNORED_KEYS]).find_map(|keys| key::find(keys, name))
+    TABLES.into_iter().chain([IGNORED_KEYS]).find_map(|keys| Key::find_sorted(keys, name))
 }
 
 /// The keys of [`TABLES`], in order.

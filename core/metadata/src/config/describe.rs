@@ -1,6 +1,7 @@
 //! The configuration entries in DescribeConfigs and CreateTopics responses.
 
-use highwater_base::config::secrets::has_credentials;
+use highwater_keys::secrets::has_credentials;
+use highwater_keys::{Key, Value};
 use highwater_wire::create_topics::CreatableTopicConfigs;
 use highwater_wire::describe_configs::{DescribeConfigsResourceResult, DescribeConfigsSynonym};
 
@@ -8,7 +9,6 @@ use super::Configs;
 use super::broker_keys::{broker_key, supported_keys};
 use super::group_keys::GROUP_KEYS;
 use super::ignored_keys::IGNORED_KEYS;
-use super::key::{Key, Update, Value};
 use super::layers::{Layers, Setting, Source, effective};
 use super::topic_keys::TOPIC_KEYS;
 
@@ -26,7 +26,7 @@ pub struct Detail<'a> {
 impl Detail<'_> {
     fn wants(&self, key: &Key) -> bool {
         match self.keys {
-            None => !key.internal,
+            None => !key.is_internal,
             Some(keys) => keys.iter().any(|name| name == key.name),
         }
     }
@@ -81,12 +81,12 @@ pub fn all_brokers_rows(configs: &Configs, detail: Detail<'_>) -> Vec<DescribeCo
 
 /// The rows of a CreateTopics response.
 pub fn created_topic_rows(topic: &Configs, isr_min: usize, broker: &Layers<'_>) -> Vec<CreatableTopicConfigs> {
-    let rows = TOPIC_KEYS.iter().filter(|key| !key.internal).map(|key| {
+    let rows = TOPIC_KEYS.iter().filter(|key| !key.is_internal).map(|key| {
         let settings = broker.topic_settings(topic, key);
         CreatableTopicConfigs {
             name: key.name.to_owned(),
             value: written(key, &settings),
-            read_only: key.update == Update::ReadOnly,
+            read_only: key.is_read_only,
             config_source: source_of(key, &settings) as i8,
             is_sensitive: key.is_sensitive(),
         }
@@ -139,11 +139,11 @@ fn row(key: &'static Key, settings: &[Setting<'_>], detail: Detail<'_>) -> Descr
     DescribeConfigsResourceResult {
         name: key.name.to_owned(),
         value: shown(key, settings),
-        read_only: key.update == Update::ReadOnly,
+        read_only: key.is_read_only,
         config_source: source_of(key, settings) as i8,
         is_sensitive: key.is_sensitive(),
         synonyms: if detail.synonyms { synonyms(key, settings) } else { Vec::new() },
-        config_type: key.kind as i8,
+        config_type: key.ty.in_kafka() as i8,
         documentation: detail.documentation.then(|| key.documentation()),
     }
 }

@@ -1,11 +1,8 @@
 //! The keys for encryption at rest.
 
+use highwater_keys::{Check, Key, KeyType, Reader, Refusal, Value};
 use highwater_security::Secret;
 use highwater_security::encryption::MasterKeys;
-
-use super::error::Refusal;
-use super::key::{Check, Key, Kind, Value};
-use super::reader::Reader;
 
 /// The topic key that enables encryption.
 pub const ENCRYPTION: &str = "encryption";
@@ -22,40 +19,34 @@ const DEFAULT: &str = "encryption.new.topics";
 pub const ENCRYPTION_KEYS: &[Key] = &[
     Key::new(
         KEYS,
-        Kind::Password,
-        None,
-        Check::With(|text| MasterKeys::parse(text).map(drop)),
+        KeyType::Password,
         "The master keys for encryption at rest, which wrap the data keys of encrypted topics. Each key is 32 bytes in \
          base64 or hexadecimal. Separate keys with commas, newest first, and use the same keys on every node. Set only \
          one of this key, encryption.master.keys.command and encryption.master.keys.file. Highwater's own key.",
     )
+    .check(Check::With(|text| MasterKeys::parse(text).map(drop)))
     .read_only(),
     Key::new(
         COMMAND,
-        Kind::Password,
-        None,
-        Check::Any,
+        KeyType::Password,
         "A shell command that prints the master keys in the format of encryption.master.keys. The node runs it at \
          startup. Highwater's own key.",
     )
     .read_only(),
     Key::new(
         FILE,
-        Kind::String,
-        None,
-        Check::Any,
+        KeyType::String,
         "The path of a file that contains the master keys in the format of encryption.master.keys. Highwater's own \
          key.",
     )
     .read_only(),
     Key::new(
         DEFAULT,
-        Kind::Boolean,
-        Some("false"),
-        Check::Any,
+        KeyType::Boolean,
         "Whether a new topic gets encryption=on unless it is created with an explicit value. This includes internal \
          topics, and requires a master key. Highwater's own key.",
     )
+    .default("false")
     .read_only(),
 ];
 

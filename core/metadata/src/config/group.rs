@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use super::error::Refusal;
+use highwater_keys::{Key, Reader, Refusal, Value, known};
+
 use super::group_keys::{BOUNDS, Bounds, GROUP_KEYS, HEARTBEAT_INTERVAL, SESSION_TIMEOUT, group_key};
-use super::key::{Value, parse_in};
 use super::layers::{Layers, effective};
-use super::reader::{Reader, known};
 use super::{Configs, broker_key};
 use crate::config::{MemberTimes, ShareGroupConfig};
 
@@ -26,7 +25,7 @@ pub fn resolve_group(group: &Configs, broker: &Layers<'_>) -> MemberTimes {
 /// # Errors
 /// If the key is unknown, or the value is invalid or outside the broker's bounds.
 pub fn check_group_value(name: &str, value: &str, broker: &Layers<'_>) -> Result<(), Refusal> {
-    let Value::Integer(number) = parse_in(GROUP_KEYS, name, value)? else { return Ok(()) };
+    let Value::Integer(number) = Key::parse_in(GROUP_KEYS, name, value)? else { return Ok(()) };
     let Some([min_key, max_key]) = bounding_keys(name) else { return Ok(()) };
     let [min, max] = [min_key, max_key].map(|key| broker.integer(key));
     if (min..=max).contains(&number) {

@@ -3,152 +3,137 @@
 //! Deliberately absent: the keys of streams groups, which do not exist here, and
 //! `consumer.assignment.interval.ms`: an assignment is computed as soon as it is needed.
 
-use super::key::{self, Check, Key, Kind, Synonym};
+use highwater_keys::{Check, INT_MAX, Key, KeyType, Synonym};
+
 use super::share::{OffsetReset, WAIT_MS_MAX, check_dead_letter_topic};
 
 /// All keys of a group, sorted by name.
 pub const GROUP_KEYS: &[Key] = &[
     Key::new(
         "consumer.heartbeat.interval.ms",
-        Kind::Int,
-        Some("5000"),
-        Check::AtLeast(1),
+        KeyType::Integer(1, INT_MAX),
         "The heartbeat interval in milliseconds that the coordinator gives to the members of a group that uses the \
          consumer protocol (KIP-848). It must be less than consumer.session.timeout.ms.",
     )
+    .default("5000")
     .from(&[Synonym::same("group.consumer.heartbeat.interval.ms")]),
     Key::new(
         "consumer.session.timeout.ms",
-        Kind::Int,
-        Some("45000"),
-        Check::AtLeast(1),
+        KeyType::Integer(1, INT_MAX),
         "The time in milliseconds without a heartbeat after which a member is removed from a group that uses the \
          consumer protocol (KIP-848).",
     )
+    .default("45000")
     .from(&[Synonym::same("group.consumer.session.timeout.ms")]),
     Key::new(
         "errors.deadletterqueue.copy.record.enable",
-        Kind::Boolean,
-        Some("false"),
-        Check::Any,
+        KeyType::Boolean,
         "Whether a share group's dead letters have the key, value, headers and timestamp of their records.",
-    ),
+    )
+    .default("false"),
     Key::new(
         "errors.deadletterqueue.topic.name",
-        Kind::String,
-        Some(""),
-        Check::With(check_dead_letter_topic),
+        KeyType::String,
         "The topic that gets a dead letter for each record that a share group rejects or gives up on. If it is \
          empty, such records are archived without a letter.",
-    ),
+    )
+    .default("")
+    .check(Check::With(check_dead_letter_topic)),
     Key::new(
         "share.assignment.interval.ms",
-        Kind::Int,
-        Some("1000"),
-        Check::AtLeast(0),
+        KeyType::Integer(0, INT_MAX),
         "In Kafka, the minimum time between two assignments of a share group. Highwater assigns at each heartbeat.",
     )
-    .ignored(),
+    .default("1000")
+    .without_effect(),
     Key::new(
         "share.auto.offset.reset",
-        Kind::String,
-        Some("latest"),
-        Check::With(|text| OffsetReset::parse(text).map(drop)),
+        KeyType::String,
         "Where a share group starts in a topic that is new to it: latest, earliest, or by_duration: with an ISO \
          8601 duration such as PT1H.",
-    ),
+    )
+    .default("latest")
+    .check(Check::With(|text| OffsetReset::parse(text).map(drop))),
     Key::new(
         "share.delivery.count.limit",
-        Kind::Int,
-        Some("5"),
-        Check::Between(1, 10_000),
+        KeyType::Integer(1, 10_000),
         "The number of deliveries after which a share group gives up on a record.",
     )
+    .default("5")
     .from(&[Synonym::same("group.share.delivery.count.limit")]),
     Key::new(
         "share.delivery.delay.ms",
-        Kind::Long,
-        Some("0"),
-        Check::Between(0, WAIT_MS_MAX),
+        KeyType::Long(0, WAIT_MS_MAX),
         "The time in milliseconds after a record's timestamp before a share group gets it. Highwater's own key.",
-    ),
+    )
+    .default("0"),
     Key::new(
         "share.heartbeat.interval.ms",
-        Kind::Int,
-        Some("5000"),
-        Check::AtLeast(1),
+        KeyType::Integer(1, INT_MAX),
         "The heartbeat interval in milliseconds that the coordinator gives to the members of a share group.",
     )
+    .default("5000")
     .from(&[Synonym::same("group.share.heartbeat.interval.ms")]),
     Key::new(
         "share.isolation.level",
-        Kind::String,
-        Some("read_uncommitted"),
-        Check::OneOf(&["read_uncommitted", "read_committed"]),
+        KeyType::Choice(&["read_uncommitted", "read_committed"]),
         "Whether a share group gets the records of open and aborted transactions.",
-    ),
+    )
+    .default("read_uncommitted"),
     Key::new(
         "share.ordering",
-        Kind::String,
-        Some("none"),
-        Check::OneOf(&["none", "key"]),
+        KeyType::Choice(&["none", "key"]),
         "With key, a share group gets a record only when all earlier records with its key in the partition are \
          finished. Highwater's own key.",
-    ),
+    )
+    .default("none"),
     Key::new(
         "share.partition.max.record.locks",
-        Kind::Int,
-        Some("2000"),
-        Check::AtLeast(1),
+        KeyType::Integer(1, INT_MAX),
         "The number of records of one partition that the members of a share group may have locked at a time.",
     )
+    .default("2000")
     .from(&[Synonym::same("group.share.partition.max.record.locks")]),
     Key::new(
         "share.partition.max.unfinished.records",
-        Kind::Int,
-        Some("120000"),
-        Check::Between(1, 500_000),
+        KeyType::Integer(1, 500_000),
         "The number of unfinished records that a share group tracks in one partition: those that are locked, or \
          wait for a time, their key or their dead letter. Later records are not delivered until some of these \
          finish. Highwater's own key.",
-    ),
+    )
+    .default("120000"),
     Key::new(
         "share.record.lock.duration.ms",
-        Kind::Int,
-        Some("30000"),
-        Check::AtLeast(1),
+        KeyType::Integer(1, INT_MAX),
         "The time in milliseconds for which a delivered record is locked for a member of a share group.",
     )
+    .default("30000")
     .from(&[Synonym::same("group.share.record.lock.duration.ms")]),
     Key::new(
         "share.renew.acknowledge.enable",
-        Kind::Boolean,
-        Some("true"),
-        Check::Any,
+        KeyType::Boolean,
         "Whether the members of a share group may renew their locks.",
-    ),
+    )
+    .default("true"),
     Key::new(
         "share.retry.backoff.max.ms",
-        Kind::Long,
-        Some("900000"),
-        Check::Between(0, WAIT_MS_MAX),
+        KeyType::Long(0, WAIT_MS_MAX),
         "The time in milliseconds beyond which share.retry.backoff.ms stops doubling. Highwater's own key.",
-    ),
+    )
+    .default("900000"),
     Key::new(
         "share.retry.backoff.ms",
-        Kind::Long,
-        Some("0"),
-        Check::Between(0, WAIT_MS_MAX),
+        KeyType::Long(0, WAIT_MS_MAX),
         "The time in milliseconds between a record's first failed delivery to a share group and the second. It \
          doubles with each further failure. Highwater's own key.",
-    ),
+    )
+    .default("0"),
     Key::new(
         "share.session.timeout.ms",
-        Kind::Int,
-        Some("45000"),
-        Check::AtLeast(1),
+        KeyType::Integer(1, INT_MAX),
         "The time in milliseconds without a heartbeat after which a member is removed from a share group.",
     )
+    .default("45000")
     .from(&[Synonym::same("group.share.session.timeout.ms")]),
 ];
 
@@ -179,7 +164,7 @@ pub(super) const BOUNDS: [Bounds; 2] = [HEARTBEAT_INTERVAL, SESSION_TIMEOUT];
 
 /// The key with this name.
 pub fn group_key(name: &str) -> Option<&'static Key> {
-    key::find(GROUP_KEYS, name)
+    Key::find_sorted(GROUP_KEYS, name)
 }
 
 #[cfg(test)]
@@ -194,7 +179,7 @@ mod tests {
         for (key, bounds) in GROUP_KEYS.iter().zip(BOUNDS) {
             assert_eq!((key.name, key.synonyms[0].key), (bounds.key, bounds.default));
             let broker = [bounds.default, bounds.min, bounds.max].map(|name| broker_key(name).unwrap());
-            assert_eq!((broker[0].kind, broker[0].default), (key.kind, key.default));
+            assert_eq!((broker[0].ty.in_kafka(), broker[0].default), (key.ty.in_kafka(), key.default));
             assert!(key.documentation().ends_with('.'), "{}", key.name);
         }
     }

@@ -3,12 +3,10 @@
 //! The HTTP listeners have no security settings of their own. They share those of one Kafka listener, so a secured
 //! broker never gets an unauthenticated entrance through them.
 
+use highwater_keys::{Reader, Refusal, Value, invalid};
 use highwater_security::Secret;
 
-use super::error::{Refusal, invalid};
-use super::key::Value;
 use super::listener::{Listener, parse_address};
-use super::reader::Reader;
 use super::{BearerConfig, BrokerConfig};
 
 const LISTENERS: &str = "http.listeners";

@@ -4,7 +4,9 @@
 //! Only tuning keys belong here: thread counts, buffer sizes, check intervals. A key that would give a false sense of
 //! safety if it were ignored, above all a security key, is rejected like any unknown key.
 
-use super::key::{Check, Key, Kind, MAX_LONG};
+use highwater_keys::{INT_MAX, Key, KeyType};
+
+use crate::config::DEFAULT_LONG_MAX;
 
 /// The keys, sorted by name.
 pub const IGNORED_KEYS: &[Key] = &[
@@ -22,15 +24,14 @@ pub const IGNORED_KEYS: &[Key] = &[
     fixed("initial.broker.registration.timeout.ms", "60000", "The timeout for a broker's first registration."),
     Key::new(
         "log.cleaner.io.buffer.load.factor",
-        Kind::Double,
-        Some("0.9"),
-        Check::Fraction,
+        KeyType::Fraction,
         "The load factor of the log cleaner's dedupe buffer.",
     )
-    .ignored(),
+    .default("0.9")
+    .without_effect(),
     dynamic("log.cleaner.threads", "1", "The number of log cleaner threads."),
     fixed("log.flush.offset.checkpoint.interval.ms", "60000", "The checkpoint interval for recovery points."),
-    long("log.flush.scheduler.interval.ms", MAX_LONG, "The interval for checking whether a log needs a flush."),
+    long("log.flush.scheduler.interval.ms", DEFAULT_LONG_MAX, "The interval for checking whether a log needs a flush."),
     fixed("log.flush.start.offset.checkpoint.interval.ms", "60000", "The checkpoint interval for log start offsets."),
     fixed("metadata.log.segment.bytes", "1073741824", "The maximum size of a metadata log segment."),
     long("metadata.log.segment.ms", "604800000", "The maximum age of a metadata log segment."),
@@ -82,17 +83,17 @@ const fn fixed(name: &'static str, default: &'static str, doc: &'static str) -> 
 
 /// An `int` that Kafka lets operators update dynamically.
 const fn dynamic(name: &'static str, default: &'static str, doc: &'static str) -> Key {
-    Key::new(name, Kind::Int, Some(default), Check::AtLeast(0), doc).ignored()
+    Key::new(name, KeyType::Integer(0, INT_MAX), doc).default(default).without_effect()
 }
 
 /// A read-only `long`.
 const fn long(name: &'static str, default: &'static str, doc: &'static str) -> Key {
-    Key::new(name, Kind::Long, Some(default), Check::Any, doc).ignored().read_only()
+    Key::new(name, KeyType::LONG, doc).default(default).without_effect().read_only()
 }
 
 /// A read-only `int` for which -1 selects the operating system's default.
 const fn signed(name: &'static str, default: &'static str, doc: &'static str) -> Key {
-    Key::new(name, Kind::Int, Some(default), Check::AtLeast(-1), doc).ignored().read_only()
+    Key::new(name, KeyType::Integer(-1, INT_MAX), doc).default(default).without_effect().read_only()
 }
 
 #[cfg(test)]
@@ -105,7 +106,7 @@ mod tests {
         assert!(IGNORED_KEYS.is_sorted_by(|left, right| left.name < right.name));
         for key in IGNORED_KEYS {
             assert!(key.default.is_some_and(|default| key.parse(default).is_ok()), "{}", key.name);
-            assert!(!key.has_effect && supported_keys().all(|other| other.name != key.name), "{}", key.name);
+            assert!(!key.has_effect() && supported_keys().all(|other| other.name != key.name), "{}", key.name);
         }
     }
 }

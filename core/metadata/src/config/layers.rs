@@ -3,9 +3,10 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use highwater_keys::{Key, Value};
+
 use super::Configs;
 use super::broker_keys::broker_key;
-use super::key::{Key, Value};
 use super::topic_keys::TOPIC_KEYS;
 use crate::config::CleanerConfig;
 

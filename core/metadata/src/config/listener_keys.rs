@@ -2,14 +2,12 @@
 //! precedence over `ssl.client.auth`. A SASL key can also name its mechanism, as in
 //! `listener.name.outside.oauthbearer.sasl.oauthbearer.expected.issuer`, which takes precedence in turn.
 
+use highwater_keys::{Key, Reader, Refusal, Value, known};
 use highwater_security::sasl::Mechanism;
 
 use super::access_keys::ACCESS_KEYS;
 use super::broker_keys::broker_key;
-use super::error::Refusal;
-use super::key::{Key, Value};
 use super::listener::Listener;
-use super::reader::{Reader, known};
 use super::{ClientAuth, Configs, TLS_KEYS, TlsConfig};
 
 const PREFIX: &str = "listener.name.";

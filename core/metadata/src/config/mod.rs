@@ -53,12 +53,9 @@ pub use direct_io::DirectIoConfig;
 pub use encryption::{ENCRYPTION, ENCRYPTION_KEYS, EncryptionConfig, KEY_VERSION, KeySource};
 pub use group::{check_group_configs, check_group_value, resolve_group};
 pub use group_keys::{GROUP_KEYS, group_key};
-pub use highwater_base::config::secrets::has_credentials;
-pub use highwater_base::config::{
-    Check, ClientAuth, ConfigError, ConfigErrors, Configs, Key, Keystore, Kind, Refusal, SecurityProtocol, Store,
-    Synonym, TLS_KEYS, TlsConfig, Update, Value,
-};
-use highwater_base::config::{error, key, reader};
+pub use highwater_base::config::{ClientAuth, Configs, Keystore, SecurityProtocol, Store, TLS_KEYS, TlsConfig};
+pub use highwater_keys::secrets::has_credentials;
+pub use highwater_keys::{ConfigError, ConfigErrors, Key, Refusal, Value};
 pub use http::{
     CONSOLE_CLIENT_ID, ConsoleConfig, HTTP_PORT, HttpConfig, HttpListener, OidcConfig, SCHEMAS_TOPIC,
     SCHEMAS_TOPIC_CONFIGS,
@@ -85,3 +82,8 @@ pub use topic::{
     check_topic_value,
 };
 pub use topic_keys::{TOPIC_KEYS, topic_key};
+
+/// The largest `int`, as a key's default.
+const DEFAULT_INT_MAX: &str = "2147483647";
+/// The largest `long`, as a key's default.
+const DEFAULT_LONG_MAX: &str = "9223372036854775807";

@@ -11,11 +11,9 @@ use std::time::Duration;
 
 use highwater_base::Address;
 use highwater_base::ids::BrokerId;
+use highwater_keys::{Reader, Refusal, Value, invalid};
 
-use super::error::{Refusal, invalid};
-use super::key::Value;
 use super::listener::{Listener, is_wildcard, parse_listeners};
-use super::reader::Reader;
 use super::{BrokerConfig, Configs, SecurityProtocol};
 
 const VOTERS: &str = "controller.quorum.voters";

@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
+use highwater_keys::{Reader, known};
 use highwater_storage::log::AgeLimit;
 
-use super::reader::{Reader, known};
 use super::{BrokerConfig, Configs, Layers, Refusal, TopicConfig, Value, broker_key};
 
 /// The topic key that turns tiering on.

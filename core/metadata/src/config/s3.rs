@@ -1,8 +1,8 @@
 //! How a node reaches the bucket of tiered storage. Only the driver uses these settings.
 
+use highwater_keys::Reader;
 use highwater_security::Secret;
 
-use super::reader::Reader;
 use super::{Refusal, Value};
 
 const KEY_ID: &str = "remote.storage.s3.access.key.id";

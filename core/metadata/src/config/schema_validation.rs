@@ -1,7 +1,6 @@
 //! Which records of a topic must have a registered schema.
 
-use super::key::Value;
-use super::reader::Reader;
+use highwater_keys::{Reader, Value};
 
 pub(super) const KEY_VALIDATION: &str = "confluent.key.schema.validation";
 pub(super) const KEY_STRATEGY: &str = "confluent.key.subject.name.strategy";

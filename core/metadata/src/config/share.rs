@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_keys::{Reader, known};
 use highwater_wire::Isolation;
 
 use super::group::bounding_keys;
 use super::layers::{Layers, effective};
-use super::reader::{Reader, known};
 use super::{Configs, MemberTimes, Value, broker_key, group_key};
 
 /// The topic key that admits dead letters.

@@ -4,15 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use highwater_base::ids::{BrokerId, KeyVersion, PartitionIndex};
+use highwater_keys::{Key, Reader, Refusal, Value, known};
 use highwater_storage::log::{CompressionPolicy, LogConfig};
 use highwater_wire::records::{Compression, TimestampType};
 
 use super::Configs;
 use super::encryption::{ENCRYPTION, KEY_VERSION};
-use super::error::Refusal;
-use super::key::{Key, Value, parse_in};
 use super::layers::{Layers, effective};
-use super::reader::{Reader, known};
 use super::remote::{TIERED_SEGMENT_BYTES_MAX, TierConfig, check_tiering};
 use super::schema_validation::SchemaValidation;
 use super::topic_keys::{TOPIC_KEYS, topic_key};
@@ -267,7 +265,7 @@ fn millis(value: u64) -> i64 {
 /// # Errors
 /// If the key is unknown or the value is invalid.
 pub fn check_topic_value(name: &str, value: &str) -> Result<(), Refusal> {
-    parse_in(TOPIC_KEYS, name, value).map(drop)
+    Key::parse_in(TOPIC_KEYS, name, value).map(drop)
 }
 
 /// Checks that a topic's overrides are consistent with each other and with `defaults`.

@@ -3,14 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use highwater_keys::{Key, Reader, Refusal, Value, invalid, known, nearest};
 use highwater_security::{HIDDEN, Secret};
 
 use super::Configs;
 use super::SecurityProtocol;
-use super::error::invalid;
-use super::error::{Refusal, nearest};
-use super::key::{self, Value};
-use super::reader::{Reader, known};
 use super::tls_keys::TLS_KEYS;
 
 /// The effective `ssl.*` keys of one listener, or of a client.
@@ -107,7 +104,7 @@ impl TlsConfig {
     /// A value is invalid, or two options conflict.
     pub fn of_jaas_options(options: &BTreeMap<String, Secret>) -> Result<Self, Refusal> {
         // Kafka's own example has `ssl.protocol="SSL"`, which only names a Java provider's context.
-        let applies = |name: &str| name != "ssl.protocol" && key::find(TLS_KEYS, name).is_some();
+        let applies = |name: &str| name != "ssl.protocol" && Key::find_sorted(TLS_KEYS, name).is_some();
         let options = options.iter().filter(|(name, _)| applies(name));
         Self::of_client_keys(&options.map(|(name, value)| (name.clone(), value.expose().to_owned())).collect())
     }
@@ -115,7 +112,7 @@ impl TlsConfig {
     fn of_client_keys(properties: &Configs) -> Result<Self, Refusal> {
         let settings = client_settings(properties)?;
         let read = Reader(|name: &str| {
-            let key = known(key::find(TLS_KEYS, name), name);
+            let key = known(Key::find_sorted(TLS_KEYS, name), name);
             let text = settings.get(name).map(String::as_str).or(key.default)?;
             Some(key.parse(text).expect("every setting has passed its check"))
         });
@@ -182,7 +179,7 @@ fn client_settings(properties: &Configs) -> Result<Configs, Refusal> {
     let mut settings = Configs::new();
     for (name, value) in properties.iter().filter(|(name, _)| name.starts_with("ssl.") && *name != KEY_LOCATION) {
         let in_java = LIBRDKAFKA_KEYS.iter().find(|(other, _)| other == name).map_or(name.as_str(), |(_, java)| java);
-        let Some(key) = key::find(TLS_KEYS, in_java) else {
+        let Some(key) = Key::find_sorted(TLS_KEYS, in_java) else {
             let nearest = nearest(name, TLS_KEYS.iter().map(|key| key.name)).map(str::to_owned);
             return Err(Refusal::UnknownKey { key: name.clone(), nearest });
         };

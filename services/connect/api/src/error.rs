@@ -93,7 +93,7 @@ impl From<Problem> for Error {
 
 impl From<Vec<Problem>> for Error {
     fn from(problems: Vec<Problem>) -> Self {
-        Self::config(problems.iter().map(Problem::to_string).collect::<Vec<_>>().join("; "))
+        Self::config(Problem::joined(&problems))
     }
 }
 

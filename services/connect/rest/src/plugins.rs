@@ -113,7 +113,7 @@ fn validation_json(plugins: &Plugins, outline: &Outline, masked: &Properties, pr
     let entry = |field: &Field, errors: Vec<&String>| {
         let value = json!({
             "name": field.name,
-            "value": masked.get(&field.name).map(String::as_str).or(field.default()),
+            "value": masked.get(&field.name).map(String::as_str).or(field.key.default),
             "recommended_values": field.choices(plugins),
             "errors": errors,
             "visible": true,
@@ -170,15 +170,6 @@ fn is_offered(key: &Key) -> bool {
 
 impl Field<'_> {
     fn definition(&self) -> Value {
-        let ty = match self.key.ty {
-            KeyType::String | KeyType::Choice(_) => "STRING",
-            KeyType::Password => "PASSWORD",
-            KeyType::Boolean => "BOOLEAN",
-            KeyType::Integer(min, max) if i32::try_from(min).and(i32::try_from(max)).is_ok() => "INT",
-            KeyType::Integer(..) => "LONG",
-            KeyType::List => "LIST",
-            KeyType::Class => "CLASS",
-        };
         let importance = match self.key.importance {
             Importance::High => "HIGH",
             Importance::Medium => "MEDIUM",
@@ -186,9 +177,9 @@ impl Field<'_> {
         };
         json!({
             "name": self.name,
-            "type": ty,
+            "type": self.key.ty.in_kafka().name().to_uppercase(),
             "required": self.key.presence == Presence::Required,
-            "default_value": self.default(),
+            "default_value": self.key.default,
             "importance": importance,
             "documentation": self.key.doc,
             "group": self.group,
@@ -197,10 +188,6 @@ impl Field<'_> {
             "display_name": self.name,
             "dependents": [],
         })
-    }
-
-    fn default(&self) -> Option<&'static str> {
-        if let Presence::Default(value) = self.key.presence { Some(value) } else { None }
     }
 
     fn choices(&self, plugins: &Plugins) -> Vec<&'static str> {

@@ -3,9 +3,9 @@
 //! Such a key is called *protective*, for example `column.exclude.list`. Other unknown keys only cause a warning, but
 //! ignoring a protective one could expose data, so it makes the configuration invalid.
 
-use highwater_base::config::error::nearest;
-use highwater_base::config::secrets::shown_name;
 use highwater_connect_api::{Key, Problem, Properties, asks_for_protection, is_protective};
+use highwater_keys::nearest;
+use highwater_keys::secrets::shown_name;
 
 /// What is in front of client keys, in a connector's configuration and in the worker's.
 const CLIENT_PREFIXES: [&str; 6] =

@@ -7,8 +7,9 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs as _};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use highwater_base::config::{ClientAuth, Refusal, TlsConfig};
+use highwater_base::config::{ClientAuth, TlsConfig};
 use highwater_client::tls;
+use highwater_keys::Refusal;
 use highwater_program::failure::{self, Failure};
 use rustls::ServerConfig;
 use slog::{Logger, info, warn};

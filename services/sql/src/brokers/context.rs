@@ -60,9 +60,9 @@ impl Context {
         let statements_registry = Registry::retrying(&registry_keys).map_err(invalid_key)?;
 
         let kafka_user = client.login.as_ref().map(|login| login.user.as_str());
-        let callers_registry = config.calls_registry_as_caller(kafka_user)?.then(|| registry.clone());
+        let callers_registry = config.calls_registry_as_caller(kafka_user).then(|| registry.clone());
         Ok(Self {
-            services: services::of(registry, config.parsed(PRINTS_BRACKETS)?),
+            services: services::of(registry, config.0.boolean(PRINTS_BRACKETS)),
             callers_registry,
             statements_registry,
             own,

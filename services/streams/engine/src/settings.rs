@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_base::time::WallMs;
-use highwater_keys::{Key, ReadError, Reader, with_prefix};
+use highwater_keys::KeyType::{Choice, Integer};
+use highwater_keys::{Config, INT_MAX, Key, KeyType, SHORT_MAX, with_prefix};
 use highwater_serdes::Form;
 use serde::{Deserialize, Serialize};
 
@@ -13,65 +14,134 @@ use crate::error::fail;
 use crate::{Bug, Driver, Error, ErrorKind, Neighbours, Result, Untimed};
 
 const DAY_MS: i64 = 86_400_000;
-const INT_MAX: i64 = i32::MAX as i64;
+const MIB: i64 = 1 << 20;
 
-/// Each key with its default and its meaning.
-pub const KEYS: &[(&str, &str, &str)] = &[
-    ("application.id", "", "Required. The group's id, and the prefix of internal topics and transactional ids."),
-    ("num.stream.threads", "1", "The threads of this process. Each is a member of the group."),
-    ("state.dir", "streams-state", "The folder for local state. Each process needs its own."),
-    ("state.memory.bytes", "67108864", "The memory of the process for state, caches and buffered records."),
-    ("state.flush.interval.ms", "5000", "How often committed state is written to the local disk."),
-    ("state.cleanup.delay.ms", "600000", "How long the state of a task that has moved away is kept."),
-    ("commit.interval.ms", "100", "How long a transaction collects records."),
-    ("transaction.timeout.ms", "10000", "When the brokers abort the transaction of a dead instance."),
-    ("session.timeout.ms", "10000", "The time without a heartbeat after which an instance loses its tasks."),
-    ("heartbeat.interval.ms", "1000", "The time between heartbeats."),
-    ("max.poll.interval.ms", "300000", "How long one record may block a thread before the thread loses its tasks."),
-    ("task.stall.timeout.ms", "15000", "After how long without progress a task that has work is reported."),
-    (
+const TEXT: KeyType = KeyType::String;
+const POSITIVE: KeyType = Integer(1, INT_MAX);
+const HANDLER: KeyType = Choice(&["fail", "skip", "dead-letter"]);
+
+/// The keys of an application.
+const KEYS: &[Key] = &[
+    Key::new(
+        "application.id",
+        TEXT,
+        "Required. The group's id, and the prefix of internal topics and transactional ids.",
+    ),
+    Key::new("num.stream.threads", Integer(1, 1024), "The threads of this process. Each is a member of the group.")
+        .default("1"),
+    Key::new("state.dir", TEXT, "The folder for local state. Each process needs its own.").default("streams-state"),
+    Key::new(
+        "state.memory.bytes",
+        Integer(MIB, 1 << 46),
+        "The memory of the process for state, caches and buffered records.",
+    )
+    .default("67108864"),
+    Key::new("state.flush.interval.ms", POSITIVE, "How often committed state is written to the local disk.")
+        .default("5000"),
+    Key::new(
+        "state.cleanup.delay.ms",
+        Integer(0, INT_MAX),
+        "How long the state of a task that has moved away is kept.",
+    )
+    .default("600000"),
+    Key::new("commit.interval.ms", Integer(0, INT_MAX), "How long a transaction collects records.").default("100"),
+    Key::new("transaction.timeout.ms", POSITIVE, "When the brokers abort the transaction of a dead instance.")
+        .default("10000"),
+    Key::new("session.timeout.ms", POSITIVE, "The time without a heartbeat after which an instance loses its tasks.")
+        .default("10000"),
+    Key::new("heartbeat.interval.ms", POSITIVE, "The time between heartbeats.").default("1000"),
+    Key::new(
+        "max.poll.interval.ms",
+        POSITIVE,
+        "How long one record may block a thread before the thread loses its tasks.",
+    )
+    .default("300000"),
+    Key::new("task.stall.timeout.ms", POSITIVE, "After how long without progress a task that has work is reported.")
+        .default("15000"),
+    Key::new(
         "state.key.format",
-        "auto",
+        Choice(&["auto", "0.1.0"]),
         "`0.1.0` forces the bytes that this version has given JSON keys. `auto` follows the checkpoints.",
-    ),
-    ("num.standby.replicas", "0", "How many other processes keep a copy of each task's state."),
-    ("acceptable.recovery.lag", "10000", "The changelog records that a copy may lack to take a task over."),
-    ("max.task.idle.ms", "0", "How long a task waits for an input that is at its end. With -1 it waits for no input."),
-    (
+    )
+    .default("auto"),
+    Key::new("num.standby.replicas", Integer(0, 16), "How many other processes keep a copy of each task's state.")
+        .default("0"),
+    Key::new(
+        "acceptable.recovery.lag",
+        Integer(0, i64::MAX),
+        "The changelog records that a copy may lack to take a task over.",
+    )
+    .default("10000"),
+    Key::new(
+        "max.task.idle.ms",
+        Integer(-1, INT_MAX),
+        "How long a task waits for an input that is at its end. With -1 it waits for no input.",
+    )
+    .default("0"),
+    Key::new(
         "partition.idle.ms",
-        "1000",
+        Integer(-1, INT_MAX),
         "How long a partition at its end holds the others back behind a repartition; -1 for no order.",
-    ),
-    ("auto.offset.reset", "earliest", "Where a new application starts in its streams: `earliest` or `latest`."),
-    ("timestamp.after.max.ms", "86400000", "A record that is further ahead of the clock counts as unreadable."),
-    ("stream.time.ahead.max.ms", "1000", "A record that is further ahead of the clock does not advance stream time."),
-    (
+    )
+    .default("1000"),
+    Key::new(
+        "auto.offset.reset",
+        Choice(&["earliest", "latest"]),
+        "Where a new application starts in its streams: `earliest` or `latest`.",
+    )
+    .default("earliest"),
+    Key::new(
+        "timestamp.after.max.ms",
+        Integer(0, i64::MAX),
+        "A record that is further ahead of the clock counts as unreadable.",
+    )
+    .default("86400000"),
+    Key::new(
+        "stream.time.ahead.max.ms",
+        Integer(0, i64::MAX),
+        "A record that is further ahead of the clock does not advance stream time.",
+    )
+    .default("1000"),
+    Key::new(
         "stream.time.filtered.ms",
-        "1000",
+        Integer(0, INT_MAX),
         "For how long a partition gets only filtered records before they advance its time.",
+    )
+    .default("1000"),
+    Key::new(
+        "max.record.bytes",
+        POSITIVE,
+        "The largest record or store entry. A larger one is an error of its input record.",
+    )
+    .default("1000000"),
+    Key::new(
+        "deserialization.exception.handler",
+        HANDLER,
+        "For an unreadable record: `fail`, `skip` or `dead-letter`.",
+    )
+    .default("fail"),
+    Key::new(
+        "processing.exception.handler",
+        HANDLER,
+        "For an operator's error or panic, or a rejected result: the same.",
+    )
+    .default("fail"),
+    Key::new("errors.dead.letter.queue.topic.name", TEXT, "The topic for `dead-letter`."),
+    Key::new(
+        "replication.factor",
+        Integer(-1, SHORT_MAX),
+        "Of internal topics; -1 for the brokers' default. `topic.*` keys configure them too.",
+    )
+    .default("-1"),
+    Key::new("application.server", TEXT, "`HOST:PORT` on which to serve metrics, and the queries of other instances."),
+    Key::new(
+        "application.server.secret",
+        TEXT,
+        "What instances present to each other. Required for an address beyond loopback.",
     ),
-    ("max.record.bytes", "1000000", "The largest record or store entry. A larger one is an error of its input record."),
-    ("deserialization.exception.handler", "fail", "For an unreadable record: `fail`, `skip` or `dead-letter`."),
-    ("processing.exception.handler", "fail", "For an operator's error or panic, or a rejected result: the same."),
-    ("errors.dead.letter.queue.topic.name", "", "The topic for `dead-letter`."),
-    ("replication.factor", "-1", "Of internal topics; -1 for the brokers' default. `topic.*` keys configure them too."),
-    ("application.server", "", "`HOST:PORT` on which to serve metrics, and the queries of other instances."),
-    ("application.server.secret", "", "What instances present to each other. Required for an address beyond loopback."),
 ];
 
-/// [`KEYS`], whose type is part of the released API, as the table that a [`Reader`] takes.
-const TABLE: &[Key] = &{
-    let mut table = [Key::text("", "", ""); KEYS.len()];
-    let mut row = 0;
-    while row < KEYS.len() {
-        let (name, default, meaning) = KEYS[row];
-        table[row] = Key::text(name, default, meaning);
-        row += 1;
-    }
-    table
-};
-
-/// The parsed [`KEYS`].
+/// The parsed keys.
 #[derive(Clone)]
 #[expect(missing_docs, reason = "the table describes them")]
 pub struct Settings {
@@ -150,50 +220,53 @@ impl Settings {
     /// A key is missing or invalid.
     pub fn parse(keys: &BTreeMap<String, String>) -> Result<Self> {
         let topic_configs = with_prefix(keys, "topic.");
-        let keys = Reader::new(keys, TABLE);
-        let integer = |key, range| keys.integer(key, range).map_err(invalid);
-        let ms = |key, min| integer(key, min..=INT_MAX).map(|ms| Duration::from_millis(ms.cast_unsigned()));
+        let keys = &Config::new(keys.clone(), KEYS).map_err(|problems| Error::new(ErrorKind::Config, &problems[0]))?;
+        let text = |key| keys.optional(key).unwrap_or_default().to_owned();
+        let ms = |key| Duration::from_millis(keys.integer(key));
+        let optional_ms = |key| u64::try_from(keys.integer::<i64>(key)).ok().map(Duration::from_millis);
 
         let application = application_id(keys)?;
-        let threads = integer("num.stream.threads", 1..=1024)?;
-        let idle_ms = integer("max.task.idle.ms", -1..=INT_MAX)?;
-        let partition_idle_ms = integer("partition.idle.ms", -1..=INT_MAX)?;
+        let threads: i64 = keys.integer("num.stream.threads");
+        let memory_bytes = keys.integer::<i64>("state.memory.bytes") / threads;
+        if memory_bytes < MIB {
+            fail!(Config, "state.memory.bytes: must be at least {} for {threads} threads", threads * MIB);
+        }
 
         Ok(Self {
             application: application.to_owned(),
             threads: threads as usize,
-            state_dir: keys.text("state.dir").to_owned(),
-            memory_bytes: (integer("state.memory.bytes", threads << 20..=1 << 46)? / threads) as usize,
-            flush_interval: ms("state.flush.interval.ms", 1)?,
+            state_dir: text("state.dir"),
+            memory_bytes: memory_bytes as usize,
+            flush_interval: ms("state.flush.interval.ms"),
             table_bytes: crate::state::TABLE_BYTES,
-            cleanup_delay: ms("state.cleanup.delay.ms", 0)?,
-            commit_interval: ms("commit.interval.ms", 0)?,
-            transaction_timeout: ms("transaction.timeout.ms", 1)?,
-            session_timeout: ms("session.timeout.ms", 1)?,
-            heartbeat_interval: ms("heartbeat.interval.ms", 1)?,
-            poll_interval_max: ms("max.poll.interval.ms", 1)?,
-            stall_timeout: ms("task.stall.timeout.ms", 1)?,
-            has_legacy_keys: keys.choice("state.key.format", &["auto", "0.1.0"]).map_err(invalid)? == "0.1.0",
-            standbys: integer("num.standby.replicas", 0..=16)? as usize,
-            acceptable_lag: integer("acceptable.recovery.lag", 0..=i64::MAX)?.cast_unsigned(),
-            task_idle: u64::try_from(idle_ms).ok().map(Duration::from_millis),
-            partition_idle: u64::try_from(partition_idle_ms).ok().map(Duration::from_millis),
+            cleanup_delay: ms("state.cleanup.delay.ms"),
+            commit_interval: ms("commit.interval.ms"),
+            transaction_timeout: ms("transaction.timeout.ms"),
+            session_timeout: ms("session.timeout.ms"),
+            heartbeat_interval: ms("heartbeat.interval.ms"),
+            poll_interval_max: ms("max.poll.interval.ms"),
+            stall_timeout: ms("task.stall.timeout.ms"),
+            has_legacy_keys: keys.string("state.key.format") == "0.1.0",
+            standbys: keys.integer("num.standby.replicas"),
+            acceptable_lag: keys.integer("acceptable.recovery.lag"),
+            task_idle: optional_ms("max.task.idle.ms"),
+            partition_idle: optional_ms("partition.idle.ms"),
             neighbours: Neighbours::default(),
             append_time_topics: BTreeSet::new(),
-            starts_at_end: keys.choice("auto.offset.reset", &["earliest", "latest"]).map_err(invalid)? == "latest",
+            starts_at_end: keys.string("auto.offset.reset") == "latest",
             start_offsets: BTreeMap::new(),
             first_partitions: BTreeMap::new(),
             state_hash: None,
-            timestamp_after_max_ms: integer("timestamp.after.max.ms", 0..=i64::MAX)?,
-            time_ahead_max_ms: integer("stream.time.ahead.max.ms", 0..=i64::MAX)?,
-            time_filtered: ms("stream.time.filtered.ms", 0)?,
-            record_bytes_max: integer("max.record.bytes", 1..=INT_MAX)? as usize,
+            timestamp_after_max_ms: keys.integer("timestamp.after.max.ms"),
+            time_ahead_max_ms: keys.integer("stream.time.ahead.max.ms"),
+            time_filtered: ms("stream.time.filtered.ms"),
+            record_bytes_max: keys.integer("max.record.bytes"),
             on_unreadable: policy(keys, "deserialization.exception.handler")?,
             on_failure: policy(keys, "processing.exception.handler")?,
-            replication_factor: integer("replication.factor", -1..=i16::MAX.into())? as i16,
+            replication_factor: keys.integer("replication.factor"),
             topic_configs,
-            server: keys.text("application.server").to_owned(),
-            secret: keys.text("application.server.secret").to_owned(),
+            server: text("application.server"),
+            secret: text("application.server.secret"),
             slice: (1000, Duration::ZERO),
             driver: Arc::new(Untimed),
             bug: None,
@@ -242,27 +315,24 @@ impl Settings {
     }
 }
 
-fn application_id(keys: Reader<'_>) -> Result<&str> {
-    let id = keys.text("application.id");
+fn application_id(keys: &Config) -> Result<&str> {
+    let id = keys.optional("application.id").unwrap_or_default();
     if !is_topic_name(id) || id.starts_with('.') || id.len() > 100 {
         fail!(Config, "application.id must have 1 to 100 letters, digits, '.', '_' and '-', and not start with '.'");
     }
     Ok(id)
 }
 
-fn policy(keys: Reader<'_>, key: &str) -> Result<Policy> {
+fn policy(keys: &Config, key: &str) -> Result<Policy> {
     const TOPIC: &str = "errors.dead.letter.queue.topic.name";
-    Ok(match keys.choice(key, &["fail", "skip", "dead-letter"]).map_err(invalid)? {
+    let topic = keys.optional(TOPIC).unwrap_or_default();
+    Ok(match keys.string(key) {
         "fail" => Policy::Fail,
         "skip" => Policy::Skip,
-        _ if keys.text(TOPIC).is_empty() => fail!(Config, "{key}=dead-letter needs {TOPIC}"),
-        _ if !is_topic_name(keys.text(TOPIC)) => fail!(Config, "{TOPIC} is no valid name for a topic"),
-        _ => Policy::DeadLetter(keys.text(TOPIC).into()),
+        _ if topic.is_empty() => fail!(Config, "{key}=dead-letter needs {TOPIC}"),
+        _ if !is_topic_name(topic) => fail!(Config, "{TOPIC} is no valid name for a topic"),
+        _ => Policy::DeadLetter(topic.into()),
     })
-}
-
-fn invalid(error: ReadError) -> Error {
-    Error::new(ErrorKind::Config, error)
 }
 
 /// Whether Kafka allows this name for a topic.
@@ -278,7 +348,7 @@ mod tests {
     #[test]
     fn the_manual_has_every_key() {
         let page = include_str!("../../../../docs/streams/operation.md");
-        let rows = highwater_keys::manual::rows(TABLE);
+        let rows = highwater_keys::manual::rows(KEYS);
         assert!(page.contains(&rows), "the page must have these rows:\n{rows}");
     }
 }

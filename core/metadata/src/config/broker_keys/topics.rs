@@ -1,39 +1,36 @@
 //! The broker keys for creating and deleting topics.
 
-use crate::config::key::{Check, Key, Kind};
+use highwater_keys::{Check, INT_MAX, Key, KeyType};
 
 pub(super) const KEYS: &[Key] = &[
     Key::new(
         "auto.create.topics.enable",
-        Kind::Boolean,
-        Some("true"),
-        Check::Any,
+        KeyType::Boolean,
         "Whether the broker creates a missing topic when a Metadata request names it and allows automatic creation.",
     )
+    .default("true")
     .read_only(),
     Key::new(
         "default.replication.factor",
-        Kind::Int,
-        Some("-1"),
-        Check::BetweenOr(1, 32767, -1),
+        KeyType::Integer(1, 32767),
         "The replication factor of a topic that is created without one. -1 means three replicas, or one on each broker \
          in a smaller cluster.",
     )
+    .default("-1")
+    .check(Check::Or(-1))
     .read_only(),
     Key::new(
         "delete.topic.enable",
-        Kind::Boolean,
-        Some("true"),
-        Check::Any,
+        KeyType::Boolean,
         "Whether topics can be deleted. If false, DeleteTopics fails with TOPIC_DELETION_DISABLED.",
     )
+    .default("true")
     .read_only(),
     Key::new(
         "num.partitions",
-        Kind::Int,
-        Some("1"),
-        Check::AtLeast(1),
+        KeyType::Integer(1, INT_MAX),
         "The number of partitions of a topic that is created without a partition count.",
     )
+    .default("1")
     .read_only(),
 ];

@@ -41,7 +41,7 @@ const UNITS: &[Unit] = &[
 
 /// The reason why a text is not a valid number, as the end of a sentence. Suggests the equivalent number if there is
 /// one.
-pub(super) fn not_a_number(key: &str, text: &str) -> String {
+pub(crate) fn not_a_number(key: &str, text: &str) -> String {
     let Some(unit) = UNITS.iter().find(|unit| unit.suffixes.iter().any(|suffix| key.ends_with(suffix))) else {
         return "must be a whole number".to_owned();
     };

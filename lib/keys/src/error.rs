@@ -2,7 +2,7 @@
 
 use highwater_security::HIDDEN;
 
-use super::secrets::{has_credentials, misplaced_secret, shown_name};
+use crate::secrets::{has_credentials, misplaced_secret, shown_name};
 
 /// Why a key and value of a topic, group or broker is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
