@@ -1,4 +1,5 @@
-//! Flags a card that is used more than three times in five minutes: `cargo run --example fraud`.
+//! Flags a card that is used more than three times in five minutes:
+//! `cargo run -p highwater-streams --example fraud`.
 
 mod demo;
 

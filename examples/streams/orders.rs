@@ -1,4 +1,5 @@
-//! Joins orders in Avro with their customers: `cargo run --example orders`. The second argument is the registry's URL.
+//! Joins orders in Avro with their customers: `cargo run -p highwater-streams --example orders`.
+//! The second argument is the registry's URL.
 
 mod demo;
 

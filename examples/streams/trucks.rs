@@ -1,4 +1,5 @@
-//! Divides trucks' positions into trips: `cargo run --example trucks`. A trip ends when its truck is silent for two seconds.
+//! Divides trucks' positions into trips: `cargo run -p highwater-streams --example trucks`.
+//! A trip ends when its truck is silent for two seconds.
 
 mod demo;
 

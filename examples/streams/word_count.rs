@@ -1,4 +1,4 @@
-//! Counts words, and queries the counts: `cargo run --example word_count`.
+//! Counts words, and queries the counts: `cargo run -p highwater-streams --example word_count`.
 
 mod demo;
 

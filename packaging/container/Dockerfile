@@ -4,7 +4,7 @@ FROM rust:1.95-bookworm AS build
 WORKDIR /source
 COPY . .
 ARG HIGHWATER_COMMIT
-RUN cargo build --release --locked --bin highwater --bin highwater-connect --bin highwater-sql
+RUN cargo build --release --locked --workspace --bin highwater --bin highwater-connect --bin highwater-sql
 RUN packaging/licences.py highwater highwater-connect highwater-sql > THIRD-PARTY-LICENSES
 
 FROM debian:bookworm-slim

@@ -26,7 +26,7 @@ BIN=$(dirname "$HIGHWATER")
 # cargo_profile COMMAND ARG...: cargo with $PROFILE, from the root, so that features resolve as they do for `cargo test`.
 cargo_profile() { (cd "$ROOT" && "${CARGO:-cargo}" "$1" --profile "$PROFILE" "${@:2}"); }
 
-build() { [ -n "$PREBUILT" ] || cargo_profile build "${@/#/--bin=}" >&2; }
+build() { [ -n "$PREBUILT" ] || cargo_profile build --workspace "${@/#/--bin=}" >&2; }
 
 # A suite that .ci/run has given a network namespace has only loopback. $HOST_NETWORK then names the machine's own.
 online() { ${HOST_NETWORK:+nsenter "--net=$HOST_NETWORK"} "$@"; }

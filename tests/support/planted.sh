@@ -20,6 +20,6 @@ search_one() {
 search() {
   local bug
   # The ordinary simulator would hand over to this build too, but would run cargo for every seed.
-  (cd "$ROOT" && sim/planted/cargo build --quiet --bin sim-services)
+  (cd "$ROOT" && sim/planted/cargo build --quiet --workspace --bin sim-services)
   for bug; do search_one "${CARGO_TARGET_DIR:-$ROOT/target}/planted/debug/sim-services" "$bug"; done
 }

@@ -1,4 +1,4 @@
-//! The program without a broker. `cargo test` builds it for these tests, and the gate's suites then run it.
+//! The program without a broker. `cargo test --workspace` builds it for these tests, and the gate's suites then run it.
 
 #![allow(clippy::unwrap_used)]
 

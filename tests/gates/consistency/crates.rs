@@ -54,6 +54,18 @@ fn every_crate_is_a_member_of_the_workspace() {
     }
 }
 
+/// The README's `cargo test` must test all that its `cargo run` runs, and build neither Connect, Streams nor SQL.
+#[test]
+fn the_default_members_are_the_broker_its_simulator_and_the_history_checkers() {
+    let graph = Graph::of_workspace();
+    let mut expected = BTreeSet::from(["lib/features".to_owned(), "tests".to_owned()]);
+    for program in ["node", "sim", "jepsen/live"] {
+        expected.insert(program.to_owned());
+        expected.extend(graph.reachable_from(program).into_iter().cloned());
+    }
+    assert_eq!(graph.default_members, expected, "correct default-members in Cargo.toml");
+}
+
 /// The quick profile turns the flag off for all crates that `Cargo.toml` does not list.
 #[test]
 fn crates_with_unsafe_code_or_debug_checks_have_debug_assertions() {
@@ -96,6 +108,7 @@ fn the_table_of_crates_is_what_the_manifests_say() {
 /// The members of the workspace, by directory.
 struct Graph {
     crates: BTreeMap<String, Crate>,
+    default_members: BTreeSet<String>,
 }
 
 impl Graph {
@@ -106,11 +119,16 @@ impl Graph {
         let metadata: Value = serde_json::from_slice(&output.stdout).unwrap();
 
         let mut crates = BTreeMap::new();
+        let mut default_members = BTreeSet::new();
         for package in metadata["packages"].as_array().unwrap() {
             let manifest = Path::new(package["manifest_path"].as_str().unwrap());
-            crates.insert(relative(manifest.parent().unwrap()), Crate::of_package(package));
+            let directory = relative(manifest.parent().unwrap());
+            if metadata["workspace_default_members"].as_array().unwrap().contains(&package["id"]) {
+                default_members.insert(directory.clone());
+            }
+            crates.insert(directory, Crate::of_package(package));
         }
-        Self { crates }
+        Self { crates, default_members }
     }
 
     fn backward_dependencies(&self) -> Vec<String> {

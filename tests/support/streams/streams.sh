@@ -13,7 +13,7 @@ build_examples() {
   # The examples beside a release build are in that profile.
   # shellcheck disable=SC2034 # The suites read it.
   [[ $BIN != */release ]] || PROFILE=release
-  cargo_profile build "${@/#/--example=}" >&2
+  cargo_profile build --workspace "${@/#/--example=}" >&2
   [ -x "$EXAMPLES/$1" ] || EXAMPLES=$PROFILE_DIR/examples
 }
 

@@ -108,7 +108,7 @@ pub fn find(name: &str) -> Option<PathBuf> {
 /// The command that builds programs in the profile of this one, so that [`find`] finds them beside it.
 pub fn build_command(names: &[&str]) -> String {
     let profile = if cfg!(debug_assertions) { "" } else { " --release" };
-    format!("cargo build{profile} --bin {}", names.join(" --bin "))
+    format!("cargo build{profile} --workspace --bin {}", names.join(" --bin "))
 }
 
 /// How to get Connect and SQL.
