@@ -13,7 +13,7 @@ FLAG = re.compile(r"^ {2,6}(-[\w.-]+(?:, -[\w.-]+)*)(.*?)(?=^ {2,6}-|^\S|\Z)", r
 
 def facts(binaries: Path, command: str) -> Iterator[str]:
     done = ask_for_help(binaries, command)
-    if not done or done.returncode != 0:
+    if done.returncode != 0:
         return
     yield f"command {command}"
     if command in FORWARDED:
@@ -60,13 +60,11 @@ def is_accepted(binaries: Path, fact: str) -> bool:
 
 def parses(binaries: Path, command: str) -> bool:
     done = ask_for_help(binaries, command)
-    return done is not None and (done.returncode == 0 or "a value is required for" in done.stderr)
+    return done.returncode == 0 or "a value is required for" in done.stderr
 
 
-def ask_for_help(binaries: Path, command: str) -> subprocess.CompletedProcess[str] | None:
+def ask_for_help(binaries: Path, command: str) -> subprocess.CompletedProcess[str]:
     program, *words = command.split()
-    if not (binaries / program).exists():
-        return None
     # A flag may take the first `--help` as its value, and the command must not run.
     line = [binaries / program, *words, "--help", "--help"]
     return subprocess.run(line, env={}, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)

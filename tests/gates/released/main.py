@@ -1,10 +1,9 @@
-"""Records the interfaces of a release as facts, and checks that a later tree has them all.
+"""Records the interfaces that a release's manual shows as facts, and checks that a later tree has them all.
 
 A fact is one line that begins with its kind. `NAME = DEFAULT` also implies `NAME`.
 """
 
 import argparse
-import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,17 +12,19 @@ import commands
 import outputs
 import rustdoc
 import sources
+from manual import Manual
 
 HERE = Path(__file__).parent
+RECORD = HERE / "record.txt"
 ACCEPTED = HERE / "accepted.txt"
-PARTS = ["programs", "sim-services", "rust"]
+PARTS = ["programs", "rust"]
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="tests/gates/released/run")
     actions = parser.add_subparsers(dest="action", required=True)
     actions.add_parser("check").add_argument("parts", nargs="+", choices=PARTS)
-    actions.add_parser("record").add_argument("release")
+    actions.add_parser("record")
     for action in actions.choices.values():
         for folder in ("source", "binaries", "rustdoc"):
             action.add_argument(folder, type=lambda path: Path(path).resolve())
@@ -36,27 +37,21 @@ def main() -> None:
 
 
 def record(options: argparse.Namespace) -> None:
-    facts = set(extract(PARTS, options))
-    ancestors = subprocess.check_output(["git", "rev-list", f"{options.release}^"], cwd=HERE, text=True).split()
-    for release, recorded in releases().items():
-        if any(commit.startswith(release) for commit in ancestors):
-            facts -= recorded
-
-    (HERE / f"{options.release}.txt").write_text("".join(f"{fact}\n" for fact in sorted(facts)))
-    print(f"{options.release} adds {len(facts)} facts")
+    manual = Manual(options.source)
+    facts = {fact for fact in extract(PARTS, options) if manual.shows(fact)}
+    RECORD.write_text("".join(f"{fact}\n" for fact in sorted(facts)))
+    print(f"recorded {len(facts)} facts")
 
 
 def check(options: argparse.Namespace) -> None:
     current = set(extract(options.parts, options))
     current |= {fact.partition(" = ")[0] for fact in current}
-    recorded = {
-        fact: release for release, facts in releases().items() for fact in facts if part_of(fact) in options.parts
-    }
+    recorded = {fact for fact in RECORD.read_text().splitlines() if part_of(fact) in options.parts}
     lost = {fact for fact in recorded if not is_kept(fact, current, options.binaries)}
     accepted = {fact for fact in accepted_changes() if part_of(fact) in options.parts}
 
     for fact in sorted(lost - accepted):
-        print(f"lost since {recorded[fact]}: {fact}")
+        print(f"lost: {fact}")
     for fact in sorted(accepted - lost):
         print(f"stale in {ACCEPTED.name}: {fact}")
     if lost != accepted:
@@ -67,19 +62,15 @@ def check(options: argparse.Namespace) -> None:
 def extract(parts: list[str], folders: argparse.Namespace) -> Iterator[str]:
     if "programs" in parts:
         yield from sources.facts(folders.source)
-        yield from outputs.facts(folders.source, folders.binaries)
+        yield from outputs.facts(folders.binaries)
         for program in ("highwater", "highwater-connect", "highwater-sql", "sim", "jepsen"):
             yield from commands.facts(folders.binaries, program)
-    if "sim-services" in parts:
-        yield from commands.facts(folders.binaries, "sim-services")
     if "rust" in parts:
         yield from rustdoc.facts(folders.rustdoc)
 
 
 def part_of(fact: str) -> str:
-    if fact.startswith("rust "):
-        return "rust"
-    return "sim-services" if fact.split()[1] == "sim-services" else "programs"
+    return "rust" if fact.startswith("rust ") else "programs"
 
 
 def is_kept(fact: str, current: set[str], binaries: Path) -> bool:
@@ -89,10 +80,6 @@ def is_kept(fact: str, current: set[str], binaries: Path) -> bool:
         name = fact.partition(" = ")[0]
         return name not in current and commands.is_accepted(binaries, name)
     return rustdoc.requires_less(fact, current)
-
-
-def releases() -> dict[str, set[str]]:
-    return {path.stem: set(path.read_text().splitlines()) for path in HERE.glob("*.txt") if path != ACCEPTED}
 
 
 def accepted_changes() -> Iterator[str]:

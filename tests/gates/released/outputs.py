@@ -8,18 +8,15 @@ from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from pathlib import Path
 
-import commands
-import sources
 from harness import AUTHORIZER, Broker, Program, free_ports, wait_for
 
 HERE = Path(__file__).parent
-USAGE_ERROR = 2
 TABLE_HEAD = re.compile(r"^ *[A-Z][A-Z /%_-]*$", re.M)
 
 
-def facts(source: Path, binaries: Path) -> Iterator[str]:
+def facts(binaries: Path) -> Iterator[str]:
     with ExitStack() as running:
-        broker = running.enter_context(create_broker(source, binaries))
+        broker = running.enter_context(create_broker(binaries))
         broker.wait_for("the broker", lambda: broker.run("topic", "list", check=False).returncode == 0)
         connect, sql, postgres = (f"127.0.0.1:{port}" for port in free_ports(3))
         variables = {
@@ -33,7 +30,7 @@ def facts(source: Path, binaries: Path) -> Iterator[str]:
             "postgres": postgres,
         }
 
-        for line in steps(binaries):
+        for line in steps():
             yield from run_step(line, variables, broker, running)
 
         yield from routes("registry", get(broker.http, "/openapi.json"))
@@ -45,24 +42,16 @@ def facts(source: Path, binaries: Path) -> Iterator[str]:
                 yield f"route metrics GET {path}"
 
 
-def create_broker(source: Path, binaries: Path) -> Broker:
+def create_broker(binaries: Path) -> Broker:
     broker = Broker(AUTHORIZER, binary=binaries / "highwater")
     (broker.dir / "bucket").mkdir()
     broker.configure(*(HERE / "scenario/broker.properties").read_text().format(dir=broker.dir).split())
-
-    # A release rejects the keys of later ones.
-    known = {"listeners"} | {fact.split()[2] for fact in sources.keys(source) if fact.startswith("key broker ")}
-    broker.settings = {key: value for key, value in broker.settings.items() if key in known}
     return broker
 
 
-def steps(binaries: Path) -> Iterator[str]:
-    for paragraph in (HERE / "scenario/steps").read_text().replace("\\\n", "").split("\n\n"):
-        for line in paragraph.splitlines():
-            if line.startswith("need ") and not commands.parses(binaries, line.replace("need", "highwater", 1)):
-                break
-            if not line.startswith(("#", "need ")):
-                yield line
+def steps() -> list[str]:
+    lines = (HERE / "scenario/steps").read_text().replace("\\\n", "").splitlines()
+    return [line for line in lines if line and not line.startswith("#")]
 
 
 def run_step(line: str, variables: dict[str, object], broker: Broker, running: ExitStack) -> Iterator[str]:
@@ -72,8 +61,7 @@ def run_step(line: str, variables: dict[str, object], broker: Broker, running: E
     name = re.sub(r" \S*\{\w+\}\S*", "", command)
 
     def has_awaited_output() -> bool:
-        done = broker.run(*words, check=False)
-        return done.returncode == USAGE_ERROR or re.search(awaited, done.stdout) is not None
+        return re.search(awaited, broker.run(*words, check=False).stdout) is not None
 
     def output(*flags: str) -> str:
         done = broker.run(*words, *flags, stdin='{"ID":1}\n', check=False)
@@ -86,7 +74,6 @@ def run_step(line: str, variables: dict[str, object], broker: Broker, running: E
 
     match action:
         case "start":
-            # A release without this command exits at once, and its later steps give no facts.
             program = Program(name, [broker.binary, *words])
             running.push(program).launch()
         case "change":
@@ -125,8 +112,6 @@ def paths(value: object, prefix: str = "") -> Iterator[str]:
 
 
 def routes(service: str, openapi: str) -> Iterator[str]:
-    if not openapi:
-        return
     for path, operations in json.loads(openapi)["paths"].items():
         for method, operation in operations.items():
             route = f"route {service} {method.upper()} {re.sub(r'{.*?}', '{}', path)}"
@@ -145,11 +130,8 @@ def metrics(text: str) -> Iterator[str]:
 
 
 def get(address: str, path: str) -> str:
-    """The body, which is empty if this release lacks the listener or the route."""
+    """The body, which is empty if there is no such route."""
     with closing(http.client.HTTPConnection(address, timeout=60)) as connection:
-        try:
-            connection.request("GET", path)
-        except ConnectionRefusedError:
-            return ""
+        connection.request("GET", path)
         response = connection.getresponse()
         return "" if response.status == http.client.NOT_FOUND else response.read().decode()

@@ -1,4 +1,4 @@
-"""The public items of the released crates, from rustdoc's HTML.
+"""The public items of the crates for applications, from rustdoc's HTML.
 
 These crates mostly re-export from others, which neither rustdoc's JSON nor cargo-semver-checks follows.
 """
@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-CRATES = ["client", "serdes", "registry_serdes", "streams", "streams_sim", "connect_api"]
+CRATES = ["client", "serdes", "registry_serdes", "streams", "streams_sim"]
 REQUIRES = " requires only:"
 # The anchor's kind and name, and the declaration after it.
 MEMBER = re.compile(
@@ -23,8 +23,6 @@ IGNORED_IMPL = re.compile(r"!|\b(Freeze|UnsafeUnpin|StructuralPartialEq|TrivialC
 def facts(folder: Path) -> Iterator[str]:
     for crate in CRATES:
         index = folder / f"highwater_{crate}" / "all.html"
-        if not index.exists():
-            continue
         for link, item in re.findall(r'<li><a href="([^"#]+)">(.*?)</a>', index.read_text()):
             page = (index.parent / link).read_text()
             # rustdoc spells out `Self` once a type has moved to another crate.

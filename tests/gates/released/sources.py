@@ -55,7 +55,7 @@ def section_keys(scope: str, section: str) -> Iterator[str]:
 
 
 def apis(source: Path) -> Iterator[str]:
-    for name, _key, versions in rows(read(source, "README.md", "docs/protocol.md"), "api | key | versions"):
+    for name, _key, versions in rows(read(source, "docs/protocol.md"), "api | key | versions"):
         first, last = map(int, versions.split("–"))
         yield from (f"api {name} {version}" for version in range(first, last + 1))
 
@@ -80,7 +80,7 @@ def functions(source: Path) -> Iterator[str]:
 
 def routes(source: Path) -> Iterator[str]:
     """The routes of the services that have no OpenAPI document."""
-    sql = read(source, "services/sql/src/rest.rs", "services/sql/src/rest/routes.rs")
+    sql = read(source, "services/sql/src/rest/routes.rs")
     for method, path in re.findall(r'\(Method::(\w+), "(.*?)", Route::', sql):
         yield f"route sql {method.upper()} {path}"
     for method, path in re.findall(r'route!\((\w+) "(.*?)"', read(source, "services/console/src/routes.rs")):
@@ -103,8 +103,7 @@ def chart_values(prefix: str, values: dict) -> Iterator[str]:
 
 
 def read(folder: Path, *names: str) -> str:
-    """The text of those files that this release has."""
-    return "\n".join((folder / name).read_text() for name in names if (folder / name).exists())
+    return "\n".join((folder / name).read_text() for name in names)
 
 
 def rows(text: str, head: str) -> Iterator[list[str]]:
