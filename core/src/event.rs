@@ -1,33 +1,33 @@
 //! The typed events that a broker reports. `node` renders them as log lines and metrics, and `sim` draws them on its
 //! timeline.
 
-mod wait;
-
 mod audit;
+mod authentication;
 mod integrity;
 mod restore_point;
 mod share;
 mod tiering;
+mod wait;
 
 use std::net::IpAddr;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_controller::quorum::QuorumEvent;
+use highwater_controller::{ControllerEvent, HostEvent};
 use highwater_security::Principal;
 use highwater_security::acl::{Operation, ResourceType};
 use highwater_security::sasl::Mechanism;
 
 pub use self::audit::{Change, Requester};
+pub use self::authentication::AuthenticationFailure;
 pub use self::integrity::IntegrityEvent;
 pub use self::restore_point::PointEvent;
 pub use self::share::{ShareEvent, ShareWarning};
 pub use self::tiering::{TieringEvent, TieringTask};
 pub use self::wait::Wait;
-use crate::controller::quorum::QuorumEvent;
-use crate::controller::{ControllerEvent, HostEvent};
 use crate::disk::space::{SpaceLevel, SpaceReport};
-use crate::gateway::AuthenticationFailure;
 use crate::group::GroupEvent;
 use crate::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionId, ProducerId};
 use crate::log::Compacted;

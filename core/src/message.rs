@@ -3,26 +3,30 @@
 //! A gateway sends requests to the partition owners and to the controller. Each carries a [`Ticket`] that the response
 //! repeats. Requests to the gateway's own shard take the same path without leaving it.
 
+mod quota;
 mod session;
 mod share;
+mod share_session;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_controller::{ControllerRequest, ControllerResponse};
 use highwater_wire::describe_producers::ProducerState;
 use highwater_wire::fetch::{AbortedTransaction, FetchRequest};
 use highwater_wire::{AnyResponse, ErrorCode, Isolation, JoinQuorumRequest, ProbeNodeRequest, RaftMessagesRequest};
 
+pub(crate) use self::quota::Account;
+pub use self::quota::QuotaUse;
 pub use self::session::{IdleTarget, SessionUpdate};
 pub use self::share::{
     Acquired, ShareAcknowledgements, ShareBudget, ShareFetch, ShareMember, ShareRequest, ShareResponse, ShareSessionId,
 };
-use crate::controller::{ControllerRequest, ControllerResponse};
+pub use self::share_session::{SessionReply, SessionStep, SessionView};
 use crate::disk::space::{SpaceLevel, SpaceReport};
 use crate::disk::{FileSlice, Unreadable};
-use crate::gateway::{SessionReply, SessionStep};
 use crate::group::{GroupClientRequest, GroupResponse};
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, ShardId, Ticket};
 use crate::log::{History, RecordError, TransactionEnd};
@@ -46,7 +50,7 @@ pub enum ShardMessage {
     /// The sender has stopped, and all that it had is durable.
     Stopped,
     /// The quota usage of the sender's clients since its last report.
-    QuotaUsed(crate::gateway::QuotaUse),
+    QuotaUsed(QuotaUse),
     /// The sender suspects this broker: its connection to it, as a follower, broke. This only affects Metadata
     /// responses. The controller detects the failure on its own Raft connection.
     Suspected(BrokerId),

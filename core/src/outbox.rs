@@ -4,6 +4,8 @@
 //! is due, then deliver the outbox once. A shard with unsynced bytes is due at once, or shortly if more are expected,
 //! so one sync covers a whole batch (group commit).
 
+use std::any::Any;
+use std::fmt::Debug;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -19,9 +21,7 @@ use highwater_wire::{ApiKey, GroupRecord};
 use crate::client::Effect;
 pub use crate::client::PeerInput;
 use crate::disk::FileSlice;
-use crate::event::Event;
-use crate::gateway::AuthenticationFailure;
-use crate::gateway::ReleasedConnection;
+use crate::event::{AuthenticationFailure, Event};
 use crate::ids::{ConnectionId, JobId, ShardId, SyncToken, Ticket};
 use crate::measure::{Answered, Measures};
 use crate::message::ShardMessage;
@@ -105,7 +105,7 @@ pub enum Input {
     Stop,
 }
 
-/// What happens on one connection. Bytes become frames in the driver, by [`crate::gateway::FrameReader`].
+/// What happens on one connection. Bytes become frames in the driver, by a [`FrameReader`](highwater_base::frame::FrameReader).
 #[derive(Debug)]
 pub enum ConnectionInput {
     /// The connection was accepted.
@@ -125,10 +125,14 @@ pub enum ConnectionInput {
     /// The driver follows a [`Flow::PreferShard`]. No frame follows until [`Outbox::released`] has the response.
     Release,
     /// Another shard has released the connection. This takes the place of `Opened`.
-    Adopt(Box<ReleasedConnection>),
+    Adopt(Box<dyn ReleasedConnection>),
     /// The connection was closed by either end. Nothing follows.
     Closed,
 }
+
+/// The state of a connection on its way between two shards. A driver only carries it: its contents are private to the
+/// gateway.
+pub trait ReleasedConnection: Any + Debug + Send {}
 
 /// The effects of a batch of inputs: one queue for each destination, owned by the driver and used again.
 #[derive(Debug, Default)]
@@ -152,7 +156,7 @@ pub struct Outbox {
     /// Changes of how connections are read.
     pub flow: Vec<(ConnectionId, Flow)>,
     /// One response for each [`ConnectionInput::Release`]: the connection's state, or `None` if it has to stay.
-    pub released: Vec<(ConnectionId, Option<Box<ReleasedConnection>>)>,
+    pub released: Vec<(ConnectionId, Option<Box<dyn ReleasedConnection>>)>,
     /// The broker must stop; the first reason counts.
     pub halt: Option<Halt>,
     /// Events for logs and metrics.

@@ -15,9 +15,10 @@ use highwater_wire::{AnyRequest, ApiKey, DecodeError, Decoder, RequestHeader, Sa
 use super::backpressure::Queued;
 use super::call::{Caller, Outcome};
 use super::connection::Connection;
-use super::{AuthenticationFailure, Gateway, QuotaUse, Sender, api_versions, authentication};
-use crate::event::{AccessEvent, Event};
+use super::{Gateway, Sender, api_versions, authentication};
+use crate::event::{AccessEvent, AuthenticationFailure, Event};
 use crate::ids::{ConnectionId, JobId, Ticket};
+use crate::message::QuotaUse;
 use crate::metadata::Access;
 use crate::outbox::{CloseReason, Outbox};
 use crate::peer::MULTIPLEXED_SUFFIX;

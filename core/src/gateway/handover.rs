@@ -17,6 +17,7 @@
 //! [`ConnectionInput::Release`]: crate::outbox::ConnectionInput::Release
 //! [`ConnectionInput::Adopt`]: crate::outbox::ConnectionInput::Adopt
 
+use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 
@@ -28,7 +29,7 @@ use super::call::Caller;
 use super::connection::Connection;
 use crate::ids::{ConnectionId, ShardId};
 use crate::metadata::Image;
-use crate::outbox::{CloseReason, Flow, Outbox};
+use crate::outbox::{CloseReason, Flow, Outbox, ReleasedConnection};
 
 /// Consecutive requests for one shard after which a handover is proposed. Random keys rarely give so many, and a
 /// sticky partitioner gives more.
@@ -37,14 +38,16 @@ const STREAK_MIN: u8 = 8;
 const REQUEST_BYTES_MAX: usize = 8 * 1024;
 
 /// The state of a connection on its way from one gateway to another.
-pub struct ReleasedConnection {
+struct ConnectionState {
     connection: Connection,
     session: Option<Session>,
     /// The last image in which its user was known to exist.
     image: Arc<Image>,
 }
 
-impl fmt::Debug for ReleasedConnection {
+impl ReleasedConnection for ConnectionState {}
+
+impl fmt::Debug for ConnectionState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.connection.fmt(f)
     }
@@ -85,18 +88,19 @@ impl Gateway {
     }
 
     /// Removes a connection without closing it, if it can move now.
-    pub(super) fn release_connection(&mut self, id: ConnectionId) -> Option<Box<ReleasedConnection>> {
+    pub(super) fn release_connection(&mut self, id: ConnectionId) -> Option<Box<dyn ReleasedConnection>> {
         if !self.can_release(id) {
             return None;
         }
         let connection = self.connections.remove(&id)?;
         let session = self.authenticator.release(id);
-        Some(Box::new(ReleasedConnection { connection, session, image: Arc::clone(&self.image) }))
+        Some(Box::new(ConnectionState { connection, session, image: Arc::clone(&self.image) }))
     }
 
     /// Continues to serve a connection that another gateway has released.
-    pub(super) fn adopt_connection(&mut self, released: ReleasedConnection, out: &mut Outbox) {
-        let ReleasedConnection { mut connection, session, image } = released;
+    pub(super) fn adopt_connection(&mut self, released: Box<dyn ReleasedConnection>, out: &mut Outbox) {
+        let state = (released as Box<dyn Any>).downcast().expect("only gateways release connections");
+        let ConnectionState { mut connection, session, image } = *state;
         if self.stopping {
             connection.close(CloseReason::Stopping, out);
         }

@@ -64,22 +64,20 @@ use std::sync::Arc;
 pub use api_versions::{advertised, served};
 use audit::Audit;
 use authentication::Authenticator;
-pub use authentication::{AuthenticationFailure, ListenerAccounts, identify};
+pub use authentication::{ListenerAccounts, identify};
 use backpressure::Backpressure;
 use call::{CallId, Caller, Context, Outcome, Tickets};
 use connection::{Connection, Slot};
 use deferred::Deferred;
 pub use fair_queue::{FairQueue, QueuePosition};
 use fetch_session::FetchSessions;
-pub use handover::ReleasedConnection;
 pub use highwater_base::frame::{FrameError, FrameReader};
 use highwater_wire::describe_activity::ActivitySample;
 use highwater_wire::{AnyRequest, AnyResponse};
 use producer_ids::ProducerIds;
+pub use share::ShareInput;
 use share::ShareSessions;
-pub use share::{SessionReply, SessionStep, ShareInput};
 use suspected_brokers::SuspectedBrokers;
-pub use throttle::QuotaUse;
 use throttle::Throttle;
 use validation::Validation;
 use work::Work;
@@ -90,7 +88,7 @@ use crate::event::{AccessEvent, Event};
 use crate::group::GroupResponse;
 use crate::ids::{BrokerId, ConnectionId, Offset, PartitionId, ShardId, Ticket};
 use crate::measure::{Gauge, RequestTimes};
-use crate::message::PartitionResponse;
+use crate::message::{PartitionResponse, SessionReply, SessionStep};
 use crate::metadata::{Checked, Image, Memoized};
 use crate::outbox::{CloseReason, ConnectionInput, Outbox, Reply};
 use crate::partition::BrokerRpc;
@@ -259,7 +257,7 @@ impl Gateway {
                 self.handle_frame(now, id, &frame, now.mono - since.unwrap_or(now.mono), out)
             }
             ConnectionInput::Release => out.released.push((id, self.release_connection(id))),
-            ConnectionInput::Adopt(released) => self.adopt_connection(*released, out),
+            ConnectionInput::Adopt(released) => self.adopt_connection(released, out),
             ConnectionInput::Closed if self.backpressure.postpone_close(id) => {}
             ConnectionInput::Closed => self.handle_closed(now, &[id].into(), out),
         }

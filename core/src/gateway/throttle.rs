@@ -21,7 +21,7 @@ use super::alarms::Alarms;
 use super::call::Caller;
 use crate::ids::{ConnectionId, ShardId};
 use crate::limits::QUOTA_ACCOUNTS_MAX;
-use crate::message::ShardMessage;
+use crate::message::{Account, QuotaUse, ShardMessage};
 use crate::metadata::Access;
 use crate::metadata::quota::{Entity, QuotaKind, Whom};
 use crate::outbox::Outbox;
@@ -35,13 +35,6 @@ const BYTE_COST: f64 = 1e-9;
 const SHARE_DELAY: Duration = Duration::from_millis(20);
 /// The most that one use costs, however small the quota.
 const COST_MAX: Duration = Duration::from_secs(3600);
-
-/// The clients that share one quota. The entity has their actual names, never a default.
-type Account = (Entity, QuotaKind);
-
-/// What the clients of a shard have used, as the time that their quotas need for it.
-#[derive(Clone, Debug, Default)]
-pub struct QuotaUse(BTreeMap<Account, Duration>);
 
 /// The accounts as one shard knows them.
 pub(super) struct Throttle {

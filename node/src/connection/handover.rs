@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use highwater_core::gateway::ReleasedConnection;
 use highwater_core::ids::ShardId;
+use highwater_core::outbox::ReleasedConnection;
 
 /// A shard takes no connection from one that has so many fewer. Otherwise all producers of a busy partition would end
 /// up on one core.
@@ -27,7 +27,7 @@ pub struct Departure {
     /// Its next shard.
     pub placement: Placement,
     /// What that shard's gateway needs to know of it.
-    pub state: Box<ReleasedConnection>,
+    pub state: Box<dyn ReleasedConnection>,
 }
 
 /// The number of connections of each shard, including those that are on their way to it.

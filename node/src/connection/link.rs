@@ -6,8 +6,7 @@ use std::task::Waker;
 use std::time::Duration;
 
 use highwater_client::tls::RevocationCheck;
-use highwater_core::gateway::ReleasedConnection;
-use highwater_core::outbox::{CloseReason, Flow, Reply};
+use highwater_core::outbox::{CloseReason, Flow, ReleasedConnection, Reply};
 use tokio::time::Instant;
 
 use super::backlog::Backlog;
@@ -106,7 +105,7 @@ impl Link {
     }
 
     /// Handles the gateway's response to a requested handover. Without a state, the connection stays.
-    pub fn handle_released(&self, state: Option<Box<ReleasedConnection>>) {
+    pub fn handle_released(&self, state: Option<Box<dyn ReleasedConnection>>) {
         let Some(Handover::Requested(placement)) = self.handover.take() else {
             unreachable!("a gateway releases a connection only on request")
         };

@@ -13,9 +13,9 @@ use bytes::BytesMut;
 use highwater_audit::{Interface, Record};
 use highwater_audit_shared::SharedJournal;
 use highwater_client::tls::RevocationCheck;
-use highwater_core::gateway::{FrameError, FrameReader, ReleasedConnection};
+use highwater_core::gateway::{FrameError, FrameReader};
 use highwater_core::ids::{ConnectionId, ShardId};
-use highwater_core::outbox::{ConnectionInput, Flow, Halt, Reply};
+use highwater_core::outbox::{ConnectionInput, Flow, Halt, ReleasedConnection, Reply};
 use slog::{Logger, debug, info, warn};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -292,7 +292,7 @@ impl Connections {
     }
 
     /// Continues a handover, unless the connection has ended meanwhile.
-    pub fn handle_released(&self, connection: ConnectionId, state: Option<Box<ReleasedConnection>>) {
+    pub fn handle_released(&self, connection: ConnectionId, state: Option<Box<dyn ReleasedConnection>>) {
         if let Some(link) = self.open.links.borrow().get(&connection) {
             link.handle_released(state);
         }

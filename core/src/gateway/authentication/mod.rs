@@ -27,7 +27,7 @@ pub use self::accounts::ListenerAccounts;
 pub(super) use self::call::{AuthenticationCall, act_as, handshake};
 use super::alarms::Alarms;
 use crate::config::BrokerConfig;
-use crate::event::AccessEvent;
+use crate::event::{AccessEvent, AuthenticationFailure};
 use crate::ids::{ConnectionId, JobId, Ticket};
 use crate::limits::{LOGIN_REQUESTS_MAX, LOGIN_WAIT_MAX};
 use crate::outbox::{Job, Outbox};
@@ -68,38 +68,6 @@ struct Method {
     mechanism: Mechanism,
     /// Whether the messages come without Kafka's headers.
     is_bare: bool,
-}
-
-/// The reason why authentication or reauthentication failed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum AuthenticationFailure {
-    /// The client sent another request before authenticating.
-    #[error("the client sent {0} before authenticating; the listener requires SASL")]
-    OutOfTurn(ApiKey),
-    /// Authentication took too long, or too many requests.
-    #[error("the client did not authenticate within {} s and {LOGIN_REQUESTS_MAX} requests", LOGIN_WAIT_MAX.as_secs())]
-    Unfinished,
-    /// The client did not reauthenticate in time.
-    #[error("the SASL session has expired")]
-    Expired,
-    /// The client's user no longer exists.
-    #[error("{0} was deleted")]
-    Deleted(Principal),
-    /// The requested mechanism is not available.
-    #[error("the mechanism {0:?} is not in sasl.enabled.mechanisms, or differs from the one used before")]
-    Mechanism(String),
-    /// The credentials are invalid.
-    #[error("{0}: {1}")]
-    Unproven(Mechanism, highwater_security::sasl::Failure),
-    /// The client reauthenticated as another principal.
-    #[error("the client authenticated as {0} and reauthenticated as {1}")]
-    OtherPrincipal(Principal, Principal),
-    /// The certificate maps to no principal.
-    #[error("ssl.principal.mapping.rules map the certificate {0:?} to no user name")]
-    Unmapped(String),
-    /// The client presented a user's certificate on the inter-node listener.
-    #[error("{0} is not in super.users, which the inter-node listener requires")]
-    NoNode(Principal),
 }
 
 /// The identity of a connection without SASL.

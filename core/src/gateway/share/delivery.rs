@@ -13,7 +13,7 @@ use highwater_wire::share_fetch::{
 };
 use highwater_wire::{ApiKey, ErrorCode, Records, ShareFetchRequest, ShareFetchResponse, Uuid};
 
-use super::sessions::{CLOSING, OPENING, SessionReply, SessionStep, SessionView, release_locks};
+use super::sessions::{CLOSING, OPENING, release_locks};
 use super::{error_fields, parse, partition_id};
 use crate::gateway::call::{Answer, Context, Outcome};
 use crate::gateway::new_leaders::NewLeaders;
@@ -22,7 +22,8 @@ use crate::gateway::topics::TopicRef;
 use crate::ids::{PartitionId, ShardId, Ticket};
 use crate::limits::FETCH_WAIT_MAX;
 use crate::message::{
-    Acquired, ShardMessage, ShareAcknowledgements, ShareBudget, ShareFetch, ShareMember, ShareRequest, ShareResponse,
+    Acquired, SessionReply, SessionStep, SessionView, ShardMessage, ShareAcknowledgements, ShareBudget, ShareFetch,
+    ShareMember, ShareRequest, ShareResponse,
 };
 use crate::outbox::Flow;
 

@@ -19,13 +19,12 @@ use self::delivery::DeliveryCall;
 use self::lag::LagCall;
 use self::led::LedCall;
 pub(super) use self::sessions::ShareSessions;
-pub use self::sessions::{SessionReply, SessionStep};
 use super::call::{Context, Outcome};
 use super::gather::Gather;
 use super::groups::coordinator_of;
 use crate::group::{GroupCall, ShareCall, ShareReply};
 use crate::ids::{PartitionId, PartitionIndex, ShardId, Ticket, TopicId};
-use crate::message::ShareResponse;
+use crate::message::{SessionReply, ShareResponse};
 use crate::metadata::features;
 
 /// The pattern of all requests that this module serves.

@@ -9,10 +9,10 @@ use highwater_wire::{
     ApiKey, ErrorCode, ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareFetchRequest, ShareFetchResponse,
 };
 
-use super::sessions::{OPENING, SessionStep};
+use super::sessions::OPENING;
 use super::{admit, partition_id};
 use crate::gateway::call::Context;
-use crate::message::ShareMember;
+use crate::message::{SessionStep, ShareMember};
 
 /// Kafka's limit, which is the length of a UUID as text.
 const MEMBER_ID_BYTES_MAX: usize = 36;

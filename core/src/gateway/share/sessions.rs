@@ -11,7 +11,9 @@ use highwater_security::Principal;
 use highwater_wire::ErrorCode;
 
 use crate::ids::{ConnectionId, PartitionId, ShardId, Ticket};
-use crate::message::{PartitionRequest, ShardMessage, ShareMember, ShareRequest, ShareSessionId};
+use crate::message::{
+    PartitionRequest, SessionReply, SessionStep, SessionView, ShardMessage, ShareMember, ShareRequest, ShareSessionId,
+};
 use crate::metadata::Image;
 use crate::outbox::Outbox;
 
@@ -33,37 +35,6 @@ struct Session {
     connection: Option<ConnectionId>,
     principal: Principal,
     next_epoch: i32,
-}
-
-/// What a request does to its session.
-#[derive(Clone, Debug)]
-pub struct SessionStep {
-    pub(super) member: ShareMember,
-    pub(super) principal: Principal,
-    pub(super) epoch: i32,
-    pub(super) is_fetch: bool,
-    pub(super) added: Vec<PartitionId>,
-    pub(super) forgotten: Vec<PartitionId>,
-}
-
-/// A session after a step.
-#[derive(Clone, Debug)]
-pub struct SessionView {
-    pub(super) id: ShareSessionId,
-    pub(super) partitions: Arc<BTreeSet<PartitionId>>,
-    /// Increases with each fetch, and chooses the partition that is tried first.
-    pub(super) turn: usize,
-}
-
-/// A gateway's response to a [`SessionStep`].
-#[derive(Debug)]
-pub enum SessionReply {
-    /// To a step that opens a session: the number of other sessions, and of those of the same user.
-    Counted(usize, usize),
-    /// The gateway has the session.
-    Found(Result<SessionView, ErrorCode>),
-    /// The gateway does not have it.
-    Unknown,
 }
 
 impl ShareSessions {

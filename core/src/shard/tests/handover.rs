@@ -7,7 +7,7 @@ use highwater_wire::{AlterUserScramCredentialsRequest, SaslHandshakeRequest};
 
 use super::secured::{SCRAM, login};
 use super::*;
-use crate::gateway::ReleasedConnection;
+use crate::outbox::ReleasedConnection;
 
 impl World {
     /// The client has authenticated as `alice`, who may write to `t`.
@@ -20,12 +20,12 @@ impl World {
         world
     }
 
-    fn release_client(&mut self) -> Option<Box<ReleasedConnection>> {
+    fn release_client(&mut self) -> Option<Box<dyn ReleasedConnection>> {
         self.handle(Input::Connection(CLIENT, ConnectionInput::Release));
         self.out.released.pop().unwrap().1
     }
 
-    fn adopt_client(&mut self, released: Box<ReleasedConnection>) {
+    fn adopt_client(&mut self, released: Box<dyn ReleasedConnection>) {
         self.handle(Input::Connection(CLIENT, ConnectionInput::Closed));
         self.handle(Input::Connection(CLIENT, ConnectionInput::Adopt(released)));
     }
