@@ -28,16 +28,23 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod controller;
+mod coordinators;
 pub mod event;
 pub mod gateway;
+mod job;
 pub mod measure;
 pub mod message;
 pub mod outbox;
 pub mod partition;
 pub mod peer;
 pub mod restore;
+mod restore_points;
 pub mod route;
+pub mod rpc;
+mod secret;
 pub mod shard;
+mod share;
+mod tiering;
 mod timeouts;
 mod unconfirmed;
 

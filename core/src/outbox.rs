@@ -12,24 +12,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_security::sasl::{Check, SigningKeys, Step};
+use highwater_security::sasl::SigningKeys;
 pub use highwater_storage::Halt;
 pub use highwater_storage::disk::{Overwrite, SyncRequest};
+use highwater_wire::ApiKey;
 use highwater_wire::describe_activity::ActivitySample;
-use highwater_wire::{ApiKey, GroupRecord};
 
 use crate::client::Effect;
 pub use crate::client::PeerInput;
 use crate::disk::FileSlice;
 use crate::event::{AuthenticationFailure, Event};
 use crate::ids::{ConnectionId, JobId, ShardId, SyncToken, Ticket};
+pub use crate::job::{Job, JobOutput};
 use crate::measure::{Answered, Measures};
 use crate::message::ShardMessage;
 use crate::metadata::validation::{RecordValidator, ValidationRequest, Verdict};
 use crate::remote::store::{StoreId, StoreRequest, StoreResult};
-use crate::replicated::{Replay, ReplayError};
 use crate::time::{Instant, Now, Reason};
-use crate::txn::TxnRecord;
 
 /// A machine that a driver can run: the controller's shard and the shards that own partitions.
 pub trait Machine {
@@ -288,80 +287,4 @@ pub enum CloseReason {
     /// The broker stops.
     #[error("the broker is shutting down")]
     Stopping,
-}
-
-/// Work that reads a disk or takes its time, off the shard's thread.
-#[derive(Debug)]
-pub enum Job {
-    /// Look for a timestamp in a closed segment.
-    FindTimestamp(crate::log::TimestampSearch),
-    /// Read a part of a group coordinator's log, which lies in these slices.
-    LoadGroups(Vec<FileSlice>),
-    /// Read a part of a transaction coordinator's log, which lies in these slices.
-    LoadTransactions(Vec<FileSlice>),
-    /// A step of a log's compaction.
-    Compact(crate::log::CompactionStep),
-    /// A step of a log's scrub.
-    Scrub(crate::log::ScrubStep),
-    /// Bring bytes that a fetch needs into memory.
-    Prefetch(FileSlice),
-    /// Read what a truncation needs to know.
-    ScanForRollback(Box<crate::log::RollbackScan>),
-    /// Read for a share group.
-    Share(Box<crate::partition::ShareJob>),
-    /// Read or check records for tiered storage.
-    Tier(Box<crate::partition::TierJob>),
-    /// Read records for a restore point.
-    ReadPiece(Box<crate::partition::PieceJob>),
-    /// Hash a password, or check a signature.
-    CheckCredentials(Check),
-}
-
-/// What a job found.
-#[derive(Debug)]
-pub enum JobOutput {
-    /// The response to [`Job::FindTimestamp`].
-    FoundTimestamp(io::Result<Option<crate::log::TimestampAndOffset>>),
-    /// The response to [`Job::LoadGroups`].
-    GroupsLoaded(Result<Replay<GroupRecord>, ReplayError>),
-    /// The response to [`Job::LoadTransactions`].
-    TransactionsLoaded(Result<Replay<TxnRecord>, ReplayError>),
-    /// The end of [`Job::Compact`].
-    Compacted(crate::log::CompactionStepDone),
-    /// The end of [`Job::Scrub`].
-    Scrubbed(crate::log::ScrubStepDone),
-    /// The end of [`Job::Prefetch`]. If that has failed, the next read finds out why.
-    Prefetched,
-    /// The result of [`Job::ScanForRollback`].
-    ScannedForRollback(Option<Box<crate::log::RollbackPoint>>),
-    /// The result of [`Job::Share`].
-    Share(io::Result<crate::partition::ShareJobOutput>),
-    /// The result of [`Job::Tier`].
-    Tier(Box<crate::partition::TierJobOutput>),
-    /// The result of [`Job::ReadPiece`].
-    PieceRead(Box<crate::partition::PieceRead>),
-    /// The response to [`Job::CheckCredentials`].
-    CredentialsChecked(Step),
-}
-
-impl Job {
-    /// Does the work. Reads through pins, so a file that is removed meanwhile does not matter.
-    pub fn run(self) -> JobOutput {
-        match self {
-            Self::FindTimestamp(search) => JobOutput::FoundTimestamp(search.run()),
-            Self::LoadGroups(slices) => JobOutput::GroupsLoaded(Replay::read(&slices)),
-            Self::LoadTransactions(slices) => JobOutput::TransactionsLoaded(Replay::read(&slices)),
-            Self::Compact(step) => JobOutput::Compacted(step.run()),
-            Self::Scrub(step) => JobOutput::Scrubbed(step.run()),
-            Self::Prefetch(mut slice) => {
-                while slice.len > 0 && slice.take_front(crate::limits::PREFETCH_CHUNK_BYTES).is_ok() {}
-                JobOutput::Prefetched
-            }
-            Self::ScanForRollback(scan) => JobOutput::ScannedForRollback(scan.run()),
-            Self::Share(job) => JobOutput::Share(job.run()),
-            Self::Tier(job) => JobOutput::Tier(Box::new(job.run())),
-            Self::ReadPiece(job) => JobOutput::PieceRead(Box::new(job.run())),
-            Self::CheckCredentials(check) => JobOutput::CredentialsChecked(check.run()),
-        }
-    }
 }

@@ -1,8 +1,9 @@
 //! A shard: some partitions, some connections, one thread. Composition and dispatch only.
 //!
-//! The gateway and the partitions exchange the same messages whether they are in one shard or in two. A shard delivers
+//! The gateway and the data plane exchange the same messages whether they are in one shard or in two. A shard delivers
 //! its messages to itself without the driver.
 
+mod data_plane;
 mod leader_survey;
 mod rpc_sender;
 
@@ -12,6 +13,7 @@ use std::time::Duration;
 
 use highwater_wire::FetchRequest;
 
+pub(crate) use self::data_plane::{DataInput, DataPlane};
 use self::leader_survey::LeaderSurvey;
 use self::rpc_sender::RpcSender;
 use crate::client::Address;
@@ -23,9 +25,10 @@ use crate::ids::{BrokerId, ConnectionId, ShardId};
 use crate::message::ShardMessage;
 use crate::metadata::Image;
 use crate::outbox::{Halt, Input, JobOutput, Machine, Outbox};
-use crate::partition::{FetchLane, FetchNumber, Partitions, PartitionsConfig, PartitionsInput, RpcPurpose, Scope};
+use crate::partition::{FetchLane, FetchNumber, Partitions, PartitionsConfig, Scope};
 use crate::peer::{Peer, PeerEvent, Peers, PeersConfig};
 use crate::replicated::{Asker, Origin};
+use crate::rpc::RpcPurpose;
 use crate::time::{Instant, Now, Reason};
 use crate::timeouts::earliest;
 
@@ -41,7 +44,7 @@ pub struct Shard {
     shards: u16,
     config: Arc<BrokerConfig>,
     gateway: Gateway,
-    partitions: Partitions,
+    data: DataPlane,
     /// The connections to the leaders of what this shard follows, for each [`FetchLane`].
     leaders: [Peers<FetchId>; 2],
     rpc_sender: RpcSender,
@@ -97,7 +100,7 @@ impl Shard {
         Ok(Self {
             id,
             shards,
-            partitions: Partitions::open(partitions, disk, seed, now)?,
+            data: DataPlane::open(partitions, disk, seed, now)?,
             rpc_sender: RpcSender::new(config.node_id, &peers),
             leaders: [peers.clone(), PeersConfig { first_connection: FIRST_CATCH_UP_CONNECTION, ..peers }]
                 .map(Peers::new),
@@ -116,23 +119,23 @@ impl Shard {
     /// The same, given that the replicas outside of `scope` have been checked in their current state.
     pub fn check_within(&self, scope: Scope) {
         self.gateway.check();
-        self.partitions.check_within(scope);
+        self.data.check_within(scope);
     }
 
     /// Starts to record which replicas change from now on.
     pub fn forget_changes(&mut self) {
-        self.partitions.forget_changes();
+        self.data.partitions.forget_changes();
     }
 
     /// The partitions, for inspection by a driver.
     pub fn partitions(&self) -> &Partitions {
-        &self.partitions
+        &self.data.partitions
     }
 
     fn handle_message(&mut self, now: Now, from: ShardId, message: ShardMessage, out: &mut Outbox) {
         match message {
             ShardMessage::PartitionRequest { ticket, request } => {
-                self.partitions.handle(now, PartitionsInput::Request(from, ticket, request), out);
+                self.data.handle(now, DataInput::Request(from, ticket, request), out);
             }
             ShardMessage::PartitionResponse { ticket, response } => {
                 self.gateway.handle_partitions(now, ticket, response, out);
@@ -142,7 +145,7 @@ impl Shard {
             }
             ShardMessage::GroupRequest { ticket, partition, ask } => {
                 let origin = Origin::client(from, ticket);
-                self.partitions.handle(now, PartitionsInput::GroupRequest(origin, partition, ask), out);
+                self.data.handle(now, DataInput::GroupRequest(origin, partition, ask), out);
             }
             ShardMessage::GroupResponse { ticket, response } => {
                 self.gateway.handle_group(now, ticket, *response, out);
@@ -156,13 +159,13 @@ impl Shard {
             }
             ShardMessage::TxnRequest { ticket, partition, ask } => {
                 let origin = Origin::client(from, ticket);
-                self.partitions.handle(now, PartitionsInput::TxnRequest(origin, partition, *ask), out);
+                self.data.handle(now, DataInput::TxnRequest(origin, partition, *ask), out);
             }
             ShardMessage::TxnResponse { ticket, response } => self.gateway.handle_txn(now, ticket, response, out),
             ShardMessage::ControllerResponse { asker, response, unadopted } => match asker {
                 Asker::Gateway(ticket) => self.gateway.handle_controller(now, ticket, *response, unadopted, out),
                 Asker::Partitions(ticket) => {
-                    self.partitions.handle(now, PartitionsInput::ControllerResponse(ticket, *response), out)
+                    self.data.handle(now, DataInput::ControllerResponse(ticket, *response), out)
                 }
                 Asker::Node => unreachable!("the node asks from the controller's shard"),
             },
@@ -174,9 +177,9 @@ impl Shard {
             ShardMessage::UnconfirmedElsewhere(partitions) => self.gateway.handle_unconfirmed_elsewhere(partitions),
             ShardMessage::Unconfirmed(partitions) => self.gateway.handle_unconfirmed(from, partitions),
             ShardMessage::ReadsBucket(is_reading) => {
-                self.partitions.handle(now, PartitionsInput::ReadsBucket(from, is_reading), out)
+                self.data.handle(now, DataInput::ReadsBucket(from, is_reading), out)
             }
-            ShardMessage::SpaceLevel(level) => self.partitions.handle(now, PartitionsInput::SpaceLevel(level), out),
+            ShardMessage::SpaceLevel(level) => self.data.handle(now, DataInput::SpaceLevel(level), out),
             ShardMessage::Image(image) => self.adopt(now, image, out),
             ShardMessage::NotController { ticket } => self.gateway.handle_not_controller(now, ticket, out),
             ShardMessage::QuorumResponse { ticket, response } => {
@@ -194,12 +197,12 @@ impl Shard {
 
     fn adopt(&mut self, now: Now, image: Arc<Image>, out: &mut Outbox) {
         self.update_addresses(now, &image, out);
-        if let Some(before) = self.partitions.adopted() {
+        if let Some(before) = self.data.partitions.adopted() {
             self.rpc_sender.abandon_replaced(now.mono, before, &image, out);
         } else if self.id == ShardId(1) && image.access().credentials().len() == 0 {
             self.report_lack_of_users(out);
         }
-        self.partitions.handle(now, PartitionsInput::Image(Arc::clone(&image)), out);
+        self.data.handle(now, DataInput::Image(Arc::clone(&image)), out);
         let offset = image.offset();
         self.gateway.adopt(now, image, out);
         out.shards.push((ShardId::CONTROLLER, ShardMessage::ImageAdopted { offset }));
@@ -217,7 +220,7 @@ impl Shard {
     }
 
     fn handle_lease(&mut self, now: Now, is_expired: bool, out: &mut Outbox) {
-        self.partitions.handle(now, PartitionsInput::LeaseExpired(is_expired), out);
+        self.data.handle(now, DataInput::LeaseExpired(is_expired), out);
         self.gateway.handle_lease(is_expired);
         if is_expired && self.id == ShardId(1) {
             self.survey = Some(LeaderSurvey::new(self.config.node_id, now.mono));
@@ -228,7 +231,7 @@ impl Shard {
 
     fn maybe_survey_leaders(&mut self, now: Now, out: &mut Outbox) {
         let Some(survey) = self.survey.as_mut().filter(|survey| survey.due() <= now.mono) else { return };
-        let Some(image) = self.partitions.adopted() else { return };
+        let Some(image) = self.data.partitions.adopted() else { return };
         for rpc in survey.next_requests(now.mono, image) {
             self.rpc_sender.send(now, rpc, &mut self.gateway, out);
         }
@@ -269,10 +272,10 @@ impl Shard {
             match event {
                 PeerEvent::Answered((leader, number), answer) => {
                     let response = answer.decode::<FetchRequest>().ok();
-                    self.partitions.handle(now, PartitionsInput::Fetched(leader, number, response), out);
+                    self.data.handle(now, DataInput::Fetched(leader, number, response), out);
                 }
                 PeerEvent::Lost { purpose: (leader, number), .. } => {
-                    self.partitions.handle(now, PartitionsInput::Fetched(leader, number, None), out);
+                    self.data.handle(now, DataInput::Fetched(leader, number, None), out);
                 }
                 // The leader may close that connection because it is idle.
                 PeerEvent::Broken(_) if lane == FetchLane::CatchUp => {}
@@ -283,7 +286,7 @@ impl Shard {
 
     /// Sends the fetches that can be sent.
     fn fetch(&mut self, now: Now, out: &mut Outbox) {
-        for fetch in self.partitions.poll_fetches(now) {
+        for fetch in self.data.partitions.poll_fetches(now) {
             let purpose = (fetch.leader, fetch.number);
             let request = fetch.request.into();
             self.on_lane(now, fetch.lane, out, |peers, out| {
@@ -295,7 +298,7 @@ impl Shard {
     /// Sends the inter-broker requests that are due, and returns the completed ones to their senders.
     fn run_rpcs(&mut self, now: Now, out: &mut Outbox) {
         loop {
-            for rpc in self.partitions.poll_rpcs(now, out) {
+            for rpc in self.data.poll_rpcs(now, out) {
                 self.rpc_sender.send(now, rpc, &mut self.gateway, out);
             }
             while let Some(rpc) = self.gateway.take_rpc() {
@@ -312,9 +315,7 @@ impl Shard {
                     }
                 }
                 Some((RpcPurpose::ProducerIds, _)) => {}
-                Some((purpose, response)) => {
-                    self.partitions.handle(now, PartitionsInput::RpcResponse(purpose, response), out)
-                }
+                Some((purpose, response)) => self.data.handle(now, DataInput::RpcResponse(purpose, response), out),
             }
         }
     }
@@ -323,7 +324,7 @@ impl Shard {
     fn deliver_local(&mut self, now: Now, out: &mut Outbox) {
         loop {
             self.run_rpcs(now, out);
-            self.partitions.wake_idle_readers(now, out);
+            self.data.partitions.wake_idle_readers(now, out);
             let own = self.id;
             if out.shards.iter().all(|(to, _)| *to != own) {
                 return;
@@ -348,18 +349,16 @@ impl Machine for Shard {
                 self.on_lane(now, lane, out, |peers, out| peers.handle(now.mono, id, input, out));
             }
             Input::Shard(from, message) => self.handle_message(now, from, message, out),
-            Input::Synced { token, result } => self.partitions.handle(now, PartitionsInput::Synced(token, result), out),
-            Input::WalWritten(position, result) => {
-                self.partitions.handle(now, PartitionsInput::WalWritten(position, result), out)
-            }
+            Input::Synced { token, result } => self.data.handle(now, DataInput::Synced(token, result), out),
+            Input::WalWritten(position, result) => self.data.handle(now, DataInput::WalWritten(position, result), out),
             Input::JobDone { job, output } => match *output {
                 JobOutput::CredentialsChecked(step) => self.gateway.handle_credentials_checked(now, job, step, out),
-                output => self.partitions.handle(now, PartitionsInput::JobDone(job, output), out),
+                output => self.data.handle(now, DataInput::JobDone(job, output), out),
             },
             Input::SigningKeys { listener, keys } => self.gateway.set_signing_keys(listener, keys),
             Input::Validator(validator) => self.gateway.set_validator(validator),
             Input::Validated(ticket, verdicts) => self.gateway.handle_validated(now, ticket, verdicts, out),
-            Input::Stored(id, result) => self.partitions.handle(now, PartitionsInput::Stored(id, *result), out),
+            Input::Stored(id, result) => self.data.handle(now, DataInput::Stored(id, *result), out),
             Input::Timeout => {
                 self.gateway.handle_timeout(now, out);
                 for lane in FetchLane::ALL {
@@ -367,26 +366,26 @@ impl Machine for Shard {
                 }
                 self.rpc_sender.handle_timeout(now.mono, out);
                 self.maybe_survey_leaders(now, out);
-                self.partitions.handle(now, PartitionsInput::Timeout, out);
+                self.data.handle(now, DataInput::Timeout, out);
             }
             Input::Activity(samples) => return self.gateway.set_activity(samples),
             Input::Measure => {
-                let mut measures = self.partitions.measures(now.mono);
+                let mut measures = self.data.measures(now.mono);
                 self.gateway.measure(&mut measures);
                 return out.measures.push(measures);
             }
             Input::Stop => {
                 self.gateway.handle_stop(now, out);
-                self.partitions.handle(now, PartitionsInput::Stop, out);
+                self.data.handle(now, DataInput::Stop, out);
             }
         }
         self.fetch(now, out);
         self.deliver_local(now, out);
-        self.partitions.maybe_report_space(out);
+        self.data.partitions.maybe_report_space(out);
     }
 
     fn note_handled(&mut self, now: Instant) {
-        self.partitions.note_handled(now);
+        self.data.partitions.note_handled(now);
     }
 
     fn queued_request_bytes(&self) -> usize {
@@ -397,9 +396,9 @@ impl Machine for Shard {
         let leaders =
             self.leaders.iter().filter_map(Peers::poll_timeout).min().map(|at| (at, "connection to a leader"));
         let rpcs = self.rpc_sender.poll_timeout().map(|at| (at, "connection for transactions"));
-        let survey = self.survey.as_ref().filter(|_| self.partitions.adopted().is_some());
+        let survey = self.survey.as_ref().filter(|_| self.data.partitions.adopted().is_some());
         let survey = survey.map(|survey| (survey.due(), "survey of the leaders"));
-        earliest(&[self.gateway.poll_timeout(), self.partitions.poll_timeout(), leaders, rpcs, survey])
+        earliest(&[self.gateway.poll_timeout(), self.data.poll_timeout(), leaders, rpcs, survey])
     }
 }
 

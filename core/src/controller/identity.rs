@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use highwater_storage::directory::{self, PARTITIONS};
 use highwater_wire::Uuid;
 
 use super::quorum::Member;
@@ -19,7 +20,6 @@ use crate::ids::{BrokerId, RaftId, ShardId};
 use crate::log::{RecoveryPoints, has_recycled_segments};
 use crate::metadata::record::Id;
 use crate::outbox::Halt;
-use crate::partition::directory::{self, PARTITIONS};
 
 /// The oldest format that this version writes: format 1 plus `write-ahead/`, so an upgrade changes only the number. It
 /// locks out older versions, which would open logs without replaying the WAL.

@@ -15,6 +15,8 @@
 use std::collections::BTreeSet;
 use std::io;
 
+use highwater_storage::directory;
+
 use crate::disk::{Disk, LogPath};
 use crate::event::Event;
 use crate::ids::{BrokerId, PartitionId};
@@ -22,7 +24,6 @@ use crate::limits::{LOST_REPLICAS_MAX, SOLE_REPLICAS_MAX};
 use crate::log::RecoveryPoints;
 use crate::metadata::{Image, METADATA_PARTITION};
 use crate::outbox::Halt;
-use crate::partition::directory;
 use crate::wal::Findings;
 
 /// The partition directories found at startup, compared with those that the recovery points expect.

@@ -91,7 +91,7 @@ use crate::measure::{Gauge, RequestTimes};
 use crate::message::{PartitionResponse, SessionReply, SessionStep};
 use crate::metadata::{Checked, Image, Memoized};
 use crate::outbox::{CloseReason, ConnectionInput, Outbox, Reply};
-use crate::partition::BrokerRpc;
+use crate::rpc::BrokerRpc;
 use crate::time::{Instant, Now, Reason};
 use crate::timeouts::earliest;
 use crate::txn::TxnResponse;

@@ -10,7 +10,7 @@ use super::call::Context;
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::ids::{BrokerId, ProducerId};
 use crate::metadata::Image;
-use crate::partition::{BrokerRpc, RpcPurpose};
+use crate::rpc::{BrokerRpc, RpcPurpose};
 
 /// The unused ids of this shard's block.
 #[derive(Debug, Default)]

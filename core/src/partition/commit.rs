@@ -78,7 +78,7 @@ impl<'a> CommitPath<'a> {
     }
 
     /// Wakes the waiting fetches of a leader's followers.
-    pub(super) fn wake_followers(&mut self, leader: &Leader) {
+    fn wake_followers(&mut self, leader: &Leader) {
         self.watches.mark_appended(&leader.replica.watchers);
     }
 }

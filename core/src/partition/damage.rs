@@ -45,7 +45,7 @@ impl Replica {
     }
 
     /// Whether clients are rejected.
-    pub(super) fn is_offline(&self) -> bool {
+    pub(crate) fn is_offline(&self) -> bool {
         self.damage().is_some_and(|damage| damage.is_offline)
     }
 
@@ -53,7 +53,7 @@ impl Replica {
     ///
     /// # Errors
     /// The reader needs the corrupt records.
-    pub(super) fn intact_end(&self, from: Offset, end: Offset) -> Result<Offset, ErrorCode> {
+    pub(crate) fn intact_end(&self, from: Offset, end: Offset) -> Result<Offset, ErrorCode> {
         match self.damage().and_then(|damage| damage.offsets.as_ref()) {
             Some(offsets) if from < offsets.start => Ok(end.min(offsets.start)),
             Some(offsets) if from < offsets.end && from < end => Err(ErrorCode::KafkaStorageError),

@@ -10,7 +10,6 @@ use crate::ids::{BrokerId, Offset, PartitionId};
 use crate::log::Log;
 use crate::measure::{Gauge, LogMeasures, Measures};
 use crate::metadata::Image;
-use crate::time::Instant;
 
 /// One replica of a partition.
 pub struct ReplicaView<'a> {
@@ -41,7 +40,7 @@ impl Partitions {
     }
 
     /// The partitions' share of the shard's metrics.
-    pub fn measures(&self, now: Instant) -> Measures {
+    pub(crate) fn measures(&self) -> Measures {
         let log = |(partition, replica): (PartitionId, &Replica)| LogMeasures {
             partition,
             start: replica.start_offset(),
@@ -60,12 +59,8 @@ impl Partitions {
             (Gauge::DamagedReplicas, count(|replica| replica.damage().is_some())),
             (Gauge::OfflineReplicas, count(Replica::is_offline)),
         ];
-        let remote = [
-            (Gauge::RemoteCacheBytes, self.replicas.cache.bytes() as usize),
-            (Gauge::RemoteProblems, self.remote_status(now).map_or(0, |status| status.problems.len())),
-        ];
+        let remote = [(Gauge::RemoteCacheBytes, self.replicas.cache.bytes() as usize)];
 
-        let (group_partitions, groups) = self.coordinators.known_groups().unzip();
         Measures {
             gauges: self.gauges().into_iter().chain(integrity).chain(remote).collect(),
             scrubbed_bytes: self.scrubber.bytes(),
@@ -74,13 +69,13 @@ impl Partitions {
             wal_writes: self.durability.wal().latencies().clone(),
             traffic: self.traffic.clone(),
             logs: self.replicas.iter().map(log).collect(),
-            shares: self.shares.measures(&self.replicas),
-            tiers: self.tiering.measures(now, &self.replicas),
-            restore_point_age: self.restore_points.age(now),
-            groups,
-            group_partitions,
             ..Measures::default()
         }
+    }
+
+    /// The bytes of each open log.
+    pub(crate) fn log_sizes(&self) -> Vec<(PartitionId, u64)> {
+        self.replicas.iter().map(|(id, replica)| (id, replica.log.size_bytes())).collect()
     }
 
     pub(super) fn gauges(&self) -> [(Gauge, usize); 4] {

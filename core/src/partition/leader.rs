@@ -30,7 +30,7 @@ use highwater_wire::records::Codecs;
 use isr::PendingProposal;
 pub(super) use isr::{Proposal, ProposalStatus, Repair};
 use last_error::LastRetriableError;
-pub(super) use leadership_check::LeadershipCheck;
+pub(crate) use leadership_check::LeadershipCheck;
 use leadership_check::LeadershipChecks;
 use progress::Followers;
 use repair::Repairs;
@@ -47,8 +47,8 @@ use crate::planted::{self, Bug, refuses};
 use crate::time::{Instant, Now, WallMs};
 
 /// A partition that this broker leads.
-pub(super) struct Leader {
-    pub(super) replica: Replica,
+pub(crate) struct Leader {
+    pub(crate) replica: Replica,
     pub(super) leadership_checks: LeadershipChecks,
     pub(super) last_retriable_error: LastRetriableError,
     pub(super) repairs: Repairs,
@@ -128,17 +128,17 @@ impl Leader {
     }
 
     /// The end of what consumers may see.
-    pub(super) fn high_watermark(&self) -> Offset {
+    pub(crate) fn high_watermark(&self) -> Offset {
         self.replica.high_watermark
     }
 
     /// Whether the high watermark covers everything that earlier leaders may have exposed (KIP-207).
-    pub(super) fn is_caught_up(&self) -> bool {
+    pub(crate) fn is_caught_up(&self) -> bool {
         self.high_watermark() >= self.epoch_start || planted::is(Bug::EndToldTooEarly)
     }
 
     /// The partition's latest state in the metadata.
-    pub(super) fn state(&self) -> &PartitionState {
+    pub(crate) fn state(&self) -> &PartitionState {
         &self.replica.state
     }
 
@@ -251,7 +251,7 @@ impl Leader {
         Ok(appended)
     }
 
-    pub(super) fn is_under_minimum(&self) -> bool {
+    pub(crate) fn is_under_minimum(&self) -> bool {
         self.state().isr.len() < self.state().isr_min
     }
 
@@ -384,7 +384,7 @@ impl Leader {
 
     /// Whether every electable replica has confirmed a leadership check. Below `min.insync.replicas`, some electable
     /// replicas are outside the ISR, so the check cannot complete.
-    pub(super) fn is_confirmed(&self, check: LeadershipCheck) -> bool {
+    pub(crate) fn is_confirmed(&self, check: LeadershipCheck) -> bool {
         let mut members = self.state().isr.iter().chain(self.proposed());
         !self.is_under_minimum()
             && members.all(|&member| member == self.me || self.leadership_checks.has_confirmed(member, check))

@@ -10,31 +10,30 @@
 //! | `replication` | fetching from leaders, ISR changes, throttles |
 //! | `cleaning` | retention, compaction, and the clock that both use |
 //! | `scrubber` | reading the logs back to find corruption, which `damage` records |
-//! | `coordinators` | the group and transaction coordinators of the internal topics' partitions led here |
-//! | `share` | the locks, acknowledgements and dead letters of share groups |
-//! | `tiering` | uploads to the object store, local retention, and the deletion of objects |
-//! | `restore_points` | consistent cuts of the cluster, and their upload |
+//! | `tier`, `restarts` | a tiered replica's view of the bucket, and new leaders that are behind it |
 //! | `requests` | produce, fetch, offset lookups, record deletion, transaction verification |
 //!
 //! No part has access to [`Partitions`]. Each borrows what it needs as arguments, and returns any work that is left for
 //! another part.
 //!
-//! Invariants, of which [`Partitions::check`] asserts the first and the last:
+//! Coordinators, share partitions, tiering and restore points are built on this module, which knows none of them. They
+//! use it through [`LocalReplicas`], and it reports to them through [`Hooks`]. `shard/data_plane.rs` connects both.
+//!
+//! Invariants, of which [`Partitions::check_within`] asserts the first:
 //! * A partition is led, or followed, or its log is being removed, or its log could not be opened for lack of space.
 //! * Appended data waits for a WAL write or an fsync until it is durable.
-//! * Between inputs, no woken fetch is left to evaluate, except followers' fetches, which wait for the next timeout.
 
 mod assignment;
 mod cleaning;
 mod commit;
-mod coordinators;
 mod damage;
 mod dispatch;
 mod durability;
 mod follower;
-mod input;
+mod hooks;
 mod inspect;
 mod leader;
+mod local_replicas;
 mod partition_map;
 #[cfg(planted)]
 mod planted;
@@ -42,11 +41,9 @@ mod replica;
 mod replicas;
 mod replication;
 mod requests;
-mod restore_points;
-mod rpc;
+mod restarts;
 mod scrubber;
-mod share;
-mod tiering;
+mod tier;
 mod tracked_map;
 
 use std::collections::BTreeMap;
@@ -56,26 +53,23 @@ use std::time::Duration;
 
 pub use assignment::Assignment;
 use cleaning::Cleaning;
-use coordinators::HostedCoordinators;
 use durability::Durability;
 pub use highwater_storage::directory;
-pub use input::PartitionsInput;
+pub(crate) use hooks::Hooks;
 pub use inspect::ReplicaView;
-use rand_chacha::ChaCha12Rng;
-use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
+pub(crate) use leader::{Leader, LeadershipCheck};
+pub(crate) use local_replicas::{Eviction, LocalReplicas};
+use rand_chacha::rand_core::Rng as _;
+pub(crate) use replica::Replica;
 pub use replica::{Counting, PartitionState};
 use replicas::Replicas;
 use replication::Replication;
 pub use replication::{FetchLane, FetchNumber, ReplicaFetch, ThrottledSides};
 use requests::Requests;
-use restore_points::RestorePoints;
-pub use restore_points::{PieceJob, PieceRead};
-pub use rpc::{BrokerRpc, RpcPurpose};
+pub(crate) use requests::{Caller, respond};
+use restarts::Restarts;
 use scrubber::Scrubber;
-use share::SharePartitions;
-pub use share::{ShareJob, ShareJobOutput};
-use tiering::Tiering;
-pub use tiering::{Tier, TierJob, TierJobOutput};
+pub use tier::Tier;
 pub use tracked_map::Scope;
 
 use crate::config::{
@@ -92,6 +86,7 @@ use crate::message::ShardMessage;
 use crate::metadata::Image;
 use crate::outbox::{Halt, Outbox};
 use crate::remote::cache::Cache;
+use crate::secret::Secret;
 use crate::time::{Instant, Now, Reason};
 use crate::timeouts::earliest;
 
@@ -147,10 +142,7 @@ pub struct Partitions {
     replication: Replication,
     cleaning: Cleaning,
     scrubber: Scrubber,
-    coordinators: HostedCoordinators,
-    shares: SharePartitions,
-    tiering: Tiering,
-    restore_points: RestorePoints,
+    restarts: Restarts,
     requests: Requests,
     jobs: JobIds,
     /// The measured level of free space that the controller's shard knows of.
@@ -167,24 +159,6 @@ impl JobIds {
         let job = self.0;
         self.0 = JobId(job.0 + 1);
         job
-    }
-}
-
-/// Random values that clients must not be able to guess. Each has its own stream.
-#[derive(Clone, Copy)]
-enum Secret {
-    Serials = 1,
-    Salt = 2,
-    FirstScrubbed = 3,
-    ObjectNames = 4,
-    RestorePoints = 5,
-}
-
-impl Secret {
-    fn stream(self, seed: [u8; 32]) -> ChaCha12Rng {
-        let mut stream = ChaCha12Rng::from_seed(seed);
-        stream.set_stream(self as u64);
-        stream
     }
 }
 
@@ -210,7 +184,7 @@ impl Partitions {
     ///
     /// # Errors
     /// The recovery points cannot be read.
-    pub fn open(config: PartitionsConfig, disk: Box<dyn Disk>, seed: [u8; 32], now: Now) -> Result<Self, Halt> {
+    pub(crate) fn open(config: PartitionsConfig, disk: Box<dyn Disk>, seed: [u8; 32], now: Now) -> Result<Self, Halt> {
         let mut disk =
             DiskWithReserve::open(disk, config.shard, config.shards, config.space).map_err(cannot_reserve)?;
         disk.create_dir(&LogPath::root().join(directory::PARTITIONS))
@@ -229,10 +203,7 @@ impl Partitions {
             replication: Replication::new(&config),
             cleaning: Cleaning::new(&config, now.mono),
             scrubber: Scrubber::new(config.scrub, Secret::FirstScrubbed.stream(seed).next_u64(), now.mono),
-            coordinators: HostedCoordinators::new(Arc::clone(&config.groups), config.transactions, seed),
-            shares: SharePartitions::default(),
-            tiering: Tiering::new(&config, Secret::ObjectNames.stream(seed), now.mono),
-            restore_points: RestorePoints::new(Secret::RestorePoints.stream(seed)),
+            restarts: Restarts::default(),
             requests: Requests::default(),
             jobs: JobIds::default(),
             reported_space: SpaceLevel::Ample,
@@ -241,29 +212,21 @@ impl Partitions {
         })
     }
 
-    /// When [`PartitionsInput::Timeout`] is due next. With unsynced data that is at once, or shortly if more data is
-    /// expected.
-    pub fn poll_timeout(&self) -> Option<(Instant, Reason)> {
-        if self.readiness == Readiness::Stopped {
-            return None;
-        }
-        let is_ready = self.readiness == Readiness::Ready;
+    /// When one of [`Self::handle_timeout`], [`Self::compact_and_scrub`] and [`Self::sync_and_replicate`] has work next.
+    pub(crate) fn poll_timeout(&self) -> Option<(Instant, Reason)> {
+        let is_ready = self.is_ready();
         earliest(&[
             self.durability.poll_timeout(&self.replicas.syncs),
             self.replicas.disk.poll_timeout(),
             self.replication.poll_timeout(is_ready),
             self.cleaning.poll_timeout(is_ready),
             self.scrubber.poll_timeout(&self.replicas).filter(|_| is_ready),
-            self.coordinators.poll_timeout().filter(|_| !self.is_stopping()),
-            self.shares.poll_timeout(),
-            self.tiering.poll_timeout(&self.replicas.cache).filter(|_| is_ready),
-            self.restore_points.poll_timeout(),
             self.requests.poll_timeout(),
         ])
     }
 
-    /// Runs everything that is due.
-    fn handle_timeout(&mut self, now: Now, out: &mut Outbox) {
+    /// Expires requests, and runs the periodic checks of retention, disk space and replication.
+    pub(crate) fn handle_timeout(&mut self, now: Now, hooks: &mut dyn Hooks, out: &mut Outbox) {
         self.requests.produces.handle_timeout(now.mono, out);
         self.requests.confirmations.handle_timeout(now.mono, out);
 
@@ -272,7 +235,7 @@ impl Partitions {
         }
         if self.durability.take_checkpoint_due(now.mono) {
             self.review_space(now, out);
-            self.retry_unopened(now, out);
+            self.retry_unopened(now, hooks, out);
             self.durability.checkpoint_next(now, &mut self.replicas, out);
             if let Err(error) = self.replicas.disk.refill() {
                 out.halt(cannot_reserve(error));
@@ -283,48 +246,39 @@ impl Partitions {
         self.replication.handle_timeout(now.mono, image, &mut self.replicas, &mut self.requests.watches, out);
         self.replication.maybe_check_isolation(now.mono, &mut self.replicas, &mut self.requests, out);
         self.respond_to_deletions(now, out);
+    }
 
-        self.run_coordinators(now, out);
-        if self.shares.poll_timeout().is_some_and(|(due, _)| due <= now.mono) {
-            self.with_shares(now, out, SharePartitions::handle_timeout);
-        }
-
-        if self.readiness == Readiness::Ready {
+    /// Starts the steps of compaction and scrubbing that are due.
+    pub(crate) fn compact_and_scrub(&mut self, now: Now, out: &mut Outbox) {
+        if self.is_ready() {
             self.compaction().handle_timeout(now, out);
             self.scrubber.handle_timeout(now.mono, &mut self.replicas, &mut self.jobs, out);
         }
-        if self.tiering.poll_timeout(&self.replicas.cache).is_some_and(|(due, _)| due <= now.mono) {
-            self.advance_tiering(now, out);
-        }
-        if self.restore_points.poll_timeout().is_some_and(|(due, _)| due <= now.mono) {
-            self.with_restore_points(now, out, RestorePoints::handle_timeout);
-        }
+    }
 
-        // Syncs and followers' fetches come last, so that they cover what the steps above have appended.
+    /// Submits the syncs that are due, and wakes the followers' fetches for what was appended.
+    pub(crate) fn sync_and_replicate(&mut self, now: Now, out: &mut Outbox) {
         self.durability.submit_due(now.mono, &mut self.replicas, out);
         self.requests.watches.handle_timeout();
     }
 
-    /// Fsyncs all logs and their recovery points, then halts with [`Halt::Stopped`].
-    fn handle_stop(&mut self, now: Now, out: &mut Outbox) {
+    /// Begins a shutdown. [`Self::maybe_finish_stop`] must follow.
+    pub(crate) fn begin_stop(&mut self, now: Now, hooks: &mut dyn Hooks, out: &mut Outbox) {
         self.cleaning.stop_compaction(&mut self.replicas, out);
         self.readiness = Readiness::Stopping { passes_left: 2, passed: None };
         self.durability.begin_stop();
         self.report_unreplicated(out);
-
-        self.reject_unverified(now, out);
-        if !self.shares.is_empty() {
-            self.with_shares(now, out, SharePartitions::stop);
-        }
-        self.coordinators.stop(out);
-        self.with_restore_points(now, out, |points, _| points.stop());
-
-        self.maybe_finish_stop(now, out);
+        self.reject_unverified(now, hooks, out);
     }
 
-    /// Asserts the invariants of all parts.
-    pub fn check(&self) {
-        self.check_within(Scope::All);
+    /// Whether the logs are recovered and synced, and no shutdown has begun.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.readiness == Readiness::Ready
+    }
+
+    /// Whether the shutdown is complete.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.readiness == Readiness::Stopped
     }
 
     /// Asserts the invariants of all parts, but only of the replicas in `scope`.
@@ -332,8 +286,6 @@ impl Partitions {
         self.requests.produces.check();
         self.requests.watches.check();
         self.durability.wal().check(self.readiness == Readiness::Ready);
-        self.coordinators.check(|id| self.replicas.leaders.contains_key(&id));
-        self.shares.check(|id| self.replicas.leaders.contains_key(&id));
         self.replication.check();
 
         for (id, leader) in self.replicas.leaders.within(scope) {
@@ -414,7 +366,8 @@ impl Partitions {
         }
     }
 
-    fn maybe_finish_stop(&mut self, now: Now, out: &mut Outbox) {
+    /// Continues a shutdown, which fsyncs all logs and their recovery points and then halts with [`Halt::Stopped`].
+    pub(crate) fn maybe_finish_stop(&mut self, now: Now, out: &mut Outbox) {
         let Readiness::Stopping { passes_left, passed } = self.readiness else { return };
         if !self.replicas.syncs.is_idle() || !self.durability.wal().is_idle() {
             return;
@@ -453,10 +406,6 @@ impl Partitions {
 
         // A completed sync calls this method again, so there must be one even if the shard has no logs.
         self.replicas.syncs.mark_directory(LogPath::root());
-    }
-
-    fn is_stopping(&self) -> bool {
-        matches!(self.readiness, Readiness::Stopping { .. } | Readiness::Stopped)
     }
 }
 

@@ -12,7 +12,7 @@ use highwater_wire::{ErrorCode, Isolation};
 use super::damage::Damage;
 use super::replication::ThrottledSides;
 use super::requests::WatchId;
-use super::tiering::Tier;
+use super::tier::Tier;
 use crate::disk::Disk;
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionEpoch};
 use crate::log::{Log, RemovedSegment};
@@ -82,12 +82,12 @@ impl Watchers {
 }
 
 /// A replica of a partition.
-pub(super) struct Replica {
-    pub(super) log: Checked<Log>,
-    pub(super) state: PartitionState,
+pub(crate) struct Replica {
+    pub(crate) log: Checked<Log>,
+    pub(crate) state: PartitionState,
     pub(super) watchers: Watchers,
     /// The end of what consumers may see.
-    pub(super) high_watermark: Offset,
+    pub(crate) high_watermark: Offset,
     /// Bytes appended since the last checkpoint.
     pub(super) bytes_since_checkpoint: u64,
     /// The corruption that was found; read it through [`Self::damage`].
@@ -116,7 +116,7 @@ impl Replica {
     }
 
     /// The end of what a consumer may see.
-    pub(super) fn visible_end(&self, isolation: Isolation) -> Offset {
+    pub(crate) fn visible_end(&self, isolation: Isolation) -> Offset {
         match isolation {
             Isolation::ReadUncommitted => self.high_watermark,
             Isolation::ReadCommitted => self.last_stable_offset(),
@@ -124,7 +124,7 @@ impl Replica {
     }
 
     /// The last stable offset: the end of the committed records that precede every open transaction.
-    pub(super) fn last_stable_offset(&self) -> Offset {
+    pub(crate) fn last_stable_offset(&self) -> Offset {
         self.log.last_stable_offset(self.high_watermark)
     }
 

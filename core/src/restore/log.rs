@@ -1,6 +1,7 @@
 //! Writes the tail of a partition as a local log, and aborts the transactions that are open at its end.
 
 use bytes::Bytes;
+use highwater_storage::directory;
 use highwater_wire::records::{Batches, ControlType, Marker};
 use rand_chacha::ChaCha12Rng;
 
@@ -13,7 +14,6 @@ use crate::encryption::{Decryptor, Encryptor};
 use crate::ids::{Offset, PartitionId};
 use crate::log::Log;
 use crate::metadata::{Image, OFFSETS_TOPIC, Topic};
-use crate::partition::directory;
 use crate::planted::{self, Bug};
 use crate::remote::manifest::Entry;
 use crate::remote::names;

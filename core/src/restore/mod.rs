@@ -24,6 +24,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
+use highwater_storage::directory::{self, PARTITIONS};
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
@@ -47,7 +48,6 @@ use crate::ids::{Offset, RaftId, ShardId};
 use crate::log::RecoveryPoints;
 use crate::metadata::remote::{Bucket, ObjectId, PointId, Role};
 use crate::outbox::Halt;
-use crate::partition::directory::{self, PARTITIONS};
 use crate::remote::names;
 use crate::remote::point::{LogCopy, OpenPointError, RestorePoint};
 use crate::remote::store::StoreError;

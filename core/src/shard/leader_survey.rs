@@ -11,7 +11,7 @@ use highwater_wire::metadata::MetadataRequest;
 
 use crate::ids::{BrokerId, PartitionId, PartitionIndex, TopicId};
 use crate::metadata::Image;
-use crate::partition::{BrokerRpc, RpcPurpose};
+use crate::rpc::{BrokerRpc, RpcPurpose};
 use crate::time::Instant;
 
 const INTERVAL: Duration = Duration::from_secs(1);

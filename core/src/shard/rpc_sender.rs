@@ -16,8 +16,8 @@ use crate::ids::{BrokerId, ConnectionId, Ticket};
 use crate::limits::TRANSACTION_WRITE_WAIT_MAX;
 use crate::metadata::{Image, Memoized};
 use crate::outbox::{Outbox, PeerInput};
-use crate::partition::{BrokerRpc, RpcPurpose};
 use crate::peer::{Peer, PeerEvent, Peers, PeersConfig};
+use crate::rpc::{BrokerRpc, RpcPurpose};
 use crate::time::{Instant, Now};
 
 /// The number of connection ids for each kind of a shard's connections. Those to leaders have the first range.

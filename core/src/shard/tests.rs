@@ -145,7 +145,7 @@ impl World {
 
     /// The same, with something done to the files meanwhile.
     fn restart_on(self, change: impl FnOnce(&mut MemoryDisk)) -> Self {
-        let mut disk = self.shard.partitions.memory_disk().clone();
+        let mut disk = self.shard.data.partitions.memory_disk().clone();
         change(&mut disk);
         let mut world = Self { controller: self.controller, next_offset: self.next_offset, ..Self::on(disk) };
         world.start();
@@ -577,7 +577,7 @@ fn a_log_ahead_of_its_controller_stops_the_broker() {
     let mut world = World::new();
     world.append(0, &["a"]);
     let (controller, next_offset) = (world.controller, world.next_offset);
-    let mut disk = world.shard.partitions.memory_disk().clone();
+    let mut disk = world.shard.data.partitions.memory_disk().clone();
     let root = LogPath::root().join(directory::PARTITIONS);
     let log = root.join(&disk.list(&root).unwrap()[0].name).join("00000000000000000000.log");
     disk.bytes_mut(&log).unwrap()[12] = 1;
@@ -602,7 +602,7 @@ fn what_was_synced_of_a_deleted_topic_is_forgotten_at_the_next_start() {
     world.start();
     world.create_topic("t", 1);
     world.append(0, &["a"]);
-    assert_eq!(world.shard.partitions.recovery_point(gone), None);
+    assert_eq!(world.shard.data.partitions.recovery_point(gone), None);
 }
 
 fn keyed(key: &'static str, value: String) -> Bytes {
@@ -751,7 +751,7 @@ fn a_stop_checkpoints_many_logs_in_portions() {
         world.handle(Input::Synced { token: sync.token, result: Ok(()) });
     }
     assert!(matches!(world.halt, Some(Halt::Stopped)));
-    let (disk, root) = (world.shard.partitions.memory_disk(), LogPath::root().join("partitions"));
+    let (disk, root) = (world.shard.data.partitions.memory_disk(), LogPath::root().join("partitions"));
     let has_checkpoint = |name: &str| disk.list(&root.join(name)).unwrap().iter().any(|file| file.name == "checkpoint");
     assert_eq!(disk.list(&root).unwrap().iter().filter(|log| has_checkpoint(&log.name)).count(), logs as usize - 1);
 }
@@ -760,14 +760,14 @@ fn a_stop_checkpoints_many_logs_in_portions() {
 fn a_full_disk_refuses_produces_until_there_is_room() {
     let mut world = World::new();
     world.append(0, &["a"]);
-    let used = world.shard.partitions.memory_disk().used();
-    world.shard.partitions.disk_mut().set_capacity(used + 10);
+    let used = world.shard.data.partitions.memory_disk().used();
+    world.shard.data.partitions.disk_mut().set_capacity(used + 10);
     world.send(produce(-1, "t", 0, batch(&["b"])), 9);
     let code = world.produced()[0].responses[0].partition_responses[0].error_code;
     assert_eq!(code, ErrorCode::KafkaStorageError.code());
     world.send(fetch(&[(0, 0)], 0), 11);
     assert!(records_len(&world.fetched()) > 0, "reads go on");
-    world.shard.partitions.disk_mut().set_capacity(u64::MAX);
+    world.shard.data.partitions.disk_mut().set_capacity(u64::MAX);
     world.append(0, &["c"]);
     assert!(world.events.contains(&Event::DiskSpaceAvailable));
     assert!(world.halt.is_none());
@@ -785,10 +785,10 @@ fn the_batch_behind_one_that_found_no_room_is_not_out_of_order() {
     };
     let mut world = World::new();
     assert_eq!(send(&mut world, 0), ErrorCode::None);
-    let used = world.shard.partitions.memory_disk().used();
-    world.shard.partitions.disk_mut().set_capacity(used + 10);
+    let used = world.shard.data.partitions.memory_disk().used();
+    world.shard.data.partitions.disk_mut().set_capacity(used + 10);
     assert_eq!([1, 2].map(|sequence| send(&mut world, sequence)), [ErrorCode::KafkaStorageError; 2]);
-    world.shard.partitions.disk_mut().set_capacity(u64::MAX);
+    world.shard.data.partitions.disk_mut().set_capacity(u64::MAX);
     assert_eq!(send(&mut world, 2), ErrorCode::KafkaStorageError);
     world.advance(crate::limits::RETRIABLE_ERROR_MEMORY);
     assert_eq!(send(&mut world, 2), ErrorCode::OutOfOrderSequenceNumber);

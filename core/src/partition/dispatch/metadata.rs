@@ -25,23 +25,30 @@ use crate::outbox::{Halt, Outbox};
 use crate::partition::follower::Follower;
 use crate::partition::leader::Leader;
 use crate::partition::replica::{PartitionState, Replica};
-use crate::partition::{Assignment, Partitions, Readiness, directory, halt_of};
+use crate::partition::{Assignment, Hooks, Partitions, Readiness, directory, halt_of};
 use crate::planted::{self, Bug};
 use crate::time::Now;
 
 impl Partitions {
     /// Applies an image to the partitions that have changed. The first call recovers every log of the shard.
-    pub(super) fn adopt(&mut self, now: Now, image: &Arc<Image>, out: &mut Outbox) {
+    ///
+    /// # Errors
+    /// A master key is missing, or the directories on the disk do not fit the first image.
+    pub(crate) fn adopt(
+        &mut self,
+        now: Now,
+        image: &Arc<Image>,
+        hooks: &mut dyn Hooks,
+        out: &mut Outbox,
+    ) -> Result<(), Halt> {
         let mut changed = match &self.image {
             Some(before) => image.partitions_changed_since(before),
             None => image.topics().flat_map(Topic::partition_ids).collect(),
         };
         if let Some(halt) = missing_master_key(image, &changed).filter(|_| self.config.is_broker) {
-            return out.halt(halt);
+            return Err(halt);
         }
 
-        self.coordinators.adopt(image);
-        self.shares.adopt(image);
         let peers = image.brokers().map(|broker| broker.id).filter(|id| *id != self.config.broker);
         self.replicas.full_peers = peers.filter(|id| image.is_disk_full(*id)).collect();
         let before = self.image.replace(Arc::clone(image));
@@ -49,20 +56,16 @@ impl Partitions {
         // Logs that could not be opened are retried with every image.
         changed.extend(self.replicas.unopened.keys());
         let assigned = Assignment::of(image, &changed, &self.config);
-        for &id in &changed {
-            self.tiering.assign(now.mono, id, assigned.get(&id).is_some_and(|assigned| assigned.state.tier.is_some()));
-        }
-        self.remove_unassigned(now, image, &changed, &assigned, out);
+        hooks.handle_image(now, image, &changed, &assigned);
+        self.remove_unassigned(now, image, &changed, &assigned, hooks, out);
 
         // Only the first image shows which directories belong to partitions that left while the broker was down.
-        if self.readiness == Readiness::Waiting
-            && let Err(halt) = self.durability.reconcile_directories(&assigned, &self.config, &mut self.replicas, out)
-        {
-            return out.halt(halt);
+        if self.readiness == Readiness::Waiting {
+            self.durability.reconcile_directories(&assigned, &self.config, &mut self.replicas, out)?;
         }
 
         let hosted: Vec<_> = assigned.keys().copied().collect();
-        self.apply_assignments(now, assigned, out);
+        self.apply_assignments(now, assigned, hooks, out);
 
         // The shard becomes ready when a sync completes, so it needs one even if it has no logs.
         if self.readiness == Readiness::Waiting {
@@ -81,12 +84,8 @@ impl Partitions {
             true => self.replicas.replicated(),
             false => changed.into_iter().filter(|id| self.replicas.is_replicated(*id)).collect(),
         };
-        self.review_followers(now, &reviewed, image, out);
-
-        self.tiering.follow_generation(&self.config, image, out);
-        self.with_restore_points(now, out, |points, host| points.adopt(host));
-        self.advance_tiering(now, out);
-        self.respond_to_deletions(now, out);
+        self.review_followers(now, &reviewed, image, hooks, out);
+        Ok(())
     }
 
     /// Removes the replicas of the `changed` partitions that are no longer `assigned` to this shard.
@@ -96,13 +95,14 @@ impl Partitions {
         image: &Image,
         changed: &BTreeSet<PartitionId>,
         assigned: &BTreeMap<PartitionId, Assignment>,
+        hooks: &mut dyn Hooks,
         out: &mut Outbox,
     ) {
         let stays = |id: &PartitionId| image.partition(*id).is_some() && planted::is(Bug::MovedReplicaKept);
         for &id in changed.iter().filter(|id| !assigned.contains_key(id) && !stays(id)) {
             if self.replicas.get_mut(id).is_some() || self.durability.truncations().is_removing(id) {
-                self.end_shares(now, id, out);
-                self.remove(id, out);
+                hooks.handle_leadership_lost(now, id, self, out);
+                self.remove(id, hooks, out);
             }
             if image.topic_by_id(id.topic).is_none() {
                 self.traffic.remove(&id.topic);
@@ -112,7 +112,13 @@ impl Partitions {
     }
 
     /// Updates the open replicas among `assigned`, and opens the others.
-    fn apply_assignments(&mut self, now: Now, assigned: BTreeMap<PartitionId, Assignment>, out: &mut Outbox) {
+    fn apply_assignments(
+        &mut self,
+        now: Now,
+        assigned: BTreeMap<PartitionId, Assignment>,
+        hooks: &mut dyn Hooks,
+        out: &mut Outbox,
+    ) {
         #[cfg(planted)]
         let assigned = crate::partition::planted::maybe_hashed(assigned);
         for (id, assignment) in assigned {
@@ -120,24 +126,24 @@ impl Partitions {
                 // The new log is created when the removal of the old one has finished.
                 self.durability.truncations_mut().reassign(id, Some(assignment));
             } else if self.replicas.leaders.contains_key(&id) || self.replicas.followers.contains_key(&id) {
-                self.reassign(now, id, assignment, out);
+                self.reassign(now, id, assignment, hooks, out);
             } else {
-                self.open_partition(now, id, assignment, out);
+                self.open_partition(now, id, assignment, hooks, out);
             }
         }
     }
 
     /// Retries the logs that could not be opened for lack of space, and hands over those that still cannot.
-    pub(in crate::partition) fn retry_unopened(&mut self, now: Now, out: &mut Outbox) {
+    pub(in crate::partition) fn retry_unopened(&mut self, now: Now, hooks: &mut dyn Hooks, out: &mut Outbox) {
         for (id, assignment) in std::mem::take(&mut self.replicas.unopened) {
-            self.open_partition(now, id, assignment, out);
+            self.open_partition(now, id, assignment, hooks, out);
         }
         for &id in self.replicas.unopened.keys() {
             self.replication.isr_changes_mut().mark_due(id);
         }
     }
 
-    fn reassign(&mut self, now: Now, id: PartitionId, assignment: Assignment, out: &mut Outbox) {
+    fn reassign(&mut self, now: Now, id: PartitionId, assignment: Assignment, hooks: &mut dyn Hooks, out: &mut Outbox) {
         let Assignment { state, log, keys } = assignment;
         self.replicas.reconfigure(id, log, keys);
 
@@ -150,18 +156,25 @@ impl Partitions {
         // A reassignment starts a new epoch with the same leader. After a larger step, another may have led in between.
         let epoch_step = state.leader_epoch.0 - self.replicas.state_of(id).leader_epoch.0;
         if !leads || epoch_step > 1 || epoch_step == 1 && planted::is(Bug::ShareEpochEndsLocks) {
-            self.end_shares(now, id, out);
+            hooks.handle_leadership_lost(now, id, self, out);
         }
 
         match (is_led, leads) {
-            (true, true) => self.keep_leading(now, id, state, out),
-            (true, false) => self.become_follower(id, state, out),
-            (false, true) => self.become_leader(now, id, state, out),
+            (true, true) => self.keep_leading(now, id, state, hooks, out),
+            (true, false) => self.become_follower(id, state, hooks, out),
+            (false, true) => self.become_leader(now, id, state, hooks, out),
             (false, false) => self.keep_following(id, state, out),
         }
     }
 
-    fn keep_leading(&mut self, now: Now, id: PartitionId, state: PartitionState, out: &mut Outbox) {
+    fn keep_leading(
+        &mut self,
+        now: Now,
+        id: PartitionId,
+        state: PartitionState,
+        hooks: &mut dyn Hooks,
+        out: &mut Outbox,
+    ) {
         let leader = self.replicas.leaders.get_mut(&id).expect("checked by the caller");
         let new_epoch = leader.state().leader_epoch != state.leader_epoch;
         let has_shrunk = !leader.state().isr.is_subset(&state.isr);
@@ -175,19 +188,19 @@ impl Partitions {
         self.requests.watches.mark_changed(&leader.replica.watchers);
         self.requests.produces.reject(rejected, ErrorCode::NotLeaderOrFollower, out);
         if new_epoch {
-            self.begin_epoch(now, id, out);
+            self.begin_epoch(now, id, hooks, out);
         }
 
         // The high watermark may have waited only for a member that has now left the ISR.
         if !(has_shrunk && planted::is(Bug::HighWatermarkStuckAfterShrink)) {
             self.replicas.syncs.mark_dirty(id);
-            self.advance_leader(now, id, out);
+            self.advance_leader(now, id, hooks, out);
         }
     }
 
     /// Turns a leader into a follower, keeping its log.
-    fn become_follower(&mut self, id: PartitionId, state: PartitionState, out: &mut Outbox) {
-        self.end_coordinator(id, out);
+    fn become_follower(&mut self, id: PartitionId, state: PartitionState, hooks: &mut dyn Hooks, out: &mut Outbox) {
+        hooks.handle_epoch_ended(id, self, out);
 
         // The next leader may lack the parked batches, so their producers must retry there.
         let mut leader = self.replicas.leaders.remove(&id).expect("checked by the caller");
@@ -207,18 +220,25 @@ impl Partitions {
     }
 
     /// Turns a follower into the leader, keeping its log.
-    pub(super) fn become_leader(&mut self, now: Now, id: PartitionId, state: PartitionState, out: &mut Outbox) {
+    pub(super) fn become_leader(
+        &mut self,
+        now: Now,
+        id: PartitionId,
+        state: PartitionState,
+        hooks: &mut dyn Hooks,
+        out: &mut Outbox,
+    ) {
         // A leader never truncates: from now on the other replicas must match its log.
         self.durability.truncations_mut().cancel(id);
 
         let mut replica = self.replicas.followers.remove(&id).expect("checked by the caller").into_replica();
         self.requests.watches.mark_changed(&replica.watchers);
         replica.state = state;
-        self.begin_leading(now, id, replica, out);
+        self.begin_leading(now, id, replica, hooks, out);
 
         // A tiered replica does not lead yet if its log must first restart at the bucket's end.
         if self.replicas.leaders.contains_key(&id) {
-            self.advance_leader(now, id, out);
+            self.advance_leader(now, id, hooks, out);
         }
     }
 
@@ -241,13 +261,20 @@ impl Partitions {
         self.follow_leader(id, out);
     }
 
-    fn begin_leading(&mut self, now: Now, id: PartitionId, mut replica: Replica, out: &mut Outbox) {
+    fn begin_leading(
+        &mut self,
+        now: Now,
+        id: PartitionId,
+        mut replica: Replica,
+        hooks: &mut dyn Hooks,
+        out: &mut Outbox,
+    ) {
         self.replication.fetchers_mut().remove(id);
 
         // A tiered log that does not continue the bucket must restart at the bucket's end. The replica remains a
         // follower until the producers' state for that offset has been read.
         if let Some(pointer) = replica.required_restart() {
-            if let Some(start) = self.tiering.restarts.start(now.mono, pointer, &mut self.replicas.cache) {
+            if let Some(start) = self.restarts.start(now.mono, pointer, &mut self.replicas.cache) {
                 self.replace_log(id, replica, start, out);
             } else {
                 self.replicas.followers.insert(id, Follower::new(replica));
@@ -263,7 +290,7 @@ impl Partitions {
         }
 
         self.replicas.syncs.mark_dirty(id);
-        self.begin_epoch(now, id, out);
+        self.begin_epoch(now, id, hooks, out);
     }
 
     fn begin_following(&mut self, id: PartitionId, replica: Replica, out: &mut Outbox) {
@@ -282,8 +309,15 @@ impl Partitions {
         }
     }
 
-    pub(super) fn open_partition(&mut self, now: Now, id: PartitionId, assignment: Assignment, out: &mut Outbox) {
-        self.open_partition_at(now, id, assignment, &LogStart::default(), out);
+    pub(super) fn open_partition(
+        &mut self,
+        now: Now,
+        id: PartitionId,
+        assignment: Assignment,
+        hooks: &mut dyn Hooks,
+        out: &mut Outbox,
+    ) {
+        self.open_partition_at(now, id, assignment, &LogStart::default(), hooks, out);
     }
 
     /// Opens a log, or creates one that starts at `at`, and begins to lead or follow.
@@ -293,6 +327,7 @@ impl Partitions {
         id: PartitionId,
         assignment: Assignment,
         at: &LogStart,
+        hooks: &mut dyn Hooks,
         out: &mut Outbox,
     ) {
         let is_starting = matches!(self.readiness, Readiness::Waiting | Readiness::Recovered);
@@ -319,7 +354,7 @@ impl Partitions {
                 let replica = Replica::new(log, assignment.state);
                 self.replicas.syncs.mark_dirty(id);
                 if leads {
-                    self.begin_leading(now, id, replica, out);
+                    self.begin_leading(now, id, replica, hooks, out);
                 } else {
                     self.begin_following(id, replica, out);
                 }
@@ -330,7 +365,7 @@ impl Partitions {
                     && self.durability.portions_mut().cut_short() =>
             {
                 // File descriptors have run out. The portion now counts as full, so this call defers the log.
-                self.open_partition_at(now, id, assignment, at, out);
+                self.open_partition_at(now, id, assignment, at, hooks, out);
             }
             Err(OpenLogError::Io { error, .. }) if is_resource_exhausted(&error) => {
                 self.replicas.unopened.insert(id, assignment);
@@ -341,7 +376,7 @@ impl Partitions {
         }
     }
 
-    fn begin_epoch(&mut self, now: Now, id: PartitionId, out: &mut Outbox) {
+    fn begin_epoch(&mut self, now: Now, id: PartitionId, hooks: &mut dyn Hooks, out: &mut Outbox) {
         let leader = self.replicas.leaders.get_mut(&id).expect("it has just been opened or adopted");
         let PartitionState { leader_epoch, ref topic, .. } = *leader.state();
         out.events.push(Event::BecameLeader { partition: id, topic: topic.to_string(), leader_epoch });
@@ -349,13 +384,14 @@ impl Partitions {
             out.halt(Halt::Damaged(damaged.to_string()));
         }
         if out.halt.is_none() {
-            self.begin_coordinator(now, id, out);
+            hooks.handle_epoch_ended(id, self, out);
+            hooks.handle_epoch_begun(now, id, self, out);
         }
     }
 
     /// Removes the replica of a partition that was deleted or reassigned to other brokers.
-    fn remove(&mut self, id: PartitionId, out: &mut Outbox) {
-        self.end_coordinator(id, out);
+    fn remove(&mut self, id: PartitionId, hooks: &mut dyn Hooks, out: &mut Outbox) {
+        hooks.handle_epoch_ended(id, self, out);
         self.replication.fetchers_mut().remove(id);
         if self.durability.truncations().is_removing(id) {
             return self.durability.truncations_mut().reassign(id, None);
@@ -385,12 +421,19 @@ impl Partitions {
     }
 
     /// Reviews the ISRs of partitions led here against their new state, or the brokers' new registrations.
-    fn review_followers(&mut self, now: Now, replicated: &[PartitionId], image: &Image, out: &mut Outbox) {
+    fn review_followers(
+        &mut self,
+        now: Now,
+        replicated: &[PartitionId],
+        image: &Image,
+        hooks: &mut dyn Hooks,
+        out: &mut Outbox,
+    ) {
         for &id in replicated {
             self.replication.isr_changes_mut().review(now.mono, id, image, &mut self.replicas);
             // The high watermark no longer waits for a follower that has stopped joining.
             if !planted::is(Bug::HighWatermarkStuckAfterShrink) {
-                self.advance_leader(now, id, out);
+                self.advance_leader(now, id, hooks, out);
             }
         }
         if !replicated.is_empty() {

@@ -1,20 +1,20 @@
 //! Fetch responses from leaders, and the controller's responses to ISR changes.
 
+use highwater_wire::AlterPartitionResponse;
 use highwater_wire::fetch::FetchResponse;
 
-use crate::controller::ControllerResponse;
 use crate::ids::{BrokerId, Offset, PartitionId, Ticket};
 use crate::log::LogStart;
 use crate::outbox::Outbox;
 use crate::partition::replica::Replica;
 use crate::partition::replication::{FetchApplier, FollowUp};
-use crate::partition::{Assignment, FetchNumber, Partitions, Readiness, ReplicaFetch};
+use crate::partition::{Assignment, FetchNumber, Hooks, Partitions, Readiness, ReplicaFetch};
 use crate::time::Now;
 
 impl Partitions {
-    /// The fetch requests to send to leaders now. Each must end in a
-    /// [`Fetched`](crate::partition::PartitionsInput::Fetched).
-    pub fn poll_fetches(&mut self, now: Now) -> Vec<ReplicaFetch> {
+    /// The fetch requests to send to leaders now. Each must end in [`Self::handle_fetched`] or
+    /// [`Self::handle_fetch_failed`].
+    pub(crate) fn poll_fetches(&mut self, now: Now) -> Vec<ReplicaFetch> {
         let Some(image) = self.image.as_ref().filter(|_| self.readiness == Readiness::Ready) else { return Vec::new() };
         while let Some(id) = self.replicas.damage_changed.pop_first() {
             self.replication.fetchers_mut().refresh(id);
@@ -23,7 +23,7 @@ impl Partitions {
     }
 
     /// Handles a leader's response to a fetch request.
-    pub(super) fn handle_fetched(
+    pub(crate) fn handle_fetched(
         &mut self,
         now: Now,
         leader: BrokerId,
@@ -51,36 +51,28 @@ impl Partitions {
     }
 
     /// Handles a fetch request that will get no response.
-    pub(super) fn handle_fetch_failed(&mut self, now: Now, leader: BrokerId, number: FetchNumber) {
+    pub(crate) fn handle_fetch_failed(&mut self, now: Now, leader: BrokerId, number: FetchNumber) {
         self.replication.fetchers_mut().handle_failure(now.mono, leader, number);
     }
 
     /// Handles the expiry or the renewal of the broker's lease from the controller.
-    pub(super) fn handle_lease(&mut self, now: Now, is_expired: bool) {
+    pub(crate) fn handle_lease(&mut self, now: Now, is_expired: bool) {
         self.replication.isolation_mut().handle_lease(now.mono, is_expired);
     }
 
-    /// Handles the controller's response to AlterPartition or AlterRemoteStorage.
-    pub(super) fn handle_controller(
+    /// Handles the controller's response to AlterPartition.
+    pub(crate) fn handle_isr_response(
         &mut self,
         now: Now,
         ticket: Ticket,
-        response: ControllerResponse,
+        response: &AlterPartitionResponse,
+        hooks: &mut dyn Hooks,
         out: &mut Outbox,
     ) {
-        if let ControllerResponse::AlterRemoteStorage(_) = response {
-            self.tiering.handle_controller(ticket);
-            return self.advance_tiering(now, out);
-        }
-
-        let ControllerResponse::AlterPartition(response) = response else {
-            unreachable!("partitions send the controller no other request")
-        };
         for sent in self.replication.isr_changes_mut().take_in_flight(now.mono, ticket) {
-            if let Some(id) = self.replication.isr_changes_mut().resolve(now.mono, sent, &response, &mut self.replicas)
-            {
+            if let Some(id) = self.replication.isr_changes_mut().resolve(now.mono, sent, response, &mut self.replicas) {
                 // The high watermark no longer waits for a member that the controller has rejected.
-                self.advance_leader(now, id, out);
+                self.advance_leader(now, id, hooks, out);
             }
         }
     }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use highwater_wire::ErrorCode;
 use highwater_wire::records::{BatchHeader, verify_crc};
 
-use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, Producer, ShardId, Ticket};
+use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, Producer};
 use crate::limits::TRANSACTION_WRITE_WAIT_MAX;
 use crate::log::TransactionEnd;
 use crate::message::{
@@ -12,34 +12,33 @@ use crate::message::{
     ProduceOutcome,
 };
 use crate::outbox::Outbox;
-use crate::partition::Partitions;
 use crate::partition::damage::WHOLE_LOG;
 use crate::partition::leader::repair::RepairStep;
 use crate::partition::requests::{self, Batch, Caller, ProduceId, TxnBatch, TxnWrite, Watch, respond};
+use crate::partition::{Hooks, Partitions};
 use crate::planted::{self, Bug};
 use crate::time::{Instant, Now, WallMs};
 
 type Marker = (PartitionId, Option<LeaderEpoch>, TransactionEnd);
 
 impl Partitions {
-    /// Handles a request from the gateway on the shard `from`.
-    pub(super) fn handle_request(
+    /// Handles a gateway's request for replicas.
+    pub(crate) fn handle_request(
         &mut self,
         now: Now,
-        from: ShardId,
-        ticket: Ticket,
+        caller: Caller,
         request: PartitionRequest,
+        hooks: &mut dyn Hooks,
         out: &mut Outbox,
     ) {
-        let caller = (from, ticket);
         match request {
             PartitionRequest::Produce { acks, deadline, batches, transaction } => {
-                self.handle_produce(now, caller, (acks, deadline), batches, transaction.as_ref(), out);
+                self.handle_produce(now, caller, (acks, deadline), (batches, transaction), hooks, out);
             }
             PartitionRequest::ProduceAt { deadline, batches } => {
-                self.handle_produce_at(now, caller, deadline, &batches, out);
+                self.handle_produce_at(now, caller, deadline, &batches, hooks, out);
             }
-            PartitionRequest::WriteMarkers(markers) => self.handle_markers(now, caller, &markers, out),
+            PartitionRequest::WriteMarkers(markers) => self.handle_markers(now, caller, &markers, hooks, out),
             PartitionRequest::DescribeProducers(ids) => {
                 let describe = |id| {
                     let producers = self.replicas.get_mut(id).map(|replica| replica.log.describe_producers());
@@ -48,17 +47,18 @@ impl Partitions {
                 respond(caller, PartitionResponse::Producers(ids.into_iter().map(describe).collect()), out);
             }
             PartitionRequest::Probe { targets, watch, budget } => {
-                self.handle_probe(now, caller, Watch { targets, budget }, watch, out);
+                self.handle_probe(now, caller, Watch { targets, budget }, watch, hooks, out);
             }
-            PartitionRequest::ExtendWatch(targets) => self.extend_watch(now, caller, targets, out),
+            PartitionRequest::ExtendWatch(targets) => self.extend_watch(now, caller, targets, hooks, out),
             PartitionRequest::UpdateSession(update) => {
                 if let Some((broker, wall)) = update.clock {
                     self.record_clock(now, broker, wall);
                 }
+                let (from, _) = caller;
                 self.requests.watches.idle.handle_update(from, *update, &mut self.replicas);
             }
             PartitionRequest::Unwatch => self.requests.watches.unwatch(caller, &mut self.replicas),
-            PartitionRequest::SyncReport(targets) => self.handle_sync_report(now, &targets, out),
+            PartitionRequest::SyncReport(targets) => self.handle_sync_report(now, &targets, hooks, out),
             PartitionRequest::Scrub { partition, from } => self.replicas.suspect(partition, from..WHOLE_LOG.end),
             PartitionRequest::Read { targets } => {
                 self.requests.watches.unwatch(caller, &mut self.replicas);
@@ -81,28 +81,22 @@ impl Partitions {
                 respond(caller, PartitionResponse::EpochEnds(ends), out);
             }
             PartitionRequest::DeleteRecords { deadline, targets } => {
-                self.handle_delete_records(now, caller, deadline, &targets, out);
+                self.handle_delete_records(now, caller, deadline, &targets, hooks, out);
             }
-            PartitionRequest::Share(request) => self.handle_share_request(now, caller, *request, out),
-            PartitionRequest::RestorePoint(step) => self.handle_point_step(now, caller, &step, out),
-            PartitionRequest::DescribeLogDirs => {
-                let sizes = self.replicas.iter().map(|(id, replica)| (id, replica.log.size_bytes())).collect();
-                let remote = self.remote_status(now.mono).map(Box::new);
-                let blocked_letters = self.shares.blocked_letters();
-                let space = self.replicas.disk.report();
-                respond(caller, PartitionResponse::LogDirs { sizes, remote, space, blocked_letters }, out);
+            PartitionRequest::Share(_) | PartitionRequest::RestorePoint(_) | PartitionRequest::DescribeLogDirs => {
+                unreachable!("the data plane handles what concerns more than the replicas")
             }
         }
     }
 
     /// Reports to the fetch sessions which of their idle partitions have changed. Must follow every input.
-    pub fn wake_idle_readers(&mut self, now: Now, out: &mut Outbox) {
+    pub(crate) fn wake_idle_readers(&mut self, now: Now, out: &mut Outbox) {
         let (watches, mut reader) = self.watches();
         watches.idle.wake_changed(now, &mut reader, out);
     }
 
     /// Records when the driver finished the last input, for the metrics of the produce requests in it.
-    pub fn note_handled(&mut self, now: Instant) {
+    pub(crate) fn note_handled(&mut self, now: Instant) {
         self.requests.produces.note_written(now);
     }
 
@@ -111,8 +105,8 @@ impl Partitions {
         now: Now,
         caller: Caller,
         (acks, deadline): (Acks, Instant),
-        batches: Vec<(PartitionId, Bytes)>,
-        transaction: Option<&InTransaction>,
+        (batches, transaction): (Vec<(PartitionId, Bytes)>, Option<InTransaction>),
+        hooks: &mut dyn Hooks,
         out: &mut Outbox,
     ) {
         // Only the wait for other replicas can time out. Otherwise a client would resend what the leader has stored.
@@ -123,14 +117,14 @@ impl Partitions {
             let waiter = (produce, index);
             let header =
                 BatchHeader::parse(&bytes).ok().filter(|header| header.is_transactional() && header.has_producer_id());
-            let outcome = match (header, transaction) {
-                (None, _) => self.append(now, Batch { partition, bytes: &bytes, acks, waiter }, out),
+            let outcome = match (header, &transaction) {
+                (None, _) => self.append(now, Batch { partition, bytes: &bytes, acks, waiter }, hooks, out),
                 (Some(_), None) if verify_crc(&bytes).is_err() => Some(Err(ErrorCode::CorruptMessage.into())),
                 (Some(_), None) => Some(Err(ErrorCode::TransactionalIdAuthorizationFailed.into())),
                 (Some(header), Some(transaction)) => {
                     let producer = Producer::new(header.producer_id, header.producer_epoch);
                     let write = TxnWrite::Batch(TxnBatch { bytes, sequence: header.base_sequence, acks, waiter });
-                    self.write_in_transaction(now, (partition, producer), transaction.clone(), write, out);
+                    self.write_in_transaction(now, (partition, producer), transaction.clone(), write, hooks, out);
                     None
                 }
             };
@@ -148,6 +142,7 @@ impl Partitions {
         caller: Caller,
         deadline: Instant,
         batches: &[(PartitionId, Bytes, Offset)],
+        hooks: &mut dyn Hooks,
         out: &mut Outbox,
     ) {
         let produce = self.requests.produces.begin(caller, batches.len(), Some(deadline));
@@ -157,7 +152,7 @@ impl Partitions {
                     Some(Err(ErrorCode::OffsetOutOfRange.into()))
                 }
                 Ok(_) | Err(_) => {
-                    self.append(now, Batch { partition, bytes, acks: Acks::All, waiter: (produce, index) }, out)
+                    self.append(now, Batch { partition, bytes, acks: Acks::All, waiter: (produce, index) }, hooks, out)
                 }
             };
             if let Some(outcome) = outcome {
@@ -175,20 +170,33 @@ impl Partitions {
     }
 
     /// Appends one batch. Returns `None` if its outcome has to wait.
-    pub(super) fn append(&mut self, now: Now, batch: Batch<'_>, out: &mut Outbox) -> Option<ProduceOutcome> {
+    pub(super) fn append(
+        &mut self,
+        now: Now,
+        batch: Batch<'_>,
+        hooks: &mut dyn Hooks,
+        out: &mut Outbox,
+    ) -> Option<ProduceOutcome> {
         let Self { requests, replicas, durability, traffic, .. } = self;
         let result = requests.appender.append(now, batch, replicas, durability.wal_mut(), traffic, out);
         if result.is_ok() {
-            self.after_append(now, batch.partition, batch.bytes.len(), out);
+            self.after_append(now, batch.partition, batch.bytes.len(), hooks, out);
         }
         result.transpose()
     }
 
     /// Appends transaction markers, and responds as to a produce request with `acks=all`.
-    fn handle_markers(&mut self, now: Now, caller: Caller, markers: &[Marker], out: &mut Outbox) {
+    fn handle_markers(
+        &mut self,
+        now: Now,
+        caller: Caller,
+        markers: &[Marker],
+        hooks: &mut dyn Hooks,
+        out: &mut Outbox,
+    ) {
         let produce = self.requests.produces.begin(caller, markers.len(), Some(now.mono + TRANSACTION_WRITE_WAIT_MAX));
         for (index, marker) in markers.iter().enumerate() {
-            if let Some(outcome) = self.append_marker(now, marker, (produce, index), out) {
+            if let Some(outcome) = self.append_marker(now, marker, (produce, index), hooks, out) {
                 self.requests.produces.complete(produce, index, outcome, out);
             }
         }
@@ -199,10 +207,11 @@ impl Partitions {
         now: Now,
         marker: &Marker,
         waiter: (ProduceId, usize),
+        hooks: &mut dyn Hooks,
         out: &mut Outbox,
     ) -> Option<ProduceOutcome> {
         let &(id, _, ref end) = marker;
-        let is_blocked = out.halt.is_some() || self.coordinators.is_loading_groups(id);
+        let is_blocked = out.halt.is_some() || hooks.blocks_markers(id);
         let appended = match requests::append_marker(now, marker, waiter, is_blocked, &mut self.replicas) {
             Ok(appended) => appended,
             Err(code) => return Some(Err(code.into())),
@@ -210,33 +219,48 @@ impl Partitions {
 
         if let Some(offset) = appended.offset {
             self.requests.verifications.note_marker(id, end);
-            self.coordinators.note_marker(id, offset, end, out);
+            hooks.handle_marker(id, offset, end, out);
         }
 
         let result = requests::finish_append(id, appended.accepted, &mut self.replicas, self.durability.wal_mut(), out);
         if result.is_ok() {
-            self.after_append(now, id, BatchHeader::LEN, out);
+            self.after_append(now, id, BatchHeader::LEN, hooks, out);
         }
         result.transpose()
     }
 
-    fn handle_probe(&mut self, now: Now, caller: Caller, watch: Watch, stays: bool, out: &mut Outbox) {
+    fn handle_probe(
+        &mut self,
+        now: Now,
+        caller: Caller,
+        watch: Watch,
+        stays: bool,
+        hooks: &mut dyn Hooks,
+        out: &mut Outbox,
+    ) {
         // A follower's fetch is also its acknowledgement. It counts first, so that the probe sees the new high
         // watermark.
         for target in watch.targets.iter().filter(|target| target.replica.is_some()) {
-            self.handle_follower_fetch(now, target, out);
+            self.handle_follower_fetch(now, target, hooks, out);
         }
 
         let (watches, mut reader) = self.watches();
         watches.handle_probe(now, caller, watch, stays, &mut reader, out);
     }
 
-    fn extend_watch(&mut self, now: Now, caller: Caller, targets: Vec<FetchTarget>, out: &mut Outbox) {
+    fn extend_watch(
+        &mut self,
+        now: Now,
+        caller: Caller,
+        targets: Vec<FetchTarget>,
+        hooks: &mut dyn Hooks,
+        out: &mut Outbox,
+    ) {
         if !self.requests.watches.contains(caller) {
             return;
         }
         for target in targets.iter().filter(|target| target.replica.is_some()) {
-            self.handle_follower_fetch(now, target, out);
+            self.handle_follower_fetch(now, target, hooks, out);
         }
         self.requests.watches.extend(caller, targets, &mut self.replicas);
     }
@@ -249,7 +273,7 @@ impl Partitions {
     }
 
     /// Records a follower's progress from its fetch.
-    fn handle_follower_fetch(&mut self, now: Now, target: &FetchTarget, out: &mut Outbox) {
+    fn handle_follower_fetch(&mut self, now: Now, target: &FetchTarget, hooks: &mut dyn Hooks, out: &mut Outbox) {
         let id = target.partition;
         if let Some(FetchingReplica { broker, wall: Some(wall), .. }) = target.replica {
             self.record_clock(now, broker, wall);
@@ -272,12 +296,12 @@ impl Partitions {
             self.cleaning.stop_compaction_of(id, &mut self.replicas, out);
         }
 
-        self.advance_leader(now, id, out);
+        self.advance_leader(now, id, hooks, out);
         self.respond_to_deletions(now, out);
     }
 
     /// Records that a follower has synced more of what it had at its last fetch.
-    fn handle_sync_report(&mut self, now: Now, targets: &[FetchTarget], out: &mut Outbox) {
+    fn handle_sync_report(&mut self, now: Now, targets: &[FetchTarget], hooks: &mut dyn Hooks, out: &mut Outbox) {
         for target in targets {
             if requests::must_start_over(target, self.image.as_deref(), &self.replicas) {
                 continue;
@@ -287,7 +311,7 @@ impl Partitions {
             let Some(image) = &self.image else { continue };
             if leader.handle_sync_report(target) {
                 self.replication.isr_changes_mut().handle_follower_progress(now.mono, id, image, leader);
-                self.advance_leader(now, id, out);
+                self.advance_leader(now, id, hooks, out);
             }
         }
     }
@@ -309,13 +333,14 @@ impl Partitions {
         caller: Caller,
         deadline: Instant,
         targets: &[(PartitionId, Option<Offset>)],
+        hooks: &mut dyn Hooks,
         out: &mut Outbox,
     ) {
         let delete = |&(id, offset): &(PartitionId, Option<Offset>)| {
             let start = requests::delete_records(id, offset, &mut self.replicas, &mut self.requests.watches, out);
             match start {
                 Ok(start) if self.replicas.state_of(id).tier.is_some() => {
-                    self.with_tiering(now, out, |tiering, host| tiering.delete_records(host, id, start));
+                    hooks.handle_tiered_deletion(now, id, start, self, out);
                 }
                 Ok(_) => self.apply_retention(now, id, out),
                 Err(_) => {}
@@ -326,6 +351,5 @@ impl Partitions {
 
         self.requests.deletions.insert(caller, deadline, rows);
         self.replicas.syncs.notify_after_sync(caller);
-        self.advance_tiering(now, out);
     }
 }

@@ -9,7 +9,7 @@ use crate::time::Now;
 
 impl Partitions {
     /// Adopts the level that the controller's shard has decided.
-    pub(super) fn handle_space_level(&mut self, now: Now, level: SpaceLevel, out: &mut Outbox) {
+    pub(crate) fn handle_space_level(&mut self, now: Now, level: SpaceLevel, out: &mut Outbox) {
         if level > self.replicas.disk.level() {
             self.replicas.release_unused_space();
         }
@@ -18,7 +18,7 @@ impl Partitions {
     }
 
     /// Notifies the controller's shard if a measurement has found less space than it knows of.
-    pub fn maybe_report_space(&mut self, out: &mut Outbox) {
+    pub(crate) fn maybe_report_space(&mut self, out: &mut Outbox) {
         let measured = self.replicas.disk.measured_level();
         if measured > self.reported_space {
             self.reported_space = measured;

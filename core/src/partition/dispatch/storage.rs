@@ -5,19 +5,24 @@ use std::io;
 use crate::controller::page_cache;
 use crate::disk::{SyncPostponed, TailSlot};
 use crate::event::Event;
-use crate::group::GroupCoordinator;
 use crate::ids::{JobId, PartitionId, SyncToken};
 use crate::log::Log;
 use crate::outbox::{JobOutput, Outbox};
 use crate::partition::durability::Removal;
-use crate::partition::{Partitions, Readiness, cannot_reserve, halt_of};
+use crate::partition::{Hooks, Partitions, Readiness, cannot_reserve, halt_of};
 use crate::time::Now;
-use crate::txn::TxnCoordinator;
 use crate::wal;
 
 impl Partitions {
     /// Handles the completion of an fsync.
-    pub(super) fn handle_synced(&mut self, now: Now, token: SyncToken, result: io::Result<()>, out: &mut Outbox) {
+    pub(crate) fn handle_synced(
+        &mut self,
+        now: Now,
+        token: SyncToken,
+        result: io::Result<()>,
+        hooks: &mut dyn Hooks,
+        out: &mut Outbox,
+    ) {
         if SyncPostponed::matches(&result) {
             if let Err(error) = self.replicas.disk.postpone_sync(now.mono, token) {
                 out.halt(cannot_reserve(error));
@@ -30,7 +35,7 @@ impl Partitions {
             return self.halt_on_write_failure("cannot sync", "the data directory", error, out);
         }
         if let Some(slot) = TailSlot::of(token) {
-            return self.handle_tails_synced(now, slot, out);
+            return self.handle_tails_synced(now, slot, hooks, out);
         }
 
         // The leader's own synced offset limits the high watermark, so a sync can commit records.
@@ -38,14 +43,14 @@ impl Partitions {
         for (id, offset) in done.reached {
             self.durability.mark_synced(id, offset, &mut self.replicas);
             if self.replicas.leaders.contains_key(&id) {
-                self.advance_leader(now, id, out);
+                self.advance_leader(now, id, hooks, out);
             }
         }
         self.durability.wal_mut().note_progress(now.mono, &self.replicas);
 
         self.durability.handle_synced(token, &mut self.replicas, out);
-        self.apply_truncations(now, out);
-        self.open_next_portion(now, out);
+        self.apply_truncations(now, hooks, out);
+        self.open_next_portion(now, hooks, out);
 
         for caller in done.waiters {
             self.requests.deletions.mark_synced(caller);
@@ -58,21 +63,28 @@ impl Partitions {
         self.maybe_finish_stop(now, out);
     }
 
-    fn handle_tails_synced(&mut self, now: Now, slot: TailSlot, out: &mut Outbox) {
+    fn handle_tails_synced(&mut self, now: Now, slot: TailSlot, hooks: &mut dyn Hooks, out: &mut Outbox) {
         for id in self.durability.complete_tail_sync(now.mono, slot, &mut self.replicas) {
             if self.replicas.leaders.contains_key(&id) {
-                self.advance_leader(now, id, out);
+                self.advance_leader(now, id, hooks, out);
             }
         }
 
-        self.open_next_portion(now, out);
+        self.open_next_portion(now, hooks, out);
         self.respond_to_deletions(now, out);
         self.maybe_become_ready(out);
         self.maybe_finish_stop(now, out);
     }
 
     /// Handles the completion of the WAL write at `position`.
-    pub(super) fn handle_wal_written(&mut self, now: Now, position: u64, result: io::Result<()>, out: &mut Outbox) {
+    pub(crate) fn handle_wal_written(
+        &mut self,
+        now: Now,
+        position: u64,
+        result: io::Result<()>,
+        hooks: &mut dyn Hooks,
+        out: &mut Outbox,
+    ) {
         match result {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::StorageFull => {
@@ -84,7 +96,7 @@ impl Partitions {
         for (id, tail) in self.durability.wal_mut().complete_write(now.mono, position) {
             self.durability.wal_mut().mark_written(id, &tail, &mut self.replicas);
             if self.replicas.leaders.contains_key(&id) {
-                self.advance_leader(now, id, out);
+                self.advance_leader(now, id, hooks, out);
             }
         }
         self.durability.wal_mut().note_progress(now.mono, &self.replicas);
@@ -92,13 +104,13 @@ impl Partitions {
         self.replication.fetchers_mut().note_synced();
 
         // A truncation may have waited for this write to release its log from the WAL.
-        self.apply_truncations(now, out);
+        self.apply_truncations(now, hooks, out);
         self.respond_to_deletions(now, out);
         self.maybe_finish_stop(now, out);
     }
 
     /// Handles the result of a background job.
-    pub(super) fn handle_job(&mut self, now: Now, job: JobId, output: JobOutput, out: &mut Outbox) {
+    pub(crate) fn handle_job(&mut self, now: Now, job: JobId, output: JobOutput, out: &mut Outbox) {
         match output {
             JobOutput::FoundTimestamp(found) => {
                 self.requests.searches.handle_found(job, found, &mut self.replicas, out)
@@ -119,23 +131,12 @@ impl Partitions {
                     out,
                 );
             }
-            JobOutput::TransactionsLoaded(loaded) => {
-                let (coordinators, mut host) = self.coordinators();
-                coordinators.handle_loaded::<TxnCoordinator>(now, job, loaded, &mut host, out);
-            }
-            JobOutput::GroupsLoaded(loaded) => {
-                let (coordinators, mut host) = self.coordinators();
-                coordinators.handle_loaded::<GroupCoordinator>(now, job, loaded, &mut host, out);
-            }
-            JobOutput::Share(output) => self.with_shares(now, out, |shares, host| shares.handle_job(host, job, output)),
-            JobOutput::Tier(output) => {
-                self.with_tiering(now, out, |tiering, host| tiering.handle_job(host, *output));
-                self.advance_tiering(now, out);
-            }
-            JobOutput::PieceRead(read) => {
-                self.with_restore_points(now, out, |points, host| points.handle_job(host, job, *read));
-            }
-            JobOutput::CredentialsChecked(_) => unreachable!("authentication jobs belong to the gateway"),
+            JobOutput::TransactionsLoaded(_)
+            | JobOutput::GroupsLoaded(_)
+            | JobOutput::Share(_)
+            | JobOutput::Tier(_)
+            | JobOutput::PieceRead(_)
+            | JobOutput::CredentialsChecked(_) => unreachable!("the partitions start no such job"),
         }
     }
 
@@ -155,20 +156,20 @@ impl Partitions {
     }
 
     /// Opens the next portion of the logs that a starting shard has deferred, once the previous one is synced.
-    fn open_next_portion(&mut self, now: Now, out: &mut Outbox) {
+    fn open_next_portion(&mut self, now: Now, hooks: &mut dyn Hooks, out: &mut Outbox) {
         let is_due = self.readiness == Readiness::Recovered && self.replicas.syncs.is_idle();
         if !is_due || !self.durability.portions_mut().begin_next() {
             return;
         }
         while let Some(id) = self.durability.portions_mut().take_next() {
             if let Some(assignment) = self.replicas.unopened.remove(&id) {
-                self.open_partition(now, id, assignment, out);
+                self.open_partition(now, id, assignment, hooks, out);
             }
         }
     }
 
     /// Carries out the truncations and removals whose preparation is durable.
-    fn apply_truncations(&mut self, now: Now, out: &mut Outbox) {
+    fn apply_truncations(&mut self, now: Now, hooks: &mut dyn Hooks, out: &mut Outbox) {
         let prepared = self.durability.take_prepared(&self.replicas);
         for (id, truncation) in prepared.truncations {
             if truncation.apply(id, &mut self.replicas, out) {
@@ -181,18 +182,18 @@ impl Partitions {
         }
 
         for (id, removal) in prepared.removals {
-            self.finish_removal(now, id, removal, out);
+            self.finish_removal(now, id, removal, hooks, out);
         }
     }
 
-    fn finish_removal(&mut self, now: Now, id: PartitionId, removal: Removal, out: &mut Outbox) {
+    fn finish_removal(&mut self, now: Now, id: PartitionId, removal: Removal, hooks: &mut dyn Hooks, out: &mut Outbox) {
         if !self.durability.finish_removal(id, &removal, &mut self.replicas, out) {
             return;
         }
 
         let Some((assignment, start)) = removal.into_replacement() else { return };
         let topic = assignment.state.topic.to_string();
-        self.open_partition_at(now, id, assignment, &start.clone().unwrap_or_default(), out);
+        self.open_partition_at(now, id, assignment, &start.clone().unwrap_or_default(), hooks, out);
         if let Some(start) = start {
             out.events.push(Event::ReplicaStartedOver { partition: id, topic, at: start.offset });
         }

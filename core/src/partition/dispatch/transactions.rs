@@ -1,99 +1,29 @@
-//! Requests to coordinators, transactional writes, and the inter-broker requests that transactions need.
+//! Writes within a transaction, and their verification with its coordinator.
 
 use highwater_wire::{AddPartitionsToTxnResponse, ErrorCode};
 
-use crate::group::GroupClientRequest;
-use crate::ids::PartitionId;
+use crate::group::GroupRequest;
+use crate::ids::{PartitionId, Producer};
 use crate::message::{InTransaction, ProduceRejection};
 use crate::outbox::Outbox;
-use crate::partition::coordinators::EarlyCall;
-use crate::partition::requests::{self, Batch, TxnBatch, TxnWrite, Verification, Verifications, WriterKey};
-use crate::partition::{BrokerRpc, Partitions};
+use crate::partition::requests::{self, Batch, TxnBatch, TxnWrite, Verifications, WriterKey};
+use crate::partition::{Hooks, LocalReplicas, Partitions};
 use crate::replicated::Origin;
+use crate::rpc::{BrokerRpc, Verification};
 use crate::time::Now;
-use crate::txn::{TransactionalId, TxnCall};
 
 impl Partitions {
-    /// Handles a client's request to the group coordinator of a partition.
-    pub(super) fn handle_group_request(
+    /// Verifies the offsets that a group commits in a transaction, and then calls [`Hooks::handle_verified_offsets`].
+    pub(crate) fn verify_offsets(
         &mut self,
         now: Now,
-        origin: Origin,
-        id: PartitionId,
-        ask: GroupClientRequest,
+        key: (PartitionId, Producer),
+        transaction: InTransaction,
+        (origin, request): (Origin, GroupRequest),
+        hooks: &mut dyn Hooks,
         out: &mut Outbox,
     ) {
-        let must_wait = ask.is_behind;
-        let request = self.coordinators.group_request(origin, ask);
-
-        // Offsets that are committed in a transaction need the same verification as its batches.
-        if let Some((producer, transaction)) = request.transaction() {
-            let transaction = transaction.clone();
-            return self.write_in_transaction(
-                now,
-                (id, producer),
-                transaction,
-                TxnWrite::Offsets(origin, request),
-                out,
-            );
-        }
-
-        let (coordinators, mut host) = self.coordinators();
-        coordinators.handle_group_request(now, id, (origin, request), must_wait, &mut host, out);
-    }
-
-    /// Handles a request to the transaction coordinator of a partition.
-    pub(super) fn handle_txn_request(
-        &mut self,
-        now: Now,
-        origin: Origin,
-        partition: PartitionId,
-        call: (TransactionalId, TxnCall),
-        out: &mut Outbox,
-    ) {
-        let (coordinators, mut host) = self.coordinators();
-        coordinators.handle_txn_request(now, origin, partition, call, &mut host, out);
-    }
-
-    /// Starts the coordinator of a partition whose leader epoch has begun here, if its topic has coordinators.
-    pub(super) fn begin_coordinator(&mut self, now: Now, id: PartitionId, out: &mut Outbox) {
-        self.end_coordinator(id, out);
-        let (coordinators, mut host) = self.coordinators();
-        coordinators.begin(now, id, &mut host, out);
-    }
-
-    pub(super) fn end_coordinator(&mut self, id: PartitionId, out: &mut Outbox) {
-        #[cfg(planted)]
-        self.coordinators.maybe_keep_deposed(id, self.config.broker, &self.replicas);
-        self.coordinators.end(id, out);
-    }
-
-    /// Handles the coordinators' timeouts.
-    pub(in crate::partition) fn run_coordinators(&mut self, now: Now, out: &mut Outbox) {
-        if self.is_stopping() || out.halt.is_some() {
-            return;
-        }
-        let (coordinators, mut host) = self.coordinators();
-        coordinators.handle_timeout(now, &mut host, out);
-        while let Some(call) = self.coordinators.take_overdue_call(now.mono) {
-            self.resume_txn_call(now, call, out);
-        }
-    }
-
-    pub(super) fn deliver_markers(&mut self, now: Now, rpcs: &mut Vec<BrokerRpc>, out: &mut Outbox) {
-        while out.halt.is_none()
-            && let Some(delivery) = self.coordinators.take_due_delivery(now.mono)
-        {
-            let (coordinators, mut host) = self.coordinators();
-            for call in coordinators.deliver(now, delivery, rpcs, &mut host, out) {
-                self.resume_txn_call(now, call, out);
-            }
-        }
-    }
-
-    fn resume_txn_call(&mut self, now: Now, call: EarlyCall, out: &mut Outbox) {
-        let (coordinators, mut host) = self.coordinators();
-        coordinators.resume_call(now, call, &mut host, out);
+        self.write_in_transaction(now, key, transaction, TxnWrite::Offsets(origin, request), hooks, out);
     }
 
     /// Writes at once if the producer's transaction is open in the partition, and otherwise after verification.
@@ -103,30 +33,40 @@ impl Partitions {
         key: WriterKey,
         transaction: InTransaction,
         write: TxnWrite,
+        hooks: &mut dyn Hooks,
         out: &mut Outbox,
     ) {
         let is_stopping = self.is_stopping();
         let admitted = self.requests.verifications.admit(key, transaction, write, is_stopping, &self.replicas);
         if let Some((write, verdict)) = admitted {
-            self.finish_write(now, key, write, verdict, out);
+            self.finish_write(now, key, write, verdict, hooks, out);
         }
     }
 
-    pub(super) fn request_verifications(&mut self, now: Now, rpcs: &mut Vec<BrokerRpc>, out: &mut Outbox) {
+    /// Adds the verifications that are not sent yet. Each must end in [`Self::handle_verified`].
+    pub(crate) fn request_verifications(
+        &mut self,
+        now: Now,
+        rpcs: &mut Vec<BrokerRpc>,
+        hooks: &mut dyn Hooks,
+        out: &mut Outbox,
+    ) {
         while let Some(verification) = self.requests.verifications.take_unsent() {
             let image = self.image.as_ref().expect("leadership comes from an image");
             match verification.coordinator(image) {
                 Some(to) => rpcs.push(verification.into_rpc(to, &self.replicas)),
-                None => self.handle_verified(now, &verification, None, out),
+                None => self.handle_verified(now, &verification, None, hooks, out),
             }
         }
     }
 
-    pub(super) fn handle_verified(
+    /// Handles a coordinator's response to a verification. `None` if the request has failed.
+    pub(crate) fn handle_verified(
         &mut self,
         now: Now,
         verification: &Verification,
         response: Option<&AddPartitionsToTxnResponse>,
+        hooks: &mut dyn Hooks,
         out: &mut Outbox,
     ) {
         let codes = response.map(requests::error_codes).unwrap_or_default();
@@ -134,15 +74,15 @@ impl Partitions {
             let resolved = self.requests.verifications.resolve(verification, key, &codes, &self.replicas);
             let Some((writes, verdict)) = resolved else { continue };
             for write in writes {
-                self.finish_write(now, key, write, verdict, out);
+                self.finish_write(now, key, write, verdict, hooks, out);
             }
         }
     }
 
     /// Rejects every write that waits for verification, at shutdown.
-    pub(in crate::partition) fn reject_unverified(&mut self, now: Now, out: &mut Outbox) {
+    pub(in crate::partition) fn reject_unverified(&mut self, now: Now, hooks: &mut dyn Hooks, out: &mut Outbox) {
         for (key, write) in self.requests.verifications.take_all() {
-            self.finish_write(now, key, write, Err(ErrorCode::NotLeaderOrFollower), out);
+            self.finish_write(now, key, write, Err(ErrorCode::NotLeaderOrFollower), hooks, out);
         }
     }
 
@@ -153,20 +93,20 @@ impl Partitions {
         key: WriterKey,
         write: TxnWrite,
         verdict: Result<(), ErrorCode>,
+        hooks: &mut dyn Hooks,
         out: &mut Outbox,
     ) {
         let TxnBatch { bytes, sequence, acks, waiter } = match write {
             TxnWrite::Batch(batch) => batch,
             TxnWrite::Offsets(origin, request) => {
-                let (coordinators, mut host) = self.coordinators();
-                return coordinators.commit_verified(now, key.0, (origin, request), verdict, &mut host, out);
+                return hooks.handle_verified_offsets(now, key.0, (origin, request), verdict, self, out);
             }
         };
 
         let is_unknown = Verifications::is_unknown(key, &self.replicas);
         let outcome = match self.requests.verifications.check_batch(key, sequence, verdict, is_unknown, &self.replicas)
         {
-            Ok(()) => self.append(now, Batch { partition: key.0, bytes: &bytes, acks, waiter }, out),
+            Ok(()) => self.append(now, Batch { partition: key.0, bytes: &bytes, acks, waiter }, hooks, out),
             Err(rejection) => Some(Err(rejection)),
         };
 

@@ -14,7 +14,7 @@ use crate::ids::BrokerId;
 
 /// The number of a leadership check. A confirmation of one check also confirms all earlier ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(in super::super) struct LeadershipCheck(u64);
+pub(crate) struct LeadershipCheck(u64);
 
 /// The leadership checks of one leader.
 #[derive(Debug, Default)]

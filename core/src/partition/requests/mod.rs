@@ -18,7 +18,7 @@ pub(super) use fetch::{Reader, must_start_over};
 use offsets::Searches;
 pub(super) use offsets::epoch_end;
 pub(super) use produce::{ProduceId, Produces};
-pub(super) use verification::{TxnBatch, TxnWrite, Verification, Verifications, WriterKey, error_codes};
+pub(super) use verification::{TxnBatch, TxnWrite, Verifications, WriterKey, error_codes};
 pub(super) use watches::{Watch, WatchId, Watches};
 
 use super::earliest;
@@ -28,7 +28,7 @@ use crate::outbox::Outbox;
 use crate::time::{Instant, Reason};
 
 /// Where a response goes: the shard of the requesting gateway, and that gateway's ticket.
-pub(super) type Caller = (ShardId, Ticket);
+pub(crate) type Caller = (ShardId, Ticket);
 
 /// The state of each kind of request. The kinds are independent of each other, and are borrowed separately.
 #[derive(Default)]
@@ -51,6 +51,7 @@ impl Requests {
     }
 }
 
-pub(super) fn respond((shard, ticket): Caller, response: PartitionResponse, out: &mut Outbox) {
+/// Sends a response to the gateway that has asked.
+pub(crate) fn respond((shard, ticket): Caller, response: PartitionResponse, out: &mut Outbox) {
     out.shards.push((shard, ShardMessage::PartitionResponse { ticket, response }));
 }

@@ -24,9 +24,9 @@ use crate::log::{ProducerTxnStatus, TransactionEnd};
 use crate::message::{Acks, InTransaction, ProduceRejection};
 use crate::metadata::{Image, TRANSACTIONS_TOPIC, coordinator_partition};
 use crate::partition::replicas::Replicas;
-use crate::partition::{BrokerRpc, RpcPurpose};
 use crate::planted::{self, Bug};
 use crate::replicated::Origin;
+use crate::rpc::{BrokerRpc, RpcPurpose, Verification};
 use crate::txn::PartitionNames;
 
 /// The error for a write that cannot be verified at the moment. Every client retries after it.
@@ -67,14 +67,6 @@ struct Waiting {
     writes: Vec<TxnWrite>,
     /// The leader epoch in which the response is valid. `None` if a marker has been written since the request.
     valid_in: Option<LeaderEpoch>,
-}
-
-/// One verification request to a coordinator.
-#[derive(Debug)]
-pub struct Verification {
-    transaction: InTransaction,
-    producer: Producer,
-    partitions: BTreeSet<PartitionId>,
 }
 
 impl Verifications {

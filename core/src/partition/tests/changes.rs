@@ -6,7 +6,7 @@ use super::*;
 fn check_after_damage(broker: i32) {
     let mut cluster = Cluster::new(2, 1);
     let partitions = cluster.node(broker).partitions_mut();
-    partitions.check();
+    partitions.check_within(Scope::All);
     partitions.forget_changes();
     assert_eq!(partitions.copies_within(Scope::Changed).count(), 0);
 

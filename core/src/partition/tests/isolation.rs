@@ -6,7 +6,7 @@ const SILENCE: Duration = Duration::from_secs(4);
 
 fn expire_leases(cluster: &mut Cluster) {
     for node in cluster.nodes.values_mut() {
-        node.partitions_mut().handle(cluster.now, PartitionsInput::LeaseExpired(true), &mut Outbox::default());
+        node.data_mut().handle(cluster.now, DataInput::LeaseExpired(true), &mut Outbox::default());
     }
     cluster.pass(SILENCE);
 }

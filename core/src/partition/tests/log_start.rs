@@ -329,8 +329,8 @@ fn a_broker_that_receives_its_own_fetch_counts_its_clock_once() {
         let replica = FetchingReplica { wall: Some(wall), ..follower(broker) };
         let targets = vec![FetchTarget { replica: Some(replica), ..scenarios::consumer(0) }];
         let probe = PartitionRequest::Probe { targets, watch: false, budget: None };
-        let input = PartitionsInput::Request(ShardId(1), Ticket(0), probe);
-        cluster.node(1).partitions_mut().handle(ahead, input, &mut Outbox::default());
+        let input = DataInput::Request(ShardId(1), Ticket(0), probe);
+        cluster.node(1).data_mut().handle(ahead, input, &mut Outbox::default());
     }
     assert_eq!(cluster.node(1).partitions_mut().cleaning.clocks_mut().agreed(ahead).wall, correct.wall);
 }

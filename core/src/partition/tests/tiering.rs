@@ -5,8 +5,6 @@ use std::sync::Arc;
 use super::*;
 use crate::log::Log;
 use crate::metadata::remote::RemoteLog;
-use crate::partition::replica::Replica;
-use crate::partition::tiering::Tier;
 
 /// A single broker whose log has one batch, with the offsets 0 to 2.
 fn cluster() -> Cluster {

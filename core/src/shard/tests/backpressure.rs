@@ -84,7 +84,7 @@ impl Overloaded {
     }
 
     fn appended(&self) -> i64 {
-        self.world.shard.partitions.measures(Default::default()).logs.iter().map(|log| log.end.0).sum()
+        self.world.shard.data.measures(Default::default()).logs.iter().map(|log| log.end.0).sum()
     }
 }
 

@@ -19,13 +19,13 @@ fn world() -> World {
         world.produced();
     }
     let used = used(&world);
-    world.shard.partitions.disk_mut().set_capacity(used);
+    world.shard.data.partitions.disk_mut().set_capacity(used);
     assert!(!takes_records(&mut world));
     world
 }
 
 fn used(world: &World) -> u64 {
-    world.shard.partitions.memory_disk().used()
+    world.shard.data.partitions.memory_disk().used()
 }
 
 fn takes_records(world: &mut World) -> bool {
@@ -104,7 +104,7 @@ fn a_deleted_topic_leaves_no_entry_in_the_rewritten_journal() {
         points.record(disk, &vec![(obsolete, Offset(0)); 26_000]).unwrap();
     });
     let has_entry = |world: &World, topic| {
-        let points = RecoveryPoints::read(&mut world.shard.partitions.memory_disk().clone()).unwrap();
+        let points = RecoveryPoints::read(&mut world.shard.data.partitions.memory_disk().clone()).unwrap();
         points.keys().any(|partition| partition.topic == topic)
     };
 
@@ -120,13 +120,13 @@ fn a_deleted_topic_leaves_no_entry_in_the_rewritten_journal() {
         world.sync_recovery_points();
     }
     let journal = RecoveryPoints::directory().join(&SHARD.to_string());
-    let journal_len = world.shard.partitions.memory_disk().bytes(&journal).unwrap().len();
+    let journal_len = world.shard.data.partitions.memory_disk().bytes(&journal).unwrap().len();
     assert!(journal_len < 100_000, "the journal is rewritten");
     assert!(!has_entry(&world, deleted), "the journal does not grow with every topic that ever existed");
 }
 
 fn reserve_files(world: &World) -> usize {
-    world.shard.partitions.memory_disk().list(&LogPath::root().join("reserve")).unwrap().len()
+    world.shard.data.partitions.memory_disk().list(&LogPath::root().join("reserve")).unwrap().len()
 }
 
 /// The first checkpoints of 600 partitions used up the reserve, and deleting their topic then halted the broker.
@@ -140,7 +140,7 @@ fn checkpoints_leave_the_reserve_alone() {
     assert!(before - reserve_files(&world) <= 1, "only the recovery points may use it");
 
     let partitions = LogPath::root().join(directory::PARTITIONS);
-    let disk = world.shard.partitions.memory_disk();
+    let disk = world.shard.data.partitions.memory_disk();
     for log in disk.list(&partitions).unwrap() {
         assert!(disk.bytes(&partitions.join(&log.name).join("checkpoint")).is_none());
     }

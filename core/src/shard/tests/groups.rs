@@ -224,7 +224,7 @@ fn a_coordinator_begins_on_a_full_disk_and_writes_when_there_is_room() {
     assert_eq!(fetched(&mut world, "g"), Ok(7), "what is there can be read");
     world.send(commit("g", 8), 5);
     assert_eq!(committed(&mut world), Some(ErrorCode::NotCoordinator));
-    world.shard.partitions.disk_mut().set_capacity(u64::MAX);
+    world.shard.data.partitions.disk_mut().set_capacity(u64::MAX);
     world.advance(Duration::from_secs(60));
     world.send(commit("g", 9), 5);
     world.sync_all();
@@ -237,11 +237,11 @@ fn a_coordinator_begins_on_a_full_disk_and_writes_when_there_is_room() {
 #[test]
 fn a_coordinator_on_a_full_disk_hears_of_new_topics() {
     let mut world = world_with_commit();
-    let used = world.shard.partitions.disk_mut().used();
-    world.shard.partitions.disk_mut().set_capacity(used);
+    let used = world.shard.data.partitions.disk_mut().used();
+    world.shard.data.partitions.disk_mut().set_capacity(used);
     world.send(commit("g", 8), 5);
     assert_eq!(committed(&mut world), Some(ErrorCode::NotCoordinator));
-    world.shard.partitions.disk_mut().set_capacity(u64::MAX);
+    world.shard.data.partitions.disk_mut().set_capacity(u64::MAX);
     world.create_topic("u", 1);
     let id = world.controller.image().topic("u").unwrap().id;
     let mut request = commit("g", 3);

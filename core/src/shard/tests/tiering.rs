@@ -62,7 +62,7 @@ impl Tiered {
     }
 
     fn restart(self) -> Self {
-        let disk = self.world.shard.partitions.memory_disk().clone();
+        let disk = self.world.shard.data.partitions.memory_disk().clone();
         self.restart_on(disk)
     }
 

@@ -94,7 +94,7 @@ fn no_marker_is_written_before_the_decision_is_committed() {
     let topic = world.controller.image().topic("t").unwrap().id;
     let partition = PartitionId { topic, index: PartitionIndex(0) };
     let segment = directory::path_of("t", partition).join("00000000000000000000.log");
-    let segment_len = |world: &World| world.shard.partitions.memory_disk().bytes(&segment).unwrap().len();
+    let segment_len = |world: &World| world.shard.data.partitions.memory_disk().bytes(&segment).unwrap().len();
     let len_without_marker = segment_len(&world);
 
     world.send(end(0, true), 5);

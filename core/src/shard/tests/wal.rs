@@ -272,7 +272,7 @@ fn a_slow_request_says_where_its_time_went_and_tells_a_client_that_asks() {
 }
 
 fn wal_files(world: &World) -> usize {
-    world.shard.partitions.memory_disk().list(&LogPath::root().join(crate::wal::DIRECTORY)).unwrap().len()
+    world.shard.data.partitions.memory_disk().list(&LogPath::root().join(crate::wal::DIRECTORY)).unwrap().len()
 }
 
 /// After `cp --reflink` of the data directory, overwriting the WAL needed space, and a full disk halted the broker.

@@ -16,12 +16,12 @@ use crate::ids::{RaftId, Ticket};
 use crate::message::{PartitionRequest, PartitionResponse};
 use crate::metadata::record::{CredentialRecord, Record as MetadataRecord};
 use crate::metadata::remote::RESTORE_EPOCH_STEP;
-use crate::partition::PartitionsInput;
 use crate::remote::point::RestorePoint;
 use crate::remote::point::step::{Plan, Report, Step, StepRequest, Target};
 use crate::restore::{
     Founder, Generations, Prune, Pruned, RestoreError, RestoreOptions, Restored, Selection, find_point, restore,
 };
+use crate::shard::DataInput;
 
 type Pairs = &'static [(&'static str, &'static str)];
 
@@ -132,7 +132,7 @@ impl Tiered {
 
     /// A broker that starts from a copy of this one's disk and metadata.
     fn copied(&self, broker: Pairs) -> Self {
-        self.started(self.world.shard.partitions.memory_disk().clone(), &self.image(), broker)
+        self.started(self.world.shard.data.partitions.memory_disk().clone(), &self.image(), broker)
     }
 
     fn started(&self, disk: MemoryDisk, image: &Image, broker: Pairs) -> Self {
@@ -141,7 +141,7 @@ impl Tiered {
 
     /// The same broker, in a data directory with this birth time.
     fn moved(&self, created_ns: u64) -> Self {
-        let disk = self.world.shard.partitions.memory_disk().clone();
+        let disk = self.world.shard.data.partitions.memory_disk().clone();
         self.started_in(world_on(disk, &[]), &self.image(), Some(created_ns))
     }
 
@@ -205,7 +205,7 @@ impl Tiered {
     fn step(&mut self, step: Step) -> Report {
         let request = PartitionRequest::RestorePoint(Arc::new(StepRequest { token: 1, step: Some(step) }));
         let world = &mut self.world;
-        world.shard.partitions.handle(world.now, PartitionsInput::Request(SHARD, Ticket(0), request), &mut world.out);
+        world.shard.data.handle(world.now, DataInput::Request(SHARD, Ticket(0), request), &mut world.out);
         let Some((_, ShardMessage::PartitionResponse { response: PartitionResponse::RestorePoint(report), .. })) =
             world.out.shards.pop()
         else {
@@ -387,7 +387,7 @@ fn an_idle_cluster_is_current_without_requests_or_garbage() {
     let before = (broker.requests, broker.image().bucket().attempt);
     broker.wait_s(10);
     assert_eq!((broker.requests, broker.image().bucket().attempt), before);
-    let age = broker.world.shard.partitions.measures(broker.world.now.mono).restore_point_age;
+    let age = broker.world.shard.data.measures(broker.world.now.mono).restore_point_age;
     assert!(age.unwrap() <= Duration::from_secs(1));
 }
 

@@ -1,0 +1,122 @@
+//! Acknowledgements and redrives, whose responses wait until the coordinator has stored their changes.
+//!
+//! A change that times out stays in its journal, and may still take effect.
+
+use std::time::Duration;
+
+use highwater_wire::ErrorCode;
+use highwater_wire::redrive_records::RedriveOutcome;
+use highwater_wire::share_acknowledge::AcknowledgementBatch;
+
+use super::journal::{Entry, Mark};
+use super::{Host, QueueId, RequestId, SharePartitions, Timer, respond};
+use crate::group::GroupId;
+use crate::ids::PartitionId;
+use crate::message::{ShareAcknowledgements, ShareResponse};
+use crate::partition::Caller;
+use crate::time::Instant;
+
+/// Long enough for a coordinator to fail over, and shorter than the request timeouts of clients.
+const STORE_WAIT_MAX: Duration = Duration::from_secs(8);
+
+/// A request that waits for the coordinator.
+pub(super) struct Update {
+    caller: Caller,
+    /// A row that still waits has the error that it gets at the deadline.
+    rows: Vec<(PartitionId, ErrorCode)>,
+    waiting: usize,
+    deadline: Instant,
+    /// Present for a redrive, which has one row.
+    outcomes: Option<Vec<RedriveOutcome>>,
+}
+
+/// A partition of a request, and the mark that it waits for.
+type Row = (PartitionId, Result<(QueueId, Mark), ErrorCode>);
+
+impl SharePartitions {
+    pub(super) fn acknowledge(&mut self, host: &mut Host<'_>, caller: Caller, request: &ShareAcknowledgements) {
+        let ShareAcknowledgements { member, is_closing, partitions } = request;
+        let mut apply = |partition, batches: &[AcknowledgementBatch]| {
+            host.replicas.serving_leader(partition)?;
+            let id = self.find(&member.group, partition).ok_or(ErrorCode::InvalidRecordState)?;
+            Ok((id, self.touch(id).queue.acknowledge(host.now, &member.id, batches, *is_closing)?))
+        };
+        let rows = partitions.iter().map(|(partition, batches)| (*partition, apply(*partition, batches))).collect();
+        self.begin_update(host, caller, rows, None);
+    }
+
+    pub(super) fn redrive(
+        &mut self,
+        host: &mut Host<'_>,
+        caller: Caller,
+        group: &GroupId,
+        partition: PartitionId,
+        offsets: &[i64],
+    ) {
+        let mut outcomes = Vec::new();
+        let awaited = self.open(host, group, partition).map(|id| {
+            let log_start = host.replicas.expect_leader(partition).replica.start_offset().0;
+            let hosted = self.touch(id);
+            hosted.has_demand |= !hosted.queue.is_started();
+            let queue = &mut hosted.queue;
+            outcomes.extend(offsets.iter().map(|offset| queue.redrive(host.now, *offset, log_start)));
+            // Even if nothing has changed, the caller must learn whether the group exists.
+            (id, queue.journal.push(Entry::Probe))
+        });
+        self.begin_update(host, caller, vec![(partition, awaited)], Some(outcomes));
+    }
+
+    /// Completes the rows whose changes a queue has stored, and forgets those that have timed out.
+    pub(super) fn complete_updates(&mut self, host: &mut Host<'_>, id: QueueId) {
+        while let Some(&(mark, number, row)) = self.queues[&id].updates.front()
+            && (self.queues[&id].queue.journal.is_confirmed(mark) || !self.updates.contains_key(&number))
+        {
+            self.hosted(id).updates.pop_front();
+            self.complete_row(host, number, row, ErrorCode::None);
+        }
+    }
+
+    pub(super) fn complete_row(&mut self, host: &mut Host<'_>, number: RequestId, row: usize, result: ErrorCode) {
+        let Some(update) = self.updates.get_mut(&number) else { return };
+        update.rows[row].1 = result;
+        update.waiting -= 1;
+        if update.waiting == 0 {
+            self.finish_update(host, number);
+        }
+    }
+
+    pub(super) fn finish_update(&mut self, host: &mut Host<'_>, number: RequestId) {
+        let Update { caller, rows, deadline, outcomes, .. } = self.updates.remove(&number).expect("it ends once");
+        self.timers.remove(&(deadline, Timer::Update(number)));
+        let response = match outcomes {
+            None => ShareResponse::Acknowledge(rows),
+            Some(outcomes) if rows[0].1 == ErrorCode::None => ShareResponse::Redrive(Ok(outcomes)),
+            Some(_) => ShareResponse::Redrive(Err(rows[0].1)),
+        };
+        respond(caller, response, host.out);
+    }
+
+    fn begin_update(
+        &mut self,
+        host: &mut Host<'_>,
+        caller: Caller,
+        rows: Vec<Row>,
+        outcomes: Option<Vec<RedriveOutcome>>,
+    ) {
+        let number = self.next_number();
+        let deadline = host.now.mono + STORE_WAIT_MAX;
+        let pending = rows.iter().map(|(partition, _)| (*partition, ErrorCode::RequestTimedOut)).collect();
+        self.updates.insert(number, Update { caller, rows: pending, waiting: rows.len(), deadline, outcomes });
+        self.timers.insert((deadline, Timer::Update(number)));
+
+        for (row, (_, awaited)) in rows.into_iter().enumerate() {
+            match awaited {
+                Ok((id, mark)) if !self.queues[&id].queue.journal.is_confirmed(mark) => {
+                    self.hosted(id).updates.push_back((mark, number, row));
+                }
+                Ok(_) => self.complete_row(host, number, row, ErrorCode::None),
+                Err(error) => self.complete_row(host, number, row, error),
+            }
+        }
+    }
+}
