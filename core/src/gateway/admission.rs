@@ -1,6 +1,5 @@
 //! Connection admission: accepts, throttles and closes connections, and decodes their frames into requests.
 
-use std::cell::{Cell, RefCell};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,8 +11,9 @@ use highwater_wire::api::Asker;
 use highwater_wire::frame::HeaderError;
 use highwater_wire::{AnyRequest, ApiKey, DecodeError, Decoder, RequestHeader, SaslAuthenticateRequest};
 
+use super::authorization::Denials;
 use super::backpressure::Queued;
-use super::call::{Caller, Outcome};
+use super::call::{Caller, Completion, Outcome};
 use super::connection::Connection;
 use super::{Gateway, Sender, api_versions, authentication};
 use crate::event::{AccessEvent, AuthenticationFailure, Event};
@@ -147,13 +147,8 @@ impl Gateway {
             identity,
             has_agent: connection.has_agent,
             is_behind: connection.is_waiting(),
-            denials: RefCell::default(),
-            more_denials: Cell::default(),
-            pause: Cell::default(),
             began: now.mono,
             read,
-            latency: Cell::default(),
-            sole_owner: Cell::default(),
         };
         self.serve_or_defer(now, id, caller, request, out);
     }
@@ -178,25 +173,26 @@ impl Gateway {
         match request {
             Decoded::Request(request) => self.admit_or_queue(now, id, Queued { sender, caller, request }, out),
             Decoded::UnsupportedApiVersions => {
-                self.finish(now, sender, &caller, api_versions::unsupported_version().into(), out)
+                let completion = Completion::of(api_versions::unsupported_version());
+                self.finish(now, sender, &caller, completion, Denials::default(), out);
             }
         }
     }
 
-    /// Charges a request to its caller's quotas. The response carries the throttle time, for which the connection is
-    /// muted.
+    /// Charges a request to its caller's quotas. The response carries the longer of their throttle time and the
+    /// request's own, for which the connection is muted.
     pub(super) fn charge(
         &mut self,
         now: Instant,
         id: ConnectionId,
         caller: &Caller,
+        throttle_time: Duration,
         outcome: &mut Outcome,
         out: &mut Outbox,
     ) {
         let answer = if let Outcome::Answer(answer) = outcome { Some(answer) } else { None };
         let records_bytes = answer.as_ref().map_or(0, |answer| answer.records_bytes());
-        let pause =
-            self.throttle.charge_request(now, self.image.access(), caller, records_bytes).max(caller.pause.get());
+        let pause = self.throttle.charge_request(now, self.image.access(), caller, records_bytes).max(throttle_time);
 
         if let Some(answer) = answer {
             answer.response.set_throttle_time(caller.version, i32::try_from(pause.as_millis()).unwrap_or(i32::MAX));

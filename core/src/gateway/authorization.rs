@@ -7,10 +7,11 @@ use highwater_security::acl::reserved::AUDIT_TOPIC;
 use highwater_security::acl::{Operation, Resource, ResourceType};
 use highwater_wire::ErrorCode;
 
-use super::call::Context;
-use crate::event::AccessEvent;
+use super::call::{Caller, Context};
+use crate::event::{AccessEvent, Event};
 use crate::limits::REPORTED_DENIALS_MAX;
 use crate::metadata::Image;
+use crate::outbox::Outbox;
 use crate::planted::{self, Bug};
 
 /// The codes of the kinds of resources that have a configuration.
@@ -45,7 +46,7 @@ impl Context<'_> {
     ///
     /// # Errors
     /// Kafka's code for that kind of resource.
-    pub(super) fn require(&self, operation: Operation, resource: Resource<'_>) -> Result<(), ErrorCode> {
+    pub(super) fn require(&mut self, operation: Operation, resource: Resource<'_>) -> Result<(), ErrorCode> {
         if self.may(operation, resource) {
             return Ok(());
         }
@@ -61,7 +62,7 @@ impl Context<'_> {
 
     /// As [`Self::require`], for a configuration resource. Any that is neither a topic nor a group belongs to the
     /// cluster.
-    pub(super) fn require_for_configs(&self, operation: Operation, kind: i8, name: &str) -> Result<(), ErrorCode> {
+    pub(super) fn require_for_configs(&mut self, operation: Operation, kind: i8, name: &str) -> Result<(), ErrorCode> {
         let resource = match kind {
             TOPIC_CONFIGS => Resource::topic(name),
             GROUP_CONFIGS => Resource::group(name),
@@ -71,21 +72,8 @@ impl Context<'_> {
     }
 
     /// Records a denial, which is reported when the handler returns.
-    pub(super) fn note_denial(&self, operation: Operation, resource: Resource<'_>) {
-        let mut denials = self.caller.denials.borrow_mut();
-        if denials.len() == REPORTED_DENIALS_MAX {
-            return self.caller.more_denials.update(|count| count.saturating_add(1));
-        }
-
-        let denial = AccessEvent::Refused {
-            requester: self.caller.requester(),
-            operation,
-            resource_type: resource.kind,
-            resource: AccessEvent::shortened(resource.name),
-        };
-        if !denials.contains(&denial) {
-            denials.push(denial);
-        }
+    pub(super) fn note_denial(&mut self, operation: Operation, resource: Resource<'_>) {
+        self.denials.add(self.caller, operation, resource);
     }
 
     /// Keeps all clients, super users too, from creating or writing the audit topic. The same holds for names that
@@ -93,7 +81,7 @@ impl Context<'_> {
     ///
     /// # Errors
     /// `TOPIC_AUTHORIZATION_FAILED`.
-    pub(super) fn protect_audit_topic(&self, operation: Operation, name: &str) -> Result<(), ErrorCode> {
+    pub(super) fn protect_audit_topic(&mut self, operation: Operation, name: &str) -> Result<(), ErrorCode> {
         if self.caller.is_node() || name.replace('.', "_") != AUDIT_TOPIC {
             return Ok(());
         }
@@ -105,6 +93,42 @@ impl Context<'_> {
     pub(super) fn operations(&self, resource: Resource<'_>) -> i32 {
         let allowed = resource.kind.operations().iter().filter(|operation| self.may(**operation, resource));
         allowed.map(|operation| 1 << operation.code()).sum()
+    }
+}
+
+/// The denials of a request that are not reported yet.
+#[derive(Default)]
+pub(super) struct Denials {
+    listed: Vec<AccessEvent>,
+    /// The number of those that did not fit into `listed`.
+    unlisted: u32,
+}
+
+impl Denials {
+    /// Reports them as events.
+    pub(super) fn report(self, caller: &Caller, out: &mut Outbox) {
+        out.events.extend(self.listed.into_iter().map(Event::Access));
+        if self.unlisted > 0 {
+            let more = AccessEvent::RefusedMore { requester: caller.requester(), count: self.unlisted };
+            out.events.push(Event::Access(more));
+        }
+    }
+
+    fn add(&mut self, caller: &Caller, operation: Operation, resource: Resource<'_>) {
+        if self.listed.len() == REPORTED_DENIALS_MAX {
+            self.unlisted = self.unlisted.saturating_add(1);
+            return;
+        }
+
+        let denial = AccessEvent::Refused {
+            requester: caller.requester(),
+            operation,
+            resource_type: resource.kind,
+            resource: AccessEvent::shortened(resource.name),
+        };
+        if !self.listed.contains(&denial) {
+            self.listed.push(denial);
+        }
     }
 }
 

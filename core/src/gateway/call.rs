@@ -1,6 +1,5 @@
 //! A request in progress, and the context in which its handler runs.
 
-use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -14,6 +13,7 @@ use highwater_wire::list_groups::Coverage;
 use highwater_wire::{ActAsResponse, AnyResponse, ApiKey, DescribeBacklogRequest, IdentifyBrokerResponse, Piece};
 
 use super::authentication::Authenticator;
+use super::authorization::Denials;
 use super::controller_port::Fallbacks;
 use super::fetch_session::FetchSessions;
 use super::producer_ids::ProducerIds;
@@ -24,7 +24,7 @@ use super::validation::Validation;
 use crate::config::BrokerConfig;
 use crate::controller::ControllerRequest;
 use crate::disk::FileSlice;
-use crate::event::{AccessEvent, Requester};
+use crate::event::Requester;
 use crate::group::{Client, GroupCall, GroupClientRequest};
 use crate::ids::{BrokerId, ConnectionId, PartitionId, ShardId, Ticket};
 use crate::measure::ProduceLatency;
@@ -65,20 +65,10 @@ pub(super) struct Caller {
     pub(super) has_agent: bool,
     /// Whether an earlier request of the connection is still in progress.
     pub(super) is_behind: bool,
-    /// Denials that are not reported yet. A cell, because authorization runs in read-only code.
-    pub(super) denials: RefCell<Vec<AccessEvent>>,
-    /// The number of denials that did not fit into `denials`.
-    pub(super) more_denials: Cell<u32>,
-    /// The throttle time for the partitions that it has created or deleted, or whose commits lag behind its writes.
-    pub(super) pause: Cell<Duration>,
     /// When the gateway got its request.
     pub(super) began: Instant,
     /// The time that the driver took to read the frame, before `began`.
     pub(super) read: Duration,
-    /// The latency breakdown, if the request wrote records.
-    pub(super) latency: Cell<Option<ProduceLatency>>,
-    /// The shard that owns all partitions which the request wrote to, if one does.
-    pub(super) sole_owner: Cell<Option<ShardId>>,
 }
 
 impl Caller {
@@ -97,13 +87,8 @@ impl Caller {
             identity: Identity::of(Principal::Node),
             has_agent: false,
             is_behind: false,
-            denials: RefCell::default(),
-            more_denials: Cell::default(),
-            pause: Cell::default(),
             began: now,
             read: Duration::ZERO,
-            latency: Cell::default(),
-            sole_owner: Cell::default(),
         }
     }
 
@@ -131,6 +116,24 @@ impl Caller {
     /// The client, as groups know it.
     fn client(&self) -> Client {
         Client { id: self.client_id.clone().unwrap_or_default(), peer: self.peer, principal: self.principal().clone() }
+    }
+}
+
+/// The outcome of a request, with what the gateway needs besides for its quotas, metrics and handovers.
+pub(super) struct Completion {
+    pub(super) outcome: Outcome,
+    /// The throttle time for the partitions that it has created or deleted, or whose commits lag behind its writes.
+    pub(super) throttle_time: Duration,
+    /// The latency breakdown, if the request wrote records.
+    pub(super) latency: Option<ProduceLatency>,
+    /// The shard that owns all partitions which the request wrote to, if one does.
+    pub(super) sole_owner: Option<ShardId>,
+}
+
+impl Completion {
+    /// The completion of a request that has nothing but its outcome.
+    pub(super) fn of(outcome: impl Into<Outcome>) -> Self {
+        Self { outcome: outcome.into(), throttle_time: Duration::ZERO, latency: None, sole_owner: None }
     }
 }
 
@@ -257,6 +260,8 @@ pub(super) struct Context<'a> {
     pub(super) unconfirmed: &'a UnconfirmedLeaders,
     pub(super) unconfirmed_elsewhere: &'a BTreeSet<PartitionId>,
     pub(super) activity: &'a [Arc<ActivitySample>],
+    /// What the caller was denied. The gateway takes it when the handler returns.
+    pub(super) denials: Denials,
     pub(super) out: &'a mut Outbox,
 }
 

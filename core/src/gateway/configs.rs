@@ -20,7 +20,7 @@ use crate::controller::check_topic_name;
 const ABSENT_TYPES: [i8; 2] = [8, 16];
 
 /// Handles ListConfigResources.
-pub(super) fn list(context: &Context<'_>, request: &ListConfigResourcesRequest) -> ListConfigResourcesResponse {
+pub(super) fn list(context: &mut Context<'_>, request: &ListConfigResourcesRequest) -> ListConfigResourcesResponse {
     let failure = |error: ErrorCode| ListConfigResourcesResponse { error_code: error.code(), ..Default::default() };
     if let Err(error) = context.require(Operation::DescribeConfigs, Resource::CLUSTER) {
         return failure(error);
@@ -44,7 +44,7 @@ pub(super) fn list(context: &Context<'_>, request: &ListConfigResourcesRequest) 
 }
 
 /// Handles DescribeConfigs.
-pub(super) fn describe(context: &Context<'_>, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
+pub(super) fn describe(context: &mut Context<'_>, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
     let describe = |resource: &DescribeConfigsResource| {
         let detail = Detail {
             keys: resource.configuration_keys.as_deref().filter(|keys| !keys.is_empty()),
@@ -69,7 +69,7 @@ pub(super) fn describe(context: &Context<'_>, request: &DescribeConfigsRequest) 
 }
 
 fn rows(
-    context: &Context<'_>,
+    context: &mut Context<'_>,
     resource: &DescribeConfigsResource,
     detail: Detail<'_>,
 ) -> Result<Vec<DescribeConfigsResourceResult>, (ErrorCode, String)> {

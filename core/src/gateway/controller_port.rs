@@ -118,7 +118,7 @@ pub(super) fn identify(context: &mut Context<'_>, request: &IdentifyBrokerReques
     Outcome::BrokerIdentified
 }
 
-fn check(context: &Context<'_>, request: &IdentifyBrokerRequest) -> Result<(), ErrorCode> {
+fn check(context: &mut Context<'_>, request: &IdentifyBrokerRequest) -> Result<(), ErrorCode> {
     let Context { config, image, caller, .. } = *context;
     context.require(Operation::ClusterAction, Resource::CLUSTER)?;
 

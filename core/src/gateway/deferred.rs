@@ -15,7 +15,8 @@ use highwater_wire::{AnyRequest, FetchResponse};
 
 use super::Gateway;
 use super::admission::Decoded;
-use super::call::Caller;
+use super::authorization::Denials;
+use super::call::{Caller, Completion};
 use crate::ids::ConnectionId;
 use crate::limits::{DEFERRED_REQUEST_BYTES_MAX, DEFERRED_REQUEST_WAIT_MAX};
 use crate::outbox::{CloseReason, Outbox};
@@ -66,7 +67,14 @@ impl Gateway {
 
         if is_full_fetch(&request) && !is_behind {
             let sender = self.take_slot(id, &caller, out);
-            return self.finish(now, sender, &caller, FetchResponse::default().into(), out);
+            return self.finish(
+                now,
+                sender,
+                &caller,
+                Completion::of(FetchResponse::default()),
+                Denials::default(),
+                out,
+            );
         }
 
         let bytes = self.deferred.bytes + size_of_request(&caller);

@@ -32,7 +32,7 @@ const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
 /// Handles Metadata, after missing topics were created as far as that is allowed.
-pub(super) fn metadata(context: &Context<'_>, request: &MetadataRequest) -> MetadataResponse {
+pub(super) fn metadata(context: &mut Context<'_>, request: &MetadataRequest) -> MetadataResponse {
     let image = context.image;
     // Version 0 has no null: nothing named means all.
     let named = request.topics.as_ref().filter(|topics| context.version > 0 || !topics.is_empty());
@@ -78,7 +78,7 @@ pub(super) fn metadata(context: &Context<'_>, request: &MetadataRequest) -> Meta
 }
 
 /// A topic as Metadata names it: by its id if there is one, else by its name.
-fn named_topic(context: &Context<'_>, wanted: &MetadataRequestTopic) -> MetadataResponseTopic {
+fn named_topic(context: &mut Context<'_>, wanted: &MetadataRequestTopic) -> MetadataResponseTopic {
     let refuse = |name: Option<&String>, code: ErrorCode| MetadataResponseTopic {
         error_code: code.code(),
         name: name.cloned(),
@@ -86,7 +86,7 @@ fn named_topic(context: &Context<'_>, wanted: &MetadataRequestTopic) -> Metadata
         ..Default::default()
     };
     let image = context.image;
-    let require = |name| context.require(Operation::Describe, Resource::topic(name));
+    let mut require = |name| context.require(Operation::Describe, Resource::topic(name));
 
     if wanted.topic_id != Uuid::ZERO {
         let topic = image.topic_by_id(TopicId(wanted.topic_id.0)).ok_or(ErrorCode::UnknownTopicId);
@@ -160,7 +160,7 @@ pub(super) fn cluster(context: &Context<'_>, request: &DescribeClusterRequest) -
 
 /// Handles DescribeTopicPartitions: topics by name, from the cursor up to the partition limit.
 pub(super) fn topic_partitions(
-    context: &Context<'_>,
+    context: &mut Context<'_>,
     request: &DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
     let named: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
@@ -174,8 +174,9 @@ pub(super) fn topic_partitions(
     }
 
     let (from, first) = request.cursor.as_ref().map_or(("", 0), |cursor| (&cursor.topic_name, cursor.partition_index));
-    let names: Box<dyn Iterator<Item = &str>> = if named.is_empty() {
-        Box::new(context.image.topics_from(from).map(|topic| &*topic.name).filter(|name| may_see(context, name)))
+    let wants_all = named.is_empty();
+    let names: Box<dyn Iterator<Item = &str>> = if wants_all {
+        Box::new(context.image.topics_from(from).map(|topic| &*topic.name))
     } else {
         Box::new(named.into_iter().filter(|name| *name >= from))
     };
@@ -184,6 +185,9 @@ pub(super) fn topic_partitions(
     let mut remaining = limit.clamp(1, limits::DESCRIBED_PARTITIONS_MAX);
     let mut response = DescribeTopicPartitionsResponse::default();
     for name in names {
+        if wants_all && !may_see(context, name) {
+            continue;
+        }
         let begin = PartitionIndex(if name == from { first } else { 0 });
         if remaining == 0 {
             response.next_cursor = Some(Cursor { topic_name: name.to_owned(), partition_index: begin.0 });
@@ -207,7 +211,7 @@ fn is_among(cursor: &Cursor, named: &BTreeSet<&str>) -> bool {
 }
 
 fn described_topic(
-    context: &Context<'_>,
+    context: &mut Context<'_>,
     name: &str,
     begin: PartitionIndex,
     remaining: usize,

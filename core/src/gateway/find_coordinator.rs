@@ -32,10 +32,9 @@ impl FindCoordinatorCall {
         } else {
             &request.coordinator_keys
         };
-        let is_allowed = || keys.is_empty() || keys.iter().any(|key| require(context, request.key_type, key).is_ok());
-        let missing = topic_of(context, request.key_type)
-            .ok()
-            .filter(|topic| context.image.topic(topic).is_none() && is_allowed());
+        let missing = topic_of(context, request.key_type).ok().filter(|topic| context.image.topic(topic).is_none());
+        let is_allowed = |key: &String| require(context, request.key_type, key).is_ok();
+        let missing = missing.filter(|_| keys.is_empty() || keys.iter().any(is_allowed));
         let Some(topic) = missing.and_then(|topic| coordinator_topic(context.config, context.image, topic)) else {
             return Err(respond(context, &request).into());
         };
@@ -56,7 +55,7 @@ impl FindCoordinatorCall {
     }
 
     /// The response to a complete request.
-    pub(super) fn end(&self, context: &Context<'_>) -> AnyResponse {
+    pub(super) fn end(&self, context: &mut Context<'_>) -> AnyResponse {
         respond(context, &self.request)
     }
 }
@@ -102,7 +101,7 @@ fn topic_of(context: &Context<'_>, key_type: i8) -> Result<&'static str, (ErrorC
     }
 }
 
-fn require(context: &Context<'_>, key_type: i8, key: &str) -> Result<(), ErrorCode> {
+fn require(context: &mut Context<'_>, key_type: i8, key: &str) -> Result<(), ErrorCode> {
     match key_type {
         FindCoordinatorRequest::GROUPS => context.require(Operation::Describe, Resource::group(key)),
         FindCoordinatorRequest::TRANSACTIONS => context.require(Operation::Describe, Resource::transactional_id(key)),
@@ -110,7 +109,7 @@ fn require(context: &Context<'_>, key_type: i8, key: &str) -> Result<(), ErrorCo
     }
 }
 
-fn respond(context: &Context<'_>, request: &FindCoordinatorRequest) -> AnyResponse {
+fn respond(context: &mut Context<'_>, request: &FindCoordinatorRequest) -> AnyResponse {
     if context.version >= SEVERAL_KEYS_VERSION {
         let coordinators = request.coordinator_keys.iter().map(|key| find(context, request.key_type, key)).collect();
         return FindCoordinatorResponse { coordinators, ..Default::default() }.into();
@@ -122,7 +121,7 @@ fn respond(context: &Context<'_>, request: &FindCoordinatorRequest) -> AnyRespon
     FindCoordinatorResponse { error_code, error_message, node_id, host, port, ..Default::default() }.into()
 }
 
-fn find(context: &Context<'_>, key_type: i8, key: &str) -> Coordinator {
+fn find(context: &mut Context<'_>, key_type: i8, key: &str) -> Coordinator {
     let refuse = |code: ErrorCode| Coordinator {
         key: key.to_owned(),
         node_id: -1,

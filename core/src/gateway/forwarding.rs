@@ -1,6 +1,8 @@
 //! Forwarding of requests to the controller. The controller trusts its brokers, so the receiving broker forwards only
 //! the parts that the client's ACLs and quota allow. It rejects the rest itself, and merges both into one response.
 
+use std::time::Duration;
+
 use highwater_security::acl::{Operation, Resource, ResourceType};
 use highwater_wire::create_topics::CreatableTopicResult;
 use highwater_wire::delete_topics::{DeletableTopicResult, DeleteTopicState};
@@ -11,7 +13,7 @@ use highwater_wire::{
 };
 
 use super::access::{NO_AUTHORIZER, token_requester};
-use super::call::Context;
+use super::call::{Completion, Context};
 use super::share::letters;
 use super::throttle::is_rejected_for_mutations;
 use crate::controller::{ApiError, ControllerRequest, ControllerResponse, check_security, reject_request, token_owner};
@@ -24,18 +26,26 @@ pub(super) struct ControllerCall {
     answer: Option<ControllerResponse>,
     /// The responses for the parts that were not forwarded.
     withheld: Vec<ControllerResponse>,
+    quota: MutationQuota,
+}
+
+/// A request's use of the quota for creating and deleting partitions (KIP-599).
+#[derive(Default)]
+struct MutationQuota {
+    throttle_time: Duration,
 }
 
 impl ControllerCall {
     /// Forwards the permitted parts.
     pub(super) fn begin(context: &mut Context<'_>, mut request: ControllerRequest) -> Self {
-        let screened = screen(context, &mut request);
+        let mut quota = MutationQuota::default();
+        let screened = screen(context, &mut request, &mut quota);
         match screened.and_then(|withheld| check_understood(context, &request).map(|()| withheld)) {
             Ok(withheld) => {
                 context.ask_controller(request);
-                Self { answer: None, withheld }
+                Self { answer: None, withheld, quota }
             }
-            Err(error) => Self { answer: Some(reject_request(&request, &error)), withheld: Vec::new() },
+            Err(error) => Self { answer: Some(reject_request(&request, &error)), withheld: Vec::new(), quota },
         }
     }
 
@@ -50,6 +60,7 @@ impl ControllerCall {
         Self {
             answer: Some(reject_request(&request, &ApiError::new(ErrorCode::InvalidRequest, message))),
             withheld: Vec::new(),
+            quota: MutationQuota::default(),
         }
     }
 
@@ -64,7 +75,7 @@ impl ControllerCall {
     }
 
     /// The response to a complete request.
-    pub(super) fn end(self, context: &Context<'_>) -> AnyResponse {
+    pub(super) fn end(self, context: &Context<'_>) -> Completion {
         use ControllerResponse as Answer;
         let mut answer = self.answer.expect("only complete requests end");
         if let Answer::CreateTopics(created) = &mut answer {
@@ -86,12 +97,13 @@ impl ControllerCall {
             }
         }
 
-        match answer {
+        let response: AnyResponse = match answer {
             Answer::UnregisterBroker(response) if context.caller.api == ApiKey::UnregisterController => {
                 controller_unregistered(response).into()
             }
             answer => answer.into(),
-        }
+        };
+        Completion { throttle_time: self.quota.throttle_time, ..Completion::of(response) }
     }
 }
 
@@ -108,12 +120,16 @@ fn controller_unregistered(response: UnregisterBrokerResponse) -> UnregisterCont
 ///
 /// # Errors
 /// The whole request is rejected.
-fn screen(context: &mut Context<'_>, request: &mut ControllerRequest) -> Result<Vec<ControllerResponse>, ApiError> {
+fn screen(
+    context: &mut Context<'_>,
+    request: &mut ControllerRequest,
+    quota: &mut MutationQuota,
+) -> Result<Vec<ControllerResponse>, ApiError> {
     use ControllerRequest as Asked;
     let operation = match request {
-        Asked::CreateTopics(request) => return Ok(screen_creation(context, request)),
-        Asked::CreatePartitions(request) => return Ok(screen_growth(context, request)),
-        Asked::DeleteTopics(request) => return Ok(screen_deletion(context, request)),
+        Asked::CreateTopics(request) => return Ok(screen_creation(context, request, quota)),
+        Asked::CreatePartitions(request) => return Ok(screen_growth(context, request, quota)),
+        Asked::DeleteTopics(request) => return Ok(screen_deletion(context, request, quota)),
         Asked::AlterConfigs(request) => {
             return Ok(withhold(
                 &mut request.resources,
@@ -213,7 +229,7 @@ fn withhold<T, E: Into<ApiError>>(
 }
 
 /// Whether the caller may create a topic, by a permission on the cluster or on this topic.
-pub(super) fn require_creation(context: &Context<'_>, name: &str) -> Result<(), ErrorCode> {
+pub(super) fn require_creation(context: &mut Context<'_>, name: &str) -> Result<(), ErrorCode> {
     context.protect_audit_topic(Operation::Create, name)?;
     if context.may(Operation::Create, Resource::CLUSTER) {
         Ok(())
@@ -222,7 +238,11 @@ pub(super) fn require_creation(context: &Context<'_>, name: &str) -> Result<(), 
     }
 }
 
-fn screen_creation(context: &mut Context<'_>, request: &mut CreateTopicsRequest) -> Vec<ControllerResponse> {
+fn screen_creation(
+    context: &mut Context<'_>,
+    request: &mut CreateTopicsRequest,
+    quota: &mut MutationQuota,
+) -> Vec<ControllerResponse> {
     let is_real = !request.validate_only;
     withhold(
         &mut request.topics,
@@ -232,13 +252,17 @@ fn screen_creation(context: &mut Context<'_>, request: &mut CreateTopicsRequest)
             let partitions =
                 if topic.assignments.is_empty() { named.unsigned_abs() as usize } else { topic.assignments.len() };
             let is_new = is_real && context.image.topic(&topic.name).is_none();
-            charge(context, if is_new { partitions } else { 0 })
+            quota.charge(context, if is_new { partitions } else { 0 })
         },
         |topics| ControllerRequest::CreateTopics(CreateTopicsRequest { topics, ..Default::default() }),
     )
 }
 
-fn screen_growth(context: &mut Context<'_>, request: &mut CreatePartitionsRequest) -> Vec<ControllerResponse> {
+fn screen_growth(
+    context: &mut Context<'_>,
+    request: &mut CreatePartitionsRequest,
+    quota: &mut MutationQuota,
+) -> Vec<ControllerResponse> {
     let is_real = !request.validate_only;
     withhold(
         &mut request.topics,
@@ -246,19 +270,23 @@ fn screen_growth(context: &mut Context<'_>, request: &mut CreatePartitionsReques
             context.require(Operation::Alter, Resource::topic(&topic.name))?;
             let before =
                 context.image.topic(&topic.name).filter(|_| is_real).map_or(usize::MAX, Topic::partition_count);
-            charge(context, usize::try_from(topic.count).unwrap_or(0).saturating_sub(before))
+            quota.charge(context, usize::try_from(topic.count).unwrap_or(0).saturating_sub(before))
         },
         |topics| ControllerRequest::CreatePartitions(CreatePartitionsRequest { topics, ..Default::default() }),
     )
 }
 
-fn screen_deletion(context: &mut Context<'_>, request: &mut DeleteTopicsRequest) -> Vec<ControllerResponse> {
+fn screen_deletion(
+    context: &mut Context<'_>,
+    request: &mut DeleteTopicsRequest,
+    quota: &mut MutationQuota,
+) -> Vec<ControllerResponse> {
     let request_of = |topics| ControllerRequest::DeleteTopics(DeleteTopicsRequest { topics, ..Default::default() });
     let by_name = |name: &String| DeleteTopicState { name: Some(name.clone()), topic_id: Uuid::ZERO };
-    let mut answers = withhold(&mut request.topics, |topic| check_deletion(context, topic), request_of);
+    let mut answers = withhold(&mut request.topics, |topic| check_deletion(context, topic, quota), request_of);
     answers.extend(withhold(
         &mut request.topic_names,
-        |name| check_deletion(context, &by_name(name)),
+        |name| check_deletion(context, &by_name(name), quota),
         |names| request_of(names.iter().map(by_name).collect()),
     ));
 
@@ -272,7 +300,11 @@ fn screen_deletion(context: &mut Context<'_>, request: &mut DeleteTopicsRequest)
     answers
 }
 
-fn check_deletion(context: &mut Context<'_>, wanted: &DeleteTopicState) -> Result<(), ErrorCode> {
+fn check_deletion(
+    context: &mut Context<'_>,
+    wanted: &DeleteTopicState,
+    quota: &mut MutationQuota,
+) -> Result<(), ErrorCode> {
     // The controller rejects a row with both a name and an id, or with neither, for any caller.
     if wanted.name.is_some() != (wanted.topic_id == Uuid::ZERO) {
         return Ok(());
@@ -294,7 +326,7 @@ fn check_deletion(context: &mut Context<'_>, wanted: &DeleteTopicState) -> Resul
         context.require(Operation::Delete, Resource::topic(&topic.ok_or(unknown)?.name))?;
     }
 
-    charge(context, topic.map_or(0, Topic::partition_count))
+    quota.charge(context, topic.map_or(0, Topic::partition_count))
 }
 
 /// Names a topic that was not deleted by its id, to a caller who may see it.
@@ -320,26 +352,28 @@ fn maybe_hide_configs(context: &Context<'_>, topic: &mut CreatableTopicResult) {
     }
 }
 
-/// Charges created or deleted partitions. A client over its quota is rejected if its version supports that, and
-/// throttled otherwise.
-fn charge(context: &mut Context<'_>, partitions: usize) -> Result<(), ErrorCode> {
-    let now = context.now.mono;
-    let access = context.image.access();
-    let caller = context.caller;
-    let is_strict = is_rejected_for_mutations(caller) == Some(true);
-    let debt = context.throttle.charge_mutations(now, access, caller, 0);
-    if is_strict && !debt.is_zero() {
-        caller.pause.set(debt);
-        return Err(ErrorCode::ThrottlingQuotaExceeded);
+impl MutationQuota {
+    /// Charges created or deleted partitions. A client over its quota is rejected if its version supports that, and
+    /// throttled otherwise.
+    fn charge(&mut self, context: &mut Context<'_>, partitions: usize) -> Result<(), ErrorCode> {
+        let now = context.now.mono;
+        let access = context.image.access();
+        let caller = context.caller;
+        let is_strict = is_rejected_for_mutations(caller) == Some(true);
+        let debt = context.throttle.charge_mutations(now, access, caller, 0);
+        if is_strict && !debt.is_zero() {
+            self.throttle_time = debt;
+            return Err(ErrorCode::ThrottlingQuotaExceeded);
+        }
+        let debt = context.throttle.charge_mutations(now, access, caller, partitions.min(CREATED_PARTITIONS_MAX));
+        if !is_strict {
+            self.throttle_time = debt;
+        }
+        Ok(())
     }
-    let debt = context.throttle.charge_mutations(now, access, caller, partitions.min(CREATED_PARTITIONS_MAX));
-    if !is_strict {
-        caller.pause.set(debt);
-    }
-    Ok(())
 }
 
-fn screen_token(context: &Context<'_>, request: &mut CreateDelegationTokenRequest) -> Result<(), ApiError> {
+fn screen_token(context: &mut Context<'_>, request: &mut CreateDelegationTokenRequest) -> Result<(), ApiError> {
     sign(context, &mut request.requester)?;
     let (kind, name) = token_owner(request);
     if name != request.requester {

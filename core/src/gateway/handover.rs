@@ -63,13 +63,13 @@ pub(super) struct Locality {
 
 impl Locality {
     /// Counts a completed request, and returns the shard that the connection should be on if a streak shows one.
-    pub(super) fn note(&mut self, caller: &Caller) -> Option<ShardId> {
+    pub(super) fn note(&mut self, caller: &Caller, sole_owner: Option<ShardId>) -> Option<ShardId> {
         self.has_fetched |= matches!(caller.api, ApiKey::Fetch | ApiKey::ShareFetch | ApiKey::ShareAcknowledge);
         if caller.api != ApiKey::Produce {
             return None;
         }
 
-        let owner = caller.sole_owner.get().filter(|_| caller.request_bytes <= REQUEST_BYTES_MAX);
+        let owner = sole_owner.filter(|_| caller.request_bytes <= REQUEST_BYTES_MAX);
         if owner != self.owner || self.streak == STREAK_MIN {
             self.owner = owner;
             self.streak = 0;
@@ -135,8 +135,8 @@ mod tests {
         let mut proposed = Vec::new();
         for request in requests.chars() {
             let caller = Caller { request_bytes, ..Caller::own(Instant(0), ApiKey::Produce) };
-            caller.sole_owner.set(request.to_digit(10).map(|shard| ShardId(shard as u16)));
-            proposed.extend(locality.note(&caller).map(|shard| shard.0));
+            let sole_owner = request.to_digit(10).map(|shard| ShardId(shard as u16));
+            proposed.extend(locality.note(&caller, sole_owner).map(|shard| shard.0));
         }
         proposed
     }

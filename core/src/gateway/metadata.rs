@@ -120,7 +120,7 @@ impl MetadataCall {
     }
 
     /// The response to a complete request.
-    pub(super) fn end(self, context: &Context<'_>) -> MetadataResponse {
+    pub(super) fn end(self, context: &mut Context<'_>) -> MetadataResponse {
         let mut response = describe::metadata(context, &self.request);
         for topic in &mut response.topics {
             let code = topic.name.as_ref().and_then(|name| self.refused.get(name));

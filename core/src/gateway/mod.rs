@@ -65,8 +65,9 @@ pub use api_versions::{advertised, served};
 use audit::Audit;
 use authentication::Authenticator;
 pub use authentication::{ListenerAccounts, identify};
+use authorization::Denials;
 use backpressure::Backpressure;
-use call::{CallId, Caller, Context, Outcome, Tickets};
+use call::{CallId, Caller, Completion, Context, Outcome, Tickets};
 use connection::{Connection, Slot};
 use deferred::Deferred;
 pub use fair_queue::{FairQueue, QueuePosition};
@@ -443,14 +444,18 @@ impl Gateway {
         self.next_call = CallId(id.0 + 1);
         let audit = self.begin_audit(&caller, &request);
 
-        match Work::begin(&mut self.context(now, id, &caller, out), request) {
+        let mut context = self.context(now, id, &caller, out);
+        let begun = Work::begin(&mut context, request);
+        let denials = context.denials;
+        match begun {
             Ok(work) => {
-                self.finish_or_park(now, id, Box::new(Call { sender, caller, work, audit, deadline: None }), out)
+                let call = Box::new(Call { sender, caller, work, audit, deadline: None });
+                self.finish_or_park(now, id, call, denials, out);
             }
             // Not necessarily a failure: the request had nothing to wait for.
             Err(outcome) => {
                 self.end_audit(audit, &caller, &outcome, out);
-                self.finish(now, sender, &caller, outcome, out);
+                self.finish(now, sender, &caller, Completion::of(outcome), denials, out);
             }
         }
     }
@@ -492,9 +497,10 @@ impl Gateway {
         let mut call = self.calls.remove(&id).expect("tickets and deadlines end with their call");
         let mut context = self.context(now, id, &call.caller, out);
         step(&mut call.work, &mut context);
+        let denials = context.denials;
 
         let sender = call.sender;
-        self.finish_or_park(now, id, call, out);
+        self.finish_or_park(now, id, call, denials, out);
 
         // Produce requests may have been held for schema validation behind this call.
         if let Sender::Connection(connection, _) = sender {
@@ -503,7 +509,7 @@ impl Gateway {
     }
 
     /// Responds to a complete call, or keeps an incomplete one.
-    fn finish_or_park(&mut self, now: Now, id: CallId, mut call: Box<Call>, out: &mut Outbox) {
+    fn finish_or_park(&mut self, now: Now, id: CallId, mut call: Box<Call>, denials: Denials, out: &mut Outbox) {
         let deadline = call.work.deadline();
         if deadline != call.deadline {
             self.deadlines.extend(deadline.map(|at| (at, id)));
@@ -513,20 +519,31 @@ impl Gateway {
         }
 
         if !call.work.is_complete() {
-            report_denials(&call.caller, out);
+            denials.report(&call.caller, out);
             self.calls.insert(id, call);
             return;
         }
 
         let Call { sender, caller, work, audit, deadline } = *call;
         assert!(deadline.is_none(), "a complete call waits for nothing");
-        let outcome = work.end(&mut self.context(now, id, &caller, out));
-        self.end_audit(audit, &caller, &outcome, out);
-        self.finish(now, sender, &caller, outcome, out);
+        let mut context = Context { denials, ..self.context(now, id, &caller, out) };
+        let completion = work.end(&mut context);
+        let denials = context.denials;
+        self.end_audit(audit, &caller, &completion.outcome, out);
+        self.finish(now, sender, &caller, completion, denials, out);
     }
 
     /// Frees what a complete call holds, charges its quotas, and passes its response to the sender.
-    fn finish(&mut self, now: Now, sender: Sender, caller: &Caller, mut outcome: Outcome, out: &mut Outbox) {
+    fn finish(
+        &mut self,
+        now: Now,
+        sender: Sender,
+        caller: &Caller,
+        completion: Completion,
+        denials: Denials,
+        out: &mut Outbox,
+    ) {
+        let Completion { mut outcome, throttle_time, latency, sole_owner } = completion;
         let (id, slot) = match sender {
             Sender::Connection(id, slot) => (id, slot),
             Sender::Gone => return self.release_orphan(caller),
@@ -537,10 +554,10 @@ impl Gateway {
         };
 
         self.backpressure.release(caller);
-        report_denials(caller, out);
-        let answered = Some(self.note_time(now.mono, caller, out));
-        if self.image.access().has_quotas() || !caller.pause.get().is_zero() {
-            self.charge(now.mono, id, caller, &mut outcome, out);
+        denials.report(caller, out);
+        let answered = Some(self.note_time(now.mono, caller, latency, throttle_time, out));
+        if self.image.access().has_quotas() || !throttle_time.is_zero() {
+            self.charge(now.mono, id, caller, throttle_time, &mut outcome, out);
         }
 
         if matches!(outcome, Outcome::BrokerIdentified) {
@@ -563,7 +580,7 @@ impl Gateway {
 
         if let Some(reason) = closing.or(redirect) {
             self.close(id, reason, out);
-        } else if let Some(owner) = connection.locality.note(caller) {
+        } else if let Some(owner) = connection.locality.note(caller, sole_owner) {
             self.maybe_propose_handover(id, owner, out);
         }
     }
@@ -590,18 +607,8 @@ impl Gateway {
             unconfirmed: &self.unconfirmed,
             unconfirmed_elsewhere: &self.unconfirmed_elsewhere,
             activity: &self.activity,
+            denials: Denials::default(),
             out,
         }
-    }
-}
-
-fn report_denials(caller: &Caller, out: &mut Outbox) {
-    if caller.denials.borrow().is_empty() {
-        return;
-    }
-
-    out.events.extend(caller.denials.take().into_iter().map(Event::Access));
-    if let count @ 1.. = caller.more_denials.take() {
-        out.events.push(Event::Access(AccessEvent::RefusedMore { requester: caller.requester(), count }));
     }
 }

@@ -202,7 +202,7 @@ impl<T> Asked<T> {
         context: &mut Context<'_>,
         topics: impl Iterator<Item = (String, Vec<P>)>,
         index_of: impl Fn(&P) -> i32,
-        check: impl Fn(&Context<'_>, &str, &P) -> Result<(), ErrorCode>,
+        check: impl Fn(&mut Context<'_>, &str, &P) -> Result<(), ErrorCode>,
         target: impl Fn(&Context<'_>, PartitionId, P) -> Result<Q, ErrorCode>,
         request: impl Fn(Vec<Q>) -> PartitionRequest,
     ) -> Self {

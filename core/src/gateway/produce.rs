@@ -21,12 +21,12 @@ use highwater_wire::produce::{
 use highwater_wire::records::{BatchHeader, Compression, verify_crc};
 use highwater_wire::{ErrorCode, Records};
 
-use super::call::{Context, Outcome};
+use super::call::{Completion, Context, Outcome};
 use super::gather::{Gather, by_owner};
 use super::new_leaders::NewLeaders;
 use super::topics::TopicRef;
 use super::validation;
-use crate::ids::{ConnectionId, Offset, PartitionId, Ticket};
+use crate::ids::{ConnectionId, Offset, PartitionId, ShardId, Ticket};
 use crate::limits;
 use crate::log::RecordError;
 use crate::measure::ProduceLatency;
@@ -62,6 +62,8 @@ pub(super) struct ProduceCall {
     gather: Gather<ProduceOutcome>,
     /// The batches, while they are held for schema validation.
     held: Option<Box<Unsent>>,
+    /// The shard that has got all batches, if one has.
+    sole_owner: Option<ShardId>,
 }
 
 /// The accepted batches of a request, before they go to their owners.
@@ -100,7 +102,14 @@ impl ProduceCall {
 
         let total = request.topic_data.iter().map(|topic| topic.partition_data.len()).sum();
         let named = Vec::with_capacity(request.topic_data.len());
-        let mut call = Self { named, acks, wants_latency: request.wants_parts, gather: Gather::new(total), held: None };
+        let mut call = Self {
+            named,
+            acks,
+            wants_latency: request.wants_parts,
+            gather: Gather::new(total),
+            held: None,
+            sole_owner: None,
+        };
 
         // Partitions fail independently. `index` counts across topics, and puts the outcomes back in request order.
         let mut batches = Vec::with_capacity(total);
@@ -205,7 +214,7 @@ impl ProduceCall {
         let owners = by_owner(batches, context.shards);
         if owners.len() == 1 {
             // A connection that keeps writing to one shard may be handed over to it.
-            context.caller.sole_owner.set(owners.keys().next().copied());
+            self.sole_owner = owners.keys().next().copied();
         }
 
         for (shard, (indexes, batches)) in owners {
@@ -234,20 +243,18 @@ impl ProduceCall {
     }
 
     /// The outcome of a complete request. With `acks=0` a failure closes the connection, the only way to signal it.
-    pub(super) fn end(self, context: &Context<'_>) -> Outcome {
-        let mut outcomes = self.gather.finish().into_iter();
+    pub(super) fn end(self, context: &Context<'_>) -> Completion {
+        let outcomes = self.gather.finish();
+        let latency = latency_breakdown(context, &outcomes);
+        let throttle_time = outcomes.iter().flatten().map(|batch| batch.throttle_time).max().unwrap_or_default();
+        let complete = |outcome| Completion { outcome, throttle_time, latency, sole_owner: self.sole_owner };
 
-        // The gateway reads these two when it records the request's metrics and throttles its connection.
-        let latency = latency_breakdown(context, outcomes.as_slice());
-        context.caller.latency.set(latency);
-        let throttle_time = outcomes.as_slice().iter().flatten().map(|batch| batch.throttle_time).max();
-        context.caller.pause.set(throttle_time.unwrap_or_default());
-
+        let mut outcomes = outcomes.into_iter();
         if self.acks == Acks::None {
             let first_rejection = outcomes.find_map(Result::err);
-            return first_rejection.map_or(Outcome::Silent, |rejection| {
+            return complete(first_rejection.map_or(Outcome::Silent, |rejection| {
                 Outcome::Close(CloseReason::UnansweredError(rejection.code.name().to_owned()))
-            });
+            }));
         }
 
         let mut leaders = NewLeaders::default();
@@ -266,7 +273,8 @@ impl ProduceCall {
         let node_endpoints = endpoints.map(|(node_id, host, port, rack)| NodeEndpoint { node_id, host, port, rack });
         let durations = latency.filter(|_| self.wants_latency).into_iter().flat_map(ProduceLatency::times);
         let parts_us = durations.map(|duration| i32::try_from(duration.as_micros()).unwrap_or(i32::MAX)).collect();
-        ProduceResponse { responses, node_endpoints: node_endpoints.collect(), parts_us, ..Default::default() }.into()
+        let node_endpoints = node_endpoints.collect();
+        complete(ProduceResponse { responses, node_endpoints, parts_us, ..Default::default() }.into())
     }
 }
 
@@ -308,7 +316,7 @@ fn replication_timeout(timeout_ms: i32) -> Duration {
 }
 
 /// A transactional batch needs permission on its transactional id, so the request must name one.
-fn require_transaction(context: &Context<'_>, request: &ProduceRequest) -> Result<(), ErrorCode> {
+fn require_transaction(context: &mut Context<'_>, request: &ProduceRequest) -> Result<(), ErrorCode> {
     let mut batches = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
     let is_transactional = |data: &PartitionProduceData| {
         let Records::Inline(batch) = &data.records else { return false };
@@ -326,7 +334,7 @@ fn require_transaction(context: &Context<'_>, request: &ProduceRequest) -> Resul
 
 /// Resolves a partition of the request, checks that the caller may write to it, and returns its batch.
 fn batch_for(
-    context: &Context<'_>,
+    context: &mut Context<'_>,
     topic: &TopicRef,
     data: PartitionProduceData,
 ) -> Result<(PartitionId, Bytes), ProduceRejection> {
@@ -349,7 +357,7 @@ fn batch_for(
 }
 
 /// Of the internal topics, only the audit topic takes produce requests, and only those of nodes.
-fn require_audit_writer(context: &Context<'_>, internal: &Topic) -> Result<(), ErrorCode> {
+fn require_audit_writer(context: &mut Context<'_>, internal: &Topic) -> Result<(), ErrorCode> {
     if *internal.name != *AUDIT_TOPIC {
         return Err(ErrorCode::InvalidTopicException);
     }

@@ -1,11 +1,13 @@
 //! Request latency, from the first byte until the gateway has the response. The driver times the sending.
 
+use std::time::Duration;
+
 use highwater_wire::ApiKey;
 
 use super::Gateway;
 use super::call::Caller;
 use crate::event::Event;
-use crate::measure::{Answered, Measures};
+use crate::measure::{Answered, Measures, ProduceLatency};
 use crate::outbox::Outbox;
 use crate::time::Instant;
 
@@ -18,13 +20,19 @@ impl Gateway {
 
     /// Counts a request that is answered now, and reports it if it was slow. Returns what the driver times its response
     /// by.
-    pub(super) fn note_time(&mut self, now: Instant, caller: &Caller, out: &mut Outbox) -> Answered {
+    pub(super) fn note_time(
+        &mut self,
+        now: Instant,
+        caller: &Caller,
+        parts: Option<ProduceLatency>,
+        throttle_time: Duration,
+        out: &mut Outbox,
+    ) -> Answered {
         let api = caller.api;
         let took = caller.read + (now - caller.began);
-        let parts = caller.latency.get();
         self.requests.note(api, took, parts);
-        if api == ApiKey::Produce && !caller.pause.get().is_zero() {
-            self.requests.commit_lag_throttles.note(caller.pause.get());
+        if api == ApiKey::Produce && !throttle_time.is_zero() {
+            self.requests.commit_lag_throttles.note(throttle_time);
         }
         let slow_after = (!waits_on_purpose(api) && !caller.is_node()).then_some(self.config.request_slow);
         if slow_after.is_some_and(|limit| took > limit) {

@@ -37,7 +37,7 @@ impl TopicRef {
     pub(super) fn partition_to(
         &self,
         operation: Operation,
-        context: &Context<'_>,
+        context: &mut Context<'_>,
         index: i32,
     ) -> Result<PartitionId, ErrorCode> {
         if context.image.authorizer().is_some() {

@@ -5,7 +5,7 @@ use highwater_wire::{AnyRequest, AnyResponse};
 
 use super::api_versions;
 use super::authentication::{self, AuthenticationCall};
-use super::call::{Context, Outcome};
+use super::call::{Completion, Context, Outcome};
 use super::envelope::EnvelopeCall;
 use super::fetch::FetchCall;
 use super::find_coordinator::FindCoordinatorCall;
@@ -300,24 +300,24 @@ impl Work {
     }
 
     /// The outcome of a complete request.
-    pub(super) fn end(self, context: &mut Context<'_>) -> Outcome {
+    pub(super) fn end(self, context: &mut Context<'_>) -> Completion {
         match self {
             Self::Produce(call) => call.end(context),
-            Self::Fetch(call) => Outcome::Answer(Box::new(call.end(context))),
-            Self::Offsets(call) => call.end(context.version).into(),
-            Self::LogDirs(call) => call.end(context).into(),
-            Self::RestorePoint(call) => call.end().into(),
-            Self::Metadata(call) => call.end(context).into(),
-            Self::Controller(call) => call.end(context).into(),
-            Self::Envelope(call) => call.end(context).into(),
-            Self::Quorum(response) => (*response.expect("only complete requests end")).into(),
-            Self::Transactions(call) => call.end(context).into(),
-            Self::Markers(call) => call.end().into(),
-            Self::Producers(call) => call.end().into(),
-            Self::FindCoordinator(call) => call.end(context).into(),
-            Self::Groups(call) => call.end(context).into(),
-            Self::Share(call) => call.end(context),
-            Self::Login(call) => call.end(),
+            Self::Fetch(call) => Completion::of(Outcome::Answer(Box::new(call.end(context)))),
+            Self::Offsets(call) => Completion::of(call.end(context.version)),
+            Self::LogDirs(call) => Completion::of(call.end(context)),
+            Self::RestorePoint(call) => Completion::of(call.end()),
+            Self::Metadata(call) => Completion::of(call.end(context)),
+            Self::Controller(call) => call.end(context),
+            Self::Envelope(call) => Completion::of(call.end(context)),
+            Self::Quorum(response) => Completion::of(*response.expect("only complete requests end")),
+            Self::Transactions(call) => Completion::of(call.end(context)),
+            Self::Markers(call) => Completion::of(call.end()),
+            Self::Producers(call) => Completion::of(call.end()),
+            Self::FindCoordinator(call) => Completion::of(call.end(context)),
+            Self::Groups(call) => Completion::of(call.end(context)),
+            Self::Share(call) => Completion::of(call.end(context)),
+            Self::Login(call) => Completion::of(call.end()),
         }
     }
 

@@ -17,13 +17,16 @@ use crate::gateway::call::Context;
 pub(in crate::gateway) const NO_AUTHORIZER: &str = "this broker has no authorizer: all operations are allowed";
 
 /// Handles DescribeAcls.
-pub(in crate::gateway) fn describe_acls(context: &Context<'_>, request: DescribeAclsRequest) -> DescribeAclsResponse {
+pub(in crate::gateway) fn describe_acls(
+    context: &mut Context<'_>,
+    request: DescribeAclsRequest,
+) -> DescribeAclsResponse {
     let resources = matching(context, request);
     let (error_code, error_message) = ApiError::on_wire(resources.as_ref().err());
     DescribeAclsResponse { error_code, error_message, resources: resources.unwrap_or_default(), ..Default::default() }
 }
 
-fn matching(context: &Context<'_>, request: DescribeAclsRequest) -> Result<Vec<DescribeAclsResource>, ApiError> {
+fn matching(context: &mut Context<'_>, request: DescribeAclsRequest) -> Result<Vec<DescribeAclsResource>, ApiError> {
     context.require(Operation::Describe, Resource::CLUSTER)?;
     let authorizer =
         context.image.authorizer().ok_or_else(|| ApiError::new(ErrorCode::SecurityDisabled, NO_AUTHORIZER))?;
@@ -58,7 +61,7 @@ fn matching(context: &Context<'_>, request: DescribeAclsRequest) -> Result<Vec<D
 }
 
 /// Handles ExplainAccess. It reveals no more than DescribeAcls, and needs the same permission.
-pub(in crate::gateway) fn explain(context: &Context<'_>, request: &ExplainAccessRequest) -> ExplainAccessResponse {
+pub(in crate::gateway) fn explain(context: &mut Context<'_>, request: &ExplainAccessRequest) -> ExplainAccessResponse {
     match verdict(context, request) {
         Ok((is_allowed, reason)) => ExplainAccessResponse { is_allowed, reason: Some(reason), ..Default::default() },
         Err(error) => ExplainAccessResponse {
@@ -69,7 +72,7 @@ pub(in crate::gateway) fn explain(context: &Context<'_>, request: &ExplainAccess
     }
 }
 
-fn verdict(context: &Context<'_>, request: &ExplainAccessRequest) -> Result<(bool, String), ApiError> {
+fn verdict(context: &mut Context<'_>, request: &ExplainAccessRequest) -> Result<(bool, String), ApiError> {
     context.require(Operation::Describe, Resource::CLUSTER)?;
 
     let invalid = |message| ApiError::new(ErrorCode::InvalidRequest, message);

@@ -10,12 +10,12 @@ use highwater_wire::{CheckAccessRequest, CheckAccessResponse, ErrorCode};
 use crate::gateway::call::Context;
 
 /// Handles CheckAccess. About another user it reveals no more than DescribeAcls, and needs the same permission.
-pub(in crate::gateway) fn check(context: &Context<'_>, request: &CheckAccessRequest) -> CheckAccessResponse {
+pub(in crate::gateway) fn check(context: &mut Context<'_>, request: &CheckAccessRequest) -> CheckAccessResponse {
     verdicts(context, request)
         .unwrap_or_else(|error| CheckAccessResponse { error_code: error.code(), ..Default::default() })
 }
 
-fn verdicts(context: &Context<'_>, request: &CheckAccessRequest) -> Result<CheckAccessResponse, ErrorCode> {
+fn verdicts(context: &mut Context<'_>, request: &CheckAccessRequest) -> Result<CheckAccessResponse, ErrorCode> {
     let principal = match &request.user {
         None => context.caller.principal().clone(),
         Some(name) => {

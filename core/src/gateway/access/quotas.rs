@@ -17,7 +17,7 @@ const ANY: i8 = 2;
 
 /// Handles DescribeClientQuotas.
 pub(in crate::gateway) fn describe_quotas(
-    context: &Context<'_>,
+    context: &mut Context<'_>,
     request: &DescribeClientQuotasRequest,
 ) -> DescribeClientQuotasResponse {
     let entries = matching(context, request);
@@ -25,7 +25,7 @@ pub(in crate::gateway) fn describe_quotas(
     DescribeClientQuotasResponse { error_code, error_message, entries: entries.ok(), ..Default::default() }
 }
 
-fn matching(context: &Context<'_>, request: &DescribeClientQuotasRequest) -> Result<Vec<EntryData>, ApiError> {
+fn matching(context: &mut Context<'_>, request: &DescribeClientQuotasRequest) -> Result<Vec<EntryData>, ApiError> {
     context.require(Operation::DescribeConfigs, Resource::CLUSTER)?;
     check(&request.components)?;
 

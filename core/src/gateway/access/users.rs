@@ -13,7 +13,7 @@ use crate::metadata::Access;
 
 /// Handles DescribeUserScramCredentials.
 pub(in crate::gateway) fn describe_users(
-    context: &Context<'_>,
+    context: &mut Context<'_>,
     request: &DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {
     let named = || request.users.iter().flatten().map(|user| user.name.as_str());

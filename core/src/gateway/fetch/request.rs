@@ -37,7 +37,7 @@ impl Fetcher {
     }
 
     /// Resolves and authorizes a partition.
-    pub fn row(&self, context: &Context<'_>, key: PartitionKey, wanted: Wanted) -> Row {
+    pub fn row(&self, context: &mut Context<'_>, key: PartitionKey, wanted: Wanted) -> Row {
         let target = key.0.partition_to(Operation::Read, context, key.1).map(|partition| FetchTarget {
             partition,
             offset: wanted.offset,

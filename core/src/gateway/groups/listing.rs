@@ -123,7 +123,11 @@ pub(super) fn described(context: &Context<'_>, order: &Order, answers: Vec<Group
 }
 
 /// The response to ConsumerGroupDescribe.
-pub(super) fn consumers_described(context: &Context<'_>, order: &Order, answers: Vec<GroupResponse>) -> AnyResponse {
+pub(super) fn consumers_described(
+    context: &mut Context<'_>,
+    order: &Order,
+    answers: Vec<GroupResponse>,
+) -> AnyResponse {
     let parts = answers.into_iter().map(|answer| match answer {
         GroupResponse::ConsumerGroupDescribe(groups) => groups,
         answer => unreachable!("not an answer to what was asked: {answer:?}"),
@@ -132,7 +136,7 @@ pub(super) fn consumers_described(context: &Context<'_>, order: &Order, answers:
 
     for group in &mut groups {
         let assigned = group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);
-        let require = |name: &String| context.require(Operation::Describe, Resource::topic(name));
+        let mut require = |name: &String| context.require(Operation::Describe, Resource::topic(name));
         let allowed = assigned
             .flat_map(|assignment| &assignment.topic_partitions)
             .try_for_each(|topic| require(&topic.topic_name));

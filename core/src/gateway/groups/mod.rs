@@ -79,7 +79,7 @@ impl GroupsCall {
     }
 
     /// The response to a complete request.
-    pub(in crate::gateway) fn end(self, context: &Context<'_>) -> AnyResponse {
+    pub(in crate::gateway) fn end(self, context: &mut Context<'_>) -> AnyResponse {
         let version = context.version;
         let mut answers = self.answers.finish();
         match self.assemble {
@@ -101,7 +101,7 @@ impl GroupsCall {
 
 /// The partition whose leader coordinates a group, if that is this broker and the caller may do this to the group.
 pub(super) fn coordinator_of(
-    context: &Context<'_>,
+    context: &mut Context<'_>,
     operation: Operation,
     group: &str,
 ) -> Result<PartitionId, ErrorCode> {

@@ -217,7 +217,7 @@ impl Delete {
 
 /// A topic, by the one of name and id that the version has, if the caller may do this to it.
 fn find_topic<'a>(
-    context: &Context<'a>,
+    context: &mut Context<'a>,
     operation: Operation,
     by_id: bool,
     name: &str,
@@ -249,7 +249,7 @@ fn only_group(request: OffsetFetchRequest) -> OffsetFetchRequestGroup {
 
 /// Splits a group's part of an OffsetFetch into the request for its coordinator, and the errors for unauthorized topics
 /// and unknown topic ids. An unknown name still goes to the coordinator, since the group may once have read that topic.
-fn resolve_group(context: &Context<'_>, mut group: OffsetFetchRequestGroup) -> (OffsetFetchRequestGroup, Unknown) {
+fn resolve_group(context: &mut Context<'_>, mut group: OffsetFetchRequestGroup) -> (OffsetFetchRequestGroup, Unknown) {
     let by_id = context.version >= TOPIC_ID_VERSION;
     let mut unknown = Unknown::default();
     let Some(named) = group.topics.take() else { return (group, unknown) };

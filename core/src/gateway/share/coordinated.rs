@@ -64,7 +64,7 @@ impl CoordinatedCall {
         Self { replies: ask_coordinators(context, operation, vec![call]), asked }
     }
 
-    pub fn end(self, context: &Context<'_>) -> AnyResponse {
+    pub fn end(self, context: &mut Context<'_>) -> AnyResponse {
         let mut replies = self.replies.finish();
         if let Asked::Describe(request) = &self.asked {
             let describe = |(id, reply)| described(context, id, reply, request.include_authorized_operations);
@@ -103,7 +103,7 @@ impl Asked {
     }
 }
 
-fn heartbeat(context: &Context<'_>, request: ShareGroupHeartbeatRequest) -> Result<ShareCall, ErrorCode> {
+fn heartbeat(context: &mut Context<'_>, request: ShareGroupHeartbeatRequest) -> Result<ShareCall, ErrorCode> {
     admit(context, Operation::Read, &request.group_id)?;
     for topic in request.subscribed_topic_names.iter().flatten() {
         context.require(Operation::Describe, Resource::topic(topic))?;
@@ -111,7 +111,7 @@ fn heartbeat(context: &Context<'_>, request: ShareGroupHeartbeatRequest) -> Resu
     Ok(ShareCall::Heartbeat(request))
 }
 
-fn alter(context: &Context<'_>, request: AlterShareGroupOffsetsRequest) -> (Asked, Result<ShareCall, ErrorCode>) {
+fn alter(context: &mut Context<'_>, request: AlterShareGroupOffsetsRequest) -> (Asked, Result<ShareCall, ErrorCode>) {
     let mut offsets = BTreeMap::new();
     let mut responses = Vec::new();
     for topic in request.topics {
@@ -130,7 +130,7 @@ fn alter(context: &Context<'_>, request: AlterShareGroupOffsetsRequest) -> (Aske
     (Asked::Alter(responses), Ok(ShareCall::Reset(request.group_id, offsets)))
 }
 
-fn delete(context: &Context<'_>, request: DeleteShareGroupOffsetsRequest) -> (Asked, Result<ShareCall, ErrorCode>) {
+fn delete(context: &mut Context<'_>, request: DeleteShareGroupOffsetsRequest) -> (Asked, Result<ShareCall, ErrorCode>) {
     let names = request.topics.iter().map(|topic| &topic.topic_name);
     let topics: Vec<_> = names.map(|name| (name.clone(), readable_topic(context, name))).collect();
     let ids = topics.iter().filter_map(|(_, id)| id.ok()).collect();
@@ -154,7 +154,7 @@ fn deleted(
     DeleteShareGroupOffsetsResponse { responses: topics.into_iter().map(row).collect(), ..Default::default() }
 }
 
-fn described(context: &Context<'_>, id: &str, reply: CoordinatorReply, with_operations: bool) -> DescribedGroup {
+fn described(context: &mut Context<'_>, id: &str, reply: CoordinatorReply, with_operations: bool) -> DescribedGroup {
     let visible = reply.and_then(|reply| {
         let ShareReply::Describe(mut group) = reply else { unreachable!("not an answer to what was asked: {reply:?}") };
         for topic in group.members.iter().flat_map(|member| &member.assignment.topic_partitions) {
@@ -171,7 +171,7 @@ fn described(context: &Context<'_>, id: &str, reply: CoordinatorReply, with_oper
     })
 }
 
-fn readable_topic(context: &Context<'_>, name: &str) -> Result<TopicId, ErrorCode> {
+fn readable_topic(context: &mut Context<'_>, name: &str) -> Result<TopicId, ErrorCode> {
     context.require(Operation::Read, Resource::topic(name))?;
     context.image.topic(name).map(|topic| topic.id).ok_or(ErrorCode::UnknownTopicOrPartition)
 }

@@ -236,7 +236,7 @@ impl Serving {
     }
 
     /// Each fetch of a session begins with another partition, so that none starves.
-    fn find_owners(&mut self, context: &Context<'_>, session: &SessionView) {
+    fn find_owners(&mut self, context: &mut Context<'_>, session: &SessionView) {
         let count = session.partitions.len();
         for &id in session.partitions.iter().cycle().skip(session.turn % count.max(1)).take(count) {
             let shard = ShardId::owner_of(id, context.shards);
@@ -384,6 +384,6 @@ fn fetch_of(
 }
 
 /// Why the caller cannot read a partition, if it cannot.
-fn read_error(context: &Context<'_>, id: PartitionId) -> Option<ErrorCode> {
+fn read_error(context: &mut Context<'_>, id: PartitionId) -> Option<ErrorCode> {
     TopicRef::Id(id.topic).partition_to(Operation::Read, context, id.index.0).err()
 }

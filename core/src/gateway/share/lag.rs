@@ -120,7 +120,7 @@ impl LagCall {
 }
 
 fn describe_group(
-    context: &Context<'_>,
+    context: &mut Context<'_>,
     requested: RequestedGroup,
     positions: &Positions,
     error: ErrorCode,
@@ -144,7 +144,7 @@ fn visible_topics(context: &Context<'_>, positions: &Positions) -> Vec<Requested
     ids.chunk_by(|left, right| left.topic == right.topic).filter_map(visible).collect()
 }
 
-fn describe_topic(context: &Context<'_>, topic: RequestedTopic, positions: &Positions) -> TopicRow {
+fn describe_topic(context: &mut Context<'_>, topic: RequestedTopic, positions: &Positions) -> TopicRow {
     let denial = context.require(Operation::Describe, Resource::topic(&topic.topic_name)).err();
     let found = context.image.topic(&topic.topic_name).filter(|_| denial.is_none());
     let topic_id = found.map_or(Uuid::ZERO, |topic| Uuid(topic.id.0));

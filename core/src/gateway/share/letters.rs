@@ -20,7 +20,7 @@ const WARNINGS_MAX: usize = 10;
 
 /// Authorizes a resource of AlterConfigs, and adds its configurer.
 pub(in crate::gateway) fn sign_replacement(
-    context: &Context<'_>,
+    context: &mut Context<'_>,
     resource: &mut alter_configs::AlterConfigsResource,
 ) -> Result<(), ApiError> {
     if resource.resource_type == GROUP_CONFIGS {
@@ -34,7 +34,7 @@ pub(in crate::gateway) fn sign_replacement(
 
 /// Authorizes a resource of IncrementalAlterConfigs, and adds its configurer.
 pub(in crate::gateway) fn sign_change(
-    context: &Context<'_>,
+    context: &mut Context<'_>,
     resource: &mut incremental_alter_configs::AlterConfigsResource,
 ) -> Result<(), ApiError> {
     if resource.resource_type == GROUP_CONFIGS {
@@ -52,7 +52,7 @@ pub(in crate::gateway) fn sign_change(
 
 /// The entry to store with these `changes` of a group, if they concern its dead letters.
 fn configurer(
-    context: &Context<'_>,
+    context: &mut Context<'_>,
     group: &str,
     changes: &[(&str, Option<&str>)],
 ) -> Result<Option<String>, ApiError> {

@@ -122,7 +122,7 @@ impl ShareWork {
 }
 
 /// Checks that share groups are enabled, and that the caller may do this to the group.
-fn admit(context: &Context<'_>, operation: Operation, group: &str) -> Result<(), ErrorCode> {
+fn admit(context: &mut Context<'_>, operation: Operation, group: &str) -> Result<(), ErrorCode> {
     context.require(operation, Resource::group(group))?;
     if features::has_share_groups(context.image) { Ok(()) } else { Err(ErrorCode::UnsupportedVersion) }
 }

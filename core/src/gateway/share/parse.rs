@@ -57,7 +57,7 @@ pub(super) fn as_acknowledged(response: ShareFetchResponse) -> ShareAcknowledgeR
 }
 
 /// What a request does to its session, unless it fails as a whole.
-pub(super) fn session_step(context: &Context<'_>, request: &ShareFetchRequest) -> Result<SessionStep, ErrorCode> {
+pub(super) fn session_step(context: &mut Context<'_>, request: &ShareFetchRequest) -> Result<SessionStep, ErrorCode> {
     let group = request.group_id.as_deref().ok_or(ErrorCode::InvalidRequest)?;
     admit(context, Operation::Read, group)?;
     let id = request.member_id.as_deref().unwrap_or_default();

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use highwater_security::Principal;
 use highwater_wire::ErrorCode;
 
-use crate::ids::{ConnectionId, PartitionId, ShardId, Ticket};
+use crate::ids::{ConnectionId, ShardId, Ticket};
 use crate::message::{
     PartitionRequest, SessionReply, SessionStep, SessionView, ShardMessage, ShareMember, ShareRequest, ShareSessionId,
 };

@@ -120,7 +120,7 @@ fn only_transaction(request: AddPartitionsToTxnRequest) -> AddPartitionsToTxnTra
     }
 }
 
-fn look_up(context: &Context<'_>, id: &str, (name, indexes): (String, Vec<i32>)) -> AddPartitionsToTxnTopicResult {
+fn look_up(context: &mut Context<'_>, id: &str, (name, indexes): (String, Vec<i32>)) -> AddPartitionsToTxnTopicResult {
     let allowed = if context.version < BROKERS_VERSION { require_writing(context, id, &name) } else { Ok(()) };
     let rows = indexes.into_iter().map(|partition_index| {
         let exists =
@@ -131,7 +131,7 @@ fn look_up(context: &Context<'_>, id: &str, (name, indexes): (String, Vec<i32>))
     AddPartitionsToTxnTopicResult { results_by_partition: rows.collect(), name }
 }
 
-fn require_writing(context: &Context<'_>, id: &str, topic: &str) -> Result<(), ErrorCode> {
+fn require_writing(context: &mut Context<'_>, id: &str, topic: &str) -> Result<(), ErrorCode> {
     context.require(Operation::Write, Resource::transactional_id(id))?;
     if is_internal(topic) {
         context.note_denial(Operation::Write, Resource::topic(topic));
