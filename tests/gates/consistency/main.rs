@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod admin_requests;
+mod core_modules;
 mod crates;
 mod differences;
 mod disk;
