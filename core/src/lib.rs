@@ -4,15 +4,17 @@
 //! shard's `handle`, and delivers the [`Outbox`] once after a batch of inputs. The Tokio node and the seeded simulator
 //! are both drivers; nothing in here can tell which one it runs under.
 //!
-//! This crate has the gateway, the partitions and the shards. It re-exports the crates below it, so a driver needs no
-//! other.
+//! This crate re-exports the crates below it, so a driver needs no other.
 //!
 //! A broker consists of *shards*, each a machine on its own thread. Shard 0 runs the [`controller`], and sends the
 //! others each committed *image*, an immutable snapshot of the cluster metadata. Every other [`shard`] has a
-//! [`gateway`] for its connections, and owns some [`partition`] replicas.
+//! [`gateway`] for its connections, and owns some [`partition`] replicas. Four modules are built on those replicas:
+//! `coordinators`, `share`, `tiering` and `restore_points`. [`outbox`], [`message`] and [`event`] are below all
+//! machines, and import none.
 //!
 //! Where to start reading:
 //! * A produce request: `gateway/produce.rs`, then `partition/commit.rs` for fsync and replication.
+//! * The order in which an input reaches the replicas and what is built on them: `shard/data_plane.rs`.
 //! * A failover: `decide/mod.rs` in `highwater-controller` for the election, then `partition/dispatch/metadata.rs` for
 //!   the new leader and its followers.
 //!

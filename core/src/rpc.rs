@@ -1,5 +1,5 @@
-//! The inter-broker requests of transactions and share groups. The shard sends them, possibly to this broker itself,
-//! and returns the responses.
+//! The inter-broker requests of transactions, share groups and restore points. The shard sends them, possibly to this
+//! broker itself, and returns each response with the purpose of its request.
 
 use std::collections::BTreeSet;
 

@@ -13,7 +13,7 @@
 //! Bytes *count* towards the high watermark once they are durable or, with `flush=page-cache`, written ([`Counting`]).
 //!
 //! Producers' batches and the coordinators' records share this path. Coordinators also wait for commits and may append
-//! again when released, so they are not called from here: the caller releases them afterwards.
+//! again when released, so they are not called from here: the caller runs `Hooks::handle_commit` afterwards.
 
 use super::durability::Wal;
 use super::leader::Leader;

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! A transaction is decided when its `Prepared` record is committed. The producer then gets its response, and the host
-//! sends the markers (`partition/coordinators/markers`).
+//! sends the markers (`coordinators/markers.rs` in `highwater-core`).
 //!
 //! Invariants, asserted by [`TxnCoordinator::check`]:
 //! * An id is prepared and waits for its markers, or it has a deadline: its timeout, or its expiry.
