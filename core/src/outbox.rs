@@ -104,7 +104,8 @@ pub enum Input {
     Stop,
 }
 
-/// What happens on one connection. Bytes become frames in the driver, by a [`FrameReader`](highwater_base::frame::FrameReader).
+/// What happens on one connection. Bytes become frames in the driver, by a
+/// [`FrameReader`](highwater_base::frame::FrameReader).
 #[derive(Debug)]
 pub enum ConnectionInput {
     /// The connection was accepted.
