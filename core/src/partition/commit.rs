@@ -13,7 +13,7 @@
 //! Bytes *count* towards the high watermark once they are durable or, with `flush=page-cache`, written ([`Counting`]).
 //!
 //! Producers' batches and the coordinators' records share this path. Coordinators also wait for commits and may append
-//! again when released, so they are not called from here: the caller releases them afterwards.
+//! again when released, so they are not called from here: the caller runs `Hooks::handle_commit` afterwards.
 
 use super::durability::Wal;
 use super::leader::Leader;
@@ -78,7 +78,7 @@ impl<'a> CommitPath<'a> {
     }
 
     /// Wakes the waiting fetches of a leader's followers.
-    pub(super) fn wake_followers(&mut self, leader: &Leader) {
+    fn wake_followers(&mut self, leader: &Leader) {
         self.watches.mark_appended(&leader.replica.watchers);
     }
 }

@@ -13,7 +13,7 @@ use highwater_wire::share_fetch::{
 };
 use highwater_wire::{ApiKey, ErrorCode, Records, ShareFetchRequest, ShareFetchResponse, Uuid};
 
-use super::sessions::{CLOSING, OPENING, SessionReply, SessionStep, SessionView, release_locks};
+use super::sessions::{CLOSING, OPENING, release_locks};
 use super::{error_fields, parse, partition_id};
 use crate::gateway::call::{Answer, Context, Outcome};
 use crate::gateway::new_leaders::NewLeaders;
@@ -22,7 +22,8 @@ use crate::gateway::topics::TopicRef;
 use crate::ids::{PartitionId, ShardId, Ticket};
 use crate::limits::FETCH_WAIT_MAX;
 use crate::message::{
-    Acquired, ShardMessage, ShareAcknowledgements, ShareBudget, ShareFetch, ShareMember, ShareRequest, ShareResponse,
+    Acquired, SessionReply, SessionStep, SessionView, ShardMessage, ShareAcknowledgements, ShareBudget, ShareFetch,
+    ShareMember, ShareRequest, ShareResponse,
 };
 use crate::outbox::Flow;
 
@@ -235,7 +236,7 @@ impl Serving {
     }
 
     /// Each fetch of a session begins with another partition, so that none starves.
-    fn find_owners(&mut self, context: &Context<'_>, session: &SessionView) {
+    fn find_owners(&mut self, context: &mut Context<'_>, session: &SessionView) {
         let count = session.partitions.len();
         for &id in session.partitions.iter().cycle().skip(session.turn % count.max(1)).take(count) {
             let shard = ShardId::owner_of(id, context.shards);
@@ -383,6 +384,6 @@ fn fetch_of(
 }
 
 /// Why the caller cannot read a partition, if it cannot.
-fn read_error(context: &Context<'_>, id: PartitionId) -> Option<ErrorCode> {
+fn read_error(context: &mut Context<'_>, id: PartitionId) -> Option<ErrorCode> {
     TopicRef::Id(id.topic).partition_to(Operation::Read, context, id.index.0).err()
 }

@@ -9,10 +9,10 @@ use highwater_wire::{
     ApiKey, ErrorCode, ShareAcknowledgeRequest, ShareAcknowledgeResponse, ShareFetchRequest, ShareFetchResponse,
 };
 
-use super::sessions::{OPENING, SessionStep};
+use super::sessions::OPENING;
 use super::{admit, partition_id};
 use crate::gateway::call::Context;
-use crate::message::ShareMember;
+use crate::message::{SessionStep, ShareMember};
 
 /// Kafka's limit, which is the length of a UUID as text.
 const MEMBER_ID_BYTES_MAX: usize = 36;
@@ -57,7 +57,7 @@ pub(super) fn as_acknowledged(response: ShareFetchResponse) -> ShareAcknowledgeR
 }
 
 /// What a request does to its session, unless it fails as a whole.
-pub(super) fn session_step(context: &Context<'_>, request: &ShareFetchRequest) -> Result<SessionStep, ErrorCode> {
+pub(super) fn session_step(context: &mut Context<'_>, request: &ShareFetchRequest) -> Result<SessionStep, ErrorCode> {
     let group = request.group_id.as_deref().ok_or(ErrorCode::InvalidRequest)?;
     admit(context, Operation::Read, group)?;
     let id = request.member_id.as_deref().unwrap_or_default();
