@@ -57,7 +57,7 @@ pub struct PersistentQuery {
     pub is_paused: bool,
     /// The keys of Streams that its session had set.
     pub properties: BTreeMap<String, String>,
-    /// Who has created it, if the brokers have said so. Versions before 0.1.2 ignore the field.
+    /// Who has created it, if the brokers have said so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<Owner>,
     /// With `auto.offset.reset=latest`: where its streams ended when it was created, by topic.
@@ -87,7 +87,7 @@ pub enum Change {
     Pause(String, bool),
     /// Creates it.
     PutType(String, Type),
-    /// Sets the owner of a type. Versions before 0.1.2 skip it.
+    /// Sets the owner of a type.
     OwnType(String, Owner),
     /// By name.
     DropType(String),
@@ -144,7 +144,7 @@ impl Catalog {
         }
     }
 
-    /// A replacement keeps the owner, also if a server before version 0.1.2 has written it.
+    /// A replacement keeps the owner, also if its stored command names none.
     fn put_source(&mut self, mut source: Source) {
         source.owner = source.owner.or_else(|| self.sources.get(&source.name)?.owner.clone());
         self.sources.insert(source.name.clone(), Arc::new(source));

@@ -18,12 +18,11 @@ use crate::partitioning::Partitioning;
 use crate::topology::KeyEncoding;
 use crate::{Columns, Source};
 
-const FIRST_VERSION: u32 = 1;
-const VERSION_WITH_PARTIALS: u32 = 2;
-/// Adds topics with several scans, scattered tables, and all that [`Operation::needs_version_with_over`] lists.
-const VERSION_WITH_OVER: u32 = 3;
+/// The version of the plans that this program writes. A server ignores fields that it does not know, so a field that
+/// a query's state depends on needs a new version.
+pub(crate) const PLAN_VERSION: u32 = 3;
 /// The versions of the plans that this program reads.
-pub(crate) const PLAN_VERSIONS: RangeInclusive<u32> = FIRST_VERSION..=VERSION_WITH_OVER;
+pub(crate) const PLAN_VERSIONS: RangeInclusive<u32> = 1..=PLAN_VERSION;
 
 /// See [`Layout::disorder_ms`]. It covers the batching of several producers, and a pause of a few seconds.
 pub(crate) const DISORDER_MS: u32 = 5_000;
@@ -214,46 +213,11 @@ impl Plan {
         let has_panes = aggregation.window.is_some() && aggregation.time_zone.is_none();
         is_enabled && has_panes && aggregation.calls.iter().all(|call| call.merges(&self.layout))
     }
-
-    /// The lowest version that has all that its state depends on. An older server would ignore a field of the layout.
-    pub(crate) fn version(&self) -> u32 {
-        let has_new_scans = !self.root.shared_topics().is_empty() || !self.layout.scattered_tables.is_empty();
-        if has_new_scans || self.root.steps().iter().any(|step| step.operation.needs_version_with_over()) {
-            return VERSION_WITH_OVER;
-        }
-
-        let has_partials = |step: &&Step| {
-            let Operation::Aggregate(aggregation) = &step.operation else { return false };
-            aggregation.is_final && self.combines(aggregation)
-        };
-        if self.root.steps().iter().any(has_partials) { VERSION_WITH_PARTIALS } else { FIRST_VERSION }
-    }
 }
 
 impl Operation {
     fn is_final_without_grace(&self) -> bool {
         matches!(self, Self::Aggregate(Aggregation { is_final: true, window: Some(Window { grace: None, .. }), .. }))
-    }
-
-    fn needs_version_with_over(&self) -> bool {
-        match self {
-            Self::UnionAll { .. } | Self::TopN(_) | Self::Over(_) | Self::WindowRows(_) => true,
-            Self::Scan(source, _) => source.value.encoding.is_debezium(),
-            Self::Aggregate(aggregation) => {
-                aggregation.time_zone.is_some() || aggregation.calls.iter().any(|call| call.keeps_values)
-            }
-            Self::Filter(_)
-            | Self::Project(_)
-            | Self::Explode { .. }
-            | Self::Rekey { .. }
-            | Self::Repartition
-            | Self::Join(_)
-            | Self::Values(_)
-            | Self::Sort { .. }
-            | Self::Limit { .. }
-            | Self::Distinct
-            | Self::Union => false,
-        }
     }
 
     /// Whether it removes old windows from its state, and leaves their rows in the result.

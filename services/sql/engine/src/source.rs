@@ -41,7 +41,7 @@ pub struct Source {
     pub kind: SourceKind,
     /// Its topic.
     pub topic: String,
-    /// Who has created it, if the brokers have said so. Versions before 0.1.2 ignore the field.
+    /// Who has created it, if the brokers have said so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<Owner>,
     /// The topics of its name that its creator was entitled to hide. `None` if it has no owner, or is from before 0.1.6.
@@ -112,7 +112,6 @@ pub(crate) enum Encoding {
     Protobuf,
     ProtobufNosr,
     JsonSr,
-    /// The envelope is no field of a format, since an older server would ignore that and read NULL.
     DebeziumJson,
     DebeziumAvro,
 }

@@ -19,7 +19,7 @@ use super::{COALESCE_PROPERTY, COMBINE_PROPERTY, PROPERTIES, Venue, replace, war
 use crate::codec::is_native;
 use crate::explain::list;
 use crate::partitioning::{Partitioning, REPARTITION_PROPERTY};
-use crate::plan::{ColumnRules, Operation, Sink};
+use crate::plan::{ColumnRules, Operation, PLAN_VERSION, Sink};
 use crate::planner::{Mode, StreamingPlan};
 use crate::source::{Column, Encoding, Part, WINDOW_BOUNDS, With};
 use crate::{Access, Change, NewTopic, PersistentQuery, Plan, Source, topics};
@@ -312,7 +312,7 @@ impl<'a> QueryDefiner<'a> {
             is_paused: false,
             properties: properties.collect(),
             has_older_results: false,
-            plan_version: plan.version(),
+            plan_version: PLAN_VERSION,
             plan: serde_json::to_value(plan).map_err(Error::new)?,
         })
     }

@@ -195,13 +195,11 @@ mod tests {
         query.plan().unwrap().topology("T", fixture.sandbox.services(), None).unwrap().0.to_string()
     }
 
-    /// Whether a query repartitions partial aggregates. Only then must servers that read version 1 reject it.
+    /// Whether a query repartitions partial aggregates.
     #[track_caller]
     fn has_partials(fixture: &mut Fixture, calls: &str, emit: &str) -> bool {
         let query = create(fixture, calls, emit);
-        let has_partials = operators(fixture, &query).contains("aggregate-1-partials-repartition");
-        assert_eq!(query.plan_version, if has_partials { 2 } else { 1 });
-        has_partials
+        operators(fixture, &query).contains("aggregate-1-partials-repartition")
     }
 
     #[test]

@@ -32,7 +32,7 @@ fn draw(index: u32, bound: u32) -> u32 {
 }
 
 #[test]
-fn new_steps_have_version_3_and_fixed_names_of_state() {
+fn steps_have_fixed_names_of_state() {
     let zoned = "TABLE r AS SELECT x, COUNT(*) FROM s WINDOW TUMBLING (SIZE 1 DAY, TIME ZONE 'UTC') GROUP BY x";
     for (definition, name) in [
         (TOP, "top-1-repartition"),
@@ -47,17 +47,19 @@ fn new_steps_have_version_3_and_fixed_names_of_state() {
         let fixture = fixture(definition);
         let query = fixture.query_of("R");
         let (topology, _) = query.plan().unwrap().topology("R", fixture.sandbox.services(), None).unwrap();
-        assert_eq!(query.plan_version, 3, "{definition}");
         assert!(topology.to_string().contains(name), "{definition}: {topology}");
     }
 }
 
 #[test]
-fn other_plans_gain_no_version_and_no_field() {
+fn a_plan_is_written_in_version_3_and_read_in_versions_1_to_3() {
     let query = fixture(LAG).query_of("W");
-    let text = query.plan.to_string();
-    assert_eq!(query.plan_version, 1);
-    assert!(!text.contains("time_zone") && !text.contains("keeps_values"), "{text}");
+    assert_eq!(query.plan_version, 3);
+
+    for (plan_version, is_readable) in [(0, false), (1, true), (2, true), (3, true), (4, false)] {
+        let stored = PersistentQuery { plan_version, ..query.clone() };
+        assert_eq!(stored.plan().is_ok(), is_readable, "version {plan_version}");
+    }
 }
 
 #[test]
