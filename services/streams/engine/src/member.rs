@@ -330,7 +330,7 @@ impl Member {
             self.review_diagnosis(now);
             self.review_transaction(now, out)?;
             self.review_destinations(now.mono);
-            self.review_group(now.mono);
+            self.review_group();
             self.review_offsets(now);
             self.review_fetching(now.mono);
         }

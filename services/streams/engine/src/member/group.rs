@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_base::ids::BrokerId;
-use highwater_base::time::Instant;
 use highwater_client_machine::{Answer, Client, GroupConfig, MemberError, Operation};
 use highwater_wire::offset_fetch::{OffsetFetchRequest, OffsetFetchResponseGroup};
 
@@ -26,8 +25,6 @@ pub(super) struct Group {
     nonce: u64,
     phase: Phase,
     wants_rejoin: bool,
-    /// After it has resigned as the leader: when it joins again.
-    return_at: Option<Instant>,
     /// The coordinator that has completed the last rebalance. It has every offset that was committed before, which a
     /// coordinator that is found later need not have: it may be a deposed one.
     coordinator: Option<BrokerId>,
@@ -51,16 +48,15 @@ impl Group {
             nonce,
             phase: Phase::Outside,
             wants_rejoin: false,
-            return_at: None,
             coordinator: None,
             assignment: Assignment::default(),
             routes: Arc::default(),
         }
     }
 
-    /// Whether it has an assignment from a leader of its version, and no rebalance to wait for.
+    /// Whether it has an assignment, and no rebalance to wait for.
     pub fn is_stable(&self) -> bool {
-        self.phase == Phase::Stable && !self.wants_rejoin && self.assignment.version >= VERSION
+        self.phase == Phase::Stable && !self.wants_rejoin
     }
 
     pub fn is_outside(&self) -> bool {
@@ -122,22 +118,11 @@ impl Group {
         });
         self.phase = Phase::Joining;
         self.wants_rejoin = false;
-        self.return_at = None;
     }
 
     /// Joins again, if that is due.
-    pub fn review(
-        &mut self,
-        now: Instant,
-        shared: Shared<'_>,
-        replicas: &Replicas,
-        client: &Client,
-        requests: &mut Requests,
-    ) {
+    pub fn review(&mut self, shared: Shared<'_>, replicas: &Replicas, client: &Client, requests: &mut Requests) {
         match self.phase {
-            Phase::Outside if self.return_at.is_some_and(|at| at <= now) => {
-                self.join(shared, replicas, client, requests);
-            }
             Phase::Joining | Phase::Stable if self.wants_rejoin => self.rejoin(shared, replicas, client, requests),
             Phase::Stable if self.has_warmed_up(shared, replicas, client) => {
                 self.rejoin(shared, replicas, client, requests);
@@ -169,13 +154,9 @@ impl Group {
 
     pub fn maybe_leave(&mut self, requests: &mut Requests) {
         if matches!(self.phase, Phase::Joining | Phase::Stable) {
-            self.leave(requests);
+            requests.operations.push(Operation::Leave);
+            self.phase = Phase::Leaving;
         }
-    }
-
-    pub fn leave_until(&mut self, return_at: Instant, requests: &mut Requests) {
-        self.leave(requests);
-        self.return_at = Some(return_at);
     }
 
     pub fn handle_left(&mut self, outcome: Result<(), MemberError>, settings: &Settings) -> Result<()> {
@@ -191,11 +172,6 @@ impl Group {
         requests.operations.push(Operation::Rejoin { metadata });
         self.phase = Phase::Joining;
         self.wants_rejoin = false;
-    }
-
-    fn leave(&mut self, requests: &mut Requests) {
-        requests.operations.push(Operation::Leave);
-        self.phase = Phase::Leaving;
     }
 
     /// Whether a task that is to move here can do so now.

@@ -108,6 +108,18 @@ impl Routes {
     }
 }
 
+/// Fails if another member of the group has a lower [`VERSION`].
+pub(super) fn check_version(version: u32) -> Result<()> {
+    if version < VERSION {
+        fail!(
+            Config,
+            "the group has an instance of an older version of Streams, which cannot share tasks with this one: stop \
+             all older instances, and then start this one again"
+        );
+    }
+    Ok(())
+}
+
 /// Writes version 0 of the consumer protocol. A subscription has only topics, and an assignment also their partitions.
 pub(super) fn encode(topics: &BTreeMap<&str, Vec<i32>>, has_partitions: bool, data: &impl Serialize) -> Bytes {
     let mut out = vec![0, 0];
@@ -146,11 +158,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_assignment_without_a_version_is_of_an_older_leader_and_a_truncated_one_is_unreadable() {
+    fn an_assignment_without_a_version_is_rejected_and_a_truncated_one_is_unreadable() {
         let bytes = encode(&[("in", vec![0, 3])].into(), true, &serde_json::json!({ "active": [[0, 3]] }));
 
         let assignment: Assignment = decode(&bytes, true).unwrap();
-        assert!(assignment.version < VERSION);
+        let error = check_version(assignment.version).unwrap_err();
+        assert!(error.to_string().contains("stop all older instances"), "{error}");
+        assert_eq!(check_version(VERSION), Ok(()));
         assert_eq!(assignment.active, [TaskId { part: 0, partition: 3 }].into());
 
         for len in 0..bytes.len() {

@@ -1,14 +1,13 @@
 //! A member in a rebalance: leading it, taking an assignment, and losing one.
 //!
-//! While the group has a member of an older [`VERSION`], the older members run all tasks. An older leader gives this
-//! member none, since its fingerprint differs. This member cannot know their tasks, so as a leader it leaves the group
-//! until one of them has taken over.
+//! A member stops when it meets one of a lower [`VERSION`]: as the leader in a subscription, and otherwise in its
+//! assignment.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_base::time::{Instant, Now};
+use highwater_base::time::Now;
 use highwater_client_machine::{Event, Operation};
 
 use super::group::encoded_assignments;
@@ -27,14 +26,15 @@ impl Member {
     pub(super) fn handle_group_event(&mut self, now: Now, event: Event, out: &mut Outbox) -> Result<()> {
         match event {
             Event::RebalanceNeeded => self.group.request_rejoin(),
-            Event::Elected { generation, members } => self.lead(now, generation, members, out),
+            Event::Elected { generation, members } => self.lead(generation, members)?,
             Event::Synced { generation, assignment, .. } if self.group.is_joining() => {
                 let empty = Assignment { version: VERSION, ..Assignment::default() };
                 self.take_assignment(now, generation, protocol::decode(&assignment, true).unwrap_or(empty), out)?;
             }
             Event::Lost { reason } => {
                 out.lines.push((Level::Warn, format!("has lost its tasks: {reason}")));
-                self.drop_assignment(now);
+                self.group.drop_assignment();
+                self.abandon(now);
             }
             Event::Left(outcome) => self.group.handle_left(outcome, &self.settings)?,
             _ => {}
@@ -43,14 +43,14 @@ impl Member {
     }
 
     /// Joins again or leaves, once no task is left to give up.
-    pub(super) fn review_group(&mut self, now: Instant) {
+    pub(super) fn review_group(&mut self) {
         if self.replicas.has_revoked() {
             return;
         }
 
         if !self.shutdown.has_begun() {
             let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
-            self.group.review(now, shared, &self.replicas, &self.client, &mut self.requests);
+            self.group.review(shared, &self.replicas, &self.client, &mut self.requests);
         } else if self.group.is_outside() {
             let is_flushing = self.replicas.values().any(Replica::is_flushing);
             self.shutdown.set_complete(!is_flushing);
@@ -59,39 +59,18 @@ impl Member {
         }
     }
 
-    fn lead(&mut self, now: Now, generation: i32, members: Vec<(String, Bytes)>, out: &mut Outbox) {
+    fn lead(&mut self, generation: i32, members: Vec<(String, Bytes)>) -> Result<()> {
         let subscriptions: Vec<Subscription> =
             members.iter().map(|(_, bytes)| protocol::decode(bytes, false).unwrap_or_default()).collect();
-        let current = subscriptions.iter().filter(|member| member.version >= VERSION).count();
-        if current < members.len() {
-            return self.resign(now, current as u32, out);
+        for subscription in &subscriptions {
+            protocol::check_version(subscription.version)?;
         }
 
         let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
         let shares = encoded_assignments(&subscriptions, shared);
         let assignments = members.into_iter().map(|(id, _)| id).zip(shares).collect();
         self.requests.operations.push(Operation::Sync { generation, assignments });
-    }
-
-    /// Leaves for as long as it takes all `current` members of this version to be elected and resign in turn.
-    fn resign(&mut self, now: Now, current: u32, out: &mut Outbox) {
-        self.note_older_instances(true, out);
-        self.drop_assignment(now);
-        self.group.leave_until(now.mono + self.settings.heartbeat_interval * (current + 1), &mut self.requests);
-    }
-
-    fn note_older_instances(&mut self, are_present: bool, out: &mut Outbox) {
-        if are_present && !self.stats.waits_for_older_instances {
-            let line = "the group has instances of an older version of Streams: this one takes no task until the last \
-                        of them has stopped";
-            out.lines.push((Level::Warn, line.to_owned()));
-        }
-        self.stats.waits_for_older_instances = are_present;
-    }
-
-    fn drop_assignment(&mut self, now: Now) {
-        self.group.drop_assignment();
-        self.abandon(now);
+        Ok(())
     }
 
     fn take_assignment(
@@ -101,7 +80,7 @@ impl Member {
         mut assignment: Assignment,
         out: &mut Outbox,
     ) -> Result<()> {
-        self.note_older_instances(assignment.version < VERSION, out);
+        protocol::check_version(assignment.version)?;
         let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
 
         // The leader may have seen new partitions first. This member joins again when it does too.

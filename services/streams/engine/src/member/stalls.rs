@@ -168,9 +168,7 @@ impl fmt::Display for Stall {
 
 impl Symptoms<'_> {
     fn cause_of_member(&self) -> Option<Cause> {
-        if self.stats.waits_for_older_instances {
-            Some(Cause::External("it waits until the instances of an older version have stopped".to_owned()))
-        } else if !self.has_topics {
+        if !self.has_topics {
             Some(Cause::Own("it waits for the brokers, or for its topics".to_owned()))
         } else if !self.is_group_stable {
             Some(Cause::waiting_for_group())

@@ -62,12 +62,9 @@ pub struct Stats {
     /// The memory of the changes that are not on the local disk yet.
     pub state_bytes: usize,
     /// Whether it has its assignment, runs all of it without a stall of its own, and has no rebalance to wait for.
-    /// It is also ready while it waits for older instances to stop.
     pub is_ready: bool,
     /// Whether it has also processed and committed all input.
     pub is_idle: bool,
-    /// Whether it takes no task because the group has an instance of an older version of this library.
-    pub waits_for_older_instances: bool,
     /// Whether its JSON keys have the bytes of version 0.1.0.
     pub has_legacy_keys: bool,
     /// Why work was last repeated, unless a commit has followed.
@@ -121,9 +118,6 @@ impl Member {
             && !self.shutdown.has_begun()
             && !is_stalled;
         stats.is_idle &= stats.is_ready;
-
-        // A rolling update stops the older instances only when this one is ready.
-        stats.is_ready |= stats.waits_for_older_instances && !self.shutdown.has_begun();
         stats
     }
 

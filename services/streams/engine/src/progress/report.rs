@@ -1,5 +1,5 @@
 //! The records of a progress topic. They are a stored format: a version byte, and an [`Entry`] in postcard's encoding.
-//! The `open_end` of each report may follow, which versions before 0.1.6 ignore.
+//! The `open_end` of each report may follow.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;

@@ -177,8 +177,6 @@ impl Member {
         let graph = &self.topology.0;
         let mut old_feeds = replica.old_feeds(now, graph, &self.topics);
         match replica.role {
-            // An upgraded instance needs its files when the last older one has gone.
-            Role::Dormant if self.stats.waits_for_older_instances => false,
             Role::Dormant => replica.role_since + self.settings.cleanup_delay <= now.mono,
             Role::Standby => old_feeds.next().is_some(),
             Role::Restoring => old_feeds.any(|feed| !replica.is_restored(feed, graph, &self.client)),
