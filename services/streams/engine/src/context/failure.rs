@@ -41,8 +41,6 @@ pub enum DropReason {
     Rejected,
     /// Its asynchronous call has timed out, and it was skipped.
     TimedOut,
-    /// Only in the reports of versions before 0.1.6, which skipped a record whose dead letter could not be written.
-    DeadLetterLost,
 }
 
 /// A record that an operator has dropped. See [`Builder::dropped`](crate::Builder::dropped).

@@ -181,11 +181,7 @@ impl Stats {
                 DropReason::NullKey => ("records without a key", "give them one, or filter them"),
                 DropReason::NullValue => ("records without a value", "give them one, or filter them"),
                 // These are logged with their errors.
-                DropReason::Unreadable
-                | DropReason::Failed
-                | DropReason::Rejected
-                | DropReason::TimedOut
-                | DropReason::DeadLetterLost => continue,
+                DropReason::Unreadable | DropReason::Failed | DropReason::Rejected | DropReason::TimedOut => continue,
             };
             let name = &graph.nodes[node].name;
             let total = self.dropped[&(name.clone(), reason)];
