@@ -62,7 +62,6 @@ class Run {
     try {
       if (dialect || /^[\s(]*(SELECT|WITH|PRINT)\b/i.test(bare)) {
         for await (const line of stream("query", { sql, from_start: fromStart, dialect }, signal)) {
-          if (line.columnNames && line.dialect !== dialect) throw new Error("The SQL server lacks this dialect.");
           this.#take(line);
           view.updateSoon();
         }

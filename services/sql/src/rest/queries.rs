@@ -224,7 +224,7 @@ impl Sender {
         json!({"header": self.with_dialect(json!({"queryId": self.id, "schema": schema.join(", ")}))})
     }
 
-    /// An older server ignores a request's dialect, so a client needs this confirmation.
+    /// The head of a result names its dialect, unless that is ksqlDB's.
     fn with_dialect(&self, mut metadata: serde_json::Value) -> serde_json::Value {
         if self.is_postgres {
             metadata["dialect"] = "postgres".into();

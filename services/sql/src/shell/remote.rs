@@ -19,7 +19,6 @@ use serde_json::{Value, json};
 
 use crate::brokers::Brokers;
 use crate::config::Config;
-use crate::dialect::Dialect;
 use crate::rest::PROGRESS_HEADER;
 
 /// The request timeout is practically unlimited, since a push query has no end.
@@ -42,8 +41,6 @@ struct Control<'a> {
     column_names: Option<Vec<String>>,
     #[serde(default)]
     column_types: Vec<Type>,
-    #[serde(default)]
-    dialect: Dialect,
     progress: Option<[u64; 2]>,
     warning: Option<String>,
     #[serde(borrow)]
@@ -94,7 +91,7 @@ impl Remote {
         let path = if is_query { "/query-stream" } else { "/ksql" };
         let response = self.post(path, &self.body(session, piece))?;
         if is_query {
-            read_rows(response, Dialect::Ksql, output, |error| self.explain_disconnect(error))?;
+            read_rows(response, output, |error| self.explain_disconnect(error))?;
             return Ok(Outcome::Rows(false));
         }
 
@@ -111,7 +108,7 @@ impl Remote {
         output: &mut dyn Output,
     ) -> Result<()> {
         let body = json!({"sql": text, "dialect": "postgres", "properties": parameters});
-        read_rows(self.post("/query-stream", &body)?, Dialect::Postgres, output, |error| self.explain_disconnect(error))
+        read_rows(self.post("/query-stream", &body)?, output, |error| self.explain_disconnect(error))
     }
 
     /// The status and the body of `/info`, if the server responds.
@@ -182,12 +179,7 @@ fn credentials_of_config(config: &Config, server: &Endpoint) -> Result<Option<Cr
 }
 
 /// Passes the lines of a `/query-stream` response to `output`, until the response ends.
-fn read_rows(
-    response: impl Read,
-    requested: Dialect,
-    output: &mut dyn Output,
-    explain: impl Fn(io::Error) -> Error,
-) -> Result<()> {
+fn read_rows(response: impl Read, output: &mut dyn Output, explain: impl Fn(io::Error) -> Error) -> Result<()> {
     let mut response = BufReader::new(response);
     let mut line = String::new();
     let mut columns = Columns::new();
@@ -209,9 +201,6 @@ fn read_rows(
         }
         match serde_json::from_str(&line).map_err(broken_off)? {
             Control { message: Some(message), .. } => fail!("{message}"),
-            Control { column_names: Some(_), dialect, .. } if dialect != requested => {
-                fail!("the server does not have this dialect: upgrade it")
-            }
             Control { column_names: Some(names), column_types, .. } => {
                 columns = names.into_iter().zip(column_types).collect();
                 output.begin(&columns, true)?;
