@@ -90,9 +90,8 @@ fn check_connector(options: &Options, connector: &Named) -> Result<(), Failure> 
     let config = options.call(Get, &connector.path("/config"), None)?;
     let class = cell(&config["connector.class"]);
     let keys = options.call(Get, &format!("/connector-plugins/{}/config", encode(&class)), None)?;
-    let has_key = |name: &str| items(&keys).iter().any(|key| key["name"] == name);
-    // Java's connectors have only the first of these keys, and earlier releases only the second.
-    if !has_key("incremental.snapshot.chunk.size") || !has_key("snapshot.slice.ms") {
+    // Only Highwater's capture connectors have this key. Java's take no requests through their offsets.
+    if !items(&keys).iter().any(|key| key["name"] == "snapshot.slice.ms") {
         return Err(Failure::usage(format_args!("{class} takes no requests for snapshots on this worker")));
     }
 

@@ -126,7 +126,7 @@ impl Store {
 }
 
 impl Receipt {
-    /// The key names the target state of a connector that does not exist, so Java and earlier releases ignore it.
+    /// The key names the target state of a connector that does not exist, so Java's workers ignore it.
     const KEY_PREFIX: &str = "target-state-receipt-";
 
     fn new(host: &dyn Host) -> Self {

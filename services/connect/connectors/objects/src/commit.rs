@@ -82,8 +82,7 @@ struct State {
     topic_id: Option<String>,
     /// The deleted topic before that one. A writer with outdated metadata must not go back to it.
     former_topic_id: Option<String>,
-    /// Kafka's leader epoch for `offset`. Earlier releases reject the field, so only a restored partition has it.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Kafka's leader epoch for `offset`. Only a partition of a restored cluster needs one.
     leader_epoch: Option<i32>,
     /// Where the staged objects of this commit belong, in the order of their numbers.
     objects: Vec<String>,

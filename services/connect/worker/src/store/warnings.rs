@@ -1,7 +1,7 @@
 //! Lasting warnings.
 //!
 //! They are in the offsets topic, the only one that a standalone worker has. Each looks like an offset of the connector
-//! whose name is empty, which cannot exist, so Java's workers and those of earlier releases pass over them.
+//! whose name is empty, which cannot exist, so Java's workers pass over them.
 
 use std::collections::BTreeMap;
 

@@ -265,7 +265,7 @@ async fn offsets_that_a_restore_uses_again_overwrite_no_object() {
     scene.sink.set_positions(&[(partition(0), 3)].into(), &SinkOffsets::new()).await.unwrap();
     scene.put([record(0, 0, "1"), record(0, 1, "2")]).await.unwrap();
     assert_eq!(scene.open().await, [2]);
-    assert_eq!(scene.sink.leader_epochs(), LeaderEpochs::new(), "an earlier release can still read the state");
+    assert_eq!(scene.sink.leader_epochs(), LeaderEpochs::new(), "no restore has happened yet");
 
     let epochs = LeaderEpochs::from([(partition(0), 65_539)]);
     scene.sink.set_positions(&epochs, &[(partition(0), 1)].into()).await.unwrap();
