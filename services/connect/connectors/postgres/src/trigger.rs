@@ -39,25 +39,20 @@ pub async fn install(connection: &mut Connection, settings: &Settings) -> Result
     let hash = md5_hash(settings.slot.as_bytes(), b"", [0; 4]);
     let name = format!("highwater_{:.36}_{}", settings.slot, &hash[3..11]);
 
-    let shared_name = escape_literal(&settings.publication);
-    let functions = "SELECT FROM pg_proc WHERE pronamespace = to_regnamespace('highwater') AND proname";
     let sql = format!(
-        "SELECT EXISTS ({functions} = {shared_name}), EXISTS ({functions} NOT IN ('{name}', {shared_name})) OR \
+        "SELECT EXISTS (SELECT FROM pg_proc WHERE pronamespace = to_regnamespace('highwater') \
+             AND proname NOT IN ('{name}', {})) OR \
            EXISTS (SELECT FROM pg_replication_slots WHERE database = current_database() AND slot_name <> '{}')",
+        escape_literal(&settings.publication),
         settings.slot
     );
-    let found = connection.query_one(&sql).await?;
-    let has_shared_trigger = found.is_true(0);
-    let is_alone = !found.is_true(1);
+    let is_alone = !connection.query_one(&sql).await?.is_true(0);
 
-    let mut sql = format!("{SETUP}{}", function(&name, settings, &settings.slot, &filter(settings)));
-    sql += &triggers(&name);
+    let mut sql = format!("{SETUP}{}{}", function(&name, settings), triggers(&name));
 
-    // Earlier releases have one trigger for all connectors of a publication. Other connectors may still rely on it.
-    if has_shared_trigger && is_alone {
+    // Version 0.1.0 has left a trigger with the publication's name, which lists every table. Other readers may need it.
+    if is_alone {
         sql += &format!("DROP FUNCTION IF EXISTS highwater.{}() CASCADE;", quote(&settings.publication));
-    } else if has_shared_trigger {
-        sql += &function(&settings.publication, settings, "", "true");
     }
     connection.query(&sql).await.map_err(|error| error.about("cannot create the event trigger"))?;
     Ok(is_alone)
@@ -80,8 +75,10 @@ fn signature(bytes: &str, xid: &str) -> String {
     format!("(SELECT encode(sha256({bytes} || int8send({xid}) || int8send(last_value)), 'hex') FROM highwater.secret)")
 }
 
-/// The statement that defines the trigger function for the tables that meet the condition `filter`.
-fn function(name: &str, settings: &Settings, slot: &str, filter: &str) -> String {
+/// The statement that defines the trigger function.
+fn function(name: &str, settings: &Settings) -> String {
+    let slot = &settings.slot;
+    let filter = filter(settings);
     let [main, inserts] = settings.publications().map(|name| escape_literal(&name));
     let kind = "CASE WHEN to_jsonb(p) ->> 'pubviaroot' = 'true' THEN NOT c.relispartition ELSE c.relkind = 'r' END";
     let body = format!(
