@@ -15,6 +15,7 @@ pub mod manual;
 mod properties;
 mod protective;
 mod reader;
+mod removed;
 mod unknown;
 
 pub use self::config::{Config, Problem};
@@ -22,4 +23,5 @@ pub use self::key::{Importance, Key, KeyType, Presence};
 pub use self::properties::{Properties, list_items, with_prefix};
 pub use self::protective::{asks_for_protection, is_protective};
 pub use self::reader::{ReadError, Reader};
+pub use self::removed::{RemovedKey, reject_removed};
 pub use self::unknown::{did_you_mean, nearest_in_sections, warnings};

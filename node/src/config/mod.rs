@@ -14,6 +14,7 @@ use std::path::PathBuf;
 
 use highwater_container::variables::{is_service_link, unquoted};
 use highwater_core::config::{BrokerConfig, ConfigErrors};
+use highwater_keys::{RemovedKey, reject_removed};
 use highwater_text::text_file::TextError;
 
 use self::kafka::Foreign;
@@ -33,7 +34,6 @@ const FOREIGN: &[&str] = &[
     "HIGHWATER_IDENTITY",
     "HIGHWATER_JOIN",
     "HIGHWATER_KAFKA_ENV",
-    "HIGHWATER_NO_OWNERS",
     "HIGHWATER_PASSWORD",
     "HIGHWATER_REGISTRY",
     "HIGHWATER_SQL_SERVER",
@@ -107,6 +107,9 @@ pub enum LoadError {
     /// Brokers cannot authenticate on this inter-broker listener.
     #[error("replication uses the SASL listener {0}, so its sasl.jaas.config needs a username and a password")]
     NoReplicationLogin(String),
+    /// An environment variable that no longer exists is set.
+    #[error(transparent)]
+    Removed(#[from] RemovedKey),
     /// Keys or values are invalid.
     #[error(transparent)]
     Refused(#[from] ConfigErrors),
@@ -228,6 +231,7 @@ fn environment_pairs(variables: impl Iterator<Item = (OsString, OsString)>) -> R
     for (name, value) in variables {
         let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else { continue };
         let value = value.to_str().ok_or_else(|| LoadError::NotText(format!("environment variable {name}")))?;
+        reject_removed(name)?;
         if FOREIGN.contains(&name) || is_service_link(name, value) {
             continue;
         }
@@ -284,6 +288,12 @@ mod tests {
             "unknown key num.partition: did you mean num.partitions? (set by environment variable HIGHWATER_NUM_PARTITION)",
         );
         check(&args(None, &["num.partitions"]), &[], "--set num.partitions is not KEY=VALUE");
+    }
+
+    #[test]
+    fn a_removed_variable_is_rejected_with_its_step() {
+        let error = load(&args(None, &[]), environment(&[("HIGHWATER_NO_OWNERS", "true")])).unwrap_err();
+        assert!(error.to_string().starts_with("HIGHWATER_NO_OWNERS no longer exists: remove it. Lists"), "{error}");
     }
 
     #[test]

@@ -77,9 +77,6 @@ pub(crate) struct Options {
     /// Print one JSON object per line.
     #[arg(long, help_heading = "Output")]
     json: bool,
-    /// Leave out the columns OWNER and EDITOR, as version 0.1.0 did.
-    #[arg(long, env = "HIGHWATER_NO_OWNERS", help_heading = "Output")]
-    no_owners: bool,
 }
 
 #[derive(clap::Args)]
@@ -254,14 +251,7 @@ fn list(options: &Options) -> Result<(), Failure> {
         let counts = [tasks.len(), count("RUNNING"), count("FAILED")].map(|count| count.to_string());
         table.row([&texts[..], &counts, &[cell(&status["owner"]), cell(&status["editor"])]].concat());
     }
-    Ok(print_with_owners(options, table)?)
-}
-
-fn print_with_owners(options: &Options, mut table: Table) -> io::Result<()> {
-    if options.no_owners {
-        table.truncate_at("OWNER");
-    }
-    table.print_unless(options.json)
+    Ok(table.print_unless(options.json)?)
 }
 
 fn create(options: &Options, args: &CreateArgs) -> Result<(), Failure> {
@@ -308,7 +298,7 @@ fn status(options: &Options, connector: &Named) -> Result<(), Failure> {
         ]);
     }
 
-    print_with_owners(options, table)?;
+    table.print_unless(options.json)?;
     if options.json {
         json::print(&status)?;
     } else {

@@ -29,7 +29,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use highwater_connect_api::Plugins;
 use highwater_program::exit;
-use highwater_program::failure;
+use highwater_program::failure::{self, Failure};
 
 pub use self::plugins::plugins;
 
@@ -56,14 +56,22 @@ enum Command {
 /// the process.
 pub fn main_with(plugins: Plugins) -> ExitCode {
     host::abort_on_panic_of_this_thread();
-    let outcome = match Command::try_parse().unwrap_or_else(|error| failure::exit_with_usage(&error)) {
+    failure::report("highwater connect", run_command(plugins)).into()
+}
+
+fn run_command(plugins: Plugins) -> Result<(), Failure> {
+    let variables = std::env::vars_os().map(|(name, _)| name);
+    for name in std::env::args_os().chain(variables) {
+        highwater_keys::reject_removed(&name.to_string_lossy()).map_err(Failure::usage)?;
+    }
+
+    match Command::try_parse().unwrap_or_else(|error| failure::exit_with_usage(&error)) {
         Command::Run(args) => run::run(&args, plugins),
         Command::Try(args) => trial::run(&args, plugins),
         Command::Compare(args) => compare::run(&args),
         Command::Client(command) => commands::run(&command),
-        Command::Usage(command) => command.run::<Command>().map_err(failure::Failure::failed),
-    };
-    failure::report("highwater connect", outcome).into()
+        Command::Usage(command) => command.run::<Command>().map_err(Failure::failed),
+    }
 }
 
 #[cfg(test)]

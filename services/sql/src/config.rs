@@ -6,7 +6,7 @@ use std::str::FromStr;
 use highwater_base::config::TlsConfig;
 use highwater_client_options::login::registry_keys;
 use highwater_http_access::UNAUTHENTICATED;
-use highwater_keys::{Key, Properties, Reader, list_items, with_prefix};
+use highwater_keys::{Key, Properties, Reader, list_items, reject_removed, with_prefix};
 use highwater_platform::URL_KEY;
 use highwater_program::failure::{Failure, invalid};
 use highwater_service_join::Membership;
@@ -28,7 +28,6 @@ const CONNECT_VARIABLE: &str = "HIGHWATER_CONNECT";
 const SPILL_FOLDER: &str = "highwater.query.spill.dir";
 const USER_MEMORY: &str = "highwater.user.memory.bytes";
 pub(crate) const REGISTRY_AS_CALLER: &str = "highwater.registry.as.caller";
-pub(crate) const PRINTS_BRACKETS: &str = "highwater.time.pattern.literal.brackets";
 pub(crate) const DEFAULT_CONNECT: &str = "http://127.0.0.1:8083";
 const REGISTRY_PREFIX: &str = "ksql.schema.registry.";
 
@@ -83,9 +82,6 @@ pub(crate) const KEYS: &[Key] = &[
         "The time without a heartbeat after which a server loses its tasks.",
     ),
     Key::text("ksql.streams.*", "", "Other keys of Streams. `replication.factor` also applies to the command topic."),
-    Key::text("highwater.drop.deletes.subjects", "true", "Whether `DELETE TOPIC` also deletes the topic's subjects."),
-    Key::text("highwater.show.owners", "true", "Whether lists have the column `OWNER` if callers authenticate."),
-    Key::text(PRINTS_BRACKETS, "false", "Whether square brackets in a time pattern are printed, as in version 0.1.0."),
     Key::text(
         "highwater.query.memory.bytes",
         "268435456",
@@ -197,6 +193,10 @@ impl Config {
     }
 
     fn with_defaults(mut keys: Properties) -> Result<Self, Failure> {
+        for key in keys.keys() {
+            reject_removed(key).map_err(invalid)?;
+        }
+
         add_own_services(&mut keys)?;
         for key in KEYS.iter().filter(|key| !key.has_wildcard()) {
             let default = key.default_value().unwrap_or_default();
@@ -289,8 +289,6 @@ impl Config {
 
         Ok(Settings {
             memory_bytes: self.parsed("highwater.query.memory.bytes")?,
-            deletes_subjects: self.parsed("highwater.drop.deletes.subjects")?,
-            shows_owners: self.parsed("highwater.show.owners")?,
             venue,
             properties: properties.collect(),
         })

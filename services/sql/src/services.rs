@@ -18,15 +18,13 @@ use crate::config::{Config, REGISTRY_AS_CALLER};
 /// The registry's codes for a subject, a version and a schema that do not exist.
 const NOT_FOUND: std::ops::RangeInclusive<u32> = 40401..=40403;
 
-struct System {
-    prints_brackets: bool,
-}
+struct System;
 
 #[derive(Clone)]
 struct Remote(highwater_registry_serdes::Registry);
 
-pub(crate) fn of(registry: highwater_registry_serdes::Registry, prints_brackets: bool) -> Services {
-    Services { environment: Arc::new(System { prints_brackets }), registry: Arc::new(Remote(registry)) }
+pub(crate) fn of(registry: highwater_registry_serdes::Registry) -> Services {
+    Services { environment: Arc::new(System), registry: Arc::new(Remote(registry)) }
 }
 
 /// The registry's URLs, credentials and TLS settings, as its client names them.
@@ -37,10 +35,6 @@ pub(crate) fn registry_keys(config: &Config) -> highwater_client::Config {
 }
 
 impl Environment for System {
-    fn prints_brackets(&self) -> bool {
-        self.prints_brackets
-    }
-
     fn now_ms(&self) -> i64 {
         UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64
     }

@@ -21,14 +21,6 @@ impl Table {
         self.rows.push(cells.iter().map(|cell| cell.replace(char::is_control, "\u{fffd}")).collect());
     }
 
-    /// Removes a column and all after it.
-    pub fn truncate_at(&mut self, column: &str) {
-        let Some(position) = self.rows[0].iter().position(|name| name == column) else { return };
-        for row in &mut self.rows {
-            row.truncate(position);
-        }
-    }
-
     /// Prints the table, each line behind `indent`.
     pub fn print(&self, indent: &str) -> io::Result<()> {
         let mut out = io::stdout().lock();

@@ -5,7 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use highwater_sql_engine::Environment;
 
-/// The server's environment, with the behaviour of version 0.1.0 if that has run the query last.
+/// The server's environment, and whether the query prints the square brackets of a time pattern.
+///
+/// Version 0.1.0 has printed them, and such a text may be a key of the state. So they are printed for as long as the
+/// query's checkpoints say that it has the keys of that version.
 pub(crate) struct QueryEnvironment {
     server: Arc<dyn Environment>,
     is_legacy: AtomicBool,
@@ -32,6 +35,6 @@ impl Environment for QueryEnvironment {
     }
 
     fn prints_brackets(&self) -> bool {
-        self.is_legacy.load(Ordering::Relaxed) || self.server.prints_brackets()
+        self.is_legacy.load(Ordering::Relaxed)
     }
 }

@@ -80,10 +80,6 @@ pub struct Session {
 pub struct Settings {
     /// The memory limit of one plain SELECT or push query.
     pub memory_bytes: usize,
-    /// Whether `DELETE TOPIC` also deletes the topic's subjects.
-    pub deletes_subjects: bool,
-    /// Whether lists have a column for owners, if there are any.
-    pub shows_owners: bool,
     /// Which statements there can be.
     pub venue: Venue,
     /// What `SHOW PROPERTIES` lists. It has no secret.
@@ -118,13 +114,7 @@ pub struct Discard<'a>(pub Option<&'a mut dyn Output>);
 
 impl Default for Settings {
     fn default() -> Self {
-        Self {
-            memory_bytes: 256 << 20,
-            deletes_subjects: true,
-            shows_owners: true,
-            venue: Venue::Interactive,
-            properties: BTreeMap::new(),
-        }
+        Self { memory_bytes: 256 << 20, venue: Venue::Interactive, properties: BTreeMap::new() }
     }
 }
 
@@ -142,8 +132,10 @@ impl Session {
     /// Sets or unsets a property. Returns false for one that has no effect here.
     ///
     /// # Errors
-    /// The value is invalid.
+    /// The value is invalid, or the key has been removed.
     pub fn set(&mut self, key: &str, value: Option<&str>) -> Result<bool> {
+        highwater_keys::reject_removed(key).map_err(Error::new)?;
+
         let Some(key) = PROPERTIES.into_iter().find(|known| *known == key.trim_start_matches("ksql.streams.")) else {
             return Ok(false);
         };

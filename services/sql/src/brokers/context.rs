@@ -12,7 +12,7 @@ use highwater_sql_engine::{Error, Services};
 use tokio::runtime::Handle;
 
 use super::Identity;
-use crate::config::{Config, DEFAULT_CONNECT, PRINTS_BRACKETS};
+use crate::config::{Config, DEFAULT_CONNECT};
 use crate::services;
 
 /// How long a request to Kafka Connect may take.
@@ -62,7 +62,7 @@ impl Context {
         let kafka_user = client.login.as_ref().map(|login| login.user.as_str());
         let callers_registry = config.calls_registry_as_caller(kafka_user)?.then(|| registry.clone());
         Ok(Self {
-            services: services::of(registry, config.parsed(PRINTS_BRACKETS)?),
+            services: services::of(registry),
             callers_registry,
             statements_registry,
             own,
@@ -102,6 +102,6 @@ impl Context {
             Some(header) if !self.lends_registry_user() => self.statements_registry.with_authorization(header.expose()),
             Some(_) | None => self.statements_registry.clone(),
         };
-        services::of(registry, self.services.environment.prints_brackets())
+        services::of(registry)
     }
 }

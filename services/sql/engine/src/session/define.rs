@@ -85,9 +85,7 @@ pub(super) fn run(context: StatementContext<'_>, statement: &Statement) -> Resul
         }
         if let Some(source) = &definition.deleted {
             platform.delete_topic(&source.topic)?;
-            if context.session.settings.deletes_subjects {
-                definition.warnings.extend(delete_subjects(platform, source));
-            }
+            definition.warnings.extend(delete_subjects(platform, source));
         }
         return Ok(definition.into_entity(catalog.sequence + 1));
     }

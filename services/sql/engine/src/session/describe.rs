@@ -161,7 +161,7 @@ impl<'a> Describer<'a> {
 
     /// Whether lists have a column for owners.
     fn shows_owners(&self) -> bool {
-        self.platform.authority().is_some() && self.session.settings.shows_owners
+        self.platform.authority().is_some()
     }
 
     fn sources_of(&self, kind: SourceKind) -> impl Iterator<Item = &Source> {

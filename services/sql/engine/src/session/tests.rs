@@ -28,6 +28,12 @@ fn a_sink_with_the_records_of_another_query_gets_a_warning() {
 }
 
 #[test]
+fn a_removed_key_fails_the_statement_that_sets_it() {
+    let error = Fixture::default().try_rows("SET 'highwater.drop.deletes.subjects' = 'false';").unwrap_err();
+    assert!(error.contains("highwater.drop.deletes.subjects no longer exists"), "{error}");
+}
+
+#[test]
 fn a_query_that_may_not_take_old_rows_out_gets_a_warning() {
     let mut fixture = Fixture::default();
     fixture.run("CREATE TABLE r (id INT PRIMARY KEY, g INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);");

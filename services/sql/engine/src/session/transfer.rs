@@ -66,7 +66,7 @@ impl<'a> Transfer<'a> {
 
 fn new_owner(authorizer: &Authorizer<'_>, user: &str) -> Result<Owner> {
     let Some(caller) = authorizer.caller() else {
-        fail!("owners need a server whose callers authenticate, and brokers of Highwater 0.1.2 or newer")
+        fail!("owners need a server whose callers authenticate, and Highwater's brokers")
     };
     if !authorizer.is_administrator()? {
         return Err(Permission::Administer.denial());
