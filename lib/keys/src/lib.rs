@@ -5,6 +5,8 @@
 //! * [`Config`] checks all values at once and reports every problem, as Connect's REST API must.
 //! * [`Reader`] checks a value when it is read, so its bounds may depend on another value.
 //!
+//! An unknown key gets a warning, but a removed one is an error: see [`reject_removed`].
+//!
 //! Invariant: no message contains a user's value, since it may be a secret.
 //!
 //! Deliberately absent: files and the environment; the broker's keys, whose types are in `highwater-base`.
