@@ -6,6 +6,8 @@
 //! * A service has one set of [`Properties`]. [`Config`] checks them at once and reports every problem, as Connect's
 //!   REST API must. Its messages contain no value, since any may be a secret.
 //!
+//! An unknown key gets a warning, but a removed one is an error: see [`reject_removed`].
+//!
 //! Deliberately absent: files and the environment.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
@@ -18,6 +20,7 @@ pub mod manual;
 mod properties;
 mod protective;
 mod reader;
+mod removed;
 pub mod secrets;
 mod unknown;
 mod value;
@@ -28,5 +31,6 @@ pub use self::key::{Check, Importance, Key, Presence, Synonym};
 pub use self::properties::{Properties, list_items, with_prefix};
 pub use self::protective::{asks_for_protection, is_protective};
 pub use self::reader::{Reader, known};
+pub use self::removed::{RemovedKey, reject_removed};
 pub use self::unknown::{did_you_mean, nearest_in_sections, warnings};
 pub use self::value::{INT_MAX, KafkaType, KeyType, SHORT_MAX, Value, check_word};

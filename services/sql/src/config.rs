@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use highwater_base::config::TlsConfig;
 use highwater_client_options::login::registry_keys;
 use highwater_http_access::UNAUTHENTICATED;
-use highwater_keys::{Key, KeyType, Problem, Properties, list_items, with_prefix};
+use highwater_keys::{Key, KeyType, Problem, Properties, list_items, reject_removed, with_prefix};
 use highwater_platform::URL_KEY;
 use highwater_program::failure::{Failure, invalid};
 use highwater_service_join::Membership;
@@ -27,7 +27,6 @@ const CONNECT_VARIABLE: &str = "HIGHWATER_CONNECT";
 const SPILL_FOLDER: &str = "highwater.query.spill.dir";
 const USER_MEMORY: &str = "highwater.user.memory.bytes";
 pub(crate) const REGISTRY_AS_CALLER: &str = "highwater.registry.as.caller";
-pub(crate) const PRINTS_BRACKETS: &str = "highwater.time.pattern.literal.brackets";
 pub(crate) const DEFAULT_CONNECT: &str = "http://127.0.0.1:8083";
 const REGISTRY_PREFIX: &str = "ksql.schema.registry.";
 
@@ -92,24 +91,6 @@ pub(crate) const KEYS: &[Key] = &[
     )
     .default("6000"),
     Key::new("ksql.streams.*", TEXT, "Other keys of Streams. `replication.factor` also applies to the command topic."),
-    Key::new(
-        "highwater.drop.deletes.subjects",
-        KeyType::Boolean,
-        "Whether `DELETE TOPIC` also deletes the topic's subjects.",
-    )
-    .default("true"),
-    Key::new(
-        "highwater.show.owners",
-        KeyType::Boolean,
-        "Whether lists have the column `OWNER` if callers authenticate.",
-    )
-    .default("true"),
-    Key::new(
-        PRINTS_BRACKETS,
-        KeyType::Boolean,
-        "Whether square brackets in a time pattern are printed, as in version 0.1.0.",
-    )
-    .default("false"),
     Key::new(
         "highwater.query.memory.bytes",
         BYTES,
@@ -227,6 +208,10 @@ impl Config {
     }
 
     fn with_defaults(mut keys: Properties) -> Result<Self, Failure> {
+        for key in keys.keys() {
+            reject_removed(key).map_err(invalid)?;
+        }
+
         add_own_services(&mut keys)?;
         for key in KEYS.iter().filter(|key| !key.has_wildcard()) {
             let default = key.default.unwrap_or_default();
@@ -313,17 +298,11 @@ impl Config {
             KEYS.iter().any(|known| known.name == key)
                 || key.strip_prefix(STREAMS_PREFIX).is_some_and(|name| PROPERTIES.contains(&name))
         };
-        let properties = self
-            .0
-            .properties()
-            .iter()
-            .filter(|(key, _)| is_shown(key))
-            .map(|(key, value)| (key.clone(), value.trim().to_owned()));
+        let shown = self.0.properties().iter().filter(|(key, _)| is_shown(key));
+        let properties = shown.map(|(key, value)| (key.clone(), value.trim().to_owned()));
 
         Settings {
             memory_bytes: self.0.integer("highwater.query.memory.bytes"),
-            deletes_subjects: self.0.boolean("highwater.drop.deletes.subjects"),
-            shows_owners: self.0.boolean("highwater.show.owners"),
             venue,
             properties: properties.collect(),
         }
