@@ -148,8 +148,7 @@ pub struct Network<P> {
 /// How long to wait after failures in a row.
 #[derive(Clone, Debug)]
 pub(super) struct Backoff {
-    first: Duration,
-    max: Duration,
+    delays: highwater_base::Backoff,
     random: Random,
 }
 
@@ -159,12 +158,12 @@ impl Backoff {
     }
 
     fn between(first: Duration, max: Duration, seed: u64) -> Self {
-        Self { first, max, random: Random::new(seed) }
+        Self { delays: highwater_base::Backoff::new(first, max), random: Random::new(seed) }
     }
 
     /// Doubles with each failure, with a fifth of jitter so that many clients do not come back at once.
     pub fn after(&mut self, failures: u32) -> Duration {
-        let doubled = self.first.saturating_mul(1 << failures.saturating_sub(1).min(16)).min(self.max);
+        let doubled = self.delays.delay(failures.saturating_sub(1).min(16));
         doubled * (80 + self.random.below(41) as u32) / 100
     }
 }

@@ -7,6 +7,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod address;
+mod backoff;
 pub mod config;
 pub mod features;
 pub mod frame;
@@ -17,3 +18,4 @@ pub mod planted;
 pub mod time;
 
 pub use address::Address;
+pub use backoff::Backoff;

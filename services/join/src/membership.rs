@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use highwater_base::Backoff;
 use highwater_keys::Properties;
 use highwater_platform::messages::{Announce, Brokers, Certified, Certify, Member};
 use highwater_platform::{ClientFile, Kind, Platform, PlatformError, https_url, is_loopback, trust};
@@ -14,9 +15,9 @@ use slog::{Logger, info, warn};
 
 use crate::folder::{AUTHORITY, Folder, KEYSTORE, MEMBER};
 
-/// The time between two looks at the clock, and before the first retry.
+/// The time between two looks at the clock.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-const BACKOFF_MAX: Duration = Duration::from_secs(60);
+const BACKOFF: Backoff = Backoff::new(POLL_INTERVAL, Duration::from_secs(60));
 
 /// The membership of this process.
 pub struct Membership {
@@ -113,17 +114,17 @@ impl Membership {
 
         let log = log.clone();
         let work = move || {
-            let mut pause = POLL_INTERVAL;
+            let mut failures = 0_u32;
             loop {
-                pause = match self.poll(&mut port) {
-                    Ok(()) => POLL_INTERVAL,
+                failures = match self.poll(&mut port) {
+                    Ok(()) => 0,
                     Err(error) => {
                         let reason = self.explain(error).message;
                         warn!(log, "cannot renew the certificate or announce the port"; "reason" => reason);
-                        (pause * 2).min(BACKOFF_MAX)
+                        failures.saturating_add(1)
                     }
                 };
-                std::thread::sleep(pause);
+                std::thread::sleep(BACKOFF.delay(failures));
             }
         };
         std::thread::Builder::new().name("membership".to_owned()).spawn(work).map(drop).map_err(Failure::failed)

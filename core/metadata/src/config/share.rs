@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_base::Backoff;
 use highwater_wire::Isolation;
 
 use super::group::bounding_keys;
@@ -124,8 +125,8 @@ impl ShareGroupConfig {
 
     /// The backoff after so many failed deliveries.
     pub fn backoff_after(&self, deliveries: i16) -> Duration {
-        let factor = 2_u32.saturating_pow(u32::try_from(deliveries - 1).unwrap_or(0));
-        self.backoff.saturating_mul(factor).min(self.backoff_max)
+        let retries = u32::try_from(deliveries - 1).unwrap_or(0);
+        Backoff::new(self.backoff, self.backoff_max).delay(retries)
     }
 }
 

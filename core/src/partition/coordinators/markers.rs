@@ -11,6 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use highwater_base::Backoff;
 use highwater_wire::records::ControlType;
 use highwater_wire::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
 use highwater_wire::{ErrorCode, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
@@ -27,8 +28,8 @@ use crate::planted::{self, Bug};
 use crate::time::{Instant, Now, Reason};
 use crate::txn::{PartitionNames, TxnCoordinator, TxnRequest};
 
-/// The backoff after the first failed attempt. It doubles up to [`COORDINATOR_RETRY`].
-const BACKOFF: Duration = Duration::from_millis(10);
+/// The pauses after failed attempts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), COORDINATOR_RETRY);
 
 /// A coordinator's partition, and the offset of a decision in it.
 type Key = (PartitionId, Offset);
@@ -48,7 +49,7 @@ struct Delivery {
     remaining: PartitionNames,
     /// The requests of this attempt that are in flight.
     pending: usize,
-    backoff: Duration,
+    retries: u32,
 }
 
 impl HostedCoordinators {
@@ -65,7 +66,7 @@ impl HostedCoordinators {
         for decision in machine.decisions_from(from).take_while(may_begin) {
             let (state, control) = machine.decided_at(decision).expect("it was listed");
             self.hold.commits_begun += u64::from(control == ControlType::Commit);
-            let delivery = Delivery { remaining: state.partitions.clone(), pending: 0, backoff: BACKOFF };
+            let delivery = Delivery { remaining: state.partitions.clone(), pending: 0, retries: 0 };
             self.deliveries.all.insert((id, decision), delivery);
             self.deliveries.due.insert((Instant(0), (id, decision)));
         }
@@ -184,8 +185,8 @@ impl Deliveries {
 
     fn postpone(&mut self, now: Instant, key: Key) {
         let delivery = self.all.get_mut(&key).expect("the caller has it");
-        self.due.insert((now + delivery.backoff, key));
-        delivery.backoff = (delivery.backoff * 2).min(COORDINATOR_RETRY);
+        self.due.insert((now + BACKOFF.delay(delivery.retries), key));
+        delivery.retries = delivery.retries.saturating_add(1);
     }
 }
 

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use highwater_base::Backoff;
 use highwater_security::encryption::Seed;
 use highwater_wire::AnyResponse;
 use rand_chacha::ChaCha12Rng;
@@ -397,8 +398,8 @@ impl Coordinator {
             self.abandoned.insert(point.number);
         }
 
-        let backoff = BACKOFF_MIN.saturating_mul(2_u32.saturating_pow(self.failures));
-        self.due = host.now.mono + backoff.min(backoff_max(host.image));
+        let backoff = Backoff::new(BACKOFF_MIN, backoff_max(host.image));
+        self.due = host.now.mono + backoff.delay(self.failures);
         self.failures = self.failures.saturating_add(1);
         if let Some(status) = self.status.as_mut().filter(|status| status.problem.as_ref() != Some(&reason))
             && self.failures > QUIET_FAILURES

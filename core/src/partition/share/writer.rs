@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use highwater_base::Backoff;
 use highwater_wire::update_share_state::{StateResult, StateUpdate};
 use highwater_wire::{AnyResponse, ErrorCode, UpdateShareStateRequest, Uuid};
 
@@ -22,8 +23,8 @@ use crate::time::Instant;
 /// coordinator's topic allows less, the limit is halved until they do.
 const CHANGES_MAX: usize = 512;
 
-/// The backoff after the first failed request. It doubles up to [`COORDINATOR_RETRY`].
-const BACKOFF: Duration = Duration::from_millis(10);
+/// The pauses after failed requests.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), COORDINATOR_RETRY);
 
 /// So many failures in a row are more than a failover.
 const FAILURES_BEFORE_WARNING: u32 = 16;
@@ -207,6 +208,6 @@ impl Writer {
             self.halvings = (self.halvings + 1).min(CHANGES_MAX.ilog2());
         }
         self.failures = self.failures.saturating_add(1);
-        BACKOFF.saturating_mul(2_u32.saturating_pow(self.failures - 1)).min(COORDINATOR_RETRY)
+        BACKOFF.delay(self.failures - 1)
     }
 }

@@ -65,8 +65,8 @@ use crate::time::{Instant, Now, Reason};
 /// How often all tiered replicas are reviewed, and proposals are repeated.
 const TICK: Duration = Duration::from_millis(250);
 
-/// The pause after a failure doubles from [`TICK`] up to this.
-const BACKOFF_MAX: Duration = Duration::from_secs(8);
+/// The pauses after failures.
+const BACKOFF: highwater_base::Backoff = highwater_base::Backoff::new(TICK, Duration::from_secs(8));
 
 /// The ticket of this part's requests to the controller.
 const TICKET: Ticket = Ticket(0);
@@ -126,7 +126,7 @@ pub enum TierJobOutput {
 /// When a task that has failed may be tried again.
 #[derive(Debug, Default)]
 struct Backoff {
-    pause: Duration,
+    retries: u32,
     until: Instant,
 }
 
@@ -388,8 +388,8 @@ impl TierJob {
 
 impl Backoff {
     fn note_failure(&mut self, now: Instant) {
-        self.pause = (self.pause * 2).clamp(TICK, BACKOFF_MAX);
-        self.until = now + self.pause;
+        self.until = now + BACKOFF.delay(self.retries);
+        self.retries = self.retries.saturating_add(1);
     }
 
     fn is_over(&self, now: Instant) -> bool {

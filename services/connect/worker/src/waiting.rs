@@ -27,18 +27,18 @@ pub(crate) async fn timeout<T>(host: &dyn Host, duration: Duration, future: impl
 /// Delays that double up to a maximum, each shortened at random by up to a half.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Backoff {
-    next: Duration,
-    max: Duration,
+    delays: highwater_base::Backoff,
+    retries: u32,
 }
 
 impl Backoff {
     pub const fn new(first: Duration, max: Duration) -> Self {
-        Self { next: first, max }
+        Self { delays: highwater_base::Backoff::new(first, max), retries: 0 }
     }
 
     pub fn next(&mut self, host: &dyn Host) -> Duration {
-        let delay = self.next;
-        self.next = delay.saturating_mul(2).min(self.max);
+        let delay = self.delays.delay(self.retries);
+        self.retries = self.retries.saturating_add(1);
         delay - delay / 512 * u32::from(host.random() as u8)
     }
 }

@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_base::Address;
 use highwater_base::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex};
 use highwater_base::time::Instant;
+use highwater_base::{Address, Backoff};
 use highwater_client_machine::{Answer, Arrival, Effect, Network, NetworkConfig, Outbox, PeerInput, Unsupported, Wake};
 use highwater_metadata::Image;
 use highwater_metadata::config::{BrokerConfig, SCHEMAS_TOPIC};
@@ -188,7 +188,7 @@ impl Link {
 
     /// Backs off.
     pub(super) fn fail(&mut self, now: Instant, error: String) {
-        self.pause(now + (BACKOFF * (1 << self.failures.min(8))).min(BACKOFF_MAX));
+        self.pause(now + Backoff::new(BACKOFF, BACKOFF_MAX).delay(self.failures));
         self.failures = self.failures.saturating_add(1);
         self.last_error = Some(error);
     }

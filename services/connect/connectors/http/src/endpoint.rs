@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use highwater_base::Backoff;
 use highwater_connect_api::{Context, Error, ErrorKind, Result, WarningKind, Warnings};
 use highwater_connect_net::http::{self, Client, HeaderMap, Limits, Request, Response, StatusCode, header};
 
@@ -110,7 +111,7 @@ fn retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
 }
 
 fn delay(first: Duration, retries: u32, asked: Option<Duration>) -> Duration {
-    let backoff = first.saturating_mul(2_u32.saturating_pow(retries)).min(BACKOFF_MAX.max(first));
+    let backoff = Backoff::new(first, BACKOFF_MAX.max(first)).delay(retries);
     backoff.max(asked.unwrap_or_default().min(RETRY_AFTER_MAX))
 }
 
