@@ -9,6 +9,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod access;
+mod cache;
 mod connector;
 mod error;
 mod pattern;
@@ -30,6 +31,7 @@ pub use highwater_keys::{
 pub use highwater_security::acl::{Operation as AclOperation, ResourceType};
 
 pub use self::access::{Access, Hosts};
+pub use self::cache::SchemaCache;
 pub use self::connector::{Connector, Context, Delivery, Direction, OffsetChange, StoredHeaders, Task};
 pub use self::error::{Error, ErrorKind, Result, tolerates_errors};
 pub use self::pattern::Pattern;

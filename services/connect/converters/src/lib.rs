@@ -5,7 +5,6 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-mod cache;
 mod header;
 mod java;
 pub mod json;
@@ -16,7 +15,6 @@ mod string;
 use bytes::Bytes;
 use highwater_connect_api::{Converter, Data, Description, HeaderConverter, Pending, Plugin, Result, Setup};
 
-pub use self::cache::SchemaCache;
 use self::header::SimpleHeaderConverter;
 use self::json::JsonConverter;
 use self::primitive::{Binary, ByteArrayConverter};

@@ -23,8 +23,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use highwater_connect_api::model::{Kind, Schema, Value};
 use highwater_connect_api::{
-    AclOperation, Config, Converter, Data, Error, ErrorKind, Pending, Plugin, Result, Setup, Side, WarningKind,
-    Warnings,
+    AclOperation, Config, Converter, Data, Error, ErrorKind, Pending, Plugin, Result, SchemaCache, Setup, Side,
+    WarningKind, Warnings,
 };
 use highwater_formats::connect::{Decoding, Encoding, Options};
 use highwater_formats::framing::{Framed, SchemaRef, write_message_indexes};
@@ -32,7 +32,6 @@ use highwater_formats::registry_client::{self, Call, Closure, Definition, Versio
 use highwater_formats::{ParsedSchema, SchemaType};
 
 use self::client::Registry;
-use crate::SchemaCache;
 
 /// The most topics for which a schema's id, or a warning, is remembered.
 const TOPICS_MAX: usize = 4096;
@@ -137,7 +136,7 @@ impl RegistryConverter {
         }
 
         let schema = data.schema.as_ref().unwrap_or_else(|| &self.implied[implied_position(&data.value)]);
-        let known = self.writers.get(schema).and_then(|writers| writers.by_topic.get(topic));
+        let known = self.writers.peek(schema).and_then(|writers| writers.by_topic.get(topic));
         if let Some(writer) = known.filter(|writer| writer.expires.is_none_or(|at| Instant::now() < at)) {
             return writer.write(&data.value).map(Some);
         }

@@ -7,12 +7,11 @@ use std::sync::Arc;
 use highwater_calendar::{DAY_MS, java};
 use highwater_connect_api::model::{Decimal, Kind, Schema, Type, Value};
 use highwater_connect_api::{
-    Data, Description, Error, Key, KeyType, Plugin, Problem, Record, Result, Setup, Side, Transform, WarningKind,
-    Warnings,
+    Data, Description, Error, Key, KeyType, Plugin, Problem, Record, Result, SchemaCache, Setup, Side, Transform,
+    WarningKind, Warnings,
 };
 use highwater_connect_converters::json::java_string;
 
-use crate::cache::SchemaCache;
 use crate::fields::{Fields, Layout, Nulls, REPLACE_NULL, declared, in_field, part, struct_schema, take};
 
 pub(crate) const CAST: Plugin<dyn Transform> = Plugin {

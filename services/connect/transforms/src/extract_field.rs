@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use highwater_connect_api::model::{Schema, Value};
-use highwater_connect_api::{Data, Description, Key, KeyType, Plugin, Problem, Record, Result, Setup, Side, Transform};
+use highwater_connect_api::{
+    Data, Description, Key, KeyType, Plugin, Problem, Record, Result, SchemaCache, Setup, Side, Transform,
+};
 
-use crate::cache::SchemaCache;
 use crate::fields::{Entries, Layout, Nulls, REPLACE_NULL, declared, needs_fields, part, take};
 
 pub(crate) const EXTRACT_FIELD: Plugin<dyn Transform> = Plugin {

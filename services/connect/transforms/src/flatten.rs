@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use highwater_connect_api::model::{CodecError, Field, Kind, Schema, Type, Value};
-use highwater_connect_api::{Description, Error, Key, KeyType, Plugin, Record, Result, Setup, Side, Transform};
+use highwater_connect_api::{
+    Description, Error, Key, KeyType, Plugin, Record, Result, SchemaCache, Setup, Side, Transform,
+};
 use highwater_formats::DEPTH_MAX;
 
-use crate::cache::SchemaCache;
 use crate::fields::{Entries, Fields, Layout, Nulls, REPLACE_NULL, Row, part};
 
 /// The most bytes of all names in a result. Each name repeats those of its parents, and a struct that a schema uses

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use highwater_connect_api::model::{Field, Schema, Value};
-use highwater_connect_api::{Data, Description, Key, KeyType, Plugin, Record, Result, Setup, Side, Transform};
+use highwater_connect_api::{
+    Data, Description, Key, KeyType, Plugin, Record, Result, SchemaCache, Setup, Side, Transform,
+};
 
-use crate::cache::SchemaCache;
 use crate::fields::{part, plain, struct_schema, take};
 
 pub(crate) const HOIST_FIELD: Plugin<dyn Transform> = Plugin {

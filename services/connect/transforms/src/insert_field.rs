@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use highwater_connect_api::model::{Field, Kind, Schema, Type, Value};
-use highwater_connect_api::{Description, Error, Key, KeyType, Plugin, Record, Result, Setup, Side, Transform};
+use highwater_connect_api::{
+    Description, Error, Key, KeyType, Plugin, Record, Result, SchemaCache, Setup, Side, Transform,
+};
 
-use crate::cache::SchemaCache;
 use crate::fields::{Fields, Nulls, REPLACE_NULL, part};
 use crate::keys::possibly_empty;
 

@@ -25,7 +25,6 @@ macro_rules! with_hints {
     };
 }
 
-mod cache;
 mod cast;
 mod debezium;
 mod extract_field;

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use highwater_connect_api::model::{Field, Schema};
-use highwater_connect_api::{Description, Key, KeyType, Plugin, Problem, Record, Result, Setup, Side, Transform};
+use highwater_connect_api::{
+    Description, Key, KeyType, Plugin, Problem, Record, Result, SchemaCache, Setup, Side, Transform,
+};
 
-use crate::cache::SchemaCache;
 use crate::fields::{Fields, Layout, Nulls, REPLACE_NULL, part};
 use crate::keys::names;
 

@@ -8,9 +8,10 @@ use highwater_connect_api::{
     Config, Description, Error, Key, KeyType, Pattern, Plugin, Record, Result, Setup, Transform,
 };
 
-use crate::cache::ENTRIES_MAX;
 use crate::keys::{date_format, pattern, possibly_empty};
 
+/// The most topics whose new names are cached.
+const TOPICS_MAX: usize = 4096;
 /// The longest name of a topic. A longer text, which an outbox table can hold, is not cached.
 const TOPIC_BYTES_MAX: usize = 249;
 
@@ -73,7 +74,7 @@ impl Renamer {
             None
         };
 
-        if self.known.len() >= ENTRIES_MAX {
+        if self.known.len() >= TOPICS_MAX {
             self.known.clear();
         }
         if name.len() <= TOPIC_BYTES_MAX {

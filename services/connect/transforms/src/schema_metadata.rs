@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use highwater_connect_api::model::{Schema, Type};
-use highwater_connect_api::{Description, Error, Key, KeyType, Plugin, Record, Result, Setup, Side, Transform};
+use highwater_connect_api::{
+    Description, Error, Key, KeyType, Plugin, Record, Result, SchemaCache, Setup, Side, Transform,
+};
 
-use crate::cache::SchemaCache;
 use crate::fields::{Layout, Nulls, REPLACE_NULL, part, struct_schema};
 
 pub(crate) const SET_SCHEMA_METADATA: Plugin<dyn Transform> = Plugin {

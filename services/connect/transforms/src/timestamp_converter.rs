@@ -6,10 +6,9 @@ use highwater_calendar::DAY_MS;
 use highwater_calendar_zoned::DateFormat;
 use highwater_connect_api::model::{Kind, Schema, Type, Value};
 use highwater_connect_api::{
-    Data, Description, Error, Key, KeyType, Plugin, Problem, Record, Result, Setup, Side, Transform,
+    Data, Description, Error, Key, KeyType, Plugin, Problem, Record, Result, SchemaCache, Setup, Side, Transform,
 };
 
-use crate::cache::SchemaCache;
 use crate::fields::{Entries, Layout, Nulls, REPLACE_NULL, declared, in_field, needs_fields, part, struct_schema};
 use crate::keys::date_format;
 

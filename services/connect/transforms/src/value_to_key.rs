@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use highwater_connect_api::model::{Schema, Value};
-use highwater_connect_api::{Data, Description, Key, KeyType, Plugin, Record, Result, Setup, Transform};
+use highwater_connect_api::{Data, Description, Key, KeyType, Plugin, Record, Result, SchemaCache, Setup, Transform};
 
-use crate::cache::SchemaCache;
 use crate::fields::{Fields, Layout, Nulls, REPLACE_NULL, plain, struct_schema};
 use crate::keys::distinct_names;
 

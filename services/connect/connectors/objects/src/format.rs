@@ -17,8 +17,7 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use highwater_connect_api::model::{Schema, Value};
-use highwater_connect_api::{Config, Data, Error, Problem, Result};
-use highwater_connect_converters::SchemaCache;
+use highwater_connect_api::{Config, Data, Error, Problem, Result, SchemaCache};
 use highwater_connect_converters::json::{DecimalFormat, Options, Writer};
 
 use crate::keys::class;

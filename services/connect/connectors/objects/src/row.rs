@@ -5,8 +5,7 @@
 use std::sync::Arc;
 
 use highwater_connect_api::model::{Field, Kind, Schema, SchemaBuilder, Type, Value};
-use highwater_connect_api::{Config, Data, Error, Origin, Problem, Record, Result};
-use highwater_connect_converters::SchemaCache;
+use highwater_connect_api::{Config, Data, Error, Origin, Problem, Record, Result, SchemaCache};
 use highwater_connect_converters::json::{DecimalFormat, Options, Writer};
 
 /// The column of a value that is no struct.

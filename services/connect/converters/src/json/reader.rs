@@ -10,8 +10,9 @@ use highwater_connect_api::{Data, Error, Result};
 use super::decode::{Decoder, Loss};
 use super::lexer::{Lexer, Token};
 use super::{Options, schema};
-use crate::cache::SCHEMAS_MAX;
 
+/// The most schemas that a reader remembers.
+const SCHEMAS_MAX: usize = 4096;
 /// The most bytes of schemas' texts that a reader remembers.
 const TEXT_BYTES_MAX: usize = 16 << 20;
 

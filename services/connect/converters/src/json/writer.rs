@@ -1,11 +1,10 @@
 //! Writes records, with what their schema determines prepared once.
 
 use highwater_connect_api::model::CodecError;
-use highwater_connect_api::{Data, Error, Result};
+use highwater_connect_api::{Data, Error, Result, SchemaCache};
 
 use super::encode::{Encoder, FieldNames};
 use super::{Options, schema};
-use crate::SchemaCache;
 
 /// Writes [`Data`] as one line of JSON, as Java's `JsonConverter` does. Keep it from one record to the next.
 #[derive(Debug, Default)]

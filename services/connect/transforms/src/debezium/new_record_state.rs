@@ -7,12 +7,11 @@ use std::sync::Arc;
 
 use highwater_connect_api::model::{Field, Kind, Schema, Type, Value};
 use highwater_connect_api::{
-    Config, Data, Description, Header, Key, KeyType, Plugin, Problem, Record, Result, Setup, Transform, WarningKind,
-    Warnings,
+    Config, Data, Description, Header, Key, KeyType, Plugin, Problem, Record, Result, SchemaCache, Setup, Transform,
+    WarningKind, Warnings,
 };
 
 use super::{envelope, is_blank, string};
-use crate::cache::SchemaCache;
 use crate::fields::{Layout, Nulls, REPLACE_NULL, Row};
 
 const MODE: &str = "delete.tombstone.handling.mode";

@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use highwater_connect_api::model::{Field, Kind, Schema, SchemaBuilder, Type, Value};
 use highwater_connect_api::{
-    Config, Data, Description, Error, Header, Key, KeyType, Plugin, Problem, Record, Result, Setup, Transform, Warnings,
+    Config, Data, Description, Error, Header, Key, KeyType, Plugin, Problem, Record, Result, SchemaCache, Setup,
+    Transform, Warnings,
 };
 
 use super::payload::{Expansion, Shape};
 use super::{envelope, is_blank, string};
-use crate::cache::SchemaCache;
 use crate::fields::{Layout, Nulls, REPLACE_NULL, Row, plain, struct_type};
 use crate::routers::Renamer;
 

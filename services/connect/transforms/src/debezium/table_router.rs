@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use highwater_connect_api::model::{Field, Kind, Schema, SchemaBuilder, Type, Value};
-use highwater_connect_api::{Data, Description, Key, KeyType, Plugin, Problem, Record, Result, Setup, Transform};
+use highwater_connect_api::{
+    Data, Description, Key, KeyType, Plugin, Problem, Record, Result, SchemaCache, Setup, Transform,
+};
 
 use super::envelope;
-use crate::cache::SchemaCache;
 use crate::fields::{Layout, Nulls, needs_fields, struct_schema, struct_type};
 use crate::routers::Renamer;
 
