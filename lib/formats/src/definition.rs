@@ -12,7 +12,7 @@ pub const DEPTH_MAX: usize = 100;
 pub const INCOMPATIBILITIES_MAX: usize = 100;
 
 /// A schema language.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SchemaType {
     /// Apache Avro.
     Avro,

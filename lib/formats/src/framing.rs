@@ -22,7 +22,7 @@ const MAGIC_ID: u8 = 0;
 const MAGIC_GUID: u8 = 1;
 
 /// How a record names its schema.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SchemaRef {
     /// By the registry's id.
     Id(i32),

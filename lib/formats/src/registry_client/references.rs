@@ -9,7 +9,7 @@ use crate::{CLOSURE_BYTES_MAX, DEPTH_MAX, Dependency, ParsedSchema, SchemaError}
 const REFERENCES_MAX: usize = 1000;
 
 /// A schema with everything that is needed to parse it.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Closure {
     /// The schema.
     pub definition: Definition,

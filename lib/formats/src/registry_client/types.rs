@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::SchemaType;
 
 /// A schema as a registry stores it.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Definition {
     /// Its language. The API leaves it out for Avro.
     #[serde(rename = "schemaType", default = "avro", serialize_with = "write_type", deserialize_with = "read_type")]
@@ -26,7 +26,7 @@ pub struct Definition {
 }
 
 /// A reference to another schema.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Reference {
     /// The name by which the text refers to it.
     pub name: String,
