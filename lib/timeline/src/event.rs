@@ -1,10 +1,5 @@
 //! What a timeline consists of.
 
-use std::io::{self, Write};
-
-use super::json::Json;
-use super::tables::Tables;
-
 /// A lane of a [`Timeline`](super::Timeline).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LaneId(pub(super) usize);
@@ -177,19 +172,5 @@ impl Kind {
             Self::Operation => "operation",
             Self::Note => "note",
         }
-    }
-}
-
-impl Violation {
-    pub(super) fn write<W: Write>(&self, json: &mut Json<W>, tables: &Tables<'_>) -> io::Result<()> {
-        json.open("{")?;
-        json.field("at")?.number(self.at)?;
-        json.field("property")?.string(&self.property)?;
-        json.field("meaning")?.string(&self.meaning)?;
-        json.field("witness")?.string(&self.witness)?;
-        json.field("details")?.string(&self.details)?;
-        json.field("lanes")?.list(&self.lanes, |json, lane| json.number(lane.0 as u64))?;
-        json.field("subjects")?.number(tables.subjects(&self.subjects))?;
-        json.close("}")
     }
 }

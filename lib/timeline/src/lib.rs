@@ -33,6 +33,7 @@ mod broker_log;
 mod event;
 mod event_buffer;
 mod json;
+mod run;
 mod tables;
 
 use std::io::{self, Write};
@@ -40,8 +41,7 @@ use std::io::{self, Write};
 pub use broker_log::BrokerLog;
 pub use event::{Event, Kind, Lane, LaneId, Outcome, Violation, Who};
 use event_buffer::EventBuffer;
-use json::Json;
-use tables::Tables;
+use run::Run;
 
 /// The most infrequent events that are kept.
 pub const RARE_MAX: usize = 100_000;
@@ -159,58 +159,9 @@ impl Timeline {
     pub fn write_html(&self, out: &mut impl Write) -> io::Result<()> {
         writeln!(out, "{HEAD}\n<style>\n{STYLE}</style>\n{BODY}")?;
         write!(out, r#"<script type="application/json" id="run">"#)?;
-        self.write_json(&mut Json::new(&mut *out))?;
+        json::write(&mut *out, &Run::of(self))?;
         writeln!(out, "</script>")?;
         SCRIPTS.iter().try_for_each(|script| write!(out, "<script>\n{script}</script>\n"))
-    }
-
-    fn write_json<W: Write>(&self, json: &mut Json<W>) -> io::Result<()> {
-        let mut events: Vec<&Event> = self.buffers.iter().flat_map(EventBuffer::events).collect();
-        events.sort_by_key(|event| event.at);
-        let tables = Tables::new(&events, self.violation.as_ref());
-        json.open("{")?;
-        json.field("title")?.string(&self.title)?;
-        json.field("about")?.string(&self.about)?;
-        json.field("command")?.string(&self.command)?;
-        json.field("lanes")?
-            .list(&self.lanes, |json, lane| json.list(&[&*lane.name, lane.class()], |json, text| json.string(text)))?;
-        json.field("kinds")?.list(&Kind::ALL, |json, kind| json.string(kind.name()))?;
-        tables.write(json)?;
-        json.field("events")?;
-        self.write_columns(json, &events, &tables)?;
-        json.field("left_out")?.open("{")?;
-        json.field("count")?.number(self.buffers.iter().map(EventBuffer::dropped).sum())?;
-        json.field("before")?.number(self.buffers.iter().map(EventBuffer::whole_since).max().unwrap_or(0))?;
-        json.close("}")?;
-        json.field("ends_at")?.number(self.ends_at)?;
-        json.field("violation")?;
-        match &self.violation {
-            Some(violation) => violation.write(json, &tables)?,
-            None => json.null()?,
-        }
-        json.close("}")
-    }
-
-    fn write_columns<W: Write>(&self, json: &mut Json<W>, events: &[&Event], tables: &Tables<'_>) -> io::Result<()> {
-        let mut before = 0;
-        json.open("{")?;
-        json.field("at")?.list(events, |json, event| {
-            let since = event.at - before;
-            before = event.at;
-            json.number(since)
-        })?;
-        json.field("lasting")?.list(events, |json, event| json.number(event.lasting(self.ends_at)))?;
-        json.field("lane")?.list(events, |json, event| json.number(event.lane.0 as u64))?;
-        json.field("kind")?.list(events, |json, event| json.number(event.kind as u64))?;
-        json.field("text")?.list(events, |json, event| json.number(tables.text(&event.text)))?;
-        json.field("subjects")?.list(events, |json, event| json.number(tables.subjects(&event.subjects)))?;
-        json.field("other")?.list(events, |json, event| match event.other {
-            Some(lane) => json.number(lane.0 as u64),
-            None => json.raw("-1"),
-        })?;
-        json.field("result")?
-            .list(events, |json, event| json.number(event.result.map_or(0, |result| result as u64)))?;
-        json.close("}")
     }
 }
 

@@ -1,9 +1,7 @@
 //! What events share: each text once, each partition once, and each set of partitions once.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write};
 
-use super::json::Json;
 use super::{Event, Violation};
 
 pub struct Tables<'a> {
@@ -43,12 +41,18 @@ impl<'a> Tables<'a> {
         self.sets.numbers[subjects]
     }
 
-    pub fn write<W: Write>(&self, json: &mut Json<W>) -> io::Result<()> {
-        json.field("subjects")?.list(&self.subjects.values, |json, subject| json.string(subject))?;
-        json.field("about_subjects")?.list(&self.sets.values, |json, set| {
-            json.list(*set, |json, subject| json.number(self.subjects.numbers[subject.as_str()]))
-        })?;
-        json.field("texts")?.list(&self.texts.values, |json, text| json.string(text))
+    pub fn all_texts(&self) -> Vec<&'a str> {
+        self.texts.values.clone()
+    }
+
+    pub fn all_subjects(&self) -> Vec<&'a str> {
+        self.subjects.values.clone()
+    }
+
+    /// Each set, as the numbers of its subjects.
+    pub fn all_sets(&self) -> Vec<Vec<u64>> {
+        let number = |subject: &String| self.subjects.numbers[subject.as_str()];
+        self.sets.values.iter().map(|set| set.iter().map(number).collect()).collect()
     }
 }
 
