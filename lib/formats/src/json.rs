@@ -7,6 +7,7 @@ mod printer;
 pub(crate) mod scalar;
 mod shape;
 mod size;
+mod splitter;
 #[cfg(test)]
 mod tests;
 mod tree;
@@ -17,6 +18,7 @@ pub(crate) use self::printer::{Budget, Printer, Sink};
 pub use self::scalar::{describe as describe_kind, parse as parse_scalar};
 pub use self::shape::Shape;
 pub use self::size::tree_bytes;
+pub use self::splitter::Splitter;
 pub use self::tree::{Json, JsonError, Number, Object};
 use crate::model::{Codec, CodecError, Schema, Type, Value};
 

@@ -1,8 +1,7 @@
-//! Splits a body into the JSON objects that follow each other in it, looking at each byte once.
-//!
-//! It only counts braces outside strings. Whether an object is valid JSON is for its parser to say.
+//! Splits a body into the JSON objects that follow each other in it.
 
 use bytes::{Buf as _, Bytes};
+use highwater_formats::json::Splitter;
 
 use crate::failure::Failure;
 
@@ -19,17 +18,7 @@ pub(super) struct Objects {
     offset: u64,
     /// What earlier chunks had of the current object.
     partial: Vec<u8>,
-    depth: usize,
-    place: Place,
-}
-
-#[derive(Clone, Copy, Default)]
-enum Place {
-    #[default]
-    Structure,
-    String,
-    /// After a backslash in a string.
-    Escape,
+    splitter: Splitter,
 }
 
 impl Objects {
@@ -50,11 +39,11 @@ impl Objects {
 
     /// The next object, if it is complete.
     pub(super) fn pop(&mut self) -> Result<Option<Bytes>, Failure> {
-        if self.depth == 0 {
+        if !self.splitter.is_open() {
             self.skip_to_object()?;
         }
 
-        let end = self.scan();
+        let end = self.splitter.scan(&self.chunk);
         let piece = self.chunk.split_to(end.unwrap_or(self.chunk.len()));
         self.offset += piece.len() as u64;
         if self.partial.len() + piece.len() > OBJECT_BYTES_MAX {
@@ -72,7 +61,7 @@ impl Objects {
 
     /// Fails unless the body may end here.
     pub(super) fn check_end(&self) -> Result<(), Failure> {
-        (self.depth == 0).then_some(()).ok_or_else(|| Failure::new(400, "The body ends inside a record."))
+        if self.splitter.is_open() { Err(Failure::new(400, "The body ends inside a record.")) } else { Ok(()) }
     }
 
     fn skip_to_object(&mut self) -> Result<(), Failure> {
@@ -91,29 +80,6 @@ impl Objects {
             self.offset += 1;
         }
         Ok(())
-    }
-
-    /// The end of the current object in the chunk.
-    fn scan(&mut self) -> Option<usize> {
-        for (index, byte) in self.chunk.iter().enumerate() {
-            match (self.place, byte) {
-                (Place::Structure, b'{') => self.depth += 1,
-                (Place::Structure, b'}') => self.depth -= 1,
-                (Place::Structure, b'"') | (Place::Escape, _) => self.place = Place::String,
-                (Place::String, b'"') => self.place = Place::Structure,
-                (Place::String, b'\\') => self.place = Place::Escape,
-                // The object is invalid. A client that has left out a quote must not wait for its receipt in vain.
-                (Place::String, b'\n') => {
-                    self.place = Place::Structure;
-                    self.depth = 0;
-                }
-                (Place::Structure | Place::String, _) => {}
-            }
-            if self.depth == 0 {
-                return Some(index + 1);
-            }
-        }
-        None
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use highwater_connect_api::{Error, Result};
-use highwater_formats::json::Json;
+use highwater_formats::json::{Json, Splitter};
 
 use super::mapping::{Entry, Mapping, Schemas};
 use crate::source::text::{Charset, End};
@@ -117,22 +117,15 @@ pub(super) fn truncated_lines(bytes: &[u8], charset: Charset) -> Option<usize> {
 
 /// The length, in code units, of a value that does not start with white space.
 fn value_length(units: impl Iterator<Item = u8>) -> Option<usize> {
-    let mut depth = 0_usize;
-    let mut is_in_string = false;
-    let mut is_escaped = false;
+    let mut splitter = Splitter::default();
     let mut is_line_start = false;
     let mut expects_value = true;
     for (index, unit) in units.enumerate() {
         match unit {
-            b'\r' | b'\n' if is_in_string || depth == 0 => return Some(index),
-            _ if is_escaped => is_escaped = false,
-            b'"' => is_in_string = !is_in_string,
-            _ if is_in_string => is_escaped = unit == b'\\',
+            b'\r' | b'\n' if splitter.is_in_string() || !splitter.is_open() => return Some(index),
             // The value is truncated, and the next one starts here.
             b'{' if is_line_start && !expects_value => return Some(index),
-            b'{' | b'[' => depth += 1,
-            b'}' | b']' if depth <= 1 => return Some(index + 1),
-            b'}' | b']' => depth -= 1,
+            _ if splitter.push(unit) => return Some(index + 1),
             _ => {}
         }
         is_line_start = unit == b'\n';
