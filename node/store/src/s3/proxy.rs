@@ -5,14 +5,15 @@ use std::io;
 use highwater_http_client::{Credentials, Origin};
 use highwater_remote::store::StoreError;
 use http::{HeaderValue, StatusCode};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::errors;
 use super::socket::Socket;
 use crate::OpenError;
 
 const KEY: &str = "remote.storage.s3.proxy.url";
-const RESPONSE_BYTES_MAX: usize = 16 << 10;
+const RESPONSE_BYTES_MAX: u64 = 16 << 10;
+const RESPONSE_HEADERS_MAX: usize = 128;
 
 /// The value of `remote.storage.s3.proxy.url`.
 #[derive(Clone, Debug)]
@@ -51,13 +52,38 @@ impl Proxy {
         }
         request.extend(b"\r\n");
         socket.write_all(&request).await?;
+        read_status(socket).await
+    }
+}
 
-        // What follows the head belongs to TLS.
-        let mut head = Vec::new();
-        while !head.ends_with(b"\r\n\r\n") && head.len() < RESPONSE_BYTES_MAX {
-            head.push(socket.read_u8().await?);
+/// Reads the head of a response. Nothing of the tunnel can follow it yet, since in TLS the client sends first.
+async fn read_status(socket: impl AsyncRead + Unpin) -> io::Result<StatusCode> {
+    let mut socket = socket.take(RESPONSE_BYTES_MAX);
+    let mut head = Vec::new();
+    while socket.read_buf(&mut head).await? > 0 {
+        let mut headers = [httparse::EMPTY_HEADER; RESPONSE_HEADERS_MAX];
+        let mut response = httparse::Response::new(&mut headers);
+        if response.parse(&head).map_err(io::Error::other)?.is_complete() {
+            return StatusCode::from_u16(response.code.unwrap_or_default()).map_err(io::Error::other);
         }
-        let status = head.split(u8::is_ascii_whitespace).nth(1).unwrap_or_default();
-        StatusCode::from_bytes(status).map_err(io::Error::other)
+    }
+    Err(io::Error::other("its response is incomplete or too long"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_complete_head_of_http_has_a_status() {
+        for (first, second, expected) in [
+            ("HTTP/1.1 200 Connection est", "ablished\r\nvia: a\r\n\r\n", Some(200)),
+            ("HTTP/1.0 407 No\r\n", "\r\nA body", Some(407)),
+            ("HTTP/1.1 200 OK\r\n", "", None),
+            ("SMTP 200 ready\r\n", "\r\n", None),
+        ] {
+            let status = read_status(first.as_bytes().chain(second.as_bytes())).await;
+            assert_eq!(status.ok().map(|status| status.as_u16()), expected, "{first}");
+        }
     }
 }
