@@ -262,8 +262,8 @@ fn scalar(kind: &Kind, datum: &Datum) -> Result {
         (Kind::Float64, &Datum::Float64 { bits }) => Some(Value::Float64(f64::from_bits(bits))),
         (Kind::String, Datum::Text(text)) => Some(Value::String(text.as_ref().to_owned())),
         (Kind::Bytes, Datum::Bytes(bytes)) => Some(Value::Bytes(bytes.clone().into())),
-        (Kind::Bytes, Datum::Text(text)) if let Some(uuid) = parse_uuid(text) => {
-            Some(Value::Bytes(uuid.to_vec().into()))
+        (Kind::Bytes, Datum::Text(text)) if let Ok(uuid) = text.parse::<uuid::fmt::Hyphenated>() => {
+            Some(Value::Bytes(uuid.as_uuid().as_bytes().to_vec().into()))
         }
         (Kind::Decimal { scale, .. }, Datum::Bytes(unscaled)) => {
             Some(Value::Decimal(Decimal::from_be_bytes(unscaled, *scale)?))
@@ -316,13 +316,6 @@ fn time_struct(datum: &Datum) -> Option<([&'static str; 2], i128)> {
     let [(Text(first), Integer(seconds)), (Text(second), Integer(nanos))] = &fields[..] else { return None };
     let names = time::STRUCTS.into_iter().find(|names| *names == [&**first, &**second])?;
     Some((names, seconds.checked_mul(SECOND_NS)?.checked_add(*nanos)?))
-}
-
-fn parse_uuid(text: &str) -> Option<[u8; 16]> {
-    if !text.split('-').map(str::len).eq([8, 4, 4, 4, 12]) {
-        return None;
-    }
-    u128::from_str_radix(&text.replace('-', ""), 16).ok().map(u128::to_be_bytes)
 }
 
 fn mismatch(kind: &Kind, datum: &Datum) -> CodecError {
