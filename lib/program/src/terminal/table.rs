@@ -2,6 +2,8 @@
 
 use std::io::{self, Write};
 
+use unicode_width::UnicodeWidthStr as _;
+
 /// Rows of cells under a head, printed with columns as wide as their widest cell.
 #[derive(Debug)]
 pub struct Table {
@@ -34,7 +36,7 @@ impl Table {
         let mut out = io::stdout().lock();
         let widths: Vec<usize> = (0..self.rows[0].len()).map(|column| self.width(column)).collect();
         for row in &self.rows {
-            let line: Vec<String> = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}")).collect();
+            let line: Vec<String> = row.iter().zip(&widths).map(|(cell, width)| padded(cell, *width)).collect();
             writeln!(out, "{indent}{}", line.join("  ").trim_end())?;
         }
         Ok(())
@@ -46,8 +48,13 @@ impl Table {
     }
 
     fn width(&self, column: usize) -> usize {
-        self.rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0)
+        self.rows.iter().map(|row| row[column].width()).max().unwrap_or(0)
     }
+}
+
+/// A cell with spaces up to `width` columns of a terminal. `format!` would count characters.
+fn padded(cell: &str, width: usize) -> String {
+    format!("{cell}{}", " ".repeat(width - cell.width()))
 }
 
 /// Prints one line. Unlike `println!` it returns an error, so that a closed pipe is not a panic.
@@ -63,4 +70,17 @@ pub fn list(numbers: &[i32]) -> String {
 /// A number and what it counts.
 pub fn counted(count: usize, noun: &str) -> String {
     if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wide_and_combining_characters_keep_the_columns_aligned() {
+        let mut table = Table::new(&["A"]);
+        table.row(vec!["東京".to_owned()]);
+        assert_eq!(table.width(0), 4);
+        assert_eq!([padded("東", 4), padded("e\u{301}", 4)], ["東  ", "e\u{301}   "]);
+    }
 }
