@@ -1,8 +1,8 @@
 //! Date arithmetic, and dates as ISO 8601, databases and Java write them.
 //!
 //! * Days and instants count from the Unix epoch, 1970-01-01T00:00:00Z. There are no leap seconds.
-//! * Every 64-bit number of milliseconds has a date. `jiff` cannot do this part: its years have four digits, and it
-//!   lacks the Julian dates of `java.util.Date`.
+//! * Every 64-bit number of milliseconds has a date. No library can do this part: the years of `jiff` end at 9,999 and
+//!   those of `chrono` at 262,142, and both lack the Julian dates of `java.util.Date`.
 //!
 //! Deliberately absent: time zones and date patterns. They are in `highwater-calendar-zoned`, so that the broker does
 //! not contain the time zone database.

@@ -44,7 +44,8 @@ pub(super) const TABLE: &[Function] = &[
     ),
 ];
 
-/// Returns the parts as they are written. The crate `url` would normalize them, and reject a relative reference.
+/// Returns the parts as they are written. The crate `url` would normalize them and reject a relative reference, and
+/// `fluent-uri` rejects characters that URLs in logs have, such as spaces and `|`.
 fn split(text: &str) -> Url<'_> {
     let cut =
         |text, mark: char| str::split_once(text, mark).map_or((text, None), |(before, after)| (before, Some(after)));
