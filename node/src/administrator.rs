@@ -14,7 +14,7 @@ use highwater_core::controller::META_FILE;
 use highwater_core::metadata::Image;
 use highwater_platform::{ClientFile, URL_KEY, property_line};
 use highwater_security::sasl::{Credential, Hash, Login, Mechanism, Nonces, jaas_options};
-use highwater_text::properties;
+use highwater_text::{Comments, properties, text_file};
 use slog::{Logger, info, warn};
 
 use crate::listeners::listed;
@@ -22,6 +22,8 @@ use crate::shard::Images;
 
 /// The file in the data directory.
 pub const FILE: &str = "admin.properties";
+
+const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// The most addresses to which the lists in the file grow.
 const ADDRESSES_MAX: usize = 5;
@@ -163,7 +165,7 @@ fn write(directory: &Path, text: &str) -> io::Result<()> {
 }
 
 fn read(path: &Path) -> Option<Login> {
-    let properties = properties::parse(&fs::read_to_string(path).ok()?);
+    let properties = properties::parse(&text_file::read(path, FILE_BYTES_MAX, Comments::Properties).ok()?);
     let (_, line) = properties.iter().find(|(key, _)| key == "sasl.jaas.config")?;
     Login::of_options(Mechanism::Plain, &jaas_options(line).ok()?)
 }

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use highwater_core::config::KeySource;
 use highwater_security::encryption::MasterKeys;
-use highwater_text::text_file::{self, TextError};
+use highwater_text::Comments;
+use highwater_text::text_file::{self, Decoded, TextError};
 
 /// Bytes of a file of master keys, or of what a command prints in its place.
 const BYTES_MAX: u64 = 64 * 1024;
@@ -24,14 +25,14 @@ const COMMAND_TIME_MAX: Duration = Duration::from_secs(60);
 pub fn load(source: &KeySource) -> Result<MasterKeys, String> {
     match source {
         KeySource::File(path) => {
-            let text = text_file::read(Path::new(path), BYTES_MAX).map_err(|error| match error {
+            let text = text_file::read(Path::new(path), BYTES_MAX, Comments::Hash).map_err(|error| match error {
                 TextError::Io(_) if MasterKeys::parse(path).is_ok() => {
                     "encryption.master.keys.file must be a path; the key itself belongs in encryption.master.keys"
                         .into()
                 }
                 TextError::Io(error) => format!("cannot read master keys from {path}: {error}"),
-                TextError::OtherEncoding { .. } | TextError::BrokenUtf16 => {
-                    format!("{path} is not UTF-8 or UTF-16 text; encode a key of 32 raw bytes with `base64`")
+                TextError::Malformed { line, encoding } => {
+                    format!("line {line} of {path} is not {encoding}; encode a key of 32 raw bytes with `base64`")
                 }
             })?;
             MasterKeys::parse(&text).map_err(|reason| format!("{path} {reason}"))
@@ -58,7 +59,9 @@ fn output_of(command: &str, time_max: Duration) -> Result<String, String> {
     });
     match end.recv_timeout(time_max) {
         Ok(Ok((_, printed))) if printed.len() as u64 > BYTES_MAX => Err(format!("printed more than {BYTES_MAX} bytes")),
-        Ok(Ok((status, printed))) if status.success() => Ok(String::from_utf8_lossy(&printed).into_owned()),
+        Ok(Ok((status, printed))) if status.success() => Decoded::new(&printed)
+            .check(Comments::Hash)
+            .map_err(|_| "printed bytes that are not text; encode a key of 32 raw bytes with `base64`".to_owned()),
         Ok(Ok((status, _))) => Err(format!("failed ({status})")),
         Ok(Err(error)) => Err(format!("has unreadable output: {error}")),
         Err(_) => {

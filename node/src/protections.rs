@@ -13,6 +13,7 @@ use std::path::Path;
 
 use highwater_core::config::{BrokerConfig, ClientAuth, Listener, SecurityProtocol};
 use highwater_core::controller::METADATA_LOG;
+use highwater_text::Comments;
 use highwater_text::text_file::{self, TextError};
 use slog::{Logger, warn};
 
@@ -74,7 +75,7 @@ impl Protections {
         directory: &Path,
         log: &Logger,
     ) -> Result<Self, DowngradeError> {
-        let text = match text_file::read(&directory.join(FILE), BYTES_MAX) {
+        let text = match text_file::read(&directory.join(FILE), BYTES_MAX, Comments::None) {
             Err(TextError::Io(error)) if error.kind() == io::ErrorKind::NotFound => String::new(),
             text => text?,
         };

@@ -14,8 +14,7 @@ use highwater_client::Connector;
 use highwater_client::keys::{self, Security, parse_address};
 use highwater_client_machine::{Address, ClientConfig, Login};
 use highwater_platform::{Platform, PlatformError, URL_KEY};
-use highwater_text::properties;
-use highwater_text::text_file;
+use highwater_text::{Comments, properties, text_file};
 
 /// The largest file.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
@@ -90,7 +89,7 @@ impl PropertiesOption {
 impl ClientProperties {
     /// Reads the file, and the stores that it names.
     fn read(path: &str) -> Result<Self, String> {
-        let text = text_file::read(Path::new(path), FILE_BYTES_MAX)
+        let text = text_file::read(Path::new(path), FILE_BYTES_MAX, Comments::Properties)
             .map_err(|error| format!("cannot read the file: {error}"))?;
         Self::from_properties(&properties::parse(&text).into_iter().collect())
     }

@@ -9,6 +9,7 @@ use highwater_formats::model::Codec;
 use highwater_formats::registry_client::{Call, Definition, ErrorCode, clear_text_warning};
 use highwater_formats::{ParsedSchema, SchemaType};
 use highwater_serdes::{Form, json};
+use highwater_text::without_bom;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -62,7 +63,7 @@ enum Payload<'a> {
 
 impl Format {
     pub(crate) fn new(registry: &Registry, subject: &str, schema_type: SchemaType, text: &str) -> Result<Self, Error> {
-        let text = text.trim_start_matches('\u{feff}');
+        let text = without_bom(text);
         let schema = ParsedSchema::parse(schema_type, text, &[])
             .map_err(|error| Error::Config(format!("the schema of {subject}: {error}")))?;
         Ok(Self {

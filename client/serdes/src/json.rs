@@ -22,6 +22,7 @@ mod reader;
 mod tests;
 mod writer;
 
+use highwater_text::without_bom;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -76,7 +77,7 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, SerdeError> {
         return Reader::read(text, Dialect::Extended).map_err(SerdeError::new);
     }
 
-    let text = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
+    let text = without_bom(bytes);
     // One check of the whole text is faster than one of each name and string.
     let standard = str::from_utf8(text).map_or_else(|_| serde_json::from_slice(text), serde_json::from_str);
     standard.or_else(|error| {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use highwater_client_machine::ClientConfig;
 use highwater_security::sasl::{Login, Mechanism};
+use highwater_text::{Comments, text_file};
 use ring::rand::{SystemRandom, generate};
 
 use super::Error;
@@ -155,6 +156,9 @@ pub(super) fn random_seed() -> Result<u64, Error> {
     Ok(u64::from_le_bytes(bytes.expose()))
 }
 
+/// The largest file with a bearer token.
+const TOKEN_BYTES_MAX: u64 = 1024 * 1024;
+
 /// This crate has no HTTP client, so a bearer token must be in a file.
 fn login(sasl: Sasl) -> Result<Login, Error> {
     let url = match sasl {
@@ -162,8 +166,8 @@ fn login(sasl: Sasl) -> Result<Login, Error> {
         Sasl::Bearer(source) => source.url,
     };
     let path = url.strip_prefix("file:").ok_or_else(|| Error::Config(format!("{TOKEN_URL} must be a file: URL")))?;
-    let token = std::fs::read_to_string(path.strip_prefix("//").unwrap_or(path));
+    let token = text_file::read(path.strip_prefix("//").unwrap_or(path).as_ref(), TOKEN_BYTES_MAX, Comments::None);
     let token = token.map_err(|error| Error::Config(format!("cannot read {TOKEN_URL}: {error}")))?;
-    let secret = token.trim_start_matches('\u{feff}').trim().into();
+    let secret = token.trim().into();
     Ok(Login { mechanism: Mechanism::OAuthBearer, user: String::new(), secret, is_token: false })
 }

@@ -5,6 +5,7 @@ use std::io::{BufRead, Read};
 
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
+use highwater_text::without_bom;
 use serde::Deserialize;
 use thiserror::Error;
 
@@ -89,7 +90,7 @@ fn each_line(mut from: impl BufRead, mut take: impl FnMut(u32, &str) -> Result<(
         if bytes.len() as u64 == LINE_BYTES_MAX {
             return Err(invalid(format!("it is longer than {} MiB", LINE_BYTES_MAX >> 20)));
         }
-        let text = bytes.strip_prefix(b"\xEF\xBB\xBF").filter(|_| line == 1).unwrap_or(&bytes).trim_ascii();
+        let text = without_bom(bytes.as_slice()).trim_ascii();
         if !text.is_empty() {
             let text = std::str::from_utf8(text).map_err(|_| invalid("it is not UTF-8".to_owned()))?;
             take(line, text).map_err(invalid)?;

@@ -20,6 +20,8 @@ pub use self::shape::Shape;
 pub use self::size::tree_bytes;
 pub use self::splitter::Splitter;
 pub use self::tree::{Json, JsonError, Number, Object};
+use highwater_text::without_bom;
+
 use crate::model::{Codec, CodecError, Schema, Type, Value};
 
 /// The parameter of a field that may be missing but not `null`. Its null is written by leaving the field out.
@@ -91,7 +93,7 @@ impl From<JsonError> for CodecError {
 /// A payload as text, without its byte order mark.
 pub(crate) fn utf8(payload: &[u8]) -> Result<&str, CodecError> {
     let text = std::str::from_utf8(payload).map_err(|error| CodecError::new(error.to_string()))?;
-    Ok(text.strip_prefix('\u{feff}').unwrap_or(text))
+    Ok(without_bom(text))
 }
 
 /// A JSON payload without its line breaks, and otherwise unchanged.

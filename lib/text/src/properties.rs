@@ -12,7 +12,7 @@ pub fn parse_numbered(text: &str) -> Vec<(usize, String, String)> {
     let mut pairs = Vec::new();
     let mut lines = (1..).zip(text.lines().map(str::trim_start));
     while let Some((number, line)) = lines.next() {
-        if line.is_empty() || line.starts_with(['#', '!']) {
+        if line.is_empty() || is_comment(line) {
             continue;
         }
         let mut whole = line.to_owned();
@@ -30,8 +30,12 @@ pub fn parse_numbered(text: &str) -> Vec<(usize, String, String)> {
     pairs
 }
 
+pub(crate) fn is_comment(line: &str) -> bool {
+    line.trim_start().starts_with(['#', '!'])
+}
+
 /// Whether a line ends in an odd number of backslashes: the last one escapes the line's end.
-fn is_continued(line: &str) -> bool {
+pub(crate) fn is_continued(line: &str) -> bool {
     line.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::TopicPartition;
-use highwater_text::text_file;
+use highwater_text::{Comments, text_file};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -32,7 +32,7 @@ struct Row<T> {
 /// Reads `{"version": 1, "partitions": [{"topic": ..., "partition": ..., ...}]}`, where `T` has the other fields of a
 /// row. The path `-` is standard input.
 pub fn read<T: DeserializeOwned>(path: &Path) -> Result<BTreeMap<TopicPartition, T>, CliError> {
-    let text = text_file::read_or_stdin(path, FILE_BYTES_MAX).map_err(|error| error.to_string());
+    let text = text_file::read_or_stdin(path, FILE_BYTES_MAX, Comments::None).map_err(|error| error.to_string());
     text.and_then(|text| parse(&text)).map_err(|reason| usage(format!("cannot read {}: {reason}", path.display())))
 }
 

@@ -11,7 +11,7 @@ use highwater_base::ids::PartitionIndex;
 use highwater_base::limits::REQUEST_BYTES_MAX;
 use highwater_client::Session;
 use highwater_client_machine::{Acks, Command, Completion, NewRecord, Produced, ProducerConfig};
-use highwater_text::text_file;
+use highwater_text::{text_file, without_bom};
 use highwater_wire::records::Compression;
 use serde::Serialize;
 use tokio::sync::mpsc;
@@ -334,9 +334,7 @@ fn read_lines(mut input: BufReader<impl Read>, chunks: &Chunks) -> io::Result<()
             if text_file::is_utf16(&line) {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, UTF16));
             }
-            if line.starts_with(text_file::UTF8_MARK) {
-                line = line.slice(text_file::UTF8_MARK.len()..);
-            }
+            line = line.slice_ref(without_bom(&line[..]));
         }
         chunk_bytes += line.len();
         chunk.push_back(line);

@@ -10,7 +10,7 @@ use highwater_program::terminal::table::{Table, print_line};
 use highwater_security::Secret;
 use highwater_security::acl::AclFilter;
 use highwater_security::sasl::{Hash, Mechanism, Nonces};
-use highwater_text::text_file;
+use highwater_text::{Comments, text_file};
 use highwater_wire::delete_acls::DeleteAclsFilter;
 use highwater_wire::describe_user_scram_credentials::DescribeUserScramCredentialsResult;
 use highwater_wire::{AlterUserScramCredentialsRequest, ErrorCode};
@@ -107,7 +107,7 @@ async fn create(
 }
 
 fn read_password(file: &Path) -> Result<Secret, CliError> {
-    let text = text_file::read_or_stdin(file, PASSWORD_BYTES_MAX)
+    let text = text_file::read_or_stdin(file, PASSWORD_BYTES_MAX, Comments::None)
         .map_err(|error| usage(format!("cannot read {}: {error}", file.display())))?;
     let password = text.lines().next().filter(|line| !line.is_empty()).ok_or_else(|| usage("the password is empty"))?;
     if !stringprep::saslprep(password).is_ok_and(|prepared| prepared == password) {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use highwater_keys::list_items;
 use highwater_program::failure::Failure;
-use highwater_text::text_file;
+use highwater_text::{Comments, text_file};
 
 use crate::variables::Variables;
 use crate::{broker, jaas, warn};
@@ -78,7 +78,7 @@ fn name_jaas_file(variables: &mut Variables) {
 fn take_passwords(variables: &mut Variables, name: &str) -> Option<String> {
     let written = variables.remove_broker(name);
     let Some(file) = variables.remove_broker(&format!("{name}_FILE")) else { return written };
-    match text_file::read(Path::new(&file), PASSWORDS_BYTES_MAX) {
+    match text_file::read(Path::new(&file), PASSWORDS_BYTES_MAX, Comments::None) {
         Ok(text) => Some(text.trim().to_owned()).filter(|passwords| !passwords.is_empty()),
         Err(error) => {
             warn(format_args!("KAFKA_{name}_FILE is ignored: {error}"));

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use highwater_text::Comments;
 use highwater_text::text_file::{self, TextError};
 
 use crate::variables::{system_properties, unquoted};
@@ -36,7 +37,7 @@ pub fn sections(jvm_options: &str) -> Result<BTreeMap<String, String>, JaasError
 
     // Java also takes a second equals sign, and a URL.
     let path = unquoted(path.trim_start_matches('=')).trim_start_matches("file:");
-    parse(&text_file::read(Path::new(path), FILE_BYTES_MAX)?).ok_or(JaasError::Malformed)
+    parse(&text_file::read(Path::new(path), FILE_BYTES_MAX, Comments::Slashes)?).ok_or(JaasError::Malformed)
 }
 
 /// One option of an entry, with a blank before it.

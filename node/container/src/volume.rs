@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::Path;
 
-use highwater_text::{properties, text_file};
+use highwater_text::{Comments, properties, text_file};
 
 use crate::variables::{Variables, unquoted};
 
@@ -92,7 +92,7 @@ fn own_mounts() -> Vec<Mount> {
 
 /// The broker reports a file that it cannot read.
 fn directory_in(file: &Path) -> Option<String> {
-    let pairs = properties::parse(&text_file::read(file, FILE_BYTES_MAX).ok()?);
+    let pairs = properties::parse(&text_file::read(file, FILE_BYTES_MAX, Comments::Properties).ok()?);
     pairs
         .iter()
         .rfind(|(key, _)| key == "log.dirs")

@@ -2,10 +2,11 @@
 //!
 //! An error names a line by its number and never quotes it, because any line may hold a secret.
 
+use std::fs::File;
 use std::path::Path;
 
-use highwater_text::properties;
-use highwater_text::text_file;
+use highwater_text::text_file::Decoded;
+use highwater_text::{Comments, properties};
 
 use super::kafka::is_known;
 use super::{LoadError, Pair};
@@ -15,10 +16,14 @@ const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// The keys and values of a file.
 pub(super) fn pairs(path: &Path) -> Result<Vec<Pair>, LoadError> {
-    let text = text_file::read(path, FILE_BYTES_MAX)
-        .map_err(|error| LoadError::Unreadable { path: path.to_owned(), error })?;
+    let unreadable = |error| LoadError::Unreadable { path: path.to_owned(), error };
+    let decoded = File::open(path).and_then(|file| Decoded::read(file, FILE_BYTES_MAX));
+    let decoded = decoded.map_err(|error| unreadable(error.into()))?;
+    let is_properties = is_properties(path, decoded.unchecked());
+    let text = decoded.check(if is_properties { Comments::Properties } else { Comments::Hash }).map_err(unreadable)?;
+
     let source = path.display().to_string();
-    if is_properties(path, &text) {
+    if is_properties {
         let pair = |(line, key, value): (usize, String, String)| match is_setting(&key, &value) {
             true => Ok(Pair { key, value, source: source.clone() }),
             false => Err(LoadError::NotASetting { path: path.to_owned(), line }),
@@ -135,12 +140,27 @@ fn value_text(value: toml::Value) -> Result<String, &'static str> {
 mod tests {
     use super::*;
 
-    fn read(name: &str, text: &str) -> Result<Vec<(String, String)>, String> {
+    fn read(name: &str, text: impl AsRef<[u8]>) -> Result<Vec<(String, String)>, String> {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join(name);
         std::fs::write(&path, text).unwrap();
         let pairs = pairs(&path).map_err(|error| error.to_string())?;
         Ok(pairs.into_iter().map(|pair| (pair.key, pair.value)).collect())
+    }
+
+    #[test]
+    fn latin_1_is_ignored_in_a_comment_and_is_an_error_in_a_value() {
+        let expected = Ok(vec![("broker.rack".to_owned(), "a".to_owned())]);
+        assert_eq!(read("a.properties", b"! K\xF6ln\r\nbroker.rack=a"), expected);
+        assert_eq!(read("a.conf", b"# K\xF6ln\nbroker.rack=a"), expected);
+        assert_eq!(read("a.toml", b"broker.rack = 'a' # K\xF6ln"), expected);
+
+        for (name, text) in
+            [("a.properties", &b"\nbroker.rack=a # K\xF6ln"[..]), ("a.toml", b"\nbroker.rack = '# K\xF6ln'")]
+        {
+            let error = read(name, text).unwrap_err();
+            assert!(error.contains(name) && error.contains("line 2 is not UTF-8"), "{error}");
+        }
     }
 
     fn check(name: &str, text: &str, expected: &[(&str, &str)]) {

@@ -34,7 +34,7 @@ impl KeySet {
     /// # Errors
     /// The text is not a key set.
     pub fn parse(json: &str) -> Result<Self, MalformedKeySet> {
-        let set: Value = serde_json::from_str(json.trim_start_matches('\u{feff}')).map_err(|_| MalformedKeySet)?;
+        let set: Value = serde_json::from_str(json).map_err(|_| MalformedKeySet)?;
         Ok(Self(set["keys"].as_array().ok_or(MalformedKeySet)?.iter().filter_map(Key::parse).collect()))
     }
 
@@ -217,7 +217,7 @@ mod tests {
             let keys = json!({"keys": [jwk(&other, &json!({})), jwk(&signer, &changes)]});
             let signed = format!("{}.e30", URL_SAFE_NO_PAD.encode(header.to_string()));
             let signature = URL_SAFE_NO_PAD.encode(signer.sign(&random, signed.as_bytes()).unwrap());
-            let claims = KeySet::parse(&format!("\u{feff}{keys}")).unwrap().claims(&format!("{signed}.{signature}"));
+            let claims = KeySet::parse(&keys.to_string()).unwrap().claims(&format!("{signed}.{signature}"));
             assert_eq!(claims.is_ok(), is_accepted, "{header} {changes}");
         }
     }

@@ -15,7 +15,7 @@ use highwater_platform::Kind;
 use highwater_program::exit::Exit;
 use highwater_program::terminal::json;
 use highwater_program::terminal::table::{Table, print_line};
-use highwater_text::text_file;
+use highwater_text::{Comments, text_file};
 use serde_json::{Value, json};
 
 use crate::files;
@@ -352,7 +352,7 @@ fn offsets(options: &Options, args: &OffsetsArgs) -> Result<(), Failure> {
     let path = args.connector.path("/offsets");
     if let Some(file) = &args.set {
         let invalid = |why: &dyn std::fmt::Display| Failure::usage(format_args!("{}: {why}", file.display()));
-        let text = text_file::read(file, files::FILE_BYTES_MAX).map_err(|error| invalid(&error))?;
+        let text = text_file::read(file, files::FILE_BYTES_MAX, Comments::None).map_err(|error| invalid(&error))?;
         let body = serde_json::from_str(&text).map_err(|error| invalid(&error))?;
         options.call(Patch, &path, Some(&body))?;
     } else if args.reset {

@@ -5,8 +5,7 @@ use std::path::Path;
 
 use highwater_connect_api::Properties;
 use highwater_program::failure::Failure;
-use highwater_text::properties;
-use highwater_text::text_file;
+use highwater_text::{Comments, properties, text_file};
 use serde_json::value::RawValue;
 
 /// The largest file.
@@ -57,7 +56,8 @@ type Fields<'a> = BTreeMap<String, &'a RawValue>;
 /// Reads a file, whatever its extension.
 pub(crate) fn read(path: &Path) -> Result<Contents, Failure> {
     let stem = path.file_stem().unwrap_or_default().to_string_lossy();
-    let text = text_file::read(path, FILE_BYTES_MAX).map_err(FileError::from);
+    // No line of valid JSON looks like a comment of a properties file.
+    let text = text_file::read(path, FILE_BYTES_MAX, Comments::Properties).map_err(FileError::from);
     let contents = text.and_then(|text| parse(&text, &stem));
     contents.map_err(|why| Failure::usage(format_args!("{}: {why}", path.display())))
 }

@@ -15,8 +15,7 @@ use highwater_connect_api::{Access, Error, Pattern, Properties, Result, with_pre
 use highwater_connect_net::allowed_path;
 use highwater_connect_worker::Scope;
 use highwater_keys::list_items;
-use highwater_text::properties;
-use highwater_text::text_file;
+use highwater_text::{Comments, properties, text_file};
 
 /// The largest file of a provider, and the largest resolved value.
 const BYTES_MAX: usize = 1024 * 1024;
@@ -144,15 +143,16 @@ impl Providers {
     }
 
     fn read(&self, reference: &Reference<'_>, scope: &Scope) -> Result<String> {
-        let text = |folders| {
+        let text = |folders, comments| {
             let file = reference.file().ok_or_else(|| Error::config("expected a path, a colon and a name"))?;
-            read_file(&self.access(folders, scope), &file, Option::is_some(folders), scope)
+            read_file(&self.access(folders, scope), &file, Option::is_some(folders), scope, comments)
         };
 
         match reference.provider {
-            Provider::Directory(folders) => text(folders),
+            Provider::Directory(folders) => text(folders, Comments::None),
             Provider::File(folders) => {
-                let found = properties::parse(&text(folders)?).into_iter().rfind(|(key, _)| key == reference.key);
+                let text = text(folders, Comments::Properties)?;
+                let found = properties::parse(&text).into_iter().rfind(|(key, _)| key == reference.key);
                 found.map(|(_, value)| value).ok_or_else(|| Error::config("the file has no such key"))
             }
             Provider::Environment(allowlist) => self.read_variable(reference.key, allowlist.as_ref(), scope),
@@ -247,7 +247,7 @@ pub(crate) fn real_paths(list: &str) -> Result<Vec<PathBuf>> {
     list_items(list).map(|path| allowed_path(&Access::OPERATOR, path)).collect()
 }
 
-fn read_file(access: &Access, path: &Path, has_own_folders: bool, scope: &Scope) -> Result<String> {
+fn read_file(access: &Access, path: &Path, has_own_folders: bool, scope: &Scope, comments: Comments) -> Result<String> {
     let remedy = if scope.is_confined() {
         "Choose a file below owners/USER in the provider's param.allowed.paths."
     } else {
@@ -260,7 +260,7 @@ fn read_file(access: &Access, path: &Path, has_own_folders: bool, scope: &Scope)
     if !path.metadata().map_err(Error::config)?.is_file() {
         return Err(Error::config("it is not a regular file"));
     }
-    text_file::read(&path, BYTES_MAX as u64).map_err(Error::config)
+    text_file::read(&path, BYTES_MAX as u64, comments).map_err(Error::config)
 }
 
 #[cfg(test)]

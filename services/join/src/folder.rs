@@ -7,7 +7,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use highwater_program::failure::Failure;
-use highwater_text::text_file;
+use highwater_text::{Comments, text_file};
 use tempfile::NamedTempFile;
 
 /// The certificates that the member trusts.
@@ -53,7 +53,7 @@ impl Folder {
 
     pub fn read(&self, name: &str) -> Result<String, Failure> {
         let path = self.path.join(name);
-        text_file::read(&path, FILE_BYTES_MAX).map_err(|error| failed("read", &path, error))
+        text_file::read(&path, FILE_BYTES_MAX, Comments::None).map_err(|error| failed("read", &path, error))
     }
 
     /// Replaces a file atomically and durably. Only its owner can read it.

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use highwater_http::{Arguments, Request, Resolved, Response};
+use highwater_text::without_bom;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -51,7 +52,7 @@ impl Call {
 
     /// The body as JSON, which may begin with a byte order mark.
     pub(crate) fn body<T: DeserializeOwned>(&self) -> Result<T, Failure> {
-        let body = self.request.body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.request.body);
+        let body = without_bom(&self.request.body[..]);
         serde_json::from_slice(body).map_err(|error| {
             Failure::new(if error.is_data() { 422 } else { 400 }, format_args!("The body is not valid: {error}"))
         })

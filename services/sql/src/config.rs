@@ -13,8 +13,7 @@ use highwater_service_join::Membership;
 use highwater_sql_engine::{PROPERTIES, Settings, Venue};
 use highwater_sql_postgres::Limits;
 use highwater_sql_syntax::did_you_mean;
-use highwater_text::properties;
-use highwater_text::text_file;
+use highwater_text::{Comments, properties, text_file};
 
 /// The largest file of configuration or statements.
 const FILE_BYTES_MAX: u64 = 4 << 20;
@@ -359,13 +358,13 @@ fn keys_with_environment(file: Option<&Path>) -> Result<Properties, Failure> {
 }
 
 fn file_keys(file: Option<&Path>) -> Result<Properties, Failure> {
-    let text = file.map(read).transpose()?.unwrap_or_default();
+    let text = file.map(|path| read(path, Comments::Properties)).transpose()?.unwrap_or_default();
     Ok(properties::parse(&text).into_iter().collect())
 }
 
-pub(crate) fn read(path: &Path) -> Result<String, Failure> {
+pub(crate) fn read(path: &Path, comments: Comments) -> Result<String, Failure> {
     let failed = |why: &dyn std::fmt::Display| Failure::usage(format_args!("{}: {why}", path.display()));
-    match text_file::read(path, FILE_BYTES_MAX).map_err(|error| failed(&error))? {
+    match text_file::read(path, FILE_BYTES_MAX, comments).map_err(|error| failed(&error))? {
         text if text.contains('\0') => {
             Err(failed(&"the file is not text, or is UTF-16 without a byte-order mark: save it as UTF-8"))
         }

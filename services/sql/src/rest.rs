@@ -23,6 +23,7 @@ use highwater_http_access::Listener;
 use highwater_http_server::{Config, Credentials, Holder, Rejection, Service};
 use highwater_security::Principal;
 use highwater_sql_engine::{Action, Catalog, Error, Platform as _, Session};
+use highwater_text::without_bom;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -312,7 +313,7 @@ fn text_of(value: &Value) -> String {
 }
 
 fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Response> {
-    let body = body.strip_prefix(highwater_text::text_file::UTF8_MARK).unwrap_or(body);
+    let body = without_bom(body);
     serde_json::from_slice(body).map_err(|why| error(400, &format!("The request is invalid: {why}")))
 }
 

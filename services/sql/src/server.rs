@@ -21,6 +21,7 @@ use highwater_sql_postgres::Limits;
 use highwater_sql_syntax::ast::Statement;
 use highwater_sql_syntax::{fail, split};
 use highwater_streams::internal::STACK_BYTES;
+use highwater_text::Comments;
 use http::Uri;
 use slog::{Logger, info, warn};
 use tokio::sync::watch;
@@ -253,7 +254,7 @@ fn queries_file<'a>(args: &'a Args, config: &'a Config) -> Option<&'a Path> {
 
 /// Builds the catalog of a headless server from its queries file.
 async fn run_file(path: &Path, config: &Config, context: &Arc<Context>) -> Result<Catalog, Failure> {
-    let script = config::read(path)?;
+    let script = config::read(path, Comments::Sql)?;
     let session = Session::new(config.settings(Venue::QueriesFile)?);
     let empty = Catalog::new(&highwater_sql_cluster::log_topic(config.service_id()));
     let local = Arc::new(Local(Mutex::new(Arc::new(empty))));

@@ -4,7 +4,7 @@ mod editor;
 mod printer;
 mod remote;
 
-use std::io::{IsTerminal as _, Read as _, Write as _};
+use std::io::{IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,6 +17,7 @@ use highwater_sql_engine::{Error, Outcome, Output, Piece, Result, Sandbox, Sessi
 use highwater_sql_postgres::{self as postgres, Caller, Scope};
 use highwater_sql_syntax::ast::Statement;
 use highwater_sql_syntax::{ErrorKind, fail, split};
+use highwater_text::{Comments, text_file};
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::printer::{Format, Printer};
@@ -84,9 +85,10 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let mut shell = Shell::new(args)?;
     let script = match (&args.execute, &args.file) {
         (Some(text), _) => text.clone(),
-        (None, Some(path)) => config::read(path)?,
+        (None, Some(path)) => config::read(path, Comments::Sql)?,
         (None, None) if std::io::stdin().is_terminal() => return editor::run(&mut shell),
-        (None, None) => std::io::read_to_string(std::io::stdin().take(STDIN_BYTES_MAX)).map_err(Failure::usage)?,
+        (None, None) => text_file::read_or_stdin(Path::new("-"), STDIN_BYTES_MAX, Comments::Sql)
+            .map_err(|error| Failure::usage(format_args!("standard input: {error}")))?,
     };
     shell.script(&script, 0).map_err(|error| match error.kind {
         ErrorKind::OutputClosed => Failure { exit: Exit::Ok, message: error.message },
@@ -135,7 +137,8 @@ impl Shell {
                     fail!("scripts are nested more than {SCRIPTS_MAX} times")
                 }
                 Statement::RunScript(path) => {
-                    let nested = config::read(Path::new(&path)).map_err(|failure| Error::new(failure.message))?;
+                    let nested =
+                        config::read(Path::new(&path), Comments::Sql).map_err(|failure| Error::new(failure.message))?;
                     self.script(&nested, depth + 1)?;
                 }
                 _ => {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use highwater_program::failure::Failure;
 use highwater_program::terminal::sanitize::printable;
 use highwater_sql_engine::testing;
+use highwater_text::Comments;
 
 use crate::config::read;
 
@@ -35,10 +36,10 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         .map(|path| Ok((path, check_script(path, args.update)?)))
         .collect::<Result<Vec<_>, Failure>>()?;
     if let (Some(script), Some(inputs), Some(outputs)) = (&args.sql_file, &args.input_file, &args.output_file) {
-        results.push((
-            script,
-            testing::check_records(&read(script)?, &read(inputs)?, &read(outputs)?).err().map(|error| error.message),
-        ));
+        let statements = read(script, Comments::Sql)?;
+        let outcome =
+            testing::check_records(&statements, &read(inputs, Comments::None)?, &read(outputs, Comments::None)?);
+        results.push((script, outcome.err().map(|error| error.message)));
     }
     for (path, difference) in &results {
         writeln!(std::io::stdout(), "{}: {}", path.display(), printable(difference.as_deref().unwrap_or("passed")))?;
@@ -51,7 +52,8 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
 
 /// The first difference, if there is one.
 fn check_script(path: &Path, updates: bool) -> Result<Option<String>, Failure> {
-    let expected = read(path)?;
+    // An update writes the comments back, so it must not replace bytes in them.
+    let expected = read(path, if updates { Comments::None } else { Comments::Sql })?;
     let found = match testing::transcript(&expected) {
         Ok(found) if updates => return std::fs::write(path, found).map(|()| None).map_err(Failure::failed),
         Ok(found) => found,

@@ -1,10 +1,10 @@
 //! The argument of `replay` and `shrink`: a seed or a case file.
 
 use std::fmt;
-use std::fs::File;
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
+
+use highwater_text::{Comments, text_file};
 
 use super::{Case, ParseError};
 use crate::options::Variation;
@@ -74,15 +74,7 @@ impl fmt::Display for Subject {
 /// # Errors
 /// The file is unreadable or invalid.
 pub fn load<T>(path: &Path, parse: impl FnOnce(&str) -> Result<T, ParseError>) -> Result<T, String> {
-    let text = read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    let text = text_file::read(path, FILE_BYTES_MAX, Comments::Hash)
+        .map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     parse(&text).map_err(|broken| format!("{}, {broken}", path.display()))
-}
-
-fn read(path: &Path) -> std::io::Result<String> {
-    let mut text = String::new();
-    let read = File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_string(&mut text)?;
-    if read as u64 > FILE_BYTES_MAX {
-        return Err(std::io::Error::other("the file is too large for a case"));
-    }
-    Ok(text)
 }

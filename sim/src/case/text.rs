@@ -149,9 +149,7 @@ impl Display for ParseError {
 struct Lines<'a>(Vec<(usize, &'a str)>);
 
 impl<'a> Lines<'a> {
-    /// Accepts a byte order mark and CRLF line ends.
     fn of(text: &'a str) -> Self {
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let said = |line: &'a str| line.split('#').next().unwrap_or_default().trim();
         Self((1..).zip(text.lines().map(said)).filter(|(_, line)| !line.is_empty()).collect())
     }
@@ -249,7 +247,7 @@ mod tests {
 
     #[test]
     fn texts_of_other_systems_say_the_same() {
-        let foreign = format!("\u{feff}# a note\r\n{}", CASE.replace('\n', " # why\r\n"));
+        let foreign = format!("# a note\r\n{}", CASE.replace('\n', " # why\r\n"));
         assert_eq!(Case::parse(&foreign), Case::parse(CASE));
     }
 

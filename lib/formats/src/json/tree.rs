@@ -5,6 +5,7 @@
 
 use std::fmt::{self, Write};
 
+use highwater_text::without_bom;
 use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess, Visitor};
 
 use crate::{DEPTH_MAX, SchemaError};
@@ -33,7 +34,7 @@ impl Json {
     /// # Errors
     /// Invalid JSON, a number beyond the range of `f64`, or more than [`DEPTH_MAX`] nested arrays and objects.
     pub fn parse(text: &str) -> Result<Self, JsonError> {
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        let text = without_bom(text);
         let mut parser = serde_json::Deserializer::from_str(text);
         let json = Builder { numbers: &mut NumberTokens { rest: text }, depth: 0 }.deserialize(&mut parser)?;
         parser.end()?;

@@ -1,5 +1,6 @@
 //! One file as it was submitted, parsed but not linked.
 
+use highwater_text::without_bom;
 use prost::Message;
 use prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto};
 use prost_types::{SourceCodeInfo, UninterpretedOption};
@@ -52,7 +53,7 @@ pub(super) enum ImportKind {
 impl Source {
     /// Parses text or a base64-encoded descriptor.
     pub(super) fn parse(input: &str, bad_octal: BadOctal) -> Result<Self, SchemaError> {
-        let input = input.strip_prefix('\u{feff}').unwrap_or(input);
+        let input = without_bom(input);
         if input.len() > SCHEMA_BYTES_MAX {
             return Err(text::too_large());
         }

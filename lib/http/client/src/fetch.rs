@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use highwater_base::config::TlsConfig;
-use highwater_text::text_file;
+use highwater_text::{Comments, text_file, without_bom};
 use http::{Response, Uri};
 use ureq::{Agent, Body};
 
@@ -29,7 +29,7 @@ pub fn path_of(url: &str) -> Option<&Path> {
 /// It cannot be fetched.
 pub fn get(url: &str, tls: &TlsConfig) -> Result<String, FetchError> {
     match path_of(url) {
-        Some(path) => Ok(text_file::read(path, BODY_BYTES_MAX)?),
+        Some(path) => Ok(text_file::read(path, BODY_BYTES_MAX, Comments::None)?),
         None => text_of(read(agent(url, tls)?.get(url).call()?)?),
     }
 }
@@ -64,7 +64,7 @@ fn agent(url: &str, tls: &TlsConfig) -> Result<Agent, FetchError> {
 
 fn read(mut response: Response<Body>) -> Result<(u16, String), FetchError> {
     let text = response.body_mut().with_config().limit(BODY_BYTES_MAX).read_to_string()?;
-    Ok((response.status().as_u16(), text))
+    Ok((response.status().as_u16(), without_bom(text.as_str()).to_owned()))
 }
 
 /// The text of a successful response.

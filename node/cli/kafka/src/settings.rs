@@ -8,7 +8,7 @@ use highwater_client::Config;
 use highwater_client::keys::Security;
 use highwater_client_options::login;
 use highwater_container::jaas;
-use highwater_text::{properties, text_file};
+use highwater_text::{Comments, properties, text_file};
 
 use crate::error::{Result, failed, note, usage};
 use crate::flags::Arguments;
@@ -23,7 +23,7 @@ pub struct Settings(pub BTreeMap<String, String>);
 impl Settings {
     /// The properties in a file, if one is named.
     pub fn read(path: Option<&str>) -> Result<Self> {
-        let text = path.map(read_file).transpose()?.unwrap_or_default();
+        let text = path.map(|path| read_file(path, Comments::Properties)).transpose()?.unwrap_or_default();
         Ok(Self(properties::parse(&text).into_iter().collect()))
     }
 
@@ -108,8 +108,9 @@ impl Settings {
     }
 }
 
-pub fn read_file(path: &str) -> Result<String> {
-    text_file::read(Path::new(path), FILE_BYTES_MAX).map_err(|error| usage(format!("cannot read {path}: {error}")))
+pub fn read_file(path: &str, comments: Comments) -> Result<String> {
+    text_file::read(Path::new(path), FILE_BYTES_MAX, comments)
+        .map_err(|error| usage(format!("cannot read {path}: {error}")))
 }
 
 /// Fails unless a flag that selects a Java class is absent or names the built-in one, in any of Kafka's packages.

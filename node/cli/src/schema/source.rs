@@ -4,7 +4,7 @@ use std::path::Path;
 
 use highwater_formats::registry_client::{Definition, Reference, Version};
 use highwater_formats::{SCHEMA_BYTES_MAX, SchemaType};
-use highwater_text::text_file;
+use highwater_text::{Comments, text_file};
 
 use crate::error::CliError;
 use crate::options::usage;
@@ -34,7 +34,7 @@ impl SourceOptions {
             ))
         };
         let schema_type = self.schema_type.or_else(|| type_of(file)).ok_or_else(unknown)?;
-        let text = text_file::read_or_stdin(file, FILE_BYTES_MAX)
+        let text = text_file::read_or_stdin(file, FILE_BYTES_MAX, Comments::Slashes)
             .map_err(|error| usage(format!("cannot read {}: {error}", file.display())))?;
 
         let mut references = Vec::new();

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use highwater_program::terminal::sanitize::printable;
-use highwater_text::text_file;
+use highwater_text::{Comments, text_file};
 
 use crate::args::Promise;
 use crate::input::{self, InputRecord};
@@ -69,7 +69,7 @@ fn rounds_of(args: &Args) -> Result<(String, Vec<Vec<Step>>)> {
         return Ok((format!("--seed {seed}"), schedule::draw(seed, &args.faults)));
     };
 
-    let text = text_file::read(path, SCHEDULE_BYTES_MAX).map_err(|error| error.to_string());
+    let text = text_file::read(path, SCHEDULE_BYTES_MAX, Comments::Hash).map_err(|error| error.to_string());
     let rounds = text.and_then(|text| schedule::parse(&text));
     let rounds = rounds.map_err(|reason| Undecided(format!("cannot read {}: {reason}", path.display())))?;
     Ok((format!("--replay {}", path.display()), rounds))

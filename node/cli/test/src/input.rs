@@ -5,7 +5,7 @@ use std::time::UNIX_EPOCH;
 
 use highwater_base::time::WallMs;
 use highwater_client_machine::partition_of_key;
-use highwater_text::text_file;
+use highwater_text::{Comments, text_file};
 
 use crate::{Args, Partition, Result, Undecided};
 
@@ -49,14 +49,13 @@ pub fn read(args: &Args) -> Result<Vec<InputRecord>> {
 }
 
 fn read_file(args: &Args, topic: &str, path: &str, timestamp: WallMs) -> Result<Vec<InputRecord>> {
-    let text = text_file::read(Path::new(path), FILE_BYTES_MAX)
+    let text = text_file::read(Path::new(path), FILE_BYTES_MAX, Comments::None)
         .map_err(|error| Undecided(format!("cannot read {path}: {error}")))?;
     let is_json = args.key.is_some() || [".jsonl", ".ndjson", ".json"].iter().any(|ending| path.ends_with(ending));
     let partitions = usize::from(args.partitions);
 
     let mut records = Vec::new();
-    let text = text.replace("\r\n", "\n");
-    for (number, line) in (1..).zip(text.split(['\n', '\r'])).filter(|(_, line)| !line.trim().is_empty()) {
+    for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
         let place = format!("{path}:{number}");
         if records.len() == RECORDS_MAX || line.len() > LINE_BYTES_MAX {
             return Err(Undecided(format!("{place}: a file may have {RECORDS_MAX} records of {LINE_BYTES_MAX} bytes")));

@@ -12,7 +12,7 @@ use std::path::Path;
 use highwater_container::jaas;
 use highwater_container::variables::{is_for_jvm, key_of_name};
 use highwater_core::config::{BrokerConfig, SecurityProtocol, check_broker_value, key_of};
-use highwater_text::text_file;
+use highwater_text::{Comments, text_file};
 
 use super::super::{LoadError, Pair, is_service_link, unquoted};
 use super::{is_known, last};
@@ -161,7 +161,7 @@ fn with_secret_files(key: String, value: &str) -> Result<(String, String), LoadE
         Some((store @ ("ssl.key" | "ssl.keystore" | "ssl.truststore"), "credentials")) => {
             // The error does not name the file, in case the variable holds the password itself.
             let unreadable = |error| LoadError::Credentials { key: key.clone(), directory: SECRETS_DIRECTORY, error };
-            let password = text_file::read(&path, PASSWORD_BYTES_MAX).map_err(unreadable)?;
+            let password = text_file::read(&path, PASSWORD_BYTES_MAX, Comments::None).map_err(unreadable)?;
             Ok((format!("{store}.password"), password.trim_end_matches('\n').to_owned()))
         }
         _ => Ok((key, value.to_owned())),

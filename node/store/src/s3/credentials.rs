@@ -13,7 +13,7 @@ use highwater_metadata::config::S3Config;
 use highwater_remote::store::StoreError;
 use highwater_s3::role::{self, ReadVariable};
 use highwater_s3::{KEY_VARIABLES, access_key};
-use highwater_text::text_file;
+use highwater_text::{Comments, text_file};
 use object_store::aws::{AmazonS3Builder, AwsCredential, AwsCredentialProvider};
 use object_store::client::HttpClient;
 use object_store::{CredentialProvider, StaticCredentialProvider};
@@ -109,7 +109,7 @@ struct Profile {
 impl Profile {
     fn read(&self) -> Result<Arc<AwsCredential>, String> {
         let Self { path, name } = self;
-        let text = text_file::read(path.as_ref(), FILE_BYTES_MAX)
+        let text = text_file::read(path.as_ref(), FILE_BYTES_MAX, Comments::Ini)
             .map_err(|error| format!("cannot read the credentials file {path}: {error}"))?;
 
         let mut section = "default";

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use encoding_rs::{UTF_16BE, UTF_16LE};
 use highwater_connect_api::model::{Kind, Schema, Type, Value};
 use highwater_connect_api::{Data, Description, HeaderConverter, Key, KeyType, Result, Setup};
 
@@ -81,19 +82,12 @@ impl Encoding {
             (Self::Byte(last), _) => {
                 bytes.iter().map(|&byte| if byte <= last { byte.into() } else { char::REPLACEMENT_CHARACTER }).collect()
             }
-            (Self::Utf16, [0xff, 0xfe, rest @ ..]) | (Self::Utf16Le, rest) => decode_utf16(rest, u16::from_le_bytes),
+            (Self::Utf16, [0xff, 0xfe, rest @ ..]) | (Self::Utf16Le, rest) => {
+                UTF_16LE.decode_without_bom_handling(rest).0.into_owned()
+            }
             (Self::Utf16, [0xfe, 0xff, rest @ ..]) | (Self::Utf16 | Self::Utf16Be, rest) => {
-                decode_utf16(rest, u16::from_be_bytes)
+                UTF_16BE.decode_without_bom_handling(rest).0.into_owned()
             }
         }
     }
-}
-
-fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> String {
-    let (pairs, odd) = bytes.as_chunks();
-    let characters = char::decode_utf16(pairs.iter().copied().map(unit)).map(std::result::Result::ok);
-    characters
-        .chain(odd.iter().map(|_| None))
-        .map(|character| character.unwrap_or(char::REPLACEMENT_CHARACTER))
-        .collect()
 }

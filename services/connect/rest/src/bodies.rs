@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use highwater_connect_api::Properties;
+use highwater_text::without_bom;
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
@@ -24,8 +25,7 @@ pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
     if body.len() > BODY_BYTES_MAX {
         return Err(Failure::new(413, format_args!("The body is over {BODY_BYTES_MAX} bytes")));
     }
-    // Editors on Windows start a file with a byte order mark.
-    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+    let body = without_bom(body);
     if !body.trim_ascii_start().starts_with(b"{") {
         return Err(Failure::bad_request("The body must be a JSON object in UTF-8"));
     }

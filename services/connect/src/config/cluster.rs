@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 
 use highwater_connect_api::Properties;
 use highwater_program::failure::Failure;
-use highwater_text::properties;
-use highwater_text::text_file;
+use highwater_text::{Comments, properties, text_file};
 
 use super::keys::CLIENT_KEYS;
 use crate::files::FILE_BYTES_MAX;
@@ -50,7 +49,7 @@ impl Environment {
 /// The client keys in `file`. Others are left out, since a consumer's `group.id` means something else to a worker.
 fn client_keys(file: &Path) -> Result<Properties, Failure> {
     let unreadable = |error| Failure::usage(format_args!("{}: {error}", file.display()));
-    let text = text_file::read(file, FILE_BYTES_MAX).map_err(unreadable)?;
+    let text = text_file::read(file, FILE_BYTES_MAX, Comments::Properties).map_err(unreadable)?;
     Ok(properties::parse(&text)
         .into_iter()
         .filter(|(key, _)| key == BOOTSTRAP_KEY || key == highwater_platform::URL_KEY || CLIENT_KEYS.covers(key))

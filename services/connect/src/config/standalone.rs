@@ -8,7 +8,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use highwater_connect_api::{Config, Problem, SourceOffsets};
-use highwater_text::text_file;
+use highwater_text::{Comments, text_file};
 
 use super::java_offsets;
 
@@ -68,7 +68,11 @@ pub(super) fn depends_on_host_name(keys: &Config) -> bool {
 
 /// The id in `file`. If there is none, `default` is written there and returned.
 fn recorded(file: &Path, default: String) -> Result<String, text_file::TextError> {
-    let found = if file.try_exists()? { text_file::read(file, 2 * ID_BYTES_MAX as u64)? } else { String::new() };
+    let found = if file.try_exists()? {
+        text_file::read(file, 2 * ID_BYTES_MAX as u64, Comments::None)?
+    } else {
+        String::new()
+    };
     if !found.trim().is_empty() {
         return Ok(found.trim().to_owned());
     }

@@ -7,6 +7,7 @@ use highwater_formats::model::CodecError;
 use highwater_formats::transcoder::Transcoder;
 use highwater_formats::{SchemaType, json};
 use highwater_rest::Failure;
+use highwater_text::without_bom;
 use regex_automata::meta::Regex;
 use regex_automata::util::syntax;
 
@@ -143,7 +144,7 @@ fn json_of(transcoder: &mut Transcoder, framed: &Framed<'_>) -> Result<String, U
 fn shows(transcoder: &mut Transcoder, framed: &Framed<'_>, wanted: &Regex) -> Result<bool, CodecError> {
     if transcoder.schema().kind() == SchemaType::Json {
         let (_, document) = framed.payload(SchemaType::Json)?;
-        return Ok(contains(document.strip_prefix("\u{feff}".as_bytes()).unwrap_or(document), wanted));
+        return Ok(contains(without_bom(document), wanted));
     }
 
     let mut scanner = Scanner::new(wanted);

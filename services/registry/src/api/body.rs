@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use highwater_formats::{SCHEMA_BYTES_MAX, SchemaType};
+use highwater_text::without_bom;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -76,7 +77,7 @@ impl SchemaFields {
         check_references(&references)?;
         check_contract_size(&(&self.metadata, &self.rule_set))?;
         self.rule_set.as_deref().map_or(Ok(()), check_rule_set)?;
-        let text = Arc::from(text.trim_start_matches('\u{feff}').replace("\r\n", "\n"));
+        let text = Arc::from(without_bom(text.as_str()).replace("\r\n", "\n"));
         Ok(SchemaRequest {
             schema: Schema { kind, references, metadata: self.metadata, rule_set: self.rule_set, text },
             // Clients send -1 and 0 for none.
@@ -111,7 +112,7 @@ fn read_config(bytes: &[u8]) -> Result<Config, Failure> {
 }
 
 fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Failure> {
-    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+    let bytes = without_bom(bytes);
     let fields = serde_json::from_slice(bytes).map_err(|error| match error.is_data() {
         true => Failure::unprocessable(format_args!("The body has the wrong shape: {error}")),
         false => Failure::malformed(error),

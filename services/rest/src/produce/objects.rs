@@ -2,12 +2,12 @@
 
 use bytes::{Buf as _, Bytes};
 use highwater_formats::json::Splitter;
+use highwater_text::BOM;
 
 use crate::failure::Failure;
 
 /// The most bytes of one object.
 const OBJECT_BYTES_MAX: usize = 4 << 20;
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// A splitter of a body into consecutive JSON objects. It must not be used after a failure.
 #[derive(Default)]
@@ -66,7 +66,8 @@ impl Objects {
 
     fn skip_to_object(&mut self) -> Result<(), Failure> {
         while let Some(&byte) = self.chunk.first().filter(|&&byte| byte != b'{') {
-            let is_mark = self.offset < 3 && BYTE_ORDER_MARK[self.offset as usize] == byte;
+            // A chunk may end within the byte order mark.
+            let is_mark = self.offset < 3 && BOM[self.offset as usize] == byte;
             if !is_mark && !matches!(byte, b' ' | b'\t' | b'\r' | b'\n') {
                 let found = byte.escape_ascii();
                 let offset = self.offset;

@@ -250,7 +250,7 @@ fn of_registered(registry: &dyn Registry, subject: &str, values: &[&[u8]]) -> Op
 /// The fields of the values that are JSON objects.
 fn fields_of_documents(values: &[&[u8]]) -> Columns {
     let type_of = |bytes: &&[u8]| {
-        let document = Json::parse(str::from_utf8(bytes).ok()?.trim_start_matches('\u{feff}')).ok()?;
+        let document = Json::parse(str::from_utf8(bytes).ok()?).ok()?;
         document.as_object()?;
         Some(of_json(&document, codec::schema_of_envelope(bytes).as_ref(), 0))
     };

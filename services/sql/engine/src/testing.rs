@@ -27,7 +27,7 @@ struct Lines {
 /// # Errors
 /// The script cannot be divided into statements.
 pub fn transcript(script: &str) -> Result<String> {
-    let lines = script.trim_start_matches('\u{feff}').lines().filter(|line| !line.starts_with(MARK));
+    let lines = script.lines().filter(|line| !line.starts_with(MARK));
     let script: String = lines.flat_map(|line| [line, "\n"]).collect();
 
     let sandbox = Sandbox::default();

@@ -24,7 +24,7 @@ fn scripts_have_their_expected_output() {
 }
 
 #[test]
-fn a_script_with_a_byte_order_mark_and_crlf_runs_like_a_clean_one() {
+fn a_script_with_crlf_runs_like_a_clean_one() {
     let clean = include_str!("scripts/select.sql");
-    assert_eq!(transcript(&format!("\u{feff}{}", clean.replace('\n', "\r\n"))).unwrap(), clean);
+    assert_eq!(transcript(&clean.replace('\n', "\r\n")).unwrap(), clean);
 }

@@ -10,6 +10,7 @@ use std::fmt;
 use std::io::Write as _;
 
 use highwater_sql_syntax::{Error, Result, Type};
+use highwater_text::without_bom;
 use serde::de::{self, Deserialize, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 use smallvec::SmallVec;
@@ -185,7 +186,7 @@ impl<'a> Typed<'a> {
     /// It is not JSON, or not of this type.
     pub fn read(self, bytes: &[u8]) -> Result<Value> {
         let text = str::from_utf8(bytes).map_err(|_| Error::new("it is not JSON in UTF-8"))?;
-        let mut reader = serde_json::Deserializer::from_str(text.strip_prefix('\u{feff}').unwrap_or(text));
+        let mut reader = serde_json::Deserializer::from_str(without_bom(text));
         self.deserialize(&mut reader).and_then(|value| reader.end().map(|()| value)).map_err(Error::new)
     }
 

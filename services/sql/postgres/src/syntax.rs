@@ -12,6 +12,7 @@ use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
+use highwater_text::without_bom;
 
 use self::grammar::Grammar;
 use crate::error::contain;
@@ -45,7 +46,7 @@ pub(crate) fn tokenize(text: &str) -> Result<Vec<TokenWithSpan>> {
         return Err(SqlState::PROGRAM_LIMIT_EXCEEDED.error(message));
     }
 
-    let mut tokenizer = Tokenizer::new(&PostgreSqlDialect {}, text.trim_start_matches('\u{feff}'));
+    let mut tokenizer = Tokenizer::new(&PostgreSqlDialect {}, without_bom(text));
     let tokens = contain(|| Ok(tokenizer.tokenize_with_location().map_err(ParserError::from)?))?;
     check_tokens(&tokens)?;
     Ok(tokens)

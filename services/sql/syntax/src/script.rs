@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use highwater_text::without_bom;
+
 use crate::tokens::{Token, tokenize};
 use crate::{Error, Result, STATEMENT_BYTES_MAX, Span, fail};
 
@@ -25,7 +27,7 @@ pub fn split(script: &str) -> Result<Vec<Piece<'_>>> {
     if script.len() > SCRIPT_BYTES_MAX {
         fail!("the script is longer than {} MiB", SCRIPT_BYTES_MAX >> 20);
     }
-    let script = script.trim_start_matches('\u{feff}');
+    let script = without_bom(script);
     let tokens = tokenize(script).map_err(|error| Error::new(error.render(script, 1)))?;
 
     let mut pieces = Vec::new();

@@ -64,7 +64,7 @@ impl LineReader {
     pub fn parse<'a>(&self, mut line: &'a [u8]) -> Result<ParsedLine<'a>, String> {
         let headers = self.take_field(&mut line, self.headers_delimiter.as_deref(), "headers.delimiter")?;
         let key = self.take_field(&mut line, self.key_separator.as_deref(), "key.separator")?;
-        let headers = headers.map(|text| self.parse_headers(&String::from_utf8_lossy(text))).transpose()?;
+        let headers = headers.map(|field| self.parse_headers(field)).transpose()?;
         Ok(ParsedLine { headers: headers.unwrap_or_default(), key, value: self.unless_null(line) })
     }
 
@@ -84,7 +84,8 @@ impl LineReader {
         Ok(self.unless_null(field))
     }
 
-    fn parse_headers(&self, text: &str) -> Result<Headers, String> {
+    fn parse_headers(&self, field: &[u8]) -> Result<Headers, String> {
+        let text = str::from_utf8(field).map_err(|_| "has headers that are not UTF-8")?;
         let pairs: Result<Vec<_>, _> = self.headers_separator.split(text).collect();
         let mut pairs = pairs.map_err(|error| format!("has headers that cannot be split: {error}"))?;
         // Java's `split` drops empty strings at the end.
@@ -103,5 +104,24 @@ impl LineReader {
 
     fn unless_null<'a>(&self, field: &'a [u8]) -> Option<&'a [u8]> {
         self.null_marker.as_ref().is_none_or(|marker| marker.as_bytes() != field).then_some(field)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_header_that_is_not_utf8_is_an_error_and_a_value_keeps_its_bytes() {
+        let reader = LineReader {
+            headers_delimiter: Some("\t".to_owned()),
+            headers_separator: Regex::new(",").unwrap(),
+            header_key_separator: ":".to_owned(),
+            key_separator: None,
+            null_marker: None,
+            ignores_errors: false,
+        };
+        assert_eq!(reader.parse(b"a:caf\xe9\tv").err().unwrap(), "has headers that are not UTF-8");
+        assert_eq!(reader.parse(b"a:b\tcaf\xe9").unwrap().value.unwrap(), b"caf\xe9");
     }
 }

@@ -1,7 +1,5 @@
 //! Loads the configured schema, and generates its records.
 
-use std::fs::File;
-use std::io::Read;
 use std::sync::Arc;
 
 use highwater_connect_api::model::{Codec, Kind, Schema, Type, Value};
@@ -10,11 +8,14 @@ use highwater_connect_net::allowed_path;
 use highwater_formats::connect::{Decoding, Options};
 use highwater_formats::json::Json;
 use highwater_formats::{ParsedSchema, SCHEMA_BYTES_MAX, SchemaType};
+use highwater_text::{Comments, text_file};
 
 use crate::random::Random;
 use crate::rule::Rules;
 use crate::{annotations, quickstarts};
 
+/// UTF-16 takes twice the bytes, after its byte order mark. The parser checks the size of the text.
+const FILE_BYTES_MAX: u64 = 2 * SCHEMA_BYTES_MAX as u64 + 2;
 const SCHEMA_KEYS: [&str; 3] = ["quickstart", "schema.string", "schema.filename"];
 
 pub(crate) struct Generator {
@@ -88,10 +89,6 @@ fn read_schema(path: &str, access: &Access) -> Result<String> {
             .with_remedy("Put the file on every worker, or use schema.string or quickstart."));
     }
 
-    // The parser rejects a text that exceeds the limit.
-    let mut text = String::new();
-    File::open(resolved)
-        .and_then(|file| file.take(SCHEMA_BYTES_MAX as u64 + 1).read_to_string(&mut text))
-        .map_err(|error| Error::config(format_args!("cannot read {path}: {error}")))?;
-    Ok(text)
+    text_file::read(&resolved, FILE_BYTES_MAX, Comments::Slashes)
+        .map_err(|error| Error::config(format_args!("cannot read {path}: {error}")))
 }

@@ -7,6 +7,7 @@ use std::borrow::Cow;
 
 use highwater_connect_api::model::CodecError;
 use highwater_formats::DEPTH_MAX;
+use highwater_text::without_bom;
 
 use super::encode::plain_length;
 
@@ -37,7 +38,7 @@ pub(super) struct Lexer<'a> {
 
 impl<'a> Lexer<'a> {
     pub(super) fn new(bytes: &'a [u8]) -> Self {
-        Self { bytes, position: if bytes.starts_with("\u{feff}".as_bytes()) { 3 } else { 0 }, is_first: false }
+        Self { bytes, position: bytes.len() - without_bom(bytes).len(), is_first: false }
     }
 
     /// The text from the next token on.

@@ -72,8 +72,7 @@ fn run_script(sandbox: &Sandbox, script: &str) -> Result<()> {
 
 fn records(file: &str, field: &str) -> Result<Vec<Record>> {
     let malformed = |error: &dyn std::fmt::Display| Error::new(format_args!("the file of {field}: {error}"));
-    let fields: BTreeMap<String, &RawValue> =
-        serde_json::from_str(file.trim_start_matches('\u{feff}')).map_err(|error| malformed(&error))?;
+    let fields: BTreeMap<String, &RawValue> = serde_json::from_str(file).map_err(|error| malformed(&error))?;
     let array = fields.get(field).ok_or_else(|| malformed(&format_args!("it has no array {field}")))?;
     serde_json::from_str(array.get()).map_err(|error| malformed(&error))
 }

@@ -1,8 +1,10 @@
 //! Divides a script into statements. It keeps no tokens, since a script may be far longer than a statement.
 
+use highwater_text::without_bom;
+
 /// The statements of a script, without their semicolons. An unfinished string or comment is part of the last.
 pub fn split(script: &str) -> impl Iterator<Item = &str> {
-    let mut rest = script.trim_start_matches('\u{feff}');
+    let mut rest = without_bom(script);
     std::iter::from_fn(move || {
         let (statement, after) = first_statement(rest)?;
         rest = after.unwrap_or_default();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use highwater_connect_api::model::{Kind, Schema, Value};
 use highwater_connect_api::{Data, Result};
 use highwater_connect_converters::json;
+use highwater_text::without_bom;
 
 use super::csv::Table;
 use super::text::{Charset, End};
@@ -99,7 +100,7 @@ impl Layout {
 
 fn parse_json(line: &str) -> Result<Option<Data>> {
     // Files that were joined have byte order marks in the middle.
-    let line = line.trim_start_matches('\u{feff}').trim();
+    let line = without_bom(line).trim();
     if line.is_empty() {
         return Ok(None);
     }

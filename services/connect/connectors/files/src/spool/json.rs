@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use highwater_connect_api::{Error, Result};
 use highwater_formats::json::{Json, Splitter};
+use highwater_text::without_bom;
 
 use super::mapping::{Entry, Mapping, Schemas};
 use crate::source::text::{Charset, End};
@@ -60,7 +61,7 @@ impl Objects {
 pub(super) fn parse(bytes: &[u8], charset: Charset) -> Result<Option<Json>> {
     let text = charset.decode(bytes)?;
     // Files that were joined have byte order marks in the middle.
-    if text.trim_start_matches('\u{feff}').trim().is_empty() {
+    if without_bom(&*text).trim().is_empty() {
         return Ok(None);
     }
     let json = Json::parse(&text).map_err(|error| {
