@@ -12,7 +12,6 @@ pub(crate) mod text;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use encoding_rs::Encoding;
 use highwater_connect_api::{
     Access, Config, Connector, Context, Delivery, Description, Direction, Error, Importance, Key, KeyType,
     OffsetChange, Pending, Problem, Result, Source, SourceBatch, SourceOffsets, SourcePartition, Task,
@@ -22,6 +21,7 @@ use highwater_connect_net::allowed_path;
 
 use self::follower::Follower;
 use self::reader::Bookmark;
+use self::text::Charset;
 use crate::unblock;
 
 /// How long a task waits before it looks at an unchanged file again.
@@ -45,8 +45,7 @@ const KEYS: &[Key] = &[
     Key::new(
         "encoding",
         KeyType::String,
-        "The encoding of a file without a byte order mark, such as `windows-1251`. By default it is UTF-8; in CSV, \
-         UTF-16 is detected, and text that is not UTF-8 is read as Windows-1252.",
+        "The encoding of a file without a byte order mark, such as `windows-1252`. By default it is UTF-8.",
     ),
     Key::new(
         "line.bytes.max",
@@ -164,7 +163,7 @@ struct Settings {
     topic: Arc<str>,
     batch_size: usize,
     format: Format,
-    encoding: Option<&'static Encoding>,
+    charset: Charset,
     line_bytes_max: usize,
     unterminated_wait: Option<Duration>,
     skips_bad_records: bool,
@@ -192,7 +191,7 @@ impl Settings {
             topic: config.string("topic").into(),
             batch_size: config.integer("batch.size"),
             format,
-            encoding: config.optional("encoding").filter(|name| !name.is_empty()).map(text::encoding).transpose()?,
+            charset: Charset::configured(config, "encoding")?,
             line_bytes_max: config.integer("line.bytes.max"),
             unterminated_wait,
             skips_bad_records: tolerates_errors(config),

@@ -152,7 +152,7 @@ impl Dialect {
 
     /// The cells of a row, with `None` for one that is empty and has no quotes.
     pub(crate) fn fields(self, row: &[u8]) -> Result<Vec<Option<String>>> {
-        let text = self.charset.decode_spreadsheet(row)?;
+        let text = self.charset.decode(row)?;
 
         let mut cells = Vec::new();
         for field in Fields::new(&text, self.delimiter.into(), Syntax::Spreadsheet) {

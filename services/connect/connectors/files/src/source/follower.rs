@@ -56,16 +56,7 @@ impl Follower {
             None => self.warnings.clear(WarningKind::StalledInput, &self.settings.file),
         }
 
-        let Parsed { values, unreadable, lossy_position } = parsed.unwrap_or_default();
-        if let Some(position) = lossy_position {
-            let file = &self.settings.file;
-            let message = format!(
-                "{file}: the line at byte {position} has malformed text, which became U+FFFD. Set encoding, and \
-                 correct the records so far."
-            );
-            self.warnings.raise_lasting(WarningKind::Other, file, message);
-        }
-
+        let Parsed { values, unreadable } = parsed.unwrap_or_default();
         let record = |value| Record::new(Arc::clone(&self.settings.topic), Data::NULL, value);
         let records = values.into_iter().map(record).collect();
         let mut batch = SourceBatch { records, unreadable, has_more, ..SourceBatch::default() };

@@ -13,7 +13,7 @@ use super::{Format, Settings};
 
 /// The encoding and format of one file.
 pub(super) struct Layout {
-    charset: Charset,
+    pub(super) charset: Charset,
     records: Records,
     /// The position of the first record.
     pub(super) start: usize,
@@ -28,15 +28,16 @@ enum Records {
 impl Layout {
     /// The layout of a file that starts with `head`, or `None` if that is too short to tell.
     pub(super) fn detect(head: &[u8], settings: &Settings) -> Result<Option<Self>> {
-        let may_guess = settings.format != Format::Lines;
-        let Some((charset, mark)) = Charset::detect(head, settings.encoding, may_guess) else { return Ok(None) };
+        let Some((charset, mark)) = settings.charset.for_file(head)? else { return Ok(None) };
 
         let mut start = mark;
         let records = match settings.format {
             Format::Lines => Records::Lines(Arc::new(Schema::new(Kind::String))),
             Format::JsonLines => Records::JsonLines,
             Format::Csv => {
-                let Some((table, header_bytes)) = Table::detect(&head[mark..], charset, &settings.csv)? else {
+                let table =
+                    Table::detect(&head[mark..], charset, &settings.csv).map_err(|error| error.about("the header"))?;
+                let Some((table, header_bytes)) = table else {
                     return Ok(None);
                 };
                 start += header_bytes;
@@ -70,27 +71,11 @@ impl Layout {
         }
     }
 
-    /// The number of line breaks in `bytes`.
-    pub(super) fn line_count(&self, bytes: &[u8]) -> usize {
-        let mut count = 0;
-        let mut rest = bytes;
-        while let Some(end) = self.charset.line_end(rest) {
-            count += 1;
-            rest = &rest[end.next..];
-        }
-        count
-    }
-
-    /// Whether [`parse`](Self::parse) replaces malformed text in this record. The other formats reject such text.
-    pub(super) fn is_lossy(&self, record: &[u8]) -> bool {
-        matches!(self.records, Records::Lines(_)) && self.charset.decode(record).is_err()
-    }
-
     /// The value of a record, or `None` for a blank line in a format that skips those.
     pub(super) fn parse(&self, record: &[u8]) -> Result<Option<Data>> {
         match &self.records {
             Records::Lines(schema) => {
-                Ok(Some(Data::new(schema, Value::String(self.charset.decode_lossy(record).into_owned()))))
+                Ok(Some(Data::new(schema, Value::String(self.charset.decode(record)?.into_owned()))))
             }
             Records::Csv(table) => table.parse(record),
             Records::JsonLines => parse_json(&self.charset.decode(record)?),

@@ -87,8 +87,6 @@ pub(super) struct Parsed {
     pub(super) values: Vec<Data>,
     /// The errors of the records that were skipped.
     pub(super) unreadable: Vec<Error>,
-    /// The position of the last line in which malformed text was replaced.
-    pub(super) lossy_position: Option<u64>,
 }
 
 /// A file that is being read.
@@ -156,7 +154,7 @@ impl Reader {
     fn detect_layout(&mut self, settings: &Settings) -> Result<Read> {
         let length = settings.line_bytes_max.max(CHUNK_BYTES);
         let head = read_at(&self.file, 0, length)?;
-        let Some(layout) = Layout::detect(&head, settings).map_err(|error| error.about("the header"))? else {
+        let Some(layout) = Layout::detect(&head, settings)? else {
             return if head.len() < length { Ok(Read::End) } else { Err(too_long(settings).about("the header")) };
         };
 
@@ -179,20 +177,19 @@ impl Reader {
             let position = self.position + taken as u64;
             let fits = end.content <= settings.line_bytes_max;
             let outcome = if fits { layout.parse(&rest[..end.content]) } else { Err(too_long(settings)) };
+            let may_continue = terminated.is_none() && unterminated != Unterminated::Take;
             match outcome {
                 Ok(value) => parsed.values.extend(value),
-                // The writer may still complete the record.
-                Err(_) if terminated.is_none() && unterminated != Unterminated::Take => break,
+                // The writer may still complete the record. Only a whole one can be skipped.
+                Err(_) if may_continue && (settings.skips_bad_records || !layout.charset.stays_malformed(rest)) => {
+                    break;
+                }
                 Err(error) if fits && settings.skips_bad_records => {
                     parsed.unreadable.push(error.about(format_args!("{}: the line at byte {position}", settings.file)));
                 }
                 // The records before it are returned first, and the next read fails.
                 Err(_) if taken > 0 => break,
                 Err(error) => return Err(self.locate(error)),
-            }
-
-            if layout.is_lossy(&rest[..end.content]) {
-                parsed.lossy_position = Some(position);
             }
             taken += end.next;
         }
@@ -205,13 +202,12 @@ impl Reader {
         self.tail.drain(..self.tail.len().saturating_sub(TAIL_BYTES));
     }
 
-    /// Adds the position, and near the start of the file also the line.
+    /// Adds the line, or its position if the line is unknown.
     fn locate(&self, error: Error) -> Error {
         let position = self.position;
-        let head = (position <= CHUNK_BYTES as u64).then(|| read_at(&self.file, 0, position as usize).ok()).flatten();
-        match (head, &self.layout) {
-            (Some(head), Some(layout)) => error.about(format_args!("line {}", layout.line_count(&head) + 1)),
-            _ => error.about(format_args!("the line at byte {position}")),
+        match self.layout.as_ref().and_then(|layout| layout.charset.line_at(&self.file, position)) {
+            Some(line) => error.about(format_args!("line {line}")),
+            None => error.about(format_args!("the line at byte {position}")),
         }
     }
 }

@@ -140,8 +140,8 @@ fn a_line_is_read_once_its_break_is_written() {
         assert_eq!(scene.read(), " a  b");
         scene.append("app.log", "d\r");
         assert_eq!(scene.read(), "cd");
-        scene.append("app.log", b"\n\xffe\n");
-        scene.expect("\u{fffd}e", &["the line at byte 11 has malformed text"]);
+        scene.append("app.log", "\nef\n");
+        scene.expect("ef", &[]);
         assert_eq!(scene.offset.as_ref().unwrap()["position"], 14);
     });
 }
@@ -258,8 +258,7 @@ fn csv_as_spreadsheets_save_it_reads_like_a_clean_file() {
         format!("sep=:\r\n{}", with(":")).into(),
         format!("\n,\n{}\n , \n", clean.replace("id,name", " id , \"name\",")).into(),
         utf16(&format!("\u{feff}{}", with("\t")), u16::to_le_bytes),
-        utf16(&crlf, u16::to_be_bytes),
-        encoding_rs::WINDOWS_1252.encode(clean).0.into_owned(),
+        utf16(&format!("\u{feff}{crlf}"), u16::to_be_bytes),
     ];
     variants.iter().for_each(|variant: &Vec<u8>| check(&[("format", "csv")], variant, expected));
 }
@@ -271,6 +270,51 @@ fn csv_keys_describe_what_cannot_be_detected() {
     check(&[("csv.columns", "x,y")], b",b\n1,2\n", "{x:1,y:2}");
     check(&[("csv.columns", "x,y"), ("csv.header", "false"), ("csv.delimiter", ";")], b"1,5;2,5\n", "{x:1,5,y:2,5}");
     check(&[("encoding", "windows-1251")], b"a\n\xff\n", "{a:я}");
+}
+
+#[test]
+fn text_in_another_encoding_fails_at_its_line_and_continues_there_once_the_key_is_set() {
+    for (format, content, before, after) in [
+        ("lines", &b"a\nb\nZo\xeb\nc\n"[..], "a b", "Zoë c"),
+        ("csv", b"a\r\nb\r\nZo\xeb\r\nc\r\n", "{a:b}", "{a:Zoë} {a:c}"),
+        ("csv", b"a\nb\nK\xf6ln", "{a:b}", "{a:Köln}"),
+        ("jsonl", b"1\n2\n\"\x80\"\n3\n", "1 2", "€ 3"),
+    ] {
+        with_and_without_crashes(&[("format", format)], |scene| {
+            scene.append("app.log", content);
+            assert_eq!(scene.read(), format!("{before} !FILE: line 3: the text is not valid UTF-8"));
+            scene.properties.insert("encoding".to_owned(), "windows-1252".to_owned());
+            scene.expect(after, &[]);
+        });
+    }
+}
+
+#[test]
+fn a_skipped_line_in_another_encoding_is_reported_with_the_key() {
+    with_and_without_crashes(&[("errors.tolerance", "all")], |scene| {
+        scene.append("app.log", b"a\nZo\xeb\nb\n");
+        scene.expect("a b", &[]);
+        let [error] = &scene.unreadable[..] else { panic!("{:?}", scene.unreadable) };
+        assert!(error.to_string().contains("at byte 2: the text is not valid UTF-8. Set encoding "), "{error}");
+    });
+}
+
+#[test]
+fn utf16_without_a_byte_order_mark_needs_the_key() {
+    for (encoding, bytes) in [("UTF-16LE", u16::to_le_bytes as fn(u16) -> [u8; 2]), ("UTF-16BE", u16::to_be_bytes)] {
+        check(&[("format", "csv")], utf16("a\n1\n", bytes), "!FILE: line 1: the text is not valid UTF-8");
+        check(&[("format", "csv"), ("encoding", encoding)], utf16("a\n1\n", bytes), "{a:1}");
+    }
+}
+
+#[test]
+fn a_last_row_that_ends_within_a_character_waits_for_the_rest() {
+    with_and_without_crashes(&[("format", "csv")], |scene| {
+        scene.append("app.log", b"a\nZo\xc3");
+        assert_eq!(scene.read(), "");
+        scene.append("app.log", b"\xab");
+        assert_eq!(scene.read(), "{a:Zoë}");
+    });
 }
 
 #[test]

@@ -1,27 +1,24 @@
 //! Text in a file's encoding. It is split in that encoding and decoded afterwards, so positions are bytes of the file.
 
 use std::borrow::Cow;
+use std::fs::File;
 
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
-use highwater_connect_api::{Error, Problem, Result};
+use encoding_rs::{DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use highwater_connect_api::{Config, Error, Problem, Result};
+use highwater_text::BOM;
 
-const BYTE_ORDER_MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
-/// What follows a word in Windows-1252: the ellipsis, quotes, dashes, the no-break space and trademark signs.
-const WORD_ENDINGS: &[u8] = b"\x85\x91\x92\x93\x94\x96\x97\x99\xa0\xab\xae\xb4\xbb";
+use crate::read_at;
 
-/// The encoding that the key `encoding` names.
-pub(crate) fn encoding(label: &str) -> std::result::Result<&'static Encoding, Problem> {
-    Encoding::for_label(label.as_bytes())
-        .filter(|found| found.is_ascii_compatible() || [UTF_16LE, UTF_16BE].contains(found))
-        .ok_or_else(|| Problem::new("encoding", "must be an encoding such as UTF-8, UTF-16LE or windows-1252"))
-}
+const BYTE_ORDER_MARKS: [&[u8]; 3] = [BOM, b"\xff\xfe", b"\xfe\xff"];
+/// How far into a file lines are counted for an error. A task that fails is restarted, and counts them again.
+const COUNTED_BYTES_MAX: u64 = 16 << 20;
 
 /// The encoding of one file.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Charset {
     encoding: &'static Encoding,
-    /// Whether UTF-8 is only the fallback: there is neither a byte order mark nor a configured encoding.
-    is_assumed: bool,
+    /// The key that sets the encoding. `None` after a byte order mark, which takes precedence.
+    key: Option<&'static str>,
 }
 
 /// The end of a line or row, in bytes from its start.
@@ -34,22 +31,31 @@ pub(crate) struct End {
 }
 
 impl Charset {
-    /// The encoding of a file that starts with `head`, and the length of its byte order mark. `None` if `head` is too
-    /// short to tell.
-    pub(crate) fn detect(head: &[u8], given: Option<&'static Encoding>, may_guess: bool) -> Option<(Self, usize)> {
+    /// The encoding that `key` names, or UTF-8.
+    pub(crate) fn configured(config: &Config, key: &'static str) -> std::result::Result<Self, Problem> {
+        let label = config.optional(key).filter(|label| !label.is_empty());
+        let encoding = label
+            .map_or(Some(UTF_8), |label| Encoding::for_label(label.as_bytes()))
+            .filter(|found| found.is_ascii_compatible() || [UTF_16LE, UTF_16BE].contains(found))
+            .ok_or_else(|| Problem::new(key, "must be an encoding such as UTF-8, UTF-16LE or windows-1252"))?;
+        Ok(Self { encoding, key: Some(key) })
+    }
+
+    /// The encoding of a file that starts with `head`, and the length of its byte order mark. Without one it is the
+    /// configured encoding. `None` if `head` is too short to tell.
+    pub(crate) fn for_file(self, head: &[u8]) -> Result<Option<(Self, usize)>> {
         if let Some((encoding, length)) = Encoding::for_bom(head) {
-            return Some((Self { encoding, is_assumed: false }, length));
+            return Ok(Some((Self { encoding, key: None }, length)));
         }
         if BYTE_ORDER_MARKS.iter().any(|mark| mark.starts_with(head)) {
-            return None;
+            return Ok(None);
         }
-        // In UTF-16, one of the two bytes of an ASCII character is zero.
-        let encoding = given.unwrap_or(match head {
-            [1..=0x7f, 0, ..] if may_guess => UTF_16LE,
-            [0, 1..=0x7f, ..] if may_guess => UTF_16BE,
-            _ => UTF_8,
-        });
-        Some((Self { encoding, is_assumed: given.is_none() && encoding == UTF_8 }, 0))
+
+        // ASCII in UTF-16 is well-formed in the other encodings too, with a NUL beside each character.
+        if self.width() == 1 && matches!(head, [1..=0x7f, 0, ..] | [0, 1..=0x7f, ..]) {
+            return Err(self.malformed("UTF-16LE or UTF-16BE").about("line 1"));
+        }
+        Ok(Some((self, 0)))
     }
 
     /// The bytes of a code unit.
@@ -85,34 +91,47 @@ impl Charset {
         }
     }
 
-    /// Decodes text, with U+FFFD for what is malformed.
+    /// The number of the line at `position` of a file, unless that is far from its start.
+    pub(crate) fn line_at(self, file: &File, position: u64) -> Option<usize> {
+        if position > COUNTED_BYTES_MAX {
+            return None;
+        }
+
+        let before = read_at(file, 0, position as usize).ok()?;
+        let mut rest = before.as_slice();
+        let mut line = 1;
+        while let Some(end) = self.line_end(rest) {
+            line += 1;
+            rest = &rest[end.next..];
+        }
+        Some(line)
+    }
+
+    /// Decodes text with U+FFFD for what is malformed. The result shows a file's structure, and never becomes a record.
     pub(crate) fn decode_lossy(self, bytes: &[u8]) -> Cow<'_, str> {
         self.encoding.decode_without_bom_handling(bytes).0
     }
 
     /// Decodes text that must be well-formed.
     pub(crate) fn decode(self, bytes: &[u8]) -> Result<Cow<'_, str>> {
-        self.encoding.decode_without_bom_handling_and_without_replacement(bytes).ok_or_else(|| {
-            Error::data(format_args!("the text is not valid {}", self.encoding.name()))
-                .with_remedy("Set encoding to the encoding of the file.")
-        })
+        let text = self.encoding.decode_without_bom_handling_and_without_replacement(bytes);
+        text.ok_or_else(|| self.malformed("windows-1252"))
     }
 
-    /// Like [`decode`](Self::decode), but undeclared text without any UTF-8 is Windows-1252, as Excel saves it.
-    pub(crate) fn decode_spreadsheet(self, bytes: &[u8]) -> Result<Cow<'_, str>> {
-        match self.decode(bytes) {
-            Err(_) if self.is_assumed && !has_utf8(bytes) => Ok(WINDOWS_1252.decode_without_bom_handling(bytes).0),
-            decoded => decoded,
+    /// Whether text is malformed whatever is appended to it.
+    pub(crate) fn stays_malformed(self, bytes: &[u8]) -> bool {
+        let mut decoder = self.encoding.new_decoder_without_bom_handling();
+        let capacity = decoder.max_utf8_buffer_length_without_replacement(bytes.len());
+        let mut text = String::with_capacity(capacity.expect("a record is far smaller than the address space"));
+        let (outcome, _) = decoder.decode_to_string_without_replacement(bytes, &mut text, false);
+        matches!(outcome, DecoderResult::Malformed(..))
+    }
+
+    fn malformed(self, example: &str) -> Error {
+        let error = Error::data(format_args!("the text is not valid {}", self.encoding.name()));
+        match self.key {
+            Some(key) => error.with_remedy(format_args!("Set {key} to the file's encoding, such as {example}.")),
+            None => error.with_remedy("Correct the text, or remove the byte order mark that declares this encoding."),
         }
     }
-}
-
-/// Whether malformed text has a character that shows it to be damaged UTF-8, which Windows-1252 would garble.
-fn has_utf8(bytes: &[u8]) -> bool {
-    let mut characters = bytes.utf8_chunks().flat_map(|chunk| chunk.valid().chars());
-    characters.any(|character| {
-        // The end of a word in Windows-1252, such as `ß“`, can be valid UTF-8 by accident.
-        let is_word_end = character.encode_utf8(&mut [0; 4]).bytes().skip(1).all(|byte| WORD_ENDINGS.contains(&byte));
-        matches!(character, '\u{80}'..='\u{ff}') || !(character.is_ascii() || is_word_end)
-    })
 }

@@ -146,7 +146,10 @@ impl Input {
             self.progress.advance(&window[..line_break]);
             Ok(())
         });
-        self.failure = outcome.err().map(|error| self.locate(error));
+        self.failure = outcome.err().map(|error| match layout.charset.line_at(&self.file, self.progress.position) {
+            Some(line) => self.locate(error.about(format_args!("line {line}"))),
+            None => self.locate(error),
+        });
         Ok(())
     }
 

@@ -48,8 +48,12 @@ const FOLDER_KEYS: &[Key] = &[
         "The order of files: `Name`, `Length` or `LastModified`, each followed by `Asc` or `Desc`.",
     )
     .default("NameAsc"),
-    Key::new("file.charset", KeyType::String, "The encoding of files without a byte order mark.")
-        .aliases(&["csv.file.charset", "encoding"]),
+    Key::new(
+        "file.charset",
+        KeyType::String,
+        "The encoding of files without a byte order mark. By default it is UTF-8.",
+    )
+    .aliases(&["csv.file.charset", "encoding"]),
     Key::new(
         "timestamp.mode",
         KeyType::Choice(&["PROCESS_TIME", "FILE_TIME", "FIELD"]),

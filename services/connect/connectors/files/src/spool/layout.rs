@@ -47,7 +47,7 @@ impl Layout {
                 Error::data("the file is compressed or a workbook").with_remedy("Unpack it, or save it as text.")
             );
         }
-        let Some((charset, mut start)) = Charset::detect(head, settings.encoding, true) else { return Ok(None) };
+        let Some((charset, mut start)) = settings.charset.for_file(head)? else { return Ok(None) };
 
         let text = &head[start..];
         let records = match &settings.content {

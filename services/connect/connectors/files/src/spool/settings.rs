@@ -4,14 +4,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use encoding_rs::Encoding;
 use highwater_connect_api::{Access, Config, Pattern, Problem, tolerates_errors};
 use highwater_connect_net::allowed_path;
 
 use super::folder::Order;
 use super::mapping::Schemas;
 use super::table;
-use crate::source::text;
+use crate::source::text::Charset;
 
 /// What the connector's class selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +49,7 @@ pub(super) struct Settings {
     pub order: Order,
     pub marker_suffix: String,
     pub age_min: Duration,
-    pub encoding: Option<&'static Encoding>,
+    pub charset: Charset,
     pub batch_size: usize,
     pub line_bytes_max: usize,
     pub is_recursive: bool,
@@ -68,7 +67,6 @@ impl Settings {
         }
 
         let pattern = Pattern::new(config.string("input.file.pattern"));
-        let encoding = non_empty(config, "file.charset").map(text::encoding).transpose();
         Ok(Self {
             topic: config.string("topic").into(),
             content: Content::new(format, config)?,
@@ -80,7 +78,7 @@ impl Settings {
             order: Order::new(config)?,
             marker_suffix: marker_suffix.to_owned(),
             age_min: Duration::from_millis(config.integer("file.minimum.age.ms")),
-            encoding: encoding.map_err(|problem| Problem::new("file.charset", problem.message))?,
+            charset: Charset::configured(config, "file.charset")?,
             batch_size: config.integer("batch.size"),
             line_bytes_max: config.integer("line.bytes.max"),
             is_recursive: config.boolean("input.path.walk.recursively"),

@@ -261,15 +261,23 @@ fn several_truncated_lines_are_skipped_without_the_next_but_elements_are_no_reco
     assert_eq!(read(Format::Json, &keys, "{\"a\":[\n{\"b\":1},\n{\"b\":2}\n").unwrap(), "");
 }
 
-/// One damaged byte turned every `é` of its row into `Ã©`.
 #[test]
-fn a_damaged_row_in_utf8_is_not_taken_for_windows_1252() {
-    for text in ["café", "à", "łza", "да", "東京"] {
-        let error = read(Format::Csv, &[], [b"a\n\xff", text.as_bytes()].concat()).unwrap_err();
-        assert!(error.cause.contains("not valid UTF-8"), "{error}");
-    }
-    let values = read(Format::Csv, &[], b"a\n\x84Gru\xdf\x93\n\xabcaf\xe9\xa0\xbb").unwrap();
-    assert_eq!(values, "{a:„Gruß“} {a:«café\u{a0}»}");
+fn a_row_in_another_encoding_fails_at_its_line_and_continues_there_once_the_key_is_set() {
+    let mut spool = Spool::new(Format::Csv, &[]);
+    spool.deliver("a", b"a\r\n1\r\n\x84Gru\xdf\x93\r\n2\r\n");
+    let error = spool.drain().unwrap_err().to_string();
+    assert!(error.contains("a: record 2 at byte 6: line 3: the text is not valid UTF-8. Set file.charset "), "{error}");
+
+    spool.properties.insert("file.charset".to_owned(), "windows-1252".to_owned());
+    assert_eq!(spool.drain().unwrap(), "{a:1} {a:„Gruß“} {a:2}");
+}
+
+#[test]
+fn a_file_with_a_skipped_row_in_another_encoding_is_kept() {
+    let mut spool = Spool::new(Format::Csv, &[("errors.tolerance", "all"), ("cleanup.policy", "DELETE")]);
+    spool.deliver("a", b"a\nZo\xeb\n2\n");
+    assert_eq!(spool.drain().unwrap(), "{a:2}");
+    assert_eq!(spool.count("error"), 1);
 }
 
 #[test]
