@@ -12,6 +12,8 @@ mod splitter;
 mod tests;
 mod tree;
 
+use highwater_text::without_bom;
+
 pub(crate) use self::decode::{decode, decode_with_dropped};
 pub(crate) use self::encode::encode;
 pub(crate) use self::printer::{Budget, Printer, Sink};
@@ -20,8 +22,6 @@ pub use self::shape::Shape;
 pub use self::size::tree_bytes;
 pub use self::splitter::Splitter;
 pub use self::tree::{Json, JsonError, Number, Object};
-use highwater_text::without_bom;
-
 use crate::model::{Codec, CodecError, Schema, Type, Value};
 
 /// The parameter of a field that may be missing but not `null`. Its null is written by leaving the field out.

@@ -77,6 +77,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_byte_order_mark_is_no_part_of_a_response() {
+        let response = Response::new(Body::builder().data("\u{feff}{}"));
+        assert_eq!(read(response).unwrap(), (200, "{}".to_owned()));
+    }
+
+    #[test]
     fn nothing_is_fetched_in_the_clear_from_another_machine() {
         let tls = TlsConfig::of_jaas_options(&Default::default()).unwrap();
         for url in ["http://issuer.invalid/keys", "http://localhost.invalid/", "ftp://localhost/", "keys.json"] {

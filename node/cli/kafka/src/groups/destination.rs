@@ -72,9 +72,8 @@ fn time_ago(duration: Duration) -> Option<i64> {
 
 fn read_plan(path: &str, groups: &[&str]) -> Result<BTreeMap<String, Targets>> {
     let mut plan = BTreeMap::<String, Targets>::new();
-    for (index, line) in
-        read_file(path, Comments::None)?.lines().enumerate().filter(|(_, line)| !line.trim().is_empty())
-    {
+    let text = read_file(path, Comments::None)?;
+    for (index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
         let invalid = || usage(format!("line {} of {path} is not [GROUP,]TOPIC,PARTITION,OFFSET", index + 1));
         let (group, partition, offset) = parse_row(line, groups).ok_or_else(invalid)?;
         plan.entry(group).or_default().insert(partition, offset);
