@@ -4,7 +4,8 @@ use std::path::Path;
 
 use highwater_keys::list_items;
 use highwater_program::failure::Failure;
-use highwater_text::{Comments, text_file};
+use highwater_text::Comments;
+use highwater_text::text_file::{self, TextError};
 
 use crate::variables::Variables;
 use crate::{broker, jaas, warn};
@@ -38,7 +39,7 @@ pub(crate) fn translate_users(variables: &mut Variables) -> Result<(), Failure> 
     name_jaas_file(variables);
     let mut options = String::new();
 
-    if let Some(passwords) = take_passwords(variables, "CLIENT_PASSWORDS") {
+    if let Some(passwords) = take_passwords(variables, "CLIENT_PASSWORDS")? {
         let users = variables.remove_broker("CLIENT_USERS").unwrap_or_else(|| "user".to_owned());
         if list_items(&users).count() != list_items(&passwords).count() {
             return Err(Failure::usage("KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS differ in length"));
@@ -52,7 +53,7 @@ pub(crate) fn translate_users(variables: &mut Variables) -> Result<(), Failure> 
 
     // Nodes use the controller listener, and of two options with one name the later applies.
     for (kind, default_user) in [("INTER_BROKER", "user"), ("CONTROLLER", "controller_user")] {
-        let Some(password) = take_passwords(variables, &format!("{kind}_PASSWORD")) else { continue };
+        let Some(password) = take_passwords(variables, &format!("{kind}_PASSWORD"))? else { continue };
         let user = variables.remove_broker(&format!("{kind}_USER"));
         options += &jaas::option("username", user.as_deref().unwrap_or(default_user));
         options += &jaas::option("password", &password);
@@ -75,14 +76,15 @@ fn name_jaas_file(variables: &mut Variables) {
 }
 
 /// Removes a variable with passwords, and its twin that names a file with them.
-fn take_passwords(variables: &mut Variables, name: &str) -> Option<String> {
+fn take_passwords(variables: &mut Variables, name: &str) -> Result<Option<String>, Failure> {
     let written = variables.remove_broker(name);
-    let Some(file) = variables.remove_broker(&format!("{name}_FILE")) else { return written };
+    let Some(file) = variables.remove_broker(&format!("{name}_FILE")) else { return Ok(written) };
     match text_file::read(Path::new(&file), PASSWORDS_BYTES_MAX, Comments::None) {
-        Ok(text) => Some(text.trim().to_owned()).filter(|passwords| !passwords.is_empty()),
-        Err(error) => {
+        Ok(text) => Ok(Some(text.trim().to_owned()).filter(|passwords| !passwords.is_empty())),
+        Err(error @ TextError::Malformed { .. }) => Err(Failure::usage(format_args!("{file}: {error}"))),
+        Err(TextError::Io(error)) => {
             warn(format_args!("KAFKA_{name}_FILE is ignored: {error}"));
-            written
+            Ok(written)
         }
     }
 }

@@ -18,8 +18,8 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 #[derive(Debug, thiserror::Error)]
 pub enum JaasError {
     /// It cannot be read.
-    #[error(transparent)]
-    Unreadable(#[from] TextError),
+    #[error("{0}: {1}")]
+    Unreadable(String, TextError),
     /// Its syntax is wrong.
     #[error("it is not of the form: NAME {{ MODULE required name=\"value\" ...; }};")]
     Malformed,
@@ -37,7 +37,9 @@ pub fn sections(jvm_options: &str) -> Result<BTreeMap<String, String>, JaasError
 
     // Java also takes a second equals sign, and a URL.
     let path = unquoted(path.trim_start_matches('=')).trim_start_matches("file:");
-    parse(&text_file::read(Path::new(path), FILE_BYTES_MAX, Comments::Slashes)?).ok_or(JaasError::Malformed)
+    let text = text_file::read(Path::new(path), FILE_BYTES_MAX, Comments::Slashes);
+    let text = text.map_err(|error| JaasError::Unreadable(path.to_owned(), error))?;
+    parse(&text).ok_or(JaasError::Malformed)
 }
 
 /// One option of an entry, with a blank before it.
