@@ -66,19 +66,34 @@ fn unescape(text: &str) -> String {
             Some('n') => unescaped.push('\n'),
             Some('r') => unescaped.push('\r'),
             Some('u') => {
-                let digits = rest.as_str().get(..4).unwrap_or_default();
-                let Some(escaped) = u32::from_str_radix(digits, 16).ok().and_then(char::from_u32) else {
+                let Some((escaped, after)) = unicode_escape(rest.as_str()) else {
                     unescaped.push('u');
                     continue;
                 };
                 unescaped.push(escaped);
-                rest = rest.as_str()[4..].chars();
+                rest = after.chars();
             }
             Some(other) => unescaped.push(other),
             None => {}
         }
     }
     unescaped
+}
+
+/// The character whose digits follow a `\u`, and the text after it. One beyond U+FFFF takes two escapes.
+fn unicode_escape(text: &str) -> Option<(char, &str)> {
+    let (first, after) = code_unit(text)?;
+    if let Some(character) = char::from_u32(first.into()) {
+        return Some((character, after));
+    }
+
+    let (second, after) = code_unit(after.strip_prefix("\\u")?)?;
+    Some((char::decode_utf16([first, second]).next()?.ok()?, after))
+}
+
+fn code_unit(text: &str) -> Option<(u16, &str)> {
+    let (digits, after) = text.split_at_checked(4)?;
+    Some((u16::from_str_radix(digits, 16).ok()?, after))
 }
 
 #[cfg(test)]
@@ -102,6 +117,7 @@ mod tests {
             "path=C:\\\\data\nname=gr\\u00f6\\u00dfe\nodd=\\uzz",
             &[("path", "C:\\data"), ("name", "größe"), ("odd", "uzz")],
         );
+        check("a=\\ud83d\\ude00!", &[("a", "😀!")]);
         check("a\\=b=c", &[("a=b", "c")]);
     }
 }
