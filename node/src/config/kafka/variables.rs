@@ -9,10 +9,11 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
 
-use highwater_container::jaas;
+use highwater_container::jaas::{self, JaasError};
 use highwater_container::variables::{is_for_jvm, key_of_name};
 use highwater_core::config::{BrokerConfig, SecurityProtocol, check_broker_value, key_of};
-use highwater_text::{Comments, text_file};
+use highwater_text::Comments;
+use highwater_text::text_file::{self, TextError};
 
 use super::super::{LoadError, Pair, is_service_link, unquoted};
 use super::{is_known, last};
@@ -65,6 +66,9 @@ impl Variables {
                     Ok(sections) if sections.is_empty() => ignored.push(name.clone()),
                     Ok(sections) => {
                         from_files.extend(sections.into_iter().filter_map(|section| jaas_pair(section, name)))
+                    }
+                    Err(JaasError::Unreadable(path, error @ TextError::Malformed { .. })) => {
+                        return Err(LoadError::Unreadable { path: path.into(), error });
                     }
                     Err(error) => warnings.push(format!("the JAAS file in {name} defines no users: {error}")),
                 }
