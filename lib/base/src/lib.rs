@@ -1,5 +1,5 @@
-//! The vocabulary that brokers, clients and services share: ids, time, limits, addresses, framing and configuration
-//! keys.
+//! The vocabulary that brokers, clients and services share: ids, time, backoff, limits, addresses, framing and
+//! configuration keys.
 //!
 //! Deliberately absent: anything that only a broker needs to know, except for the table of planted bugs.
 
