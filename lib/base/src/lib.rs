@@ -1,5 +1,5 @@
-//! The vocabulary that brokers, clients and services share: ids, time, limits, addresses, framing and configuration
-//! keys.
+//! The vocabulary that brokers, clients and services share: ids, time, backoff, limits, addresses, framing and
+//! configuration keys.
 //!
 //! Deliberately absent: anything that only a broker needs to know, except for the table of planted bugs.
 
@@ -7,6 +7,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod address;
+mod backoff;
 pub mod config;
 pub mod features;
 pub mod frame;
@@ -17,3 +18,4 @@ pub mod planted;
 pub mod time;
 
 pub use address::Address;
+pub use backoff::Backoff;

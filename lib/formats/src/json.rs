@@ -7,9 +7,12 @@ mod printer;
 pub(crate) mod scalar;
 mod shape;
 mod size;
+mod splitter;
 #[cfg(test)]
 mod tests;
 mod tree;
+
+use highwater_text::without_bom;
 
 pub(crate) use self::decode::{decode, decode_with_dropped};
 pub(crate) use self::encode::encode;
@@ -17,6 +20,7 @@ pub(crate) use self::printer::{Budget, Printer, Sink};
 pub use self::scalar::{describe as describe_kind, parse as parse_scalar};
 pub use self::shape::Shape;
 pub use self::size::tree_bytes;
+pub use self::splitter::Splitter;
 pub use self::tree::{Json, JsonError, Number, Object};
 use crate::model::{Codec, CodecError, Schema, Type, Value};
 
@@ -89,7 +93,7 @@ impl From<JsonError> for CodecError {
 /// A payload as text, without its byte order mark.
 pub(crate) fn utf8(payload: &[u8]) -> Result<&str, CodecError> {
     let text = std::str::from_utf8(payload).map_err(|error| CodecError::new(error.to_string()))?;
-    Ok(text.strip_prefix('\u{feff}').unwrap_or(text))
+    Ok(without_bom(text))
 }
 
 /// A JSON payload without its line breaks, and otherwise unchanged.
