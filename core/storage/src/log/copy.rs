@@ -24,8 +24,8 @@ use super::end_file::verified_end;
 use super::names::{self, Generation, Kind};
 use super::producers::Producers;
 use super::recovery::{OpenLogError, read_small};
-use super::retention::{start_from_bytes, start_to_bytes};
 use super::scan::{Headers, Scanned, Scanner};
+use super::start::{start_from_bytes, start_to_bytes};
 use crate::disk::{Disk, LogPath, OpenMode};
 use crate::encryption::marker_of;
 

@@ -6,7 +6,7 @@
 //!
 //! Invariants:
 //! * What is in the WAL is in the page cache too, and so is all that precedes it or it is synced. A log therefore has
-//!   no [`Tail`](super::Tail) while it [depends on its next sync](Log::depends_on_sync).
+//!   no [`Tail`](super::Tail) while it [depends on its next sync](DirectAppends::depends_on_sync).
 //! * Only the active segment stays padded. A roll trims the previous one, and the sync that first covers a later batch
 //!   covers that too. So recovery meets no padding below its floor, and truncates it elsewhere like a torn write.
 //! * A log that was quiet for [`BULK_PAUSE_MAX`], or was shut down cleanly, has no padding after its next sync.
@@ -18,7 +18,7 @@ use highwater_base::limits::BULK_PAUSE_MAX;
 use highwater_base::planted::{self, Bug};
 use highwater_base::time::Instant;
 
-use super::Log;
+use super::durability::Durability;
 use crate::disk::Disk;
 
 /// The moving average weights the newest append by `1 / SMOOTHING`, and caps it at `SMOOTHING` times the threshold.
@@ -71,11 +71,11 @@ pub(super) struct DirectAppends {
     /// The moving average of the unsynced bytes after each append.
     pending_bytes: u64,
     /// The offset after the last direct append.
-    pub end: Offset,
+    end: Offset,
     /// The last change that, like a direct append, was left to a sync: a lazy truncation, or a new log's start offset.
-    pub deferred_change: u64,
+    deferred_change: u64,
     /// Whether the active segment may be padded.
-    pub is_padded: bool,
+    is_padded: bool,
     /// Whether there was bulk traffic since the last sync was submitted.
     is_bulk: bool,
     /// When the last sync of bulk traffic was submitted.
@@ -91,97 +91,97 @@ impl DirectAppends {
         Self { deferred_change, ..Self::default() }
     }
 
-    /// A sync is submitted.
-    pub fn note_sync(&mut self, now: Instant) {
-        if std::mem::take(&mut self.is_bulk) {
-            self.bulk_at = Some(now);
-        }
-    }
-}
-
-impl Log {
-    /// Applies its shard's policy to the next appends.
-    pub fn set_write_policy(&mut self, policy: WritePolicy) {
-        self.direct.policy = policy;
+    pub fn set_policy(&mut self, policy: WritePolicy) {
+        self.policy = policy;
     }
 
-    /// Whether a killed process could lose the records that are not synced. If it undid a lazy truncation or a new
-    /// log's start offset, a segment created since would no longer continue the log.
-    pub fn depends_on_sync(&self) -> bool {
-        self.direct.end > self.flushed_offset()
-            || self.is_recycling()
-            || !self.durability.is_change_synced(self.direct.deferred_change)
+    /// Whether the active segment may be padded.
+    pub fn is_padded(&self) -> bool {
+        self.is_padded
     }
 
-    /// Whether it occupies space that [`SyncContext::releases_space`] would free.
-    pub fn has_unused_space(&self) -> bool {
-        self.direct.is_padded || self.is_recycling()
+    /// Whether a sync of bulk traffic was submitted recently.
+    pub fn has_bulk_traffic(&self, now: Instant) -> bool {
+        self.bulk_at.is_some_and(|at| now - at < BULK_PAUSE_MAX)
     }
 
-    /// Must precede each [`Self::dirty`] of a log that may append directly.
-    ///
-    /// # Errors
-    /// An I/O error other than a full disk.
-    ///
-    /// # Panics
-    /// If a sync is under way.
-    pub fn prepare_sync(&mut self, disk: &mut dyn Disk, context: SyncContext) -> io::Result<()> {
-        assert!(!self.durability.is_syncing(), "a log that appends directly has one sync at a time");
-        self.direct.note_sync(context.now);
-        let is_bulk = self.direct.bulk_at.is_some_and(|at| context.now - at < BULK_PAUSE_MAX)
-            && self.config.direct_bytes_min.is_some()
-            && !context.releases_space;
-        if !is_bulk {
-            self.trim_active(disk);
-        }
-        self.advance_recycling(disk, context, is_bulk)
+    /// Whether a direct append or a deferred change is unsynced, so that a killed process could lose it.
+    pub fn depends_on_sync(&self, durability: &Durability) -> bool {
+        self.end > durability.flushed() || !durability.is_change_synced(self.deferred_change)
     }
 
-    /// Decides how a batch of `len` bytes is appended.
-    pub(super) fn choose_write_path(&mut self, len: u64) -> WritePath {
-        let Some(threshold) = self.config.direct_bytes_min else { return WritePath::PageCache };
-        let threshold = match self.direct.policy {
+    /// Decides how a batch of `len` bytes is appended to a segment of `segment_size` bytes, in a log whose
+    /// `log.direct.io.min.bytes` is `threshold`.
+    pub fn choose_path(
+        &mut self,
+        threshold: u64,
+        len: u64,
+        segment_size: u64,
+        durability: &Durability,
+        is_recycling: bool,
+    ) -> WritePath {
+        let threshold = match self.policy {
             WritePolicy::PerLog => threshold,
             WritePolicy::Segments => threshold.div_ceil(2),
-            WritePolicy::Wal if self.is_recycling() => return self.choose_direct(),
+            WritePolicy::Wal if is_recycling => return self.choose_direct(),
             WritePolicy::Wal => return WritePath::PageCache,
         };
 
-        let unsynced = self.durability.tail_start().map_or(0, |(position, _)| self.active().size - position);
+        let unsynced = durability.tail_start().map_or(0, |(position, _)| segment_size - position);
         let pending = (unsynced + len).min(SMOOTHING * threshold);
-        let average = ((SMOOTHING - 1) * self.direct.pending_bytes + pending).div_ceil(SMOOTHING);
-        self.direct.pending_bytes = average;
-        self.direct.is_bulk |= average >= threshold;
+        let average = ((SMOOTHING - 1) * self.pending_bytes + pending).div_ceil(SMOOTHING);
+        self.pending_bytes = average;
+        self.is_bulk |= average >= threshold;
 
         // An append through the page cache would wait for the unsynced direct ones.
-        let joins = self.depends_on_sync() && average >= threshold / SMOOTHING;
-        if average < threshold && !joins && !self.is_recycling() {
+        let joins = self.depends_on_sync(durability) && average >= threshold / SMOOTHING;
+        if average < threshold && !joins && !is_recycling {
             return WritePath::PageCache;
         }
         self.choose_direct()
     }
 
     fn choose_direct(&mut self) -> WritePath {
-        self.direct.is_padded = true;
+        self.is_padded = true;
         WritePath::Direct
     }
 
-    /// The position of the [`Tail`](super::Tail), and the change that precedes it.
-    pub(super) fn tail_start(&self) -> Option<(u64, u64)> {
-        let (durable_len, change) = self.durability.tail_start()?;
-        let is_cached = !self.depends_on_sync() || planted::is(Bug::WalBehindDirect);
-        is_cached.then(|| (durable_len.max(self.durability.wal_len()), change))
+    /// A direct append has reached the offset `end`.
+    pub fn note_append(&mut self, end: Offset) {
+        self.end = end;
     }
 
-    /// Makes the next sync remove the padding of the active segment.
-    pub(super) fn trim_active(&mut self, disk: &mut dyn Disk) {
-        if !std::mem::take(&mut self.direct.is_padded) {
+    /// The log was truncated to `end`.
+    pub fn truncate(&mut self, end: Offset) {
+        self.end = self.end.min(end);
+    }
+
+    /// A `change` was left to the next sync, as a direct append is.
+    pub fn defer(&mut self, change: u64) {
+        self.deferred_change = change;
+    }
+
+    /// Makes the next sync remove the padding of the active segment, which is in `file`.
+    pub fn trim(&mut self, disk: &mut dyn Disk, durability: &mut Durability, file: FileId) {
+        if !std::mem::take(&mut self.is_padded) {
             return;
         }
-        let file = self.active().file;
         disk.trim(file);
         if !planted::is(Bug::TrimNotSynced) {
-            self.durability.touch(file);
+            durability.touch(file);
+        }
+    }
+
+    /// Trims the segment in `closed`. The next one is padded from its start if it reuses a spare.
+    pub fn roll(&mut self, disk: &mut dyn Disk, durability: &mut Durability, closed: FileId, is_next_recycled: bool) {
+        self.trim(disk, durability, closed);
+        self.is_padded = is_next_recycled;
+    }
+
+    /// A sync is submitted.
+    pub fn note_sync(&mut self, now: Instant) {
+        if std::mem::take(&mut self.is_bulk) {
+            self.bulk_at = Some(now);
         }
     }
 }

@@ -4,10 +4,15 @@
 //! the next *change number* instead. Code that relies on a change keeps its number, and asks
 //! [`Durability::is_change_synced`]. The number 0 stands for no change, and always counts as synced.
 //!
+//! A *full sync* covers a [`Dirty`]: also indexes, checkpoints and names, so it waits for the device several times. A
+//! *tail sync* makes the newest records durable and nothing else.
+//!
 //! Invariants:
 //! * Each [`Dirty`] is returned once, in order, through [`Durability::mark_synced`].
 //! * A `Dirty` does not cover changes made after it was created.
 //! * A log has a [`Tail`] only while nothing but bytes of its last segment is missing for its records to be durable.
+//!   Only then may a tail sync begin. So that relies on no full sync in flight, and may overtake one.
+//! * No full sync begins during a tail sync.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -25,6 +30,19 @@ pub struct Dirty {
     pub directories: Vec<LogPath>,
     /// The argument for [`Log::mark_synced`](super::Log::mark_synced) when the sync has completed.
     pub upto: Offset,
+}
+
+/// What makes all records of a log durable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SyncNeed {
+    /// They are durable.
+    Nothing,
+    /// A tail sync.
+    Tail,
+    /// A full sync.
+    Full,
+    /// That is known when the full sync in flight has completed.
+    Undecided,
 }
 
 /// The unsynced end of a log's last segment. Writing these bytes to the WAL makes the log durable.

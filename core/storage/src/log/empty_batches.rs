@@ -9,64 +9,51 @@ use std::ops::Range;
 
 use highwater_base::ids::Offset;
 
-use super::names::Generation;
+use super::read::{LogRead, ReadError, View};
 use super::scan::Headers;
 use super::segment::Segment;
-use super::{Log, LogRead, ReadError};
+use super::segments::Segments;
 use crate::disk::{CacheMiss, Disk, FileSlice};
 
 /// The most empty batches that one read skips before its first record. They take 4 MB.
 const SKIPPED_MAX: usize = 65_536;
 
-impl Log {
-    /// Like [`Self::read`], without empty batches.
-    ///
-    /// # Errors
-    /// As [`Self::read`].
-    pub fn read_for_consumer(
-        &self,
-        disk: &dyn Disk,
-        from: Offset,
-        end: Offset,
-        bytes_max: u64,
-        at_least_one: bool,
-    ) -> Result<LogRead, ReadError> {
-        // A topic keeps its compacted segments when its cleanup policy changes.
-        let is_rewritten =
-            self.segments_from(from).next().is_some_and(|first| first.generation != Generation::ORIGINAL);
-        if !self.config.compact && !is_rewritten {
-            return self.read(disk, from, end, bytes_max, at_least_one);
-        }
-
-        self.check_range(from)?;
-        match self.first_record(disk, from..end)? {
-            FirstRecord::From(from) => self.read_with(disk, from..end, bytes_max, at_least_one, ranges_with_records),
-            FirstRecord::Beyond(last) => self.read(disk, last.start, last.end, bytes_max, at_least_one),
-        }
+/// Like [`View::read`], without empty batches.
+pub(super) fn read(
+    disk: &dyn Disk,
+    log: View<'_>,
+    offsets: Range<Offset>,
+    bytes_max: u64,
+    at_least_one: bool,
+) -> Result<LogRead, ReadError> {
+    log.check_range(offsets.start)?;
+    match first_record(disk, log.segments, offsets.clone())? {
+        FirstRecord::From(from) => log.read_with(disk, from..offsets.end, bytes_max, at_least_one, ranges_with_records),
+        FirstRecord::Beyond(last) => log.read(disk, last, bytes_max, at_least_one),
     }
+}
 
-    fn first_record(&self, disk: &dyn Disk, offsets: Range<Offset>) -> io::Result<FirstRecord> {
-        let mut last = offsets.start..offsets.start;
-        let mut skipped = 0;
-        for segment in self.segments_from(offsets.start).take_while(|segment| segment.base < offsets.end) {
-            let mut position = segment.locate(disk, offsets.start)?;
-            let mut headers = Headers::new(disk, segment.file, segment.size);
-            while let Some(header) = headers.at(position)? {
-                if header.base_offset >= offsets.end.0 || skipped == SKIPPED_MAX {
-                    return Ok(FirstRecord::Beyond(last));
-                }
-                if header.record_count != 0 {
-                    return Ok(FirstRecord::From(last.end));
-                }
-
-                headers.verify(position, &header)?;
-                last = last.end..Offset(header.next_offset()).clamp(last.end, offsets.end);
-                position += header.size_in_bytes() as u64;
-                skipped += 1;
+fn first_record(disk: &dyn Disk, segments: &Segments, offsets: Range<Offset>) -> io::Result<FirstRecord> {
+    let mut last = offsets.start..offsets.start;
+    let mut skipped = 0;
+    for segment in segments.ending_after(offsets.start).take_while(|segment| segment.base < offsets.end) {
+        let mut position = segment.locate(disk, offsets.start)?;
+        let mut headers = Headers::new(disk, segment.file, segment.size);
+        while let Some(header) = headers.at(position)? {
+            if header.base_offset >= offsets.end.0 || skipped == SKIPPED_MAX {
+                return Ok(FirstRecord::Beyond(last));
             }
+            if header.record_count != 0 {
+                return Ok(FirstRecord::From(last.end));
+            }
+
+            headers.verify(position, &header)?;
+            last = last.end..Offset(header.next_offset()).clamp(last.end, offsets.end);
+            position += header.size_in_bytes() as u64;
+            skipped += 1;
         }
-        Ok(FirstRecord::Beyond(last))
     }
+    Ok(FirstRecord::Beyond(last))
 }
 
 /// The result of skipping empty batches.

@@ -11,10 +11,12 @@ use highwater_base::ids::{Offset, ProducerId};
 use highwater_base::planted::{self, Bug};
 use highwater_wire::records::{BatchHeader, verify_crc};
 
-use super::Log;
+use super::config::LogConfig;
 use super::leader_epochs::LeaderEpochs;
 use super::names::Generation;
 use super::scan::Headers;
+use super::segments::Segments;
+use super::transactions::EndedTransactions;
 use crate::disk::{Disk, Pin};
 
 /// An aborted transaction's producer, and its offsets up to the marker.
@@ -28,7 +30,7 @@ pub struct Export {
     offsets: Range<Offset>,
     aborted: Vec<AbortedRange>,
     epochs: LeaderEpochs,
-    /// As in the log's [configuration](super::LogConfig::ages_from_append).
+    /// As in the log's [configuration](LogConfig::ages_from_append).
     pub ages_from_append: bool,
 }
 
@@ -44,23 +46,20 @@ struct PinnedSegment {
     is_compacted: bool,
 }
 
-impl Log {
-    /// The lowest offset that can be exported. Deleted records can be, until their segment is removed or compacted.
-    pub fn first_stored_offset(&self) -> Offset {
-        let is_rewritten =
-            self.segments.range(..self.start).any(|(_, segment)| segment.generation != Generation::ORIGINAL);
-        self.segments.keys().next().copied().filter(|_| !is_rewritten).unwrap_or(self.start)
-    }
-
-    /// Pins the stored batches from the one that holds `offsets.start` to the last that ends within `offsets`. Of the
-    /// segments after the first, it takes only enough for `bytes_max`.
-    ///
-    /// # Errors
-    /// An index cannot be read.
-    pub fn export(&self, disk: &dyn Disk, mut offsets: Range<Offset>, bytes_max: u64) -> io::Result<Export> {
+impl Export {
+    /// Pins the `stored` batches at `offsets`. Of the segments after the first, it takes only enough for `bytes_max`.
+    pub(super) fn pin(
+        disk: &dyn Disk,
+        stored: &Segments,
+        ended: &EndedTransactions,
+        epochs: &LeaderEpochs,
+        config: &LogConfig,
+        mut offsets: Range<Offset>,
+        bytes_max: u64,
+    ) -> io::Result<Self> {
         let mut segments = VecDeque::new();
         let mut bytes = 0;
-        for segment in self.segments_from(offsets.start).filter(|segment| !segment.is_empty()) {
+        for segment in stored.ending_after(offsets.start).filter(|segment| !segment.is_empty()) {
             if segment.base >= offsets.end || bytes >= bytes_max {
                 offsets.end = offsets.end.min(segment.base);
                 break;
@@ -79,18 +78,10 @@ impl Log {
             });
         }
 
-        let aborted = self.ended.aborted_ranges(offsets.clone());
-        Ok(Export {
-            segments,
-            offsets,
-            aborted,
-            epochs: self.epochs.clone(),
-            ages_from_append: self.config.ages_from_append,
-        })
+        let aborted = ended.aborted_ranges(offsets.clone());
+        Ok(Self { segments, offsets, aborted, epochs: epochs.clone(), ages_from_append: config.ages_from_append })
     }
-}
 
-impl Export {
     /// Reads and verifies the next batches: at most `bytes_max`, unless the first is larger. `None` at the end.
     ///
     /// # Errors

@@ -11,11 +11,8 @@
 use bytes::Bytes;
 use highwater_base::ids::{LeaderEpoch, Offset};
 use highwater_base::limits::EPOCHS_PER_RESPONSE_MAX;
-use highwater_base::planted::{self, Bug};
 use highwater_wire::fetch::{EpochStart, LogHistory};
 use highwater_wire::records::{BatchHeader, crc32c};
-
-use super::Log;
 
 /// What a replica must know beside the batches that it copies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,32 +21,31 @@ pub struct History {
     pub epochs: Vec<(LeaderEpoch, Offset)>,
     /// The state of producers that have written nothing from this offset on has expired.
     pub producers_from: Offset,
-    /// The leader's log lacks tombstones below ([`Log::tombstones_from`]).
+    /// The leader's log lacks tombstones below ([`tombstones_from`](super::Log::tombstones_from)).
     pub tombstones_from: Offset,
-    /// For a replica that must start over: the result of [`Log::producers_at`] there.
+    /// For a replica that must start over: the result of [`producers_at`](super::Log::producers_at) there.
     pub producers: Bytes,
-}
-
-impl Log {
-    /// What a replica must know whose log ends at `offset`, with a record of `last_epoch` if it has any.
-    pub fn history(&self, offset: Offset, last_epoch: Option<LeaderEpoch>) -> History {
-        let sends_epochs = !(self.config.compact && planted::is(Bug::EpochStartsGuessed));
-        let epochs = self.epochs.after(last_epoch).filter(|(_, start)| sends_epochs && *start < self.end_offset());
-        let producers_from = Some(self.producers_from).filter(|from| *from > offset).unwrap_or_default();
-        let tombstones_from = self.tombstones_from;
-        History {
-            epochs: epochs.take(EPOCHS_PER_RESPONSE_MAX).collect(),
-            producers_from,
-            tombstones_from,
-            ..History::default()
-        }
-    }
 }
 
 impl History {
     /// Whether a batch at `offset` lies beyond epochs that this history omits.
     pub(super) fn ends_before(&self, offset: Offset) -> bool {
         self.epochs.len() >= EPOCHS_PER_RESPONSE_MAX && self.epochs.last().is_some_and(|(_, start)| *start < offset)
+    }
+
+    /// An empty batch for each leader epoch after `latest` that begins between a replica's log `end` offset and `next`.
+    /// Compaction has removed the first batches of those epochs on the leader.
+    pub(super) fn placeholders(
+        &self,
+        latest: Option<LeaderEpoch>,
+        end: Offset,
+        next: &BatchHeader,
+    ) -> Vec<BatchHeader> {
+        let is_emptied = |&&(epoch, start): &&(LeaderEpoch, Offset)| {
+            let is_next = latest.is_none_or(|latest| latest < epoch) && epoch.0 <= next.partition_leader_epoch;
+            is_next && (end.0..next.base_offset).contains(&start.0)
+        };
+        self.epochs.iter().filter(is_emptied).map(|&(epoch, start)| first_batch_of(epoch, start, next)).collect()
     }
 
     /// The wire form; `None` if there is nothing to send.
@@ -78,7 +74,7 @@ impl History {
 
 /// A batch without records, which stands for the first offset of an epoch. `next` is the first batch behind it that is
 /// left.
-pub(super) fn first_batch_of(epoch: LeaderEpoch, start: Offset, next: &BatchHeader) -> BatchHeader {
+fn first_batch_of(epoch: LeaderEpoch, start: Offset, next: &BatchHeader) -> BatchHeader {
     let mut header = BatchHeader {
         base_offset: start.0,
         batch_length: i32::try_from(BatchHeader::LEN - BatchHeader::LENGTH_END).expect("a header is small"),

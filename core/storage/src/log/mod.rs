@@ -3,13 +3,14 @@
 //! A log knows nothing of replication. Its end offset is what was written and [`Log::synced_offset`] what is durable;
 //! the owner decides what readers may see. [`Log::dirty`] returns what a sync must cover, and [`Log::mark_synced`]
 //! reports its completion. Alternatively the owner writes the [`Log::tail`] to the WAL, or syncs only that
-//! (`tail_sync`).
+//! ([`Log::begin_tail_sync`]).
 //!
-//! Three types own the state of the work that spans several syncs: `Checkpointer`, `Truncation` and `Compactor`. They
-//! order their steps by the change numbers of `Durability`.
+//! A [`Log`] consists of parts that own their state and know nothing of it. This file creates, opens and closes a log,
+//! and `ops` composes the parts for all other operations. Work that spans several syncs orders its steps by the change
+//! numbers of `Durability`.
 //!
 //! Files in a log's directory, where `N` is an offset in 20 digits:
-//! * `N.log`: batches as received, or encrypted (`encryption`). The first is at `N`, or later after a gap.
+//! * `N.log`: batches as received, or encrypted ([`crate::encryption`]). The first is at `N`, or later after a gap.
 //! * `N.index`: the segment's offset and timestamp index (`index`).
 //! * `N.G.log`, `N.G.index`: the same after the `G`th rewrite by compaction. The checkpoint names the valid generation.
 //! * `N.snapshot`: the producers' state before `N`.
@@ -24,7 +25,6 @@
 //!
 //! Sources: Kafka's log layout, KIP-98, KIP-101.
 
-mod append;
 mod checkpoint;
 mod checkpointer;
 mod compaction;
@@ -34,39 +34,40 @@ pub mod cut;
 mod direct;
 mod durability;
 mod empty_batches;
-mod encryption;
 mod end_file;
 mod export;
 mod history;
 mod index;
 pub mod inspect;
 mod leader_epochs;
+mod live_records;
 mod names;
+mod ops;
+mod producer_tracker;
 mod producers;
 mod read;
 mod recovery;
 mod recovery_points;
 mod recycling;
 pub mod reencryption;
+mod removals;
 mod retention;
 mod rollback;
 mod scan;
 mod scrub;
 mod search;
 mod segment;
+mod segments;
 pub mod small_file;
-mod tail_sync;
+mod start;
 mod tiering;
-mod tombstones;
 mod transactions;
 mod truncation;
 mod unknown_producers;
 mod validate;
 
-use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
-pub use append::Appended;
 use checkpointer::Checkpointer;
 use compaction::Compactor;
 pub use compaction::{Cleanable, Compacted, CompactionLimits, CompactionProgress, CompactionStep, CompactionStepDone};
@@ -74,35 +75,38 @@ pub use config::{CompressionPolicy, LogConfig};
 use direct::DirectAppends;
 pub use direct::{SyncContext, WritePolicy};
 use durability::Durability;
-pub use durability::{Dirty, Tail};
+pub use durability::{Dirty, SyncNeed, Tail};
 pub use export::Export;
-use highwater_base::ids::{LeaderEpoch, Offset};
+use highwater_base::ids::Offset;
 use highwater_base::planted::{self, Bug};
-use highwater_base::time::{Instant, Now};
+use highwater_base::time::Now;
 pub use history::History;
 use leader_epochs::LeaderEpochs;
+pub use ops::{Appended, DeleteRecordsError, EpochAhead, RemovedSegment};
+use producer_tracker::ProducerTracker;
 use producers::Producers;
 pub use read::{LogRead, ReadError};
+use recovery::Opening;
 pub use recovery::{OpenLogError, Recovery, remedy};
 pub use recovery_points::{RecoveryPoints, RecoveryPointsError};
 use recycling::Recycling;
 pub use recycling::has_recycled_segments;
-use retention::Removing;
-pub use retention::{DeleteRecordsError, RemovedSegment};
+use removals::Removals;
+pub use retention::AgeLimit;
 pub use rollback::{RollbackPoint, RollbackScan};
 pub use scrub::{Corruption, Scrub, ScrubStep, ScrubStepDone};
 pub use search::{TimestampAndOffset, TimestampAnswer, TimestampSearch};
 use segment::Segment;
-pub use tail_sync::SyncNeed;
-pub use tiering::{AgeLimit, LogStart, uploaded_producers};
+use segments::Segments;
+use start::StartOffsets;
+pub use tiering::{LogStart, uploaded_producers};
 use transactions::EndedTransactions;
 pub use transactions::{ProducerTxnStatus, TransactionEnd};
 use truncation::Truncation;
-use unknown_producers::UnknownProducers;
 pub use validate::{AppendError, RecordError, Rejection};
 
 use crate::disk::{Disk, LogPath};
-use crate::encryption::Encryptor;
+use crate::encryption::{Encryptor, OVERHEAD, PartitionKeys};
 
 /// One partition's log.
 #[derive(Debug)]
@@ -111,46 +115,17 @@ pub struct Log {
     config: LogConfig,
     /// Present if the topic is encrypted.
     encryptor: Option<Encryptor>,
-    /// The segments by base offset. There is always at least one.
-    segments: BTreeMap<Offset, Segment>,
-    start: Offset,
-    /// The base offset of the batch that holds `start`, or `start` if none does.
-    start_batch: Offset,
-    /// The change whose sync makes `start` durable.
-    start_change: u64,
-    /// The offset below which compaction may have dropped tombstones.
-    tombstones_from: Offset,
+    segments: Segments,
+    start: StartOffsets,
     epochs: LeaderEpochs,
-    producers: Producers,
-    unknown_producers: UnknownProducers,
-    ended: EndedTransactions,
-    /// When the producers' idle times were last updated.
-    idle_checked_at: Option<Instant>,
-    /// Producers that have written nothing from this offset on have expired.
-    producers_from: Offset,
+    producers: ProducerTracker,
     durability: Durability,
     direct: DirectAppends,
-    recycling: Option<Box<Recycling>>,
+    recycling: Recycling,
     checkpointer: Checkpointer,
     compactor: Compactor,
     truncation: Truncation,
-    /// Segments that have left the log. Their files stay until that is durable.
-    removing: VecDeque<Removing>,
-}
-
-/// Why a leader cannot begin its epoch on a log: it has records of a later one.
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "{dir} has records of leader epoch {latest}, but the cluster has only reached epoch {epoch}: the log is damaged \
-     or belongs to another cluster; {}", recovery::remedy(.dir)
-)]
-pub struct EpochAhead {
-    /// The log's directory.
-    pub dir: LogPath,
-    /// The log's newest epoch.
-    pub latest: LeaderEpoch,
-    /// The epoch that the leader wanted to begin.
-    pub epoch: LeaderEpoch,
+    removals: Removals,
 }
 
 impl Log {
@@ -169,9 +144,23 @@ impl Log {
     pub fn create_at(disk: &mut dyn Disk, dir: LogPath, config: LogConfig, start: Offset) -> io::Result<Self> {
         disk.create_dir(&dir)?;
         if start > Offset(0) {
-            disk.replace(&dir.join(names::START), &retention::start_to_bytes(start))?;
+            disk.replace(&dir.join(names::START), &start::start_to_bytes(start))?;
         }
         Self::create_segment(disk, dir, config, start)
+    }
+
+    /// Creates an empty log at `start`.
+    ///
+    /// # Errors
+    /// As [`Self::create`].
+    pub fn create_from(disk: &mut dyn Disk, dir: LogPath, config: LogConfig, start: &LogStart) -> io::Result<Self> {
+        let Ok(producers) = Producers::from_bytes(&start.producers, start.offset) else {
+            return Self::create_at(disk, dir, config, start.offset);
+        };
+        disk.create_dir(&dir)?;
+        disk.replace(&dir.join(names::INITIAL_PRODUCERS), &start.producers)?;
+        let producers = ProducerTracker::new(producers, EndedTransactions::default());
+        Ok(Self { producers, ..Self::create_segment(disk, dir, config, start.offset)? })
     }
 
     /// Creates the first segment in a new directory.
@@ -186,75 +175,100 @@ impl Log {
         let mut checkpointer = Checkpointer::default();
         checkpointer.wait_for(created);
 
-        Ok(Self {
+        let start = StartOffsets::new(start, Offset(0), start_change);
+        let log = Self::new(dir, config, Segments::new([first]), start, durability, checkpointer);
+        Ok(Self { direct: DirectAppends::after(start_change), ..log })
+    }
+
+    /// A log with these parts, whose other parts are empty.
+    fn new(
+        dir: LogPath,
+        config: LogConfig,
+        segments: Segments,
+        start: StartOffsets,
+        durability: Durability,
+        checkpointer: Checkpointer,
+    ) -> Self {
+        Self {
             dir,
             config,
             encryptor: None,
-            segments: BTreeMap::from([(first.base, first)]),
+            segments,
             start,
-            start_batch: start,
-            start_change,
-            tombstones_from: Offset(0),
             epochs: LeaderEpochs::default(),
-            producers: Producers::default(),
-            ended: EndedTransactions::default(),
-            idle_checked_at: None,
-            producers_from: Offset(0),
+            producers: ProducerTracker::default(),
             durability,
-            direct: DirectAppends::after(start_change),
-            recycling: None,
+            direct: DirectAppends::default(),
+            recycling: Recycling::default(),
             checkpointer,
             compactor: Compactor::new(Offset(0)),
             truncation: Truncation::default(),
-            unknown_producers: UnknownProducers::default(),
-            removing: VecDeque::new(),
-        })
+            removals: Removals::default(),
+        }
+    }
+
+    /// Opens the log in `dir`. The records below `recovery_point` were synced, so they must be present and intact.
+    ///
+    /// # Errors
+    /// Damage, or an I/O error.
+    pub fn open(
+        disk: &mut dyn Disk,
+        dir: LogPath,
+        config: LogConfig,
+        recovery_point: Offset,
+        now: Now,
+    ) -> Result<(Self, Recovery), OpenLogError> {
+        let opening = Opening::begin(disk, dir.clone(), config, recovery_point)?;
+        let has_end_file = opening.has_end_file();
+        let (mut log, recovery) = opening.run(disk)?;
+
+        log.producers.resume(now.mono);
+        if planted::is(Bug::ProducersExpireByTimestamp) {
+            log.producers.expire(now, log.config.producer_id_expiration_ms, log.end_offset());
+        }
+
+        let start = log.start.offset();
+        let Err(error) = log.finish_opening(disk, recovery, has_end_file) else { return Ok((log, recovery)) };
+
+        log.close(disk);
+        Err(OpenLogError::after_scan(dir, start, error))
+    }
+
+    /// Aligns the log start offset and the epochs with the recovered batches, and prepares the first sync.
+    fn finish_opening(&mut self, disk: &mut dyn Disk, recovery: Recovery, has_end_file: bool) -> io::Result<()> {
+        let end = self.end_offset();
+        if self.start.offset() > end {
+            // The new log start offset survived a power loss, but the records below it did not. Their offsets will be
+            // assigned again.
+            self.move_start(disk, end)?;
+        }
+        self.start.find_batch(disk, &self.segments)?;
+        self.epochs.truncate_end(end);
+        self.epochs.truncate_start(self.start.offset(), self.start.batch());
+
+        recovery::prepare_first_sync(disk, &self.segments, &mut self.durability, &mut self.checkpointer, recovery)?;
+        if has_end_file {
+            self.recycling.inherit(disk, &self.dir, &mut self.durability, end)?;
+        }
+        self.check();
+        Ok(())
+    }
+
+    /// Closes the log's files, whose pins stay readable.
+    pub fn close(mut self, disk: &mut dyn Disk) {
+        self.recycling.close(disk);
+
+        let removing = self.removals.into_segments();
+        let replaced = self.checkpointer.into_replaced();
+        let rewritten = self.compactor.abandon();
+        for segment in self.segments.into_segments().chain(removing).chain(replaced).chain(rewritten) {
+            segment.close(disk);
+        }
     }
 
     /// The log's directory.
     pub fn dir(&self) -> &LogPath {
         &self.dir
-    }
-
-    /// The first offset that may be read.
-    pub fn start_offset(&self) -> Offset {
-        self.start
-    }
-
-    /// Whether the log start offset and `tombstones_from` are durable.
-    pub fn is_start_synced(&self) -> bool {
-        self.durability.is_change_synced(self.start_change)
-    }
-
-    /// The base offset of the batch that holds the log start offset. A new replica starts there, since batches are
-    /// replicated whole.
-    pub fn start_batch_offset(&self) -> Offset {
-        self.start_batch
-    }
-
-    /// The offset of the next record.
-    pub fn end_offset(&self) -> Offset {
-        self.active().next
-    }
-
-    /// The offset below which all records are durable, in the segments or in the WAL.
-    pub fn synced_offset(&self) -> Offset {
-        self.durability.synced()
-    }
-
-    /// The offset below which all records are durable in the segments, without the WAL.
-    pub fn flushed_offset(&self) -> Offset {
-        self.durability.flushed()
-    }
-
-    /// Bytes of all batches.
-    pub fn size_bytes(&self) -> u64 {
-        self.segments.values().map(|segment| segment.size).sum()
-    }
-
-    /// How many segments there are.
-    pub fn segment_count(&self) -> usize {
-        self.segments.len()
     }
 
     /// The log's configuration.
@@ -271,133 +285,55 @@ impl Log {
         self.config = config;
     }
 
-    /// Closes the log's files, whose pins stay readable.
-    pub fn close(mut self, disk: &mut dyn Disk) {
-        if let Some(recycling) = &self.recycling {
-            recycling.close(disk);
-        }
-
-        let removing = self.removing.into_iter().map(Removing::into_segment);
-        let replaced = self.checkpointer.into_replaced();
-        let rewritten = self.compactor.abandon();
-        for segment in self.segments.into_values().chain(removing).chain(replaced).chain(rewritten) {
-            segment.close(disk);
-        }
+    /// Encrypts all further appends. An encrypted log opens without keys, but needs them before it is used.
+    pub fn encrypt_with(&mut self, encryptor: Encryptor) {
+        self.encryptor = Some(encryptor);
     }
 
-    fn expire_producers(&mut self, now: Now) {
-        let elapsed = now.mono - self.idle_checked_at.unwrap_or(now.mono);
-        self.idle_checked_at = Some(now.mono);
-
-        let elapsed_ms = i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX);
-        for (producer, sequence) in self.producers.expire(now.wall, elapsed_ms, self.config.producer_id_expiration_ms) {
-            self.unknown_producers.note_expired(producer, sequence);
-        }
-        self.producers_from = self.producers.first_offset().unwrap_or(self.end_offset());
+    /// The keys that decrypt its batches, if it is encrypted.
+    pub fn keys(&self) -> Option<&PartitionKeys> {
+        self.encryptor.as_ref().map(Encryptor::keys)
     }
 
-    fn active(&self) -> &Segment {
-        self.segments.last_key_value().expect("a log always has a segment").1
+    /// The bytes that encryption adds to each stored batch.
+    pub fn overhead(&self) -> u64 {
+        if self.encryptor.is_some() { OVERHEAD as u64 } else { 0 }
     }
 
-    fn active_mut(&mut self) -> &mut Segment {
-        self.segments.last_entry().expect("a log always has a segment").into_mut()
-    }
-}
-
-/// Durability.
-impl Log {
-    /// What the next sync must cover: all changes since the last call, or `None` if there are none.
-    ///
-    /// Each result must be returned through [`Self::mark_synced`], in order.
-    pub fn dirty(&mut self, disk: &dyn Disk) -> Option<Dirty> {
-        let end = self.recoverable_end();
-        let len = self.active().size;
-        self.durability.submit(disk, &self.dir, end, len)
+    /// The first offset that may be read.
+    pub fn start_offset(&self) -> Offset {
+        self.start.offset()
     }
 
-    /// The unsynced bytes of the last segment, if nothing else is missing for the log to be durable. The log must not
-    /// be truncated until they are returned through [`Self::mark_durable_in_wal`].
-    pub fn tail(&self) -> Option<Tail> {
-        let (position, change) = self.tail_start()?;
-        let last = self.active();
-        let len = u32::try_from(last.size - position).ok()?;
-        let segment = last.path_in_wal.get_or_init(|| last.path(&self.dir)).clone();
-        Some(Tail { segment, file: last.file, position, len, upto: last.next, change })
+    /// The base offset of the batch that holds the log start offset. A new replica starts there, since batches are
+    /// replicated whole.
+    pub fn start_batch_offset(&self) -> Offset {
+        self.start.batch()
     }
 
-    /// The length of [`Self::tail`].
-    pub fn tail_len(&self) -> Option<u64> {
-        self.tail_start().map(|(position, _)| self.active().size - position)
+    /// The offset from which the log has every tombstone that no newer record supersedes.
+    pub fn tombstones_from(&self) -> Offset {
+        self.start.tombstones_from()
     }
 
-    /// The bytes from [`Self::tail`] are in a WAL write, so the next tail begins after them. If that write fails, no
-    /// later one may count before the log is synced.
-    pub fn mark_submitted_to_wal(&mut self, tail: &Tail) {
-        self.durability.mark_submitted_to_wal(tail);
+    /// The base offset of the active segment.
+    pub fn active_base(&self) -> Offset {
+        self.segments.active().base
     }
 
-    /// The bytes from [`Self::tail`] are durable in the WAL, which is replayed before the log is opened again.
-    pub fn mark_durable_in_wal(&mut self, tail: &Tail) {
-        self.durability.mark_durable_in_wal(tail);
+    /// The offset of the next record.
+    pub fn end_offset(&self) -> Offset {
+        self.segments.end_offset()
     }
 
-    /// Completes the oldest sync in flight, whose [`Dirty::upto`] is `upto`.
-    ///
-    /// # Panics
-    /// If no sync is in flight, or the oldest one has another `upto`.
-    pub fn mark_synced(&mut self, upto: Offset) {
-        self.durability.mark_synced(upto);
-        self.mark_recycling_synced();
-    }
-}
-
-/// Leader epochs.
-impl Log {
-    /// Begins a leader's `epoch` at the log end offset. Nothing is written, since each batch carries its epoch.
-    ///
-    /// # Errors
-    /// The log has records of a later epoch. A batch's epoch is outside its checksum, so corruption of it is detected
-    /// only here. Recovery would mistake this leader's appends for an older leader's leftovers and truncate them.
-    pub fn begin_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), EpochAhead> {
-        if let Some(latest) = self.latest_epoch().filter(|latest| *latest > epoch) {
-            return Err(EpochAhead { dir: self.dir.clone(), latest, epoch });
-        }
-
-        self.epochs.assign(epoch, self.end_offset());
-        // Another broker may have rejected an earlier batch since.
-        self.unknown_producers = UnknownProducers::default();
-        if planted::is(Bug::ProducersForgottenByLeader) {
-            self.producers = Producers::default();
-        }
-        Ok(())
+    /// Bytes of all batches.
+    pub fn size_bytes(&self) -> u64 {
+        self.segments.size_bytes()
     }
 
-    /// Drops an epoch without records when a leader becomes a follower. Otherwise replicated records of an earlier
-    /// epoch would be attributed to it.
-    pub fn end_epoch(&mut self) {
-        self.epochs.truncate_end(self.end_offset());
-    }
-
-    /// Where the records of `epoch` and all before it end, and the newest of these epochs that has records (KIP-101,
-    /// KIP-279). None if the log knows no such epoch.
-    pub fn end_offset_for_epoch(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
-        self.epochs.end_offset(epoch, self.end_offset())
-    }
-
-    /// Whether every epoch that the log knows is newer than `epoch`.
-    pub fn starts_after(&self, epoch: LeaderEpoch) -> bool {
-        self.epochs.after(None).next().is_some_and(|(first, _)| epoch < first)
-    }
-
-    /// The newest epoch that the log knows.
-    pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
-        self.epochs.latest()
-    }
-
-    /// The epoch of the record at `offset`.
-    pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
-        self.epochs.epoch_at(offset)
+    /// How many segments there are.
+    pub fn segment_count(&self) -> usize {
+        self.segments.len()
     }
 
     /// Asserts the invariants.
@@ -406,25 +342,13 @@ impl Log {
     /// If one does not hold.
     pub fn check(&self) {
         let end = self.end_offset();
-        assert!(self.start <= end, "a log does not start behind its end");
-        assert!(self.start_batch <= self.start, "the start is in its batch");
         assert!(self.checkpointed() <= end, "a checkpoint covers what there is");
         assert!(self.compactor.cleaned_offset() <= end, "compaction has been over what there is");
 
-        let active = self.active().base;
-        let mut previous_next = self.segments.keys().next().copied();
-        for (base, segment) in &self.segments {
-            assert_eq!(*base, segment.base, "segments are found by their base");
-            assert!(previous_next.is_some_and(|next| next <= *base), "segments do not overlap");
-            assert_eq!(segment.index.is_active(), *base == active, "only the last segment is written to");
-            segment.check();
-            previous_next = Some(segment.next);
-        }
-        assert!(self.segments.keys().next().is_some_and(|first| *first <= self.start), "the start is in a segment");
-
+        self.segments.check();
+        self.start.check(&self.segments);
         self.epochs.check(end);
         self.producers.check(end);
-        self.ended.check(end);
         self.durability.check(end);
     }
 }

@@ -5,10 +5,11 @@ use std::ops::Range;
 
 use highwater_base::ids::Offset;
 
-use super::Log;
 use super::scan::Headers;
 use super::segment::Segment;
-use crate::disk::{Disk, FileSlice};
+use super::segments::Segments;
+use crate::disk::{Disk, EncryptedRun, FileSlice};
+use crate::encryption::{OVERHEAD, PartitionKeys};
 
 /// Whole batches in a log's files.
 #[derive(Clone, Debug, Default)]
@@ -37,33 +38,39 @@ pub enum ReadError {
     Io(#[from] io::Error),
 }
 
-impl Log {
-    /// Finds whole batches from the one that contains `from`, or follows it after a gap, up to `end`, in at most
-    /// `bytes_max` bytes; with `at_least_one` the first batch may be larger.
-    ///
-    /// # Errors
-    /// `from` lies outside of the log, or the disk fails.
+/// What a reader sees of a log.
+#[derive(Clone, Copy)]
+pub(super) struct View<'a> {
+    pub segments: &'a Segments,
+    /// The log start offset.
+    pub start: Offset,
+    /// The keys that decrypt the batches, if the topic is encrypted.
+    pub keys: Option<&'a PartitionKeys>,
+}
+
+impl View<'_> {
+    /// Finds the whole batches at `offsets` that fit into `bytes_max`; with `at_least_one` the first may be larger.
     pub fn read(
         &self,
         disk: &dyn Disk,
-        from: Offset,
-        end: Offset,
+        offsets: Range<Offset>,
         bytes_max: u64,
         at_least_one: bool,
     ) -> Result<LogRead, ReadError> {
-        self.check_range(from)?;
-        self.read_with(disk, from..end, bytes_max, at_least_one, |_, _, bytes| Ok(Some(bytes)))
+        self.check_range(offsets.start)?;
+        self.read_with(disk, offsets, bytes_max, at_least_one, |_, _, bytes| Ok(Some(bytes)))
     }
 
-    pub(super) fn check_range(&self, from: Offset) -> Result<(), ReadError> {
-        if from < self.start || from > self.end_offset() {
-            return Err(ReadError::OutOfRange { start: self.start, end: self.end_offset() });
+    pub fn check_range(&self, from: Offset) -> Result<(), ReadError> {
+        let end = self.segments.end_offset();
+        if from < self.start || from > end {
+            return Err(ReadError::OutOfRange { start: self.start, end });
         }
         Ok(())
     }
 
     /// Like [`Self::read`], with only those parts of each segment's bytes that `select` returns.
-    pub(super) fn read_with<Parts: IntoIterator<Item = Range<u64>>>(
+    pub fn read_with<Parts: IntoIterator<Item = Range<u64>>>(
         &self,
         disk: &dyn Disk,
         Range { start: from, end }: Range<Offset>,
@@ -72,7 +79,7 @@ impl Log {
         select: impl Fn(&dyn Disk, &Segment, Range<u64>) -> io::Result<Parts>,
     ) -> Result<LogRead, ReadError> {
         let mut read = LogRead::default();
-        for segment in self.segments_from(from) {
+        for segment in self.segments.ending_after(from) {
             if segment.base >= end || from >= end {
                 break;
             }
@@ -97,29 +104,27 @@ impl Log {
         Ok(read)
     }
 
-    /// An offset above all records of `read`, since which the log must not have changed.
-    ///
-    /// # Errors
-    /// The disk fails.
-    pub fn end_of(&self, disk: &dyn Disk, read: &LogRead) -> io::Result<Offset> {
-        let (base, position) = read.reached;
-        let Some(segment) = self.segments.get(&base).filter(|_| read.bytes > 0) else { return Ok(Offset(0)) };
+    /// The batches between two places of a segment, as readers get them.
+    fn slice(&self, disk: &dyn Disk, segment: &Segment, from: u64, to: u64) -> io::Result<FileSlice> {
+        let stored = FileSlice::new(disk.pin(segment.file), from, to - from);
+        let Some(keys) = self.keys else { return Ok(stored) };
+        let count = segment.count_at(disk, to)?.wrapping_sub(segment.count_at(disk, from)?);
+        let len =
+            stored.len.checked_sub(u64::from(count) * OVERHEAD as u64).filter(|len| *len > 0).ok_or_else(|| {
+                let reason = format!("{count} encrypted batches do not fit between the bytes {from} and {to}");
+                io::Error::new(io::ErrorKind::InvalidData, reason)
+            })?;
+        Ok(FileSlice { len, encrypted: Some(EncryptedRun { keys: keys.clone(), stored_len: stored.len }), ..stored })
+    }
+}
+
+impl LogRead {
+    /// An offset above all its records. The `segments` must not have changed since it was read.
+    pub(super) fn end_offset(&self, disk: &dyn Disk, segments: &Segments) -> io::Result<Offset> {
+        let (base, position) = self.reached;
+        let Some(segment) = segments.get(base).filter(|_| self.bytes > 0) else { return Ok(Offset(0)) };
         let next = Headers::new(disk, segment.file, segment.size).at(position)?;
         Ok(next.map_or(segment.next, |header| Offset(header.base_offset)))
-    }
-
-    /// About how many bytes a read from `from` up to `end` would find; never 0 if there is something.
-    pub fn bytes_between(&self, from: Offset, end: Offset) -> u64 {
-        let from = from.max(self.start);
-        let first = self.segments.range(..=from).next_back().map_or(from, |(base, _)| *base);
-        if from >= end || first >= end {
-            return 0;
-        }
-        let estimates = self
-            .segments
-            .range(first..end)
-            .map(|(_, segment)| segment.estimate(end).saturating_sub(segment.estimate(from)));
-        estimates.sum::<u64>().max(u64::from(from < self.end_offset()))
     }
 }
 

@@ -18,7 +18,7 @@
 //! to 99 were acknowledged.
 //!
 //! Invariants:
-//! * Nothing beyond the floor counts as synced. It is written again (`rewrite`), for the first [`Log::dirty`] to cover.
+//! * Nothing beyond the floor counts as synced. It is written again (`rewrite`), for the first sync to cover.
 //! * A file is removed only when the checkpoint or log start offset that excludes it is durable.
 //! * Snapshots beyond the floor may reflect lost batches, so all of them are removed.
 //!
@@ -31,15 +31,14 @@ mod rewrite;
 use std::io;
 
 use highwater_base::ids::{FileId, Offset};
-use highwater_base::planted::{self, Bug};
-use highwater_base::time::Now;
-use opening::Opening;
+pub(super) use opening::Opening;
 
-use super::Log;
 use super::checkpoint::SegmentMark;
-use super::config::LogConfig;
+use super::checkpointer::Checkpointer;
+use super::durability::Durability;
 use super::index::Index;
 use super::segment::Segment;
+use super::segments::Segments;
 use super::small_file::SmallFileError;
 use crate::disk::{Disk, LogPath, read_file};
 
@@ -93,77 +92,45 @@ pub enum OpenLogError {
     },
 }
 
-impl Log {
-    /// Opens the log in `dir`. The records below `recovery_point` were synced, so they must be present and intact.
-    ///
-    /// # Errors
-    /// Damage, or an I/O error.
-    pub fn open(
-        disk: &mut dyn Disk,
-        dir: LogPath,
-        config: LogConfig,
-        recovery_point: Offset,
-        now: Now,
-    ) -> Result<(Self, Recovery), OpenLogError> {
-        let opening = Opening::begin(disk, dir.clone(), config, recovery_point)?;
-        let has_end_file = opening.has_end_file();
-        let (mut log, recovery) = opening.run(disk)?;
-
-        // Producers cannot write while the log is closed, so that time does not count as idle.
-        log.idle_checked_at = Some(now.mono);
-        if planted::is(Bug::ProducersExpireByTimestamp) {
-            log.expire_producers(now);
-        }
-
-        let start = log.start;
-        let Err(error) = log.finish_opening(disk, recovery, has_end_file) else { return Ok((log, recovery)) };
-
-        log.close(disk);
-        Err(match error.kind() {
+impl OpenLogError {
+    /// The error for a log that starts at `start`, and has failed after its segments were read.
+    pub(super) fn after_scan(dir: LogPath, start: Offset, error: io::Error) -> Self {
+        match error.kind() {
             io::ErrorKind::InvalidData => damaged(&dir, dir.clone(), 0, start, error.to_string()),
-            _ => OpenLogError::Io { dir, error },
-        })
+            _ => Self::Io { dir, error },
+        }
+    }
+}
+
+/// Makes the first sync of a recovered log cover all that is not known to be durable.
+pub(super) fn prepare_first_sync(
+    disk: &mut dyn Disk,
+    segments: &Segments,
+    durability: &mut Durability,
+    checkpointer: &mut Checkpointer,
+    recovery: Recovery,
+) -> io::Result<()> {
+    let floor = durability.synced();
+
+    // After a failed fsync, no later one writes the same pages unless they are written again.
+    rewrite::rewrite_from(disk, segments, floor)?;
+
+    // If a segment has no synced batch, even its directory entry may not be durable.
+    let unsynced: Vec<_> = segments.iter().filter(|segment| segment.next > floor || segment.base >= floor).collect();
+    if !unsynced.is_empty() || recovery.has_changed_files() {
+        let change = durability.touch_parent();
+        checkpointer.wait_for(change);
+    }
+    for file in unsynced.into_iter().flat_map(Segment::files) {
+        durability.touch(file);
     }
 
-    /// Aligns the log start offset and the epochs with the recovered batches, and prepares the first sync.
-    fn finish_opening(&mut self, disk: &mut dyn Disk, recovery: Recovery, has_end_file: bool) -> io::Result<()> {
-        let floor = self.synced_offset();
-        let end = self.end_offset();
-        if self.start > end {
-            // The new log start offset survived a power loss, but the records below it did not. Their offsets will be
-            // assigned again.
-            self.move_start(disk, end)?;
-        }
-        self.start_batch = self.batch_of(disk, self.start)?;
-        self.epochs.truncate_end(end);
-        self.epochs.truncate_start(self.start, self.start_batch);
-
-        // After a failed fsync, no later one writes the same pages unless they are written again.
-        self.rewrite_from(disk, floor)?;
-
-        // If a segment has no synced batch, even its directory entry may not be durable.
-        let unsynced: Vec<_> =
-            self.segments.values().filter(|segment| segment.next > floor || segment.base >= floor).collect();
-        if !unsynced.is_empty() || recovery.has_changed_files() {
-            let change = self.durability.touch_parent();
-            self.checkpointer.wait_for(change);
-        }
-        for file in unsynced.into_iter().flat_map(Segment::files) {
-            self.durability.touch(file);
-        }
-
-        // The previous process may have truncated a segment to the floor and died before the sync.
-        let truncated_to_floor = self.segments.values().filter(|segment| segment.next == floor);
-        for file in truncated_to_floor.flat_map(Segment::files) {
-            self.durability.touch_inherited(file);
-        }
-
-        if has_end_file {
-            self.inherit_end_file(disk)?;
-        }
-        self.check();
-        Ok(())
+    // The previous process may have truncated a segment to the floor and died before the sync.
+    let truncated_to_floor = segments.iter().filter(|segment| segment.next == floor);
+    for file in truncated_to_floor.flat_map(Segment::files) {
+        durability.touch_inherited(file);
     }
+    Ok(())
 }
 
 /// The segment that a checkpoint's `mark` describes.

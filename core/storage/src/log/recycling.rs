@@ -10,6 +10,7 @@
 //! * The end file is removed only when the removal of all stale bytes is durable.
 //! * The batches of the end file's last durable entry stay in place: the log is not truncated while the file exists,
 //!   and segments are removed only after a newer entry.
+//! * The syncs of a log with an end file do not overlap, since each writes the next entry of that file.
 //! * The first sync after [`SPARE_AGE_MAX`] removes what is left of a deleted segment's records.
 //!
 //! Deliberately absent: compacted logs, and spares that outlive the process.
@@ -21,16 +22,35 @@ use highwater_base::ids::{FileId, Offset};
 use highwater_base::limits::{SPARE_AGE_MAX, SPARE_FREE_SPACE_FACTOR, SPARES_PER_LOG_MAX};
 use highwater_base::planted::{self, Bug};
 use highwater_base::time::Instant;
+use highwater_wire::records::BatchHeader;
 
+use super::direct::{DirectAppends, SyncContext};
+use super::durability::Durability;
 use super::end_file::EndFile;
 use super::names::{self, Generation};
-use super::{Log, Segment, SyncContext};
+use super::removals::{Removals, remove_derived_files, remove_files};
+use super::segment::Segment;
+use super::segments::Segments;
 use crate::disk::{Disk, LogPath, is_resource_exhausted};
+
+/// A log's spares and its end file, if it has one.
+#[derive(Debug, Default)]
+pub(super) struct Recycling(Option<Box<State>>);
+
+/// The parts of a log that recycling uses when a sync is prepared.
+pub(super) struct SyncParts<'a> {
+    pub dir: &'a LogPath,
+    pub segment_bytes: u32,
+    pub segments: &'a Segments,
+    pub removals: &'a mut Removals,
+    pub direct: &'a mut DirectAppends,
+    pub durability: &'a mut Durability,
+}
 
 /// The state of a log that has an end file.
 #[derive(Debug)]
-pub(super) struct Recycling {
-    pub end_file: EndFile,
+struct State {
+    end_file: EndFile,
     phase: Phase,
     /// The oldest first.
     spares: VecDeque<Spare>,
@@ -64,156 +84,152 @@ struct Spare {
 }
 
 impl Recycling {
-    fn new(end_file: EndFile, phase: Phase) -> Box<Self> {
-        Box::new(Self { end_file, phase, spares: VecDeque::new(), stale_since: None })
+    /// Whether the log has an end file.
+    pub fn is_on(&self) -> bool {
+        self.0.is_some()
     }
 
-    pub fn close(&self, disk: &mut dyn Disk) {
-        for spare in &self.spares {
-            disk.close(spare.file);
-        }
-        if self.phase != Phase::Ending {
-            disk.close(self.end_file.file);
-        }
-    }
-}
-
-impl Log {
-    /// Whether the log reuses the files of deleted segments, or still has its end file from doing so.
-    pub fn is_recycling(&self) -> bool {
-        self.recycling.is_some()
-    }
-
-    /// Whether it needs another sync to stop recycling.
+    /// Whether another sync is needed to stop recycling.
     pub fn awaits_sync(&self) -> bool {
         self.phase() == Some(Phase::Trimmed)
     }
 
-    /// Whether its next sync may keep the file of a deleted segment as a spare.
-    pub fn wants_spares(&self) -> bool {
-        self.direct.is_padded && !self.config.compact && !self.removing.is_empty()
-    }
-
-    /// The bytes of its spare files.
+    /// The bytes of the spare files.
     pub fn spare_bytes(&self) -> u64 {
-        self.recycling.iter().flat_map(|recycling| &recycling.spares).map(|spare| spare.bytes).sum()
+        self.0.iter().flat_map(|state| &state.spares).map(|spare| spare.bytes).sum()
     }
 
-    /// Takes over the end file that recovery has found.
-    pub(super) fn inherit_end_file(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
-        let end_file = EndFile::inherit(disk, &self.dir, self.end_offset())?;
-        self.durability.touch(end_file.file);
-        self.durability.touch_directory();
-        self.recycling = Some(Recycling::new(end_file, Phase::Recovered));
-        Ok(())
-    }
-
-    /// The offset up to which recovery accepts batches after a sync that is submitted now.
-    pub(super) fn recoverable_end(&self) -> Offset {
-        let limiting = self.recycling.as_ref().filter(|recycling| recycling.phase != Phase::Ending);
-        limiting.map_or(self.end_offset(), |recycling| recycling.end_file.recorded_end())
+    /// The offset up to which recovery accepts batches after a sync that is submitted now, if the end file limits it.
+    pub fn recoverable_end(&self) -> Option<Offset> {
+        self.0.as_ref().filter(|state| state.phase != Phase::Ending).map(|state| state.end_file.recorded_end())
     }
 
     /// Whether the log has no end file, or a tail sync may write its next entry.
-    pub(super) fn end_file_allows_tail_sync(&self) -> bool {
-        self.phase().is_none_or(|phase| phase == Phase::Active && !self.durability.is_syncing())
+    pub fn allows_tail_sync(&self, durability: &Durability) -> bool {
+        self.phase().is_none_or(|phase| phase == Phase::Active && !durability.is_syncing())
     }
 
-    /// Makes the changes that the next sync must cover.
-    pub(super) fn advance_recycling(
+    /// Takes over the end file that recovery has found in a log that ends at `end`.
+    pub fn inherit(
         &mut self,
         disk: &mut dyn Disk,
-        context: SyncContext,
-        is_bulk: bool,
+        dir: &LogPath,
+        durability: &mut Durability,
+        end: Offset,
     ) -> io::Result<()> {
-        let is_wanted = is_bulk && !self.config.compact && !self.truncation.is_pending();
-        match self.phase() {
-            None if is_wanted => self.collect_spares(disk, context)?,
-            None => {}
-            Some(Phase::Active) => {
-                self.record_end(disk)?;
-                if is_wanted {
-                    self.remove_stale(disk, |since| context.now - since >= SPARE_AGE_MAX)?;
-                    self.collect_spares(disk, context)?;
-                } else {
-                    self.remove_stale(disk, |_| true)?;
-                    self.recycling_mut().phase = Phase::Trimming;
-                    if planted::is(Bug::EndFileRemovedEarly) {
-                        self.remove_end_file(disk)?;
-                    }
+        let end_file = EndFile::inherit(disk, dir, end)?;
+        durability.touch(end_file.file);
+        durability.touch_directory();
+        self.0 = Some(State::new(end_file, Phase::Recovered));
+        Ok(())
+    }
+
+    /// Adds the last batch of `segment`, whose stored header this is, to the end file's next entry.
+    pub fn note_append(&mut self, segment: &Segment, header: &BatchHeader) {
+        if let Some(state) = &mut self.0 {
+            state.end_file.note(segment, header);
+        }
+    }
+
+    /// Writes the end file's entry for a tail sync. Returns the file, if that sync must cover one.
+    pub fn prepare_tail_sync(&mut self, disk: &mut dyn Disk) -> io::Result<Option<FileId>> {
+        let Some(state) = &mut self.0 else { return Ok(None) };
+        state.end_file.record(disk)?;
+        Ok((!planted::is(Bug::EndNotSynced)).then_some(state.end_file.file))
+    }
+
+    /// Makes the changes that the next full sync must cover. Recycling begins or stops as `is_wanted` says.
+    pub fn prepare_sync(
+        &mut self,
+        disk: &mut dyn Disk,
+        log: &mut SyncParts<'_>,
+        context: SyncContext,
+        is_wanted: bool,
+    ) -> io::Result<()> {
+        let Some(state) = &mut self.0 else {
+            return if is_wanted { self.collect_spares(disk, log, context) } else { Ok(()) };
+        };
+
+        match state.phase {
+            Phase::Active if is_wanted => {
+                state.record_end(disk, log.durability)?;
+                state.remove_stale(disk, log, |since| context.now - since >= SPARE_AGE_MAX)?;
+                self.collect_spares(disk, log, context)?;
+            }
+            Phase::Active => {
+                state.record_end(disk, log.durability)?;
+                state.remove_stale(disk, log, |_| true)?;
+                state.phase = Phase::Trimming;
+                if planted::is(Bug::EndFileRemovedEarly) {
+                    state.remove_end_file(disk, log)?;
                 }
             }
-            Some(Phase::Recovered) => self.recycling_mut().phase = Phase::Trimming,
-            Some(Phase::Trimmed) => self.remove_end_file(disk)?,
-            Some(Phase::Trimming | Phase::Ending) => unreachable!("no sync is under way"),
+            Phase::Recovered => state.phase = Phase::Trimming,
+            Phase::Trimmed => state.remove_end_file(disk, log)?,
+            Phase::Trimming | Phase::Ending => unreachable!("no sync is under way"),
         }
         Ok(())
     }
 
     /// Moves to the next phase after a full sync has completed.
-    pub(super) fn mark_recycling_synced(&mut self) {
-        match self.phase() {
-            Some(Phase::Trimming) => self.recycling_mut().phase = Phase::Trimmed,
-            Some(Phase::Ending) => self.recycling = None,
-            Some(Phase::Active | Phase::Recovered | Phase::Trimmed) | None => {}
+    pub fn mark_synced(&mut self) {
+        let Some(state) = &mut self.0 else { return };
+        match state.phase {
+            Phase::Trimming => state.phase = Phase::Trimmed,
+            Phase::Ending => self.0 = None,
+            Phase::Active | Phase::Recovered | Phase::Trimmed => {}
         }
     }
 
-    /// Turns a spare into the empty segment at `base`, if one can be used.
-    pub(super) fn reuse_spare(&mut self, disk: &mut dyn Disk, base: Offset) -> io::Result<Option<Segment>> {
-        while let Some(spare) = self.take_ready_spare() {
+    /// Turns the oldest usable spare whose name is durable into the empty segment at `base`.
+    pub fn reuse_spare(
+        &mut self,
+        disk: &mut dyn Disk,
+        dir: &LogPath,
+        durability: &mut Durability,
+        base: Offset,
+    ) -> io::Result<Option<Segment>> {
+        let Some(state) = &mut self.0 else { return Ok(None) };
+        while let Some(spare) = state.take_ready_spare(durability) {
             if !disk.recycle(spare.file) {
-                self.remove_spare(disk, spare)?;
+                spare.remove(disk, durability)?;
                 continue;
             }
-            if let Err(error) = disk.rename(&spare.path, &names::log(&self.dir, base, Generation::ORIGINAL)) {
-                self.recycling_mut().spares.push_front(spare);
+            if let Err(error) = disk.rename(&spare.path, &names::log(dir, base, Generation::ORIGINAL)) {
+                state.spares.push_front(spare);
                 return Err(error);
             }
-            self.recycling_mut().stale_since = Some(spare.since);
+            state.stale_since = Some(spare.since);
             return Ok(Some(Segment::empty(base, Generation::ORIGINAL, spare.file)));
         }
         Ok(None)
     }
 
-    /// Takes the oldest spare, if its name is durable.
-    fn take_ready_spare(&mut self) -> Option<Spare> {
-        let spares = &mut self.recycling.as_mut()?.spares;
-        spares.pop_front_if(|spare| self.durability.is_change_synced(spare.change) || planted::is(Bug::SpareNotSynced))
-    }
-
-    fn remove_spare(&mut self, disk: &mut dyn Disk, spare: Spare) -> io::Result<()> {
-        disk.close(spare.file);
-        self.durability.forget(spare.file);
-        self.durability.touch_derived();
-        unless_exhausted(disk.remove(&spare.path))
-    }
-
-    fn record_end(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
-        let end_file = &mut self.recycling_mut().end_file;
-        end_file.record(disk)?;
-        let file = end_file.file;
-        match planted::is(Bug::EndNotSynced) {
-            true => drop(self.durability.touch_derived()),
-            false => self.durability.touch(file),
+    pub fn close(self, disk: &mut dyn Disk) {
+        let Some(state) = self.0 else { return };
+        for spare in &state.spares {
+            disk.close(spare.file);
         }
-        Ok(())
+        if state.phase != Phase::Ending {
+            disk.close(state.end_file.file);
+        }
     }
 
     /// Keeps or removes the segments whose deletion is durable.
-    fn collect_spares(&mut self, disk: &mut dyn Disk, context: SyncContext) -> io::Result<()> {
-        while let Some(segment) = self.take_removable() {
-            let path = names::spare(&self.dir, segment.base);
-            let done = match self.maybe_rename_as_spare(disk, &segment, &path, context) {
+    fn collect_spares(&mut self, disk: &mut dyn Disk, log: &mut SyncParts<'_>, context: SyncContext) -> io::Result<()> {
+        while let Some(segment) = log.removals.take_removable(log.durability) {
+            let path = names::spare(log.dir, segment.base);
+            let done = match self.maybe_rename_as_spare(disk, log, &segment, &path, context) {
                 Ok(true) => {
                     let file = segment.file;
                     let bytes = segment.size;
-                    let change = self.durability.touch_directory();
-                    self.recycling_mut().spares.push_back(Spare { path, file, bytes, since: context.now, change });
-                    self.remove_derived_files(disk, &segment)
+                    let change = log.durability.touch_directory();
+                    let state = self.0.as_mut().expect("a log with a spare has an end file");
+                    state.spares.push_back(Spare { path, file, bytes, since: context.now, change });
+                    remove_derived_files(disk, log.dir, log.segments, log.durability, &segment)
                 }
                 Err(error) if !is_resource_exhausted(&error) => return Err(error),
-                Ok(false) | Err(_) => self.remove_files(disk, segment),
+                Ok(false) | Err(_) => remove_files(disk, log.dir, log.segments, log.durability, segment),
             };
             unless_exhausted(done)?;
         }
@@ -223,13 +239,14 @@ impl Log {
     fn maybe_rename_as_spare(
         &mut self,
         disk: &mut dyn Disk,
+        log: &mut SyncParts<'_>,
         segment: &Segment,
         path: &LogPath,
         context: SyncContext,
     ) -> io::Result<bool> {
-        let is_useful = segment.size > u64::from(self.config.segment_bytes / 2)
+        let is_useful = segment.size > u64::from(log.segment_bytes / 2)
             && segment.generation == Generation::ORIGINAL
-            && self.recycling.as_ref().is_none_or(|recycling| recycling.spares.len() < SPARES_PER_LOG_MAX)
+            && self.0.as_ref().is_none_or(|state| state.spares.len() < SPARES_PER_LOG_MAX)
             && self.spare_bytes() + segment.size <= context.spare_bytes_max
             && disk.space()?.usable >= SPARE_FREE_SPACE_FACTOR * segment.size;
         if !is_useful {
@@ -237,40 +254,68 @@ impl Log {
         }
 
         // Recovery needs the end file before any segment can have stale records after its end.
-        if self.recycling.is_none() {
-            self.recycling = Some(Recycling::new(EndFile::create(disk, &self.dir, self.end_offset())?, Phase::Active));
-            self.durability.touch_directory();
+        if self.0.is_none() {
+            self.0 = Some(State::new(EndFile::create(disk, log.dir, log.segments.end_offset())?, Phase::Active));
+            log.durability.touch_directory();
         }
-        disk.rename(&segment.path(&self.dir), path).map(|()| true)
+        disk.rename(&segment.path(log.dir), path).map(|()| true)
     }
 
-    /// Removes what is left of the segments that were deleted at a time that `is_due`.
-    fn remove_stale(&mut self, disk: &mut dyn Disk, is_due: impl Fn(Instant) -> bool) -> io::Result<()> {
-        if self.recycling_mut().stale_since.take_if(|since| is_due(*since)).is_some() {
-            self.trim_active(disk);
-        }
-        while let Some(spare) = self.recycling_mut().spares.pop_front_if(|spare| is_due(spare.since)) {
-            self.remove_spare(disk, spare)?;
+    fn phase(&self) -> Option<Phase> {
+        self.0.as_ref().map(|state| state.phase)
+    }
+}
+
+impl State {
+    fn new(end_file: EndFile, phase: Phase) -> Box<Self> {
+        Box::new(Self { end_file, phase, spares: VecDeque::new(), stale_since: None })
+    }
+
+    /// Takes the oldest spare, if its name is durable.
+    fn take_ready_spare(&mut self, durability: &Durability) -> Option<Spare> {
+        self.spares.pop_front_if(|spare| durability.is_change_synced(spare.change) || planted::is(Bug::SpareNotSynced))
+    }
+
+    fn record_end(&mut self, disk: &mut dyn Disk, durability: &mut Durability) -> io::Result<()> {
+        self.end_file.record(disk)?;
+        match planted::is(Bug::EndNotSynced) {
+            true => drop(durability.touch_derived()),
+            false => durability.touch(self.end_file.file),
         }
         Ok(())
     }
 
-    fn remove_end_file(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
-        let recycling = self.recycling_mut();
-        recycling.phase = Phase::Ending;
-        let file = recycling.end_file.file;
-        disk.close(file);
-        self.durability.forget(file);
-        self.durability.touch_directory();
-        disk.remove(&self.dir.join(names::END))
+    /// Removes what is left of the segments that were deleted at a time that `is_due`.
+    fn remove_stale(
+        &mut self,
+        disk: &mut dyn Disk,
+        log: &mut SyncParts<'_>,
+        is_due: impl Fn(Instant) -> bool,
+    ) -> io::Result<()> {
+        if self.stale_since.take_if(|since| is_due(*since)).is_some() {
+            log.direct.trim(disk, log.durability, log.segments.active().file);
+        }
+        while let Some(spare) = self.spares.pop_front_if(|spare| is_due(spare.since)) {
+            spare.remove(disk, log.durability)?;
+        }
+        Ok(())
     }
 
-    fn phase(&self) -> Option<Phase> {
-        self.recycling.as_ref().map(|recycling| recycling.phase)
+    fn remove_end_file(&mut self, disk: &mut dyn Disk, log: &mut SyncParts<'_>) -> io::Result<()> {
+        self.phase = Phase::Ending;
+        disk.close(self.end_file.file);
+        log.durability.forget(self.end_file.file);
+        log.durability.touch_directory();
+        disk.remove(&log.dir.join(names::END))
     }
+}
 
-    fn recycling_mut(&mut self) -> &mut Recycling {
-        self.recycling.as_mut().expect("the log has an end file")
+impl Spare {
+    fn remove(self, disk: &mut dyn Disk, durability: &mut Durability) -> io::Result<()> {
+        disk.close(self.file);
+        durability.forget(self.file);
+        durability.touch_derived();
+        unless_exhausted(disk.remove(&self.path))
     }
 }
 

@@ -14,12 +14,15 @@ use std::io;
 use highwater_base::ids::Offset;
 
 use super::checkpoint::Checkpoint;
+use super::config::LogConfig;
 use super::names::{self, Generation};
 use super::producers::Producers;
 use super::recovery::marked_segment;
 use super::scan::Headers;
+use super::segment::Segment;
+use super::segments::Segments;
 use super::tiering::initial_producers;
-use super::{Log, Segment};
+use super::truncation::Truncation;
 use crate::disk::{Disk, LogPath, Pin, read_file};
 
 /// The size limit of a producer snapshot or a checkpoint that is read.
@@ -64,16 +67,26 @@ pub(super) struct EarlierProducers {
     pub unusable_snapshot: Option<LogPath>,
 }
 
-impl Log {
+/// What a rollback reads of a log.
+pub(super) struct Rollback<'a> {
+    pub dir: &'a LogPath,
+    pub config: &'a LogConfig,
+    pub segments: &'a Segments,
+    /// The producers' state at the log end offset.
+    pub producers: &'a Producers,
+    pub truncation: &'a Truncation,
+    /// The offset of the checkpoint on disk.
+    pub checkpointed: Offset,
+}
+
+impl Rollback<'_> {
     /// The reads of a truncation to `offset`, if they are worth doing in the background first.
-    ///
-    /// # Errors
-    /// An I/O error; [`io::ErrorKind::InvalidData`] if the producers' state cannot be known.
-    pub fn rollback_scan(&self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Option<RollbackScan>> {
-        let Some((&base, segment)) = self.segments.range(..=offset).next_back() else { return Ok(None) };
+    pub fn scan(&self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Option<RollbackScan>> {
+        let Some(segment) = self.segments.floor(offset) else { return Ok(None) };
+        let base = segment.base;
         let nearest = self.point_before(disk, offset)?;
         let from = nearest.as_ref().map_or(0, |point| point.segment.size);
-        if self.is_inline(segment.estimate(offset).saturating_sub(from)) {
+        if is_inline(self.config, segment.estimate(offset).saturating_sub(from)) {
             return Ok(None);
         }
 
@@ -93,21 +106,11 @@ impl Log {
         Ok(Some(RollbackScan { point, bytes: disk.pin(segment.file), len: segment.size, target }))
     }
 
-    /// Keeps the result of a scan for the next truncation, which ignores it if it no longer applies.
-    pub fn set_rollback_point(&mut self, point: Box<RollbackPoint>) {
-        self.truncation.set_rollback_point(point);
-    }
-
-    /// Whether a truncation may read or free so many bytes on the caller's thread.
-    pub(super) fn is_inline(&self, bytes: u64) -> bool {
-        bytes <= self.config.direct_bytes_min.map_or(INLINE_BYTES_MAX, |append| INLINE_APPENDS_MAX * append)
-    }
-
     /// A segment as it was when its last batch ended at or below `offset`.
     ///
     /// # Errors
     /// An I/O error; [`io::ErrorKind::InvalidData`] if a corrupt batch would move the truncation point.
-    pub(super) fn segment_before(&self, disk: &mut dyn Disk, segment: &Segment, offset: Offset) -> io::Result<Segment> {
+    pub fn segment_before(&self, disk: &mut dyn Disk, segment: &Segment, offset: Offset) -> io::Result<Segment> {
         let mut kept = match self.point_before(disk, offset)? {
             Some(point) => point.segment,
             None => Segment::empty(segment.base, segment.generation, segment.file),
@@ -120,7 +123,7 @@ impl Log {
     ///
     /// # Errors
     /// An I/O error; [`io::ErrorKind::InvalidData`] if the state cannot be known.
-    pub(super) fn producers_before(&self, disk: &mut dyn Disk, offset: Offset) -> io::Result<EarlierProducers> {
+    pub fn producers_before(&self, disk: &mut dyn Disk, offset: Offset) -> io::Result<EarlierProducers> {
         let point = self.point_before(disk, offset)?;
         let resumed = point.as_ref().map(|point| (point.segment.size, point.segment.next));
         let (from, mut earlier) = match point {
@@ -130,7 +133,7 @@ impl Log {
             None => self.snapshot_before(disk, offset)?,
         };
 
-        for segment in self.segments.range(from..offset.max(from)).map(|(_, segment)| segment) {
+        for segment in self.segments.range(from..offset.max(from)) {
             let headers = Headers::new(disk, segment.file, segment.size);
             replay(&mut earlier.producers, headers, resumed.unwrap_or((0, segment.base)), offset)?;
         }
@@ -139,7 +142,7 @@ impl Log {
 
     /// A known point at or below `offset`, in the segment that holds it.
     fn point_before(&self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Option<RollbackPoint>> {
-        let holder = self.segments.range(..=offset).next_back().map(|(&base, segment)| (base, segment.file));
+        let holder = self.segments.floor(offset).map(|segment| (segment.base, segment.file));
         if let Some(RollbackPoint { segment, producers, .. }) = self.truncation.rollback_point()
             && holder == Some((segment.base, segment.file))
             && segment.next <= offset
@@ -153,9 +156,9 @@ impl Log {
 
     /// The checkpoint, if it lies between the active segment's base and `offset`, and saves reads from the disk.
     fn checkpoint_before(&self, disk: &mut dyn Disk, offset: Offset) -> io::Result<Option<RollbackPoint>> {
-        let active = self.active();
-        let is_cheap = self.config.direct_bytes_min.is_none() && self.is_inline(active.size);
-        if is_cheap || self.checkpointed() <= active.base || offset < self.checkpointed() {
+        let active = self.segments.active();
+        let is_cheap = self.config.direct_bytes_min.is_none() && is_inline(self.config, active.size);
+        if is_cheap || self.checkpointed <= active.base || offset < self.checkpointed {
             return Ok(None);
         }
 
@@ -175,19 +178,20 @@ impl Log {
 
     /// The newest usable snapshot at or below `offset`, and where it was taken.
     fn snapshot_before(&self, disk: &mut dyn Disk, offset: Offset) -> io::Result<(Offset, EarlierProducers)> {
-        let first = self.segments.keys().next().copied();
+        let first = self.segments.first().base;
         let mut unusable_snapshot = None;
-        for (&base, segment) in self.segments.range(..=offset).rev() {
+        for segment in self.segments.range(..=offset).rev() {
             // A compacted segment may lack batches that a replay from an older snapshot needs.
             if unusable_snapshot.is_some() && segment.generation != Generation::ORIGINAL {
                 break;
             }
 
-            let path = names::snapshot(&self.dir, base);
+            let base = segment.base;
+            let path = names::snapshot(self.dir, base);
             let producers = match read_file(disk, &path, SNAPSHOT_BYTES_MAX)? {
                 Some(bytes) => Producers::from_bytes(&bytes, base).ok(),
                 // A log begins without a snapshot.
-                None if Some(base) == first => Some(initial_producers(disk, &self.dir, base)?.unwrap_or_default()),
+                None if base == first => Some(initial_producers(disk, self.dir, base)?.unwrap_or_default()),
                 None => None,
             };
             match producers {
@@ -222,6 +226,11 @@ impl RollbackScan {
         replay(&mut point.producers, Headers::pinned(&bytes, len), from, point.segment.next).ok()?;
         Some(Box::new(point))
     }
+}
+
+/// Whether a truncation may read or free so many bytes on the caller's thread.
+pub(super) fn is_inline(config: &LogConfig, bytes: u64) -> bool {
+    bytes <= config.direct_bytes_min.map_or(INLINE_BYTES_MAX, |append| INLINE_APPENDS_MAX * append)
 }
 
 /// Adds the batches that end at or below the target to `kept`.

@@ -19,9 +19,11 @@ use highwater_base::ids::{LeaderEpoch, Offset};
 use highwater_wire::records::{BatchHeader, verify_crc};
 
 use super::index::IndexEntry;
+use super::leader_epochs::LeaderEpochs;
 use super::names::Generation;
+use super::read::View;
 use super::scan::Headers;
-use super::{Log, Segment};
+use super::segment::Segment;
 use crate::disk::{Disk, FileSlice, LogPath, is_resource_exhausted};
 use crate::encryption::{Decryptor, PartitionKeys};
 
@@ -98,61 +100,76 @@ struct Defect {
     error: io::Error,
 }
 
-impl Log {
-    /// Begins a pass over those of `offsets` that the log has now.
-    pub fn scrub(&self, offsets: Range<Offset>) -> Scrub {
-        Scrub { remaining: offsets.start..offsets.end.min(self.end_offset()), place: None }
+impl Scrub {
+    pub(super) fn new(offsets: Range<Offset>) -> Self {
+        Self { remaining: offsets, place: None }
     }
 
-    /// The next step of a pass, of about `budget` bytes; `None` if the pass is complete.
-    pub fn scrub_step(&self, disk: &dyn Disk, scrub: &mut Scrub, budget: u64) -> Option<ScrubStep> {
-        let from = scrub.remaining.start.max(self.start);
-        if from >= scrub.remaining.end.min(self.end_offset()) {
+    /// The next step, of about `budget` bytes; `None` if the pass is complete. `truncation` is the change number of the
+    /// log's last truncation.
+    pub(super) fn next_step(
+        &mut self,
+        disk: &dyn Disk,
+        log: View<'_>,
+        epochs: &LeaderEpochs,
+        truncation: u64,
+        budget: u64,
+    ) -> Option<ScrubStep> {
+        let from = self.remaining.start.max(log.start);
+        if from >= self.remaining.end.min(log.segments.end_offset()) {
             return None;
         }
 
-        let first = self.segments.range(..=from).next_back().map_or(from, |(base, _)| *base);
-        let segment = self.segments.range(first..).map(|(_, segment)| segment).find(|segment| segment.next > from)?;
-        let version = self.version_of(segment);
-        let cursor = match scrub.place {
+        let segment = log.segments.ending_after(from).next()?;
+        let version = Version::of(segment, truncation);
+        let cursor = match self.place {
             Some((known, cursor)) if known == version => cursor,
             _ => segment.cursor_before(disk, from),
         };
-        scrub.place = Some((version, cursor));
+        self.place = Some((version, cursor));
 
         Some(ScrubStep {
             slice: FileSlice::new(disk.pin(segment.file), cursor.position, segment.size - cursor.position),
             cursor,
             budget,
             segment_next: segment.next,
-            log_start: self.start,
-            epochs: self.epochs.after(None).collect(),
-            keys: self.keys().cloned(),
+            log_start: log.start,
+            epochs: epochs.after(None).collect(),
+            keys: log.keys.cloned(),
         })
     }
 
     /// Takes the result of a step. Returns the corruption that it found, after which the pass continues.
-    pub fn continue_scrub(&self, disk: &dyn Disk, scrub: &mut Scrub, done: ScrubStepDone) -> Option<Corruption> {
-        let (version, _) = scrub.place.take()?;
-        let segment = self.segments.get(&version.base).filter(|segment| self.version_of(segment) == version)?;
+    pub(super) fn finish_step(
+        &mut self,
+        disk: &dyn Disk,
+        dir: &LogPath,
+        log: View<'_>,
+        truncation: u64,
+        done: ScrubStepDone,
+    ) -> Option<Corruption> {
+        let (version, _) = self.place.take()?;
+        let segment = log.segments.get(version.base).filter(|segment| Version::of(segment, truncation) == version)?;
 
         // A lack of file descriptors is no corruption: the next step reads the same bytes again.
         let defect = done.defect.filter(|defect| !is_resource_exhausted(&defect.error));
         let cursor = if defect.is_some() { segment.cursor_after(disk, done.reached.position) } else { done.reached };
-        scrub.place = Some((version, cursor));
-        scrub.remaining.start = scrub.remaining.start.max(cursor.next);
+        self.place = Some((version, cursor));
+        self.remaining.start = self.remaining.start.max(cursor.next);
 
-        let Defect { from, error } = defect.filter(|_| cursor.next > self.start)?;
+        let Defect { from, error } = defect.filter(|_| cursor.next > log.start)?;
         Some(Corruption {
-            offsets: from.max(self.start)..cursor.next,
-            file: segment.path(&self.dir),
+            offsets: from.max(log.start)..cursor.next,
+            file: segment.path(dir),
             position: done.reached.position,
             reason: error.to_string(),
         })
     }
+}
 
-    fn version_of(&self, segment: &Segment) -> Version {
-        Version { base: segment.base, generation: segment.generation, truncation: self.truncation.last_change() }
+impl Version {
+    fn of(segment: &Segment, truncation: u64) -> Self {
+        Self { base: segment.base, generation: segment.generation, truncation }
     }
 }
 

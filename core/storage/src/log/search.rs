@@ -10,7 +10,7 @@ use highwater_base::ids::{LeaderEpoch, Offset};
 use highwater_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use highwater_wire::records::{BatchHeader, records, verify_crc};
 
-use super::Log;
+use super::read::View;
 use crate::disk::{Disk, FileSlice};
 use crate::encryption::{Decryptor, PartitionKeys};
 
@@ -47,38 +47,28 @@ pub struct TimestampSearch {
     next: Option<Box<Self>>,
 }
 
-impl Log {
-    /// Looks for the first record whose timestamp is at least `timestamp`.
-    ///
-    /// # Errors
-    /// An I/O error.
-    pub fn find_timestamp(&self, disk: &dyn Disk, timestamp: i64) -> io::Result<TimestampAnswer> {
-        let mut slices = Vec::new();
-        for segment in self.segments.values().filter(|segment| segment.max_timestamp >= timestamp) {
-            let pos = segment.locate_timestamp(disk, timestamp)?;
-            slices.push(FileSlice::new(disk.pin(segment.file), pos, segment.size - pos));
-            // In an earlier segment, the matching records may all be below the log start offset.
-            if segment.base >= self.start {
-                break;
-            }
+/// Looks for the first record whose timestamp is at least `timestamp`.
+pub(super) fn find_timestamp(disk: &dyn Disk, log: View<'_>, timestamp: i64) -> io::Result<TimestampAnswer> {
+    let mut slices = Vec::new();
+    for segment in log.segments.iter().filter(|segment| segment.max_timestamp >= timestamp) {
+        let pos = segment.locate_timestamp(disk, timestamp)?;
+        slices.push(FileSlice::new(disk.pin(segment.file), pos, segment.size - pos));
+        // In an earlier segment, the matching records may all be below the log start offset.
+        if segment.base >= log.start {
+            break;
         }
-
-        if slices.is_empty() {
-            return Ok(TimestampAnswer::NotFound);
-        }
-        Ok(TimestampAnswer::Search(TimestampSearch {
-            slices,
-            keys: self.keys().cloned(),
-            timestamp,
-            start: self.start,
-            next: None,
-        }))
     }
 
-    /// The largest timestamp of any record; -1 if there is none.
-    pub fn largest_timestamp(&self) -> i64 {
-        self.segments.values().map(|segment| segment.max_timestamp).max().unwrap_or(-1)
+    if slices.is_empty() {
+        return Ok(TimestampAnswer::NotFound);
     }
+    Ok(TimestampAnswer::Search(TimestampSearch {
+        slices,
+        keys: log.keys.cloned(),
+        timestamp,
+        start: log.start,
+        next: None,
+    }))
 }
 
 impl TimestampSearch {

@@ -6,11 +6,13 @@ use std::io;
 use highwater_base::ids::{FileId, Offset};
 use highwater_wire::records::{BatchHeader, verify_crc};
 
+use super::config::LogConfig;
 use super::direct::WritePath;
 use super::index::{Index, IndexEntry};
 use super::names::{self, Generation};
 use super::scan::Headers;
 use crate::disk::{Disk, LogPath, OpenMode, is_corruption};
+use crate::encryption::{COUNT_LEN, Encryptor};
 
 /// One segment.
 #[derive(Debug)]
@@ -106,6 +108,15 @@ impl Segment {
         Some(self.max_timestamp).filter(|newest| *newest >= 0).max(self.undated_since)
     }
 
+    /// Whether a batch, which encryption extends by `overhead` bytes, belongs into the next segment.
+    pub fn is_full_for(&self, header: &BatchHeader, overhead: u64, config: &LogConfig) -> bool {
+        let size = self.size + header.size_in_bytes() as u64 + overhead;
+        let span_ms = self.first_timestamp.map_or(0, |first| header.max_timestamp.saturating_sub(first));
+        // The index stores offsets relative to the segment's base, in 32 bits.
+        let overflows_index = self.relative(Offset(header.next_offset())).is_none();
+        !self.is_empty() && (size > u64::from(config.segment_bytes) || span_ms > config.roll_ms() || overflows_index)
+    }
+
     /// Appends the batches with these headers, whose bytes are `parts`. A full disk leaves the segment as it was.
     pub fn append(
         &mut self,
@@ -121,6 +132,39 @@ impl Segment {
         }
         assert_eq!(written, self.size, "the file holds the segment's batches and nothing else");
         Ok(())
+    }
+
+    /// Encrypts and appends batches, given as headers and records, and returns the stored headers. An error leaves the
+    /// segment unchanged.
+    pub fn append_encrypted<'a>(
+        &mut self,
+        disk: &mut dyn Disk,
+        path: WritePath,
+        encryptor: &mut Encryptor,
+        batches: impl IntoIterator<Item = (&'a BatchHeader, &'a [u8])>,
+        index_interval_bytes: u32,
+    ) -> io::Result<Vec<BatchHeader>> {
+        let mut count = self.count_at(disk, self.size)?;
+        let mut bytes = Vec::new();
+        let mut headers = Vec::new();
+        for (header, records) in batches {
+            count = count.wrapping_add(1);
+            headers.push(encryptor.encrypt(header, records, count, &mut bytes));
+        }
+        self.append(disk, path, &[&bytes], &headers, index_interval_bytes)?;
+        self.encrypted_count = Some(count);
+        Ok(headers)
+    }
+
+    /// The number of encrypted batches before a batch boundary.
+    pub fn count_at(&self, disk: &dyn Disk, position: u64) -> io::Result<u32> {
+        if let Some(count) = self.encrypted_count.filter(|_| position == self.size) {
+            return Ok(count);
+        }
+        let Some(at) = position.checked_sub(COUNT_LEN as u64) else { return Ok(0) };
+        let mut count = [0; COUNT_LEN];
+        disk.read_at(self.file, at, &mut count)?;
+        Ok(u32::from_be_bytes(count))
     }
 
     /// Records a batch that was appended to the file.

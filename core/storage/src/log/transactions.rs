@@ -15,27 +15,19 @@
 //! Source: KIP-98.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::io;
 
 use bytes::BufMut;
-use highwater_base::ids::{LeaderEpoch, Offset, Producer, ProducerId};
+use highwater_base::ids::{Offset, Producer, ProducerId};
 use highwater_base::limits::ABORTED_TRANSACTIONS_MAX;
 use highwater_base::planted::{self, Bug};
-use highwater_base::time::Now;
-use highwater_wire::describe_producers::ProducerState;
 use highwater_wire::fetch::AbortedTransaction;
 use highwater_wire::records::{BatchHeader, ControlType, Marker};
 
 use super::export::AbortedRange;
 use super::producers::Producers;
-use super::scan::Headers;
 use super::small_file::{Contents, SmallFileError};
-use super::{AppendError, Appended, Log};
-use crate::disk::Disk;
+use super::validate::AppendError;
 use crate::encryption::marker_of;
-
-/// The most batch headers that [`Log::records_end`] reads.
-const TRAILING_BATCHES_MAX: usize = 256;
 
 /// The end of a transaction, as a partition is told to write it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,138 +76,6 @@ struct Ended {
 #[derive(Debug, Default)]
 pub(super) struct AbortedBatches(BTreeMap<(ProducerId, Offset), Offset>);
 
-impl Log {
-    /// The last stable offset: every transaction that began below it has its marker below `high_watermark`.
-    pub fn last_stable_offset(&self, high_watermark: Offset) -> Offset {
-        // After a restart from a checkpoint only the aborted ones are known, and a compaction must not act on those early.
-        let first = |list| ending_from(list, high_watermark).next().map(|ended| ended.oldest_open);
-        let unreplicated = [&self.ended.recent, &self.ended.aborted].into_iter().filter_map(first).min();
-        let Some(open) = unreplicated.or(self.producers.oldest_open()) else { return high_watermark };
-        open.advanced(planted::is(Bug::StableOffsetOffByOne).into()).max(self.start).min(high_watermark)
-    }
-
-    /// The aborted transactions that reach into the offsets from `from` up to `end`.
-    pub fn aborted_between(&self, from: Offset, end: Offset) -> impl Iterator<Item = AbortedTransaction> {
-        self.ended
-            .aborted_between(from, end)
-            .map(|ended| AbortedTransaction { producer_id: ended.producer.0, first_offset: ended.first.0 })
-    }
-
-    /// The offset from which there are only markers and aborted records up to the high watermark, or 0 if the log has
-    /// nothing else. The result is too high if very many such batches follow each other.
-    ///
-    /// # Errors
-    /// An I/O error.
-    pub fn records_end(&self, disk: &dyn Disk, high_watermark: Offset) -> io::Result<Offset> {
-        let mut end = high_watermark;
-        for _ in 0..TRAILING_BATCHES_MAX {
-            let Some((_, segment)) = self.segments.range(..end).next_back().filter(|_| end > self.start) else {
-                return Ok(Offset(0));
-            };
-
-            let last = end.advanced(-1);
-            let header = Headers::new(disk, segment.file, segment.size).at(segment.locate(disk, last)?)?;
-            end = match header.filter(|header| header.base_offset <= last.0) {
-                Some(header) if self.has_live_records(&header) => break,
-                Some(header) => Offset(header.base_offset),
-                // Compaction has left a gap.
-                None => last.min(segment.next),
-            };
-        }
-        Ok(end)
-    }
-
-    /// The first timestamp of the first batch from `from` up to `end` that has records and is not aborted. Timestamps
-    /// above `timestamp_max` are skipped.
-    ///
-    /// # Errors
-    /// An I/O error.
-    pub fn first_timestamp(
-        &self,
-        disk: &dyn Disk,
-        from: Offset,
-        end: Offset,
-        timestamp_max: i64,
-    ) -> io::Result<Option<i64>> {
-        let mut next = from.max(self.start);
-        for _ in 0..TRAILING_BATCHES_MAX {
-            let base = self.segments.range(..=next).next_back().map_or(next, |(base, _)| *base);
-            let found = self.segments.range(base..).find(|(_, segment)| segment.next > next);
-            let Some((_, segment)) = found.filter(|_| next < end) else { break };
-
-            next = match Headers::new(disk, segment.file, segment.size).at(segment.locate(disk, next)?)? {
-                Some(header) if self.has_live_records(&header) && header.first_timestamp() <= timestamp_max => {
-                    return Ok(Some(header.first_timestamp()));
-                }
-                Some(header) => Offset(header.next_offset()),
-                None => segment.next,
-            };
-        }
-        Ok(None)
-    }
-
-    /// Whether a batch has records that are committed, or may yet be.
-    fn has_live_records(&self, header: &BatchHeader) -> bool {
-        let mut aborted = self.aborted_between(Offset(header.base_offset), Offset(header.next_offset()));
-        let is_aborted = header.is_transactional() && aborted.any(|aborted| aborted.producer_id == header.producer_id);
-        header.record_count > 0 && !header.is_control() && !is_aborted
-    }
-
-    /// Forgets transactions that no reader will ask for.
-    pub fn forget_transactions(&mut self, high_watermark: Offset) {
-        while self.ended.recent.pop_front_if(|ended| ended.marker < high_watermark).is_some() {}
-        // Power loss could bring deleted records back, and keep the checkpoint that lacks their abort.
-        if self.is_start_synced() {
-            self.ended.forget_aborted(self.start);
-        }
-    }
-
-    /// The log's transactional state for a producer.
-    pub fn txn_status_of(&self, producer: Producer) -> ProducerTxnStatus {
-        self.producers.txn_status_of(producer)
-    }
-
-    /// All producers that the log knows.
-    pub fn describe_producers(&self) -> Vec<ProducerState> {
-        self.producers.describe()
-    }
-
-    /// The producer and first offset of the oldest open transaction, if nothing was written in it for so many
-    /// milliseconds.
-    pub fn stalled_transaction(&self, idle_ms: i64) -> Option<(ProducerId, Offset)> {
-        self.producers.stalled(idle_ms)
-    }
-
-    /// The producer and first offset of the oldest open transaction.
-    pub fn oldest_transaction(&self) -> Option<(ProducerId, Offset)> {
-        self.producers.oldest_transaction()
-    }
-
-    /// Writes the end of a transaction, as the leader in `epoch`. One that was written before gets the log's last
-    /// offset.
-    ///
-    /// # Errors
-    /// Its producer or coordinator was replaced, or the disk is full or broken.
-    pub fn append_marker(
-        &mut self,
-        disk: &mut dyn Disk,
-        epoch: LeaderEpoch,
-        end: &TransactionEnd,
-        now: Now,
-    ) -> Result<Appended, AppendError> {
-        if self.producers.has_ended(end) && !planted::is(Bug::CompletedTwice) {
-            let last = self.end_offset().advanced(-1);
-            return Ok(self.duplicate_at(last, last));
-        }
-
-        self.producers.admit_marker(end)?;
-        let batch = end.marker.to_batch(end.producer.id.0, end.producer.epoch.0, now.wall.0);
-        let appended = self.append_internal(disk, epoch, &batch, now)?;
-        self.producers.note_decision(end);
-        Ok(appended)
-    }
-}
-
 impl EndedTransactions {
     /// Applies an appended batch to the transactions and to `producers`.
     pub fn note(&mut self, producers: &mut Producers, header: &BatchHeader, batch: &[u8]) {
@@ -243,11 +103,37 @@ impl EndedTransactions {
         Ok(())
     }
 
+    /// Where the oldest transaction began that was open at `offset` and has ended since.
+    pub fn oldest_open_at(&self, offset: Offset) -> Option<Offset> {
+        // After a restart from a checkpoint only the aborted ones are known, and a compaction must not act on those
+        // early.
+        let first = |list| ending_from(list, offset).next().map(|ended| ended.oldest_open);
+        [&self.recent, &self.aborted].into_iter().filter_map(first).min()
+    }
+
+    /// The aborted transactions that reach into the offsets from `from` up to `end`, as a fetch response lists them.
+    pub fn aborted_for_fetch(&self, from: Offset, end: Offset) -> impl Iterator<Item = AbortedTransaction> {
+        self.aborted_between(from, end)
+            .map(|ended| AbortedTransaction { producer_id: ended.producer.0, first_offset: ended.first.0 })
+    }
+
+    /// Whether a batch has records that are committed, or may yet be.
+    pub fn has_live_records(&self, header: &BatchHeader) -> bool {
+        let mut aborted = self.aborted_for_fetch(Offset(header.base_offset), Offset(header.next_offset()));
+        let is_aborted = header.is_transactional() && aborted.any(|aborted| aborted.producer_id == header.producer_id);
+        header.record_count > 0 && !header.is_control() && !is_aborted
+    }
+
     /// The log was truncated to `end`.
     pub fn truncate(&mut self, end: Offset) {
         for list in [&mut self.aborted, &mut self.recent] {
             list.truncate(list.partition_point(|ended| ended.marker < end));
         }
+    }
+
+    /// Drops the recent transactions whose markers are below the high watermark.
+    pub fn forget_recent(&mut self, high_watermark: Offset) {
+        while self.recent.pop_front_if(|ended| ended.marker < high_watermark).is_some() {}
     }
 
     /// Drops the aborted transactions that ended below `offset`, whose records must have been removed.

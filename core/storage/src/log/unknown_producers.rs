@@ -13,11 +13,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use highwater_base::ids::{Producer, ProducerId};
-use highwater_base::planted::{self, Bug};
 use highwater_base::time::Instant;
 use highwater_wire::records::BatchHeader;
-
-use super::Log;
 
 /// How long later batches wait for the retry of an earlier one. After that its producer has given it up.
 const RETRY_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -51,7 +48,13 @@ impl UnknownProducers {
         }
     }
 
-    fn admits(&mut self, now: Instant, header: &BatchHeader) -> bool {
+    /// Stops waiting for a producer's first batch, which was appended or rejected for good.
+    pub fn settle(&mut self, producer: ProducerId) {
+        self.0.remove(&producer);
+    }
+
+    /// Whether a batch may be the first one of its producer.
+    pub fn admits(&mut self, now: Instant, header: &BatchHeader) -> bool {
         let id = ProducerId(header.producer_id);
         let sequence = header.base_sequence;
         let first = self.0.get(&id).copied().filter(|first| first.epoch == header.producer_epoch);
@@ -70,23 +73,6 @@ impl UnknownProducers {
         }
 
         sequence == 0 || first.is_some_and(|first| first.sequence == sequence)
-    }
-}
-
-impl Log {
-    /// Whether a client's batch must be retried, because it may have overtaken the first one of its producer.
-    /// The leader asks this before it has any other reason to reject the batch.
-    pub fn defers_batch(&mut self, now: Instant, header: &BatchHeader) -> bool {
-        let is_sequenced = header.has_producer_id() && header.producer_epoch >= 0 && header.base_sequence >= 0;
-        is_sequenced
-            && !self.producers.contains(ProducerId(header.producer_id))
-            && !self.unknown_producers.admits(now, header)
-            && !planted::is(Bug::FirstBatchOvertaken)
-    }
-
-    /// Stops waiting for a producer's first batch, which was appended or rejected for good.
-    pub fn settle_first_batch(&mut self, producer: ProducerId) {
-        self.unknown_producers.0.remove(&producer);
     }
 }
 

@@ -3,7 +3,6 @@
 //! It reads the log through a [`LogView`], and writes only its own output segments. Every change to the log itself is
 //! returned as an [`Action`].
 
-use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 
@@ -21,6 +20,8 @@ use crate::log::LogConfig;
 use crate::log::durability::Durability;
 use crate::log::producers::Producers;
 use crate::log::segment::Segment;
+use crate::log::segments::Segments;
+use crate::log::transactions::EndedTransactions;
 
 /// Runs a log's compactions, one at a time, and tracks how far they have got.
 #[derive(Debug)]
@@ -31,10 +32,10 @@ pub(in crate::log) struct Compactor {
 }
 
 /// The parts of a log that a compaction uses.
-pub(super) struct LogView<'a> {
+pub(in crate::log) struct LogView<'a> {
     pub dir: &'a LogPath,
     pub config: &'a LogConfig,
-    pub segments: &'a BTreeMap<Offset, Segment>,
+    pub segments: &'a Segments,
     pub start: Offset,
     pub tombstones_from: Offset,
     pub producers: &'a Producers,
@@ -45,7 +46,7 @@ pub(super) struct LogView<'a> {
 }
 
 /// What the log must do before its compaction can advance again.
-pub(super) enum Action {
+pub(in crate::log) enum Action {
     /// Have the owner run this step.
     Run(CompactionStep),
     /// Wait until the output is durable.
@@ -108,29 +109,42 @@ impl Compactor {
         }
     }
 
-    pub(super) fn is_running(&self) -> bool {
+    pub fn is_running(&self) -> bool {
         self.running.is_some()
     }
 
     /// Whether a compaction has failed on damage since the log was opened, so that another would fail too.
-    pub(super) fn is_uncleanable(&self) -> bool {
+    pub fn is_uncleanable(&self) -> bool {
         self.is_uncleanable
     }
 
-    pub(super) fn mark_uncleanable(&mut self) {
+    pub fn mark_uncleanable(&mut self) {
         self.is_uncleanable = true;
     }
 
-    /// Begins to compact the `dirty` offsets, at whose start `reader` is positioned.
-    pub(super) fn begin(&mut self, dirty: Range<Offset>, reader: Reader, limits: CompactionLimits, now: Now) {
+    /// Begins to compact the `dirty` offsets.
+    pub fn begin(
+        &mut self,
+        disk: &dyn Disk,
+        segments: &Segments,
+        ended: &EndedTransactions,
+        dirty: Range<Offset>,
+        limits: CompactionLimits,
+        now: Now,
+    ) -> io::Result<()> {
+        let segment = segments.floor(dirty.start).expect("the log's start is in a segment");
+        let position = segment.locate(disk, dirty.start)?;
+        let reader = Reader::new(segment.base, position, limits.step_bytes, ended.aborted_batches(dirty.end));
+
         assert!(!self.is_running(), "a log is compacted once at a time");
         let map = OffsetMap::new(limits.map_bytes_max, limits.seed, dirty.start);
         let phase = Phase::Indexing(Some(map));
         self.running = Some(Compaction { limits, began: now, until: dirty.end, reader, phase });
+        Ok(())
     }
 
     /// Takes the result of the step from the last [`Action::Run`].
-    pub(super) fn handle_step(
+    pub fn handle_step(
         &mut self,
         disk: &mut dyn Disk,
         log: &mut LogView<'_>,
@@ -158,7 +172,7 @@ impl Compactor {
     }
 
     /// Advances the running compaction until the log has to act.
-    pub(super) fn advance(&mut self, disk: &mut dyn Disk, log: &mut LogView<'_>) -> io::Result<Action> {
+    pub fn advance(&mut self, disk: &mut dyn Disk, log: &mut LogView<'_>) -> io::Result<Action> {
         let running = self.running.as_mut().expect("only a running compaction advances");
         let action = running.advance(disk, log)?;
 

@@ -48,14 +48,14 @@ impl Reader {
     /// Pins the rest of the current segment, if there is any.
     pub fn unread(&self, disk: &dyn Disk, log: &LogView<'_>) -> Option<FileSlice> {
         let (base, position) = self.cursor?;
-        let segment = &log.segments[&base];
+        let segment = &log.segments[base];
         (position < segment.size).then(|| FileSlice::new(disk.pin(segment.file), position, segment.size - position))
     }
 
     /// The segment after the current one.
     pub fn next_segment<'a>(&self, log: &LogView<'a>) -> Option<&'a Segment> {
         let (base, _) = self.cursor?;
-        log.segments.range(base.advanced(1)..).next().map(|(_, segment)| segment)
+        log.segments.range(base.advanced(1)..).next()
     }
 
     /// A step that performs `task` on the first batches of `slice`.

@@ -139,7 +139,7 @@ impl Rewriting {
     fn create_output(&mut self, disk: &mut dyn Disk, log: &mut LogView<'_>) -> io::Result<()> {
         // The output has the base offset of its first source, so only the generation gives it another file name.
         let group = &self.groups[0];
-        let newest = group.iter().map(|base| log.segments[base].generation.0).max().expect("a group is not empty");
+        let newest = group.iter().map(|base| log.segments[*base].generation.0).max().expect("a group is not empty");
         let output = Segment::create_rewritten(disk, log.dir, group[0], Generation(newest + 1))?;
         log.durability.touch(output.file);
         log.durability.touch_directory();
@@ -158,7 +158,7 @@ impl Rewriting {
         let (_, rules) = self.filter.as_mut().expect("no step is running");
         let has_changed = std::mem::take(&mut rules.has_changed);
         let group = &self.groups[0];
-        let has_same_size = output.size == log.segments[&group[0]].size;
+        let has_same_size = output.size == log.segments[group[0]].size;
         if group.len() == 1 && (!has_changed || has_same_size && planted::is(Bug::EqualSizeUnchanged)) {
             self.groups.pop_front();
             let output = self.output.take().expect("the current group has an output");
@@ -181,12 +181,12 @@ impl Rewriting {
 
         self.report.segments_before += sources.len() as u64;
         self.report.segments_after += 1;
-        self.report.bytes_before += sources.iter().map(|base| log.segments[base].size).sum::<u64>();
+        self.report.bytes_before += sources.iter().map(|base| log.segments[*base].size).sum::<u64>();
         self.report.bytes_after += output.size;
 
         // Otherwise each compaction would restart the retention time of records without timestamps.
         if output.max_timestamp < 0 {
-            output.undated_since = sources.iter().filter_map(|base| log.segments[base].undated_since).max();
+            output.undated_since = sources.iter().filter_map(|base| log.segments[*base].undated_since).max();
         }
 
         let cleaned_offset = output.next.min(self.report.cleaned_offset);
@@ -196,7 +196,7 @@ impl Rewriting {
     /// The offset after the current group's last batch.
     fn group_end(&self, log: &LogView<'_>) -> Offset {
         let last = self.groups[0].last().expect("a group is not empty");
-        log.segments[last].next
+        log.segments[*last].next
     }
 }
 

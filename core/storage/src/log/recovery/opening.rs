@@ -16,23 +16,23 @@ use crate::log::checkpoint::{Checkpoint, SegmentMark};
 use crate::log::checkpointer::Checkpointer;
 use crate::log::compaction::Compactor;
 use crate::log::config::LogConfig;
-use crate::log::direct::DirectAppends;
 use crate::log::durability::Durability;
 use crate::log::end_file::{VerifiedEnd, verified_end};
 use crate::log::index::Index;
 use crate::log::leader_epochs::LeaderEpochs;
 use crate::log::names::{self, Generation, Kind};
+use crate::log::producer_tracker::ProducerTracker;
 use crate::log::producers::Producers;
-use crate::log::retention::{Removing, remove_if_there, start_from_bytes};
+use crate::log::removals::{Removals, remove_if_there};
 use crate::log::scan::{Scanned, Scanner};
 use crate::log::segment::Segment;
+use crate::log::segments::Segments;
+use crate::log::start::{StartOffsets, start_from_bytes, tombstones_from_bytes};
 use crate::log::tiering::initial_producers;
-use crate::log::tombstones::tombstones_from_bytes;
 use crate::log::transactions::EndedTransactions;
-use crate::log::truncation::Truncation;
 
 /// The state of one log's recovery.
-pub(super) struct Opening {
+pub(in crate::log) struct Opening {
     dir: LogPath,
     config: LogConfig,
     /// The higher of the recovery point and the checkpoint's offset.
@@ -160,36 +160,23 @@ impl Opening {
         let is_moved = self.start.is_some_and(|start| start > Offset(0));
         let start_change = if is_moved { durability.touch_directory() } else { 0 };
 
-        let removing = self.leftovers.into_iter().map(|segment| Removing::new(segment, checkpoint_change)).collect();
+        let mut removals = Removals::default();
+        removals.queue(self.leftovers, checkpoint_change);
         for file in &self.truncated {
             durability.touch(*file);
         }
         let mut checkpointer = Checkpointer::recovered(checkpointed, checkpoint_change, self.is_checkpoint_outdated);
         checkpointer.wait_for(stale_change);
 
-        let first = *self.segments.keys().next().expect("a segment was found or made");
+        let segments = Segments::new(self.segments.into_values());
+        let first = segments.first().base;
+        let start = StartOffsets::new(self.start.unwrap_or(first).max(first), self.tombstones_from, start_change);
         Log {
-            dir: self.dir,
-            config: self.config,
-            encryptor: None,
-            segments: self.segments,
-            start: self.start.unwrap_or(first).max(first),
-            start_batch: first,
-            start_change,
-            tombstones_from: self.tombstones_from,
             epochs: self.epochs,
-            producers: self.producers,
-            ended: self.ended,
-            idle_checked_at: None,
-            producers_from: Offset(0),
-            durability,
-            direct: DirectAppends::default(),
-            recycling: None,
-            checkpointer,
+            producers: ProducerTracker::new(self.producers, self.ended),
             compactor: Compactor::new(cleaned),
-            truncation: Truncation::default(),
-            unknown_producers: Default::default(),
-            removing,
+            removals,
+            ..Log::new(self.dir, self.config, segments, start, durability, checkpointer)
         }
     }
 

@@ -14,20 +14,18 @@ use highwater_base::limits::REWRITE_CHUNK_BYTES;
 use highwater_base::planted::{self, Bug};
 
 use crate::disk::Disk;
-use crate::log::Log;
 use crate::log::scan::{Scanned, Scanner};
 use crate::log::segment::Segment;
+use crate::log::segments::Segments;
 
-impl Log {
-    /// Writes the batches from `floor` on over themselves.
-    pub(super) fn rewrite_from(&self, disk: &mut dyn Disk, floor: Offset) -> io::Result<()> {
-        for segment in self.segments.values() {
-            if segment.next > floor && !planted::is(Bug::RecoveredNotRewritten) {
-                rewrite(disk, segment, floor)?;
-            }
+/// Writes the batches from `floor` on over themselves.
+pub(super) fn rewrite_from(disk: &mut dyn Disk, segments: &Segments, floor: Offset) -> io::Result<()> {
+    for segment in segments.iter() {
+        if segment.next > floor && !planted::is(Bug::RecoveredNotRewritten) {
+            rewrite(disk, segment, floor)?;
         }
-        Ok(())
     }
+    Ok(())
 }
 
 /// The batches are verified once more: a clean page may be evicted at any time, and then reads as the disk has it.

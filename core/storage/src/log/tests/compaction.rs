@@ -74,7 +74,7 @@ fn read_records(log: &Log, disk: &MemoryDisk) -> Vec<Record> {
 }
 
 fn closed_records(log: &Log, disk: &MemoryDisk) -> Vec<Record> {
-    let active = log.active().base.0;
+    let active = log.segments.active().base.0;
     read_records(log, disk).into_iter().filter(|record| record.offset < active).collect()
 }
 
@@ -89,14 +89,14 @@ fn closed_segments_hold_one_record_for_each_key() {
     }
     let segments = log.segment_count();
     let report = compact_all(&mut log, &mut disk, 2000);
-    assert_eq!(report.cleaned_offset, log.active().base);
+    assert_eq!(report.cleaned_offset, log.segments.active().base);
     assert!(report.segments_before > segments as u64 / 2, "a segment that loses nothing stays");
     assert!(report.bytes_after < report.bytes_before / 8, "{report:?}");
     let closed = closed_records(&log, &disk);
     let mut found: Vec<_> = closed.iter().map(|record| record.key.clone().unwrap()).collect();
     found.sort();
     assert_eq!(found, keys.iter().map(|key| Bytes::from(key.clone())).collect::<Vec<_>>());
-    let newest = log.active().base.0 - 10;
+    let newest = log.segments.active().base.0 - 10;
     assert!(closed.iter().all(|record| record.offset >= newest));
     assert!(log.cleanable(now(3000), log.end_offset()).is_none(), "nothing is dirty");
     (0..10).for_each(|_| put(&mut log, &mut disk, &[("key 0", Some("a value that fills a segment"))]));
@@ -117,9 +117,9 @@ fn only_closed_stable_durable_and_old_enough_segments_are_compacted() {
     flush(&mut log, &mut disk);
     assert!(!log.awaits_checkpoint());
     let until = |log: &Log, at, stable| log.cleanable(now(at), stable).map(|found| found.until);
-    assert_eq!(until(&log, 1500, end), Some(log.active().base));
+    assert_eq!(until(&log, 1500, end), Some(log.segments.active().base));
     assert_eq!(until(&log, 1499, end), None, "the records are not old enough");
-    let second = *log.segments.keys().nth(1).unwrap();
+    let second = log.segments.iter().nth(1).unwrap().base;
     assert_eq!(until(&log, 1500, second), Some(second));
     assert_eq!(until(&log, 1500, Offset(second.0 - 1)), None, "the high watermark is in the first segment");
     assert!(!log.cleanable(now(1900), end).unwrap().is_overdue);
@@ -167,7 +167,7 @@ fn readers_get_on_where_the_last_records_of_a_segment_are_gone() {
     }
     assert_eq!(read_records(&log, &disk).len(), 1);
     assert_eq!(log.segment_count(), 2);
-    assert!(log.active().is_empty());
+    assert!(log.segments.active().is_empty());
     let last = headers(read_all(&log, &disk)).pop().unwrap();
     assert_eq!((last.record_count, Offset(last.next_offset())), (0, log.end_offset()));
     for from in 1..11 {
@@ -334,7 +334,7 @@ fn damage_ends_compaction_for_good_and_changes_nothing() {
     let mut log = Log::create(&mut disk, dir(), compacted()).unwrap();
     (0..40).for_each(|_| put(&mut log, &mut disk, &[("a", Some("a value that fills a segment"))]));
     flush(&mut log, &mut disk);
-    let path = log.segments[&Offset(0)].path(&dir());
+    let path = log.segments[Offset(0)].path(&dir());
     *disk.bytes_mut(&path).unwrap().last_mut().unwrap() ^= 1;
     let before = read_all(&log, &disk);
     let cleanable = log.cleanable(now(2000), log.end_offset()).unwrap();

@@ -117,7 +117,7 @@ fn an_unfinished_write_is_left_out_but_corruption_is_an_error() {
         if is_checkpointed {
             flush(&mut pair.log, &mut pair.source);
         }
-        let segment = pair.log.active().path(&dir());
+        let segment = pair.log.segments.active().path(&dir());
         pair.source.bytes_mut(&segment).unwrap().extend_from_slice(&batch(1, 1000)[..70]);
         pair.advance().unwrap();
         pair.assert_equal();

@@ -33,7 +33,7 @@ fn a_bit_flip_below_the_checkpoint_is_detected_on_read() {
     }
     sync(&mut log, &disk);
     log.checkpoint(&mut disk, now(2000)).unwrap();
-    let closed = log.segments.values().next().unwrap().path(&dir());
+    let closed = log.segments.first().path(&dir());
     let starts: Vec<usize> = headers(disk.bytes(&closed).unwrap().to_vec().into())
         .iter()
         .scan(0, |end, header| Some(std::mem::replace(end, *end + header.size_in_bytes())))
@@ -56,7 +56,7 @@ fn a_look_up_by_timestamp_does_not_answer_from_a_damaged_batch() {
     let mut disk = MemoryDisk::new();
     let mut log = Log::create(&mut disk, dir(), LogConfig::default()).unwrap();
     append(&mut log, &mut disk, &batch(2, 1000));
-    let file = log.active().path(&dir());
+    let file = log.segments.active().path(&dir());
     *disk.bytes_mut(&file).unwrap().last_mut().unwrap() ^= 1;
     let TimestampAnswer::Search(search) = log.find_timestamp(&disk, 1000).unwrap() else { panic!("there is a record") };
     assert_eq!(search.run().unwrap_err().kind(), io::ErrorKind::InvalidData);
@@ -90,7 +90,7 @@ fn a_scrub_finds_every_flipped_bit_and_all_around_it_can_be_read() {
     let mut log = Log::create(&mut disk, dir(), small()).unwrap();
     (0..12).for_each(|at| _ = append(&mut log, &mut disk, &batch(2, 1000 + at)));
     assert_eq!(scrubbed(&log, &disk, 1), []);
-    let (file, end) = (log.segments.values().next().unwrap().path(&dir()), log.end_offset());
+    let (file, end) = (log.segments.first().path(&dir()), log.end_offset());
     let batch_len = batch(2, 1000).len();
     for at in 0..disk.bytes(&file).unwrap().len() {
         disk.bytes_mut(&file).unwrap()[at] ^= 1 << (at % 7);
@@ -110,7 +110,7 @@ fn a_scrub_step_on_bytes_that_were_truncated_meanwhile_is_repeated() {
     let mut disk = MemoryDisk::new();
     let mut log = Log::create(&mut disk, dir(), LogConfig::default()).unwrap();
     (0..3).for_each(|_| _ = append(&mut log, &mut disk, &batch(2, 1000)));
-    let file = log.active().path(&dir());
+    let file = log.segments.active().path(&dir());
     *disk.bytes_mut(&file).unwrap().last_mut().unwrap() ^= 1;
     let mut scrub = log.scrub(Offset(0)..Offset(6));
     let done = log.scrub_step(&disk, &mut scrub, 4096).unwrap().run();

@@ -78,7 +78,7 @@ fn compaction_encrypts_its_output_with_the_newest_key() {
     assert!(report.bytes_after < report.bytes_before && !is_on(&disk, "secret"), "{report:?}");
     let counts = headers(read_all(&log, &disk)).into_iter().map(|header| header.record_count);
     assert_eq!(counts.sum::<i32>(), 21);
-    let mut first = inspect::SegmentReader::open(&mut disk, &log.segments[&Offset(0)].path(&dir()), None).unwrap();
+    let mut first = inspect::SegmentReader::open(&mut disk, &log.segments[Offset(0)].path(&dir()), None).unwrap();
     let inspect::Found::Batch(batch) = first.next(&disk).unwrap() else { panic!("it has a batch") };
     assert_eq!(batch.key_version, Some(highwater_base::ids::KeyVersion(2)));
 }
@@ -90,7 +90,7 @@ fn with_the_keys_every_flipped_byte_is_found_and_none_reaches_a_reader() {
     for count in 1..4 {
         append(&mut log, &mut disk, &batch(count, 1000));
     }
-    let (path, sound) = (log.active().path(&dir()), read_all(&log, &disk));
+    let (path, sound) = (log.segments.active().path(&dir()), read_all(&log, &disk));
     for at in 0..disk.bytes(&path).unwrap().len() {
         disk.bytes_mut(&path).unwrap()[at] ^= 1;
         let verified = inspect::verify(&mut disk, &dir(), log.end_offset(), log.keys(), |_| {}).unwrap();

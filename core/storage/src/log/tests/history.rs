@@ -109,6 +109,6 @@ fn a_replica_does_not_revive_expired_producers() {
     copy(&log, &disk, &mut copied, &mut copys_disk);
     for (id, is_known) in [(1, false), (7, false), (8, true), (9, true)] {
         let header = BatchHeader::parse(&produced(id, 0, 0, 1)).unwrap();
-        assert_eq!(copied.producers.duplicate_of(&header).is_some(), is_known, "producer {id}");
+        assert_eq!(copied.producers.state().duplicate_of(&header).is_some(), is_known, "producer {id}");
     }
 }

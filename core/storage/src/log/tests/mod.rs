@@ -15,6 +15,7 @@ mod transactions;
 mod truncation;
 
 use bytes::Bytes;
+use highwater_base::ids::LeaderEpoch;
 use highwater_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use highwater_base::time::{Instant, WallMs};
 use highwater_wire::records::{BatchBuilder, BatchHeader, Batches, Codecs, Compression, Record, records};

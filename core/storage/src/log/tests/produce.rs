@@ -311,7 +311,7 @@ fn idempotent_producers_are_held_to_their_sequence() {
 ";
     assert_eq!(script, expected);
     let (again, _) = reopen(&mut disk, LogConfig::default(), Offset(0));
-    assert_eq!(again.producers, log.producers, "the state follows from the batches alone");
+    assert_eq!(again.producers.state(), log.producers.state(), "the state follows from the batches alone");
 }
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
@@ -427,7 +427,7 @@ fn a_full_disk_refuses_appends_and_recovers() {
         assert_eq!(log.end_offset().0, before.0 + 1, "with {capacity} bytes and then more");
         let (again, _) = reopen(&mut disk, small(), before);
         assert_eq!(read_all(&again, &disk), read_all(&log, &disk));
-        assert_eq!(again.producers, log.producers);
+        assert_eq!(again.producers.state(), log.producers.state());
     }
 }
 

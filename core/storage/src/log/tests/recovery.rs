@@ -185,7 +185,7 @@ fn every_recovered_segment_beyond_the_recovery_point_is_in_the_first_sync() {
     assert!(log.segment_count() > 1);
     assert_eq!(recovery.files_rebuilt, 0, "indexes beyond the checkpoint are expected to be made again");
     let dirty = log.dirty(&disk).unwrap();
-    let beyond = log.segments.values().filter(|segment| segment.next > Offset(5)).count();
+    let beyond = log.segments.iter().filter(|segment| segment.next > Offset(5)).count();
     assert!(dirty.files.len() >= beyond, "{} files for {beyond} segments", dirty.files.len());
 }
 
@@ -233,7 +233,8 @@ fn a_missing_or_damaged_index_is_made_again() {
     sync(&mut log, &disk);
     log.checkpoint(&mut disk, now(2000)).unwrap();
     let all = read_all(&log, &disk);
-    let indexes: Vec<_> = log.segments.keys().map(|base| names::index(&dir(), *base, Generation::ORIGINAL)).collect();
+    let indexes: Vec<_> =
+        log.segments.iter().map(|segment| names::index(&dir(), segment.base, Generation::ORIGINAL)).collect();
     for index in &indexes {
         let mut disk = disk.clone();
         disk.remove(index).unwrap();
@@ -341,7 +342,7 @@ fn leader_epochs_are_found_where_earlier_versions_left_them() {
         for _ in 0..2 {
             let (mut again, _) = reopen(&mut disk, small(), Offset(30));
             assert_eq!(again.epochs, log.epochs);
-            assert_eq!(again.producers, log.producers);
+            assert_eq!(again.producers.state(), log.producers.state());
             assert_eq!(again.end_offset_for_epoch(LeaderEpoch(2)), Some((LeaderEpoch(1), Offset(10))));
             sync(&mut again, &disk);
             again.checkpoint(&mut disk, now(2000)).unwrap();
@@ -375,7 +376,7 @@ fn a_damaged_checkpoint_is_an_error_that_says_what_to_do() {
 fn a_missing_segment_is_damage_below_the_recovery_point_and_a_torn_end_above() {
     let written = written(&small(), true);
     let (log, _) = reopen(&mut written.disk.clone(), small(), Offset(0));
-    let bases: Vec<_> = log.segments.keys().copied().collect();
+    let bases: Vec<_> = log.segments.iter().map(|segment| segment.base).collect();
     assert!(bases.len() > 2);
     for base in bases {
         let mut disk = written.disk.clone();

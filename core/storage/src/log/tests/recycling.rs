@@ -57,7 +57,7 @@ fn stale_records_are_a_torn_tail_only_after_an_incomplete_sync() {
     for (following, is_last_damaged, expected) in [(3, false, (0, len)), (21, false, (len, 0)), (3, true, (2 * len, 0))]
     {
         let (log, mut disk) = recycling();
-        let bytes = disk.bytes_mut(&log.active().path(&dir())).unwrap();
+        let bytes = disk.bytes_mut(&log.segments.active().path(&dir())).unwrap();
         *bytes.last_mut().unwrap() ^= u8::from(is_last_damaged);
         bytes.extend(batch_at(following));
 
@@ -86,14 +86,14 @@ fn assert_no_stale_batch_is_read(log: &Log, mut source: MemoryDisk) {
 #[test]
 fn a_stale_batch_after_the_last_sync_is_not_read() {
     let (log, mut disk) = recycling();
-    disk.bytes_mut(&log.active().path(&dir())).unwrap().extend(batch_at(21));
+    disk.bytes_mut(&log.segments.active().path(&dir())).unwrap().extend(batch_at(21));
     assert_no_stale_batch_is_read(&log, disk);
 }
 
 #[test]
 fn a_stale_batch_in_a_closed_segment_whose_trim_was_lost_is_not_read() {
     let (mut log, mut disk) = recycling();
-    let closed = log.active().path(&dir());
+    let closed = log.segments.active().path(&dir());
     log.roll(&mut disk).unwrap();
     append(&mut log, &mut disk, &batch(1, 2000));
     sync_directly(&mut log, &mut disk);

@@ -93,7 +93,7 @@ fn a_crash_at_any_step_of_a_removal_leaves_a_log_that_opens() {
             let (mut again, _) = reopen(&mut crashed, config, Offset(51));
             assert_eq!(again.start_offset(), Offset(if start_survives { 30 } else { 0 }));
             assert_eq!(again.end_offset(), Offset(51));
-            assert_eq!(again.producers, log.producers, "what producers did outlives their records");
+            assert_eq!(again.producers.state(), log.producers.state(), "what producers did outlives their records");
             retain(&mut again, &mut crashed, DAY + 3001, 50);
             sync(&mut again, &crashed);
             retain(&mut again, &mut crashed, DAY + 3001, 50);
@@ -194,7 +194,7 @@ fn what_compaction_has_emptied_keeps_nothing_that_is_too_old() {
         put(&mut log, &mut disk, if at == 6 { "same".into() } else { format!("key {at}") });
     }
     compaction::compact_all(&mut log, &mut disk, 2000);
-    let first = log.segments.first_key_value().unwrap().1;
+    let first = log.segments.first();
     assert!(first.size > 0 && first.max_timestamp == -1, "{first:?}");
     for _ in 0..3 {
         sync(&mut log, &disk);

@@ -41,7 +41,7 @@ fn a_follower_holds_what_its_leader_has() {
         copy.check();
     }
     assert_eq!(read_all(&copy, &copy_disk), read_all(&leader, &disk));
-    assert_eq!((&copy.producers, &copy.epochs), (&leader.producers, &leader.epochs));
+    assert_eq!((copy.producers.state(), &copy.epochs), (leader.producers.state(), &leader.epochs));
     let again = resolve(&leader.read(&disk, Offset(0), Offset(4), 500, true).unwrap());
     assert!(matches!(copy.append_as_follower(&mut copy_disk, &again), Err(AppendError::CorruptMessage(_))));
 }
@@ -70,7 +70,7 @@ fn an_epoch_without_room_for_its_first_batch_is_forgotten() {
 
 /// What a log knows of producers, but for how long they have been idle.
 fn producers(log: &Log) -> producers::Producers {
-    let mut producers = log.producers.clone();
+    let mut producers = log.producers.state().clone();
     producers.expire(WallMs(0), 0, i64::MAX);
     producers
 }
@@ -126,13 +126,13 @@ fn a_truncation_reads_nothing_that_its_scan_has_read() {
     let offset = Offset(70_001);
     log.set_rollback_point(log.rollback_scan(&mut disk, offset).unwrap().unwrap().run().unwrap());
     expected.truncate_to(&mut other, offset).unwrap();
-    disk.bytes_mut(&log.active().path(&dir())).unwrap()[..expected.active().size as usize].fill(0);
+    disk.bytes_mut(&log.segments.active().path(&dir())).unwrap()[..expected.segments.active().size as usize].fill(0);
     assert_eq!(log.prepare_truncation(&mut disk, offset).unwrap(), Offset(70_000));
     log.truncate_to(&mut disk, offset).unwrap();
     log.check();
     assert_eq!(
-        (SegmentMark::of(log.active()), producers(&log)),
-        (SegmentMark::of(expected.active()), producers(&expected))
+        (SegmentMark::of(log.segments.active()), producers(&log)),
+        (SegmentMark::of(expected.segments.active()), producers(&expected))
     );
 }
 
@@ -225,7 +225,7 @@ fn an_epoch_that_was_begun_and_not_used_is_forgotten_when_it_ends() {
 
 /// Corrupts the snapshot of the last segment, and returns where that segment begins.
 fn corrupt_last_snapshot(log: &Log, disk: &mut MemoryDisk) -> Offset {
-    let base = log.active().base;
+    let base = log.segments.active().base;
     disk.bytes_mut(&names::snapshot(&dir(), base)).unwrap()[10] ^= 1;
     base
 }
@@ -257,7 +257,7 @@ fn a_corrupt_batch_does_not_move_the_point_of_truncation() {
     let mut disk = MemoryDisk::new();
     let mut log = Log::create(&mut disk, dir(), LogConfig::default()).unwrap();
     (0..5).for_each(|_| _ = append(&mut log, &mut disk, &batch(2, 1000)));
-    let file = log.active().path(&dir());
+    let file = log.segments.active().path(&dir());
     disk.bytes_mut(&file).unwrap()[25] ^= 1;
     assert_eq!(log.prepare_truncation(&mut disk, Offset(8)).unwrap_err().kind(), io::ErrorKind::InvalidData);
 }

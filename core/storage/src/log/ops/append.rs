@@ -3,17 +3,18 @@
 use std::io;
 
 use bytes::Bytes;
-use highwater_base::ids::{LeaderEpoch, Offset};
-use highwater_base::planted::refuses;
-use highwater_base::time::Now;
+use highwater_base::ids::{LeaderEpoch, Offset, ProducerId};
+use highwater_base::planted::{self, Bug, refuses};
+use highwater_base::time::{Instant, Now};
 use highwater_wire::records::{BatchHeader, Codecs, SoundBatches};
 
-use super::direct::WritePath;
-use super::history::{History, first_batch_of};
-use super::segment::Segment;
-use super::validate::{Accepted, AppendError, Origin, validate};
-use super::{Log, names};
-use crate::disk::Disk;
+use crate::disk::{Disk, LogPath};
+use crate::log::direct::WritePath;
+use crate::log::history::History;
+use crate::log::segment::Segment;
+use crate::log::transactions::TransactionEnd;
+use crate::log::validate::{Accepted, AppendError, Origin, validate};
+use crate::log::{Log, names, recovery};
 
 /// The result of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +33,54 @@ pub struct Appended {
     pub rolled: Option<Offset>,
 }
 
+/// Why a leader cannot begin its epoch on a log: it has records of a later one.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{dir} has records of leader epoch {latest}, but the cluster has only reached epoch {epoch}: the log is damaged \
+     or belongs to another cluster; {}", recovery::remedy(.dir)
+)]
+pub struct EpochAhead {
+    /// The log's directory.
+    pub dir: LogPath,
+    /// The log's newest epoch.
+    pub latest: LeaderEpoch,
+    /// The epoch that the leader wanted to begin.
+    pub epoch: LeaderEpoch,
+}
+
 impl Log {
+    /// Begins a leader's `epoch` at the log end offset. Nothing is written, since each batch carries its epoch.
+    ///
+    /// # Errors
+    /// The log has records of a later epoch. A batch's epoch is outside its checksum, so corruption of it is detected
+    /// only here. Recovery would mistake this leader's appends for an older leader's leftovers and truncate them.
+    pub fn begin_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), EpochAhead> {
+        if let Some(latest) = self.latest_epoch().filter(|latest| *latest > epoch) {
+            return Err(EpochAhead { dir: self.dir.clone(), latest, epoch });
+        }
+
+        self.epochs.assign(epoch, self.end_offset());
+        self.producers.begin_epoch();
+        Ok(())
+    }
+
+    /// Drops an epoch without records when a leader becomes a follower. Otherwise replicated records of an earlier
+    /// epoch would be attributed to it.
+    pub fn end_epoch(&mut self) {
+        self.epochs.truncate_end(self.end_offset());
+    }
+
+    /// Whether a client's batch must be retried, because it may have overtaken the first one of its producer.
+    /// The leader asks this before it has any other reason to reject the batch.
+    pub fn defers_batch(&mut self, now: Instant, header: &BatchHeader) -> bool {
+        self.producers.defers(now, header)
+    }
+
+    /// Stops waiting for a producer's first batch, which was appended or rejected for good.
+    pub fn settle_first_batch(&mut self, producer: ProducerId) {
+        self.producers.settle_first_batch(producer);
+    }
+
     /// Appends a producer's `records`, which must be exactly one valid batch, as the leader in `epoch`.
     ///
     /// A retry of one of the producer's last batches is not appended again, and gets the original's offsets. The caller
@@ -65,6 +113,30 @@ impl Log {
         self.append_batch(disk, &mut Codecs::default(), epoch, records, now, Origin::Internal)
     }
 
+    /// Writes the end of a transaction, as the leader in `epoch`. One that was written before gets the log's last
+    /// offset.
+    ///
+    /// # Errors
+    /// Its producer or coordinator was replaced, or the disk is full or broken.
+    pub fn append_marker(
+        &mut self,
+        disk: &mut dyn Disk,
+        epoch: LeaderEpoch,
+        end: &TransactionEnd,
+        now: Now,
+    ) -> Result<Appended, AppendError> {
+        if self.producers.state().has_ended(end) && !planted::is(Bug::CompletedTwice) {
+            let last = self.end_offset().advanced(-1);
+            return Ok(self.duplicate_at(last, last));
+        }
+
+        self.producers.state().admit_marker(end)?;
+        let batch = end.marker.to_batch(end.producer.id.0, end.producer.epoch.0, now.wall.0);
+        let appended = self.append_internal(disk, epoch, &batch, now)?;
+        self.producers.note_decision(end);
+        Ok(appended)
+    }
+
     fn append_batch(
         &mut self,
         disk: &mut dyn Disk,
@@ -78,13 +150,11 @@ impl Log {
         let accepted = validate(codecs, &self.config, records, origin, epoch, self.end_offset(), now)?;
         let Accepted { header, body, log_append_time } = accepted;
 
-        if origin == Origin::Client && header.has_producer_id() {
-            // A retry would fail the sequence check, so duplicates are detected first.
-            if let Some(original) = self.producers.duplicate_of(&header) {
-                return Ok(self.duplicate_at(original.base_offset, original.last_offset));
-            }
-            self.producers.admit(&header)?;
-            self.ended.admit(&header)?;
+        if origin == Origin::Client
+            && header.has_producer_id()
+            && let Some(original) = self.producers.admit(&header)?
+        {
+            return Ok(self.duplicate_at(original.base_offset, original.last_offset));
         }
 
         let rolled = self.maybe_roll(disk, &header).map_err(AppendError::of_disk)?;
@@ -93,26 +163,38 @@ impl Log {
 
         // The producer's state changes only after the write. Otherwise the retry of a failed append would be
         // acknowledged as a duplicate.
-        self.ended.note(&mut self.producers, &header, records);
+        self.producers.note(&header, records);
         Ok(Appended {
             base_offset: Offset(header.base_offset),
             last_offset: Offset(header.last_offset()),
             log_append_time,
             duplicate: false,
-            log_start_offset: self.start,
+            log_start_offset: self.start.offset(),
             rolled,
         })
     }
 
-    pub(super) fn duplicate_at(&self, base_offset: Offset, last_offset: Offset) -> Appended {
+    fn duplicate_at(&self, base_offset: Offset, last_offset: Offset) -> Appended {
         Appended {
             base_offset,
             last_offset,
             log_append_time: None,
             duplicate: true,
-            log_start_offset: self.start,
+            log_start_offset: self.start.offset(),
             rolled: None,
         }
+    }
+
+    /// Records that the leader's log lacks tombstones below `offset`, before batches are replicated from it.
+    /// [`Self::is_start_synced`] reports when that is durable.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn copy_without_tombstones(&mut self, disk: &mut dyn Disk, offset: Offset) -> io::Result<()> {
+        if let Some(change) = self.start.raise_tombstones_from(disk, &self.dir, &mut self.durability, offset)? {
+            self.start.wait_for(change);
+        }
+        Ok(())
     }
 
     /// Appends the leader's batches with their offsets and leader epochs unchanged.
@@ -147,7 +229,7 @@ impl Log {
                 return Err(AppendError::CorruptMessage(message));
             }
 
-            for first in self.epoch_placeholders_before(&header, history) {
+            for first in history.placeholders(self.latest_epoch(), self.end_offset(), &header) {
                 rolled = self.append_replicated_batch(disk, &first, &[])?.or(rolled);
             }
             // A response lists a limited number of epochs. The next fetch brings the later ones.
@@ -158,7 +240,7 @@ impl Log {
             rolled = self.append_replicated_batch(disk, &header, &bytes[BatchHeader::LEN..])?.or(rolled);
             // Older batches must not revive producers that have expired on the leader.
             if Offset(header.last_offset()) >= history.producers_from || header.is_transactional() {
-                self.ended.note(&mut self.producers, &header, &bytes);
+                self.producers.note(&header, &bytes);
             }
         }
 
@@ -167,21 +249,9 @@ impl Log {
             last_offset: Offset(self.end_offset().0 - 1),
             log_append_time: None,
             duplicate: false,
-            log_start_offset: self.start,
+            log_start_offset: self.start.offset(),
             rolled,
         })
-    }
-
-    /// An empty batch for each leader epoch that begins between the log end offset and `next`. Compaction has removed
-    /// the first batches of those epochs on the leader.
-    fn epoch_placeholders_before(&self, next: &BatchHeader, history: &History) -> Vec<BatchHeader> {
-        let end = self.end_offset();
-        let latest = self.latest_epoch();
-        let is_emptied = |&&(epoch, start): &&(LeaderEpoch, Offset)| {
-            let is_next = latest.is_none_or(|latest| latest < epoch) && epoch.0 <= next.partition_leader_epoch;
-            is_next && (end.0..next.base_offset).contains(&start.0)
-        };
-        history.epochs.iter().filter(is_emptied).map(|&(epoch, start)| first_batch_of(epoch, start, next)).collect()
     }
 
     /// Appends one batch as it is. Returns the first offset of the segment that was opened for it.
@@ -205,8 +275,12 @@ impl Log {
     /// Writes one batch to the active segment. It is not durable until a sync or a WAL write covers it.
     fn write(&mut self, disk: &mut dyn Disk, header: &BatchHeader, records: &[u8]) -> io::Result<()> {
         let interval = self.config.index_interval_bytes;
-        let path = self.choose_write_path(header.size_in_bytes() as u64);
-        let segment = self.segments.last_entry().expect("a log always has a segment").into_mut();
+        let segment = self.segments.active_mut();
+        let len = header.size_in_bytes() as u64;
+        let path = self.config.direct_bytes_min.map_or(WritePath::PageCache, |threshold| {
+            self.direct.choose_path(threshold, len, segment.size, &self.durability, self.recycling.is_on())
+        });
+
         let mut stored = *header;
         match &mut self.encryptor {
             None => segment.append(disk, path, &[&header.to_bytes(), records], &[stored], interval)?,
@@ -216,11 +290,9 @@ impl Log {
         }
 
         if path == WritePath::Direct {
-            self.direct.end = segment.next;
+            self.direct.note_append(segment.next);
         }
-        if let Some(recycling) = &mut self.recycling {
-            recycling.end_file.note(segment, &stored);
-        }
+        self.recycling.note_append(segment, &stored);
 
         // An append means that the owner has given up the truncation that it prepared.
         self.truncation.clear_pending();
@@ -230,50 +302,30 @@ impl Log {
 
     /// Opens a new segment if the batch does not belong into the current one. Returns its base offset.
     fn maybe_roll(&mut self, disk: &mut dyn Disk, header: &BatchHeader) -> io::Result<Option<Offset>> {
-        let active = self.active();
-        let size = active.size + header.size_in_bytes() as u64 + self.overhead();
-        let span_ms = active.first_timestamp.map_or(0, |first| header.max_timestamp.saturating_sub(first));
-        // The index stores offsets relative to the segment's base, in 32 bits.
-        let overflows_index = active.relative(Offset(header.next_offset())).is_none();
-        let is_full = size > u64::from(self.config.segment_bytes) || span_ms > self.config.roll_ms() || overflows_index;
-
-        if active.is_empty() || !is_full {
+        if !self.segments.active().is_full_for(header, self.overhead(), &self.config) {
             return Ok(None);
         }
         self.roll(disk).map(Some)
     }
 
     /// Closes the active segment and opens the next one. A full disk leaves the log unchanged.
-    pub(super) fn roll(&mut self, disk: &mut dyn Disk) -> io::Result<Offset> {
+    pub(in crate::log) fn roll(&mut self, disk: &mut dyn Disk) -> io::Result<Offset> {
         let base = self.end_offset();
         // A truncation into the new segment rebuilds the producers' state from this snapshot.
-        disk.replace(&names::snapshot(&self.dir, base), &self.producers.to_bytes(base))?;
+        disk.replace(&names::snapshot(&self.dir, base), &self.producers.state().to_bytes(base))?;
         self.durability.touch_directory();
-        self.flush_active_index(disk)?;
+        self.segments.flush_active_index(disk, &self.dir, &mut self.durability)?;
 
-        let recycled = self.reuse_spare(disk, base)?;
-        let is_padded = recycled.is_some();
+        let recycled = self.recycling.reuse_spare(disk, &self.dir, &mut self.durability, base)?;
+        let is_recycled = recycled.is_some();
         let next = recycled.map_or_else(|| Segment::create(disk, &self.dir, base), Ok)?;
 
         // All steps that need space have succeeded, so the log can switch to the new segment.
-        self.trim_active(disk);
-        self.direct.is_padded = is_padded;
+        self.direct.roll(disk, &mut self.durability, self.segments.active().file, is_recycled);
         let created = self.durability.touch_new_segment(next.file);
         self.checkpointer.wait_for(created);
 
-        let dir = self.dir.clone();
-        let has_written = self.active_mut().close_index(disk, &dir)?;
-        assert!(!has_written, "the index was flushed before");
-        self.segments.insert(base, next);
+        self.segments.roll(disk, &self.dir, next)?;
         Ok(base)
-    }
-
-    pub(super) fn flush_active_index(&mut self, disk: &mut dyn Disk) -> io::Result<()> {
-        let dir = self.dir.clone();
-        if let Some(file) = self.active_mut().flush_index(disk, &dir)? {
-            self.durability.touch(file);
-            self.durability.touch_derived();
-        }
-        Ok(())
     }
 }
