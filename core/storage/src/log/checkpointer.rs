@@ -132,3 +132,51 @@ impl Checkpointer {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::fixtures::{bases, dir, sync_up_to, three_segments};
+
+    fn checkpoint_at(offset: i64) -> Checkpoint {
+        Checkpoint {
+            offset: Offset(offset),
+            cleaned: Offset(0),
+            segments: Vec::new(),
+            producers: Default::default(),
+            ended: Default::default(),
+            epochs: Some(Default::default()),
+        }
+    }
+
+    #[test]
+    fn a_checkpoint_waits_for_its_records_and_its_files() {
+        for (flushed, has_new_file, is_writable) in [(11, false, false), (12, true, false), (12, false, true)] {
+            let mut durability = Durability::new(Offset(flushed));
+            let mut checkpointer = Checkpointer::default();
+            if has_new_file {
+                checkpointer.wait_for(durability.touch_directory());
+            }
+            checkpointer.prepare(checkpoint_at(12));
+            assert_eq!(checkpointer.take_writable(&durability).is_some(), is_writable);
+        }
+    }
+
+    #[test]
+    fn replaced_segments_stay_until_a_checkpoint_without_them_is_durable() {
+        let (mut disk, mut segments) = three_segments();
+        let mut durability = Durability::new(Offset(12));
+        let mut removals = Removals::default();
+        let mut checkpointer = Checkpointer::recovered(Offset(12), 0, false);
+        checkpointer.prepare(checkpoint_at(12));
+
+        checkpointer.hold_replaced(segments.take_before(Offset(4)));
+        assert!(!checkpointer.has_prepared(), "that one lists the replaced segment");
+        assert!(checkpointer.is_due(Offset(12)));
+
+        checkpointer.write(&mut disk, &dir(), &checkpoint_at(12), &mut durability, &mut removals).unwrap();
+        assert!(removals.take_removable(&durability).is_none());
+        sync_up_to(&disk, &mut durability, 12);
+        assert_eq!(bases(&removals.take_removable(&durability)), [0]);
+    }
+}

@@ -185,3 +185,39 @@ impl DirectAppends {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_policy_and_recycling_decide_the_path_of_steady_appends() {
+        let cases = [
+            (WritePolicy::PerLog, 600, false, WritePath::PageCache),
+            (WritePolicy::PerLog, 2000, false, WritePath::Direct),
+            (WritePolicy::PerLog, 1, true, WritePath::Direct),
+            (WritePolicy::Segments, 600, false, WritePath::Direct),
+            (WritePolicy::Wal, 2000, false, WritePath::PageCache),
+            (WritePolicy::Wal, 1, true, WritePath::Direct),
+        ];
+        let durability = Durability::new(Offset(0));
+        for (policy, len, is_recycling, expected) in cases {
+            let mut direct = DirectAppends::default();
+            direct.set_policy(policy);
+            let paths: Vec<_> = (0..20).map(|_| direct.choose_path(1000, len, 0, &durability, is_recycling)).collect();
+            assert_eq!(paths.last(), Some(&expected), "{policy:?}, {len} bytes");
+            assert_eq!(direct.is_padded(), expected == WritePath::Direct);
+        }
+    }
+
+    #[test]
+    fn a_smaller_append_joins_direct_ones_only_while_they_are_unsynced() {
+        for (flushed, expected) in [(0, WritePath::Direct), (5, WritePath::PageCache)] {
+            let durability = Durability::new(Offset(flushed));
+            let mut direct = DirectAppends::default();
+            assert_eq!(direct.choose_path(1000, 4000, 0, &durability, false), WritePath::Direct);
+            direct.note_append(Offset(5));
+            assert_eq!(direct.choose_path(1000, 10, 0, &durability, false), expected);
+        }
+    }
+}

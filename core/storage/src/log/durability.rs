@@ -292,3 +292,46 @@ impl Durability {
         );
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::memory::MemoryDisk;
+    use crate::log::fixtures::{dir, sync_up_to};
+
+    #[test]
+    fn a_sync_covers_no_later_change() {
+        let mut durability = Durability::new(Offset(0));
+        let before = durability.touch_directory();
+        let dirty = durability.submit(&MemoryDisk::new(), &dir(), Offset(5), 100).unwrap();
+        let after = durability.touch_directory();
+        durability.mark_synced(dirty.upto);
+
+        assert_eq!(dirty.directories, [dir()]);
+        assert!(durability.is_change_synced(before));
+        assert!(!durability.is_change_synced(after));
+        assert_eq!(durability.tail_start(), None);
+    }
+
+    #[test]
+    fn a_sync_in_flight_does_not_cover_offsets_that_a_truncation_frees() {
+        let mut durability = Durability::new(Offset(0));
+        durability.touch_directory();
+        let dirty = durability.submit(&MemoryDisk::new(), &dir(), Offset(9), 100).unwrap();
+        durability.truncate(Offset(4));
+        durability.mark_synced(dirty.upto);
+        assert_eq!(durability.synced(), Offset(4));
+    }
+
+    #[test]
+    fn only_a_change_that_records_rely_on_withholds_the_tail() {
+        let mut durability = Durability::new(Offset(0));
+        durability.touch_directory();
+        sync_up_to(&MemoryDisk::new(), &mut durability, 5);
+
+        durability.touch_derived();
+        assert!(durability.tail_start().is_some());
+        durability.touch_directory();
+        assert!(durability.tail_start().is_none());
+    }
+}

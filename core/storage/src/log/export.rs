@@ -174,3 +174,27 @@ fn misplaced(header: &BatchHeader) -> io::Error {
     let reason = format!("the batch with offset {} has an offset or epoch that cannot be there", header.base_offset);
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }
+
+#[cfg(test)]
+mod tests {
+    use highwater_wire::records::Batches;
+
+    use super::*;
+    use crate::log::fixtures::three_segments;
+
+    #[test]
+    fn an_export_has_the_batches_that_end_within_its_offsets() {
+        let (disk, segments) = three_segments();
+        let ended = EndedTransactions::default();
+        let epochs = LeaderEpochs::default();
+        let offsets = Offset(3)..Offset(11);
+        let mut export =
+            Export::pin(&disk, &segments, &ended, &epochs, &LogConfig::default(), offsets, u64::MAX).unwrap();
+
+        let mut exported = Vec::new();
+        while let Some(bytes) = export.next_batches(u64::MAX).unwrap() {
+            exported.extend(Batches(bytes).map(|batch| batch.unwrap().0.base_offset));
+        }
+        assert_eq!(exported, [2, 4, 6, 8]);
+    }
+}

@@ -60,3 +60,31 @@ pub(super) fn first_timestamp(
     }
     Ok(None)
 }
+
+#[cfg(test)]
+mod tests {
+    use highwater_wire::records::ControlType;
+
+    use super::*;
+    use crate::log::fixtures::{batch, header_at, in_transaction, marker, segments_of, view};
+    use crate::log::producers::Producers;
+
+    #[test]
+    fn aborted_records_and_markers_are_skipped() {
+        let batches = [batch(1, 500), in_transaction(1), marker(1, ControlType::Abort), batch(1, 2000)];
+        let (disk, segments) = segments_of(&[&batches[..2], &batches[2..]]);
+        let mut producers = Producers::default();
+        let mut ended = EndedTransactions::default();
+        for (offset, batch) in (0..).zip(&batches) {
+            ended.note(&mut producers, &header_at(offset, batch), batch);
+        }
+
+        for (start, high_watermark, expected) in [(0, 4, 4), (0, 3, 1), (1, 3, 0)] {
+            assert_eq!(end(&disk, view(&segments, start), &ended, Offset(high_watermark)).unwrap(), Offset(expected));
+        }
+        for (from, end, expected) in [(0, 4, Some(500)), (1, 4, Some(2000)), (1, 3, None)] {
+            let found = first_timestamp(&disk, view(&segments, 0), &ended, Offset(from)..Offset(end), i64::MAX);
+            assert_eq!(found.unwrap(), expected);
+        }
+    }
+}

@@ -36,6 +36,8 @@ mod durability;
 mod empty_batches;
 mod end_file;
 mod export;
+#[cfg(test)]
+mod fixtures;
 mod history;
 mod index;
 pub mod inspect;

@@ -135,3 +135,73 @@ impl ProducerTracker {
         self.ended.check(end);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use highwater_wire::records::ControlType;
+
+    use super::*;
+    use crate::log::fixtures::{header_at, in_transaction, marker, produced};
+
+    /// Producers 1 and 2 write at 10 and 11. Then 1 aborts at 12, and 2 commits at 13.
+    fn two_transactions() -> ProducerTracker {
+        let mut tracker = ProducerTracker::default();
+        let batches =
+            [in_transaction(1), in_transaction(2), marker(1, ControlType::Abort), marker(2, ControlType::Commit)];
+        for (offset, batch) in (10..).zip(batches) {
+            tracker.note(&header_at(offset, &batch), &batch);
+        }
+        tracker
+    }
+
+    #[test]
+    fn a_transaction_is_unstable_until_its_marker_is_replicated() {
+        let tracker = two_transactions();
+        for (start, high_watermark, expected) in [(0, 12, 10), (0, 13, 11), (0, 14, 14), (11, 12, 11)] {
+            assert_eq!(tracker.last_stable_offset(Offset(start), Offset(high_watermark)), Offset(expected));
+        }
+    }
+
+    #[test]
+    fn a_truncation_undoes_an_abort() {
+        let mut tracker = two_transactions();
+        let mut earlier = Producers::default();
+        earlier.update(&header_at(10, &in_transaction(1)), None);
+        assert!(tracker.ended().has_aborted());
+
+        tracker.truncate(Offset(11), earlier);
+        tracker.check(Offset(11));
+        assert!(!tracker.ended().has_aborted());
+        assert_eq!(tracker.state().oldest_open(), Some(Offset(10)));
+    }
+
+    #[test]
+    fn a_retry_is_a_duplicate_and_a_gap_is_rejected() {
+        let mut tracker = ProducerTracker::default();
+        let first = produced(1, 0, 0, 2);
+        tracker.note(&header_at(5, &first), &first);
+
+        let admit = |sequence| tracker.admit(&header_at(7, &produced(1, 0, sequence, 2)));
+        assert_eq!(admit(0).unwrap().map(|original| original.base_offset), Some(Offset(5)));
+        assert_eq!(admit(2).unwrap(), None);
+        assert!(matches!(admit(3), Err(AppendError::OutOfOrderSequence(_))));
+    }
+
+    #[test]
+    fn an_expired_producer_continues_without_a_retry() {
+        let mut tracker = ProducerTracker::default();
+        let first = produced(1, 0, 0, 2);
+        tracker.note(&header_at(5, &first), &first);
+
+        let mut now = Now::default();
+        for expired_below in [5, 5, 7] {
+            tracker.expire(now, 1000, Offset(7));
+            assert_eq!(tracker.expired_below(), Offset(expired_below));
+            now.mono = now.mono + Duration::from_millis(500);
+        }
+        assert!(!tracker.defers(now.mono, &header_at(7, &produced(1, 0, 2, 1))));
+        assert!(tracker.defers(now.mono, &header_at(7, &produced(2, 0, 2, 1))));
+    }
+}

@@ -146,3 +146,33 @@ fn take_from(
     }
     Ok(boundary)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::fixtures::{batch, three_segments, view};
+
+    #[test]
+    fn a_read_takes_the_whole_batches_that_fit() {
+        let (disk, segments) = three_segments();
+        let len = batch(2, 1000).len() as u64;
+        for (from, end, bytes_max, at_least_one, batches, reached) in [
+            (3, 12, u64::MAX, false, 5, 12),
+            (2, 7, u64::MAX, false, 2, 6),
+            (2, 12, 3 * len - 1, false, 2, 6),
+            (2, 12, 1, true, 1, 4),
+            (2, 12, 1, false, 0, 0),
+        ] {
+            let read = view(&segments, 0).read(&disk, Offset(from)..Offset(end), bytes_max, at_least_one).unwrap();
+            assert_eq!(read.bytes, batches * len, "from {from} to {end} in {bytes_max}");
+            assert_eq!(read.end_offset(&disk, &segments).unwrap(), Offset(reached));
+        }
+    }
+
+    #[test]
+    fn deleted_and_future_offsets_are_out_of_range() {
+        let (_, segments) = three_segments();
+        let readable = [2, 3, 12, 13].map(|from| view(&segments, 3).check_range(Offset(from)).is_ok());
+        assert_eq!(readable, [false, true, true, false]);
+    }
+}

@@ -331,3 +331,90 @@ pub fn has_recycled_segments(disk: &dyn Disk, dir: &LogPath) -> io::Result<bool>
 fn unless_exhausted(removed: io::Result<()>) -> io::Result<()> {
     removed.or_else(|error| if is_resource_exhausted(&error) { Ok(()) } else { Err(error) })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::memory::MemoryDisk;
+    use crate::log::fixtures::{dir, sync_up_to, three_segments};
+
+    /// Three segments, of which the first is deleted.
+    struct Fixture {
+        disk: MemoryDisk,
+        segments: Segments,
+        removals: Removals,
+        durability: Durability,
+        recycling: Recycling,
+        context: SyncContext,
+    }
+
+    impl Fixture {
+        fn new() -> Self {
+            let (disk, mut segments) = three_segments();
+            let mut removals = Removals::default();
+            removals.queue(segments.take_before(Offset(4)), 0);
+            let context = SyncContext { now: Instant::default(), spare_bytes_max: u64::MAX, releases_space: false };
+            Self {
+                disk,
+                segments,
+                removals,
+                durability: Durability::new(Offset(12)),
+                recycling: Recycling::default(),
+                context,
+            }
+        }
+
+        fn sync(&mut self, is_wanted: bool) {
+            let mut parts = SyncParts {
+                dir: &dir(),
+                segment_bytes: 200,
+                segments: &self.segments,
+                removals: &mut self.removals,
+                direct: &mut DirectAppends::default(),
+                durability: &mut self.durability,
+            };
+            self.recycling.prepare_sync(&mut self.disk, &mut parts, self.context, is_wanted).unwrap();
+            sync_up_to(&self.disk, &mut self.durability, 12);
+            self.recycling.mark_synced();
+        }
+
+        /// Whether there is a spare, and whether there is an end file.
+        fn files(&self) -> (bool, bool) {
+            let has_spare = self.disk.bytes(&names::spare(&dir(), Offset(0))).is_some();
+            (has_spare, has_recycled_segments(&self.disk, &dir()).unwrap())
+        }
+    }
+
+    #[test]
+    fn stopping_removes_the_spares_one_sync_before_the_end_file() {
+        let mut fixture = Fixture::new();
+        fixture.sync(true);
+        assert_eq!(fixture.files(), (true, true));
+
+        fixture.sync(false);
+        assert_eq!(fixture.files(), (false, true));
+        assert!(fixture.recycling.awaits_sync());
+
+        fixture.sync(false);
+        assert_eq!(fixture.files(), (false, false));
+        assert!(!fixture.recycling.is_on());
+    }
+
+    #[test]
+    fn an_unused_spare_expires() {
+        let mut fixture = Fixture::new();
+        fixture.sync(true);
+        fixture.context.now = fixture.context.now + SPARE_AGE_MAX;
+        fixture.sync(true);
+        assert_eq!(fixture.files(), (false, true));
+    }
+
+    #[test]
+    fn a_segment_beyond_the_budget_is_removed() {
+        let mut fixture = Fixture::new();
+        fixture.context.spare_bytes_max = fixture.segments.first().size - 1;
+        fixture.sync(true);
+        assert_eq!(fixture.files(), (false, false));
+        assert_eq!(fixture.disk.bytes(&names::log(&dir(), Offset(0), Generation::ORIGINAL)), None);
+    }
+}

@@ -80,3 +80,47 @@ pub(super) fn remove_if_there(disk: &mut dyn Disk, path: &LogPath) -> io::Result
         _ => Ok(()),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use highwater_base::ids::Offset;
+
+    use super::*;
+    use crate::log::fixtures::{bases, dir, sync_up_to, three_segments};
+    use crate::log::names::Generation;
+
+    #[test]
+    fn a_segment_is_removable_once_its_own_change_is_durable() {
+        let (disk, mut segments) = three_segments();
+        let mut durability = Durability::new(Offset(12));
+        let mut removals = Removals::default();
+        removals.queue(segments.take_before(Offset(4)), durability.touch_directory());
+        assert!(removals.take_removable(&durability).is_none());
+
+        sync_up_to(&disk, &mut durability, 12);
+        removals.queue(segments.take_before(Offset(8)), durability.touch_directory());
+        assert_eq!(bases(&removals.take_removable(&durability)), [0]);
+        assert!(removals.take_removable(&durability).is_none());
+        assert!(!removals.is_empty());
+    }
+
+    #[test]
+    fn a_snapshot_stays_while_a_segment_begins_there() {
+        let (mut disk, mut segments) = three_segments();
+        let mut durability = Durability::new(Offset(12));
+        for base in [0, 4] {
+            disk.put(&names::snapshot(&dir(), Offset(base)), Vec::new());
+        }
+
+        let output = Segment::create_rewritten(&mut disk, &dir(), Offset(0), Generation(1)).unwrap();
+        for source in segments.replace(&[Offset(0), Offset(4)], output) {
+            remove_files(&mut disk, &dir(), &segments, &mut durability, source).unwrap();
+        }
+
+        let left: Vec<_> = disk.list(&dir()).unwrap().iter().map(|entry| dir().join(&entry.name)).collect();
+        assert_eq!(
+            left,
+            [segments.first().path(&dir()), names::snapshot(&dir(), Offset(0)), segments.active().path(&dir())]
+        );
+    }
+}

@@ -96,3 +96,56 @@ fn is_too_old(segment: &Segment, config: &LogConfig, now: WallMs) -> bool {
 fn has_age(segment: &Segment, config: &LogConfig) -> bool {
     if config.ages_from_append { segment.undated_since.is_some() } else { segment.newest_time().is_some() }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::fixtures::{batch, segments_of, three_segments};
+
+    #[test]
+    fn segments_expire_by_age_size_and_start_but_not_above_the_high_watermark() {
+        let (_, segments) = three_segments();
+        let size = segments.first().size;
+        let by_age = LogConfig { retention_ms: Some(500), ..LogConfig::default() };
+        let by_size = |bytes| LogConfig { retention_bytes: Some(bytes), ..LogConfig::default() };
+
+        let cases = [
+            ("exactly as old as the limit", by_age.clone(), 0, 12, Some(2500), 1),
+            ("older than the limit", by_age.clone(), 0, 12, Some(2501), 2),
+            ("the active segment too", by_age.clone(), 0, 12, Some(9000), 3),
+            ("uncommitted records", by_age.clone(), 0, 7, Some(9000), 1),
+            ("another cleanup policy", LogConfig { delete: false, ..by_age }, 0, 12, Some(9000), 0),
+            ("a whole segment too large", by_size(2 * size), 0, 12, Some(0), 1),
+            ("less than a segment too large", by_size(2 * size + 1), 0, 12, Some(0), 0),
+            ("only deleted records", by_size(0), 7, 12, None, 1),
+        ];
+        for (case, config, start, high_watermark, now, expected) in cases {
+            let count = expired(&segments, &config, Offset(start), Offset(high_watermark), now.map(WallMs));
+            assert_eq!(count, expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn a_segment_without_timestamps_ages_from_when_it_was_first_seen() {
+        let (_, mut segments) = segments_of(&[&[batch(1, -1)], &[]]);
+        let config = LogConfig { retention_ms: Some(500), ..LogConfig::default() };
+        assert!(date_undated(&mut segments, &config, WallMs(7000)));
+        assert!(!date_undated(&mut segments, &config, WallMs(7400)));
+
+        for (now, expected) in [(7500, 0), (7501, 1)] {
+            assert_eq!(expired(&segments, &config, Offset(0), Offset(1), Some(WallMs(now))), expected);
+        }
+    }
+
+    #[test]
+    fn either_limit_ages_a_segment() {
+        let (_, segments) = three_segments();
+        let size = segments.first().size;
+        for (ms, bytes, end, expected) in
+            [(None, None, 12, 0), (Some(1500), None, 12, 4), (None, Some(size), 12, 8), (Some(0), None, 7, 4)]
+        {
+            let limit = AgeLimit { ms, bytes };
+            assert_eq!(aged_end(&segments, limit, Offset(0), Offset(end), WallMs(3000)), Offset(expected), "{limit:?}");
+        }
+    }
+}

@@ -273,3 +273,38 @@ fn replay(producers: &mut Producers, mut headers: Headers<'_>, from: (u64, Offse
 fn invalid(reason: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::fixtures::{dir, header_at, produced, segments_of};
+
+    #[test]
+    fn a_missing_snapshot_is_rebuilt_only_while_all_earlier_batches_are_there() {
+        let batches = [0, 1, 2, 3].map(|sequence| produced(1, 0, sequence, 1));
+        let (mut disk, mut segments) = segments_of(&[&batches[..2], &batches[2..]]);
+        let mut expected = Producers::default();
+        for (offset, batch) in (0..3).zip(&batches) {
+            expected.update(&header_at(offset, batch), None);
+        }
+        let mut producers_before = |segments: &Segments| {
+            let rollback = Rollback {
+                dir: &dir(),
+                config: &LogConfig::default(),
+                segments,
+                producers: &expected,
+                truncation: &Truncation::default(),
+                checkpointed: Offset(0),
+            };
+            rollback.producers_before(&mut disk, Offset(3))
+        };
+
+        let earlier = producers_before(&segments).unwrap();
+        assert_eq!(earlier.producers, expected);
+        assert_eq!(earlier.unusable_snapshot, Some(names::snapshot(&dir(), Offset(2))));
+
+        // Compaction may have removed batches of the first segment.
+        segments.iter_mut().next().unwrap().generation = Generation(1);
+        assert_eq!(producers_before(&segments).err().map(|error| error.kind()), Some(io::ErrorKind::InvalidData));
+    }
+}

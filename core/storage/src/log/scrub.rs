@@ -285,3 +285,24 @@ impl ScrubStep {
 fn invalid(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::fixtures::{dir, three_segments, view};
+
+    #[test]
+    fn a_corrupt_batch_is_reported_unless_the_log_was_truncated_during_its_step() {
+        let (mut disk, segments) = three_segments();
+        *disk.bytes_mut(&segments[Offset(4)].path(&dir())).unwrap().last_mut().unwrap() ^= 1;
+        let log = view(&segments, 0);
+
+        for (truncation, expected) in [(0, Some(Offset(6)..Offset(8))), (1, None)] {
+            let mut scrub = Scrub::new(Offset(4)..Offset(12));
+            let step = scrub.next_step(&disk, log, &LeaderEpochs::default(), 0, 1 << 20).unwrap();
+            let found = scrub.finish_step(&disk, &dir(), log, truncation, step.run());
+            assert_eq!(found.map(|corruption| corruption.offsets), expected);
+            assert_eq!(scrub.remaining.start, expected.map_or(Offset(4), |offsets| offsets.end));
+        }
+    }
+}

@@ -179,3 +179,59 @@ impl Index<Offset> for Segments {
         &self.0[&base]
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::fixtures::{bases, dir, three_segments};
+    use crate::log::names::Generation;
+
+    #[test]
+    fn a_segment_is_found_by_any_of_its_offsets() {
+        let (_, segments) = three_segments();
+        let cases: [(i64, i64, &[i64]); 5] =
+            [(0, 0, &[0, 4, 8]), (3, 0, &[0, 4, 8]), (4, 4, &[4, 8]), (11, 8, &[8]), (12, 8, &[])];
+        for (offset, floor, ending_after) in cases {
+            assert_eq!(bases(segments.floor(Offset(offset))), [floor], "offset {offset}");
+            assert_eq!(bases(segments.ending_after(Offset(offset))), ending_after, "offset {offset}");
+        }
+    }
+
+    #[test]
+    fn only_an_offset_inside_a_batch_has_one_around_it() {
+        let (disk, segments) = three_segments();
+        for (offset, expected) in [(4, None), (5, Some(Offset(4)..Offset(6))), (6, None), (12, None)] {
+            assert_eq!(segments.batch_around(&disk, Offset(offset)).unwrap(), expected, "offset {offset}");
+        }
+    }
+
+    #[test]
+    fn a_roll_closes_the_active_segment() {
+        let (mut disk, mut segments) = three_segments();
+        let mut durability = Durability::new(Offset(0));
+        segments.flush_active_index(&mut disk, &dir(), &mut durability).unwrap();
+        assert!(!durability.has_changes_only_in(segments.active().file), "the next sync covers the index");
+
+        let next = Segment::create(&mut disk, &dir(), Offset(12)).unwrap();
+        segments.roll(&mut disk, &dir(), next).unwrap();
+        segments.check();
+        assert_eq!(bases(segments.closed()), [0, 4, 8]);
+    }
+
+    #[test]
+    fn the_named_segment_stays_when_its_neighbours_are_taken() {
+        let (_, mut segments) = three_segments();
+        assert_eq!(bases(&segments.take_before(Offset(4))), [0]);
+        assert_eq!(bases(&segments.take_after(Offset(4))), [8]);
+        assert_eq!(bases(segments.iter()), [4]);
+    }
+
+    #[test]
+    fn a_compacted_segment_replaces_all_its_sources() {
+        let (mut disk, mut segments) = three_segments();
+        let output = Segment::create_rewritten(&mut disk, &dir(), Offset(0), Generation(1)).unwrap();
+        assert_eq!(bases(&segments.replace(&[Offset(0), Offset(4)], output)), [0, 4]);
+        assert_eq!(bases(segments.iter()), [0, 8]);
+        assert_eq!(segments.first().generation, Generation(1));
+    }
+}

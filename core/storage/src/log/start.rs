@@ -144,3 +144,48 @@ fn offset_from_bytes(tag: [u8; 4], bytes: &[u8]) -> Result<Offset, SmallFileErro
 fn batch_of(disk: &dyn Disk, segments: &Segments, offset: Offset) -> io::Result<Offset> {
     Ok(segments.batch_around(disk, offset)?.map_or(offset, |offsets| offsets.start))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::fixtures::{dir, sync_up_to, three_segments};
+
+    #[test]
+    fn a_moved_start_is_stored_and_waits_for_a_sync() {
+        let (mut disk, segments) = three_segments();
+        let mut durability = Durability::new(Offset(12));
+        let mut start = StartOffsets::new(Offset(0), Offset(0), 0);
+
+        start.move_to(&mut disk, &dir(), &segments, &mut durability, Offset(5)).unwrap();
+        assert_eq!((start.offset(), start.batch()), (Offset(5), Offset(4)));
+        assert_eq!(start_from_bytes(disk.bytes(&dir().join(names::START)).unwrap()), Ok(Offset(5)));
+        assert!(!start.is_synced(&durability));
+
+        sync_up_to(&disk, &mut durability, 12);
+        assert!(start.is_synced(&durability));
+    }
+
+    #[test]
+    fn a_full_disk_moves_no_offset() {
+        let (mut disk, segments) = three_segments();
+        let mut durability = Durability::new(Offset(12));
+        let mut start = StartOffsets::new(Offset(0), Offset(0), 0);
+        disk.set_capacity(disk.used());
+
+        start.move_to(&mut disk, &dir(), &segments, &mut durability, Offset(5)).unwrap_err();
+        start.raise_tombstones_from(&mut disk, &dir(), &mut durability, Offset(5)).unwrap_err();
+        assert_eq!([start.offset(), start.batch(), start.tombstones_from()], [Offset(0); 3]);
+    }
+
+    #[test]
+    fn the_offset_of_the_tombstones_only_rises() {
+        let (mut disk, _) = three_segments();
+        let mut durability = Durability::new(Offset(12));
+        let mut start = StartOffsets::new(Offset(0), Offset(0), 0);
+        for (offset, is_raised) in [(7, true), (7, false), (3, false)] {
+            let change = start.raise_tombstones_from(&mut disk, &dir(), &mut durability, Offset(offset)).unwrap();
+            assert_eq!(change.is_some(), is_raised);
+            assert_eq!(tombstones_from_bytes(disk.bytes(&dir().join(names::TOMBSTONES)).unwrap()), Ok(Offset(7)));
+        }
+    }
+}

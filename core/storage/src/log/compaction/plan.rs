@@ -79,3 +79,33 @@ pub(super) fn groups(segments: &Segments, end: Offset, until: Offset, size_max: 
     }
     groups
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::fixtures::three_segments;
+
+    #[test]
+    fn only_closed_stable_checkpointed_and_old_segments_are_cleanable() {
+        let (_, segments) = three_segments();
+        let cases = [
+            ("all closed ones", 0, 12, 12, 0, Some(8)),
+            ("nothing is dirty", 8, 12, 12, 0, None),
+            ("unstable records", 0, 7, 12, 0, Some(4)),
+            ("beyond the checkpoint", 0, 12, 7, 0, Some(4)),
+            ("too new", 0, 12, 12, 1500, Some(4)),
+        ];
+        for (case, first_dirty, stable, checkpointed, min_compaction_lag_ms, expected) in cases {
+            let config = LogConfig { min_compaction_lag_ms, ..LogConfig::default() };
+            let found = Cleanable::find(
+                &segments,
+                &config,
+                Offset(first_dirty),
+                Offset(stable),
+                Offset(checkpointed),
+                WallMs(3000),
+            );
+            assert_eq!(found.map(|cleanable| cleanable.until.0), expected, "{case}");
+        }
+    }
+}

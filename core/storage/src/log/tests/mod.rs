@@ -20,38 +20,11 @@ use highwater_base::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use highwater_base::time::{Instant, WallMs};
 use highwater_wire::records::{BatchBuilder, BatchHeader, Batches, Codecs, Compression, Record, records};
 
+use super::fixtures::{batch, dir, now, produced, record};
 use super::*;
 use crate::disk::memory::MemoryDisk;
 
 const EPOCH: LeaderEpoch = LeaderEpoch(0);
-
-fn now(ms: i64) -> Now {
-    Now { wall: WallMs(ms), ..Now::default() }
-}
-
-fn dir() -> LogPath {
-    LogPath::root().join("t-0")
-}
-
-fn record(timestamp: i64, value: &str) -> Record {
-    Record { timestamp, key: Some("k".into()), value: Some(value.to_owned().into()), ..Record::default() }
-}
-
-fn batch(count: usize, timestamp: i64) -> Bytes {
-    let mut builder = BatchBuilder::new(Compression::None);
-    for at in 0..count {
-        builder.push(&record(timestamp, &format!("value {at} at {timestamp}")));
-    }
-    builder.build()
-}
-
-fn produced(id: i64, epoch: i16, sequence: i32, count: usize) -> Bytes {
-    let mut builder = BatchBuilder::new(Compression::None).producer(id, epoch, sequence);
-    for at in 0..count {
-        builder.push(&record(1000, &format!("{id} {epoch} {sequence} {at}")));
-    }
-    builder.build()
-}
 
 /// A log whose segments hold a few small batches.
 fn small() -> LogConfig {
