@@ -4,10 +4,15 @@
 //! the next *change number* instead. Code that relies on a change keeps its number, and asks
 //! [`Durability::is_change_synced`]. The number 0 stands for no change, and always counts as synced.
 //!
+//! A *full sync* covers a [`Dirty`]: also indexes, checkpoints and names, so it waits for the device several times. A
+//! *tail sync* makes the newest records durable and nothing else.
+//!
 //! Invariants:
 //! * Each [`Dirty`] is returned once, in order, through [`Durability::mark_synced`].
 //! * A `Dirty` does not cover changes made after it was created.
 //! * A log has a [`Tail`] only while nothing but bytes of its last segment is missing for its records to be durable.
+//!   Only then may a tail sync begin. So that relies on no full sync in flight, and may overtake one.
+//! * No full sync begins during a tail sync.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -25,6 +30,19 @@ pub struct Dirty {
     pub directories: Vec<LogPath>,
     /// The argument for [`Log::mark_synced`](super::Log::mark_synced) when the sync has completed.
     pub upto: Offset,
+}
+
+/// What makes all records of a log durable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SyncNeed {
+    /// They are durable.
+    Nothing,
+    /// A tail sync.
+    Tail,
+    /// A full sync.
+    Full,
+    /// That is known when the full sync in flight has completed.
+    Undecided,
 }
 
 /// The unsynced end of a log's last segment. Writing these bytes to the WAL makes the log durable.
@@ -272,5 +290,48 @@ impl Durability {
             self.submitted.iter().all(|submitted| submitted.valid_upto <= end),
             "no sync covers more than there is"
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::memory::MemoryDisk;
+    use crate::log::fixtures::{dir, sync_up_to};
+
+    #[test]
+    fn a_sync_covers_no_later_change() {
+        let mut durability = Durability::new(Offset(0));
+        let before = durability.touch_directory();
+        let dirty = durability.submit(&MemoryDisk::new(), &dir(), Offset(5), 100).unwrap();
+        let after = durability.touch_directory();
+        durability.mark_synced(dirty.upto);
+
+        assert_eq!(dirty.directories, [dir()]);
+        assert!(durability.is_change_synced(before));
+        assert!(!durability.is_change_synced(after));
+        assert_eq!(durability.tail_start(), None);
+    }
+
+    #[test]
+    fn a_sync_in_flight_does_not_cover_offsets_that_a_truncation_frees() {
+        let mut durability = Durability::new(Offset(0));
+        durability.touch_directory();
+        let dirty = durability.submit(&MemoryDisk::new(), &dir(), Offset(9), 100).unwrap();
+        durability.truncate(Offset(4));
+        durability.mark_synced(dirty.upto);
+        assert_eq!(durability.synced(), Offset(4));
+    }
+
+    #[test]
+    fn only_a_change_that_records_rely_on_withholds_the_tail() {
+        let mut durability = Durability::new(Offset(0));
+        durability.touch_directory();
+        sync_up_to(&MemoryDisk::new(), &mut durability, 5);
+
+        durability.touch_derived();
+        assert!(durability.tail_start().is_some());
+        durability.touch_directory();
+        assert!(durability.tail_start().is_none());
     }
 }
