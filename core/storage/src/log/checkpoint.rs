@@ -17,10 +17,10 @@ use crate::disk::LogPath;
 const TAG: [u8; 4] = *b"HWcp";
 const VERSION: u16 = 6;
 
-/// The version without transaction markers and aborts. It is still written for a log that has none.
+/// The version without transaction markers and aborts.
 const VERSION_WITHOUT_TRANSACTIONS: u16 = 5;
 
-/// The version without the ages of segments that lack timestamps. It is still written for a log that has none.
+/// The version without the ages of segments that lack timestamps.
 const VERSION_WITHOUT_AGES: u16 = 4;
 
 /// The version without the leader epochs, which have a file of their own beside it.
@@ -146,18 +146,9 @@ impl Checkpoint {
         self.producers.put(&mut contents);
         self.epochs.as_ref().expect("this version knows the epochs").put(&mut contents);
 
-        // The oldest version that can hold the state is written, which older releases can read too.
-        let has_transactions = self.producers.has_markers() || self.ended.has_aborted();
-        if !has_transactions && self.segments.iter().all(|mark| mark.undated_since.is_none()) {
-            return small_file::frame(TAG, VERSION_WITHOUT_AGES, &contents);
-        }
         for mark in &self.segments {
             contents.put_i64(mark.undated_since.unwrap_or(-1));
         }
-        if !has_transactions {
-            return small_file::frame(TAG, VERSION_WITHOUT_TRANSACTIONS, &contents);
-        }
-
         self.producers.put_markers(&mut contents);
         self.ended.put(&mut contents);
         small_file::frame(TAG, VERSION, &contents)

@@ -315,11 +315,6 @@ impl LogCopy {
         transfer.source.close(original);
         let extent = copied?;
 
-        // Earlier versions recycle a file although it is open here. It loses its name before that.
-        if held.is_none() {
-            let unchanged = open_segment(transfer.source, &path)?;
-            transfer.source.close(unchanged);
-        }
         self.segments.insert(name, extent);
         Ok(extent)
     }

@@ -30,7 +30,7 @@ use super::validate::AppendError;
 const TAG: [u8; 4] = *b"HWps";
 const VERSION: u16 = 3;
 
-/// The version without transaction markers. It is still written if no producer has one.
+/// The version without transaction markers.
 const VERSION_WITHOUT_MARKERS: u16 = 2;
 
 /// The version that stored the timestamp of the last record instead of the idle time.
@@ -227,9 +227,6 @@ impl Producers {
         let mut contents = Vec::new();
         contents.put_i64(offset.0);
         self.put(&mut contents);
-        if !self.has_markers() {
-            return small_file::frame(TAG, VERSION_WITHOUT_MARKERS, &contents);
-        }
         self.put_markers(&mut contents);
         small_file::frame(TAG, VERSION, &contents)
     }

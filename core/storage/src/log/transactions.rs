@@ -277,10 +277,6 @@ impl EndedTransactions {
         aborted.map(|ended| (ended.producer, ended.first..=ended.marker)).collect()
     }
 
-    pub fn has_aborted(&self) -> bool {
-        !self.aborted.is_empty()
-    }
-
     /// Writes the aborted ones into a file's contents.
     pub fn put(&self, out: &mut Vec<u8>) {
         out.put_u32(u32::try_from(self.aborted.len()).expect("their number is limited"));

@@ -133,10 +133,6 @@ impl Producers {
         self.states.iter().map(describe).collect()
     }
 
-    pub fn has_markers(&self) -> bool {
-        self.markers().next().is_some()
-    }
-
     /// Writes the last markers into a file's contents.
     pub fn put_markers(&self, out: &mut Vec<u8>) {
         out.put_u32(u32::try_from(self.markers().count()).expect("fewer producers than 2^32 fit into memory"));
