@@ -4,7 +4,7 @@
 //! recursion depth is unbounded; that of prost is not.
 //!
 //! A message ends with a checksum: TCP's checksum misses some corruption, and a flipped bit could change a vote or a
-//! decision. Earlier versions send none, and skip it as an unknown field.
+//! decision.
 
 use bytes::Bytes;
 use prost::{DecodeError, Message as _};
@@ -160,28 +160,30 @@ pub(super) fn encode(mut message: eraftpb::Message) -> Bytes {
         commit_term: message.commit_term,
     };
 
-    let mut bytes = message.encode_to_vec();
+    with_checksum(message.encode_to_vec())
+}
+
+/// Ends an encoded message with its checksum.
+pub(super) fn with_checksum(mut bytes: Vec<u8>) -> Bytes {
     let checksum = crc32fast::hash(&bytes);
     bytes.extend_from_slice(&CHECKSUM_PREFIX);
     bytes.extend_from_slice(&checksum.to_le_bytes());
     bytes.into()
 }
 
-/// The start of field 16: four marker bytes that no message of an earlier version ends with, followed by a checksum of
-/// all bytes before the field. The first marker byte is not a valid tag, so a corrupt length cannot make it parse as a
-/// field.
+/// The start of field 16, which has four marker bytes and the checksum of all bytes before the field.
 const CHECKSUM_PREFIX: [u8; 7] = [0x82, 0x01, 8, 7, b'H', b'W', b'r'];
 
 impl Message {
     /// Decodes a message from a peer.
     ///
     /// # Errors
-    /// The checksum is wrong, or the bytes are malformed.
+    /// The checksum is missing or wrong, or the bytes are malformed.
     pub fn read(bytes: Bytes) -> Result<Self, String> {
-        if let Some((rest, checksum)) = bytes.split_last_chunk::<4>()
-            && let Some(checksummed) = rest.strip_suffix(&CHECKSUM_PREFIX)
-            && crc32fast::hash(checksummed) != u32::from_le_bytes(*checksum)
-        {
+        const MISSING: &str = "it has no checksum";
+        let (rest, checksum) = bytes.split_last_chunk::<4>().ok_or(MISSING)?;
+        let checksummed = rest.strip_suffix(&CHECKSUM_PREFIX).ok_or(MISSING)?;
+        if crc32fast::hash(checksummed) != u32::from_le_bytes(*checksum) {
             return Err("its checksum is wrong".to_owned());
         }
         Self::decode(bytes).map_err(|error| error.to_string())
@@ -309,7 +311,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_with_a_flipped_bit_says_nothing_else_and_one_without_a_checksum_is_read() {
+    fn a_message_with_a_flipped_bit_or_without_a_checksum_is_rejected() {
         let mut vote = eraftpb::Message::default();
         vote.set_msg_type(MessageType::MsgRequestVoteResponse);
         (vote.to, vote.from, vote.term, vote.context) = (1, 2, 7, b"context".as_slice().into());
@@ -320,8 +322,8 @@ mod tests {
             let mut flipped = bytes.to_vec();
             flipped[bit / 8] ^= 1 << (bit % 8);
             let read = Message::read(flipped.into());
-            assert!(read.is_err() || read.as_ref() == Ok(&message), "bit {bit}: {read:?}");
+            assert!(read.is_err(), "bit {bit}: {read:?}");
         }
-        assert_eq!(Message::read(message.encode_to_vec().into()), Ok(message), "an earlier version has sent it");
+        assert_eq!(Message::read(message.encode_to_vec().into()), Err("it has no checksum".to_owned()));
     }
 }

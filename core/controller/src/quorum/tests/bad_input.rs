@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use prost::Message as _;
 
 use super::net::{Faults, Net};
-use crate::quorum::wire::{Configuration, Entry, Message, Snapshot, SnapshotData, SnapshotMetadata};
+use crate::quorum::wire::{Configuration, Entry, Message, Snapshot, SnapshotData, SnapshotMetadata, with_checksum};
 use crate::quorum::{MessageError, QuorumEvent};
 
 const APPEND: i32 = 3;
@@ -46,7 +46,7 @@ fn refused(to_leader: bool, change: impl Fn(&mut Message, u64)) -> String {
     let mut message = message(&net, to, HEARTBEAT);
     change(&mut message, net.quorum(to).last_index());
     let before = (net.quorum(to).standing(), net.quorum(to).last_index());
-    let reason = give(&mut net, to, message.encode_to_vec().into());
+    let reason = give(&mut net, to, with_checksum(message.encode_to_vec()));
     assert_eq!((net.quorum(to).standing(), net.quorum(to).last_index()), before);
     reason.map_or("nothing".to_owned(), |reason| reason.to_string())
 }
@@ -146,7 +146,7 @@ proptest! {
         if cut < 20 {
             bytes.truncate(cut);
         }
-        give(&mut net, to, bytes.into());
+        give(&mut net, to, with_checksum(bytes));
         net.pass(10_000_000);
     }
 }
