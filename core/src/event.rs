@@ -68,6 +68,11 @@ pub enum Event {
         /// The sender's cluster id.
         cluster_id: String,
     },
+    /// A node runs a version before 0.1.6. It gets no requests.
+    OlderNodeRejected {
+        /// Its address, and what is wrong with it.
+        reason: String,
+    },
     /// The disk has been unresponsive for as long as a broker's session timeout.
     DiskHangs {
         /// Whether there are other brokers, which take over what they can.

@@ -10,6 +10,7 @@
 //! Invariants:
 //! * Every request is answered or lost, exactly once, in bounded time.
 //! * A request is lost with the connection that it was sent on, or with the attempt to make one.
+//! * No request is sent to an [`OlderNode`].
 //!
 //! Deliberately absent: retries. Only the caller knows whether they are safe.
 
@@ -17,9 +18,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use highwater_security::sasl::Login;
-use highwater_wire::AnyRequest;
+use highwater_wire::{AnyRequest, ApiKey};
 
-use crate::client::{Address, Answer, Arrival, Completion, Network, NetworkConfig, Outbox as Effects, Wake};
+use crate::client::{Address, Answer, Arrival, Completion, Effect, Network, NetworkConfig, Outbox as Effects, Wake};
 use crate::event::Event;
 use crate::ids::{BrokerId, ConnectionId};
 use crate::limits::PEER_REQUESTS_WAITING_MAX;
@@ -33,8 +34,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 /// The longest wait after failures: a broker that is back is found again within it.
 const RETRY_BACKOFF_MAX: Duration = Duration::from_millis(500);
-/// Ends the client id of a broker that accepts responses in any order. A broker that does not know it responds in
-/// request order, which the sender accepts too.
+/// Ends the client id of a broker that accepts responses in any order.
 pub(crate) const MULTIPLEXED_SUFFIX: &str = "-multiplexed";
 
 /// The recipient of a request.
@@ -62,6 +62,15 @@ pub enum PeerEvent<P> {
     Broken(BrokerId),
 }
 
+/// A running node of a version before 0.1.6, which cannot be in a cluster with this one.
+#[derive(Debug)]
+pub struct OlderNode {
+    /// The broker to which a request was addressed, if it is known.
+    pub broker: Option<BrokerId>,
+    /// The node's address, and what is wrong with it.
+    pub reason: String,
+}
+
 /// A pool of connections to other brokers. Each request carries a purpose `P`, which is returned with its outcome.
 #[derive(Debug)]
 pub struct Peers<P> {
@@ -69,6 +78,7 @@ pub struct Peers<P> {
     waiting: BTreeMap<Peer, VecDeque<(AnyRequest, P)>>,
     effects: Effects,
     wake_at: Option<Instant>,
+    older: Option<OlderNode>,
 }
 
 /// What makes the connections of one [`Peers`] different from others.
@@ -116,6 +126,7 @@ impl<P> Peers<P> {
             waiting: BTreeMap::new(),
             effects: Effects::default(),
             wake_at: None,
+            older: None,
         }
     }
 
@@ -218,6 +229,11 @@ impl<P> Peers<P> {
         self.waiting.get(&peer).map_or(0, VecDeque::len)
     }
 
+    /// The older node that was found last, if one was found since the previous call.
+    pub fn take_older(&mut self) -> Option<OlderNode> {
+        self.older.take()
+    }
+
     /// Asserts the invariants of the connections.
     pub fn check(&self) {
         self.network.check();
@@ -230,6 +246,7 @@ impl<P> Peers<P> {
         let mut events = self.events_of(arrivals);
 
         self.network.forget_wishes();
+        let mut to_older = None;
         for (peer, waiting) in &mut self.waiting {
             while !waiting.is_empty() {
                 let connection = match peer {
@@ -237,6 +254,11 @@ impl<P> Peers<P> {
                     Peer::Anyone => self.network.any_ready(now, &mut self.effects),
                 };
                 let Some(connection) = connection else { break };
+                if is_older_node(|api| connection.version_for(api).is_ok()) {
+                    to_older = Some(connection.id());
+                    break;
+                }
+
                 let (request, purpose) = waiting.pop_front().expect("looked at above");
                 match connection.version_for(request.key()) {
                     Ok(version) => connection
@@ -248,6 +270,12 @@ impl<P> Peers<P> {
         }
         self.waiting.retain(|_, waiting| !waiting.is_empty());
 
+        if let Some(connection) = to_older {
+            events.extend(self.hang_up_on_older(now, connection));
+            events.extend(self.drive(now, out));
+            return events;
+        }
+
         let mut wake = Wake::new(now);
         self.network.wake(&mut wake);
         self.wake_at = wake.earliest();
@@ -255,6 +283,17 @@ impl<P> Peers<P> {
         out.peers.append(&mut self.effects.effects);
         out.events.extend(self.effects.completions.drain(..).filter_map(unreachable));
         events
+    }
+
+    /// Closes a connection, so that the next one finds out whether the node has been upgraded.
+    fn hang_up_on_older(&mut self, now: Instant, connection: ConnectionId) -> Vec<PeerEvent<P>> {
+        const REASON: &str = "the node there runs a version of Highwater before 0.1.6";
+        self.effects.effects.push(Effect::Close { connection });
+        let arrival = self.network.on_disconnected(now, connection, REASON, &mut self.effects);
+        if let Some(Arrival::Lost { broker, reason, .. }) = &arrival {
+            self.older = Some(OlderNode { broker: *broker, reason: reason.clone() });
+        }
+        self.events_of(arrival)
     }
 
     fn events_of(&mut self, arrivals: impl IntoIterator<Item = Arrival<P>>) -> Vec<PeerEvent<P>> {
@@ -272,6 +311,11 @@ impl<P> Peers<P> {
         }
         events
     }
+}
+
+/// Nodes up to version 0.1.6 tell their level only to the controller, but IdentifyBroker came with level 12.
+fn is_older_node(serves: impl Fn(ApiKey) -> bool) -> bool {
+    serves(ApiKey::RaftMessages) && !serves(ApiKey::IdentifyBroker)
 }
 
 fn lost<P>(purpose: P, reason: &str) -> PeerEvent<P> {
@@ -303,7 +347,6 @@ mod tests {
     use highwater_wire::{AnyResponse, ApiKey, DescribeClusterRequest, DescribeClusterResponse};
 
     use super::*;
-    use crate::client::Effect;
 
     const TWO: BrokerId = BrokerId(2);
 

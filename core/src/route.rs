@@ -14,7 +14,6 @@ use highwater_wire::{
 use crate::client::Address;
 use crate::config::ReplicationListener;
 use crate::metadata::Image;
-use crate::metadata::features::CapabilityLevel;
 
 /// The attempts of one connection to a broker.
 pub struct Route {
@@ -66,7 +65,7 @@ impl Route {
             let endpoint = broker.endpoint(&config.inter_broker_listener_name);
             endpoint.and_then(|endpoint| endpoint.address()).as_ref() == Some(controller)
         })?;
-        if !config.identifies_itself() || receiver.knowledge < CapabilityLevel::InterBrokerListener {
+        if !config.identifies_itself() {
             return None;
         }
 

@@ -9,10 +9,13 @@ use highwater_core::controller::ControllerEvent;
 use highwater_core::controller::quorum::{Member, MessageError, QuorumEvent, Role};
 use highwater_core::event::{AccessEvent, Event, PointEvent, TieringEvent};
 use highwater_core::group::GroupEvent;
+use highwater_wire::ErrorCode;
 use slog::{Logger, debug, error, info, trace, warn};
 use tokio::time::Instant;
 
 use crate::repeats::Repeats;
+
+const UPGRADE_REMEDY: &str = "stop all nodes of older versions, and then start them with this one";
 
 /// Logs one event. `repeats` rate-limits the events that any client can trigger at will.
 pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
@@ -30,6 +33,11 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
         Event::ForeignNodeRejected { node, cluster_id } => {
             warn!(log, "rejected messages from a node of another cluster, or for this node before its disk was \
                 replaced"; "node" => node.0, "its_cluster" => cluster_id);
+        }
+        Event::OlderNodeRejected { reason } => {
+            if repeats.count(Instant::now(), reason.clone()).is_some() {
+                warn!(log, "{}; {}", reason, UPGRADE_REMEDY);
+            }
         }
         Event::DiskHangs { has_others: true } => {
             error!(log, "the disk does not answer: leadership fails over to the replicas on other brokers");
@@ -295,6 +303,13 @@ fn log_controller(log: &Logger, event: &ControllerEvent) {
         }
         ControllerEvent::MasterKeyChanged { master_key, offset } => {
             info!(log, "data keys wrapped anew"; "master_key" => %master_key, "offset" => offset.0);
+        }
+        ControllerEvent::UpgradeCompleted => {
+            info!(log, "the upgrade is complete: all nodes run this version, and older ones are rejected from now on");
+        }
+        ControllerEvent::RegistrationRefused { broker, reason: ErrorCode::UnsupportedVersion } => {
+            warn!(log, "rejected a broker whose version is too old for this cluster; {}", UPGRADE_REMEDY;
+                "broker" => broker.0);
         }
         ControllerEvent::RegistrationRefused { broker, reason } => {
             warn!(log, "broker registration rejected"; "broker" => broker.0, "reason" => reason.description());

@@ -2,7 +2,7 @@
 //!
 //! Source: KIP-836.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_base::ids::{BrokerId, RaftId};
@@ -65,17 +65,21 @@ impl Followers {
         self.contact.get(&member).map(|contact| contact.at)
     }
 
-    /// Handles DescribeQuorum on the leader.
+    /// Handles DescribeQuorum on the leader. `awaited` has the nodes for which an upgrade waits.
     pub fn describe(
         &self,
         quorum: &Quorum,
         config: &BrokerConfig,
         now: WallMs,
+        awaited: &BTreeSet<BrokerId>,
         request: &DescribeQuorumRequest,
     ) -> DescribeQuorumResponse {
         let describe = |topic: &TopicRequest| {
             let partition = |wanted: &PartitionRequest| match (topic.topic_name.as_str(), wanted.partition_index) {
-                (METADATA_TOPIC, 0) => self.partition(quorum, config.node_id, now),
+                (METADATA_TOPIC, 0) => PartitionData {
+                    awaited_nodes: awaited.iter().map(|node| node.0).collect(),
+                    ..self.partition(quorum, config.node_id, now)
+                },
                 (_, index) => PartitionData {
                     partition_index: index,
                     error_code: ErrorCode::UnknownTopicOrPartition.code(),

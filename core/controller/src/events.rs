@@ -1,6 +1,7 @@
 //! The controller's events, for logs and metrics.
 
 use highwater_base::ids::{BrokerId, KeyVersion, LeaderEpoch, Offset, PartitionId, PartitionIndex, TopicId};
+use highwater_metadata::features::METADATA_FEATURE;
 use highwater_metadata::record::{PartitionRecord, Record};
 use highwater_metadata::replicated::Origin;
 use highwater_metadata::{DataKeyRecord, Image};
@@ -79,6 +80,8 @@ pub enum ControllerEvent {
         /// The offset in the metadata log.
         offset: Offset,
     },
+    /// The cluster has reached the capability level of this version.
+    UpgradeCompleted,
     /// A broker's registration was rejected.
     RegistrationRefused {
         /// The broker id in the request.
@@ -147,6 +150,10 @@ fn of_record(image: &Image, record: &Record) -> Option<ControllerEvent> {
             let offset = image.offset().advanced(1);
             Some(ControllerEvent::DataKeysRetired { topic_id: topic.id, topic: topic.name.to_string(), offset })
         }
+        Record::Feature(record) => {
+            let is_bootstrap = image.cluster_id().is_empty();
+            (record.name == METADATA_FEATURE && !is_bootstrap).then_some(ControllerEvent::UpgradeCompleted)
+        }
         Record::Cluster(_)
         | Record::Topic(_)
         | Record::KeysRetired(_)
@@ -157,7 +164,6 @@ fn of_record(image: &Image, record: &Record) -> Option<ControllerEvent> {
         | Record::RetiredLog(_)
         | Record::ProducerIds(_)
         | Record::Roster(_)
-        | Record::Feature(_)
         | Record::Credential(_)
         | Record::Acl(_)
         | Record::Token(_)

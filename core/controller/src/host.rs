@@ -12,9 +12,10 @@
 mod checked_image;
 mod elections;
 mod erasure;
+mod upgrade;
 mod voters;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,6 +27,7 @@ use highwater_base::planted::{self, Bug};
 use highwater_base::time::{Instant, Now, PauseDetector};
 use highwater_metadata::Image;
 use highwater_metadata::config::BrokerConfig;
+use highwater_metadata::features::{CapabilityLevel, METADATA_FEATURE};
 use highwater_metadata::record::Record;
 use highwater_metadata::replicated::{Decision, LogRecord, Origin, RecordError, Refusal, StateMachine};
 use highwater_storage::Halt;
@@ -38,7 +40,7 @@ use self::elections::PendingElections;
 pub use self::erasure::stored_data_keys;
 use self::voters::VoterChange;
 pub(super) use self::voters::{reject_add, reject_remove};
-use super::decide::{Controller, METADATA_FEATURE, Request, suspect_deadline};
+use super::decide::{Controller, Request, suspect_deadline};
 use super::describe_quorum::Followers;
 use super::events::{self, ControllerEvent};
 use super::quorum::{
@@ -70,6 +72,8 @@ pub struct QuorumHost {
     released: Vec<(Origin, ControllerResponse)>,
     elections: PendingElections,
     followers: Followers,
+    /// The capability level that each member has reported last in this leader's term.
+    reported_levels: BTreeMap<RaftId, CapabilityLevel>,
     /// A voter change whose response is pending.
     voter_change: Option<VoterChange>,
     events: Vec<HostEvent>,
@@ -134,6 +138,7 @@ impl QuorumHost {
             released: Vec::new(),
             elections: PendingElections::default(),
             followers: Followers::default(),
+            reported_levels: BTreeMap::new(),
             voter_change: None,
             events: Vec::new(),
             timeouts_deferred_until: Instant::default(),
@@ -190,6 +195,11 @@ impl QuorumHost {
         self.term.is_some() && self.quorum.is_active_controller()
     }
 
+    /// The node that leads the quorum, or else the last one that this member has seen leading.
+    pub fn last_leader(&self) -> Option<BrokerId> {
+        self.last_leader
+    }
+
     /// Decides a request and appends the decision. [`Self::take_released`] returns the responses once it is committed,
     /// or error responses immediately if it cannot be decided.
     ///
@@ -225,7 +235,7 @@ impl QuorumHost {
         request: &ControllerRequest,
     ) -> Result<bool, Halt> {
         if let ControllerRequest::DescribeQuorum(asked) = request {
-            let described = self.followers.describe(&self.quorum, &self.config, now.wall, asked);
+            let described = self.followers.describe(&self.quorum, &self.config, now.wall, &self.awaited_nodes(), asked);
             self.released.push((origin, ControllerResponse::DescribeQuorum(described)));
         } else if let ControllerRequest::AddRaftVoter(asked) = request {
             self.add_voter(disk, now, origin, asked)?;
@@ -554,6 +564,7 @@ impl QuorumHost {
     fn step_up(&mut self, now: Now) -> Result<(), Halt> {
         self.term = self.quorum.leading_term();
         self.followers = Followers::since(now.mono);
+        self.reported_levels.clear();
 
         // A Raft leader never truncates its own log, so new decisions must build on the entries that it has inherited.
         let mut machine = Controller::at(Arc::clone(&self.view));
@@ -668,11 +679,13 @@ fn decode(payload: &Bytes) -> Result<Vec<Record>, RecordError> {
     records.map(|value| record(value).and_then(check_level)).collect()
 }
 
-/// Rejects a level of the metadata feature that this version cannot interpret.
+/// Rejects a record that raises the cluster's capability level above that of this version.
 fn check_level(record: Record) -> Result<Record, RecordError> {
-    let (feature, level_max) = METADATA_FEATURE;
+    let level_max = CapabilityLevel::OWN.0.into();
     match &record {
-        Record::Feature(record) if record.name == feature && record.level > level_max => Err(RecordError::Newer),
+        Record::Feature(record) if record.name == METADATA_FEATURE && record.level > level_max => {
+            Err(RecordError::Newer)
+        }
         _ => Ok(record),
     }
 }
@@ -697,8 +710,8 @@ mod tests {
 
     #[test]
     fn an_entry_of_a_newer_version_is_refused() {
-        let (feature, level) = METADATA_FEATURE;
-        let entry = |level| encode(&[Record::Feature(FeatureRecord { name: feature.into(), level })]);
+        let level = i32::from(CapabilityLevel::OWN.0);
+        let entry = |level| encode(&[Record::Feature(FeatureRecord { name: METADATA_FEATURE.into(), level })]);
         assert_eq!(decode(&entry(level)).map(|records| records.len()), Ok(1));
         assert_eq!(decode(&entry(level + 1)), Err(RecordError::Newer));
     }

@@ -16,6 +16,7 @@
 use highwater_base::ids::{BrokerId, RaftId};
 use highwater_base::planted::{self, Bug};
 use highwater_metadata::Image;
+use highwater_metadata::features::{CapabilityLevel, is_upgrade_complete};
 use highwater_metadata::record::Id;
 use highwater_wire::{ErrorCode, JoinQuorumRequest, JoinQuorumResponse};
 
@@ -24,9 +25,6 @@ use crate::quorum::{Member, MemberChange, Quorum};
 
 /// The minimum number of voters after silent ones are demoted, which still tolerates one failure.
 const VOTERS_LEFT_MIN: usize = 3;
-
-/// The value of `replaced_raft_id` from a version that predates the field.
-const UNSPECIFIED: i64 = -1;
 
 /// Decides a node's request to join the quorum. Returns the response and the membership changes to propose. The node
 /// retries until it is a member, so the changes may be dropped.
@@ -60,6 +58,12 @@ pub fn decide_join(
         return (refuse(ErrorCode::InconsistentClusterId, message), Vec::new());
     }
 
+    if is_upgrade_complete(image) && CapabilityLevel(request.capability_level) < CapabilityLevel::OWN {
+        let message = "the cluster runs a newer version of Highwater; upgrade this node".to_owned();
+        // This is the only code on which a node of any version stops at once, and shows the message.
+        return (refuse(ErrorCode::InconsistentClusterId, message), Vec::new());
+    }
+
     let broker = BrokerId(request.node_id);
     if let Err(error) = check_key(image, broker) {
         return (refuse(error.code, error.message), Vec::new());
@@ -79,8 +83,7 @@ pub fn decide_join(
 
     // A node must name the member that it replaces, so that a delayed request cannot remove its own successor.
     let earlier: Vec<&Member> = quorum.members().of_broker(broker).filter(|it| it.id() != member.id()).collect();
-    let names_replaced =
-        request.replaced_raft_id != UNSPECIFIED && (earlier.is_empty() || !planted::is(Bug::LateJoinTakesPlace));
+    let names_replaced = earlier.is_empty() || !planted::is(Bug::LateJoinTakesPlace);
     let unnamed = earlier.iter().find(|earlier| earlier.raft_id != request.replaced_raft_id as u64);
     if let Some(unnamed) = unnamed.filter(|_| names_replaced) {
         let error_code = ErrorCode::DuplicateVoter.code();

@@ -1,4 +1,10 @@
-//! The cluster's feature levels, under the names that Kafka clients look for (KIP-584).
+//! The cluster's feature levels, under the names that Kafka clients look for (KIP-584), and its capability level.
+//!
+//! Invariants:
+//! * Until [`is_upgrade_complete`], no node writes or sends what [`CapabilityLevel::PREVIOUS`] cannot read.
+//! * The cluster's capability level never falls.
+//!
+//! Deliberately absent: decisions by the level in a broker's registration, which is stale while that broker is down.
 
 use std::ops::RangeInclusive;
 
@@ -18,114 +24,29 @@ pub const SUPPORTED: [(&str, RangeInclusive<i16>); 5] = [
     (TRANSACTION_VERSION, 0..=TRANSACTIONS_BUMP_EPOCHS),
 ];
 
-/// The capabilities of a broker's version. Each level includes all earlier ones.
+/// The feature that holds the cluster's capability level. Every version stops at a record that raises it above its own.
+pub const METADATA_FEATURE: &str = "highwater.metadata";
+
+/// The records and messages that a version understands. Each level includes all lower ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum CapabilityLevel {
-    /// The capabilities of the first release.
-    Basics = 0,
-    /// Transactions: an older broker would return aborted records and reject transaction markers.
-    Transactions = 1,
-    /// Users, ACLs and quotas: an older broker stops when it reads their records.
-    Security = 2,
-    /// The requests, fields and formats that were added after `Security`, which an older broker cannot read.
-    Hardening = 3,
-    /// Fetches ahead of a follower's sync: an older leader would count the unsynced records.
-    FetchAhead = 4,
-    /// Full disks in the metadata: an older controller would never clear that mark.
-    DiskSpace = 5,
-    /// The audit topic: an older broker would let clients write and delete it.
-    Audit = 6,
-    /// Followers' sync reports: an older leader would take one for a fetch.
-    SyncReports = 7,
-    /// Share groups: an older coordinator would skip their records, and an older leader lacks their APIs.
-    ShareGroups = 8,
-    /// Tiered storage: an older broker stops when it reads its records.
-    TieredStorage = 9,
-    /// Planned handovers: an older leader would not confirm one.
-    Handovers = 10,
-    /// Leases on the bucket, and encrypted pieces: an older broker would delete without a lease, and drop the keys.
-    BucketLeases = 11,
-    /// IdentifyBroker, and the configurers of dead letters: an older broker would bypass the ACLs for both.
-    InterBrokerListener = 12,
-}
+pub struct CapabilityLevel(pub i8);
 
 impl CapabilityLevel {
     /// The level of this version.
-    pub const OWN: Self = Self::InterBrokerListener;
+    pub const OWN: Self = Self(13);
 
-    /// Its number on the wire and in the metadata.
-    pub fn code(self) -> i8 {
-        self as i8
-    }
+    /// The level of version 0.1.6, the oldest that can run beside this one.
+    pub const PREVIOUS: Self = Self(12);
 
-    /// The level with this code. A newer broker supports at least what this version does.
-    pub fn from_code(code: i32) -> Self {
-        match code {
-            ..=0 => Self::Basics,
-            1 => Self::Transactions,
-            2 => Self::Security,
-            3 => Self::Hardening,
-            4 => Self::FetchAhead,
-            5 => Self::DiskSpace,
-            6 => Self::Audit,
-            7 => Self::SyncReports,
-            8 => Self::ShareGroups,
-            9 => Self::TieredStorage,
-            10 => Self::Handovers,
-            11 => Self::BucketLeases,
-            12.. => Self::OWN,
-        }
+    /// The lowest level that a node of this cluster may have.
+    pub fn required_by(image: &Image) -> Self {
+        if is_upgrade_complete(image) { Self::OWN } else { Self::PREVIOUS }
     }
 }
 
-/// Whether transactions are served.
-pub fn has_transactions(image: &Image) -> bool {
-    image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::Transactions)
-}
-
-/// Whether the metadata may contain users, ACLs and quotas.
-pub fn has_security(image: &Image) -> bool {
-    image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::Security)
-}
-
-/// Whether every broker supports [`CapabilityLevel::Hardening`].
-pub fn has_hardening(image: &Image) -> bool {
-    image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::Hardening)
-}
-
-/// Whether every broker supports [`CapabilityLevel::DiskSpace`].
-pub fn tracks_full_disks(image: &Image) -> bool {
-    image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::DiskSpace)
-}
-
-/// Whether every broker supports [`CapabilityLevel::Audit`].
-pub fn protects_audit_topic(image: &Image) -> bool {
-    image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::Audit)
-}
-
-/// Whether every broker supports [`CapabilityLevel::TieredStorage`].
-pub fn has_tiered_storage(image: &Image) -> bool {
-    image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::TieredStorage)
-}
-
-/// Whether every broker supports [`CapabilityLevel::Handovers`].
-pub fn has_handovers(image: &Image) -> bool {
-    image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::Handovers)
-}
-
-/// Whether every broker supports [`CapabilityLevel::InterBrokerListener`].
-pub fn identifies_brokers(image: &Image) -> bool {
-    image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::InterBrokerListener)
-}
-
-/// Whether groups get a [`Configurer`](crate::config::Configurer), which came with the same level.
-pub fn records_configurers(image: &Image) -> bool {
-    identifies_brokers(image)
-}
-
-/// Whether every broker supports [`CapabilityLevel::BucketLeases`].
-pub fn has_bucket_leases(image: &Image) -> bool {
-    image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::BucketLeases)
+/// Whether the cluster has [`CapabilityLevel::OWN`]: all its nodes have it, and no node of a lower level can return.
+pub fn is_upgrade_complete(image: &Image) -> bool {
+    image.feature(METADATA_FEATURE) >= Some(CapabilityLevel::OWN.0.into())
 }
 
 /// Whether share groups are served.
@@ -138,18 +59,7 @@ pub fn has_dead_letters(image: &Image) -> bool {
     level(image, &SHARE_VERSION) >= 2
 }
 
-/// Whether every broker supports a feature.
-pub fn is_available(image: &Image, name: &str) -> bool {
-    if name == SHARE_VERSION.0 {
-        return image.brokers().all(|broker| broker.knowledge >= CapabilityLevel::ShareGroups);
-    }
-    name != TRANSACTION_VERSION || has_transactions(image)
-}
-
-/// The cluster's level of a feature: the highest that all brokers support, unless an operator has set one.
+/// The cluster's level of a feature: the highest, unless an operator has set one.
 pub fn level(image: &Image, (name, levels): &(&str, RangeInclusive<i16>)) -> i16 {
-    if !is_available(image, name) {
-        return 0;
-    }
     image.feature(name).and_then(|level| i16::try_from(level).ok()).unwrap_or(*levels.end())
 }

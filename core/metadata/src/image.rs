@@ -180,7 +180,7 @@ impl Image {
 
     /// Whether a broker has reported a full disk. It then leads, and is in an ISR, only where it is needed.
     pub fn is_disk_full(&self, id: BrokerId) -> bool {
-        self.broker(id).is_some_and(|broker| broker.is_disk_full) && crate::features::tracks_full_disks(self)
+        self.broker(id).is_some_and(|broker| broker.is_disk_full)
     }
 
     /// Whether a broker is active and has disk space.

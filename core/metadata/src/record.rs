@@ -128,9 +128,9 @@ pub struct BrokerRecord {
     /// Identifies the period in which its page cache has lost nothing, if known.
     #[prost(message, optional, tag = "10")]
     pub page_cache_id: Option<Id>,
-    /// The [capabilities](super::features::CapabilityLevel) of its version.
+    /// The [capability level](super::features::CapabilityLevel) of its version.
     #[prost(int32, tag = "11")]
-    pub knowledge: i32,
+    pub capability_level: i32,
     /// The ids of its master keys, the preferred one first.
     #[prost(fixed64, repeated, tag = "12")]
     pub master_keys: Vec<u64>,
@@ -154,9 +154,9 @@ pub struct BrokerChangeRecord {
     /// Whether it is being drained of its replicas.
     #[prost(bool, optional, tag = "4")]
     pub is_drained: Option<bool>,
-    /// The [capabilities](super::features::CapabilityLevel) of its version.
+    /// The [capability level](super::features::CapabilityLevel) of its version.
     #[prost(int32, optional, tag = "5")]
-    pub knowledge: Option<i32>,
+    pub capability_level: Option<i32>,
     /// Whether it rejects records for lack of disk space.
     #[prost(bool, optional, tag = "6")]
     pub is_disk_full: Option<bool>,

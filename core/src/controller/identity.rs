@@ -4,8 +4,7 @@
 //! is written on first use, and becomes durable with the same sync as the first records of the metadata log. After a
 //! power loss before that sync either one may be missing, and is recreated from the other.
 //!
-//! Shard 0 writes the file before the data shards open their logs, and after they have stopped. In between, a data
-//! shard may raise the format for recycling. All that do so write the same bytes.
+//! A directory of an older format gets the present one when its node starts, durably and before the data shards open their logs.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,22 +15,17 @@ use super::quorum::Member;
 use crate::config::BrokerConfig;
 use crate::disk::{Disk, LogPath, OpenMode, read_file};
 use crate::ids::{BrokerId, RaftId, ShardId};
-use crate::log::{RecoveryPoints, has_recycled_segments};
+use crate::log::RecoveryPoints;
 use crate::metadata::record::Id;
 use crate::outbox::Halt;
-use crate::partition::directory::{self, PARTITIONS};
 
-/// The oldest format that this version writes: format 1 plus `write-ahead/`, so an upgrade changes only the number. It
-/// locks out older versions, which would open logs without replaying the WAL.
-const FORMAT: u32 = 2;
+/// The format of the data directory. Each one adds to the one before, so an upgrade changes only the number: 2 has the
+/// WAL, 3 the second layout of encrypted batches, and 4 recycled segments.
+const FORMAT: u32 = 4;
 
-/// The format of a node with master keys: format 2 plus the second layout of encrypted batches, which older versions
-/// would take for corruption. Other nodes keep format 2, and with it the way back.
-const FORMAT_ENCRYPTED: u32 = 3;
-
-/// The format while logs may have recycled segments, whose stale records older versions would take for new ones. The
-/// file then also names the format to which a clean shutdown returns.
-const FORMAT_RECYCLING: u32 = 4;
+/// The format to which version 0.1.6 returns at a clean shutdown. It cannot open format 4 without this entry, and must
+/// be able to until the upgrade of its cluster is complete.
+const CLEAN_FORMAT: u32 = 3;
 
 /// The file's name. A directory without it is new.
 pub const META_FILE: &str = "highwater.meta";
@@ -48,10 +42,6 @@ const BYTES_MAX: u64 = 4096;
 /// The contents of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Identity {
-    /// The format apart from recycling.
-    pub format: u32,
-    /// Whether the directory has [`FORMAT_RECYCLING`].
-    pub is_recycling: bool,
     /// Empty until a node that has none configured learns it.
     pub cluster_id: String,
     pub node_id: BrokerId,
@@ -78,11 +68,6 @@ pub(super) enum IdentityError {
 }
 
 impl Identity {
-    /// The identity of a directory without the file.
-    pub fn new(cluster_id: String, node_id: BrokerId, directory_id: u128) -> Self {
-        Self { format: FORMAT, is_recycling: false, cluster_id, node_id, directory_id }
-    }
-
     /// Reads the file; `None` where there is none.
     pub fn read(disk: &mut dyn Disk) -> Result<Option<Self>, IdentityError> {
         if let Some(reason) = read_file(disk, &LogPath::root().join(ABANDONED_FILE), BYTES_MAX)? {
@@ -97,21 +82,20 @@ impl Identity {
         }
     }
 
-    /// Writes the file. Durable after the next sync of the root.
+    /// Writes the file in the present format, unless it has these contents. Durable after the next sync of the root.
     pub fn write(&self, disk: &mut dyn Disk) -> io::Result<()> {
-        let Self { format, is_recycling, cluster_id, node_id, directory_id } = self;
-        let format =
-            if *is_recycling { format!("{FORMAT_RECYCLING}\nclean.format={format}") } else { format.to_string() };
+        let Self { cluster_id, node_id, directory_id } = self;
         let directory_id = Uuid(*directory_id);
-        let text =
-            format!("format={format}\ncluster.id={cluster_id}\nnode.id={node_id}\ndirectory.id={directory_id}\n");
-        disk.replace(&path(), text.as_bytes())
-    }
+        let text = format!(
+            "format={FORMAT}\nclean.format={CLEAN_FORMAT}\ncluster.id={cluster_id}\nnode.id={node_id}\n\
+             directory.id={directory_id}\n"
+        );
 
-    /// The same identity, in a format that covers all that a node with this configuration writes.
-    pub fn upgraded(self, config: &BrokerConfig) -> Self {
-        let has_keys = config.encryption.master_keys.iter().next().is_some();
-        Self { format: self.format.max(if has_keys { FORMAT_ENCRYPTED } else { FORMAT }), ..self }
+        // A restart must not need disk space for this.
+        if read_file(disk, &path(), BYTES_MAX)?.is_some_and(|found| found == text.as_bytes()) {
+            return Ok(());
+        }
+        disk.replace(&path(), text.as_bytes())
     }
 
     /// This node as a member of the quorum.
@@ -146,22 +130,14 @@ impl Identity {
         let value = |key, missing| values.get(key).copied().ok_or(IdentityError::Damaged(missing));
         let format = value("format", "format is missing")?.parse();
         let format: u32 = format.map_err(|_| IdentityError::Damaged("format is not a number"))?;
-        if format > FORMAT_RECYCLING {
+        if format > FORMAT {
             return Err(IdentityError::Newer(format));
         }
 
-        let is_recycling = format == FORMAT_RECYCLING;
-        let format = match is_recycling {
-            true => value("clean.format", "clean.format is missing")?.parse().ok(),
-            false => Some(format),
-        };
-        let format = format.filter(|format| *format < FORMAT_RECYCLING);
         let cluster_id = value("cluster.id", "cluster.id is missing")?.to_owned();
         let node_id = value("node.id", "node.id is missing")?.parse();
         let directory_id = value("directory.id", "directory.id is missing")?.parse::<Uuid>();
         Ok(Self {
-            format: format.ok_or(IdentityError::Damaged("clean.format is not a known format"))?,
-            is_recycling,
             cluster_id,
             node_id: BrokerId(node_id.map_err(|_| IdentityError::Damaged("node.id is not a number"))?),
             directory_id: directory_id.map_err(|_| IdentityError::Damaged("directory.id is not a valid id"))?.0,
@@ -181,46 +157,17 @@ pub fn check_directory(disk: &mut dyn Disk, node: Option<&BrokerConfig>) -> Resu
     }
 }
 
-/// Gives a stopped node's directory the format of newly encrypted batches. Durable after the next sync of the root.
+/// Gives a stopped node's directory the present format. Durable after the next sync of the root.
 ///
 /// # Errors
 /// The directory belongs to no node, or cannot be read or written.
-pub fn raise_format_for_encryption(disk: &mut dyn Disk) -> Result<(), Halt> {
+pub fn raise_format(disk: &mut dyn Disk) -> Result<(), Halt> {
     let identity = Identity::read(disk)?.ok_or_else(|| Halt::Refused(format!("there is no {META_FILE}")))?;
-    let written = Identity { format: FORMAT_ENCRYPTED, ..identity }.write(disk);
+    let written = identity.write(disk);
     written.map_err(|error| Halt::Io { action: "cannot write", path: META_FILE.into(), error })
 }
 
-/// Locks out the versions that do not know recycled segments. Durable after the next sync of the root.
-pub(crate) fn raise_format_for_recycling(disk: &mut dyn Disk) -> io::Result<()> {
-    // Written even if it is raised already: the shard or process that did so may not have synced it.
-    match read_while_serving(disk)? {
-        Some(identity) => Identity { is_recycling: true, ..identity }.write(disk),
-        None => Ok(()),
-    }
-}
-
-/// Admits those versions again, once all data shards have stopped. Durable after the next sync of the root.
-pub(super) fn maybe_lower_format(disk: &mut dyn Disk) -> io::Result<()> {
-    let Some(identity) = read_while_serving(disk)?.filter(|identity| identity.is_recycling) else { return Ok(()) };
-
-    // A log that was not opened since a crash still has its stale records.
-    let partitions = LogPath::root().join(PARTITIONS);
-    for entry in disk.list(&partitions)? {
-        let is_log = directory::parse(&entry.name).is_some() && !directory::is_deleted(&entry.name);
-        if is_log && has_recycled_segments(disk, &partitions.join(&entry.name))? {
-            return Ok(());
-        }
-    }
-    Identity { is_recycling: false, ..identity }.write(disk)
-}
-
-/// `None` if the file is missing, or already keeps every version from using the directory.
-fn read_while_serving(disk: &mut dyn Disk) -> io::Result<Option<Identity>> {
-    Ok(read_file(disk, &path(), BYTES_MAX)?.and_then(|bytes| Identity::parse(&bytes).ok()))
-}
-
-/// Gives a copy of a data directory, which has no recycled segments, the identity of the original.
+/// Gives a copy of a data directory the identity of the original.
 ///
 /// # Errors
 /// The original belongs to no node or cannot be read, or the copy cannot be written.
@@ -228,7 +175,7 @@ pub fn copy_identity(source: &mut dyn Disk, target: &mut dyn Disk) -> Result<(),
     let identity = Identity::read(source)?.ok_or_else(|| Halt::Damaged(format!("there is no {META_FILE}")))?;
     let failed = |error| Halt::Io { action: "cannot write", path: "the identity of the copy".into(), error };
     RecoveryPoints::open(target, ShardId::CONTROLLER)?.note_directory(target, identity.directory_id).map_err(failed)?;
-    Identity { is_recycling: false, ..identity }.write(target).map_err(failed)
+    identity.write(target).map_err(failed)
 }
 
 /// Prevents every later start from using the directory.
@@ -251,13 +198,13 @@ mod tests {
     use crate::disk::memory::MemoryDisk;
 
     fn identity() -> Identity {
-        Identity::new("c".into(), BrokerId(3), 77)
+        Identity { cluster_id: "c".into(), node_id: BrokerId(3), directory_id: 77 }
     }
 
     #[test]
     fn the_upgrade_page_has_this_version_with_its_format_and_capability_level() {
         let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/versions.md")).unwrap();
-        let row = format!("| {} | {FORMAT_RECYCLING} | {} |", env!("CARGO_PKG_VERSION"), CapabilityLevel::OWN.code());
+        let row = format!("| {} | {FORMAT} | {} |", env!("CARGO_PKG_VERSION"), CapabilityLevel::OWN.0);
         assert!(page.contains(&row), "a new format or level needs a new patch version, and the page lacks {row}");
     }
 
@@ -270,23 +217,16 @@ mod tests {
     }
 
     #[test]
-    fn the_format_stays_raised_while_a_log_has_recycled_segments() {
-        let mut disk = MemoryDisk::new();
-        let partitions = LogPath::root().join(PARTITIONS);
-        let log = directory::path_of("orders", crate::ids::PartitionId::default());
-        disk.create_dir(&partitions).unwrap();
-        disk.create_dir(&log).unwrap();
-        disk.put(&log.join("log-end"), Vec::new());
-        identity().write(&mut disk).unwrap();
+    fn every_format_is_read_and_raised_to_the_present_one() {
+        let rest = "cluster.id=c\nnode.id=3\ndirectory.id=AAAAAAAAAAAAAAAAAAAATQ\n";
+        for format in ["1", "2", "3", "4\nclean.format=2", "4\nclean.format=3"] {
+            let mut disk = MemoryDisk::new();
+            disk.put(&path(), format!("format={format}\n{rest}").into_bytes());
+            assert_eq!(Identity::read(&mut disk).unwrap(), Some(identity()), "{format}");
 
-        raise_format_for_recycling(&mut disk).unwrap();
-        raise_format_for_encryption(&mut disk).unwrap();
-        maybe_lower_format(&mut disk).unwrap();
-        assert!(disk.bytes(&path()).unwrap().starts_with(b"format=4\nclean.format=3\n"));
-
-        disk.remove(&log.join("log-end")).unwrap();
-        maybe_lower_format(&mut disk).unwrap();
-        assert!(disk.bytes(&path()).unwrap().starts_with(b"format=3\ncluster.id="));
+            raise_format(&mut disk).unwrap();
+            assert_eq!(disk.bytes(&path()).unwrap(), format!("format=4\nclean.format=3\n{rest}").as_bytes());
+        }
     }
 
     #[test]

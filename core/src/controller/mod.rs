@@ -17,10 +17,7 @@ mod space;
 mod tests;
 
 pub use highwater_controller::*;
-pub(crate) use identity::raise_format_for_recycling;
-pub use identity::{
-    ABANDONED_FILE, KAFKA_FILE, META_FILE, check_directory, copy_identity, raise_format_for_encryption,
-};
+pub use identity::{ABANDONED_FILE, KAFKA_FILE, META_FILE, check_directory, copy_identity, raise_format};
 pub(crate) use recovery::create_first_node;
 pub use recovery::{RecoveredQuorum, recover_quorum, reset_quorum, revive_backup};
 pub use shard::ControllerShard;

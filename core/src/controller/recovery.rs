@@ -110,7 +110,7 @@ fn without_generation(image: &Image, is_drill: bool) -> Vec<Record> {
 pub(crate) fn create_first_node(disk: &mut dyn Disk, image: &Image, directory_id: u128, now: Now) -> Result<(), Halt> {
     let config = image.broker_config();
     let raft_id = image.founder().expect("a new cluster has a founder");
-    let identity = Identity::new(image.cluster_id().to_owned(), config.node_id, directory_id).upgraded(config);
+    let identity = Identity { cluster_id: image.cluster_id().to_owned(), node_id: config.node_id, directory_id };
     let member = identity.as_member(config, raft_id);
     open_host(disk, raft_id, now)?.bootstrap_with(disk, now, member, &image.to_records())?;
 

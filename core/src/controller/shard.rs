@@ -9,6 +9,8 @@
 //!   epochs in which the broker may have acknowledged data that it has lost.
 //! * No image is published before the previous incarnation's WALs are replayed and removed: the shards open their logs
 //!   with the first image.
+//! * Before the check of the other members' versions has ended, the node takes no part in the quorum, decides nothing,
+//!   and leaves the directory's format as it is.
 //! * At most one sync is in flight. Entries appended meanwhile share the next one.
 
 use std::io;
@@ -16,22 +18,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_security::encryption::Seed;
-use highwater_wire::Uuid;
+use highwater_wire::{AnyResponse, ErrorCode, JoinQuorumResponse, RaftMessagesResponse, Uuid};
 use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use super::QuorumHost;
 use super::adoption::Adoption;
 use super::cluster::{Cluster, ForwardedResponse, Local};
-use super::identity::{Identity, IdentityError, META_FILE, maybe_lower_format};
+use super::identity::{Identity, IdentityError};
 use super::inventory::{Inventory, wal_events};
 use super::quorum::{Quorum, QuorumConfig};
 use super::space::SpaceMonitor;
 use super::{ControllerRequest, METADATA_LOG, clean_stop, page_cache};
-use super::{METADATA_FEATURE, Registration, Request};
+use super::{Registration, Request};
 use crate::config::BrokerConfig;
 use crate::disk::reserve::DiskWithReserve;
-use crate::disk::{Disk, LogPath, Pin, SyncPostponed, is_resource_exhausted};
+use crate::disk::{Disk, LogPath, Pin, SyncPostponed};
 use crate::event::Event;
 use crate::ids::{BootId, Incarnation, Offset, RaftId, ShardId, SyncToken};
 use crate::log::RecoveryPoints;
@@ -90,6 +92,8 @@ pub struct ControllerShard {
     unconfirmed: UnconfirmedLeaders,
     /// The contents of the identity file.
     identity: Identity,
+    /// This incarnation's registration, while the start waits for the check of the other members' versions.
+    unstarted: Option<Registration>,
 }
 
 /// The state of the shard's syncs.
@@ -179,7 +183,7 @@ impl ControllerShard {
         }];
 
         let incarnation = Incarnation(draw(&mut random));
-        let mut identity = load_or_create_identity(&config, &host, &mut random, found.clone())?.upgraded(&config);
+        let mut identity = load_or_create_identity(&config, &host, &mut random, found.clone())?;
         let image = Arc::clone(host.machine().image());
         let is_new = found.is_none() && image.broker(config.node_id).is_none();
         let is_trusted = is_new || recovery_points.are_of(identity.directory_id);
@@ -250,16 +254,20 @@ impl ControllerShard {
             is_lease_expired: false,
             unconfirmed: UnconfirmedLeaders::default(),
             identity,
+            unstarted: None,
         };
 
-        shard.bootstrap_or_check(now, found)?;
-        shard.register(now, registration)?;
+        if shard.cluster.must_check_versions(&shard.host) {
+            shard.unstarted = Some(registration);
+        } else {
+            shard.start(now, registration)?;
+        }
         Ok(shard)
     }
 
     /// The committed image; `None` until this incarnation is registered.
     pub fn image(&self) -> Option<&Arc<Image>> {
-        Some(self.host.view()).filter(|image| self.is_registered(image))
+        Some(self.host.view()).filter(|image| self.unstarted.is_none() && self.is_registered(image))
     }
 
     /// This node's quorum member.
@@ -277,13 +285,16 @@ impl ControllerShard {
         self.disk.downcast_mut().expect("tests use a disk in memory")
     }
 
-    /// Reconciles the identity file with the log. Bootstraps a cluster if there is none to join.
-    fn bootstrap_or_check(&mut self, now: Now, found: Option<Identity>) -> Result<(), Halt> {
+    fn start(&mut self, now: Now, registration: Registration) -> Result<(), Halt> {
+        self.write_identity()?;
+        self.bootstrap_or_check(now)?;
+        self.register(now, registration)
+    }
+
+    /// Checks the identity against the log. Bootstraps a cluster if there is none to join.
+    fn bootstrap_or_check(&mut self, now: Now) -> Result<(), Halt> {
         let image = Arc::clone(self.host.machine().image());
         let config = Arc::clone(&self.config);
-        if found.as_ref() != Some(&self.identity) {
-            self.write_identity()?;
-        }
 
         if !self.host.quorum().is_member() {
             let has_listener = config.internal_listener().is_some();
@@ -339,12 +350,12 @@ impl ControllerShard {
             return Ok(());
         }
         self.cluster.cluster_id().clone_into(&mut self.identity.cluster_id);
-        self.directories.push(LogPath::root());
-        self.sync.is_due = true;
         self.write_identity()
     }
 
     fn write_identity(&mut self) -> Result<(), Halt> {
+        self.directories.push(LogPath::root());
+        self.sync.is_due = true;
         let write = self.identity.write(&mut self.disk);
         write.map_err(|error| Halt::Io { action: "cannot write to", path: "the data directory".into(), error })
     }
@@ -354,10 +365,28 @@ impl ControllerShard {
         if self.is_silent {
             return Ok(());
         }
+
+        if self.unstarted.is_some() && !self.cluster.check_versions(now, &self.host, out)? {
+            return Ok(());
+        }
+        if let Some(registration) = self.unstarted.take() {
+            self.start(now, registration)?;
+        }
+
         let (cluster, mut local) = self.split();
         cluster.drive(now, &mut local, out)?;
         self.store_cluster_id()?;
         if self.maybe_bootstrap(now)? { self.drive(now, out) } else { Ok(()) }
+    }
+
+    /// Handles the deadlines of the quorum and of the communication with other nodes.
+    fn tick(&mut self, now: Now, out: &mut Outbox) -> Result<(), Halt> {
+        if self.unstarted.is_some() {
+            return Ok(());
+        }
+        self.host.handle_timeout(&mut self.disk, now)?;
+        let (cluster, mut local) = self.split();
+        cluster.handle_timeout(now, &mut local, out)
     }
 
     /// Registers this incarnation locally, if this node is the active controller.
@@ -389,14 +418,7 @@ impl ControllerShard {
                 self.handle_request(now, Origin { shard: from, asker }, *request, is_forwarded, out)
             }
             ShardMessage::QuorumRequest { ticket, request } => {
-                let (cluster, mut local) = self.split();
-                let response = Box::new(match *request {
-                    QuorumRequest::RaftMessages(request) => {
-                        cluster.handle_raft_messages(now, &mut local, request, out)?.into()
-                    }
-                    QuorumRequest::Probe(request) => cluster.handle_probe(local.host, &request).into(),
-                    QuorumRequest::Join(request) => cluster.handle_join(now, &mut local, &request, out)?.into(),
-                });
+                let response = Box::new(self.handle_quorum_request(now, *request, out)?);
                 out.shards.push((from, ShardMessage::QuorumResponse { ticket, response }));
                 Ok(())
             }
@@ -443,6 +465,28 @@ impl ControllerShard {
         }
     }
 
+    fn handle_quorum_request(
+        &mut self,
+        now: Now,
+        request: QuorumRequest,
+        out: &mut Outbox,
+    ) -> Result<AnyResponse, Halt> {
+        let has_started = self.unstarted.is_none();
+        let (cluster, mut local) = self.split();
+        Ok(match request {
+            QuorumRequest::Probe(request) => cluster.handle_probe(local.host, &request).into(),
+            QuorumRequest::RaftMessages(request) if has_started => {
+                cluster.handle_raft_messages(now, &mut local, request, out)?.into()
+            }
+            QuorumRequest::Join(request) if has_started => cluster.handle_join(now, &mut local, &request, out)?.into(),
+            // The sender retries after either response.
+            QuorumRequest::RaftMessages(_) => RaftMessagesResponse::default().into(),
+            QuorumRequest::Join(_) => {
+                JoinQuorumResponse { error_code: ErrorCode::NotController.code(), ..Default::default() }.into()
+            }
+        })
+    }
+
     fn handle_request(
         &mut self,
         now: Now,
@@ -457,6 +501,7 @@ impl ControllerShard {
         }
 
         let refusal = match self.stop {
+            StopState::Serving if self.unstarted.is_some() => Some(Refusal::Deposed),
             StopState::Serving if !is_forwarded || self.host.is_active_controller() => None,
             StopState::Serving => Some(Refusal::Deposed),
             StopState::Draining | StopState::Checkpointing | StopState::Stopped => Some(Refusal::Stopping),
@@ -566,7 +611,6 @@ impl ControllerShard {
             StopState::Draining if is_durable => {
                 self.host.checkpoint(&mut self.disk, now)?;
                 self.record_clean_stop()?;
-                self.maybe_lower_format()?;
                 self.stop = StopState::Checkpointing;
                 self.sync.is_due = true;
             }
@@ -589,19 +633,6 @@ impl ControllerShard {
             Err(error) if error.kind() == io::ErrorKind::StorageFull => Ok(()),
             Err(error) => Err(Halt::Io { action: "cannot write to", path: "clean-stop".into(), error }),
             Ok(()) => Ok(()),
-        }
-    }
-
-    /// Returns to the format without recycled segments, if all data shards have stopped.
-    fn maybe_lower_format(&mut self) -> Result<(), Halt> {
-        if self.stopped < self.adoption.shards().count() {
-            return Ok(());
-        }
-        self.directories.push(LogPath::root());
-        match maybe_lower_format(&mut self.disk) {
-            // The higher format is always safe, and the next clean shutdown lowers it.
-            Err(error) if is_resource_exhausted(&error) => Ok(()),
-            lowered => lowered.map_err(|error| Halt::Io { action: "cannot write to", path: META_FILE.into(), error }),
         }
     }
 
@@ -686,11 +717,7 @@ impl Machine for ControllerShard {
             Input::Shard(from, message) => self.handle_message(now, from, message, out),
             Input::Synced { token, result } => self.handle_synced(now, token, result),
             Input::Timeout => {
-                let ticked = self.host.handle_timeout(&mut self.disk, now).and_then(|()| {
-                    let (cluster, mut local) = self.split();
-                    cluster.handle_timeout(now, &mut local, out)
-                });
-                let ticked = ticked.and_then(|()| self.maybe_check_space(now, out));
+                let ticked = self.tick(now, out).and_then(|()| self.maybe_check_space(now, out));
                 out.syncs.extend(self.disk.take_sync_retry(now.mono));
                 self.maybe_sync(out);
                 ticked
@@ -737,6 +764,11 @@ impl Machine for ControllerShard {
         if self.is_sync_due() {
             return Some((Instant::default(), "sync the metadata log"));
         }
+        if self.unstarted.is_some() {
+            let check = self.cluster.version_check_due().map(|due| (due, "the versions of the other nodes"));
+            return earliest(&[check, self.space.poll_timeout(&self.disk), self.disk.poll_timeout()]);
+        }
+
         let host = self.host.poll_timeout().map(|due| (due, "a tick of the metadata quorum"));
         let cluster = self.cluster.poll_timeout(&self.host).filter(|_| !self.is_silent);
         let cluster = cluster.map(|due| (due, "the other nodes"));
@@ -771,13 +803,6 @@ fn load_or_create_identity(
     found: Option<Identity>,
 ) -> Result<Identity, Halt> {
     let image = host.machine().image();
-    let (feature, level_max) = METADATA_FEATURE;
-    if image.feature(feature) > Some(level_max) {
-        return Err(Halt::Damaged(format!(
-            "{METADATA_LOG} was written by a newer version of Highwater; use that version"
-        )));
-    }
-
     if let Some(identity) = found.clone().filter(|identity| !identity.cluster_id.is_empty()) {
         return Ok(identity);
     }
@@ -793,8 +818,8 @@ fn load_or_create_identity(
     }
 
     let identity = match image.broker(config.node_id).or_else(|| image.brokers().next()) {
-        Some(broker) => Identity::new(cluster_id, broker.id, broker.directory_id),
-        None => Identity::new(cluster_id, config.node_id, draw_id(random)),
+        Some(broker) => Identity { cluster_id, node_id: broker.id, directory_id: broker.directory_id },
+        None => Identity { cluster_id, node_id: config.node_id, directory_id: draw_id(random) },
     };
     identity.check(config.node_id, config.cluster_id.as_deref())?;
     Ok(identity)

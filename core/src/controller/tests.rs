@@ -1,5 +1,7 @@
 //! The controller's shard, driven by hand: what leaves when, and what a restart finds.
 
+mod upgrades;
+
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Keeps records off a `PLAINTEXT` controller listener, where brokers have a [listener] for them.
 //!
-//! Once all brokers can identify themselves, that port serves anyone the quorum's requests, and `User:ANONYMOUS` the
-//! requests of administrators. Everything else needs IdentifyBroker first.
+//! That port serves anyone the quorum's requests, and `User:ANONYMOUS` the requests of administrators. Everything else
+//! needs IdentifyBroker first.
 //!
 //! Deliberately absent: defence against a peer that acts as a member of the quorum. It can read and change the
 //! metadata, as in Kafka, so `cluster health` warns of such a port.
@@ -22,7 +22,6 @@ use crate::config::SecurityProtocol;
 use crate::controller::ControllerRequest;
 use crate::ids::{BrokerId, ConnectionId, ShardId};
 use crate::message::ShardMessage;
-use crate::metadata::features::identifies_brokers;
 use crate::outbox::{CloseReason, Flow, Outbox};
 
 /// The brokers that have fallen back to this one's controller listener, with their epochs at that time.
@@ -74,8 +73,7 @@ impl Gateway {
         let connection = &self.connections[&id];
         let is_restricted = connection.is_unidentified
             && (config.replication_listener.is_some() || !config.is_broker && config.identifies_itself())
-            && config.listeners[connection.listener].protocol == SecurityProtocol::Plaintext
-            && identifies_brokers(&self.image);
+            && config.listeners[connection.listener].protocol == SecurityProtocol::Plaintext;
 
         if !is_restricted || QUORUM_APIS.contains(&api) {
             Ok(identity)
@@ -157,7 +155,7 @@ pub(super) fn warnings(context: &Context<'_>) -> Vec<String> {
     let is_loopback =
         listener.host == "localhost" || listener.host.parse().is_ok_and(|host: IpAddr| host.is_loopback());
     if config.secures_clients() && (!is_loopback || image.brokers().count() > 1) {
-        let has_records = !is_plaintext || config.replication_listener.is_none() || !identifies_brokers(image);
+        let has_records = !is_plaintext || config.replication_listener.is_none();
         let reach = if has_records { "read and write every topic" } else { "change users and ACLs" };
         warnings.push(format!(
             "listener {name} is unauthenticated: a host that reaches it can act as a node, and {reach}; secure it"

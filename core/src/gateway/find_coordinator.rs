@@ -10,7 +10,7 @@ use highwater_wire::{AnyResponse, ErrorCode};
 use crate::config::BrokerConfig;
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::gateway::call::{Context, Outcome};
-use crate::metadata::{Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, coordinator_partition, coordinator_topics, features};
+use crate::metadata::{Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, coordinator_partition, coordinator_topics};
 
 /// The first version that asks for several keys.
 const SEVERAL_KEYS_VERSION: i16 = 4;
@@ -33,9 +33,8 @@ impl FindCoordinatorCall {
             &request.coordinator_keys
         };
         let is_allowed = || keys.is_empty() || keys.iter().any(|key| require(context, request.key_type, key).is_ok());
-        let missing = topic_of(context, request.key_type)
-            .ok()
-            .filter(|topic| context.image.topic(topic).is_none() && is_allowed());
+        let missing =
+            topic_of(request.key_type).ok().filter(|topic| context.image.topic(topic).is_none() && is_allowed());
         let Some(topic) = missing.and_then(|topic| coordinator_topic(context.config, context.image, topic)) else {
             return Err(respond(context, &request).into());
         };
@@ -88,16 +87,10 @@ pub(super) fn coordinator_topic(config: &BrokerConfig, image: &Image, name: &str
 }
 
 /// The topic whose leaders coordinate keys of a type, or why there is none.
-fn topic_of(context: &Context<'_>, key_type: i8) -> Result<&'static str, (ErrorCode, &'static str)> {
-    const OLD: &str = "transactions are unavailable until every broker of the cluster is upgraded";
+fn topic_of(key_type: i8) -> Result<&'static str, (ErrorCode, &'static str)> {
     match key_type {
         FindCoordinatorRequest::GROUPS => Ok(OFFSETS_TOPIC),
-        FindCoordinatorRequest::TRANSACTIONS if features::has_transactions(context.image) => Ok(TRANSACTIONS_TOPIC),
-        // librdkafka, which asks for one key, retries after any other error.
-        FindCoordinatorRequest::TRANSACTIONS if context.version < SEVERAL_KEYS_VERSION => {
-            Err((ErrorCode::TransactionalIdAuthorizationFailed, OLD))
-        }
-        FindCoordinatorRequest::TRANSACTIONS => Err((ErrorCode::UnsupportedVersion, OLD)),
+        FindCoordinatorRequest::TRANSACTIONS => Ok(TRANSACTIONS_TOPIC),
         _ => Err((ErrorCode::InvalidRequest, "only groups and transactions have coordinators")),
     }
 }
@@ -135,7 +128,7 @@ fn find(context: &Context<'_>, key_type: i8, key: &str) -> Coordinator {
     if let Err(code) = require(context, key_type, key) {
         return refuse(code);
     }
-    let topic = match topic_of(context, key_type) {
+    let topic = match topic_of(key_type) {
         Ok(topic) => topic,
         Err((code, why)) => return Coordinator { error_message: Some(why.to_owned()), ..refuse(code) },
     };

@@ -14,7 +14,7 @@ use super::access::{NO_AUTHORIZER, token_requester};
 use super::call::Context;
 use super::share::letters;
 use super::throttle::is_rejected_for_mutations;
-use crate::controller::{ApiError, ControllerRequest, ControllerResponse, check_security, reject_request, token_owner};
+use crate::controller::{ApiError, ControllerRequest, ControllerResponse, reject_request, token_owner};
 use crate::ids::{BrokerId, TopicId};
 use crate::limits::CREATED_PARTITIONS_MAX;
 use crate::metadata::Topic;
@@ -29,8 +29,7 @@ pub(super) struct ControllerCall {
 impl ControllerCall {
     /// Forwards the permitted parts.
     pub(super) fn begin(context: &mut Context<'_>, mut request: ControllerRequest) -> Self {
-        let screened = screen(context, &mut request);
-        match screened.and_then(|withheld| check_understood(context, &request).map(|()| withheld)) {
+        match screen(context, &mut request) {
             Ok(withheld) => {
                 context.ask_controller(request);
                 Self { answer: None, withheld }
@@ -174,26 +173,6 @@ fn screen(context: &mut Context<'_>, request: &mut ControllerRequest) -> Result<
 
     context.require(operation, Resource::CLUSTER)?;
     Ok(Vec::new())
-}
-
-/// An older controller would close the connection on an unknown API, and the client would never learn why.
-fn check_understood(context: &Context<'_>, request: &ControllerRequest) -> Result<(), ApiError> {
-    use ControllerRequest as Asked;
-    match request {
-        Asked::CreateAcls(_)
-        | Asked::DeleteAcls(_)
-        | Asked::AlterUserScramCredentials(_)
-        | Asked::AlterClientQuotas(_)
-        | Asked::CreateDelegationToken(_)
-        | Asked::RenewDelegationToken(_)
-        | Asked::ExpireDelegationToken(_)
-        | Asked::InviteNode(_) => check_security(context.image),
-        Asked::RevokeNode(_) if !crate::metadata::features::has_hardening(context.image) => Err(ApiError::new(
-            ErrorCode::UnsupportedVersion,
-            "a running node cannot be revoked until every broker of the cluster is upgraded",
-        )),
-        _ => Ok(()),
-    }
 }
 
 /// Removes the rows that `check` rejects, and builds a separate response for each.

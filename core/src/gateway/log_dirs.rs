@@ -18,6 +18,7 @@ use super::share::letters;
 use crate::disk::space::{SpaceLevel, SpaceReport};
 use crate::ids::{PartitionId, ShardId};
 use crate::message::PartitionRequest;
+use crate::metadata::features::is_upgrade_complete;
 
 /// A request in progress.
 pub(super) struct LogDirsCall {
@@ -112,6 +113,7 @@ impl LogDirsCall {
             is_full: self.space.is_some_and(|report| report.level == SpaceLevel::Full),
             remote: self.remote,
             warnings: [controller_port::warnings(context), letters::warnings(context, self.blocked_letters)].concat(),
+            is_ahead_of_cluster: !is_upgrade_complete(context.image),
             is_cordoned: context.image.broker(context.config.node_id).is_some_and(|broker| broker.is_drained),
         };
         DescribeLogDirsResponse { results: vec![result], ..Default::default() }

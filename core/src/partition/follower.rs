@@ -16,8 +16,6 @@ use crate::disk::Disk;
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::log::{AppendError, Appended, DeleteRecordsError, History};
 use crate::message::FetchTarget;
-use crate::metadata::Image;
-use crate::metadata::features::CapabilityLevel;
 use crate::planted::{self, Bug, refuses};
 
 /// A partition that another broker leads.
@@ -80,16 +78,14 @@ impl Follower {
     /// The position to fetch from. `None` while the fetch must wait for a sync of one of these:
     /// * A new log start offset, since the leader treats everything below it as deleted.
     /// * A truncation, since a power loss could restore the removed bytes below newer appends.
-    /// * Appended records, if the leader's version would take the fetch offset for the synced offset.
-    pub(super) fn position(&self, image: &Image, me: BrokerId) -> Option<Position> {
+    pub(super) fn position(&self, me: BrokerId) -> Option<Position> {
         let log = &self.replica.log;
         let end = log.end_offset();
         let is_start_safe = self.replica.state.counting == Counting::Written || log.is_start_synced();
         let mut counted = self.replica.counted();
-        let leader = || self.replica.state.leader.and_then(|leader| image.broker(leader));
         if (counted < end || !is_start_safe) && planted::is(Bug::FetchBeforeSync) {
             counted = end;
-        } else if !is_start_safe || counted < end && leader()?.knowledge < CapabilityLevel::FetchAhead {
+        } else if !is_start_safe {
             return None;
         }
         if !log.is_truncation_synced() && !planted::is(Bug::AppendBeforeTruncationSync) {

@@ -15,7 +15,7 @@ use clap::Args;
 use highwater_cli::error::CliError;
 use highwater_cli::json;
 use highwater_cli::progress::Progress;
-use highwater_core::controller::{META_FILE, raise_format_for_encryption};
+use highwater_core::controller::{META_FILE, raise_format};
 use highwater_core::disk::LogPath;
 use highwater_core::encryption::Encryptor;
 use highwater_core::log::inspect;
@@ -147,7 +147,7 @@ impl Reencryption {
     fn maybe_raise_format(&mut self) -> Result<(), CliError> {
         if !std::mem::replace(&mut self.is_format_raised, true) {
             let root = self.directory.path();
-            raise_format_for_encryption(&mut self.disk).map_err(|halt| failed(root, halt))?;
+            raise_format(&mut self.disk).map_err(|halt| failed(root, halt))?;
             self.disk.syncer().sync(&[], &BTreeSet::from([LogPath::root()])).map_err(|error| failed(root, error))?;
         }
         Ok(())

@@ -71,9 +71,7 @@ fn of_registration(rejection: Option<ErrorCode>) -> String {
         Some(ErrorCode::DuplicateBrokerRegistration) => {
             "another running broker has this node.id. Stop it, or choose another id".to_owned()
         }
-        Some(ErrorCode::UnsupportedVersion) => {
-            "the cluster uses features that this version lacks. Upgrade this node".to_owned()
-        }
+        Some(ErrorCode::UnsupportedVersion) => "the cluster runs a newer version. Upgrade this node".to_owned(),
         Some(code) => format!("the active controller responds \"{}\". See its log", code.description()),
     }
 }

@@ -14,7 +14,7 @@ use highwater_client_session::{RequestError, Session};
 use highwater_core::client::{Client, Command, Completion, NewRecord, ProduceError, Target, admin};
 use highwater_core::config::AUDIT_PARTITIONS;
 use highwater_core::ids::PartitionIndex;
-use highwater_core::metadata::{Image, features};
+use highwater_core::metadata::Image;
 use highwater_rest::Host as _;
 use highwater_rest::reading::client_config;
 use highwater_security::acl::reserved::AUDIT_TOPIC;
@@ -39,8 +39,6 @@ struct Writer {
 
 #[derive(Debug, thiserror::Error)]
 enum WriteError {
-    #[error("it is created once all brokers are upgraded")]
-    NotUpgraded,
     #[error("it cannot be created: {0}")]
     NotCreated(ErrorCode),
     #[error("it cannot be created: {0}")]
@@ -126,10 +124,6 @@ impl Writer {
 
     /// The controller adds replicas as brokers join.
     async fn create(&mut self, image: &Image) -> Result<(), WriteError> {
-        if !features::protects_audit_topic(image) {
-            return Err(WriteError::NotUpgraded);
-        }
-
         let config = image.broker_config();
         let brokers = image.brokers().filter(|broker| image.is_active(broker.id) && !broker.is_drained).count();
         let replicas = config.offsets_topic.replication_factor.min(brokers.try_into().unwrap_or(i16::MAX)).max(1);

@@ -72,7 +72,7 @@ fn reencryption_replaces_every_old_batch_and_keeps_the_records() {
     let torn = partition_directory(data.path(), "orders").join("00000000000000000004.log");
     std::fs::write(&torn, [std::fs::read(&torn).unwrap(), vec![0; 9]].concat()).unwrap();
     assert_fails(&log_command("reencrypt", data.path(), &key), DAMAGED, "1 segments were left as they are");
-    assert!(std::fs::read_to_string(data.path().join("highwater.meta")).unwrap().starts_with("format=3\n"));
+    assert!(std::fs::read_to_string(data.path().join("highwater.meta")).unwrap().starts_with("format=4\n"));
     let data = Fixture::over(data, &[KEEP_OFFSETS, &flags].concat()).stop();
     assert!(log_command("reencrypt", data.path(), &key).code == 0 && !has_old_batches(data.path()));
     goes_on(data, &[KEEP_OFFSETS, &flags].concat());
@@ -98,8 +98,7 @@ fn goes_on(data: tempfile::TempDir, flags: &[&str]) {
 
     // The second start reads what this version has made of the files.
     let data = fixture.stop();
-    let format = if flags.contains(&KEY) { "format=3\n" } else { "format=2\n" };
-    assert!(std::fs::read_to_string(data.path().join("highwater.meta")).unwrap().starts_with(format));
+    assert!(std::fs::read_to_string(data.path().join("highwater.meta")).unwrap().starts_with("format=4\n"));
     let fixture = Fixture::over(data, flags);
     let keys = ["none", "gzip", "snappy", "lz4", "zstd", "last", "new"].iter().enumerate();
     let orders: Vec<_> = keys.map(|(offset, key)| format!("{offset} {key} order source=test")).collect();

@@ -41,7 +41,7 @@ use highwater_client_machine::{Effect, PeerInput};
 use highwater_http::{Request, Response};
 use highwater_metadata::config::{BrokerConfig, SCHEMAS_TOPIC};
 use highwater_metadata::validation::{ProducedBatch, Verdict};
-use highwater_metadata::{Image, Topic, features};
+use highwater_metadata::{Image, Topic};
 use highwater_security::Principal;
 use highwater_shares::{Holder, Shares};
 
@@ -316,9 +316,6 @@ impl Registry {
 
     /// What keeps the topic from being used until an operator acts.
     fn problem(&self, is_write: bool) -> Option<String> {
-        if !features::has_hardening(&self.image) {
-            return Some("the schema registry is available once all brokers are upgraded".to_owned());
-        }
         let topic = self.image.topic(SCHEMAS_TOPIC)?;
         if topic.partition_count() != 1 {
             let count = topic.partition_count();

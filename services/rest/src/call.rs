@@ -59,7 +59,7 @@ impl Call {
 
     /// A client that acts as the caller.
     pub(crate) fn session(&self) -> Result<Lease, Failure> {
-        self.proxy.lease(&self.request.caller)
+        self.proxy.session(&self.request.caller)
     }
 
     pub(crate) fn ok(&self, body: &impl Serialize) -> Outcome {

@@ -36,7 +36,6 @@ use highwater_client_machine::Target;
 use highwater_client_session::Pool;
 pub use highwater_client_session::{Runtime, Task, Transport};
 use highwater_http::{Api, Caller, Request, Response, Stream};
-use highwater_metadata::features;
 use highwater_shares::{Holder, Share, Shares};
 
 use self::call::Call;
@@ -146,10 +145,9 @@ impl Proxy {
     /// A client that acts as a caller.
     ///
     /// # Errors
-    /// Too many requests are in progress, or a broker of the cluster cannot act for a caller yet.
+    /// Too many requests are in progress.
     pub fn session(&self, caller: &Caller) -> Result<Lease, Failure> {
-        self.check_upgraded()?;
-        self.lease(caller)
+        Ok(self.pool.lease(&(caller.clone(), self.client_id), &self.holder)?)
     }
 
     /// Waits for the memory of a response with records.
@@ -180,10 +178,6 @@ impl Proxy {
         if image.is_unfenced(own) { Target::Broker(own) } else { Target::Any }
     }
 
-    fn lease(&self, caller: &Caller) -> Result<Lease, Failure> {
-        Ok(self.pool.lease(&(caller.clone(), self.client_id), &self.holder)?)
-    }
-
     fn for_holder(&self, holder: Holder) -> Rc<Self> {
         self.view(holder, self.client_id)
     }
@@ -202,17 +196,9 @@ impl Proxy {
         })
     }
 
-    fn check_upgraded(&self) -> Result<(), Failure> {
-        if !features::has_hardening(&self.host.image()) {
-            return Err(Failure::new(503, "The REST proxy is available once all brokers are upgraded"));
-        }
-        Ok(())
-    }
-
     fn accept(self: &Rc<Self>, request: Request, has_tls: bool) -> Result<(Handler, Call), Response> {
         let error = |status: u16, message: &str| Failure::new(status.into(), message).into_response();
         let resolved = self.api.resolve(&request).map_err(|failure| failure.response(error))?;
-        self.check_upgraded().map_err(Failure::into_response)?;
         Ok((resolved.operation.handler, Call::new(self.for_caller(&request.caller), request, resolved, has_tls)))
     }
 }

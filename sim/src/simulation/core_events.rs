@@ -131,6 +131,7 @@ impl CoreEvents {
             CoreEvent::Waiting { .. } => env.outcome.branch("node waits for its cluster"),
             CoreEvent::Roster(_) => env.outcome.branch("roster changed"),
             CoreEvent::ForeignNodeRejected { .. } => env.outcome.branch("unknown node rejected"),
+            CoreEvent::OlderNodeRejected { reason } => unreachable!("all simulated nodes have one version: {reason}"),
             CoreEvent::Left => {
                 let now = env.queue.now();
                 self.shutdowns.judge_leaving(now, index, env.phase, &env.options, &env.brokers, &mut env.oracle);

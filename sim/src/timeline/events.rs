@@ -44,6 +44,7 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Description> {
         CoreEvent::Waiting { wait, .. } => note(format!("waits: {wait:?}"), None),
         CoreEvent::Roster(roster) => note(format!("knows the keys of {} nodes", roster.nodes.len()), None),
         CoreEvent::KeysErased { offset } => note(format!("has erased the keys that were retired up to {offset}"), None),
+        CoreEvent::OlderNodeRejected { reason } => note(format!("rejects {reason}"), None),
         CoreEvent::ForeignNodeRejected { node, .. } => note(format!("rejects the unknown node {node}"), None),
         CoreEvent::DiskHangs { .. } => note("detects a hung disk".to_owned(), None),
         CoreEvent::LeaseExpired => note("has no contact to the controller".to_owned(), None),
@@ -144,6 +145,7 @@ fn of_controller(event: &ControllerEvent) -> String {
         ControllerEvent::DataKeyAdded { topic, version } => format!("gives {topic} the data key {version}"),
         ControllerEvent::DataKeysRetired { topic, .. } => format!("retires the keys of {topic}"),
         ControllerEvent::MasterKeyChanged { .. } => "rewraps all data keys with a new master key".to_owned(),
+        ControllerEvent::UpgradeCompleted => "raises the capability level of the cluster".to_owned(),
         ControllerEvent::RegistrationRefused { broker, reason } => format!("rejects broker {broker}: {reason}"),
         ControllerEvent::StaleBrokerRefused { broker, .. } => {
             format!("rejects an earlier incarnation of broker {broker}")

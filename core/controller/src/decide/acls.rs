@@ -8,14 +8,11 @@ use highwater_wire::delete_acls::{DeleteAclsFilter, DeleteAclsFilterResult, Dele
 use highwater_wire::{CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse, ErrorCode};
 
 use super::draft::Draft;
-use super::features::{check_limit, check_security};
+use super::features::check_limit;
 use crate::error::ApiError;
 
 /// Decides a CreateAcls request. Each ACL succeeds or fails independently. Creating an existing ACL succeeds.
 pub(super) fn decide_create(draft: &mut Draft, request: &CreateAclsRequest) -> CreateAclsResponse {
-    if let Err(error) = check_security(draft.image()) {
-        return reject_create(request, &error);
-    }
     let results = request.creations.iter().map(|creation| created(create(draft, creation).err().as_ref()));
     CreateAclsResponse { results: results.collect(), ..Default::default() }
 }

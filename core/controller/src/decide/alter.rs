@@ -9,7 +9,6 @@ use highwater_metadata::config::{
     check_broker_value, check_group_configs, check_group_value, check_topic_configs, check_topic_value, describe,
     group_key, key_of, topic_key,
 };
-use highwater_metadata::features;
 use highwater_metadata::record::{ConfigOwner, ConfigRecord, Record};
 use highwater_metadata::{Image, Partition, Topic};
 use highwater_security::encryption::Seed;
@@ -250,7 +249,6 @@ impl Owner<'_> {
             Self::Topic(_) | Self::MissingTopic => {
                 changed.iter().try_for_each(|(name, value)| check_topic_value(name, value))?;
                 check_topic_configs(after, image.topic_defaults())?;
-                super::features::check_schema_validation(image, after)?;
             }
             Self::Broker(_) => {
                 for (name, value) in changed {
@@ -268,8 +266,8 @@ impl Owner<'_> {
             }
             Self::Group(_) => image.with_layers(|layers| {
                 for (name, value) in changed {
-                    // An older broker would forward what a client has set.
-                    if name != Configurer::KEY || !features::records_configurers(image) {
+                    // The broker that forwards the request has set it, and rejects a client's.
+                    if name != Configurer::KEY {
                         check_group_value(name, value, layers)?;
                     }
                 }

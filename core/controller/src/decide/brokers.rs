@@ -13,10 +13,10 @@ use highwater_wire::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatRe
 use highwater_wire::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
 use super::draft::Draft;
+use super::handover;
 use super::liveness::{Liveness, Soft, deadline, suspect_deadline};
 use super::roster;
 use super::transition::transition_all;
-use super::{features, handover};
 use crate::error::ApiError;
 
 /// Decides a heartbeat. A broker that has caught up with its registration is unfenced. A broker in controlled shutdown
@@ -31,6 +31,11 @@ pub(super) fn decide_heartbeat(
     let Some(before) = draft.image().broker(id).filter(|broker| broker.epoch == request.broker_epoch).cloned() else {
         return (reject_heartbeat(ErrorCode::StaleBrokerEpoch), None);
     };
+
+    // The broker then registers again, and that is rejected with the reason.
+    if CapabilityLevel(request.capability_level) < CapabilityLevel::required_by(draft.image()) {
+        return (reject_heartbeat(ErrorCode::StaleBrokerEpoch), None);
+    }
 
     let metadata_offset = Offset(request.current_metadata_offset);
 
@@ -47,7 +52,6 @@ pub(super) fn decide_heartbeat(
     if !request.offline_log_dirs.is_empty() {
         handover::skip(draft, id);
     }
-    features::note_upgraded(draft, id, CapabilityLevel::from_code(request.knowledge.into()));
 
     let broker = draft.image().broker(id).expect("a heartbeat does not remove its broker");
     let contact =

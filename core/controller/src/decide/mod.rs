@@ -50,11 +50,10 @@ use highwater_wire::ErrorCode;
 pub use self::acls::acl_filter;
 pub(super) use self::brokers::{check_unregister, reject_unregister, still_running};
 use self::draft::Draft;
-pub use self::features::check_security;
 use self::liveness::Liveness;
 pub use self::liveness::Soft;
 pub(super) use self::liveness::suspect_deadline;
-pub use self::registration::{METADATA_FEATURE, Registration};
+pub use self::registration::Registration;
 pub(super) use self::roster::{check_key, check_revoke, reject_revoke};
 pub use self::tokens::token_owner;
 pub use self::topics::check_topic_name;
@@ -93,6 +92,8 @@ pub enum Request {
         /// Whether reconnecting has failed too.
         is_refused: bool,
     },
+    /// All nodes have the capability level of this version.
+    CompleteUpgrade,
     /// The deadline from [`StateMachine::poll_timeout`] has passed.
     Timeout,
     /// A request from a client or a broker.
@@ -161,6 +162,7 @@ impl StateMachine for Controller {
             Request::ConnectionLost { broker, is_refused: true } => {
                 soft.push(Soft::Suspected { broker: *broker, deadline: now });
             }
+            Request::CompleteUpgrade => features::decide_own_level(&mut draft),
             Request::Timeout => soft.extend(self.decide_timeout(&mut draft, now)),
             Request::Ask { origin, entropy, seed, request } => {
                 let (response, contact) =
@@ -187,6 +189,7 @@ impl StateMachine for Controller {
             | Request::Register(_)
             | Request::BeginTerm { .. }
             | Request::ConnectionLost { .. }
+            | Request::CompleteUpgrade
             | Request::Timeout => Vec::new(),
         }
     }

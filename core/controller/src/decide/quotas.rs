@@ -7,7 +7,7 @@ use highwater_wire::alter_client_quotas::{OpData, QuotaChange, QuotaChangeResult
 use highwater_wire::{AlterClientQuotasRequest, AlterClientQuotasResponse, ErrorCode};
 
 use super::draft::Draft;
-use super::features::{check_limit, check_security};
+use super::features::check_limit;
 use super::topics::named_twice;
 use crate::error::ApiError;
 
@@ -27,7 +27,6 @@ pub(super) fn reject_alter(request: &AlterClientQuotasRequest, error: &ApiError)
 }
 
 fn alter(draft: &mut Draft, change: &QuotaChange) -> Result<(), ApiError> {
-    check_security(draft.image())?;
     let parts = change.entity.iter().map(|part| (part.entity_type.as_str(), part.entity_name.as_deref()));
     let entity = Entity::from_parts(parts).map_err(invalid)?;
     if !named_twice(change.ops.iter().map(|op| op.key.as_str())).is_empty() {

@@ -7,9 +7,9 @@ use highwater_base::limits::PRODUCER_IDS_PER_BLOCK;
 use highwater_base::planted::{self, Bug, refuses};
 use highwater_base::time::Instant;
 use highwater_metadata::config::{BrokerConfig, Flush};
-use highwater_metadata::features::{CapabilityLevel, SUPPORTED, TRANSACTION_VERSION, has_hardening};
+use highwater_metadata::features::{CapabilityLevel, SUPPORTED};
 use highwater_metadata::record::{
-    BrokerRecord, ClusterRecord, CredentialRecord, Endpoint, FeatureRecord, Id, ProducerIdsRecord, Record,
+    BrokerRecord, ClusterRecord, CredentialRecord, Endpoint, Id, ProducerIdsRecord, Record,
 };
 use highwater_metadata::{Broker, Image};
 use highwater_security::encryption::{MasterKey, MasterKeyId};
@@ -23,9 +23,6 @@ use super::features;
 use super::liveness::{Liveness, Soft, deadline};
 use super::roster;
 use super::transition::{Transition, transition_each};
-
-/// The feature that versions the metadata log itself, and the highest level that this version supports.
-pub const METADATA_FEATURE: (&str, i32) = ("highwater.metadata", 1);
 
 /// A broker that has started.
 #[derive(Clone, Debug, PartialEq)]
@@ -49,7 +46,7 @@ pub struct Registration {
     /// Identifies the period in which its page cache has lost no data, if known.
     pub page_cache_id: Option<u128>,
     /// The capability level of its version.
-    pub knowledge: CapabilityLevel,
+    pub capability_level: CapabilityLevel,
     /// Its master keys, the preferred one first.
     pub master_keys: Vec<MasterKeyId>,
 }
@@ -79,7 +76,7 @@ impl Registration {
             lost: BTreeSet::new(),
             sole: BTreeSet::new(),
             page_cache_id: None,
-            knowledge: CapabilityLevel::OWN,
+            capability_level: CapabilityLevel::OWN,
             master_keys: config.encryption.master_keys.iter().map(MasterKey::id).collect(),
         }
     }
@@ -99,8 +96,6 @@ impl Registration {
             security_protocol: listener.security_protocol.into(),
         };
 
-        // A version whose highest capability is transactions announces that only in its features.
-        let has_transactions = request.features.iter().any(|feature| feature.name == TRANSACTION_VERSION);
         Ok(Self {
             broker: BrokerId(request.broker_id),
             incarnation: Incarnation(request.incarnation_id.0),
@@ -111,7 +106,7 @@ impl Registration {
             lost: from_wire(&request.lost_replicas),
             sole: from_wire(&request.sole_replicas),
             page_cache_id: Some(request.page_cache_id.0).filter(|id| *id != 0),
-            knowledge: CapabilityLevel::from_code(i32::from(request.knowledge).max(has_transactions.into())),
+            capability_level: CapabilityLevel(request.capability_level),
             master_keys: request.master_keys.iter().map(|id| MasterKeyId(id.cast_unsigned())).collect(),
         })
     }
@@ -124,11 +119,6 @@ impl Registration {
             port: u16::try_from(endpoint.port).expect("it was a listener's"),
             security_protocol: i16::try_from(endpoint.security_protocol).expect("it was a listener's"),
         });
-
-        // An older controller ignores `lost_replicas`. It must see a different directory id, which no other incarnation
-        // uses.
-        let is_whole = self.lost.is_empty();
-        let named = if is_whole { self.directory_id } else { self.incarnation.0 };
 
         BrokerRegistrationRequest {
             broker_id: self.broker.0,
@@ -143,13 +133,12 @@ impl Registration {
                 })
                 .into(),
             rack: self.rack.clone(),
-            log_dirs: vec![Uuid(named)],
+            log_dirs: vec![Uuid(self.directory_id)],
             previous_broker_epoch: self.previous_epoch.unwrap_or(-1),
-            directory_id: if is_whole { Uuid::ZERO } else { Uuid(self.directory_id) },
             lost_replicas: to_wire(&self.lost),
             sole_replicas: to_wire(&self.sole),
             page_cache_id: Uuid(self.page_cache_id.unwrap_or(0)),
-            knowledge: self.knowledge.code(),
+            capability_level: self.capability_level.0,
             master_keys: self.master_keys.iter().map(|id| id.0.cast_signed()).collect(),
             ..Default::default()
         }
@@ -179,8 +168,7 @@ pub(super) fn decide_bootstrap(draft: &mut Draft, cluster_id: &str, founder: Opt
         cluster_id: cluster_id.to_owned(),
         founder: founder.map_or(0, |founder| founder.0),
     }));
-    let (name, level) = METADATA_FEATURE;
-    draft.push(Record::Feature(FeatureRecord { name: name.to_owned(), level }));
+    features::decide_own_level(draft);
 
     if let Some((user, credentials)) = draft.image().broker_config().access.administrator.clone() {
         for credential in &credentials {
@@ -202,7 +190,7 @@ pub(super) fn decide_request(
     };
 
     match registration {
-        Ok(registration) if registration.knowledge < features::needed(draft.image()) => {
+        Ok(registration) if registration.capability_level < CapabilityLevel::required_by(draft.image()) => {
             reject_registration(ErrorCode::UnsupportedVersion)
         }
         Ok(registration) if roster::check_key(draft.image(), registration.broker).is_err() => {
@@ -263,7 +251,6 @@ pub(super) fn decide_registration(draft: &mut Draft, registration: &Registration
         return before.epoch;
     }
 
-    features::note_upgraded(draft, id, registration.knowledge);
     let epoch = draft.offset().0;
     draft.push(Record::Broker(BrokerRecord {
         broker_id: id.0,
@@ -277,13 +264,12 @@ pub(super) fn decide_registration(draft: &mut Draft, registration: &Registration
         is_disk_full: false,
         is_drained: before.as_ref().is_some_and(|before| before.is_drained),
         page_cache_id: registration.page_cache_id.map(Id::new),
-        knowledge: registration.knowledge.code().into(),
+        capability_level: registration.capability_level.0.into(),
         master_keys: registration.master_keys.iter().map(|id| id.0).collect(),
     }));
 
     let loss = Loss::of(registration, before.as_ref());
-    let is_unverified =
-        loss == Loss::PageCache && has_hardening(draft.image()) && !planted::is(Bug::UnverifiedReplicaLeads);
+    let is_unverified = loss == Loss::PageCache && !planted::is(Bug::UnverifiedReplicaLeads);
 
     // A replica that may have lost acknowledged records must not be elected as if it were complete.
     transition_each(

@@ -6,7 +6,6 @@
 use highwater_base::ids::{BrokerId, LeaderEpoch};
 use highwater_base::planted::{self, Bug};
 use highwater_metadata::config::{Configs, REMOTE_ENABLE, REMOTE_URL, deletes_on_disable};
-use highwater_metadata::features::has_tiered_storage;
 use highwater_metadata::record::Record;
 use highwater_metadata::remote::{
     Bucket, BucketChange, EPOCHS_MAX, LogChange, LogId, RemoteChanges, RemoteLog, RetiredLog,
@@ -30,9 +29,6 @@ pub(super) fn check_configs(image: &Image, name: &str, after: &Configs) -> Resul
             let node = image.broker_config().node_id;
             format!("{REMOTE_ENABLE} needs {REMOTE_URL} on every node: node {node}, the controller, has none")
         }
-        (false, true) if !has_tiered_storage(image) => {
-            "tiered storage is unavailable until every broker of the cluster is upgraded".to_owned()
-        }
         (false, true) if is_internal(name) => format!("{name} is an internal topic, and cannot be tiered"),
         _ => return Ok(()),
     };
@@ -45,8 +41,7 @@ pub(super) fn decide(draft: &mut Draft, request: &AlterRemoteStorageRequest) -> 
     if draft.image().broker(broker).is_none_or(|registered| registered.epoch != request.broker_epoch) {
         return response(ErrorCode::StaleBrokerEpoch);
     }
-    let Some(changes) = RemoteChanges::from_bytes(&request.changes).filter(|_| has_tiered_storage(draft.image()))
-    else {
+    let Some(changes) = RemoteChanges::from_bytes(&request.changes) else {
         return response(ErrorCode::InvalidRequest);
     };
 

@@ -11,7 +11,7 @@ use highwater_base::Address;
 use highwater_base::ids::BrokerId;
 use highwater_base::limits::{INVITATION_MS_MAX, INVITATIONS_MAX, ROSTER_NODES_MAX};
 use highwater_metadata::record::Record;
-use highwater_metadata::{Image, Invitation, NodeKey, Roster, features};
+use highwater_metadata::{Image, Invitation, NodeKey, Roster};
 use highwater_wire::{
     AdmitNodeRequest, AdmitNodeResponse, ErrorCode, InviteNodeRequest, InviteNodeResponse, RevokeNodeRequest,
     RevokeNodeResponse,
@@ -201,12 +201,6 @@ fn check_admission(image: &Image, now_ms: i64, key: &NodeKey) -> Result<(), ApiE
     let node = BrokerId(key.node_id);
     if key.key_hash.len() != HASH_BYTES || key.node_id < 0 {
         return Err(denied("the request is malformed".to_owned()));
-    }
-    if !features::has_security(image) {
-        return Err(ApiError::new(
-            ErrorCode::UnsupportedVersion,
-            "some brokers do not support node keys; upgrade them first",
-        ));
     }
 
     if key.secret_hash.is_empty() {

@@ -15,7 +15,7 @@ use highwater_wire::{
 };
 
 use super::draft::Draft;
-use super::features::{check_limit, check_security};
+use super::features::check_limit;
 
 /// Decides a CreateDelegationToken request.
 pub(super) fn decide_create(
@@ -155,7 +155,6 @@ fn end_after(draft: &mut Draft, hmac: &[u8], requester: &str, now: WallMs, perio
 }
 
 fn config(image: &Image) -> Result<&TokenConfig, ErrorCode> {
-    check_security(image).map_err(|error| error.code)?;
     image.broker_config().access.tokens.as_ref().ok_or(ErrorCode::DelegationTokenAuthDisabled)
 }
 

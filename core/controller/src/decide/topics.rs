@@ -335,7 +335,6 @@ fn checked_configs(image: &Image, topic: &CreatableTopic) -> Result<Configs, Api
 
     configs.iter().try_for_each(|(name, value)| check_topic_value(name, value))?;
     check_topic_configs(&configs, image.topic_defaults())?;
-    super::features::check_schema_validation(image, &configs)?;
     super::remote::check_configs(image, &topic.name, &configs)?;
     Ok(configs)
 }

@@ -24,7 +24,7 @@ use std::cmp::Reverse;
 use highwater_base::ids::{BrokerId, LeaderEpoch, PartitionEpoch, PartitionId, PartitionIndex, TopicId};
 use highwater_base::planted::{self, Bug};
 use highwater_metadata::record::{PartitionRecord, Record};
-use highwater_metadata::{Image, Partition, ReportedLog, Topic, features};
+use highwater_metadata::{Image, Partition, ReportedLog, Topic};
 
 use super::draft::Draft;
 use super::placement::{SAFE_REPLICATION_FACTOR, is_uneven};
@@ -235,7 +235,7 @@ impl<'a> Transition<'a> {
         immediate.maybe_complete_reassignment();
 
         let successor = immediate.best(&immediate.after.isr).filter(|best| *best != leader)?;
-        (features::has_handovers(self.image) && !planted::is(Bug::HandoverSkipped)).then_some(successor)
+        (!planted::is(Bug::HandoverSkipped)).then_some(successor)
     }
 
     /// The leader, while it hands over.

@@ -12,7 +12,7 @@ use highwater_wire::alter_user_scram_credentials::{
 use highwater_wire::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, ErrorCode};
 
 use super::draft::Draft;
-use super::features::{check_limit, check_security};
+use super::features::check_limit;
 use super::topics::named_twice;
 use crate::error::ApiError;
 
@@ -22,9 +22,7 @@ pub(super) fn decide_alter(
     request: &AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
     let access = draft.image().access();
-    let allowed = check_security(draft.image()).and_then(|()| {
-        check_limit("credentials", access.credentials().len(), request.upsertions.len(), CREDENTIALS_MAX)
-    });
+    let allowed = check_limit("credentials", access.credentials().len(), request.upsertions.len(), CREDENTIALS_MAX);
 
     let changes = request.deletions.iter().map(|deletion| delete(access, deletion));
     let changes = changes

@@ -18,7 +18,7 @@ use highwater_metadata::Partition;
 use highwater_metadata::config::BrokerConfig;
 use highwater_metadata::features::CapabilityLevel;
 use highwater_metadata::replicated::{Origin, StateMachine};
-use highwater_wire::alter_partition::{AlterPartitionRequest, BrokerState, PartitionData, TopicData};
+use highwater_wire::alter_partition::{AlterPartitionRequest, BrokerState, LogRange, PartitionData, TopicData};
 use highwater_wire::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
@@ -43,8 +43,8 @@ struct Cluster {
     offset: i64,
     incarnations: u128,
     running: BTreeMap<i32, i64>,
-    /// The capability level of the brokers that register from now on.
-    knowledge: CapabilityLevel,
+    /// The capability level of the brokers that register or send heartbeats from now on.
+    capability_level: CapabilityLevel,
     /// The reported events.
     told: Vec<ControllerEvent>,
 }
@@ -75,7 +75,7 @@ impl Cluster {
             offset: -1,
             incarnations: 0,
             running: BTreeMap::new(),
-            knowledge: CapabilityLevel::Basics,
+            capability_level: CapabilityLevel::OWN,
             told: Vec::new(),
         };
         cluster.decide(&Request::Bootstrap { cluster_id: "cluster".into(), founder: None });
@@ -119,7 +119,7 @@ impl Cluster {
             rack: rack.map(str::to_owned),
             previous_broker_epoch: if start == Start::Clean { epoch } else { -1 },
             page_cache_id: Uuid(if start == Start::Unclean { 1000 + self.incarnations } else { broker as u128 }),
-            knowledge: self.knowledge.code(),
+            capability_level: self.capability_level.0,
             ..Default::default()
         };
         match self.ask(ControllerRequest::BrokerRegistration(request)) {
@@ -143,7 +143,12 @@ impl Cluster {
     }
 
     fn send(&mut self, broker: i32, request: BrokerHeartbeatRequest) -> BrokerHeartbeatResponse {
-        let request = BrokerHeartbeatRequest { broker_id: broker, broker_epoch: self.running[&broker], ..request };
+        let request = BrokerHeartbeatRequest {
+            broker_id: broker,
+            broker_epoch: self.running[&broker],
+            capability_level: self.capability_level.0,
+            ..request
+        };
         match self.ask(ControllerRequest::BrokerHeartbeat(request)) {
             ControllerResponse::BrokerHeartbeat(response) => response,
             other => panic!("{other:?}"),
@@ -251,6 +256,23 @@ impl Cluster {
         self.propose(name, leader, proposal)
     }
 
+    /// The leader of a partition confirms the successor that the controller has named.
+    #[track_caller]
+    fn confirm(&mut self, name: &str) {
+        let partition = self.partition(name);
+        let successor = partition.successor.expect("a handover is pending").0;
+        let isr: Vec<i32> = partition.isr.iter().map(|member| member.0).collect();
+        let (leader, proposal) = self.proposal(name, &isr);
+        assert_eq!(self.propose(name, leader, PartitionData { successor, ..proposal }), ErrorCode::NewLeaderElected);
+    }
+
+    /// A replica of a partition without a leader reports the end of its log.
+    fn report(&mut self, name: &str, broker: i32, last_epoch: i32, end_offset: i64) -> ErrorCode {
+        let leader_epoch = self.partition(name).leader_epoch.0;
+        let log = LogRange { start_offset: 0, end_offset, last_epoch };
+        self.propose(name, broker, PartitionData { leader_epoch, log, ..Default::default() })
+    }
+
     fn reassign(&mut self, name: &str, replicas: Option<&[i32]>) -> ErrorCode {
         let partition = ReassignablePartition { partition_index: 0, replicas: replicas.map(<[i32]>::to_vec) };
         let topics = vec![ReassignableTopic { name: name.into(), partitions: vec![partition] }];
@@ -335,6 +357,7 @@ fn a_broker_whose_disk_hangs_hands_over_and_is_taken_back() {
     cluster.create("t", &[1, 2, 3]);
     cluster.create("sole", &[1]);
     cluster.stop(1);
+    cluster.confirm("t");
     cluster.check("t", "on 1,2,3 isr 2,3 led by 2 in 1");
     cluster.check("sole", "on 1 isr 1 led by 1 in 0");
     assert_eq!(cluster.alter("t", &[2, 3, 1]), ErrorCode::IneligibleReplica);
@@ -348,6 +371,7 @@ fn who_hands_over_stays_in_sync_where_the_others_are_too_few() {
     cluster.create("t", &[1, 2, 3]);
     cluster.kill(&[3]);
     cluster.stop(1);
+    cluster.confirm("t");
     cluster.check("t", "on 1,2,3 isr 1,2 led by 2 in 1");
 }
 
@@ -459,7 +483,7 @@ fn the_last_in_sync_go_over_to_the_elr_and_lead_again() {
     assert_eq!(cluster.partition("t").last_known_leader, Some(BrokerId(3)));
     cluster.start(1, Start::Unclean);
     cluster.check("t", "on 1,2,3 elr 2,3 led by nobody in 3");
-    cluster.start(2, Start::Unclean);
+    cluster.start(2, Start::Killed);
     cluster.check("t", "on 1,2,3 isr 2 elr 3 led by 2 in 4");
     assert_eq!(cluster.partition("t").last_known_leader, None);
     assert_eq!(cluster.alter("t", &[2, 1]), ErrorCode::None);
@@ -478,7 +502,11 @@ fn a_wiped_last_leader_does_not_lead_again() {
     cluster.start(3, Start::Directory(33));
     cluster.check("t", "on 1,2,3 elr 1,2 led by nobody in 2");
     cluster.start(1, Start::Unclean);
+    cluster.start(2, Start::Unclean);
+    cluster.report("t", 1, 0, 300);
+    cluster.report("t", 2, 0, 299);
     cluster.check("t", "on 1,2,3 isr 1 elr 2 led by 1 in 3");
+    cluster.kill(&[2]);
 
     cluster.create("u", &[1, 3]);
     cluster.kill(&[1]);
@@ -502,7 +530,7 @@ fn without(cluster: &mut Cluster, broker: i32, lost: &[&str]) -> Registration {
         lost: lost.iter().map(id).collect(),
         sole: BTreeSet::new(),
         page_cache_id: None,
-        knowledge: CapabilityLevel::OWN,
+        capability_level: CapabilityLevel::OWN,
         master_keys: Vec::new(),
     }
 }
@@ -518,7 +546,7 @@ fn a_replica_that_has_lost_its_log_is_not_complete_and_the_others_stay() {
     cluster.kill(&[1, 2]);
     cluster.kill(&[3]);
     cluster.check("damaged", "on 3,2,1 elr 2,1,3 led by nobody in 1");
-    let registration = without(&mut cluster, 3, &["damaged", "alone"]);
+    let registration = Registration { page_cache_id: Some(3), ..without(&mut cluster, 3, &["damaged", "alone"]) };
     let response = cluster.ask(ControllerRequest::BrokerRegistration(registration.to_request("cluster")));
     let ControllerResponse::BrokerRegistration(response) = response else { panic!("{response:?}") };
     cluster.running.insert(3, response.broker_epoch);
@@ -527,28 +555,32 @@ fn a_replica_that_has_lost_its_log_is_not_complete_and_the_others_stay() {
     cluster.check("whole", "on 3,2,1 isr 3 elr 2,1 led by 3 in 2");
     cluster.check("alone", "on 3 led by nobody in 1");
     assert_eq!(cluster.elect(1, "alone"), ErrorCode::None, "its records are given up");
-    cluster.start(1, Start::Unclean);
+    cluster.start(1, Start::Killed);
     cluster.check("damaged", "on 3,2,1 isr 1 elr 2 led by 1 in 2");
 }
 
-/// An older controller reads only which directory it is: it must take that for another one. A newer one that an older one
-/// told so goes on with a partition that nobody else has.
 #[test]
-fn a_controller_that_knows_nothing_of_lost_replicas_takes_none_for_complete() {
+fn a_registration_with_lost_replicas_is_read_in_both_forms() {
+    let mut cluster = Cluster::new(1);
+    cluster.create("damaged", &[1]);
+    let registration = without(&mut cluster, 1, &["damaged"]);
+    let request = registration.to_request("cluster");
+    assert_eq!((&request.log_dirs[..], request.directory_id), (&[Uuid(1)][..], Uuid::ZERO));
+
+    let of_0_1_6 =
+        BrokerRegistrationRequest { log_dirs: vec![request.incarnation_id], directory_id: Uuid(1), ..request.clone() };
+    assert_eq!(Registration::from_request(&request).unwrap(), registration);
+    assert_eq!(Registration::from_request(&of_0_1_6).unwrap(), registration);
+}
+
+#[test]
+fn a_broker_with_another_directory_id_goes_on_with_a_partition_that_no_other_has() {
     let mut cluster = Cluster::new(2);
-    cluster.create("damaged", &[1, 2]);
     cluster.create("whole", &[1, 2]);
     cluster.create("alone", &[1]);
     cluster.kill(&[1]);
-    let registration = without(&mut cluster, 1, &["damaged"]);
-    let request = registration.to_request("cluster");
-    let read = Registration::from_request(&request).unwrap();
-    assert_eq!(read, registration);
-    let old = BrokerRegistrationRequest { directory_id: Uuid::ZERO, lost_replicas: Vec::new(), ..request };
-    assert_ne!(Registration::from_request(&old).unwrap().directory_id, 1);
     let known = without(&mut cluster, 1, &["alone"]);
     let sole = Registration { directory_id: 5, sole: known.lost, lost: BTreeSet::new(), ..known };
-    assert_eq!(sole.to_request("cluster").log_dirs, [Uuid(5)]);
     let response = cluster.ask(ControllerRequest::BrokerRegistration(sole.to_request("cluster")));
     let ControllerResponse::BrokerRegistration(response) = response else { panic!("{response:?}") };
     cluster.running.insert(1, response.broker_epoch);
@@ -620,6 +652,12 @@ fn what_was_only_cached_may_be_lost_until_all_have_synced_it() {
     cluster.kill(&[1, 2]);
     cluster.start(2, Start::Unclean);
     cluster.check("t", "on 1,2 elr 1 led by nobody in 2");
+    cluster.check("u", "on 1,2 elr 1,2 led by nobody in 2");
+
+    cluster.start(1, Start::Unclean);
+    cluster.report("u", 1, 0, 299);
+    cluster.report("u", 2, 0, 300);
+    cluster.check("t", "on 1,2 led by nobody in 2");
     cluster.check("u", "on 1,2 isr 2 led by 2 in 3");
 }
 
@@ -690,7 +728,7 @@ fn a_partition_made_while_one_replica_ran_outlives_that_one() {
     cluster.kill(&[3]);
     cluster.start(3, Start::Directory(33));
     cluster.check("t", "on 1,2,3 elr 1,2 led by nobody in 1");
-    cluster.start(2, Start::Unclean);
+    cluster.start(2, Start::Killed);
     cluster.check("t", "on 1,2,3 isr 2 elr 1 led by 2 in 2");
 
     cluster.kill(&[2]);
@@ -725,6 +763,7 @@ fn a_controlled_shutdown_leaves_no_partition_without_a_leader() {
     cluster.create("t", &[1, 2, 3]);
     cluster.create("alone", &[1]);
     assert!(!cluster.stop(1).should_shut_down);
+    cluster.confirm("t");
     cluster.check("t", "on 1,2,3 isr 2,3 led by 2 in 1");
     cluster.check("alone", "on 1 isr 1 led by 1 in 0");
     assert_eq!(cluster.alter("t", &[2, 3, 1]), ErrorCode::IneligibleReplica);
@@ -744,7 +783,8 @@ fn a_new_replica_that_leads_after_a_reassignment_is_not_reported_as_unclean() {
     cluster.create("t", &[1]);
     assert_eq!(cluster.reassign("t", Some(&[2])), ErrorCode::None);
     cluster.told.clear();
-    assert_eq!(cluster.alter("t", &[1, 2]), ErrorCode::NewLeaderElected);
+    assert_eq!(cluster.alter("t", &[1, 2]), ErrorCode::None);
+    cluster.confirm("t");
     assert_eq!(cluster.told, []);
 }
 

@@ -7,7 +7,8 @@ use highwater_base::ids::{BrokerId, Incarnation, Offset, RaftId, ShardId, Ticket
 use highwater_base::time::Instant;
 use highwater_base::time::Now;
 use highwater_metadata::config::BrokerConfig;
-use highwater_metadata::record::Id;
+use highwater_metadata::features::{CapabilityLevel, METADATA_FEATURE};
+use highwater_metadata::record::{ClusterRecord, FeatureRecord, Id, Record};
 use highwater_metadata::replicated::Origin;
 use highwater_storage::disk::LogPath;
 use highwater_storage::disk::memory::MemoryDisk;
@@ -52,7 +53,18 @@ impl Hosts {
         Self::with_silence(SILENCE_MS)
     }
 
+    /// The same, as an earlier version has bootstrapped it.
+    pub fn of_previous_version() -> Self {
+        let cluster = ClusterRecord { cluster_id: "c".into(), founder: 0 };
+        let feature = FeatureRecord { name: METADATA_FEATURE.into(), level: 1 };
+        Self::build(SILENCE_MS, &[Record::Cluster(cluster), Record::Feature(feature)])
+    }
+
     fn with_silence(silence_ms: &str) -> Self {
+        Self::build(silence_ms, &[])
+    }
+
+    fn build(silence_ms: &str, first_records: &[Record]) -> Self {
         let mut hosts = Self { now: Now::default(), hosts: Vec::new(), cut_off: Vec::new(), tickets: 0 };
         for node in 0..3 {
             let mut disk = MemoryDisk::new();
@@ -60,8 +72,12 @@ impl Hosts {
             hosts.hosts.push((disk, host));
         }
         let now = hosts.now;
-        hosts.with(0, |disk, host| host.bootstrap(disk, now, member(0, host.quorum().id())).unwrap());
-        hosts.ask(0, Request::Bootstrap { cluster_id: "c".into(), founder: None });
+        hosts.with(0, |disk, host| {
+            host.bootstrap_with(disk, now, member(0, host.quorum().id()), first_records).unwrap()
+        });
+        if first_records.is_empty() {
+            hosts.ask(0, Request::Bootstrap { cluster_id: "c".into(), founder: None });
+        }
         let config = BrokerConfig::default();
         hosts.ask(0, Request::Register(Registration::new(&config, Incarnation(1), 1)));
         for node in 1..3 {
@@ -121,7 +137,7 @@ impl Hosts {
     }
 
     /// A second broker registers; returns its epoch.
-    fn register_another(&mut self) -> i64 {
+    pub fn register_another(&mut self) -> i64 {
         let mut other = Registration::new(&BrokerConfig::default(), Incarnation(2), 2);
         other.broker = ANOTHER;
         self.ask(0, Request::Register(other));
@@ -134,6 +150,7 @@ impl Hosts {
             broker_id: ANOTHER.0,
             broker_epoch,
             current_metadata_offset: broker_epoch,
+            capability_level: CapabilityLevel::OWN.0,
             ..Default::default()
         };
         let origin = Origin::client(ShardId(1), Ticket(1));

@@ -6,6 +6,7 @@ use std::time::Duration;
 use highwater_base::ids::{Incarnation, Offset, RaftId};
 use highwater_base::time::Now;
 use highwater_metadata::config::BrokerConfig;
+use highwater_metadata::features::CapabilityLevel;
 use highwater_metadata::record::Id;
 use highwater_storage::disk::LogPath;
 use highwater_storage::disk::memory::MemoryDisk;
@@ -40,6 +41,7 @@ fn request(node_id: i32, raft_id: i64) -> JoinQuorumRequest {
         raft_id,
         is_controller: true,
         replaced_raft_id: 0,
+        capability_level: CapabilityLevel::OWN.0,
         ..Default::default()
     }
 }
@@ -50,6 +52,12 @@ fn check(request: &JoinQuorumRequest, code: ErrorCode, changes: usize) -> Vec<Me
     assert_eq!((ErrorCode::try_from(response.error_code), changed.len()), (Ok(code), changes), "{request:?}");
     assert_eq!(response.error_message.is_some(), code != ErrorCode::None, "a refusal says why");
     changed
+}
+
+#[test]
+fn a_node_below_the_level_of_the_cluster_is_refused() {
+    let of_0_1_6 = JoinQuorumRequest { capability_level: 0, ..request(2, 22) };
+    check(&of_0_1_6, ErrorCode::InconsistentClusterId, 0);
 }
 
 #[test]
@@ -104,7 +112,6 @@ fn a_node_with_an_empty_disk_takes_the_place_of_its_former_self() {
     assert_eq!((code, *former, member.id()), (ErrorCode::None, RaftId(22), RaftId(23)));
     assert_eq!(ask_anew(3, 22, true).0, ErrorCode::DuplicateBrokerRegistration, "another node with its id lives");
     assert_eq!(ask_anew(2, 22, true).0, ErrorCode::None, "that is the process before this one");
-    assert_eq!(ask_anew(3, -1, true), ask_anew(3, 22, false), "older versions name nobody");
 }
 
 /// A node sends a join request, crashes, and joins in its next incarnation. The delayed first request must not evict

@@ -6,4 +6,5 @@ mod joins;
 mod random_clusters;
 mod random_requests;
 mod requests;
+mod upgrade;
 mod voters;

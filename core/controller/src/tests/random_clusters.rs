@@ -251,7 +251,7 @@ impl World {
             lost,
             sole,
             page_cache_id: None,
-            knowledge: CapabilityLevel::OWN,
+            capability_level: CapabilityLevel::OWN,
             master_keys: Vec::new(),
         };
         if broker == OWN {
@@ -301,6 +301,7 @@ impl World {
             broker_epoch: epoch,
             current_metadata_offset: self.offset,
             want_shut_down: stops,
+            capability_level: CapabilityLevel::OWN.0,
             ..Default::default()
         };
         self.ask(ControllerRequest::BrokerHeartbeat(request));
@@ -404,7 +405,7 @@ impl World {
             lost: BTreeSet::new(),
             sole: BTreeSet::new(),
             page_cache_id: None,
-            knowledge: CapabilityLevel::OWN,
+            capability_level: CapabilityLevel::OWN,
             master_keys: Vec::new(),
         };
         assert_ne!(self.register(&registration), 0, "a living broker has no rival");

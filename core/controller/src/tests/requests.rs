@@ -11,6 +11,7 @@ use highwater_base::ids::{
 };
 use highwater_base::time::Now;
 use highwater_metadata::config::BrokerConfig;
+use highwater_metadata::features::CapabilityLevel;
 use highwater_metadata::replicated::{LogRecord, Origin, Refusal, StateMachine};
 use highwater_metadata::{Image, record};
 use highwater_wire::create_partitions::{CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsTopic};
@@ -50,6 +51,7 @@ impl Harness {
             broker_id: broker,
             broker_epoch,
             current_metadata_offset,
+            capability_level: CapabilityLevel::OWN.0,
             ..BrokerHeartbeatRequest::default()
         };
         self.ask(ControllerRequest::BrokerHeartbeat(heartbeat));

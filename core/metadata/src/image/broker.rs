@@ -3,7 +3,6 @@
 use highwater_base::ids::{BrokerId, Incarnation, Offset};
 use highwater_security::encryption::MasterKeyId;
 
-use crate::features::CapabilityLevel;
 use crate::record::{BrokerChangeRecord, BrokerRecord, Endpoint, Id, Record};
 
 /// A broker that has registered.
@@ -34,8 +33,8 @@ pub struct Broker {
     pub is_disk_full: bool,
     /// Identifies the period in which its page cache has lost nothing, if known.
     pub page_cache_id: Option<u128>,
-    /// The capabilities of its version.
-    pub knowledge: CapabilityLevel,
+    /// The capability level with which it has registered. Only nodes of version 0.1.6 decide by it.
+    pub capability_level: i32,
     /// Its master keys, the preferred one first.
     pub master_keys: Vec<MasterKeyId>,
 }
@@ -55,7 +54,7 @@ impl Broker {
             is_drained: record.is_drained,
             is_disk_full: record.is_disk_full,
             page_cache_id: record.page_cache_id.map(Id::bits),
-            knowledge: CapabilityLevel::from_code(record.knowledge),
+            capability_level: record.capability_level,
             master_keys: record.master_keys.iter().copied().map(MasterKeyId).collect(),
         }
     }
@@ -70,7 +69,7 @@ impl Broker {
             },
             is_drained: record.is_drained.unwrap_or(self.is_drained),
             is_disk_full: record.is_disk_full.unwrap_or(self.is_disk_full),
-            knowledge: record.knowledge.map_or(self.knowledge, CapabilityLevel::from_code),
+            capability_level: record.capability_level.unwrap_or(self.capability_level),
             ..self.clone()
         }
     }
@@ -93,7 +92,7 @@ impl Broker {
             is_drained: self.is_drained,
             is_disk_full: self.is_disk_full,
             page_cache_id: self.page_cache_id.map(Id::new),
-            knowledge: self.knowledge.code().into(),
+            capability_level: self.capability_level,
             master_keys: self.master_keys.iter().map(|key| key.0).collect(),
         })
     }

@@ -4,7 +4,6 @@
 //! master key, the pieces of such a log are therefore encrypted with a key that only its restore points have.
 
 use bytes::Bytes;
-use highwater_metadata::features::has_bucket_leases;
 use highwater_metadata::{Image, Topic};
 use highwater_security::encryption::{Cipher, DataKey, Seed};
 
@@ -18,7 +17,7 @@ pub fn has_master_key(image: &Image) -> bool {
 
 /// Whether a topic's pieces need a key. Those of a tiered or an encrypted topic are stored like its extents.
 pub fn needs_key(image: &Image, topic: &Topic) -> bool {
-    has_master_key(image) && topic.keys.is_none() && topic.config.tier.is_none() && has_bucket_leases(image)
+    has_master_key(image) && topic.keys.is_none() && topic.config.tier.is_none()
 }
 
 /// The stored form of a piece under a [`LogCopy::piece_key`](super::LogCopy::piece_key).

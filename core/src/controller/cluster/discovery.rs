@@ -254,7 +254,7 @@ impl Cluster {
         node.has_cluster && node.cluster_id == self.cluster_id
     }
 
-    fn state(&self, host: &QuorumHost) -> NodeState {
+    pub(super) fn state(&self, host: &QuorumHost) -> NodeState {
         let knows_cluster = self.discovery.has_seen_cluster || self.last_sender.is_some();
         NodeState {
             cluster_id: self.cluster_id.clone(),

@@ -21,7 +21,7 @@ use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::ids::{BrokerId, ConnectionId, Offset};
 use crate::limits::FORWARDED_REQUESTS_MAX;
 use crate::outbox::{Outbox, PeerInput};
-use crate::peer::{Peer, PeerEvent, Peers, PeersConfig};
+use crate::peer::{OlderNode, Peer, PeerEvent, Peers, PeersConfig};
 use crate::replicated::Origin;
 use crate::time::Instant;
 
@@ -164,6 +164,11 @@ impl Forwarder {
         let late: VecDeque<Forwarded> = late;
         events.extend(late.into_iter().map(Forwarded::failed));
         events
+    }
+
+    /// See [`Peers::take_older`].
+    pub fn take_older(&mut self) -> Option<OlderNode> {
+        self.peers.take_older()
     }
 
     fn send_held(&mut self, now: Instant, out: &mut Outbox) -> Vec<ForwardEvent> {

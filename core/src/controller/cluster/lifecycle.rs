@@ -13,7 +13,7 @@ use crate::config::BrokerConfig;
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::ids::{BrokerId, Incarnation};
 use crate::metadata::Image;
-use crate::metadata::features::{CapabilityLevel, tracks_full_disks};
+use crate::metadata::features::CapabilityLevel;
 use crate::planted::{self, Bug};
 use crate::time::Instant;
 
@@ -136,7 +136,7 @@ impl Lifecycle {
                 // The controller then waits for no confirmation of a successor.
                 offline_log_dirs: if self.is_stalled() { self.registration.log_dirs.clone() } else { Vec::new() },
                 is_disk_full: self.reports_full_disk(image),
-                knowledge: CapabilityLevel::OWN.code(),
+                capability_level: CapabilityLevel::OWN.0,
                 ..Default::default()
             }),
         })
@@ -267,7 +267,7 @@ impl Lifecycle {
     }
 
     fn reports_full_disk(&self, image: &Image) -> bool {
-        self.is_disk_full && image.brokers().nth(1).is_some() && tracks_full_disks(image)
+        self.is_disk_full && image.brokers().nth(1).is_some()
     }
 
     /// The epoch of another process that has replaced this broker since it registered.

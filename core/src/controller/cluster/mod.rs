@@ -15,6 +15,7 @@ mod lifecycle;
 mod probes;
 mod racks;
 mod raft_transport;
+mod versions;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -46,6 +47,7 @@ use crate::event::Event;
 use crate::ids::{BrokerId, ConnectionId, Offset, RaftId, ShardId};
 use crate::limits::SPACE_CHECK_INTERVAL;
 use crate::metadata::Image;
+use crate::metadata::features::CapabilityLevel;
 use crate::outbox::{Halt, Outbox, PeerInput};
 use crate::peer::{Peer, PeersConfig};
 use crate::planted::{self, Bug};
@@ -287,7 +289,8 @@ impl Cluster {
         }
 
         let rack = self.racks.report(local.host.quorum());
-        Ok(RaftMessagesResponse { messages: local.host.take_messages_for(from), rack })
+        let messages = local.host.take_messages_for(from);
+        Ok(RaftMessagesResponse { messages, rack, capability_level: CapabilityLevel::OWN.0 })
     }
 
     /// Handles a sender that knows this node by another Raft id. A node without a log joins the sender's cluster. The
@@ -435,6 +438,9 @@ impl Cluster {
             let reason = format!("another process has registered as broker {} (epoch {successor})", self.node);
             return Err(Halt::Refused(reason));
         }
+
+        self.review_older_nodes(local.host, out)?;
+        local.host.maybe_complete_upgrade(local.disk, now)?;
 
         self.watch_leader(now.mono, local.host.quorum());
         self.moved.prune(local.host.quorum().members());
@@ -740,6 +746,9 @@ fn decide(now: Now, local: &mut Local<'_>, origin: Origin, request: ControllerRe
 }
 
 fn handle_transport(now: Now, local: &mut Local<'_>, events: TransportEvents) -> Result<(), Halt> {
+    for (member, level) in events.levels {
+        local.host.note_level(member, level);
+    }
     for (member, message) in events.responses {
         local.host.step(local.disk, now, member, message)?;
     }
@@ -791,5 +800,6 @@ fn join_request(
         is_controller: config.is_controller,
         replaced_raft_id: 0,
         founder_raft_id: 0,
+        capability_level: CapabilityLevel::OWN.0,
     })
 }

@@ -8,7 +8,7 @@ use highwater_wire::{ProbeNodeRequest, ProbeNodeResponse};
 use crate::client::Address;
 use crate::ids::{BrokerId, ConnectionId};
 use crate::outbox::{Outbox, PeerInput};
-use crate::peer::{Peer, PeerEvent, Peers, PeersConfig};
+use crate::peer::{OlderNode, Peer, PeerEvent, Peers, PeersConfig};
 use crate::time::Instant;
 
 /// The last response from an address, or why there is none.
@@ -31,6 +31,8 @@ struct Target {
     /// The address's name in [`Peers`]. It is no `node.id`, which is what a probe finds out.
     slot: BrokerId,
     is_waiting: bool,
+    /// Whether a probe has been answered or has failed.
+    is_probed: bool,
     outcome: Outcome,
 }
 
@@ -59,7 +61,12 @@ impl Probes {
             self.targets.entry(address).or_insert_with(|| {
                 self.next_slot = self.next_slot.wrapping_add(1);
                 self.next_at = now;
-                Target { slot: BrokerId(self.next_slot), is_waiting: false, outcome: Err("no response".into()) }
+                Target {
+                    slot: BrokerId(self.next_slot),
+                    is_waiting: false,
+                    is_probed: false,
+                    outcome: Err("no response".into()),
+                }
             });
         }
 
@@ -107,6 +114,16 @@ impl Probes {
         std::mem::take(&mut self.responses)
     }
 
+    /// See [`Peers::take_older`].
+    pub fn take_older(&mut self) -> Option<OlderNode> {
+        self.peers.take_older()
+    }
+
+    /// Whether a probe of every target has been answered or has failed.
+    pub fn are_all_probed(&self) -> bool {
+        self.targets.values().all(|target| target.is_probed)
+    }
+
     /// The last outcome for each target.
     pub fn outcomes(&self) -> BTreeMap<&Address, &Outcome> {
         self.targets.iter().map(|(address, target)| (address, &target.outcome)).collect()
@@ -131,6 +148,7 @@ impl Probes {
             let Some(target) = self.targets.get_mut(&address) else { continue };
             self.responses.extend(outcome.as_ref().ok().map(|response| (address, response.clone())));
             target.is_waiting = false;
+            target.is_probed = true;
             target.outcome = outcome;
         }
     }

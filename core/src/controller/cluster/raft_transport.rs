@@ -11,8 +11,9 @@ use highwater_wire::RaftMessagesRequest;
 use crate::client::Address;
 use crate::ids::{BrokerId, ConnectionId, RaftId};
 use crate::limits::QUORUM_REQUESTS_WAITING_MAX;
+use crate::metadata::features::CapabilityLevel;
 use crate::outbox::{Outbox, PeerInput};
-use crate::peer::{Peer, PeerEvent, Peers, PeersConfig};
+use crate::peer::{OlderNode, Peer, PeerEvent, Peers, PeersConfig};
 use crate::time::Instant;
 
 /// The connections for raft's messages.
@@ -36,6 +37,8 @@ pub struct TransportEvents {
     pub responses: Vec<(RaftId, Bytes)>,
     /// The racks in those responses.
     pub racks: Vec<(RaftId, String)>,
+    /// The capability levels in those responses.
+    pub levels: Vec<(RaftId, CapabilityLevel)>,
     /// Members that a message did not reach.
     pub unreached: Vec<RaftId>,
     /// Brokers whose connection broke.
@@ -115,6 +118,11 @@ impl RaftTransport {
         self.events_of(events)
     }
 
+    /// See [`Peers::take_older`].
+    pub fn take_older(&mut self) -> Option<OlderNode> {
+        self.peers.take_older()
+    }
+
     fn events_of(&mut self, events: Vec<PeerEvent<Recipient>>) -> TransportEvents {
         let mut all = TransportEvents::default();
         for event in events {
@@ -124,6 +132,7 @@ impl RaftTransport {
                     // Raft retransmits if a response cannot be decoded.
                     let Ok(response) = answer.decode::<RaftMessagesRequest>() else { continue };
                     all.responses.extend(response.messages.into_iter().map(|message| (member, message)));
+                    all.levels.push((member, CapabilityLevel(response.capability_level)));
                     all.racks.extend(response.rack.map(|rack| (member, rack)));
                 }
                 // Requests that were lost with a connection are reported before the connection itself.
@@ -147,6 +156,7 @@ impl TransportEvents {
     fn extend(&mut self, other: Self) {
         self.responses.extend(other.responses);
         self.racks.extend(other.racks);
+        self.levels.extend(other.levels);
         self.unreached.extend(other.unreached);
         self.broken.extend(other.broken);
         self.refusing.extend(other.refusing);

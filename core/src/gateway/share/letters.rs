@@ -10,7 +10,6 @@ use crate::controller::ApiError;
 use crate::gateway::authorization::GROUP_CONFIGS;
 use crate::gateway::call::Context;
 use crate::metadata::Image;
-use crate::metadata::features::records_configurers;
 
 /// The code of IncrementalAlterConfigs' operation.
 const SET: i8 = 0;
@@ -65,19 +64,18 @@ fn configurer(
         return Ok(None);
     }
 
-    let is_recorded = records_configurers(context.image);
     let current = context.image.share_config(group).dead_letter_topic.as_deref();
     if let Some(topic) = change_of(DEAD_LETTER_TOPIC).unwrap_or(current).map(str::trim).filter(|name| !name.is_empty())
     {
         let rejected = |code, reason: &str| ApiError::new(code, format!("dead-letter topic {topic}: {reason}"));
         let permitted = context.require(Operation::Write, Resource::topic(topic));
         permitted.map_err(|code| rejected(code, "whoever configures it needs Write on it"))?;
-        let named = context.image.share_settings().check_prefix(topic, is_recorded);
+        let named = context.image.share_settings().check_prefix(topic, true);
         named.map_err(|reason| rejected(ErrorCode::InvalidConfig, &reason))?;
     }
 
     let configurer = Configurer { principal: context.caller.principal().clone(), host: context.caller.peer };
-    Ok(is_recorded.then(|| configurer.to_string()))
+    Ok(Some(configurer.to_string()))
 }
 
 /// What `cluster health` says about dead letters. `problems` has the groups whose letters wait on this broker.

@@ -157,7 +157,7 @@ fn partition_id(topic: Uuid, index: i32) -> PartitionId {
 fn error_fields(error: ErrorCode) -> (i16, Option<String>) {
     let message = match error {
         ErrorCode::None => return (error.code(), None),
-        ErrorCode::UnsupportedVersion => "share groups need the feature share.version, and every broker upgraded",
+        ErrorCode::UnsupportedVersion => "share groups need the feature share.version",
         ErrorCode::GroupIdNotFound => "there is no share group with this id; a consumer group may be using it",
         ErrorCode::InvalidRecordState => "the member has no lock on the record, or may not renew it",
         error => error.description(),

@@ -20,7 +20,7 @@ use super::gather::Gather;
 use super::producer_ids;
 use crate::controller::ControllerResponse;
 use crate::ids::{Producer, ProducerId, Ticket};
-use crate::metadata::{TRANSACTIONS_TOPIC, coordinator_partition, features};
+use crate::metadata::{TRANSACTIONS_TOPIC, coordinator_partition};
 use crate::txn::{TxnCall, TxnReply, TxnResponse, TxnState};
 
 /// The first version of InitProducerId that knows PRODUCER_FENCED.
@@ -64,7 +64,6 @@ impl TransactionsCall {
             // The producer id and the epoch must be given together.
             _ if (request.producer_id == -1) != (request.producer_epoch == -1) => Some(ErrorCode::InvalidRequest),
             Some("") => Some(ErrorCode::InvalidRequest),
-            Some(_) if !features::has_transactions(context.image) => Some(ErrorCode::UnsupportedVersion),
             Some(_) if !timeouts.contains(&request.transaction_timeout_ms) => {
                 Some(ErrorCode::InvalidTransactionTimeout)
             }

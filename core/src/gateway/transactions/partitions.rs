@@ -17,7 +17,7 @@ use crate::gateway::repeated::merged_rows;
 use crate::ids::{LeaderEpoch, Offset, PartitionId, Producer};
 use crate::log::TransactionEnd;
 use crate::message::{PartitionRequest, ProduceOutcome};
-use crate::metadata::features::{TRANSACTIONS_BUMP_EPOCHS, has_transactions};
+use crate::metadata::features::TRANSACTIONS_BUMP_EPOCHS;
 use crate::txn::PartitionNames;
 
 /// A WriteTxnMarkers request in progress.
@@ -41,7 +41,7 @@ impl MarkersCall {
         };
         let mut targets = Vec::new();
         for marker in &markers {
-            let end = end_of(context, marker);
+            let end = end_of(marker);
             for topic in &marker.topics {
                 let allowed = allowed.and_then(|()| context.protect_audit_topic(Operation::Write, &topic.name));
                 targets.extend(topic.partition_indexes.iter().enumerate().map(|(at, index)| {
@@ -107,12 +107,9 @@ impl ProducersCall {
     }
 }
 
-fn end_of(context: &Context<'_>, marker: &WritableTxnMarker) -> Result<TransactionEnd, ErrorCode> {
+fn end_of(marker: &WritableTxnMarker) -> Result<TransactionEnd, ErrorCode> {
     if marker.producer_id < 0 || marker.producer_epoch < 0 {
         return Err(ErrorCode::InvalidRequest);
-    }
-    if !has_transactions(context.image) {
-        return Err(ErrorCode::UnsupportedVersion);
     }
     Ok(TransactionEnd {
         producer: Producer::new(marker.producer_id, marker.producer_epoch),

@@ -35,7 +35,6 @@ pub(super) use wal::Wal;
 
 use super::replicas::Replicas;
 use super::{PartitionsConfig, earliest, halt_of};
-use crate::controller::META_FILE;
 use crate::disk::reserve::DiskWithReserve;
 use crate::disk::space::SpaceLevel;
 use crate::disk::{TailSlot, is_resource_exhausted};
@@ -236,12 +235,6 @@ impl Durability {
                 points.push((id, replica.log.flushed_offset()));
             }
 
-            if replica.log.wants_spares()
-                && !releases_space
-                && let Err(error) = self.spares.maybe_enable(disk, &mut directories)
-            {
-                return out.halt(halt_of("cannot write to", META_FILE, error));
-            }
             let spare_bytes_max = if disk.level() == SpaceLevel::Ample { self.spares.allowance(id) } else { 0 };
             let context = SyncContext { now, spare_bytes_max, releases_space };
             if let Err(error) = replica.log.prepare_sync(disk, context) {

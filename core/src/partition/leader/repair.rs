@@ -17,7 +17,7 @@ use super::Leader;
 use super::isr::{Proposal, Repair};
 use crate::ids::{BrokerId, Offset};
 use crate::message::{FetchTarget, FetchingReplica};
-use crate::metadata::{Image, features};
+use crate::metadata::Image;
 use crate::time::Instant;
 
 /// What a leader knows about its followers' damage.
@@ -98,8 +98,7 @@ impl Leader {
             return (is_damaged && self.maybe_hand_over(now, image, follower.broker)).then_some(RepairStep::Propose);
         }
 
-        let may_begin =
-            !self.replica.has_corrupt_batches() && self.can_spare(follower.broker) && features::has_hardening(image);
+        let may_begin = !self.replica.has_corrupt_batches() && self.can_spare(follower.broker);
         let stage = self.repairs.damaged.entry(follower.broker).or_insert(Stage::Waiting);
         let before = *stage;
         *stage = match before {
@@ -150,9 +149,7 @@ impl Leader {
 
     pub(super) fn maybe_hand_over(&mut self, now: Instant, image: &Image, successor: BrokerId) -> bool {
         let can_lead = self.state().isr.contains(&successor) && image.is_active(successor);
-        can_lead
-            && features::has_hardening(image)
-            && self.maybe_propose_repair(now, image, self.state().isr.clone(), Repair::HandOver(successor))
+        can_lead && self.maybe_propose_repair(now, image, self.state().isr.clone(), Repair::HandOver(successor))
     }
 
     fn maybe_evict(&mut self, now: Instant, image: &Image, follower: BrokerId) -> bool {

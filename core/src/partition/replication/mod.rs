@@ -24,7 +24,6 @@ use super::requests::{Requests, Watches};
 use super::{PartitionsConfig, earliest};
 use crate::ids::{BrokerId, PartitionId};
 use crate::metadata::Image;
-use crate::metadata::features::CapabilityLevel;
 use crate::outbox::Outbox;
 use crate::time::{Instant, Now, Reason};
 
@@ -114,10 +113,8 @@ impl Replication {
         let me = Identity { broker: self.broker, broker_epoch: registered.epoch, wall: now.wall };
         #[cfg(planted)]
         let me = Identity { wall: super::planted::maybe_real(me.wall), ..me };
-        let takes_reports =
-            |leader| image.broker(leader).is_some_and(|leader| leader.knowledge >= CapabilityLevel::SyncReports);
-        let position = |id| replicas.followers.get(&id).and_then(|follower| follower.position(image, self.broker));
-        self.fetchers.poll(now.mono, me, takes_reports, position)
+        let position = |id| replicas.followers.get(&id).and_then(|follower| follower.position(self.broker));
+        self.fetchers.poll(now.mono, me, position)
     }
 
     /// Borrows the logs in order to apply a fetch response to them.

@@ -265,7 +265,7 @@ impl Coordinator {
 
     /// Whether the cluster has proved that it owns its generation. If not, the next task is postponed.
     fn may_use_bucket(&mut self, host: &Host<'_>) -> Result<bool, String> {
-        let outcome = match host.tiering.proof(host.image) {
+        let outcome = match host.tiering.proof() {
             _ if !host.tiering.is_claim_verified() => {
                 Err(format!("broker {} has not found the cluster's claim in the bucket", host.config.broker))
             }

@@ -3,7 +3,6 @@
 use super::scenarios::consumer;
 use super::*;
 use crate::limits::{SCRUB_START_DELAY, SCRUB_STEP_BYTES_MAX};
-use crate::metadata::features::CapabilityLevel;
 
 const BATCHES: usize = 100;
 
@@ -149,16 +148,4 @@ fn a_leader_finds_the_damage_that_a_new_replica_rejects() {
     cluster.pass(Duration::from_secs(8));
     assert_eq!(cluster.isr(), [1, 2, 3]);
     cluster.check_converged();
-}
-
-#[test]
-fn nothing_is_replaced_while_a_broker_of_an_older_version_is_registered() {
-    let mut cluster = cluster(3, 1);
-    cluster.controller.level = CapabilityLevel::Security;
-    cluster.kill(3, false);
-    cluster.start(3);
-    cluster.flip(1, 20, RECORD);
-    cluster.pass(2 * SCRUB_START_DELAY);
-    assert!(cluster.is_damaged(1));
-    assert_eq!(cluster.controller.leader(), Some(1));
 }

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::message::is_sync_report;
-use crate::metadata::features::CapabilityLevel;
 
 /// Completes the syncs of broker 2, and takes its sync report off the network.
 fn intercept_report(cluster: &mut Cluster) -> Message {
@@ -33,27 +32,6 @@ fn a_follower_fetches_during_its_sync_and_each_sync_commits_at_once() {
     cluster.stuck_disks.clear();
     cluster.settle();
     assert_eq!(cluster.acknowledged(), ["a", "b", "c"]);
-}
-
-#[test]
-fn a_follower_of_an_older_leader_reports_its_sync_with_the_next_fetch() {
-    for level in [CapabilityLevel::Security, CapabilityLevel::FetchAhead, CapabilityLevel::Audit] {
-        let mut cluster = Cluster::new(2, 1);
-        cluster.controller.level = level;
-        cluster.kill(1, false);
-        cluster.start(1);
-        cluster.pass(Duration::from_secs(2));
-
-        cluster.stuck_disks = vec![2];
-        for value in ["a", "b"] {
-            cluster.produce_at(1, value, Acks::All);
-            cluster.settle();
-        }
-        assert_eq!(cluster.log(2), ["a"], "{level:?}");
-        cluster.stuck_disks.clear();
-        cluster.settle();
-        assert_eq!(cluster.acknowledged(), ["a", "b"], "{level:?}");
-    }
 }
 
 #[test]

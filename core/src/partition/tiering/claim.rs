@@ -12,7 +12,6 @@ use rand_chacha::rand_core::Rng as _;
 use super::{Backoff, Host};
 use crate::config::REMOTE_URL;
 use crate::metadata::Image;
-use crate::metadata::features::has_tiered_storage;
 use crate::remote::names;
 use crate::remote::store::{Operation, StoreClient, StoreId, StoreResult, StoreUser};
 
@@ -62,7 +61,7 @@ impl Claim {
             return;
         }
         let step = match host.image.bucket().generation {
-            0 if self.is_stored || !host.acts_for_cluster() || !has_tiered_storage(host.image) => return,
+            0 if self.is_stored || !host.acts_for_cluster() => return,
             0 => Step::Survey,
             generation => Step::Verify(generation),
         };

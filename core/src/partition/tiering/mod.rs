@@ -53,7 +53,6 @@ use crate::ids::{Offset, PartitionId, ShardId, Ticket};
 use crate::measure::TierMeasures;
 use crate::message::ShardMessage;
 use crate::metadata::Image;
-use crate::metadata::features::has_bucket_leases;
 use crate::metadata::remote::RemoteChanges;
 use crate::outbox::{Job, Outbox};
 use crate::remote::cache::{BlockJob, Cache, CheckedBlock};
@@ -161,8 +160,8 @@ impl Tiering {
     }
 
     /// Whether the shard that acts for the cluster has proved that the cluster owns its generation.
-    pub fn proof(&self, image: &Image) -> &Proof {
-        if has_bucket_leases(image) { &self.owner.proof } else { &Proof::Given }
+    pub fn proof(&self) -> &Proof {
+        &self.owner.proof
     }
 
     /// The numbers of the restore points from which running clusters were restored.

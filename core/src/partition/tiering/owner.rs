@@ -19,7 +19,6 @@ use rand_chacha::rand_core::Rng as _;
 use super::neighbours::Neighbours;
 use super::{Host, TICK, claim};
 use crate::event::{Event, TieringEvent};
-use crate::metadata::features::has_bucket_leases;
 use crate::metadata::record::Id;
 use crate::metadata::remote::{Bucket, Ownership, OwnershipChange, PointId, Role};
 use crate::planted::{self, Bug};
@@ -113,7 +112,7 @@ impl Owner {
 
     pub fn advance(&mut self, host: &Host<'_>) {
         let bucket = host.image.bucket();
-        if !host.acts_for_cluster() || bucket.generation == 0 || !has_bucket_leases(host.image) {
+        if !host.acts_for_cluster() || bucket.generation == 0 {
             return self.reset();
         }
         let now = host.now.mono;

@@ -5,7 +5,6 @@
 
 use crate::ids::Offset;
 use crate::metadata::Image;
-use crate::metadata::features::has_bucket_leases;
 use crate::metadata::remote::Bucket;
 use crate::planted::{self, Bug};
 use crate::time::Instant;
@@ -33,8 +32,7 @@ impl Permit {
             }
         }
 
-        // Retention goes on during an upgrade.
-        if !has_bucket_leases(image) || planted::is(Bug::BucketDeletionUnproven) {
+        if planted::is(Bug::BucketDeletionUnproven) {
             self.granted = self.latest;
         }
     }

@@ -6,6 +6,7 @@ use highwater_wire::{BrokerHeartbeatRequest, Uuid};
 
 use super::*;
 use crate::ids::{BrokerId, Ticket};
+use crate::metadata::features::CapabilityLevel;
 
 /// A broker with a topic `far` that another broker leads.
 pub(super) fn world() -> World {
@@ -39,7 +40,12 @@ fn heartbeat(world: &mut World, want_fence: bool) {
 
 fn send_heartbeat(world: &mut World, heartbeat: BrokerHeartbeatRequest) {
     let broker_epoch = world.controller.image().broker(BrokerId(heartbeat.broker_id)).unwrap().epoch;
-    let heartbeat = BrokerHeartbeatRequest { broker_epoch, current_metadata_offset: broker_epoch, ..heartbeat };
+    let heartbeat = BrokerHeartbeatRequest {
+        broker_epoch,
+        current_metadata_offset: broker_epoch,
+        capability_level: CapabilityLevel::OWN.0,
+        ..heartbeat
+    };
     let origin = Origin::client(SHARD, Ticket(0));
     let request = ControllerRequest::BrokerHeartbeat(heartbeat);
     world.controller_decides(Request::Ask { origin, entropy: 0, seed: Default::default(), request });

@@ -1,12 +1,11 @@
 //! Which clients are throttled, and for how long.
 
+use highwater_wire::AlterClientQuotasRequest;
 use highwater_wire::alter_client_quotas::{OpData, QuotaChange};
 use highwater_wire::describe_client_quotas::EntityData;
-use highwater_wire::{AlterClientQuotasRequest, BrokerRegistrationRequest, Uuid};
 
 use super::*;
 use crate::gateway::Gateway;
-use crate::ids::Ticket;
 
 fn set(world: &mut World, entity: &[(&str, Option<&str>)], key: &str, value: f64) -> i16 {
     let entity = entity
@@ -200,20 +199,4 @@ fn a_quota_that_makes_no_sense_is_refused() {
     for rate in [0.0, -1.0, 0.5, f64::NAN, f64::INFINITY] {
         check(&[("user", None)], "producer_byte_rate", rate);
     }
-}
-
-#[test]
-fn a_controller_that_may_be_of_an_older_version_is_not_asked() {
-    let mut world = World::secured(&[]);
-    let older = BrokerRegistrationRequest {
-        broker_id: 2,
-        cluster_id: "test".to_owned(),
-        log_dirs: vec![Uuid(2)],
-        ..Default::default()
-    };
-    let (origin, request) = (Origin::client(SHARD, Ticket(0)), ControllerRequest::BrokerRegistration(older));
-    world.controller_decides(Request::Ask { origin, entropy: 0, seed: Default::default(), request });
-    world.publish();
-    world.lacks_controller = true;
-    assert_eq!(set(&mut world, &[("user", None)], "producer_byte_rate", 1.0), ErrorCode::UnsupportedVersion.code());
 }

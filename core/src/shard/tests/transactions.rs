@@ -4,14 +4,12 @@ use highwater_wire::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartit
 use highwater_wire::txn_offset_commit::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic};
 use highwater_wire::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
 use highwater_wire::{
-    ApiVersionsRequest, BrokerHeartbeatRequest, EndTxnRequest, ErrorCode, FindCoordinatorRequest,
-    InitProducerIdRequest, TxnOffsetCommitRequest, WriteTxnMarkersRequest,
+    EndTxnRequest, ErrorCode, FindCoordinatorRequest, InitProducerIdRequest, TxnOffsetCommitRequest,
+    WriteTxnMarkersRequest,
 };
 
 use super::groups::{commit, fetched};
 use super::*;
-use crate::ids::{BrokerId, Ticket};
-use crate::metadata::features::CapabilityLevel;
 
 pub(super) fn find(world: &mut World) -> i16 {
     let request = FindCoordinatorRequest {
@@ -176,37 +174,6 @@ fn offsets_count_with_their_commit_unless_a_later_record_has_overtaken_them() {
     ask!(world, OffsetCommit, commit("g", 8), 5);
     ask!(world, EndTxn, end(2, true), 5);
     assert_eq!((fetched(&mut world, "g"), fetched(&mut world.restart(), "g")), (Ok(8), Ok(8)));
-}
-
-#[test]
-fn transactions_are_refused_for_good_until_the_last_broker_is_upgraded() {
-    let mut world = World::new();
-    let level = |world: &mut World| {
-        let request = ApiVersionsRequest {
-            client_software_name: "a".into(),
-            client_software_version: "1".into(),
-            ..Default::default()
-        };
-        let mut features = ask!(world, ApiVersions, request, 4).finalized_features.into_iter();
-        features.find(|feature| feature.name == "transaction.version").map(|feature| feature.max_version_level)
-    };
-    let own = Registration::new(world.controller.image().broker_config(), Incarnation(9), 9);
-    world.controller_decides(Request::Register(Registration {
-        broker: BrokerId(2),
-        knowledge: CapabilityLevel::Basics,
-        ..own
-    }));
-    world.publish();
-    assert_eq!((level(&mut world), find(&mut world)), (None, ErrorCode::UnsupportedVersion.code()));
-    let broker_epoch = world.controller.image().broker(BrokerId(2)).unwrap().epoch;
-    let heartbeat = BrokerHeartbeatRequest {
-        broker_id: 2,
-        broker_epoch,
-        knowledge: CapabilityLevel::OWN.code(),
-        ..Default::default()
-    };
-    world.answer_as_controller(Asker::Gateway(Ticket(u64::MAX)), ControllerRequest::BrokerHeartbeat(heartbeat));
-    assert_eq!(level(&mut world), Some(2));
 }
 
 #[test]

@@ -86,7 +86,6 @@ pub use read::{LogRead, ReadError};
 pub use recovery::{OpenLogError, Recovery, remedy};
 pub use recovery_points::{RecoveryPoints, RecoveryPointsError};
 use recycling::Recycling;
-pub use recycling::has_recycled_segments;
 use retention::Removing;
 pub use retention::{DeleteRecordsError, RemovedSegment};
 pub use rollback::{RollbackPoint, RollbackScan};

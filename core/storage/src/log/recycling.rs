@@ -89,11 +89,6 @@ impl Log {
         self.phase() == Some(Phase::Trimmed)
     }
 
-    /// Whether its next sync may keep the file of a deleted segment as a spare.
-    pub fn wants_spares(&self) -> bool {
-        self.direct.is_padded && !self.config.compact && !self.removing.is_empty()
-    }
-
     /// The bytes of its spare files.
     pub fn spare_bytes(&self) -> u64 {
         self.recycling.iter().flat_map(|recycling| &recycling.spares).map(|spare| spare.bytes).sum()
@@ -272,14 +267,6 @@ impl Log {
     fn recycling_mut(&mut self) -> &mut Recycling {
         self.recycling.as_mut().expect("the log has an end file")
     }
-}
-
-/// Whether the files of the log in `dir` may hold stale records after its end.
-///
-/// # Errors
-/// An I/O error.
-pub fn has_recycled_segments(disk: &dyn Disk, dir: &LogPath) -> io::Result<bool> {
-    Ok(disk.list(dir)?.iter().any(|entry| entry.name == names::END))
 }
 
 /// A file that cannot be removed for lack of descriptors is removed at the next start.

@@ -25,9 +25,9 @@ pub struct BrokerHeartbeatRequest {
     /// Its data directories that take no new partitions; null while it does not know.
     #[field(versions = 2.., tag = 1)]
     pub cordoned_log_dirs: Option<Vec<Uuid>>,
-    /// What the broker's version knows. An older controller has not written all of that down with its registration.
+    /// The capability level of the broker's version.
     #[field(tag = 10_000, ignorable, own)]
-    pub knowledge: i8,
+    pub capability_level: i8,
     /// Whether it rejects records for lack of disk space.
     #[field(tag = 10_001, ignorable, own)]
     pub is_disk_full: bool,

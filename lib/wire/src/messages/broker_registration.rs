@@ -29,8 +29,7 @@ pub struct BrokerRegistrationRequest {
     /// The broker epoch that it had when it last stopped cleanly, -1 if it did not.
     #[field(versions = 3.., default = -1, ignorable)]
     pub previous_broker_epoch: i64,
-    /// The id of its data directory, where `log_dirs` names another one: a controller that does not know of lost replicas then
-    /// takes nothing in the directory for complete.
+    /// The id of its data directory, if `log_dirs` names another one. Version 0.1.6 does that when it has lost replicas.
     #[field(tag = 10_000, ignorable, own)]
     pub directory_id: Uuid,
     /// The replicas that have lost their logs.
@@ -43,9 +42,9 @@ pub struct BrokerRegistrationRequest {
     /// Names the time in which the broker's machine has lost nothing that was only in its page cache; zero if that is not known.
     #[field(tag = 10_003, ignorable, own)]
     pub page_cache_id: Uuid,
-    /// What the broker's version knows.
+    /// The capability level of the broker's version.
     #[field(tag = 10_004, ignorable, own)]
-    pub knowledge: i8,
+    pub capability_level: i8,
     /// The ids of the broker's master keys, the one that it prefers first.
     #[field(tag = 10_005, ignorable, own)]
     pub master_keys: Vec<i64>,

@@ -64,6 +64,9 @@ pub struct DescribeLogDirsResult {
     /// Highwater's own: what `cluster health` warns of, such as a way around the ACLs.
     #[field(versions = 5.., tag = 10_003, ignorable, own)]
     pub warnings: Vec<String>,
+    /// Highwater's own: whether the cluster has not reached the capability level of this broker's version yet.
+    #[field(versions = 5.., tag = 10_004, ignorable, own)]
+    pub is_ahead_of_cluster: bool,
 }
 
 /// The state of tiered storage for the partitions that a broker leads.

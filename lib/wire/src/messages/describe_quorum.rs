@@ -73,6 +73,9 @@ pub struct PartitionData {
     pub current_voters: Vec<ReplicaState>,
     /// Who only reads.
     pub observers: Vec<ReplicaState>,
+    /// The nodes for which an upgrade to the leader's version waits.
+    #[field(tag = 10_000, ignorable, own)]
+    pub awaited_nodes: Vec<i32>,
 }
 
 /// How far one replica of the log is.

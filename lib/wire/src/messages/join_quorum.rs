@@ -21,14 +21,16 @@ pub struct JoinQuorumRequest {
     pub port: i32,
     /// Whether it may become a voter.
     pub is_controller: bool,
-    /// The raft id, as bits, of the only member that it may replace. 0 if none was reported to it, -1 if its version
-    /// lacks the field.
+    /// The raft id, as bits, of the only member that it may replace. 0 if none was reported to it.
     #[field(tag = 0, default = -1)]
     pub replaced_raft_id: i64,
     /// The raft id, as bits, of the node that bootstrapped the cluster of its log; 0 if it has no log, or does not
     /// know.
     #[field(tag = 1)]
     pub founder_raft_id: i64,
+    /// The capability level of its version. Version 0.1.6 omits it.
+    #[field(tag = 2)]
+    pub capability_level: i8,
 }
 
 /// The response to [`JoinQuorumRequest`].

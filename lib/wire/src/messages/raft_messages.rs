@@ -40,4 +40,7 @@ pub struct RaftMessagesResponse {
     /// The recipient's rack if it is only a controller, or else empty. Null if the quorum need not know.
     #[field(tag = 0)]
     pub rack: Option<String>,
+    /// The capability level of the recipient's version, for which an upgrade waits. Version 0.1.6 omits it.
+    #[field(tag = 1)]
+    pub capability_level: i8,
 }

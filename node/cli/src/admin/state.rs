@@ -61,6 +61,8 @@ pub struct Storage {
     pub remote: Option<RemoteStatus>,
     /// What the broker warns of, apart from tiered storage.
     pub warnings: Vec<String>,
+    /// Whether the cluster has not reached the capability level of the broker's version yet.
+    pub is_ahead_of_cluster: bool,
     /// Whether a directory is offline.
     pub has_failed: bool,
     /// Whether the broker takes no new replicas: it is drained, or in Kafka's terms cordoned.
@@ -205,6 +207,7 @@ impl Storage {
             storage.is_full |= dir.is_full;
             storage.remote = dir.remote;
             storage.warnings = dir.warnings;
+            storage.is_ahead_of_cluster = dir.is_ahead_of_cluster;
             storage.allocated_bytes = u64::try_from(dir.allocated_bytes).ok();
             if let (Ok(total @ 1..), Ok(free)) = (u64::try_from(dir.total_bytes), u64::try_from(dir.usable_bytes)) {
                 storage.disks.push((total, free.min(total)));

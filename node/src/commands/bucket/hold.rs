@@ -29,7 +29,7 @@ pub(super) fn hold(args: &HoldArgs) -> Result<(), CliError> {
     let point = restore::find_point(&mut store, &config.encryption.master_keys, selection).map_err(failed)?;
     let generation = point.generation;
     if !Generations::read(&mut store).map_err(failed)?.leases.0.contains_key(&generation) {
-        eprintln!("highwater: generation {generation:016x} ignores holds until all its brokers are upgraded");
+        eprintln!("highwater: generation {generation:016x} ignores holds until its cluster is upgraded");
     }
 
     restore::hold(&mut store, &point).map_err(failed)?;

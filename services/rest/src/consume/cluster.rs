@@ -162,14 +162,14 @@ impl Cluster {
 
     /// Removes a member from its group, in one attempt.
     pub(super) async fn leave(&self, member: GroupOffsets) -> Result<(), Failure> {
-        let mut session = self.proxy.lease(&self.caller)?;
+        let mut session = self.proxy.session(&self.caller)?;
         let target = coordinator(&mut session, &member.group).await?;
         let request = groups::leave(&member.group, &member.member_id);
         Failure::check(session.call(target, request).await?.error_code, None)
     }
 
     async fn retry<T>(&self, attempt: impl AsyncFn(&mut Session) -> Result<T, Failure>) -> Result<T, Failure> {
-        let mut session = self.proxy.lease(&self.caller)?;
+        let mut session = self.proxy.session(&self.caller)?;
         retry_unavailable(&*self.proxy.host, async || attempt(&mut session).await).await
     }
 }

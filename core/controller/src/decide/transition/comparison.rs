@@ -18,7 +18,6 @@
 //! 2018.
 
 use highwater_base::ids::BrokerId;
-use highwater_metadata::features::has_hardening;
 use highwater_metadata::{Partition, ReportedLog};
 
 use super::{Election, Transition};
@@ -35,10 +34,6 @@ impl Transition<'_> {
             return intact;
         }
 
-        // An older broker reports nothing.
-        if !has_hardening(self.image) {
-            return running;
-        }
         if self.election == Election::Unclean {
             return longest(&self.after, running);
         }

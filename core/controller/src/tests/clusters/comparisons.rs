@@ -1,22 +1,13 @@
 //! Elections after a power loss, which may have cost any replica its last write.
 
-use highwater_wire::alter_partition::LogRange;
-
 use super::*;
 
-/// Brokers of this version, with the topic `t` on all of them.
+/// Brokers with the topic `t` on all of them.
 fn cluster(brokers: &[i32]) -> Cluster {
     let mut cluster = Cluster::new(0);
-    cluster.knowledge = CapabilityLevel::OWN;
     brokers.iter().for_each(|broker| cluster.start(*broker, Start::Clean));
     cluster.create("t", brokers);
     cluster
-}
-
-fn report(cluster: &mut Cluster, broker: i32, last_epoch: i32, end_offset: i64) -> ErrorCode {
-    let leader_epoch = cluster.partition("t").leader_epoch.0;
-    let log = LogRange { start_offset: 0, end_offset, last_epoch };
-    cluster.propose("t", broker, PartitionData { leader_epoch, log, ..Default::default() })
 }
 
 fn leader(cluster: &Cluster) -> Option<i32> {
@@ -30,11 +21,11 @@ fn after_a_blackout_the_longest_of_two_replicas_leads() {
     let mut cluster = cluster(&[1, 2, 3]);
     cluster.kill(&[1, 2, 3]);
     cluster.start(1, Start::Unclean);
-    assert_eq!(report(&mut cluster, 1, 0, 299), ErrorCode::None);
+    assert_eq!(cluster.report("t", 1, 0, 299), ErrorCode::None);
     assert_eq!(leader(&cluster), None);
     cluster.start(2, Start::Unclean);
     assert_eq!(leader(&cluster), None);
-    report(&mut cluster, 2, 0, 300);
+    cluster.report("t", 2, 0, 300);
     cluster.check("t", "on 1,2,3 isr 2 elr 1,3 led by 2 in 2");
     assert_eq!(cluster.alter("t", &[2, 1]), ErrorCode::None);
     assert!(cluster.partition("t").unverified.is_empty() && cluster.partition("t").reported_logs.is_empty());
@@ -48,9 +39,9 @@ fn after_a_blackout_any_two_replicas_suffice() {
         [1, 3].into_iter().for_each(|broker| cluster.start(broker, Start::Unclean));
         cluster.kill(&[2]);
         assert_eq!(cluster.partition("t").elr, [3, 2].map(BrokerId));
-        report(&mut cluster, 3, 0, 300);
+        cluster.report("t", 3, 0, 300);
         assert_eq!(leader(&cluster), None);
-        report(&mut cluster, 1, 0, end_offset);
+        cluster.report("t", 1, 0, end_offset);
         assert_eq!(leader(&cluster), Some(expected));
     }
 }
@@ -61,8 +52,8 @@ fn a_replica_that_left_the_isr_before_the_blackout_verifies_no_other() {
     let mut cluster = cluster(&[1, 2, 3]);
     [1, 1, 3].into_iter().for_each(|broker| cluster.start(broker, Start::Unclean));
     cluster.kill(&[2]);
-    report(&mut cluster, 1, 0, 100);
-    report(&mut cluster, 3, 0, 299);
+    cluster.report("t", 1, 0, 100);
+    cluster.report("t", 3, 0, 299);
     assert_eq!(leader(&cluster), None);
 }
 
@@ -70,10 +61,10 @@ fn a_replica_that_left_the_isr_before_the_blackout_verifies_no_other() {
 fn a_replica_outside_the_elr_does_not_stand_in_for_a_running_member() {
     let mut cluster = cluster(&[1, 2, 3]);
     [1, 3, 2].into_iter().for_each(|broker| cluster.start(broker, Start::Unclean));
-    report(&mut cluster, 1, 0, 100);
-    report(&mut cluster, 3, 0, 299);
+    cluster.report("t", 1, 0, 100);
+    cluster.report("t", 3, 0, 299);
     assert_eq!(leader(&cluster), None);
-    report(&mut cluster, 2, 0, 300);
+    cluster.report("t", 2, 0, 300);
     assert_eq!(leader(&cluster), Some(2));
 }
 
@@ -83,8 +74,8 @@ fn a_replica_that_was_out_of_sync_verifies_no_other() {
     cluster.kill(&[1]);
     cluster.kill(&[2, 3]);
     [1, 3].into_iter().for_each(|broker| cluster.start(broker, Start::Unclean));
-    report(&mut cluster, 1, 0, 100);
-    report(&mut cluster, 3, 0, 299);
+    cluster.report("t", 1, 0, 100);
+    cluster.report("t", 3, 0, 299);
     assert_eq!(leader(&cluster), None);
 }
 
@@ -105,11 +96,11 @@ fn a_report_counts_only_for_its_leader_epoch_and_until_the_next_power_loss() {
     let log = LogRange { start_offset: 0, end_offset: 400, last_epoch: 0 };
     let late = PartitionData { leader_epoch: 0, log, ..Default::default() };
     assert_eq!(cluster.propose("t", 1, late), ErrorCode::FencedLeaderEpoch);
-    report(&mut cluster, 1, 0, 400);
+    cluster.report("t", 1, 0, 400);
     cluster.start(1, Start::Unclean);
-    report(&mut cluster, 2, 0, 300);
+    cluster.report("t", 2, 0, 300);
     assert_eq!(leader(&cluster), None);
-    report(&mut cluster, 1, 0, 299);
+    cluster.report("t", 1, 0, 299);
     assert_eq!(leader(&cluster), Some(2));
 }
 
@@ -119,9 +110,9 @@ fn the_only_eligible_replica_yields_to_one_that_continues_its_log() {
     for (last_epoch, end_offset, expected) in [(4, 300, 2), (4, 301, 1), (5, 301, 2), (3, 301, 2)] {
         let mut cluster = cluster(&[1, 2]);
         [1, 2].into_iter().for_each(|broker| cluster.start(broker, Start::Unclean));
-        report(&mut cluster, 2, 4, 300);
+        cluster.report("t", 2, 4, 300);
         assert_eq!(leader(&cluster), None);
-        report(&mut cluster, 1, last_epoch, end_offset);
+        cluster.report("t", 1, last_epoch, end_offset);
         assert_eq!(leader(&cluster), Some(expected), "{last_epoch} {end_offset}");
         assert!(!cluster.partition("t").is_recovering);
     }
@@ -141,21 +132,11 @@ fn an_unclean_election_does_not_wait_for_replicas_that_are_down() {
         let mut cluster = cluster(&[1, 2, 3]);
         cluster.kill(&[1, 2, 3]);
         cluster.start(3, Start::Unclean);
-        report(&mut cluster, 3, 0, 300);
+        cluster.report("t", 3, 0, 300);
         cluster
     };
     let (mut requested, mut enabled) = (waiting(), waiting());
     assert_eq!(requested.elect(1, "t"), ErrorCode::None);
     enabled.set("t", "unclean.leader.election.enable", Some("true"));
     assert_eq!([leader(&requested), leader(&enabled)], [Some(3); 2]);
-}
-
-#[test]
-fn no_election_waits_for_an_older_broker() {
-    let mut cluster = cluster(&[1, 2, 3]);
-    cluster.kill(&[1, 2, 3]);
-    cluster.start(1, Start::Unclean);
-    cluster.knowledge = CapabilityLevel::Security;
-    cluster.start(2, Start::Unclean);
-    assert!(leader(&cluster).is_some());
 }

@@ -3,11 +3,7 @@
 use super::*;
 
 fn cluster() -> Cluster {
-    let mut cluster = Cluster::new(0);
-    cluster.knowledge = CapabilityLevel::OWN;
-    for broker in 1..=3 {
-        cluster.start(broker, Start::Clean);
-    }
+    let mut cluster = Cluster::new(3);
     cluster.create("t", &[1, 2, 3]);
     cluster
 }

@@ -3,20 +3,9 @@
 use super::*;
 
 fn cluster() -> Cluster {
-    let mut cluster = Cluster::new(0);
-    cluster.knowledge = CapabilityLevel::OWN;
-    for broker in 1..=5 {
-        cluster.start(broker, Start::Clean);
-    }
+    let mut cluster = Cluster::new(5);
     cluster.create("t", &[1, 2, 3]);
     cluster
-}
-
-fn confirm(cluster: &mut Cluster) {
-    let partition = cluster.partition("t");
-    let successor = partition.successor.unwrap().0;
-    let (leader, proposal) = cluster.proposal("t", &partition.isr.iter().map(|member| member.0).collect::<Vec<_>>());
-    assert_eq!(cluster.propose("t", leader, PartitionData { successor, ..proposal }), ErrorCode::NewLeaderElected);
 }
 
 #[test]
@@ -32,7 +21,7 @@ fn a_broker_stops_after_all_others_know_that_it_has_handed_over() {
     assert!(!may_stop_later(&mut cluster));
     cluster.check("t", "on 1,2,3 isr 1,2,3 led by 1 in 0 then 2");
 
-    confirm(&mut cluster);
+    cluster.confirm("t");
     cluster.check("t", "on 1,2,3 isr 2,3 led by 2 in 1");
     assert!(may_stop_later(&mut cluster));
 }
@@ -81,7 +70,7 @@ fn a_leader_whose_addition_is_cancelled_stays_until_it_has_handed_over() {
     cluster.reassign("t", Some(&[4, 5, 3]));
     cluster.alter("t", &[1, 2, 4]);
     cluster.elect(0, "t");
-    confirm(&mut cluster);
+    cluster.confirm("t");
     assert_eq!(cluster.reassign("t", None), ErrorCode::None);
     cluster.check("t", "on 3,1,2,4 adding 4 removing 4 isr 1,2,4 led by 4 in 2 then 1");
 
@@ -90,6 +79,6 @@ fn a_leader_whose_addition_is_cancelled_stays_until_it_has_handed_over() {
     cluster.check("t", "on 3,1,2,4 adding 4 removing 4 isr 4 elr 1,2 led by 4 in 2");
 
     cluster.alter("t", &[1, 2, 4]);
-    confirm(&mut cluster);
+    cluster.confirm("t");
     cluster.check("t", "on 3,1,2 isr 1,2 led by 1 in 3");
 }

@@ -20,7 +20,8 @@ fn a_reassignment_ends_when_its_new_replicas_are_in_sync() {
     assert_eq!(list(&mut cluster), [[4]]);
     assert_eq!(cluster.alter("t", &[1, 2]), ErrorCode::None);
     cluster.check("t", "on 4,2,3,1 adding 4 removing 1 isr 1,2 led by 1 in 0");
-    assert_eq!(cluster.alter("t", &[1, 2, 4]), ErrorCode::NewLeaderElected);
+    assert_eq!(cluster.alter("t", &[1, 2, 4]), ErrorCode::None);
+    cluster.confirm("t");
     cluster.check("t", "on 4,2,3 isr 2,4 led by 4 in 1");
     assert!(list(&mut cluster).is_empty());
 }
@@ -42,7 +43,8 @@ fn fewer_replicas_are_no_reason_to_drop_one_that_counts() {
     cluster.check("t", "on 3,2,1 removing 1 isr 1 elr 2 led by 1 in 1");
     assert_eq!(cluster.alter("t", &[1, 3]), ErrorCode::None);
     cluster.start(2, Start::Clean);
-    assert_eq!(cluster.alter("t", &[1, 3, 2]), ErrorCode::NewLeaderElected);
+    assert_eq!(cluster.alter("t", &[1, 3, 2]), ErrorCode::None);
+    cluster.confirm("t");
     cluster.check("t", "on 3,2 isr 3,2 led by 3 in 2");
 }
 
@@ -107,6 +109,7 @@ fn leadership_goes_back_to_preferred_leaders_when_asked_or_by_time() {
     assert_eq!(cluster.alter("t", &[2, 1]), ErrorCode::None);
     cluster.check("t", "on 1,2 isr 2,1 led by 2 in 1");
     assert_eq!(cluster.elect(0, "t"), ErrorCode::None);
+    cluster.confirm("t");
     cluster.check("t", "on 1,2 isr 2,1 led by 1 in 2");
     assert_eq!(cluster.elect(0, "t"), ErrorCode::ElectionNotNeeded);
 
@@ -116,6 +119,7 @@ fn leadership_goes_back_to_preferred_leaders_when_asked_or_by_time() {
     cluster.pass(1000);
     cluster.check("t", "on 1,2 isr 2,1 led by 2 in 3");
     cluster.pass(300_000);
+    cluster.confirm("t");
     cluster.check("t", "on 1,2 isr 2,1 led by 1 in 4");
 }
 
@@ -125,6 +129,8 @@ fn a_drained_broker_gets_rid_of_its_leaders_then_of_its_replicas() {
     cluster.create("t", &[1, 2, 3]);
     cluster.create("everywhere", &[1, 2, 3, 4]);
     cluster.drain(1, true);
+    cluster.confirm("t");
+    cluster.confirm("everywhere");
     cluster.check("t", "on 4,2,3,1 adding 4 removing 1 isr 1,2,3 led by 2 in 1");
     cluster.check("everywhere", "on 1,2,3,4 isr 1,2,3,4 led by 2 in 1");
     assert_eq!(cluster.alter("t", &[1, 2, 3, 4]), ErrorCode::None);

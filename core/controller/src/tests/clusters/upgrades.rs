@@ -1,65 +1,71 @@
-//! Brokers of this version among older ones, which register as the first release does.
+//! Which versions of brokers a cluster admits, before and after it has the capability level of this version.
 
-use highwater_metadata::TRANSACTIONS_TOPIC;
-use highwater_metadata::features::has_transactions;
-use highwater_wire::CreateAclsRequest;
-use highwater_wire::create_acls::AclCreation;
+use highwater_metadata::features::{METADATA_FEATURE, is_upgrade_complete};
+use highwater_metadata::record::{BrokerChangeRecord, FeatureRecord, Record};
 
 use super::*;
 
-fn upgrade(cluster: &mut Cluster, broker: i32) {
-    let current_metadata_offset = cluster.offset;
-    cluster.send(
-        broker,
-        BrokerHeartbeatRequest {
-            current_metadata_offset,
-            knowledge: CapabilityLevel::OWN.code(),
-            ..Default::default()
-        },
-    );
+/// The level of version 0.1.5.
+const TOO_OLD: CapabilityLevel = CapabilityLevel(9);
+
+/// A cluster that an earlier version has bootstrapped, with brokers of version 0.1.6.
+fn of_previous_version(brokers: i32) -> Cluster {
+    let mut cluster = Cluster::new(0);
+    let feature = FeatureRecord { name: METADATA_FEATURE.into(), level: 1 };
+    cluster.controller.apply(Offset(cluster.offset), &Record::Feature(feature));
+
+    cluster.capability_level = CapabilityLevel::PREVIOUS;
+    for broker in 1..=brokers {
+        cluster.start(broker, Start::Clean);
+    }
+    cluster
+}
+
+fn register_at(cluster: &mut Cluster, level: CapabilityLevel) -> ErrorCode {
+    cluster.capability_level = level;
+    cluster.register(7, Start::Clean, None).0
 }
 
 #[test]
-fn transactions_are_served_when_the_last_broker_knows_them() {
-    let mut cluster = Cluster::new(2);
-    upgrade(&mut cluster, 1);
-    assert!(!has_transactions(cluster.controller.image()));
-    upgrade(&mut cluster, 2);
-    assert!(has_transactions(cluster.controller.image()));
+fn a_new_cluster_has_the_level_from_the_start_and_reports_no_upgrade() {
+    let mut cluster = Cluster::new(0);
+    assert!(is_upgrade_complete(cluster.controller.image()));
+    assert_eq!(cluster.told, []);
+    assert_eq!(register_at(&mut cluster, CapabilityLevel::PREVIOUS), ErrorCode::UnsupportedVersion);
 }
 
 #[test]
-fn an_older_broker_may_come_back_until_transactions_are_used() {
-    let mut cluster = Cluster::new(1);
-    upgrade(&mut cluster, 1);
-    cluster.start(1, Start::Clean);
-    assert!(!has_transactions(cluster.controller.image()));
-    upgrade(&mut cluster, 1);
-    cluster.create(TRANSACTIONS_TOPIC, &[1]);
-    assert_eq!(cluster.register(1, Start::Clean, None).0, ErrorCode::UnsupportedVersion);
+fn the_previous_version_may_register_until_the_upgrade_is_complete() {
+    let mut cluster = of_previous_version(0);
+    assert_eq!(register_at(&mut cluster, TOO_OLD), ErrorCode::UnsupportedVersion);
+    assert_eq!(register_at(&mut cluster, CapabilityLevel::OWN), ErrorCode::None);
+    assert_eq!(register_at(&mut cluster, CapabilityLevel::PREVIOUS), ErrorCode::None);
+
+    cluster.told.clear();
+    cluster.decide(&Request::CompleteUpgrade);
+    assert_eq!(cluster.told, [ControllerEvent::UpgradeCompleted]);
+    assert_eq!(register_at(&mut cluster, CapabilityLevel::PREVIOUS), ErrorCode::UnsupportedVersion);
+    assert_eq!(register_at(&mut cluster, CapabilityLevel::OWN), ErrorCode::None);
+}
+
+/// An operator has overlooked a broker when stopping all nodes. Its registration is still valid.
+#[test]
+fn the_heartbeats_of_a_broker_that_is_too_old_do_not_keep_it_alive() {
+    let mut cluster = of_previous_version(1);
+    cluster.capability_level = TOO_OLD;
+    assert_eq!(cluster.beat(1).error_code, ErrorCode::StaleBrokerEpoch.code());
+    cluster.pass(2000);
+    assert!(!cluster.controller.image().is_unfenced(BrokerId(1)));
 }
 
 #[test]
-fn acls_wait_for_the_last_upgrade_and_then_lock_out_older_brokers() {
-    let create = |cluster: &mut Cluster| {
-        let (resource_name, principal, host) = ("t".into(), "User:a".into(), "*".into());
-        let rule = AclCreation {
-            resource_type: 2,
-            resource_name,
-            principal,
-            host,
-            operation: 3,
-            permission_type: 3,
-            ..Default::default()
-        };
-        let answer = cluster.ask(ControllerRequest::CreateAcls(CreateAclsRequest { creations: vec![rule] }));
-        let ControllerResponse::CreateAcls(answer) = answer else { panic!("{answer:?}") };
-        answer.results[0].error_code
-    };
-    let mut cluster = Cluster::new(2);
-    upgrade(&mut cluster, 1);
-    assert_eq!(create(&mut cluster), ErrorCode::UnsupportedVersion.code());
-    upgrade(&mut cluster, 2);
-    assert_eq!(create(&mut cluster), ErrorCode::None.code());
-    assert_eq!(cluster.register(2, Start::Clean, None).0, ErrorCode::UnsupportedVersion);
+fn the_stored_level_of_a_broker_that_is_down_switches_no_safeguard_off() {
+    let mut cluster = of_previous_version(3);
+    cluster.create("t", &[1, 2]);
+    cluster.kill(&[3]);
+    let first_release = BrokerChangeRecord { broker_id: 3, capability_level: Some(0), ..Default::default() };
+    cluster.controller.apply(Offset(cluster.offset), &Record::BrokerChange(first_release));
+
+    cluster.stop(1);
+    cluster.check("t", "on 1,2 isr 1,2 led by 1 in 0 then 2");
 }

@@ -40,9 +40,7 @@ pub(super) struct Fetcher {
     reports: SyncReports,
     /// No request is sent before this time.
     backoff_until: Instant,
-    /// The most bytes of one partition in the last response.
-    received_bytes_max: usize,
-    /// When that response arrived.
+    /// When the last response arrived.
     pub(super) responded_at: Option<Instant>,
 }
 
@@ -154,7 +152,6 @@ impl Fetcher {
         number: FetchNumber,
         config: &FetcherConfig,
         me: Identity,
-        takes_reports: bool,
         position: impl Fn(PartitionId) -> Option<Position>,
     ) -> Option<FetchRequest> {
         assert!(self.in_flight.is_none(), "a loop has one fetch in flight");
@@ -171,21 +168,19 @@ impl Fetcher {
         if is_full && self.changed.len() < self.partitions.len() {
             self.changed.extend(self.partitions.keys());
         }
-        let mut named = self.positions_to_name(config, takes_reports, position)?;
+        let mut named = self.positions_to_name(config, position)?;
 
         // Reports do not change the session, so the next fetch names these partitions again.
         let ahead: Vec<_> = named.iter().copied().filter(|(_, position)| position.is_ahead()).collect();
         self.changed = ahead.iter().map(|(id, _)| *id).collect();
-        let wait_max = if takes_reports || ahead.is_empty() { config.wait_max } else { Duration::ZERO };
-        self.reports.begin_fetch(if takes_reports { ahead } else { Vec::new() });
+        self.reports.begin_fetch(ahead);
 
-        self.received_bytes_max = 0;
         named.retain(|(id, position)| self.record_sent(*id, *position) || is_full);
         let forgotten = std::mem::take(&mut self.forgotten);
         self.in_flight = Some(InFlight { number, is_full });
         Some(FetchRequest {
             replica_state: replica_state(me),
-            max_wait_ms: i32::try_from(wait_max.as_millis()).unwrap_or(i32::MAX),
+            max_wait_ms: i32::try_from(config.wait_max.as_millis()).unwrap_or(i32::MAX),
             min_bytes: config.min_bytes,
             max_bytes: config.response_bytes_max,
             session_id: self.session.id,
@@ -201,12 +196,10 @@ impl Fetcher {
     fn positions_to_name(
         &mut self,
         config: &FetcherConfig,
-        takes_reports: bool,
         position: impl Fn(PartitionId) -> Option<Position>,
     ) -> Option<Vec<(PartitionId, Position)>> {
         let partition_bytes_max = usize::try_from(config.partition_bytes_max).unwrap_or(0);
         let response_bytes_max = usize::try_from(config.response_bytes_max).unwrap_or(0);
-        let is_behind = 2 * self.received_bytes_max > partition_bytes_max;
 
         let mut named = Vec::new();
         let mut unsynced_bytes = 0;
@@ -222,15 +215,10 @@ impl Fetcher {
             }
 
             // The first fetch in a leader epoch, or after a pause, must not be ahead: the logs may have diverged.
-            let sent = entry.sent_in_epoch()?;
+            entry.sent_in_epoch()?;
             unsynced_bytes += entry.unsynced.bytes();
-            let may_fetch = if takes_reports {
-                entry.unsynced.bytes() < FETCH_AHEAD_RESPONSES_MAX * partition_bytes_max
-                    && unsynced_bytes < response_bytes_max
-            } else {
-                // Only the last response may be unsynced, and only if the leader has more or must learn of a sync.
-                sent.offset <= position.counted && (is_behind || sent.counted < position.counted)
-            };
+            let may_fetch = entry.unsynced.bytes() < FETCH_AHEAD_RESPONSES_MAX * partition_bytes_max
+                && unsynced_bytes < response_bytes_max;
             if !may_fetch {
                 return None;
             }
@@ -300,7 +288,6 @@ impl Fetcher {
                     && !records.is_empty()
                 {
                     entry.unsynced.push(sent.offset, records.len());
-                    self.received_bytes_max = self.received_bytes_max.max(records.len());
                 }
                 rows.push(FetchedRow { partition, sent, data });
             }

@@ -6,9 +6,6 @@
 //! A loop fetches ahead of its syncs, so that records reach the follower's disk about when they reach the leader's. Each
 //! fetch names the durable offset separately, and [`reports`] raise it while the fetch waits for records.
 //!
-//! A leader of an older version takes no reports. The loop then fetches at most one response ahead, only while it is
-//! behind, and without waiting for records, because only the next fetch can report the end of the sync.
-//!
 //! Invariants, of which [`ReplicaFetchers::check`] asserts the first:
 //! * A partition is fetched by at most one loop.
 //! * A response is used only for the request in flight, and only for partitions that are still in the leader epoch of
@@ -196,19 +193,18 @@ impl ReplicaFetchers {
     }
 
     /// The requests that can be sent now. `position` returns a follower's position, or `None` while it waits for an
-    /// fsync. `takes_reports` says whether a leader's version knows sync reports.
+    /// fsync.
     pub(super) fn poll(
         &mut self,
         now: Instant,
         me: Identity,
-        takes_reports: impl Fn(BrokerId) -> bool,
         position: impl Fn(PartitionId) -> Option<Position>,
     ) -> Vec<ReplicaFetch> {
         let mut fetches = Vec::new();
         for (&(leader, lane), fetcher) in &mut self.by_leader {
             let request = match fetcher.is_fetching() {
                 true => fetcher.next_report(self.next, me, &position),
-                false => fetcher.next_fetch(now, self.next, &self.config, me, takes_reports(leader), &position),
+                false => fetcher.next_fetch(now, self.next, &self.config, me, &position),
             };
             let Some(request) = request else { continue };
             fetches.push(ReplicaFetch { leader, lane, number: self.next, request });

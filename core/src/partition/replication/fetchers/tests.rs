@@ -54,7 +54,7 @@ type SentRequest = (FetchNumber, (i32, i32), Vec<i32>, Vec<i32>);
 
 /// The one request that can be sent.
 fn next_request(fetchers: &mut ReplicaFetchers, now: Instant, offset: i64) -> Option<SentRequest> {
-    let mut fetches = fetchers.poll(now, ME, |_| true, |_| Some(at(offset)));
+    let mut fetches = fetchers.poll(now, ME, |_| Some(at(offset)));
     fetchers.check();
     let fetch = fetches.pop()?;
     assert_eq!((fetches.len(), fetch.leader), (0, LEADER), "one request for each leader");
@@ -88,7 +88,7 @@ fn with_records(rows: &[i32], bytes: usize) -> FetchResponse {
 /// The request that can be sent when every partition is at `position` after a sync.
 fn after_sync(fetchers: &mut ReplicaFetchers, position: Position) -> Option<ReplicaFetch> {
     fetchers.note_synced();
-    let request = fetchers.poll(START, ME, |_| true, |_| Some(position)).pop();
+    let request = fetchers.poll(START, ME, |_| Some(position)).pop();
     fetchers.check();
     request
 }
@@ -129,29 +129,9 @@ fn nothing_is_fetched_while_a_partition_has_no_position() {
     let (first, ..) = next_request(&mut fetchers, START, 0).unwrap();
     used(&mut fetchers, first, response(9, &[0]));
     let unsynced = |id: PartitionId| (id != partition(0)).then(|| at(0));
-    assert!(fetchers.poll(START, ME, |_| true, unsynced).is_empty());
+    assert!(fetchers.poll(START, ME, unsynced).is_empty());
     assert_eq!(fetchers.poll_timeout(), None, "the end of a sync is an input of its own");
     assert!(next_request(&mut fetchers, START, 5).is_some());
-}
-
-#[test]
-fn a_loop_that_is_behind_an_older_leader_fetches_one_response_ahead_and_reports_each_sync() {
-    let mut fetchers = fetchers(1);
-    // Returns the request's synced offset and wait, and responds with so many bytes.
-    let mut exchange = |counted, offset, bytes| {
-        let fetch = fetchers.poll(START, ME, |_| false, |_| Some(ahead(counted, offset))).pop()?;
-        used(&mut fetchers, fetch.number, with_records(if bytes > 0 { &[0] } else { &[] }, bytes));
-        Some((fetch.request.topics[0].partitions[0].synced_offset, fetch.request.max_wait_ms))
-    };
-    assert_eq!(exchange(0, 0, 100), Some((-1, 500)));
-    assert_eq!(exchange(0, 1, 0), None, "the leader had no more");
-    assert_eq!(exchange(1, 1, 900), Some((-1, 500)));
-    assert_eq!(exchange(1, 10, 900), Some((1, 0)));
-    assert_eq!(exchange(1, 20, 0), None, "two responses are unsynced");
-    assert_eq!(exchange(10, 20, 100), Some((10, 0)));
-    assert_eq!(exchange(20, 21, 0), Some((20, 0)));
-    assert_eq!(exchange(20, 21, 0), None);
-    assert_eq!(exchange(21, 21, 0), Some((-1, 500)));
 }
 
 #[test]
@@ -268,9 +248,7 @@ fn a_replica_that_catches_up_does_not_hold_up_the_live_lane() {
     fetchers.handle_response(START, LEADER, first, response(9, &[0, 1]));
     fetchers.set_lane(partition(1), FetchLane::CatchUp, LeaderEpoch(3));
 
-    let [live, catch_up] = &fetchers.poll(START, ME, |_| true, |_| Some(at(5)))[..] else {
-        panic!("one for each lane")
-    };
+    let [live, catch_up] = &fetchers.poll(START, ME, |_| Some(at(5)))[..] else { panic!("one for each lane") };
     assert_eq!([live.lane, catch_up.lane], FetchLane::ALL);
     assert_eq!(live.request.forgotten_topics_data[0].partitions, [1]);
 

@@ -21,7 +21,6 @@ fn recycling() -> (Log, MemoryDisk) {
 
     log.delete_records_before(&mut disk, Offset(15)).unwrap();
     log.remove_deleted(&mut disk, Offset(20)).unwrap();
-    assert!(log.wants_spares());
     for _ in 0..2 {
         sync_directly(&mut log, &mut disk);
     }
@@ -75,7 +74,7 @@ fn assert_no_stale_batch_is_read(log: &Log, mut source: MemoryDisk) {
     let mut target = MemoryDisk::new();
     let mut transfer = Transfer { source: &mut source, target: &mut target, observer: &mut |_| {} };
     LogCopy::new(dir()).advance(&mut transfer, Offset(20)).unwrap();
-    assert!(!has_recycled_segments(&target, &dir()).unwrap());
+    assert!(target.bytes(&dir().join(names::END)).is_none());
 
     for mut disk in [source, target] {
         let (opened, _) = reopen(&mut disk, small(), Offset(20));

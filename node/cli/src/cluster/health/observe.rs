@@ -55,6 +55,8 @@ pub struct Quorum {
     /// The voters that are silent or behind.
     pub lagging: Vec<i32>,
     pub learners: Vec<i32>,
+    /// The nodes for which an upgrade waits. Version 0.1.6 neither reports nor forwards them.
+    pub awaited: Vec<i32>,
 }
 
 impl Observation {
@@ -173,6 +175,7 @@ impl Quorum {
             voter_racks: voters().map(Voter::from).collect(),
             lagging: voters().filter(|voter| !is_in_sync(voter)).map(|voter| voter.replica_id).collect(),
             learners: quorum.observers.iter().map(|learner| learner.replica_id).collect(),
+            awaited: quorum.awaited_nodes.clone(),
         }
     }
 }

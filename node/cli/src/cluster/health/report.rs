@@ -138,6 +138,7 @@ impl Report {
                 .chain(tiered::warnings(cluster))
                 .chain(broker_warnings(cluster))
                 .chain(validation_warnings(cluster))
+                .chain(upgrade_warning(cluster))
                 .collect(),
             brokers,
             partitions,
@@ -252,6 +253,28 @@ fn broker_warnings(cluster: &Observation) -> Vec<String> {
 fn validation_warnings(cluster: &Observation) -> impl Iterator<Item = String> {
     let cause = format!("{PAYLOAD_VALIDATION} has no effect without {VALUE_VALIDATION}=true");
     cluster.unvalidated.iter().map(move |topic| format!("topic {topic} accepts any record: {cause}"))
+}
+
+fn upgrade_warning(cluster: &Observation) -> Option<String> {
+    let awaited = awaited_nodes(cluster)?;
+    let nodes = if awaited.len() == 1 { "node" } else { "nodes" };
+    Some(format!("the upgrade is incomplete: it waits for {nodes} {} to run the new version", list(&awaited)))
+}
+
+/// The nodes for which an upgrade is known to wait; `None` if there is no sign of one.
+fn awaited_nodes(cluster: &Observation) -> Option<Vec<i32>> {
+    let quorum = cluster.quorum.as_ref()?;
+    if !quorum.awaited.is_empty() {
+        return Some(quorum.awaited.clone());
+    }
+
+    // The list is missing if the active controller, or the broker that has asked it, runs the old version.
+    let is_ahead = |id: &i32| matches!(cluster.storage.get(id), Some(Ok(storage)) if storage.is_ahead_of_cluster);
+    let (ahead, behind): (Vec<i32>, Vec<i32>) = cluster.brokers.iter().map(|broker| broker.id).partition(is_ahead);
+    if ahead.is_empty() {
+        return None;
+    }
+    Some(if behind.is_empty() { vec![quorum.leader] } else { behind })
 }
 
 fn rack_warnings(cluster: &Observation) -> Vec<String> {
@@ -424,6 +447,26 @@ mod tests {
         let mut cluster = cluster(&[2, 3, 4], &[2, 3, 4]);
         cluster.storage.insert(3, Err("connection refused".to_owned()));
         check(&cluster, Status::Degraded, &[3]);
+    }
+
+    #[test]
+    fn an_incomplete_upgrade_names_its_nodes_and_holds_up_no_restart() {
+        let warnings = |ahead: &[i32], awaited: &[i32]| {
+            let mut cluster = cluster(&[1, 2, 3], &[1, 2, 3]);
+            cluster.quorum.as_mut().unwrap().leader = 9;
+            cluster.quorum.as_mut().unwrap().awaited = awaited.to_vec();
+            for id in ahead {
+                cluster.storage.get_mut(id).unwrap().as_mut().unwrap().is_ahead_of_cluster = true;
+            }
+            check(&cluster, Status::Healthy, &[1, 2, 3, 4]);
+            Report::of(&cluster, 90).warnings.concat()
+        };
+        let waits_for = |nodes| format!("the upgrade is incomplete: it waits for {nodes} to run the new version");
+
+        assert_eq!(warnings(&[], &[]), "");
+        assert_eq!(warnings(&[1, 2, 3], &[4, 8]), waits_for("nodes 4,8"));
+        assert_eq!(warnings(&[1, 2], &[]), waits_for("nodes 3,4"));
+        assert_eq!(warnings(&[1, 2, 3, 4], &[]), waits_for("node 9"));
     }
 
     #[test]

@@ -10,6 +10,7 @@ use highwater_wire::{BrokerRegistrationRequest, UnregisterBrokerRequest, Uuid};
 
 use super::*;
 use crate::ids::Ticket;
+use crate::metadata::features::CapabilityLevel;
 use crate::restore::{check_complete, hold};
 
 const NEW_KEY: Pairs = &[(KEY[0].0, "AgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgI=")];
@@ -104,7 +105,7 @@ fn points_are_rewrapped_once_no_broker_prefers_the_old_key() {
         broker_id: 2,
         cluster_id: "test".to_owned(),
         log_dirs: vec![Uuid(2)],
-        knowledge: broker.image().brokers().next().unwrap().knowledge.code(),
+        capability_level: CapabilityLevel::OWN.0,
         master_keys: old_keys.iter().map(|key| key.id().0 as i64).collect(),
         ..Default::default()
     });
