@@ -229,7 +229,12 @@ impl<P> Peers<P> {
         self.waiting.get(&peer).map_or(0, VecDeque::len)
     }
 
-    /// The older node that was found last, if one was found since the previous call.
+    /// The older node that was found last, unless it has been taken.
+    pub fn older(&self) -> Option<&OlderNode> {
+        self.older.as_ref()
+    }
+
+    /// Takes the [`older`](Self::older) node.
     pub fn take_older(&mut self) -> Option<OlderNode> {
         self.older.take()
     }

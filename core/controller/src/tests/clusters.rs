@@ -665,7 +665,9 @@ fn what_was_only_cached_may_be_lost_until_all_have_synced_it() {
 fn the_controllers_own_broker_is_never_fenced_but_resumes_no_epoch() {
     let mut cluster = Cluster::with(2, &[]);
     let config = BrokerConfig::from_pairs([("node.id", "0", "the test")]).unwrap();
-    let register = |incarnation| Request::Register(Registration::new(&config, incarnation, 100));
+    let register = |incarnation| {
+        Request::Register(Registration { page_cache_id: Some(1), ..Registration::new(&config, incarnation, 100) })
+    };
     cluster.decide(&register(highwater_base::ids::Incarnation(1000)));
     cluster.create("t", &[0, 1, 2]);
     cluster.decide(&register(highwater_base::ids::Incarnation(1001)));

@@ -114,6 +114,11 @@ impl Probes {
         std::mem::take(&mut self.responses)
     }
 
+    /// See [`Peers::older`].
+    pub fn older(&self) -> Option<&OlderNode> {
+        self.peers.older()
+    }
+
     /// See [`Peers::take_older`].
     pub fn take_older(&mut self) -> Option<OlderNode> {
         self.peers.take_older()

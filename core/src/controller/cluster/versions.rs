@@ -38,8 +38,9 @@ impl Cluster {
         probes.handle_timeout(now.mono, out);
         probes.maybe_send(now.mono, &request, out);
 
-        match probes.take_older() {
-            Some(older) => Err(refusal(&older)),
+        // Not taken, so that no input that follows the halt can end the check.
+        match probes.older() {
+            Some(older) => Err(refusal(older)),
             None => Ok(probes.are_all_probed()),
         }
     }

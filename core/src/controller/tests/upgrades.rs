@@ -111,6 +111,9 @@ fn a_node_among_older_ones_stops_before_it_has_decided_anything_or_raised_its_fo
     accept(&mut driver, &[ApiKey::IdentifyBroker]);
     let Some(Halt::Refused(reason)) = driver.out.halt.take() else { panic!("it goes on") };
     assert!(reason.starts_with("a:3: ") && reason.contains("stop all nodes"), "{reason}");
+
+    // A driver may pass further inputs before it sees the halt.
+    driver.settle();
     assert!(driver.shard.image().is_none());
     assert_eq!(driver.shard.quorum().end_offset(), log_end);
     assert_eq!(identity(driver), OLD_IDENTITY);
