@@ -92,7 +92,6 @@ use recovery::Opening;
 pub use recovery::{OpenLogError, Recovery, remedy};
 pub use recovery_points::{RecoveryPoints, RecoveryPointsError};
 use recycling::Recycling;
-pub use recycling::has_recycled_segments;
 use removals::Removals;
 pub use retention::AgeLimit;
 pub use rollback::{RollbackPoint, RollbackScan};

@@ -319,14 +319,6 @@ impl Spare {
     }
 }
 
-/// Whether the files of the log in `dir` may hold stale records after its end.
-///
-/// # Errors
-/// An I/O error.
-pub fn has_recycled_segments(disk: &dyn Disk, dir: &LogPath) -> io::Result<bool> {
-    Ok(disk.list(dir)?.iter().any(|entry| entry.name == names::END))
-}
-
 /// A file that cannot be removed for lack of descriptors is removed at the next start.
 fn unless_exhausted(removed: io::Result<()>) -> io::Result<()> {
     removed.or_else(|error| if is_resource_exhausted(&error) { Ok(()) } else { Err(error) })
