@@ -15,26 +15,24 @@
 //! # }
 //! ```
 //!
-//! # Commands and completions
+//! # Operations and events
 //!
-//! Below [`Producer`], [`Consumer`] and [`Admin`] is [`Session`], which is one client. Its owner gives commands and takes completions; while it waits, the session
-//! carries frames between the machine and the sockets. One task for each connection, no locks.
-//!
-//! [`Session::operate`] and [`Session::next_event`] offer all of that and more: many producers, pausing, groups with
-//! the application's own protocol, and a cooperative consumer. See [`Operation`].
+//! Below [`Producer`], [`Consumer`] and [`Admin`] is [`Session`], which is one client. Its owner submits
+//! [`Operation`]s and takes events; while it waits, the session carries frames between the machine and the sockets. One
+//! task for each connection, no locks.
 //!
 //! ```no_run
 //! use highwater_client::Session;
-//! use highwater_client_machine::{Address, ClientConfig, Command, Completion, Position, TopicPartition};
+//! use highwater_client_machine::{Address, ClientConfig, Event, Operation, Position, TopicPartition};
 //! use highwater_base::ids::PartitionIndex;
 //!
 //! # async fn read() -> Result<(), highwater_client::SessionError> {
 //! let broker = Address { host: "localhost".to_owned(), port: 9092 };
 //! let mut session = Session::new(&ClientConfig::new(vec![broker]));
 //! let partition = TopicPartition::new("orders", PartitionIndex(0));
-//! session.command(Command::Assign { partition, from: Position::Earliest });
+//! session.operate([Operation::Assign { partition, from: Position::Earliest }]);
 //! loop {
-//!     if let Completion::Fetched { records, .. } = session.next().await? {
+//!     if let Event::Fetched { records, .. } = session.next_event().await? {
 //!         println!("{} records", records.len());
 //!     }
 //! }
@@ -57,8 +55,8 @@ use bytes::Bytes;
 use highwater_base::ids::{CommandId, ConnectionId, LeaderEpoch, Offset};
 use highwater_client_machine::Event as ClientEvent;
 use highwater_client_machine::{
-    Address, Answer, CallError, Client, ClientConfig, Command, Completion, Effect, Input, Operation, Output,
-    ProducerHandle, Target, TopicPartition, admin,
+    Address, Answer, CallError, Client, ClientConfig, Effect, Input, Operation, Outbox, ProducerHandle, Target,
+    TopicPartition, admin,
 };
 #[doc(inline)]
 pub use highwater_tls as tls;
@@ -86,17 +84,20 @@ const EVENTS_MAX: usize = 16;
 /// # Examples
 /// ```no_run
 /// # use highwater_client::{Config, Session};
-/// # use highwater_client_machine::{Command, Completion, NewRecord};
+/// # use highwater_client_machine::{Event, Operation, OutgoingRecord, ProducerHandle};
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 /// let (config, connector) = Config::new("localhost:9092").resolve()?;
 /// let mut session = Session::with_connector(&config, connector);
 ///
+/// let producer = ProducerHandle(0);
+/// session.operate([Operation::AddProducer { producer, config: config.producer }]);
+///
 /// let id = session.next_id();
-/// let record = NewRecord { topic: "orders".to_owned(), value: Some("tea".into()), ..NewRecord::default() };
-/// session.command(Command::Produce { id, record });
+/// let record = OutgoingRecord { topic: "orders".into(), value: Some("tea".into()), ..OutgoingRecord::default() };
+/// session.operate([Operation::ProduceRecord { producer, id, record }]);
 ///
 /// let produced = loop {
-///     if let Completion::Produced { outcome, .. } = session.next().await? {
+///     if let Event::RecordProduced { outcome, .. } = session.next_event().await? {
 ///         break outcome?;
 ///     }
 /// };
@@ -108,7 +109,7 @@ pub struct Session {
     client: Client,
     connector: Connector,
     clock: Clock,
-    out: Output,
+    out: Outbox,
     /// The events that the owner has yet to take.
     pending: VecDeque<ClientEvent>,
     links: BTreeMap<ConnectionId, Link>,
@@ -142,7 +143,7 @@ pub enum SessionError {
 }
 
 impl Session {
-    /// A session without TLS that connects on its first command. Needs a Tokio runtime.
+    /// A session without TLS that connects when an operation needs a broker. Needs a Tokio runtime.
     pub fn new(config: &ClientConfig) -> Self {
         Self::with_connector(config, Connector::default())
     }
@@ -154,7 +155,7 @@ impl Session {
             client: Client::new(config),
             connector,
             clock: Clock::start(),
-            out: Output::default(),
+            out: Outbox::default(),
             pending: VecDeque::new(),
             links: BTreeMap::new(),
             events,
@@ -167,20 +168,10 @@ impl Session {
         }
     }
 
-    /// An id that no other command has.
+    /// An id that no other operation has.
     pub fn next_id(&mut self) -> CommandId {
         self.next_command += 1;
         CommandId(self.next_command)
-    }
-
-    /// Submits a command.
-    pub fn command(&mut self, command: Command) {
-        self.handle(Input::Command(command));
-    }
-
-    /// Submits many commands, at less cost than one by one.
-    pub fn commands(&mut self, commands: impl IntoIterator<Item = Command>) {
-        self.operate(commands.into_iter().map(Operation::Command));
     }
 
     /// Submits operations. Their results come from [`next_event`](Self::next_event).
@@ -188,7 +179,7 @@ impl Session {
     /// # Examples
     /// ```no_run
     /// # use highwater_client::Session;
-    /// # use highwater_client_machine::{Command, Completion, GroupConfig, Operation, Position, Topics};
+    /// # use highwater_client_machine::{GroupConfig, Operation, Position, Topics};
     /// # async fn example(session: &mut Session) -> Result<(), Box<dyn std::error::Error>> {
     /// use highwater_client_machine::Event;
     ///
@@ -199,11 +190,11 @@ impl Session {
     ///         Event::Assigned { partitions } => {
     ///             for (partition, committed) in partitions {
     ///                 let from = committed.map_or(Position::Earliest, Position::Offset);
-    ///                 session.command(Command::Assign { partition, from });
+    ///                 session.operate([Operation::Assign { partition, from }]);
     ///             }
     ///         }
     ///         Event::Revoking { .. } => session.operate([Operation::Release]),
-    ///         Event::Completion(Completion::Fetched { records, .. }) => println!("{} records", records.len()),
+    ///         Event::Fetched { records, .. } => println!("{} records", records.len()),
     ///         _ => {}
     ///     }
     /// }
@@ -214,14 +205,9 @@ impl Session {
         self.deliver();
     }
 
-    /// Bytes of records that are not acknowledged yet.
-    pub fn buffered_bytes(&self) -> usize {
-        self.client.buffered_bytes()
-    }
-
-    /// Like [`buffered_bytes`](Self::buffered_bytes), for an added producer.
-    pub fn buffered_bytes_of(&self, producer: ProducerHandle) -> usize {
-        self.client.buffered_bytes_of(producer)
+    /// Bytes of a producer's records that are not acknowledged yet.
+    pub fn buffered_bytes(&self, producer: ProducerHandle) -> usize {
+        self.client.buffered_bytes(producer)
     }
 
     /// See [`Client::lag`]. Records in events that were not taken yet do not count.
@@ -244,26 +230,9 @@ impl Session {
         self.client.restored_end(partition)
     }
 
-    /// The next completion if there is one already. Other events before it are dropped.
-    pub fn take_completion(&mut self) -> Option<Completion> {
-        std::iter::from_fn(|| self.take_event()).find_map(completion_of)
-    }
-
     /// The next event if there is one already.
     pub fn take_event(&mut self) -> Option<ClientEvent> {
         self.pending.pop_front()
-    }
-
-    /// Waits for the next completion. Other events before it are dropped. Cancel-safe.
-    ///
-    /// # Errors
-    /// As for [`next_event`](Self::next_event).
-    pub async fn next(&mut self) -> Result<Completion, SessionError> {
-        loop {
-            if let Some(completion) = completion_of(self.next_event().await?) {
-                return Ok(completion);
-            }
-        }
     }
 
     /// Waits for the next event. Cancel-safe.
@@ -333,11 +302,11 @@ impl Session {
 
     async fn exchange(&mut self, target: Target, request: AnyRequest) -> Result<Answer, SessionError> {
         let id = self.next_id();
-        self.command(Command::Call { id, target, request: Box::new(request) });
+        self.operate([Operation::Call { id, target, request: Box::new(request) }]);
         let mut others = VecDeque::new();
         let response = loop {
             match self.next_event().await {
-                Ok(ClientEvent::Completion(Completion::Answered { id: answered, outcome })) if answered == id => {
+                Ok(ClientEvent::Answered { id: answered, outcome }) if answered == id => {
                     break outcome.map_err(SessionError::from);
                 }
                 Err(error) => break Err(error),
@@ -346,7 +315,7 @@ impl Session {
         };
         if response.is_err() {
             // The error reports them. Kept, they would fail the next call too.
-            others.retain(|event| !matches!(event, ClientEvent::Completion(Completion::Unreachable { .. })));
+            others.retain(|event| !matches!(event, ClientEvent::Unreachable { .. }));
         }
         others.append(&mut self.pending);
         self.pending = others;
@@ -356,8 +325,7 @@ impl Session {
     /// What [`next_event`](Self::next_event) would return without waiting.
     fn try_next_event(&mut self) -> Option<Result<ClientEvent, SessionError>> {
         let event = self.pending.pop_front()?;
-        let ClientEvent::Completion(completion) = &event else { return Some(Ok(event)) };
-        Some(self.watch_bootstrap(completion).map(|()| event))
+        Some(self.watch_bootstrap(&event).map(|()| event))
     }
 
     fn input_of(&mut self, connection: ConnectionId, event: Event) -> Input {
@@ -390,7 +358,7 @@ impl Session {
     }
 
     fn handle(&mut self, input: Input) {
-        self.client.receive(self.clock.now(), input, &mut self.out);
+        self.client.handle(self.clock.now(), input, &mut self.out);
         self.deliver();
     }
 
@@ -425,9 +393,9 @@ impl Session {
     }
 
     /// Fails once every bootstrap address has failed without any broker ever being reached: retrying would not help.
-    fn watch_bootstrap(&mut self, completion: &Completion) -> Result<(), SessionError> {
-        let Completion::Unreachable { address, reason, is_kept_out } = completion else { return Ok(()) };
-        if *is_kept_out {
+    fn watch_bootstrap(&mut self, event: &ClientEvent) -> Result<(), SessionError> {
+        let ClientEvent::Unreachable { address, reason, is_fatal } = event else { return Ok(()) };
+        if *is_fatal {
             return Err(SessionError::Refused(format!("{address}: {reason}")));
         }
         let Some(failed) = &mut self.failed_bootstrap else { return Ok(()) };
@@ -439,8 +407,4 @@ impl Session {
         let error = if self.is_refused { SessionError::Refused } else { SessionError::NoBroker };
         Err(error(tried.join("; ")))
     }
-}
-
-fn completion_of(event: ClientEvent) -> Option<Completion> {
-    if let ClientEvent::Completion(completion) = event { Some(completion) } else { None }
 }

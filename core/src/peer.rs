@@ -19,7 +19,7 @@ use std::time::Duration;
 use highwater_security::sasl::Login;
 use highwater_wire::AnyRequest;
 
-use crate::client::{Address, Answer, Arrival, Completion, Network, NetworkConfig, Outbox as Effects, Wake};
+use crate::client::{Address, Answer, Arrival, Event as ClientEvent, Network, NetworkConfig, Outbox as Effects, Wake};
 use crate::event::Event;
 use crate::ids::{BrokerId, ConnectionId};
 use crate::limits::PEER_REQUESTS_WAITING_MAX;
@@ -253,7 +253,7 @@ impl<P> Peers<P> {
         self.wake_at = wake.earliest();
 
         out.peers.append(&mut self.effects.effects);
-        out.events.extend(self.effects.completions.drain(..).filter_map(unreachable));
+        out.events.extend(self.effects.events.drain(..).filter_map(unreachable));
         events
     }
 
@@ -278,22 +278,9 @@ fn lost<P>(purpose: P, reason: &str) -> PeerEvent<P> {
     PeerEvent::Lost { purpose, reason: reason.to_owned() }
 }
 
-fn unreachable(completion: Completion) -> Option<Event> {
-    match completion {
-        Completion::Unreachable { address, reason, .. } => {
-            Some(Event::PeerUnreachable { address: address.to_string(), reason })
-        }
-        Completion::Produced { .. }
-        | Completion::Fetched { .. }
-        | Completion::ReachedEnd { .. }
-        | Completion::ConsumeFailed { .. }
-        | Completion::Assigned { .. }
-        | Completion::Revoked
-        | Completion::Timed(_)
-        | Completion::Left { .. }
-        | Completion::Transacted(_)
-        | Completion::Answered { .. } => None,
-    }
+fn unreachable(event: ClientEvent) -> Option<Event> {
+    let ClientEvent::Unreachable { address, reason, .. } = event else { return None };
+    Some(Event::PeerUnreachable { address: address.to_string(), reason })
 }
 
 #[cfg(test)]

@@ -4,16 +4,13 @@ use std::fmt;
 
 use bytes::Bytes;
 use highwater_base::Address;
-use highwater_base::ids::{CommandId, ConnectionId, Offset, PartitionIndex};
+use highwater_base::ids::{ConnectionId, Offset, PartitionIndex};
 use highwater_base::limits::TOPIC_NAME_BYTES_MAX;
 use highwater_base::time::WallMs;
-use highwater_wire::records::Record;
-use highwater_wire::{AnyRequest, ErrorCode};
+use highwater_wire::ErrorCode;
 
-use super::answer::Answer;
-use super::calls::{CallError, Target};
-use super::member::MemberError;
-use super::transaction::{TransactionError, TransactionStep};
+use super::event::Event;
+use super::operation::Operation;
 
 /// An input to a client.
 #[derive(Debug)]
@@ -26,8 +23,8 @@ pub enum Input {
     Progress(ConnectionId),
     /// A connection was lost or could not be established, with the operating system's error. Its last input.
     Disconnected(ConnectionId, String),
-    /// A command from the application.
-    Command(Command),
+    /// A request of the application.
+    Operation(Operation),
     /// The deadline from `poll_timeout` has passed.
     Timeout,
 }
@@ -55,75 +52,6 @@ impl PeerInput {
             Self::Disconnected(reason) => Input::Disconnected(connection, reason),
         }
     }
-}
-
-/// An operation that the application requests.
-#[derive(Debug)]
-pub enum Command {
-    /// Append a record; ends in [`Completion::Produced`].
-    Produce {
-        /// Returned in the completion.
-        id: CommandId,
-        /// The record.
-        record: NewRecord,
-    },
-    /// Consume a partition from a position until `Unassign`. Assigning it again seeks to the new position.
-    Assign {
-        /// The partition.
-        partition: TopicPartition,
-        /// The start position.
-        from: Position,
-    },
-    /// Stop consuming a partition.
-    Unassign(TopicPartition),
-    /// Join a consumer group and consume the partitions that it assigns. Ends in [`Completion::Left`].
-    Join {
-        /// The group id.
-        group: String,
-        /// The topics to subscribe to.
-        topics: Vec<String>,
-        /// The start position in a partition without a committed offset.
-        from: Position,
-    },
-    /// Mark all records of a partition below an offset as processed, so that the offset may be committed.
-    Advance {
-        /// A partition that is assigned to this client.
-        partition: TopicPartition,
-        /// The first offset that is not processed yet.
-        next: Offset,
-    },
-    /// Acknowledge [`Completion::Revoked`]: the application has stopped processing the revoked partitions.
-    Release,
-    /// Leave the group.
-    Leave,
-    /// Start, commit or abort, one step at a time; ends in [`Completion::Transacted`].
-    Transact(TransactionStep),
-    /// Send an arbitrary request and return its response; ends in [`Completion::Answered`].
-    Call {
-        /// Returned in the completion.
-        id: CommandId,
-        /// The broker to send it to.
-        target: Target,
-        /// The request.
-        request: Box<AnyRequest>,
-    },
-}
-
-/// A record to produce.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NewRecord {
-    /// The topic's name.
-    pub topic: String,
-    /// The partition. With `None` it is chosen by the key's hash, or at random if there is no key.
-    pub partition: Option<PartitionIndex>,
-    /// The record's timestamp; `None` means the current time.
-    pub timestamp: Option<WallMs>,
-    /// Its key.
-    pub key: Option<Bytes>,
-    /// Its value; `None` is a tombstone in a compacted topic.
-    pub value: Option<Bytes>,
-    /// Its headers, in order.
-    pub headers: Vec<(String, Option<Bytes>)>,
 }
 
 /// One partition, by its topic's name.
@@ -171,13 +99,13 @@ pub enum Position {
     Timestamp(WallMs),
 }
 
-/// The effects of a batch of inputs. The driver owns and reuses it.
+/// The effects and events of a batch of inputs. The driver owns and reuses it.
 #[derive(Debug, Default)]
 pub struct Outbox {
     /// Operations on connections, to perform in this order.
     pub effects: Vec<Effect>,
-    /// Results for the application, in order.
-    pub completions: Vec<Completion>,
+    /// Events for the application, in causal order.
+    pub events: Vec<Event>,
 }
 
 /// An operation on a connection.
@@ -201,74 +129,6 @@ pub enum Effect {
     Close {
         /// The connection.
         connection: ConnectionId,
-    },
-}
-
-/// The result of a command, or an event of a consumed partition.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Completion {
-    /// The result of a [`Command::Produce`].
-    Produced {
-        /// The command's id.
-        id: CommandId,
-        /// The record's position, or the error.
-        outcome: Result<Produced, ProduceError>,
-    },
-    /// The broker's latency breakdown of a produce request, if [`wants_parts`](super::ProducerConfig::wants_parts) is
-    /// set.
-    Timed(highwater_base::latency::ProduceLatency),
-    /// Records of an assigned partition, in offset order, each at most once for each `Assign`.
-    Fetched {
-        /// The partition.
-        partition: TopicPartition,
-        /// At least one record.
-        records: Vec<Record>,
-        /// The partition's high watermark when they were read.
-        high_watermark: Offset,
-    },
-    /// The consumer has reached the end of an assigned partition. Reported each time that it does.
-    ReachedEnd {
-        /// The partition.
-        partition: TopicPartition,
-        /// Its end offset.
-        offset: Offset,
-    },
-    /// Consuming a partition failed permanently. The partition is no longer assigned.
-    ConsumeFailed {
-        /// The partition.
-        partition: TopicPartition,
-        /// The cause.
-        error: ConsumeError,
-    },
-    /// The group has assigned these partitions to this client, which now consumes them.
-    Assigned {
-        /// The complete assignment.
-        partitions: Vec<TopicPartition>,
-    },
-    /// The group is rebalancing. No more records arrive, and the client rejoins after [`Command::Release`].
-    Revoked,
-    /// This client is no longer in its group.
-    Left {
-        /// An error if the client left involuntarily, or if its last commit failed.
-        outcome: Result<(), MemberError>,
-    },
-    /// The result of a [`Command::Transact`].
-    Transacted(Result<(), TransactionError>),
-    /// The result of a [`Command::Call`].
-    Answered {
-        /// The command's id.
-        id: CommandId,
-        /// The response, or the reason why there is none.
-        outcome: Result<Answer, CallError>,
-    },
-    /// A connection attempt failed or a connection was lost. Informational: the client retries by itself.
-    Unreachable {
-        /// The broker's address.
-        address: Address,
-        /// The error message.
-        reason: String,
-        /// Whether the broker was reached in vain: authentication failed, or the client id is too long.
-        is_kept_out: bool,
     },
 }
 

@@ -12,9 +12,10 @@ use highwater_base::time::Instant;
 use highwater_wire::{AnyRequest, ApiKey, EncodeError, ErrorCode};
 
 use super::answer::Answer;
-use super::boundary::{Completion, Outbox, TopicPartition};
+use super::boundary::{Outbox, TopicPartition};
 use super::config::ClientConfig;
 use super::connection::Unsupported;
+use super::event::Event;
 use super::metadata::Metadata;
 use super::network::Network;
 use super::purpose::Purpose;
@@ -201,5 +202,5 @@ fn is_read(api: ApiKey) -> bool {
 }
 
 fn answer(id: CommandId, outcome: Result<Answer, CallError>, out: &mut Outbox) {
-    out.completions.push(Completion::Answered { id, outcome });
+    out.events.push(Event::Answered { id, outcome });
 }

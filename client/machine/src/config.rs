@@ -6,7 +6,11 @@ use highwater_security::sasl::Login;
 use highwater_wire::Isolation;
 use highwater_wire::records::Compression;
 
-use super::Address;
+use super::{Address, Partitioner};
+
+/// A [`new_partition_wait`](ProducerConfig::new_partition_wait) for a service that writes to the partitions which it
+/// has just created. Other brokers may learn of them later than the controller responds.
+pub const NEW_PARTITION_WAIT: Duration = Duration::from_secs(10);
 
 /// A client's whole configuration.
 ///
@@ -30,7 +34,7 @@ pub struct ClientConfig {
     pub connect_timeout: Duration,
     /// The time without a response after which a connection is closed (`request.timeout.ms`).
     pub request_timeout: Duration,
-    /// The timeout of a [`Call`](super::Command::Call), including the wait for a connection.
+    /// The timeout of a [`Call`](super::Operation::Call), including the wait for a connection.
     pub call_timeout: Duration,
     /// The backoff after a first failure; it doubles up to `retry_backoff_max` (`retry.backoff.ms`).
     pub retry_backoff: Duration,
@@ -40,7 +44,7 @@ pub struct ClientConfig {
     pub metadata_age_max: Duration,
     /// Whether producing to a missing topic may create it.
     pub create_topics: bool,
-    /// Producer settings.
+    /// The settings that the application passes to [`AddProducer`](super::Operation::AddProducer).
     pub producer: ProducerConfig,
     /// Consumer settings.
     pub consumer: ConsumerConfig,
@@ -99,6 +103,10 @@ pub struct ProducerConfig {
     pub acks: Acks,
     /// Whether the broker deduplicates retries (`enable.idempotence`). Requires [`Acks::All`].
     pub idempotent: bool,
+    /// Chooses the partition of a record that names none.
+    pub partitioner: Partitioner,
+    /// How long a record waits for the partition that it names to appear in the metadata, before it fails.
+    pub new_partition_wait: Duration,
     /// How long a batch waits for more records (`linger.ms`).
     pub linger: Duration,
     /// A batch that has reached this many bytes, before compression, is sent at once (`batch.size`).
@@ -137,6 +145,8 @@ impl Default for ProducerConfig {
         Self {
             acks: Acks::All,
             idempotent: true,
+            partitioner: Partitioner::default(),
+            new_partition_wait: Duration::ZERO,
             linger: Duration::from_millis(5),
             batch_bytes: 64 * 1024,
             buffer_bytes_max: 32 * 1024 * 1024,

@@ -1,16 +1,13 @@
 //! A sans-IO Kafka client: producer, consumer, group member and admin client over one set of connections.
 //!
-//! It is driven like the broker. Every input goes to [`Client::handle`], effects and completions are collected in an
+//! It is driven like the broker. Every input goes to [`Client::handle`], effects and events are collected in an
 //! [`Outbox`], and [`Client::poll_timeout`] returns when the next [`Input::Timeout`] is due. The driver splits received
-//! bytes into frames with [`FrameReader`](highwater_base::frame::FrameReader) and performs the effects in order.
-//!
-//! [`Client::operate`] and [`Client::receive`] are a second boundary that includes the first. It adds any number of
-//! producers, pausing, groups with the application's own protocol, and a cooperative consumer: see [`Operation`]. A
-//! driver uses one boundary or the other.
+//! bytes into frames with [`FrameReader`](highwater_base::frame::FrameReader) and performs the effects in order. The
+//! application requests [`Operation`]s and receives [`Event`]s.
 //!
 //! Invariants, asserted by [`Client::check`]:
-//! * Every `Produce`, `Transact` and `Call` ends in exactly one completion, in bounded time.
-//! * A completion reports success, definite failure or an unknown outcome. A possible success is never reported as a
+//! * Every `Produce`, `Transact` and `Call` ends in exactly one event, in bounded time.
+//! * That event reports success, definite failure or an unknown outcome. A possible success is never reported as a
 //!   definite failure.
 //! * A client is a function of its configuration, its seed and its inputs.
 
@@ -19,11 +16,13 @@
 pub mod admin;
 mod answer;
 mod authentication;
+mod auto_commit;
 mod boundary;
 mod calls;
 mod config;
 mod connection;
 mod consumer;
+mod event;
 mod member;
 mod metadata;
 mod network;
@@ -48,23 +47,26 @@ use highwater_wire::{ActAsRequest, ErrorCode, ShareGroupHeartbeatRequest};
 
 use self::admin::error_of;
 pub use self::answer::Answer;
+pub use self::auto_commit::AutoCommit;
 pub use self::boundary::{
-    Command, Completion, ConsumeError, Effect, Input, NewRecord, Outbox, PeerInput, Position, ProduceError,
-    ProduceErrorReason, Produced, TopicPartition,
+    ConsumeError, Effect, Input, Outbox, PeerInput, Position, ProduceError, ProduceErrorReason, Produced,
+    TopicPartition,
 };
 use self::calls::Calls;
 pub use self::calls::{CallError, Target};
-pub use self::config::{Acks, ClientConfig, ConsumerConfig, OutOfRange, ProducerConfig, TransactionalConfig};
+pub use self::config::{
+    Acks, ClientConfig, ConsumerConfig, NEW_PARTITION_WAIT, OutOfRange, ProducerConfig, TransactionalConfig,
+};
 pub use self::connection::Unsupported;
 use self::consumer::Consumer;
 pub use self::consumer::decode::{Decoded, decode as decode_fetched};
+pub use self::event::Event;
 pub use self::member::{Assignor, MemberError};
-use self::member::{Context, Cooperative, Member};
+use self::member::{Context, Member};
 use self::metadata::Metadata;
 use self::network::Lane;
 pub use self::network::{Arrival, BOOTSTRAP_ATTEMPT_DELAY, Network, NetworkConfig};
-use self::operation::Events;
-pub use self::operation::{Event, GroupConfig, Operation, OutgoingRecord, Output, ProducerHandle, Topics};
+pub use self::operation::{GroupConfig, Operation, OutgoingRecord, ProducerHandle, Topics};
 #[doc(hidden)]
 pub use self::packed::{PackedRecord, PackedRecords};
 pub use self::partitioner::{Partitioner, partition_of_key};
@@ -83,14 +85,17 @@ use self::writer::{Writer, Writers};
 /// ```
 /// # use highwater_base::ids::CommandId;
 /// # use highwater_base::time::Now;
-/// # use highwater_client_machine::{Address, Client, ClientConfig, Command, Effect, Input, NewRecord, Outbox};
+/// # use highwater_client_machine::{Address, Client, ClientConfig, Effect, Input, Operation, Outbox};
+/// # use highwater_client_machine::{OutgoingRecord, ProducerConfig, ProducerHandle};
 /// let broker = Address { host: "localhost".to_owned(), port: 9092 };
 /// let mut client = Client::new(&ClientConfig::new(vec![broker]));
 /// let mut out = Outbox::default();
 /// let now = Now::default();
 ///
-/// let record = NewRecord { topic: "orders".to_owned(), value: Some("tea".into()), ..NewRecord::default() };
-/// client.handle(now, Input::Command(Command::Produce { id: CommandId(1), record }), &mut out);
+/// let producer = ProducerHandle(1);
+/// let record = OutgoingRecord { topic: "orders".into(), value: Some("tea".into()), ..OutgoingRecord::default() };
+/// let add = Operation::AddProducer { producer, config: ProducerConfig::default() };
+/// client.operate(now, [add, Operation::ProduceRecord { producer, id: CommandId(1), record }], &mut out);
 /// let Some(Effect::Connect { connection, .. }) = out.effects.pop() else { panic!("it connects first") };
 ///
 /// // The driver opens the socket and reports that. The client then has a request for it to send.
@@ -102,35 +107,24 @@ use self::writer::{Writer, Writers};
 pub struct Client {
     network: Network<Purpose>,
     metadata: Metadata,
-    /// The producer of [`Command::Produce`].
-    writer: Writer,
-    /// Those of [`Operation::AddProducer`].
     writers: Writers,
     consumer: Consumer,
     member: Member,
-    cooperative: Cooperative,
     share: Share,
-    events: Events,
     calls: Calls,
     wake_at: Option<Instant>,
 }
 
 impl Client {
-    /// Creates a client. It connects when it receives its first command.
-    ///
-    /// # Panics
-    /// If idempotence is asked for without `acks=all`, or transactions without idempotence.
+    /// Creates a client. It connects when an operation needs a broker.
     pub fn new(config: &ClientConfig) -> Self {
         Self {
             network: Network::new(config.into()),
             metadata: Metadata::new(config),
-            writer: Writer::new(config, None),
             writers: Writers::new(config),
             consumer: Consumer::new(config),
             member: Member::new(config),
-            cooperative: Cooperative::new(config),
             share: Share::new(config),
-            events: Events::default(),
             calls: Calls::new(config),
             wake_at: None,
         }
@@ -143,102 +137,31 @@ impl Client {
         client
     }
 
-    /// Handles one input and adds its effects to `out`. Never fails.
-    pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
-        let mut has_work = self.take(now, input, out);
-        // A transaction must see failed records before its next step, which may in turn fail more records.
-        loop {
-            if has_work {
-                self.drive(now.mono, out);
-            }
-            if !self.writer.is_transactional() {
-                return;
-            }
-            let mut wake = Wake::new(now.mono);
-            has_work = self.writer.maybe_transact(now.mono, &mut self.metadata, &mut self.network, &mut wake, out);
-            self.writer.report(&mut self.events, out);
-            if !has_work {
-                self.metadata.maybe_send(now.mono, &mut self.network, &mut wake, out);
-                self.network.wake(&mut wake);
-                self.wake_at = self.wake_at.into_iter().chain(wake.earliest()).min();
-                return;
-            }
-        }
-    }
-
-    /// Handles many commands, and checks only once for requests to send.
-    pub fn handle_commands(&mut self, now: Now, commands: impl IntoIterator<Item = Command>, out: &mut Outbox) {
-        commands.into_iter().for_each(|command| _ = self.on_command(now, command, out));
-        self.handle(now, Input::Timeout, out);
-    }
-
-    /// Handles operations, and checks only once for requests to send.
+    /// Handles one input, and adds its effects and events to `out`.
     ///
     /// # Panics
-    /// If a client that is in a group joins another, if a producer's handle or the id of a pending operation is used
-    /// twice, or for a producer's configuration that [`new`](Self::new) refuses.
-    ///
-    /// # Examples
-    /// ```
-    /// # use highwater_base::time::Now;
-    /// # use highwater_client_machine::{Address, Client, ClientConfig, Effect};
-    /// # use highwater_client_machine::{GroupConfig, Operation, Output, Topics};
-    /// # let broker = Address { host: "localhost".to_owned(), port: 9092 };
-    /// let mut client = Client::new(&ClientConfig::new(vec![broker]));
-    /// let mut out = Output::default();
-    ///
-    /// let group = GroupConfig::new("billing");
-    /// let topics = Topics::Named(vec!["orders".to_owned()]);
-    /// client.operate(Now::default(), [Operation::Subscribe { group, topics }], &mut out);
-    /// assert!(matches!(out.effects[0], Effect::Connect { .. }));
-    /// ```
-    pub fn operate(&mut self, now: Now, operations: impl IntoIterator<Item = Operation>, out: &mut Output) {
-        self.with_outbox(out, |client, out| {
-            operations.into_iter().for_each(|operation| client.on_operation(now, operation, out));
-            client.handle(now, Input::Timeout, out);
-        });
+    /// If a client that is in a group joins another, or if a producer's handle or the id of a pending operation is used
+    /// twice. If a producer asks for idempotence without `acks=all`, or for transactions without idempotence.
+    pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        self.take(now, input, out);
+        self.drive(now.mono, out);
     }
 
-    /// Like [`handle`](Self::handle), for a driver that uses [`operate`](Self::operate).
-    pub fn receive(&mut self, now: Now, input: Input, out: &mut Output) {
-        self.with_outbox(out, |client, out| client.handle(now, input, out));
-    }
-
-    /// Stops or resumes fetching, while the client stays in its group. Fetches in flight still deliver their records.
-    pub fn pause_fetching(&mut self, now: Now, is_paused: bool, out: &mut Outbox) {
-        self.consumer.is_paused = is_paused;
-        self.handle(now, Input::Timeout, out);
+    /// Like [`handle`](Self::handle) for many operations, but checks only once for requests to send.
+    pub fn operate(&mut self, now: Now, operations: impl IntoIterator<Item = Operation>, out: &mut Outbox) {
+        for operation in operations {
+            self.on_operation(now, operation, out);
+        }
+        self.drive(now.mono, out);
     }
 
     /// Leaves decompression to a driver that budgets its memory.
     ///
-    /// Each record of a [`Completion::Fetched`] then stands for one visible batch. Its value is the batch as it was
+    /// Each record of an [`Event::Fetched`] then stands for one visible batch. Its value is the batch as it was
     /// fetched, with an unverified checksum, and its offset is the first that is to be read of the batch.
     #[doc(hidden)]
     pub fn deliver_whole_batches(&mut self) {
         self.consumer.decode = consumer::decode::split;
-    }
-
-    /// Returns whether there may be something to send now.
-    fn take(&mut self, now: Now, input: Input, out: &mut Outbox) -> bool {
-        let arrival = match input {
-            Input::Connected(connection) => {
-                self.network.on_connected(now.mono, connection, out);
-                None
-            }
-            Input::Frame(connection, frame) => self.network.on_frame(now.mono, connection, frame, out),
-            Input::Progress(connection) => {
-                self.network.on_progress(now.mono, connection);
-                None
-            }
-            Input::Disconnected(connection, reason) => self.network.on_disconnected(now.mono, connection, &reason, out),
-            Input::Command(command) => return self.on_command(now, command, out),
-            Input::Timeout => None,
-        };
-        if let Some(arrival) = arrival {
-            self.on_arrival(now.mono, arrival, out);
-        }
-        true
     }
 
     /// When [`Input::Timeout`] is due next; `None` if only another input can bring work.
@@ -246,14 +169,9 @@ impl Client {
         self.wake_at
     }
 
-    /// Bytes of produced records that are not acknowledged yet. Compare it with
+    /// Bytes of a producer's records that are not acknowledged yet. Compare it with
     /// [`buffer_bytes_max`](ProducerConfig::buffer_bytes_max) before producing more.
-    pub fn buffered_bytes(&self) -> usize {
-        self.writer.buffered_bytes()
-    }
-
-    /// Like [`buffered_bytes`](Self::buffered_bytes), for an added producer.
-    pub fn buffered_bytes_of(&self, producer: ProducerHandle) -> usize {
+    pub fn buffered_bytes(&self, producer: ProducerHandle) -> usize {
         self.writers.get(producer).map_or(0, Writer::buffered_bytes)
     }
 
@@ -294,7 +212,7 @@ impl Client {
         self.consumer.position_epoch(partition)
     }
 
-    /// After a [`Completion::ConsumeFailed`]: where a [`restore`] or an unclean election has ended the log, if the
+    /// After an [`Event::ConsumeFailed`]: where a [`restore`] or an unclean election has ended the log, if the
     /// position was beyond that. After a restore, an `Assign` of a later offset fails again, unless an `Unassign` precedes it.
     pub fn restored_end(&self, partition: &TopicPartition) -> Option<Offset> {
         self.consumer.restored_end(partition)
@@ -310,16 +228,14 @@ impl Client {
         self.metadata.brokers().iter().map(|(broker, address)| (*broker, address))
     }
 
-    /// An empty [`GroupOffsets`] with this client's group, member id and generation; `None` if it is in no group.
-    ///
-    /// After an [`Operation::Join`] or a `Subscribe`, it is also `None` while the member has no generation.
+    /// An empty [`GroupOffsets`] with this client's group, member id and generation; `None` without a generation.
     pub fn group_offsets(&self) -> Option<GroupOffsets> {
-        self.member.group_offsets().or_else(|| self.cooperative.group_offsets())
+        self.member.group_offsets()
     }
 
     /// After an [`Operation::Join`] or a `Subscribe`: the group's coordinator, if it is known.
     pub fn coordinator(&self) -> Option<BrokerId> {
-        self.cooperative.coordinator()
+        self.member.coordinator()
     }
 
     /// The share group's coordinator and the request that removes this member, for a driver that cannot go on.
@@ -331,31 +247,36 @@ impl Client {
     /// Asserts the invariants of every part.
     pub fn check(&self) {
         self.network.check();
-        self.writer.check();
         self.writers.check();
-        self.cooperative.check();
         self.consumer.check();
         self.member.check();
         self.share.check();
     }
 
-    fn with_outbox(&mut self, out: &mut Output, work: impl FnOnce(&mut Self, &mut Outbox)) {
-        let mut outbox = Outbox { effects: std::mem::take(&mut out.effects), completions: Vec::new() };
-        work(self, &mut outbox);
-        self.events.drain_into(&mut out.events, &mut outbox);
-        out.effects = outbox.effects;
-    }
-
-    /// The cooperative member, and the other parts that it works with.
-    fn cooperative<'a>(&'a mut self, now: Instant, out: &'a mut Outbox) -> (&'a mut Cooperative, Context<'a>) {
-        let Self { cooperative, consumer, metadata, network, events, .. } = self;
-        (cooperative, Context { now, consumer, metadata, network, events, out })
+    /// The group member, and the other parts that it works with.
+    fn member<'a>(&'a mut self, now: Instant, out: &'a mut Outbox) -> (&'a mut Member, Context<'a>) {
+        let Self { member, consumer, metadata, network, .. } = self;
+        (member, Context { now, consumer, metadata, network, out })
     }
 
     /// The share consumer, and the other parts that it works with.
     fn share<'a>(&'a mut self, now: Instant, out: &'a mut Outbox) -> (&'a mut Share, share::Context<'a>) {
-        let Self { share, metadata, network, events, .. } = self;
-        (share, share::Context { now, metadata, network, events, out })
+        let Self { share, metadata, network, .. } = self;
+        (share, share::Context { now, metadata, network, out })
+    }
+
+    fn take(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        let arrival = match input {
+            Input::Connected(connection) => return self.network.on_connected(now.mono, connection, out),
+            Input::Frame(connection, frame) => self.network.on_frame(now.mono, connection, frame, out),
+            Input::Progress(connection) => return self.network.on_progress(now.mono, connection),
+            Input::Disconnected(connection, reason) => self.network.on_disconnected(now.mono, connection, &reason, out),
+            Input::Operation(operation) => return self.on_operation(now, operation, out),
+            Input::Timeout => return,
+        };
+        if let Some(arrival) = arrival {
+            self.on_arrival(now.mono, arrival, out);
+        }
     }
 
     fn on_operation(&mut self, now: Now, operation: Operation, out: &mut Outbox) {
@@ -366,10 +287,9 @@ impl Client {
             // Otherwise their requests would wait behind long polls.
             self.consumer.lane = Lane::Fetch;
         }
-        let (member, mut context) = self.cooperative(now.mono, out);
+        let (member, mut context) = self.member(now.mono, out);
         match operation {
-            Operation::Command(command) => _ = self.on_command(now, command, out),
-            Operation::SetPartitioner(partitioner) => self.writer.set_partitioner(partitioner),
+            Operation::Call { id, target, request } => self.calls.add(now.mono, id, target, *request, out),
             Operation::AddProducer { producer, config } => self.writers.add(producer, config),
             Operation::RemoveProducer(producer) => self.writers.remove(producer),
             Operation::ReportOffsets(producer) => {
@@ -380,29 +300,45 @@ impl Client {
             Operation::Produce { producer, id, records } => match self.writers.get_mut(producer) {
                 Some(writer) => {
                     writer.produce_all(now, id, records, &mut self.metadata);
-                    writer.report(&mut self.events, out);
+                    writer.report(out);
                 }
-                None => self.events.push(writer::no_producer(id), out),
+                None => out.events.push(Event::Produced { id, outcome: Err(writer::no_producer()) }),
             },
             Operation::ProducePacked { producer, id, records } => match self.writers.get_mut(producer) {
                 Some(writer) => {
                     writer.produce_packed(now, id, records, &mut self.metadata);
-                    writer.report(&mut self.events, out);
+                    writer.report(out);
                 }
-                None => self.events.push(writer::no_producer(id), out),
+                None => out.events.push(Event::Produced { id, outcome: Err(writer::no_producer()) }),
+            },
+            Operation::ProduceRecord { producer, id, record } => match self.writers.get_mut(producer) {
+                Some(writer) => {
+                    writer.produce(now, id, record, &mut self.metadata);
+                    writer.report(out);
+                }
+                None => out.events.push(Event::RecordProduced { id, outcome: Err(writer::no_producer()) }),
             },
             Operation::Transact { producer, step } => match self.writers.get_mut(producer) {
-                Some(writer) => writer.transact(now.mono, step, &mut self.events, out),
+                Some(writer) => writer.transact(now.mono, step, out),
                 None => {
                     let outcome = transaction::refusal("there is no such producer");
-                    self.events.push(Event::Transacted { producer, outcome }, out);
+                    out.events.push(Event::Transacted { producer, outcome });
                 }
             },
             Operation::CommitTransaction { producer, offsets, metadata } => {
-                self.writers.get_mut(producer).into_iter().zip([metadata]).for_each(|(it, all)| it.annotate(all));
+                if let Some(writer) = self.writers.get_mut(producer) {
+                    writer.annotate(metadata);
+                }
                 let step = TransactionStep::Commit(Some(offsets));
                 self.on_operation(now, Operation::Transact { producer, step }, out);
             }
+            // The application has yet to see the event that took the partition away.
+            Operation::Assign { partition, .. } if member.has_given_up(&partition) => {}
+            Operation::Assign { partition, from } => {
+                self.metadata.forget_absence(&partition);
+                self.consumer.assign(partition, from, out);
+            }
+            Operation::Unassign(partition) => self.consumer.unassign(&partition),
             Operation::SetPositionEpoch(partition, epoch) => self.consumer.set_position_epoch(&partition, epoch),
             Operation::Pause(partitions) => self.consumer.pause(partitions),
             Operation::Resume(partitions) => self.consumer.resume(&partitions),
@@ -430,31 +366,6 @@ impl Client {
         }
     }
 
-    /// Returns whether there may be something to send now.
-    fn on_command(&mut self, now: Now, command: Command, out: &mut Outbox) -> bool {
-        match command {
-            Command::Transact(step) => self.writer.transact(now.mono, step, &mut self.events, out),
-            Command::Produce { id, record } => {
-                let has_work = self.writer.produce(now, id, record, &mut self.metadata);
-                self.writer.report(&mut self.events, out);
-                return has_work;
-            }
-            // The application has yet to see the event that took the partition away.
-            Command::Assign { partition, .. } if self.cooperative.has_given_up(&partition) => {}
-            Command::Assign { partition, from } => {
-                self.metadata.forget_absence(&partition);
-                self.consumer.assign(partition, from, out);
-            }
-            Command::Unassign(partition) => self.consumer.unassign(&partition),
-            Command::Join { group, topics, from } => self.member.join(group, topics, from),
-            Command::Advance { partition, next } => self.member.advance(&partition, next),
-            Command::Release => self.member.release(),
-            Command::Leave => self.member.leave(now.mono, &mut self.consumer, out),
-            Command::Call { id, target, request } => self.calls.add(now.mono, id, target, *request, out),
-        }
-        true
-    }
-
     fn on_arrival(&mut self, now: Instant, arrival: Arrival<Purpose>, out: &mut Outbox) {
         match arrival {
             Arrival::Answered(purpose, answer) => self.on_answer(now, purpose, answer, out),
@@ -462,8 +373,8 @@ impl Client {
                 // The broker is unreachable, so its partitions may have new leaders.
                 if let Some(broker) = broker.filter(|_| !was_ready) {
                     self.metadata.refresh();
-                    self.writers.iter_mut().chain([&mut self.writer]).for_each(Writer::forget_coordinators);
-                    self.cooperative.on_unreachable(broker, &reason);
+                    self.writers.iter_mut().for_each(Writer::forget_coordinators);
+                    self.member.on_unreachable(broker, &reason);
                     self.share.handle_unreachable(broker);
                 }
                 for purpose in purposes {
@@ -477,9 +388,8 @@ impl Client {
         match purpose {
             Purpose::Metadata(refresh) => {
                 self.metadata.on_answer(now, refresh, &answer);
-                self.writers.iter_mut().chain([&mut self.writer]).for_each(|it| it.on_metadata(&self.metadata));
+                self.writers.iter_mut().for_each(|writer| writer.on_metadata(&self.metadata));
                 self.member.on_metadata(&self.metadata);
-                self.cooperative.on_metadata(&self.metadata);
                 self.share.handle_metadata(&mut self.metadata);
                 for lost in self.network.set_brokers(now, self.metadata.brokers(), out) {
                     if let Arrival::Lost { purposes, .. } = &lost {
@@ -488,11 +398,11 @@ impl Client {
                     self.on_arrival(now, lost, out);
                 }
             }
-            Purpose::Topics(ticket) => self.cooperative.on_topics(now, ticket, Some(&answer)),
+            Purpose::Topics(ticket) => self.member.on_topics(now, ticket, Some(&answer)),
             Purpose::Producer(handle, purpose) => {
-                if let Some(writer) = handle.map_or(Some(&mut self.writer), |handle| self.writers.get_mut(handle)) {
+                if let Some(writer) = self.writers.get_mut(handle) {
                     writer.on_answer(now, purpose, &answer, &mut self.metadata, out);
-                    writer.report(&mut self.events, out);
+                    writer.report(out);
                 }
             }
             Purpose::ListOffsets(partitions) => {
@@ -501,8 +411,7 @@ impl Client {
             Purpose::Validate(asked) => self.consumer.on_validated(now, asked, Some(&answer), &mut self.metadata, out),
             Purpose::Fetch(broker) => self.consumer.on_fetched(now, broker, &answer, &mut self.metadata, out),
             Purpose::Member(ticket) => {
-                self.member.on_answer(now, ticket, &answer, &mut self.consumer, out);
-                let (member, mut context) = self.cooperative(now, out);
+                let (member, mut context) = self.member(now, out);
                 member.on_answer(ticket, &answer, &mut context);
             }
             Purpose::Share(ticket) => {
@@ -516,20 +425,17 @@ impl Client {
     fn on_lost(&mut self, now: Instant, purpose: Purpose, reason: &str, out: &mut Outbox) {
         match purpose {
             Purpose::Metadata(refresh) => self.metadata.on_lost(now, refresh),
-            Purpose::Topics(ticket) => self.cooperative.on_topics(now, ticket, None),
+            Purpose::Topics(ticket) => self.member.on_topics(now, ticket, None),
             Purpose::Producer(handle, purpose) => {
-                if let Some(writer) = handle.map_or(Some(&mut self.writer), |handle| self.writers.get_mut(handle)) {
+                if let Some(writer) = self.writers.get_mut(handle) {
                     writer.on_lost(now, purpose, reason, &mut self.metadata);
-                    writer.report(&mut self.events, out);
+                    writer.report(out);
                 }
             }
             Purpose::ListOffsets(partitions) => self.consumer.on_offsets_lost(now, &partitions, &mut self.metadata),
             Purpose::Validate(asked) => self.consumer.on_validated(now, asked, None, &mut self.metadata, out),
             Purpose::Fetch(broker) => self.consumer.on_fetch_lost(now, broker, &mut self.metadata),
-            Purpose::Member(ticket) => {
-                self.member.on_lost(now, ticket, reason);
-                self.cooperative.on_lost(now, ticket, reason);
-            }
+            Purpose::Member(ticket) => self.member.on_lost(now, ticket, reason),
             Purpose::Share(ticket) => {
                 let (share, mut context) = self.share(now, out);
                 share.handle_response(ticket, Err(reason), &mut context);
@@ -546,13 +452,9 @@ impl Client {
         self.network.forget_wishes();
         let mut wake = Wake::new(now);
         self.calls.maybe_send(now, &mut self.metadata, &mut self.network, &mut wake, out);
-        let (member, mut context) = self.cooperative(now, out);
+        let (member, mut context) = self.member(now, out);
         member.maybe_send(&mut wake, &mut context);
-        self.writer.maybe_send(now, &mut self.metadata, &mut self.network, &mut wake, out);
-        self.writer.report(&mut self.events, out);
-        self.writers.maybe_send(now, &mut self.metadata, &mut self.network, &mut wake, &mut self.events, out);
-        let (consumer, metadata) = (&mut self.consumer, &mut self.metadata);
-        self.member.maybe_send(now, consumer, metadata, &mut self.network, &mut wake, out);
+        self.writers.maybe_send(now, &mut self.metadata, &mut self.network, &mut wake, out);
         self.consumer.maybe_send(now, &mut self.metadata, &mut self.network, &mut wake, out);
         let (share, mut context) = self.share(now, out);
         share.maybe_send(&mut wake, &mut context);

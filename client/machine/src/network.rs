@@ -19,9 +19,10 @@ use highwater_security::sasl::Login;
 use highwater_wire::ActAsRequest;
 
 use super::answer::Answer;
-use super::boundary::{Completion, Effect, Outbox};
+use super::boundary::{Effect, Outbox};
 use super::config::ClientConfig;
 use super::connection::{Connection, ConnectionConfig, ConnectionError, SILENCE_MIN};
+use super::event::Event;
 use super::purpose::Ticket;
 use super::random::Random;
 use super::wake::Wake;
@@ -487,12 +488,10 @@ impl<P> Network<P> {
     fn give_up(&mut self, now: Instant, id: ConnectionId, error: &ConnectionError, out: &mut Outbox) -> Arrival<P> {
         out.effects.push(Effect::Close { connection: id });
         let lost = self.drop_connection(now, id, &error.to_string(), out);
-        if let (
-            ConnectionError::Login(_) | ConnectionError::ClientId(_),
-            Some(Completion::Unreachable { is_kept_out, .. }),
-        ) = (error, out.completions.last_mut())
+        if let (ConnectionError::Login(_) | ConnectionError::ClientId(_), Some(Event::Unreachable { is_fatal, .. })) =
+            (error, out.events.last_mut())
         {
-            *is_kept_out = true;
+            *is_fatal = true;
         }
         lost
     }
@@ -509,10 +508,10 @@ impl<P> Network<P> {
         let failure = format!("{}: {reason}", node.address);
         // Brokers close idle connections, which is not worth reporting.
         if !was_ready || !lost.is_empty() {
-            out.completions.push(Completion::Unreachable {
+            out.events.push(Event::Unreachable {
                 address: node.address.clone(),
                 reason: reason.to_owned(),
-                is_kept_out: false,
+                is_fatal: false,
             });
             self.last_failure = Some(failure.clone());
         }

@@ -1,31 +1,37 @@
-//! The operations that a driver passes to [`Client::operate`](super::Client::operate), and the events that follow.
+//! What an application requests of a [`Client`](super::Client).
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_base::ids::{CommandId, LeaderEpoch, Offset, PartitionIndex, TopicId};
 use highwater_base::time::WallMs;
+use highwater_wire::AnyRequest;
 
-use super::boundary::{Command, Completion, Effect, Outbox, ProduceError, TopicPartition};
+use super::boundary::{Position, TopicPartition};
+use super::calls::Target;
 use super::config::ProducerConfig;
-use super::member::{Assignor, MemberError};
+#[cfg(doc)]
+use super::event::Event;
+use super::member::Assignor;
 use super::packed::PackedRecords;
-use super::partitioner::Partitioner;
-use super::share::{ShareEvent, ShareOperation};
-use super::transaction::{GroupOffsets, TransactionError, TransactionStep};
+use super::share::ShareOperation;
+use super::transaction::{GroupOffsets, TransactionStep};
 
 /// What the application requests.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum Operation {
-    /// Any command. Its results are [`Event::Completion`]s.
-    Command(Command),
-    /// Choose the partitioner of [`Command::Produce`]. Topics that have had a record keep theirs.
-    SetPartitioner(Partitioner),
+    /// Send any request; ends in [`Event::Answered`].
+    Call {
+        /// Returned in the event.
+        id: CommandId,
+        /// The broker to send it to.
+        target: Target,
+        /// The request.
+        request: Box<AnyRequest>,
+    },
     /// Create a producer that shares the client's connections and metadata.
     AddProducer {
         /// Chosen by the application, and never reused.
@@ -35,7 +41,7 @@ pub enum Operation {
     },
     /// Drop a producer at once. Its pending work gets no events, and its open transaction stays open.
     RemoveProducer(ProducerHandle),
-    /// Make an added producer report where its records are, with [`Event::Appended`].
+    /// Make a producer report where its records are, with [`Event::Appended`].
     ReportOffsets(ProducerHandle),
     /// Append records, in order within each partition; ends in one [`Event::Produced`].
     ///
@@ -52,6 +58,15 @@ pub enum Operation {
     /// Like [`Produce`](Self::Produce), and cheaper for small records that name their partitions.
     #[doc(hidden)]
     ProducePacked { producer: ProducerHandle, id: CommandId, records: PackedRecords },
+    /// Append a record that needs an outcome of its own; ends in [`Event::RecordProduced`].
+    ProduceRecord {
+        /// The producer.
+        producer: ProducerHandle,
+        /// Returned in the event. No pending `Produce` may have it.
+        id: CommandId,
+        /// The record.
+        record: OutgoingRecord,
+    },
     /// Start, commit or abort; ends in [`Event::Transacted`]. A commit waits for the records before it.
     Transact {
         /// A producer with a transactional id.
@@ -68,6 +83,15 @@ pub enum Operation {
         /// The metadata of the partitions that have any.
         metadata: BTreeMap<TopicPartition, String>,
     },
+    /// Consume a partition from a position until `Unassign`. Assigning it again seeks to the new position.
+    Assign {
+        /// The partition.
+        partition: TopicPartition,
+        /// The start position.
+        from: Position,
+    },
+    /// Stop consuming a partition.
+    Unassign(TopicPartition),
     /// Report no records of these partitions until `Resume`. A pause outlasts a seek, but not an `Unassign`.
     Pause(Vec<TopicPartition>),
     /// Fetch these partitions again, from after the last record that was reported.
@@ -76,10 +100,8 @@ pub enum Operation {
     SuspendFetching(bool),
     /// Send fetches until one delivers records, and then none before the next `AllowFetch`. The application can thus
     /// pause a partition whose buffer has become full before it is fetched again.
-    #[doc(hidden)]
     AllowFetch,
     /// Let the brokers hold the next fetches for at most this long, if `fetch_wait_max` is longer.
-    #[doc(hidden)]
     LimitFetchWait(Option<Duration>),
     /// Join a group with the application's own protocol and assignor. A client is in one group at a time.
     Join {
@@ -116,8 +138,9 @@ pub enum Operation {
     Release,
     /// Commit offsets as a member; ends in [`Event::OffsetsCommitted`] within `call_timeout`.
     ///
-    /// A subscriber commits only for partitions that it owns, and reports [`MemberError::NotCommitted`] if there were
-    /// others. A member that has no generation, as after [`Event::Lost`], commits nothing.
+    /// A subscriber commits only for partitions that it owns, and reports
+    /// [`NotCommitted`](super::MemberError::NotCommitted) if there were others. A member that has no generation, as
+    /// after [`Event::Lost`], commits nothing.
     CommitOffsets {
         /// Returned in the event.
         id: CommandId,
@@ -149,115 +172,16 @@ pub enum Operation {
     Leave,
     /// An operation of the share consumer. Its results are [`Event::Share`]s.
     Share(ShareOperation),
-    /// Name the leader epoch that was stored with an offset, in the same call as its [`Command::Assign`] and after it.
-    /// The offset is then validated if the cluster has been [restored](crate::restore) since.
+    /// Name the leader epoch that was stored with an offset, in the same call as its [`Assign`](Self::Assign) and after
+    /// it. The offset is then validated if the cluster has been [restored](crate::restore) since.
     SetPositionEpoch(TopicPartition, LeaderEpoch),
-}
-
-/// The result of an operation, or a change in the client's group.
-#[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
-pub enum Event {
-    /// The result of a command, or an event of a consumed partition.
-    Completion(Completion),
-    /// After an [`Operation::ReportOffsets`]: consecutive records of a `Produce` are acknowledged. These events come in
-    /// any order before [`Event::Produced`], and are missing for records whose offsets the broker did not report.
-    Appended {
-        /// The operation's id.
-        id: CommandId,
-        /// The records' partition.
-        partition: TopicPartition,
-        /// Their offsets.
-        offsets: Range<Offset>,
-    },
-    /// Every record of an [`Operation::Produce`] is acknowledged or has failed.
-    Produced {
-        /// The operation's id.
-        id: CommandId,
-        /// The offset after the last record in each partition where the broker reported it; or the first error, with
-        /// `maybe_written` if any of the records may be in the log.
-        outcome: Result<BTreeMap<TopicPartition, Offset>, ProduceError>,
-    },
-    /// The result of an [`Operation::Transact`].
-    Transacted {
-        /// The producer.
-        producer: ProducerHandle,
-        /// The result.
-        outcome: Result<(), TransactionError>,
-    },
-    /// After a `Join`: the member must [`Rejoin`](Operation::Rejoin). Heartbeats go on until it does.
-    RebalanceNeeded,
-    /// After a `Join`: this member leads the generation, and must [`Sync`](Operation::Sync).
-    Elected {
-        /// The generation.
-        generation: i32,
-        /// Each member's id and metadata.
-        members: Vec<(String, Bytes)>,
-    },
-    /// After a `Join`: a rebalance has finished.
-    Synced {
-        /// The generation.
-        generation: i32,
-        /// Whether this member leads it.
-        is_leader: bool,
-        /// What the leader has assigned to this member.
-        assignment: Bytes,
-    },
-    /// All that the member owned may have other owners. A subscriber's partitions are unassigned.
-    ///
-    /// The coordinator has expelled it, or has confirmed no request that was sent within the last session timeout. A
-    /// JoinGroup or SyncGroup may wait for the rebalance timeout. The client joins again as a new member.
-    ///
-    /// A subscriber also reports it if its group changes to an eager assignor, which moves its partitions at once.
-    Lost {
-        /// For the log.
-        reason: String,
-    },
-    /// After a `Subscribe`: a rebalance has finished. Nothing is fetched before [`Command::Assign`].
-    Assigned {
-        /// The newly owned partitions, possibly none, with the group's committed offsets.
-        partitions: Vec<(TopicPartition, Option<Offset>)>,
-    },
-    /// After a `Subscribe`: partitions are unassigned, and stay owned until [`Operation::Release`].
-    Revoking {
-        /// No later event has their records.
-        partitions: Vec<TopicPartition>,
-    },
-    /// The result of an [`Operation::CommitOffsets`].
-    OffsetsCommitted {
-        /// The operation's id.
-        id: CommandId,
-        /// The result.
-        outcome: Result<(), MemberError>,
-    },
-    /// The result of an [`Operation::FetchOffsets`].
-    OffsetsFetched {
-        /// The operation's id.
-        id: CommandId,
-        /// The offsets of the partitions that have one.
-        outcome: Result<BTreeMap<TopicPartition, Offset>, MemberError>,
-    },
-    /// The client is no longer in its group: after [`Operation::Leave`], or because of a permanent error.
-    Left(Result<(), MemberError>),
-    /// The result of an [`Operation::Share`].
-    Share(ShareEvent),
-}
-
-/// The effects and events of a batch of inputs. The driver owns and reuses it.
-#[derive(Debug, Default)]
-#[non_exhaustive]
-pub struct Output {
-    /// Operations on connections, to perform in this order.
-    pub effects: Vec<Effect>,
-    /// Events for the application, in causal order.
-    pub events: Vec<Event>,
 }
 
 /// The application's name for one of a client's producers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProducerHandle(pub u64);
 
-/// A record of an [`Operation::Produce`].
+/// A record to produce.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OutgoingRecord {
     /// The topic's name.
@@ -276,7 +200,6 @@ pub struct OutgoingRecord {
 
 /// A group, and the timeouts of a membership in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct GroupConfig {
     /// `group.id`.
     pub group: String,
@@ -291,6 +214,8 @@ pub struct GroupConfig {
     pub instance_id: Option<String>,
     /// The assignors that a subscriber offers, the preferred one first (`partition.assignment.strategy`).
     pub assignors: Vec<Assignor>,
+    /// The member ends with `TimedOut` when its requests have failed for this long. With `None` it retries for ever.
+    pub retry_timeout: Option<Duration>,
 }
 
 impl GroupConfig {
@@ -303,13 +228,19 @@ impl GroupConfig {
             rebalance_timeout: Duration::from_secs(60),
             instance_id: None,
             assignors: vec![Assignor::CooperativeSticky],
+            retry_timeout: None,
         }
+    }
+
+    /// The same timeouts with only the `range` assignor, which the consumers of all clients offer by default. Every
+    /// rebalance then revokes all partitions, and each [`Event::Assigned`] has the whole assignment.
+    pub fn eager(group: impl Into<String>, retry_timeout: Duration) -> Self {
+        Self { assignors: vec![Assignor::Range], retry_timeout: Some(retry_timeout), ..Self::new(group) }
     }
 }
 
 /// The topics of a subscription. New topics and partitions are noticed within `metadata_age_max`.
 #[derive(Clone)]
-#[non_exhaustive]
 pub enum Topics {
     /// These. While this member leads its group, it looks for missing ones every second.
     Named(Vec<String>),
@@ -323,21 +254,5 @@ impl fmt::Debug for Topics {
             Self::Named(names) => f.debug_tuple("Named").field(names).finish(),
             Self::Matching(_) => f.debug_tuple("Matching").finish_non_exhaustive(),
         }
-    }
-}
-
-/// Merges events with the completions of an [`Outbox`], in the order in which both arise.
-#[derive(Debug, Default)]
-pub(super) struct Events(Vec<Event>);
-
-impl Events {
-    pub fn push(&mut self, event: Event, out: &mut Outbox) {
-        self.0.extend(out.completions.drain(..).map(Event::Completion));
-        self.0.push(event);
-    }
-
-    pub fn drain_into(&mut self, events: &mut Vec<Event>, out: &mut Outbox) {
-        events.append(&mut self.0);
-        events.extend(out.completions.drain(..).map(Event::Completion));
     }
 }

@@ -2,7 +2,6 @@
 
 /// How a record that names no partition gets one. The names are those of librdkafka's `partitioner`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Partitioner {
     /// By the key's MurmurHash2, and at random without a key. The default of Java's client.
     #[default]

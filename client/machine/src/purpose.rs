@@ -11,8 +11,8 @@ pub(super) enum Purpose {
     Metadata(Refresh),
     /// List the topics, for a subscription by pattern.
     Topics(Ticket),
-    /// A request of a producer; `None` is the client's own.
-    Producer(Option<ProducerHandle>, ProducerPurpose),
+    /// A request of a producer.
+    Producer(ProducerHandle, ProducerPurpose),
     /// Find where to begin in these partitions, each with the number of its `Assign`.
     ListOffsets(Vec<(TopicPartition, u64)>),
     /// Check a position in a new leader epoch.

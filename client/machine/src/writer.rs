@@ -2,8 +2,8 @@
 //!
 //! Invariants:
 //! * A transaction sees the outcome of every record before the application does.
-//! * The client's own producer reports each record. An added one reports each `Produce`, when all of it is settled.
-//! * Added producers take turns at the connections, so that none starves.
+//! * A `Produce` is reported when all of its records have an outcome.
+//! * Producers take turns at the connections, so that none starves.
 
 use std::collections::BTreeMap;
 
@@ -12,23 +12,22 @@ use highwater_base::time::{Instant, Now};
 use highwater_wire::ErrorCode;
 
 use super::answer::Answer;
-use super::boundary::{Completion, NewRecord, Outbox, ProduceError, ProduceErrorReason, Produced, TopicPartition};
+use super::boundary::{Outbox, ProduceError, ProduceErrorReason, Produced, TopicPartition};
 use super::config::{ClientConfig, ProducerConfig};
+use super::event::Event;
 use super::metadata::Metadata;
 use super::network::Network;
-use super::operation::{Event, Events, OutgoingRecord, ProducerHandle};
+use super::operation::{OutgoingRecord, ProducerHandle};
 use super::packed::PackedRecords;
-use super::partitioner::Partitioner;
 use super::producer::{Producer, Settled};
 use super::purpose::{ProducerPurpose, Purpose};
-use super::transaction::{TransactionError, TransactionStep, Transactions, refusal};
+use super::transaction::{TransactionStep, Transactions, refusal};
 use super::wake::Wake;
 
 /// One producer.
 #[derive(Debug)]
 pub(super) struct Writer {
-    /// `None` for the client's own.
-    handle: Option<ProducerHandle>,
+    handle: ProducerHandle,
     producer: Producer,
     transactions: Option<Transactions>,
     tallies: BTreeMap<CommandId, Tally>,
@@ -58,7 +57,7 @@ pub(super) struct Writers {
 }
 
 impl Writer {
-    pub fn new(config: &ClientConfig, handle: Option<ProducerHandle>) -> Self {
+    fn new(config: &ClientConfig, handle: ProducerHandle) -> Self {
         Self {
             handle,
             producer: Producer::new(config, handle),
@@ -69,14 +68,6 @@ impl Writer {
         }
     }
 
-    pub fn set_partitioner(&mut self, partitioner: Partitioner) {
-        self.producer.partitioner = partitioner;
-    }
-
-    pub fn is_transactional(&self) -> bool {
-        self.transactions.is_some()
-    }
-
     pub fn transaction_rejection(&self) -> Option<ErrorCode> {
         self.transactions.as_ref()?.last_rejection
     }
@@ -85,9 +76,10 @@ impl Writer {
         self.producer.buffered_bytes()
     }
 
-    /// Takes a record. Returns whether there may be something to send now.
-    pub fn produce(&mut self, now: Now, id: CommandId, record: NewRecord, metadata: &mut Metadata) -> bool {
-        self.maybe_refuse(id, 1) || self.producer.add(now, id, record, metadata)
+    pub fn produce(&mut self, now: Now, id: CommandId, record: OutgoingRecord, metadata: &mut Metadata) {
+        if !self.maybe_refuse(id, 1) {
+            self.producer.add(now, id, record, metadata);
+        }
     }
 
     pub fn produce_all(&mut self, now: Now, id: CommandId, records: Vec<OutgoingRecord>, metadata: &mut Metadata) {
@@ -109,12 +101,15 @@ impl Writer {
         }
     }
 
-    pub fn transact(&mut self, now: Instant, step: TransactionStep, events: &mut Events, out: &mut Outbox) {
+    pub fn transact(&mut self, now: Instant, step: TransactionStep, out: &mut Outbox) {
         match &mut self.transactions {
             Some(transactions) => transactions.begin_step(now, step),
-            None => report_step(self.handle, refusal("the client has no transactional id"), events, out),
+            None => {
+                let outcome = refusal("the producer has no transactional id");
+                out.events.push(Event::Transacted { producer: self.handle, outcome });
+            }
         }
-        self.report(events, out);
+        self.report(out);
     }
 
     pub fn on_answer(
@@ -158,48 +153,30 @@ impl Writer {
         self.transactions.iter_mut().for_each(|transactions| transactions.on_metadata(metadata));
     }
 
-    /// Sends the records that are due.
-    pub fn maybe_send(
-        &mut self,
-        now: Instant,
-        metadata: &mut Metadata,
-        network: &mut Network<Purpose>,
-        wake: &mut Wake,
-        out: &mut Outbox,
-    ) {
-        self.producer.maybe_send(now, metadata, network, wake, out);
-    }
-
-    /// Sends the transaction's request that is due. Returns whether it has failed any records.
-    pub fn maybe_transact(
-        &mut self,
-        now: Instant,
-        metadata: &mut Metadata,
-        network: &mut Network<Purpose>,
-        wake: &mut Wake,
-        out: &mut Outbox,
-    ) -> bool {
-        let Some(transactions) = &mut self.transactions else { return false };
-        transactions.maybe_send(now, &mut self.producer, metadata, network, wake, out)
-    }
-
     /// Reports the outcomes since the last call. Follows every call that can end a record or a step.
-    pub fn report(&mut self, events: &mut Events, out: &mut Outbox) {
+    pub fn report(&mut self, out: &mut Outbox) {
         if let Some(transactions) = &mut self.transactions {
             transactions.note_records(&self.producer.settled);
-            transactions.outcomes.drain(..).for_each(|outcome| report_step(self.handle, outcome, events, out));
+            for outcome in transactions.outcomes.drain(..) {
+                out.events.push(Event::Transacted { producer: self.handle, outcome });
+            }
         }
-        self.empty.drain(..).for_each(|id| events.push(Event::Produced { id, outcome: Ok(BTreeMap::new()) }, out));
+        for id in self.empty.drain(..) {
+            out.events.push(Event::Produced { id, outcome: Ok(BTreeMap::new()) });
+        }
+
         for settled in self.producer.settled.drain(..) {
             let id = settled.id;
-            if self.reports_offsets {
-                report_offsets(&settled, events, out);
-            }
-            if self.handle.is_none() {
+            let Some(tally) = self.tallies.get_mut(&id) else {
                 report_each(settled, out);
-            } else if self.tallies.get_mut(&id).expect("every record is in a tally").add(settled) {
+                continue;
+            };
+            if self.reports_offsets {
+                report_offsets(&settled, out);
+            }
+            if tally.add(settled) {
                 let outcome = self.tallies.remove(&id).expect("it has just been found").outcome();
-                events.push(Event::Produced { id, outcome }, out);
+                out.events.push(Event::Produced { id, outcome });
             }
         }
     }
@@ -209,6 +186,30 @@ impl Writer {
         self.producer.check();
         assert!(self.producer.settled.is_empty(), "every outcome is reported at once");
         assert!(self.tallies.is_empty() || self.buffered_bytes() > 0, "a tally waits for records");
+    }
+
+    /// Sends the records and the transaction's request that are due.
+    fn maybe_send(
+        &mut self,
+        now: Instant,
+        metadata: &mut Metadata,
+        network: &mut Network<Purpose>,
+        wake: &mut Wake,
+        out: &mut Outbox,
+    ) {
+        // A transaction must see failed records before its next step, which may in turn fail more records.
+        loop {
+            if self.buffered_bytes() > 0 {
+                self.producer.maybe_send(now, metadata, network, wake, out);
+                self.report(out);
+            }
+            let Some(transactions) = &mut self.transactions else { return };
+            let has_failed_records = transactions.maybe_send(now, &mut self.producer, metadata, network, wake, out);
+            self.report(out);
+            if !has_failed_records {
+                return;
+            }
+        }
     }
 
     /// Expects the outcomes of a command's records. Returns false if the command ends at once.
@@ -268,7 +269,7 @@ impl Writers {
 
     pub fn add(&mut self, handle: ProducerHandle, producer: ProducerConfig) {
         let seed = self.config.seed.wrapping_add(handle.0.wrapping_add(1) << 8);
-        let writer = Writer::new(&ClientConfig { producer, seed, ..self.config.clone() }, Some(handle));
+        let writer = Writer::new(&ClientConfig { producer, seed, ..self.config.clone() }, handle);
         assert!(self.writers.insert(handle, writer).is_none(), "{handle:?} names two producers");
     }
 
@@ -294,7 +295,6 @@ impl Writers {
         metadata: &mut Metadata,
         network: &mut Network<Purpose>,
         wake: &mut Wake,
-        events: &mut Events,
         out: &mut Outbox,
     ) {
         if self.writers.is_empty() {
@@ -306,17 +306,7 @@ impl Writers {
         for is_late in [false, true] {
             for (handle, writer) in self.writers.iter_mut().filter(|(handle, _)| (**handle < first) == is_late) {
                 let effects = out.effects.len();
-                loop {
-                    if writer.buffered_bytes() > 0 {
-                        writer.maybe_send(now, metadata, network, wake, out);
-                        writer.report(events, out);
-                    }
-                    let has_failed_records = writer.maybe_transact(now, metadata, network, wake, out);
-                    writer.report(events, out);
-                    if !has_failed_records {
-                        break;
-                    }
-                }
+                writer.maybe_send(now, metadata, network, wake, out);
                 if out.effects.len() > effects {
                     self.turn = ProducerHandle(handle.0.wrapping_add(1));
                 }
@@ -330,11 +320,11 @@ impl Writers {
     }
 }
 
-/// The end of a `Produce` for a producer that was never added, or has been removed.
-pub(super) fn no_producer(id: CommandId) -> Event {
+/// The error of records for a producer that was never added, or has been removed.
+pub(super) fn no_producer() -> ProduceError {
     let message = "there is no such producer".to_owned();
     let reason = ProduceErrorReason::Refused { code: ErrorCode::InvalidRequest, message };
-    Event::Produced { id, outcome: Err(ProduceError { reason, maybe_written: false }) }
+    ProduceError { reason, maybe_written: false }
 }
 
 fn report_each(Settled { id, count, outcome }: Settled, out: &mut Outbox) {
@@ -343,25 +333,13 @@ fn report_each(Settled { id, count, outcome }: Settled, out: &mut Outbox) {
             Ok((_, first)) => Ok(Produced { offset: first.offset.map(|offset| offset.advanced(delta)), ..*first }),
             Err(error) => Err(error.clone()),
         };
-        out.completions.push(Completion::Produced { id, outcome });
+        out.events.push(Event::RecordProduced { id, outcome });
     }
 }
 
-fn report_offsets(settled: &Settled, events: &mut Events, out: &mut Outbox) {
+fn report_offsets(settled: &Settled, out: &mut Outbox) {
     let Ok((topic, Produced { partition, offset: Some(first), .. })) = &settled.outcome else { return };
     let partition = TopicPartition::new(&**topic, *partition);
     let offsets = *first..first.advanced(settled.count as i64);
-    events.push(Event::Appended { id: settled.id, partition, offsets }, out);
-}
-
-fn report_step(
-    handle: Option<ProducerHandle>,
-    outcome: Result<(), TransactionError>,
-    events: &mut Events,
-    out: &mut Outbox,
-) {
-    match handle {
-        Some(producer) => events.push(Event::Transacted { producer, outcome }, out),
-        None => out.completions.push(Completion::Transacted(outcome)),
-    }
+    out.events.push(Event::Appended { id: settled.id, partition, offsets });
 }

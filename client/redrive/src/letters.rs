@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_base::limits::TOPIC_NAME_BYTES_MAX;
-use highwater_client_machine::{Completion, ConsumeError, TopicPartition};
+use highwater_client_machine::{ConsumeError, Event, TopicPartition};
 use highwater_wire::Uuid;
 use highwater_wire::records::Record;
 
@@ -58,28 +58,21 @@ impl<'a> Scan<'a> {
         self.unread.is_empty() || self.records == RECORDS_MAX
     }
 
-    /// Takes a completion of the client that consumes the partition.
+    /// Takes an event of the client that consumes the partition.
     ///
     /// # Errors
     /// The partition cannot be read.
-    pub fn handle_completion(&mut self, completion: &Completion) -> Result<(), Cause> {
-        match completion {
-            Completion::Fetched { records, .. } => {
+    pub fn handle_event(&mut self, event: &Event) -> Result<(), Cause> {
+        match event {
+            Event::Fetched { records, .. } => {
                 for record in records {
                     self.handle_record(record);
                 }
             }
-            Completion::ReachedEnd { offset, .. } => self.skip_to(*offset),
-            Completion::ConsumeFailed { error: ConsumeError::Refused(code), .. } => return Err(Cause::Rejected(*code)),
-            Completion::ConsumeFailed { error, .. } => return Err(Cause::Other(error.to_string())),
-            Completion::Produced { .. }
-            | Completion::Timed(_)
-            | Completion::Assigned { .. }
-            | Completion::Revoked
-            | Completion::Left { .. }
-            | Completion::Transacted(_)
-            | Completion::Answered { .. }
-            | Completion::Unreachable { .. } => {}
+            Event::ReachedEnd { offset, .. } => self.skip_to(*offset),
+            Event::ConsumeFailed { error: ConsumeError::Refused(code), .. } => return Err(Cause::Rejected(*code)),
+            Event::ConsumeFailed { error, .. } => return Err(Cause::Other(error.to_string())),
+            _ => {}
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::task::{Context, Poll, ready};
 
 use highwater_base::ids::CommandId;
 use highwater_base::time::Instant;
-use highwater_client_machine::{CallError, Client, Effect, Event, Input, Operation, Output};
+use highwater_client_machine::{CallError, Client, Effect, Event, Input, Operation, Outbox};
 use highwater_wire::DecodeError;
 
 use crate::runtime::{Runtime, Task, Transport};
@@ -26,14 +26,14 @@ pub(crate) struct Driver {
     runtime: Rc<dyn Runtime>,
     client: Client,
     transport: Box<dyn Transport>,
-    out: Output,
+    out: Outbox,
     timer: Option<(Instant, Task<'static, ()>)>,
     last_id: u64,
 }
 
 impl Driver {
     pub fn new(runtime: Rc<dyn Runtime>, client: Client, transport: Box<dyn Transport>) -> Self {
-        Self { runtime, client, transport, out: Output::default(), timer: None, last_id: 0 }
+        Self { runtime, client, transport, out: Outbox::default(), timer: None, last_id: 0 }
     }
 
     pub fn client(&self) -> &Client {
@@ -58,7 +58,7 @@ impl Driver {
     }
 
     pub fn receive(&mut self, input: Input) {
-        self.client.receive(self.runtime.now(), input, &mut self.out);
+        self.client.handle(self.runtime.now(), input, &mut self.out);
     }
 
     /// The effects that the next [`flush`](Self::flush) performs.

@@ -6,9 +6,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker, ready};
 
 use highwater_base::ids::{CommandId, ConnectionId, Offset};
-use highwater_client_machine::{
-    Client, Command, Completion, Effect, Event, Input, Operation, Position, Target, TopicPartition,
-};
+use highwater_client_machine::{Client, Effect, Event, Input, Operation, Position, Target, TopicPartition};
 use highwater_wire::{AnyRequest, ApiKey, RequestMessage};
 
 use crate::driver::{Driver, RequestError};
@@ -17,21 +15,21 @@ use crate::runtime::{Runtime, Transport};
 /// A client with a single owner. Nothing happens while it is not polled.
 pub struct Session {
     driver: Driver,
-    completions: VecDeque<Completion>,
+    events: VecDeque<Event>,
     /// Whether the client may send fetches.
     is_fetching: bool,
     /// The correlation id of the fetch in flight on each connection.
     fetches: BTreeMap<ConnectionId, [u8; 4]>,
-    /// The records and calls whose completion has not been taken.
+    /// The records and calls whose event has not been taken.
     outstanding: usize,
 }
 
 impl Session {
-    /// A session that connects with its first command.
+    /// A session that connects with its first operation.
     pub fn new(runtime: Rc<dyn Runtime>, client: Client, transport: Box<dyn Transport>) -> Self {
         Self {
             driver: Driver::new(runtime, client, transport),
-            completions: VecDeque::new(),
+            events: VecDeque::new(),
             is_fetching: true,
             fetches: BTreeMap::new(),
             outstanding: 0,
@@ -43,33 +41,29 @@ impl Session {
         self.driver.client()
     }
 
-    /// An id that no other command of this session has. They ascend by one.
+    /// An id that no other operation of this session has. They ascend by one.
     pub fn next_id(&mut self) -> CommandId {
         self.driver.next_id()
     }
 
-    /// Passes commands to the client.
-    pub fn submit(&mut self, commands: impl IntoIterator<Item = Command>) {
-        let count = |command: &Command| {
-            self.outstanding += usize::from(matches!(command, Command::Produce { .. } | Command::Call { .. }));
-        };
-        self.driver.operate(commands.into_iter().inspect(count).map(Operation::Command));
+    /// Passes operations to the client.
+    pub fn submit(&mut self, operations: impl IntoIterator<Item = Operation>) {
+        let count = |operation: &Operation| self.outstanding += usize::from(is_record_or_call(operation));
+        self.driver.operate(operations.into_iter().inspect(count));
         self.deliver();
     }
 
     /// Fetches a partition again from an earlier offset, unless it has failed or been revoked.
     pub fn rewind(&mut self, rewound: &TopicPartition, offset: Offset) {
-        self.completions.retain(
-            |completion| !matches!(completion, Completion::ReachedEnd { partition, .. } if partition == rewound),
-        );
+        self.events.retain(|event| !matches!(event, Event::ReachedEnd { partition, .. } if partition == rewound));
         if self.client().position(rewound).is_some() {
-            self.submit([Command::Assign { partition: rewound.clone(), from: Position::Offset(offset) }]);
+            self.submit([Operation::Assign { partition: rewound.clone(), from: Position::Offset(offset) }]);
         }
     }
 
-    /// Like [`poll_next`](Self::poll_next), but sends fetches only if `may_fetch`, and once every completion is taken.
-    pub fn poll_consuming(&mut self, context: &mut Context<'_>, may_fetch: bool) -> Poll<Completion> {
-        while self.completions.is_empty() {
+    /// Like [`poll_next`](Self::poll_next), but sends fetches only if `may_fetch`, and once every event is taken.
+    pub fn poll_consuming(&mut self, context: &mut Context<'_>, may_fetch: bool) -> Poll<Event> {
+        while self.events.is_empty() {
             if self.is_fetching != may_fetch {
                 self.set_fetching(may_fetch);
                 continue;
@@ -82,23 +76,23 @@ impl Session {
             }
             self.handle(input);
         }
-        Poll::Ready(self.take_completion(0))
+        Poll::Ready(self.take_event(0))
     }
 
-    /// Drives the client until it has a completion.
-    pub fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Completion> {
-        while self.completions.is_empty() {
+    /// Drives the client until it has an event.
+    pub fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Event> {
+        while self.events.is_empty() {
             ready!(self.poll_input(context));
         }
-        Poll::Ready(self.take_completion(0))
+        Poll::Ready(self.take_event(0))
     }
 
-    /// The next completion. Cancel-safe.
-    pub async fn next(&mut self) -> Completion {
+    /// The next event. Cancel-safe.
+    pub async fn next(&mut self) -> Event {
         poll_fn(|context| self.poll_next(context)).await
     }
 
-    /// Sends a request and waits for its response. The completions of other commands are kept.
+    /// Sends a request and waits for its response. The events of other operations are kept.
     ///
     /// # Errors
     /// There is no response, or it is malformed.
@@ -107,20 +101,20 @@ impl Session {
         R: RequestMessage + Into<AnyRequest>,
     {
         let id = self.next_id();
-        self.submit([Command::Call { id, target, request: Box::new(request.into()) }]);
+        self.submit([Operation::Call { id, target, request: Box::new(request.into()) }]);
 
-        let is_response = |completion: &Completion| {
-            let Completion::Answered { id: answered, .. } = completion else { return false };
+        let is_response = |event: &Event| {
+            let Event::Answered { id: answered, .. } = event else { return false };
             *answered == id
         };
         let position = loop {
-            match self.completions.iter().position(is_response) {
+            match self.events.iter().position(is_response) {
                 Some(position) => break position,
                 None => poll_fn(|context| self.poll_input(context)).await,
             }
         };
 
-        let Completion::Answered { outcome, .. } = self.take_completion(position) else { unreachable!("it matched") };
+        let Event::Answered { outcome, .. } = self.take_event(position) else { unreachable!("it matched") };
         Ok(outcome?.decode::<R>()?)
     }
 
@@ -146,14 +140,16 @@ impl Session {
     /// Takes note of connections that were closed while nobody polled, so that no request is lost on them.
     pub(crate) fn catch_up(&mut self) {
         while self.poll_input(&mut Context::from_waker(Waker::noop())).is_ready() {}
-        self.completions.clear();
+        self.events.clear();
     }
 
-    fn take_completion(&mut self, position: usize) -> Completion {
-        let completion = self.completions.remove(position).expect("there is one");
-        self.outstanding -=
-            usize::from(matches!(completion, Completion::Produced { .. } | Completion::Answered { .. }));
-        completion
+    fn take_event(&mut self, position: usize) -> Event {
+        let event = self.events.remove(position).expect("there is one");
+        self.outstanding -= usize::from(matches!(
+            event,
+            Event::RecordProduced { .. } | Event::Produced { .. } | Event::Answered { .. }
+        ));
+        event
     }
 
     /// Handles one input.
@@ -166,7 +162,7 @@ impl Session {
             // A response begins with its correlation id.
             Input::Frame(connection, frame) if self.fetches.get(connection) != frame.first_chunk() => {}
             Input::Frame(connection, _) | Input::Disconnected(connection, _) => _ = self.fetches.remove(connection),
-            Input::Connected(_) | Input::Progress(_) | Input::Command(_) | Input::Timeout => {}
+            Input::Connected(_) | Input::Progress(_) | Input::Operation(_) | Input::Timeout => {}
         }
 
         self.driver.receive(input);
@@ -184,13 +180,21 @@ impl Session {
 
         for event in self.driver.flush() {
             // An unreachable broker is not reported: the client retries, and names the cause when it gives up.
-            if let Event::Completion(completion) = event
-                && !matches!(completion, Completion::Unreachable { .. })
-            {
-                self.completions.push_back(completion);
+            if !matches!(event, Event::Unreachable { .. }) {
+                self.events.push_back(event);
             }
         }
     }
+}
+
+fn is_record_or_call(operation: &Operation) -> bool {
+    matches!(
+        operation,
+        Operation::ProduceRecord { .. }
+            | Operation::Produce { .. }
+            | Operation::ProducePacked { .. }
+            | Operation::Call { .. }
+    )
 }
 
 /// The correlation id of a request frame, if it is a fetch. It follows the length, the API key and the version.

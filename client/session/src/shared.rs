@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 use highwater_base::ids::CommandId;
-use highwater_client_machine::{Client, Command, Completion, Event, Input, Operation, Target};
+use highwater_client_machine::{Client, Event, Input, Operation, Target};
 use highwater_wire::{AnyRequest, RequestMessage};
 use tokio::sync::oneshot;
 
@@ -103,8 +103,8 @@ impl SharedSession {
         R: RequestMessage + Into<AnyRequest>,
     {
         let id = self.next_id();
-        let call = Operation::Command(Command::Call { id, target, request: Box::new(request.into()) });
-        let Event::Completion(Completion::Answered { outcome, .. }) = self.submit(id.0, call).await else {
+        let call = Operation::Call { id, target, request: Box::new(request.into()) };
+        let Event::Answered { outcome, .. } = self.submit(id.0, call).await else {
             unreachable!("a call ends in its response")
         };
         Ok(outcome?.decode::<R>()?)
@@ -167,7 +167,7 @@ impl State {
                 if let Some(sender) = self.waiting.remove(&id) {
                     _ = sender.send(event);
                 }
-            } else if let Event::Completion(Completion::Unreachable { address, reason, .. }) = &event {
+            } else if let Event::Unreachable { address, reason, .. } = &event {
                 self.last_failure = Some(format!("{address}: {reason}"));
             } else {
                 self.events.push_back(event);
@@ -187,15 +187,16 @@ impl Drop for State {
 fn result_id(event: &Event) -> Option<u64> {
     match event {
         Event::Produced { id, .. }
+        | Event::RecordProduced { id, .. }
         | Event::OffsetsCommitted { id, .. }
-        | Event::Completion(Completion::Answered { id, .. }) => Some(id.0),
+        | Event::Answered { id, .. } => Some(id.0),
         Event::Transacted { producer, .. } => Some(producer.0),
         _ => None,
     }
 }
 
 fn has_records(event: &Event) -> bool {
-    matches!(event, Event::Completion(Completion::Fetched { .. }))
+    matches!(event, Event::Fetched { .. })
 }
 
 fn wake(task: &mut Option<Waker>) {

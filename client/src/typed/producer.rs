@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use highwater_base::ids::PartitionIndex;
 use highwater_base::time::WallMs;
-use highwater_client_machine::{NewRecord, TransactionStep};
+use highwater_client_machine::{OutgoingRecord, TransactionStep};
 use highwater_serdes::{Topic, Writable};
 use highwater_wire::ErrorCode;
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -185,8 +185,8 @@ impl Producer {
 
         let bytes = (RECORD_BYTES + size).min(self.buffer_bytes as usize);
         let permit = Arc::clone(&self.buffer).acquire_many_owned(bytes as u32).await.expect("it is never closed");
-        let record = NewRecord {
-            topic: topic.name().to_string(),
+        let record = OutgoingRecord {
+            topic: topic.name().to_string().into(),
             partition: record.partition.map(PartitionIndex),
             timestamp: record.timestamp.or_else(|| topic.timestamp_of(record.key, record.value)).map(WallMs),
             key: has_key.then(|| key.into()),

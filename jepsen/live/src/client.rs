@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use highwater_base::ids::CommandId;
 use highwater_client::Session;
-use highwater_client_machine::{ClientConfig, Command, Completion, Event, Operation, ShareOperation, Target};
+use highwater_client_machine::{ClientConfig, Event, Operation, ShareOperation, Target};
 use highwater_wire::{AnyRequest, RequestMessage};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::{sleep, timeout_at};
@@ -25,11 +25,11 @@ impl Client {
         Self { runtime, session: Session::new(config) }
     }
 
-    /// Submits a command under a new id.
-    pub fn command(&mut self, make: impl FnOnce(CommandId) -> Command) -> CommandId {
+    /// Submits an operation under a new id.
+    pub fn operate(&mut self, make: impl FnOnce(CommandId) -> Operation) -> CommandId {
         let _inside = self.runtime.enter();
         let id = self.session.next_id();
-        self.session.command(make(id));
+        self.session.operate([make(id)]);
         id
     }
 
@@ -39,16 +39,7 @@ impl Client {
         self.session.operate(operations.into_iter().map(Operation::Share));
     }
 
-    /// Returns the next completion, or `None` if the deadline passes first.
-    pub fn next(&mut self, until: Instant) -> Option<Completion> {
-        loop {
-            if let Event::Completion(completion) = self.next_event(until)? {
-                return Some(completion);
-            }
-        }
-    }
-
-    /// Like [`next`](Self::next), for any event.
+    /// Returns the next event, or `None` if the deadline passes first.
     pub fn next_event(&mut self, until: Instant) -> Option<Event> {
         let session = &mut self.session;
         self.runtime.block_on(async {

@@ -42,12 +42,17 @@ impl RunContext {
 
     /// Creates a client of the cluster. `number` gives it its own client id and seed.
     pub fn client(&self, number: u64) -> Client {
+        Client::new(&self.client_config(number))
+    }
+
+    /// The configuration of [`client`](Self::client).
+    pub fn client_config(&self, number: u64) -> ClientConfig {
         let mut config = ClientConfig::new(self.bootstrap.clone());
         config.client_id = format!("jepsen-{number}");
         config.seed = self.seed ^ number;
         (config.request_timeout, config.call_timeout) = (REQUEST_TIMEOUT, REQUEST_TIMEOUT);
         (config.producer.ack_timeout, config.producer.delivery_timeout) = (REQUEST_TIMEOUT, DELIVERY_TIMEOUT);
-        Client::new(&config)
+        config
     }
 
     /// The seed of the run.

@@ -4,13 +4,16 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use highwater_base::ids::PartitionIndex;
-use highwater_client_machine::{Command, Completion, NewRecord, Position, TopicPartition};
+use highwater_client_machine::{Event, Operation, OutgoingRecord, Position, ProducerHandle, TopicPartition};
 use highwater_jepsen::history::{Action, Messages, Name, OperationId, Polled, Step, Value};
 use highwater_jepsen::random::Random;
 use highwater_wire::records::Record;
 
 use crate::client::Client;
 use crate::context::{PARTITIONS, QUEUE, RunContext};
+
+/// The only producer of a writer's client.
+const PRODUCER: ProducerHandle = ProducerHandle(0);
 
 /// The most records that a writer sends at once.
 const RECORDS_MAX: usize = 10;
@@ -29,7 +32,9 @@ const AUDIT_MAX: Duration = Duration::from_secs(60);
 
 /// Produces records until the run ends.
 pub fn write(context: &RunContext, number: u64, pause_ms_max: u16) {
-    let mut client = context.client(number);
+    let config = context.client_config(number);
+    let mut client = Client::new(&config);
+    client.operate(|_| Operation::AddProducer { producer: PRODUCER, config: config.producer });
     let mut random = Random::new(context.seed() ^ number);
     let (mut open, mut last, mut failures) = (BTreeMap::new(), 0, 0);
     while !context.is_over() || !open.is_empty() {
@@ -41,19 +46,19 @@ pub fn write(context: &RunContext, number: u64, pause_ms_max: u16) {
             last += 1;
             let value = ((number as i64) << 40) | last;
             let operation = context.invoke(&who, &send(partition, value, None));
-            let record = NewRecord {
-                topic: QUEUE.to_owned(),
+            let record = OutgoingRecord {
+                topic: QUEUE.into(),
                 partition: Some(PartitionIndex(partition)),
                 key: Some(random.below(RECORD_KEYS).to_string().into()),
                 value: Some(value.to_string().into()),
-                ..NewRecord::default()
+                ..OutgoingRecord::default()
             };
-            let id = client.command(|id| Command::Produce { id, record });
+            let id = client.operate(|id| Operation::ProduceRecord { producer: PRODUCER, id, record });
             open.insert(id, (operation, partition, value));
         }
         let until = Instant::now() + Duration::from_millis(1 + random.below(pause_ms_max.into()) as u64);
-        while let Some(completion) = client.next(until) {
-            let Completion::Produced { id, outcome } = completion else { continue };
+        while let Some(event) = client.next_event(until) {
+            let Event::RecordProduced { id, outcome } = event else { continue };
             let (operation, partition, value) = open.remove(&id).expect("each record completes once");
             match outcome {
                 Ok(produced) => {
@@ -126,7 +131,7 @@ impl<'a> Reader<'a> {
         let assigned = self.context.invoke(&self.who, &Action::Assign { keys, from_beginning: true });
         for partition in 0..PARTITIONS {
             let partition = TopicPartition::new(QUEUE, PartitionIndex(partition));
-            self.client.command(|_| Command::Assign { partition, from: Position::Earliest });
+            self.client.operate(|_| Operation::Assign { partition, from: Position::Earliest });
         }
         self.context.record_ok(assigned, None);
         self.open = None;
@@ -135,18 +140,18 @@ impl<'a> Reader<'a> {
     /// Polls until the deadline.
     fn poll(&mut self, until: Instant) {
         let mut poll = self.begin_poll();
-        while let Some(completion) = self.client.next(until) {
-            match completion {
-                Completion::Fetched { partition, records, .. } => {
+        while let Some(event) = self.client.next_event(until) {
+            match event {
+                Event::Fetched { partition, records, .. } => {
                     let found = records.iter().map(polled).collect();
                     self.open = None;
                     self.context.record_ok(poll, Some(&Action::poll(vec![(key(partition.index.0).into(), found)])));
                     poll = self.begin_poll();
                 }
-                Completion::ReachedEnd { partition, offset } => {
+                Event::ReachedEnd { partition, offset } => {
                     self.reached.insert(partition.index.0, offset.0);
                 }
-                Completion::ConsumeFailed { partition, error } => {
+                Event::ConsumeFailed { partition, error } => {
                     eprintln!("{} restarts from the beginning, since {partition} cannot be read: {error}", self.who);
                     self.begin();
                     poll = self.begin_poll();

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::admin::configs::{self, Resource};
-use highwater_client_machine::{Command, Completion, Position, Target, TopicPartition};
+use highwater_client_machine::{Event, Operation, Position, Target, TopicPartition};
 use highwater_jepsen::history::{Action, Share, ShareRecord, ShareRules, ShareVerb};
 use highwater_wire::records::Record;
 
@@ -124,7 +124,7 @@ impl Group {
         let mut client = context.client(number);
         for index in 0..PARTITIONS {
             let partition = TopicPartition::new(self.letter_topic(), PartitionIndex(index));
-            client.command(|_| Command::Assign { partition, from: Position::Earliest });
+            client.operate(|_| Operation::Assign { partition, from: Position::Earliest });
         }
 
         let ends = context.log_ends();
@@ -146,8 +146,8 @@ impl Group {
     fn read_letters(&self, context: &RunContext, client: &mut Client, until: Instant) {
         let operation = context.invoke(self.name, &self.action(ShareVerb::DeadLetters, Vec::new()));
         let mut letters = Vec::new();
-        while let Some(completion) = client.next(until) {
-            if let Completion::Fetched { records, .. } = completion {
+        while let Some(event) = client.next_event(until) {
+            if let Event::Fetched { records, .. } = event {
                 letters.extend(records.iter().filter_map(source_of));
             }
         }

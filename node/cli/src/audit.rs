@@ -9,7 +9,7 @@ use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_base::time::WallMs;
 use highwater_client::{Clock, Session};
 use highwater_client_machine::admin::offsets::LATEST;
-use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position, Target, TopicPartition, admin};
+use highwater_client_machine::{Event, Isolation, Operation, OutOfRange, Position, Target, TopicPartition, admin};
 use highwater_program::signals::Signals;
 use highwater_program::terminal::sanitize::one_line;
 use highwater_security::acl::reserved::AUDIT_TOPIC;
@@ -110,14 +110,14 @@ impl Reader {
         config.consumer.out_of_range = OutOfRange::Earliest;
 
         let mut session = options.session_with(&config);
-        session.commands(starts.into_iter().map(|(partition, from)| Command::Assign { partition, from }));
+        session.operate(starts.into_iter().map(|(partition, from)| Operation::Assign { partition, from }));
         Self { session, matches: VecDeque::new(), position: 0, warnings: Warnings::default() }
     }
 
-    /// Handles one completion, and keeps its matches below the offset `end`.
+    /// Handles one event, and keeps its matches below the offset `end`.
     async fn read(&mut self, filter: &Filter, end: i64) -> Result<(), CliError> {
-        match self.session.next().await? {
-            Completion::Fetched { partition, records, .. } => {
+        match self.session.next_event().await? {
+            Event::Fetched { partition, records, .. } => {
                 self.position = records.last().map_or(self.position, |last| last.offset.saturating_add(1));
                 for stored in records.iter().filter(|stored| stored.offset < end) {
                     match Record::from_json(stored.value.as_deref().unwrap_or_default()) {
@@ -129,11 +129,11 @@ impl Reader {
                     }
                 }
             }
-            Completion::ReachedEnd { offset, .. } => self.position = offset.0,
-            Completion::ConsumeFailed { error, .. } => {
+            Event::ReachedEnd { offset, .. } => self.position = offset.0,
+            Event::ConsumeFailed { error, .. } => {
                 return Err(CliError::consume(&format!("topic {AUDIT_TOPIC}"), &error));
             }
-            Completion::Unreachable { address, reason, .. } => self.warnings.unreachable(&address, reason),
+            Event::Unreachable { address, reason, .. } => self.warnings.unreachable(&address, reason),
             other => unreachable!("the session only consumes: {other:?}"),
         }
         Ok(())

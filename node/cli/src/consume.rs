@@ -1,5 +1,6 @@
 //! `consume`: records to standard output.
 
+mod member;
 mod share;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,11 +11,13 @@ use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_base::time::WallMs;
 use highwater_client::Session;
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
-use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position, TopicPartition};
+use highwater_client_machine::{Event, Isolation, Operation, OutOfRange, Position, TopicPartition};
 use highwater_program::signals::Signals;
 use highwater_wire::metadata::MetadataResponseTopic;
 use highwater_wire::records::Record;
+use tokio::time::{Instant, sleep, sleep_until};
 
+use self::member::Member;
 use super::error::CliError;
 use super::format::{self, Format};
 use super::json::{self, RecordRow};
@@ -126,7 +129,7 @@ pub async fn run(args: Args) -> Result<(), CliError> {
         return share::run(session, group, printer, signals).await;
     }
 
-    let unfinished = tokio::select! {
+    let (member, unfinished) = tokio::select! {
         begun = begin(&mut session, &args, config.consumer.isolation) => begun?,
         () = signals.next() => return Ok(()),
     };
@@ -135,6 +138,7 @@ pub async fn run(args: Args) -> Result<(), CliError> {
         session,
         args: &args,
         printer,
+        member,
         unfinished,
         printed: 0,
         done: BTreeMap::new(),
@@ -145,20 +149,20 @@ pub async fn run(args: Args) -> Result<(), CliError> {
     .await
 }
 
-/// Joins the group, or assigns the partitions and returns them.
+/// Joins the group and returns the member, or assigns the partitions and returns them.
 async fn begin(
     session: &mut Session,
     args: &Args,
     isolation: Isolation,
-) -> Result<Option<BTreeSet<TopicPartition>>, CliError> {
+) -> Result<(Option<Member>, Option<BTreeSet<TopicPartition>>), CliError> {
     let names: Vec<String> = BTreeSet::from_iter(args.topics.iter().cloned()).into_iter().collect();
     let topics = metadata(session, Some(names.clone())).await?;
     let partitions = select_partitions(&topics, &args.partition)?;
     let start = if args.from_beginning { Start::At(Position::Earliest) } else { args.from };
     let positions = match (&args.group, start) {
         (Some(group), Start::At(from)) => {
-            session.command(Command::Join { group: group.clone(), topics: names, from });
-            return Ok(None);
+            let timeout = Duration::from_secs(args.client.timeout);
+            return Ok((Some(Member::join(session, group, names, from, timeout)), None));
         }
         (Some(_), Start::BeforeEnd(_)) => {
             return Err(usage("--from -N cannot be used with --group; see `highwater group reset-offsets`"));
@@ -166,8 +170,8 @@ async fn begin(
         (None, Start::At(from)) => partitions.iter().map(|partition| (partition.clone(), from)).collect(),
         (None, Start::BeforeEnd(count)) => before_end(session, topics, &args.partition, count, isolation).await?,
     };
-    session.commands(positions.into_iter().map(|(partition, from)| Command::Assign { partition, from }));
-    Ok(Some(partitions))
+    session.operate(positions.into_iter().map(|(partition, from)| Operation::Assign { partition, from }));
+    Ok((None, Some(partitions)))
 }
 
 /// The position `count` offsets before the end of each partition, or of those in `indexes` if it names any.
@@ -197,6 +201,8 @@ struct Consuming<'a> {
     session: Session,
     args: &'a Args,
     printer: Printer<'a>,
+    /// `None` without `--group`.
+    member: Option<Member>,
     /// The partitions whose end was not reached yet; `None` while the group has not assigned any.
     unfinished: Option<BTreeSet<TopicPartition>>,
     printed: u64,
@@ -212,39 +218,44 @@ impl Consuming<'_> {
     async fn run(mut self, mut signals: Signals) -> Result<(), CliError> {
         let mut progress = Progress::beside_output();
         while !self.is_done() {
-            let completion = match self.session.take_completion() {
-                Some(completion) => completion,
+            let event = match self.session.take_event() {
+                Some(event) => event,
                 None => {
                     // Make the output visible before blocking.
                     self.flush()?;
+                    let commit_at = self.member.as_ref().and_then(Member::commit_deadline);
                     tokio::select! {
-                        next = self.session.next() => next?,
+                        next = self.session.next_event() => next?,
                         () = signals.next() => break,
-                        () = tokio::time::sleep(STALL_WARNING_INTERVAL) => {
+                        () = sleep_until(commit_at.unwrap_or_else(Instant::now)), if commit_at.is_some() => continue,
+                        () = sleep(STALL_WARNING_INTERVAL) => {
                             self.report_fetch_error();
                             continue;
                         }
                     }
                 }
             };
-            self.handle_completion(completion)?;
+            let event = match &mut self.member {
+                Some(member) => member.handle_event(&mut self.session, event).await?,
+                None => event,
+            };
+            self.handle_event(event)?;
             progress.show(|elapsed| rate(self.printed, "records read", elapsed));
         }
         self.flush()?;
-        match &self.args.group {
-            Some(group) => tokio::select! {
-                left = leave(&mut self.session, group) => left,
-                () = signals.next() => Ok(()),
-            },
-            None => Ok(()),
+
+        let Some(member) = self.member else { return Ok(()) };
+        tokio::select! {
+            left = member.leave(&mut self.session) => left,
+            () = signals.next() => Ok(()),
         }
     }
 
     /// Flushes the output, then marks it as consumed. Only records that have left this process may be committed.
     fn flush(&mut self) -> Result<(), CliError> {
         self.printer.out.flush()?;
-        for (partition, next) in std::mem::take(&mut self.done) {
-            self.session.command(Command::Advance { partition, next });
+        if let Some(member) = &mut self.member {
+            member.store(&mut self.session, std::mem::take(&mut self.done));
         }
         Ok(())
     }
@@ -268,9 +279,9 @@ impl Consuming<'_> {
         self.args.count.is_some_and(|count| self.printed >= count) || (self.args.exit_at_end && is_at_end)
     }
 
-    fn handle_completion(&mut self, completion: Completion) -> Result<(), CliError> {
-        match completion {
-            Completion::Fetched { partition, records, .. } => {
+    fn handle_event(&mut self, event: Event) -> Result<(), CliError> {
+        match event {
+            Event::Fetched { partition, records, .. } => {
                 if let Some((first, last)) = records.first().zip(records.last()) {
                     self.report_rewind(&partition, first.offset, last.offset);
                 }
@@ -279,15 +290,15 @@ impl Consuming<'_> {
                 for record in records.iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
                     self.printer.print(&partition, record, None)?;
                     self.printed += 1;
-                    if self.args.group.is_some() {
+                    if self.member.is_some() {
                         self.done.insert(partition.clone(), Offset(record.offset).advanced(1));
                     }
                 }
             }
-            Completion::ReachedEnd { partition, .. } => {
+            Event::ReachedEnd { partition, .. } => {
                 self.unfinished.iter_mut().for_each(|unfinished| _ = unfinished.remove(&partition));
             }
-            Completion::ConsumeFailed { partition, error } => {
+            Event::ConsumeFailed { partition, error } => {
                 self.printer.out.flush()?;
                 if let Some(end) = self.session.restored_end(&partition) {
                     return Err(CliError::Failed(format!(
@@ -300,27 +311,29 @@ impl Consuming<'_> {
                     &error,
                 ));
             }
-            Completion::Assigned { partitions } => self.unfinished = Some(partitions.into_iter().collect()),
-            Completion::Revoked => {
-                self.flush()?;
-                self.unfinished = None;
-                self.last_read.clear();
-                self.session.command(Command::Release);
+            Event::Assigned { partitions } => {
+                self.unfinished = Some(partitions.into_iter().map(|(partition, _)| partition).collect());
             }
-            Completion::Left { outcome } => {
+            Event::Revoking { .. } => {
+                self.forget_assignment()?;
+                self.member.as_mut().expect("only a member has partitions to revoke").release(&mut self.session);
+            }
+            Event::Lost { .. } => self.forget_assignment()?,
+            Event::Left(outcome) => {
                 self.printer.out.flush()?;
                 return outcome
                     .map_err(|error| CliError::member(self.args.group.as_deref().unwrap_or_default(), &error));
             }
-            Completion::Unreachable { address, reason, .. } => self.warnings.unreachable(&address, reason),
-            Completion::Produced { .. }
-            | Completion::Timed(_)
-            | Completion::Answered { .. }
-            | Completion::Transacted(_) => {
-                unreachable!("no other command was issued")
-            }
+            Event::Unreachable { address, reason, .. } => self.warnings.unreachable(&address, reason),
+            _ => {}
         }
         Ok(())
+    }
+
+    fn forget_assignment(&mut self) -> Result<(), CliError> {
+        self.unfinished = None;
+        self.last_read.clear();
+        self.flush()
     }
 }
 
@@ -346,16 +359,6 @@ impl Printer<'_> {
         let DecodeOptions { decode, decode_keys, .. } = self.args.schemas;
         let row = RecordRow::of(Some(partition), record).with_json(decode_keys, decode);
         Ok(json::write_line(&mut self.out, &row.with_delivery_count(delivery_count))?)
-    }
-}
-
-/// Commits the last printed offsets and leaves the group.
-async fn leave(session: &mut Session, group: &str) -> Result<(), CliError> {
-    session.command(Command::Leave);
-    loop {
-        if let Completion::Left { outcome } = session.next().await? {
-            return outcome.map_err(|error| CliError::member(group, &error));
-        }
     }
 }
 

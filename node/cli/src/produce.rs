@@ -4,13 +4,14 @@ use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use clap::ValueEnum;
 use highwater_base::ids::PartitionIndex;
 use highwater_base::limits::REQUEST_BYTES_MAX;
 use highwater_client::Session;
-use highwater_client_machine::{Acks, Command, Completion, NewRecord, Produced, ProducerConfig};
+use highwater_client_machine::{Acks, Event, Operation, OutgoingRecord, Produced, ProducerConfig, ProducerHandle};
 use highwater_text::text_file;
 use highwater_wire::records::Compression;
 use serde::Serialize;
@@ -22,6 +23,8 @@ use super::options::{ClientOptions, parse_escapes, parse_pair};
 use super::progress::{Progress, Warnings, rate};
 use super::schema::encode::{EncodeOptions, RecordEncoder};
 
+/// The only producer of the session.
+const PRODUCER: ProducerHandle = ProducerHandle(0);
 /// Bytes of records that wait for acknowledgement before more input is read.
 const UNACKNOWLEDGED_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// Bytes of input that are handed over at once.
@@ -126,7 +129,8 @@ pub async fn run(args: Args) -> Result<(), CliError> {
     config.producer.buffer_bytes_max = 2 * REQUEST_BYTES_MAX as usize;
     let encoder = RecordEncoder::new(&args.schemas, &args.topic, &args.client)?;
     let lines = read_in_background(args.files.clone(), args.whole_files);
-    let session = args.client.session_with(&config);
+    let mut session = args.client.session_with(&config);
+    session.operate([Operation::AddProducer { producer: PRODUCER, config: config.producer }]);
     let warnings = Warnings::default();
     let mut producing = Producing { session, args: &args, encoder, submitted: 0, acknowledged: 0, failed: 0, warnings };
     producing.run(lines).await
@@ -148,11 +152,11 @@ impl Producing<'_> {
         let mut input_error = None;
         let mut open = true;
         while open || self.acknowledged + self.failed < self.submitted {
-            let wants_more = open && self.session.buffered_bytes() < UNACKNOWLEDGED_BYTES_MAX;
+            let wants_more = open && self.session.buffered_bytes(PRODUCER) < UNACKNOWLEDGED_BYTES_MAX;
             tokio::select! {
-                completion = self.session.next() => self.handle_completion(completion?)?,
+                event = self.session.next_event() => self.handle_event(event?)?,
                 chunk = lines.recv(), if wants_more => match chunk {
-                    Some(Ok(chunk)) => chunk.into_iter().for_each(|line| self.submit(line)),
+                    Some(Ok(chunk)) => self.submit(chunk),
                     Some(Err(error)) => input_error = Some(error),
                     None => open = false,
                 },
@@ -166,45 +170,49 @@ impl Producing<'_> {
         input_error.map_or(Ok(()), |error| Err(CliError::Failed(format!("cannot read the input: {error}"))))
     }
 
-    fn submit(&mut self, line: Bytes) {
+    fn submit(&mut self, lines: VecDeque<Bytes>) {
+        let topic = Arc::from(self.args.topic.as_str());
+        let mut operations = Vec::with_capacity(lines.len());
+        for line in lines {
+            if let Some(record) = self.prepare(&topic, line) {
+                operations.push(Operation::ProduceRecord { producer: PRODUCER, id: self.session.next_id(), record });
+            }
+        }
+        self.session.operate(operations);
+    }
+
+    /// The encoded record of a line; `None` if the line is skipped, or has failed.
+    fn prepare(&mut self, topic: &Arc<str>, line: Bytes) -> Option<OutgoingRecord> {
         let is_blank = !self.args.whole_files && line.trim_ascii().is_empty();
-        let mut record = self.args.record(line);
+        let mut record = self.args.record(topic, line);
         // A blank line has no JSON value, but it may stand for a tombstone.
         if is_blank && record.value.is_some() && self.encoder.encodes_values() {
-            return;
+            return None;
         }
 
         self.submitted += 1;
         if let Err(reason) = self.encoder.encode(&mut record.key, &mut record.value) {
-            return self.fail(&format!("record {}: {reason}", self.submitted));
+            self.fail(&format!("record {}: {reason}", self.submitted));
+            return None;
         }
-        let id = self.session.next_id();
-        self.session.command(Command::Produce { id, record });
+        Some(record)
     }
 
-    fn handle_completion(&mut self, completion: Completion) -> Result<(), CliError> {
-        match completion {
-            Completion::Produced { outcome: Ok(produced), .. } => {
+    fn handle_event(&mut self, event: Event) -> Result<(), CliError> {
+        match event {
+            Event::RecordProduced { outcome: Ok(produced), .. } => {
                 self.acknowledged += 1;
                 if self.args.client.json {
                     self.print(&produced)?;
                 }
             }
-            Completion::Produced { outcome: Err(error), .. } => {
+            Event::RecordProduced { outcome: Err(error), .. } => {
                 self.fail(&CliError::produce(&self.args.topic, &error));
             }
-            Completion::Unreachable { address, reason, .. } => {
+            Event::Unreachable { address, reason, .. } => {
                 self.warnings.unreachable(&address, reason);
             }
-            Completion::Fetched { .. }
-            | Completion::ReachedEnd { .. }
-            | Completion::ConsumeFailed { .. }
-            | Completion::Assigned { .. }
-            | Completion::Revoked
-            | Completion::Timed(_)
-            | Completion::Left { .. }
-            | Completion::Transacted(_)
-            | Completion::Answered { .. } => unreachable!("no other command was issued"),
+            _ => unreachable!("no other operation was requested"),
         }
         Ok(())
     }
@@ -230,14 +238,14 @@ impl Producing<'_> {
 }
 
 impl Args {
-    fn record(&self, line: Bytes) -> NewRecord {
+    fn record(&self, topic: &Arc<str>, line: Bytes) -> OutgoingRecord {
         let (key, value) = match &self.key_separator {
             Some(separator) => separator.split(line),
             None => (None, line),
         };
         let header = |(name, value): &(String, String)| (name.clone(), Some(Bytes::from(value.clone())));
-        NewRecord {
-            topic: self.topic.clone(),
+        OutgoingRecord {
+            topic: Arc::clone(topic),
             partition: self.partition.map(PartitionIndex),
             timestamp: None,
             key,

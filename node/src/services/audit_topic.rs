@@ -11,7 +11,7 @@ use std::time::Duration;
 use highwater_audit::Record;
 use highwater_audit_shared::SharedJournal;
 use highwater_client_session::{RequestError, Session};
-use highwater_core::client::{Client, Command, Completion, NewRecord, ProduceError, Target, admin};
+use highwater_core::client::{Client, Event, Operation, OutgoingRecord, ProduceError, ProducerHandle, Target, admin};
 use highwater_core::config::AUDIT_PARTITIONS;
 use highwater_core::ids::PartitionIndex;
 use highwater_core::metadata::{Image, features};
@@ -25,6 +25,8 @@ use tokio::time::Instant;
 use super::rest::ProxyHost;
 use crate::host;
 
+/// The only producer of the session.
+const PRODUCER: ProducerHandle = ProducerHandle(0);
 /// The pause after a failed attempt.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// The time between warnings while the topic is unavailable.
@@ -62,7 +64,9 @@ impl Writer {
     fn new(host: Rc<ProxyHost>) -> Self {
         let mut config = client_config(&*host);
         config.client_id = "audit".to_owned();
-        Self { session: Session::new(host.clone(), Client::new(&config), host.transport()), host }
+        let mut session = Session::new(host.clone(), Client::new(&config), host.transport());
+        session.submit([Operation::AddProducer { producer: PRODUCER, config: config.producer }]);
+        Self { session, host }
     }
 
     async fn run(mut self, journal: SharedJournal) {
@@ -108,12 +112,15 @@ impl Writer {
             record.node = Some(image.broker_config().node_id.0);
             unacknowledged.insert(self.session.next_id(), record);
         }
-        self.session
-            .submit(unacknowledged.iter().map(|(id, record)| Command::Produce { id: *id, record: encode(record) }));
+        self.session.submit(unacknowledged.iter().map(|(id, record)| Operation::ProduceRecord {
+            producer: PRODUCER,
+            id: *id,
+            record: encode(record),
+        }));
 
         let mut result = Ok(());
         while !self.session.is_settled() {
-            let Completion::Produced { id, outcome } = self.session.next().await else { continue };
+            let Event::RecordProduced { id, outcome } = self.session.next().await else { continue };
             match outcome {
                 Ok(_) => drop(unacknowledged.remove(&id)),
                 Err(error) => result = Err(error.into()),
@@ -144,11 +151,11 @@ impl Writer {
     }
 }
 
-fn encode(record: &Record) -> NewRecord {
-    NewRecord {
-        topic: AUDIT_TOPIC.to_owned(),
+fn encode(record: &Record) -> OutgoingRecord {
+    OutgoingRecord {
+        topic: AUDIT_TOPIC.into(),
         partition: Some(PartitionIndex(record.outcome.partition())),
         value: Some(record.to_json().into()),
-        ..NewRecord::default()
+        ..OutgoingRecord::default()
     }
 }

@@ -334,6 +334,24 @@ fn the_members_of_a_group_share_a_topic_and_cannot_be_moved() {
 }
 
 #[test]
+fn a_member_commits_while_it_waits_and_fails_when_its_topic_is_deleted() {
+    let fixture = Fixture::new();
+    fixture.produce("one\ntwo\n", &["orders"]);
+    let mut member = fixture.command(&["consume", "orders", "-g", "billing"]).stdout(Stdio::null()).spawn().unwrap();
+    loop {
+        assert_eq!(member.try_wait().unwrap(), None);
+        let Done { code: OK, stdout, .. } = fixture.run(&["group", "describe", "billing", "--json"]) else { continue };
+        let row: Value = serde_json::from_str(&stdout).unwrap();
+        if row["partitions"][0]["committed_offset"] == json!(2) {
+            break;
+        }
+    }
+
+    fixture.lines(&["topic", "delete", "orders"]);
+    assert_eq!(member.wait().unwrap().code(), Some(NOT_FOUND));
+}
+
+#[test]
 fn errors_say_what_happened_to_what_and_what_to_do() {
     let fixture = Fixture::new();
     fixture.produce("one\n", &["read"]);

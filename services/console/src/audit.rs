@@ -9,7 +9,7 @@ use std::ops::Range;
 use highwater_audit::{Filter, Interface, Outcome, Record};
 use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
-use highwater_client_machine::{Completion, Isolation, TopicPartition};
+use highwater_client_machine::{Event, Isolation, TopicPartition};
 use highwater_http::Response;
 use highwater_rest::Failure;
 use highwater_rest::reading::FetchEvent;
@@ -103,10 +103,10 @@ impl Scan {
             let mut backlog = match reader.next().await? {
                 FetchEvent::Records(backlog) => backlog,
                 FetchEvent::Rejected(failure) => return Err(failure),
-                FetchEvent::Other(Completion::ConsumeFailed { partition, error }) => {
+                FetchEvent::Other(Event::ConsumeFailed { partition, error }) => {
                     return Err(Failure::of_fetch(&partition, &error));
                 }
-                FetchEvent::Other(Completion::ReachedEnd { offset, .. }) if offset.0 >= end => break,
+                FetchEvent::Other(Event::ReachedEnd { offset, .. }) if offset.0 >= end => break,
                 FetchEvent::Other(_) => continue,
             };
 

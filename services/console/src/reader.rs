@@ -5,7 +5,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use highwater_base::ids::Offset;
-use highwater_client_machine::{Command, Isolation, OutOfRange, Position, TopicPartition};
+use highwater_client_machine::{Isolation, Operation, OutOfRange, Position, TopicPartition};
 use highwater_metadata::config::CONSOLE_CLIENT_ID;
 use highwater_rest::Failure;
 use highwater_rest::reading::{FetchEvent, Fetcher, client_config};
@@ -31,7 +31,7 @@ impl<'a> Reader<'a> {
         config.consumer.fetch_sessions = false;
 
         let mut fetcher = Fetcher::new(&call.proxy, &call.request.caller, &config);
-        fetcher.submit([Command::Assign { partition: partition.clone(), from: Position::Offset(start) }]);
+        fetcher.submit([Operation::Assign { partition: partition.clone(), from: Position::Offset(start) }]);
         Self { call, partition, fetcher }
     }
 

@@ -106,7 +106,7 @@ impl Driver for ConsoleDriver<'_> {
                     }
                 }
                 FetchEvent::Rejected(failure) => return Err(cause_of(failure)),
-                FetchEvent::Other(completion) => scan.handle_completion(&completion)?,
+                FetchEvent::Other(event) => scan.handle_event(&event)?,
             }
         }
         Ok(())

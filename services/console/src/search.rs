@@ -28,7 +28,7 @@ use bytes::Bytes;
 use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_base::time::Instant;
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
-use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position, TopicPartition};
+use highwater_client_machine::{Event, Isolation, Operation, OutOfRange, Position, TopicPartition};
 use highwater_http::Stream;
 use highwater_metadata::config::CONSOLE_CLIENT_ID;
 use highwater_rest::Failure;
@@ -237,8 +237,8 @@ impl Search<'_> {
             let (partition, backlog, position) = match self.next(&mut fetcher).await? {
                 FetchEvent::Records(backlog) => (backlog.partition().clone(), Some(backlog), 0),
                 FetchEvent::Rejected(failure) => return Err(failure.into()),
-                FetchEvent::Other(Completion::ReachedEnd { partition, offset }) => (partition, None, offset.0),
-                FetchEvent::Other(Completion::ConsumeFailed { partition, error }) => {
+                FetchEvent::Other(Event::ReachedEnd { partition, offset }) => (partition, None, offset.0),
+                FetchEvent::Other(Event::ConsumeFailed { partition, error }) => {
                     return Err(Failure::of_fetch(&partition, &error).into());
                 }
                 FetchEvent::Other(_) => continue,
@@ -252,7 +252,7 @@ impl Search<'_> {
             self.advance(window, position);
 
             if window.offsets.is_empty() || !is_backward && window.hits == quota {
-                fetcher.submit([Command::Unassign(partition)]);
+                fetcher.submit([Operation::Unassign(partition)]);
                 self.close(index, windows.remove(&index).expect("it was just used")).await?;
             }
         }
@@ -276,7 +276,7 @@ impl Search<'_> {
         }
 
         let mut fetcher = Fetcher::new(&self.call.proxy, &self.call.request.caller, &config);
-        fetcher.submit(windows.iter().map(|(index, window)| Command::Assign {
+        fetcher.submit(windows.iter().map(|(index, window)| Operation::Assign {
             partition: TopicPartition::new(&self.query.topic, PartitionIndex(*index)),
             from: Position::Offset(Offset(window.start)),
         }));

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use highwater_client_machine::{Client, ClientConfig};
+use highwater_client_machine::{Client, ClientConfig, Operation, ProducerHandle};
 use highwater_client_session::{Pool, Session};
 use highwater_http::Caller;
 use highwater_security::Principal;
@@ -13,8 +13,10 @@ use crate::host::Host;
 
 /// The client id with which the proxy acts for its own callers.
 pub(crate) const CLIENT_ID: &str = "rest-proxy";
+/// The only producer of a pooled client.
+pub(crate) const PRODUCER: ProducerHandle = ProducerHandle(0);
 /// How long one request to a broker may take, with the wait for a connection.
-const CALL_TIMEOUT: Duration = Duration::from_secs(15);
+pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a record is retried.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The bytes of one fetch response, unless its first batch is larger.
@@ -46,11 +48,13 @@ pub fn client_config(host: &dyn Host) -> ClientConfig {
 pub(crate) fn pool(host: Rc<dyn Host>) -> Rc<Pool<Owner>> {
     Pool::new(host.clone(), move |(caller, client_id): &Owner| {
         let config = ClientConfig { client_id: (*client_id).to_owned(), ..client_config(&*host) };
-        open(&host, caller, &config)
+        let mut session = open(&host, caller, &config);
+        session.submit([Operation::AddProducer { producer: PRODUCER, config: config.producer }]);
+        session
     })
 }
 
-/// A session outside the pool. It connects with its first command.
+/// A session outside the pool. It connects with its first operation.
 pub fn open(host: &Rc<dyn Host>, caller: &Caller, config: &ClientConfig) -> Session {
     let user = ActAsRequest {
         user: caller.principal.name().expect("no node calls over HTTP").to_string(),

@@ -3,11 +3,12 @@
 //!
 //! Fetched records count as processed at its next wakeup, so a crash loses the records in progress.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use highwater_core::client::{Command, Completion, Input, Position, TopicPartition};
+use highwater_core::client::{AutoCommit, Event, GroupConfig, Input, Operation, Position, TopicPartition, Topics};
 use highwater_core::ids::Offset;
+use highwater_core::time::Instant;
 
 use super::process::Process;
 use super::{Action, Client, ClientEvent, Context};
@@ -24,6 +25,9 @@ const FIRST_STREAM: u64 = 1000;
 
 /// How soon a process starts again that has died or given up.
 const RESTARTS_WITHIN_MS: u64 = 2_000;
+
+/// How long a rebalance waits for a member, which is less than the session of one that has died.
+const REBALANCE_TIMEOUT: Duration = Duration::from_millis(3_200);
 
 /// How often it checks for unread records once producers have stopped.
 const LOOKS_EVERY: Duration = Duration::from_millis(100);
@@ -49,6 +53,7 @@ pub struct LibraryMember {
 #[derive(Debug)]
 struct Incarnation {
     library: Process,
+    auto_commit: AutoCommit,
     /// Records that it has not processed yet.
     in_hand: BTreeMap<TopicPartition, Vec<Offset>>,
     /// The ends that it has met behind them.
@@ -96,15 +101,18 @@ impl LibraryMember {
     }
 
     fn start(&mut self, context: &mut Context<'_>) {
+        let config = Process::config(&self.name, self.brokers, &mut self.rng);
         self.process = Some(Incarnation {
-            library: Process::start(&Process::config(&self.name, self.brokers, &mut self.rng)),
+            library: Process::start(&config),
+            auto_commit: AutoCommit::default(),
             in_hand: BTreeMap::new(),
             ends: BTreeMap::new(),
             is_leaving: false,
         });
         let topics = context.oracle.topics().iter().map(|topic| topic.name.clone()).collect();
-        let join = Command::Join { group: GROUP.to_owned(), topics, from: Position::Earliest };
-        self.give(Input::Command(join), context);
+        let group =
+            GroupConfig { rebalance_timeout: REBALANCE_TIMEOUT, ..GroupConfig::eager(GROUP, config.call_timeout) };
+        self.give(Input::Operation(Operation::Subscribe { group, topics: Topics::Named(topics) }), context);
     }
 
     /// Ends its process, which loses the records in progress.
@@ -124,9 +132,8 @@ impl LibraryMember {
             let place = place_of(&partition, context);
             let next = offsets.last().expect("only partitions with records are being processed").advanced(1);
             offsets.iter().for_each(|offset| context.oracle.library().processes(place, offset.0));
-            self.give(Input::Command(Command::Advance { partition, next }), context);
+            process.auto_commit.store(partition, next);
         }
-        let Some(process) = &mut self.process else { return };
         for (partition, end) in std::mem::take(&mut process.ends) {
             let place = place_of(&partition, context);
             context.oracle.library().reaches(place, end.0);
@@ -138,22 +145,28 @@ impl LibraryMember {
         let Some(process) = &mut self.process else { return };
         if !process.is_leaving && context.oracle.unread_by_library().is_none() {
             process.is_leaving = true;
-            self.give(Input::Command(Command::Leave), context);
+            process.auto_commit.leave();
         }
     }
 
-    /// Passes an input to the library and carries out its effects.
+    /// Passes an input to the library, and then the operations that follow from it.
     fn give(&mut self, input: Input, context: &mut Context<'_>) {
-        let Some(process) = &mut self.process else { return };
-        for completion in process.library.give(input, |_, _| false, context) {
-            self.take(completion, context);
+        let mut inputs = VecDeque::from([input]);
+        while let (Some(input), Some(process)) = (inputs.pop_front(), &mut self.process) {
+            for event in process.library.give(input, |_, _| false, context) {
+                self.take(event, &mut inputs, context);
+            }
+
+            let Some(process) = &mut self.process else { return };
+            inputs.extend(process.auto_commit.poll_operation(Instant(context.now.0)).map(Input::Operation));
+            context.actions.extend(process.auto_commit.poll_timeout().map(|at| Action::Wake(SimTime(at.0))));
         }
     }
 
-    fn take(&mut self, completion: Completion, context: &mut Context<'_>) {
+    fn take(&mut self, event: Event, inputs: &mut VecDeque<Input>, context: &mut Context<'_>) {
         let Some(process) = &mut self.process else { return };
-        match completion {
-            Completion::Fetched { partition, records, .. } => {
+        match process.auto_commit.handle_event(event) {
+            Event::Fetched { partition, records, .. } => {
                 context.trace.log(context.now, &self.name, || {
                     format!("gets {} records of {partition} from offset {}", records.len(), records[0].offset)
                 });
@@ -161,38 +174,43 @@ impl LibraryMember {
                 process.in_hand.entry(partition).or_default().extend(offsets);
                 context.wake_after(self.think.pick(&mut self.rng));
             }
-            Completion::ReachedEnd { partition, offset } => {
+            Event::ReachedEnd { partition, offset } => {
                 process.ends.insert(partition, offset);
                 context.wake_after(self.think.pick(&mut self.rng));
             }
-            Completion::Assigned { .. } => context.oracle.count("library member owns partitions"),
-            Completion::Revoked => {
-                // It may finish or drop the records in progress: the partition's next owner reads them again.
-                if self.rng.chance(500) {
-                    self.process_records(context);
-                } else {
-                    (process.in_hand, process.ends) = (BTreeMap::new(), BTreeMap::new());
+            Event::Assigned { partitions } => {
+                context.oracle.count("library member owns partitions");
+                for (partition, committed) in partitions {
+                    let from = committed.map_or(Position::Earliest, Position::Offset);
+                    inputs.push_back(Input::Operation(Operation::Assign { partition, from }));
                 }
-                self.give(Input::Command(Command::Release), context);
             }
-            Completion::Left { .. } if process.is_leaving => {
+            Event::Revoking { .. } => {
+                process.auto_commit.release();
+                self.stop_processing(context);
+            }
+            Event::Lost { .. } => self.stop_processing(context),
+            Event::Left(_) if process.is_leaving => {
                 self.end("leaves", context);
                 self.is_over = true;
             }
-            Completion::Left { outcome } => {
+            Event::Left(outcome) => {
                 context.oracle.count("library member removed from its group");
                 self.end(&format!("is out of the group: {outcome:?}"), context);
             }
-            Completion::ConsumeFailed { partition, error } => {
-                self.end(&format!("stops at {partition}: {error}"), context)
-            }
-            Completion::Unreachable { .. } => {}
-            Completion::Produced { .. }
-            | Completion::Timed(_)
-            | Completion::Transacted(_)
-            | Completion::Answered { .. } => {
-                unreachable!("it only reads")
-            }
+            Event::ConsumeFailed { partition, error } => self.end(&format!("stops at {partition}: {error}"), context),
+            Event::Unreachable { .. } | Event::OffsetsCommitted { .. } => {}
+            event => unreachable!("it only reads, but got {event:?}"),
+        }
+    }
+
+    /// Finishes or drops the records in progress: their partition's next owner reads what is not committed.
+    fn stop_processing(&mut self, context: &mut Context<'_>) {
+        if self.rng.chance(500) {
+            self.process_records(context);
+        } else if let Some(process) = &mut self.process {
+            process.in_hand.clear();
+            process.ends.clear();
         }
     }
 }

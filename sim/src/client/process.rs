@@ -5,13 +5,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_core::Now;
-use highwater_core::client::{Address, Client as Library, ClientConfig, Completion, Effect, Input, Outbox};
+use highwater_core::client::{Address, Client as Library, ClientConfig, Effect, Event, Input, Outbox, ProducerHandle};
 use highwater_core::ids::ConnectionId;
 use highwater_core::time::{Instant, WallMs};
 
 use super::{Action, ClientEvent, Context};
 use crate::clock::SimTime;
 use crate::rng::Stream;
+
+/// The only producer of a process that writes.
+pub const PRODUCER: ProducerHandle = ProducerHandle(0);
 
 /// A simulated process that runs Highwater's own client.
 #[derive(Debug)]
@@ -67,7 +70,7 @@ impl Process {
         input: Input,
         mut diverts: impl FnMut(usize, &Bytes) -> bool,
         context: &mut Context<'_>,
-    ) -> Vec<Completion> {
+    ) -> Vec<Event> {
         let now = Now { mono: Instant(context.now.0), wall: WallMs(context.now.wall_ms()) };
         let (mut inputs, mut out) = (vec![input], Outbox::default());
         while let Some(input) = inputs.pop() {
@@ -76,7 +79,7 @@ impl Process {
             inputs.extend(out.effects.drain(..).filter_map(|effect| self.carry_out(effect, &mut diverts, context)));
         }
         context.actions.extend(self.library.poll_timeout().map(|at| Action::Wake(SimTime(at.0))));
-        out.completions
+        out.events
     }
 
     fn carry_out(

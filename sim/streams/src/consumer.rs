@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_core::client::{Command, Completion, Position, TopicPartition};
+use highwater_core::client::{Event, Operation, Position, TopicPartition};
 use highwater_core::ids::PartitionIndex;
 use highwater_sim::tenant::Host;
 use highwater_streams_engine::RawRecord;
@@ -28,7 +28,7 @@ impl Consumer {
                 self.read.insert(TopicPartition::new(topic, PartitionIndex(index)), Vec::new());
             }
         }
-        let assign = |partition| Command::Assign { partition, from: Position::Earliest };
+        let assign = |partition| Operation::Assign { partition, from: Position::Earliest };
         self.link.submit(self.read.keys().cloned().map(assign).collect(), host);
     }
 
@@ -40,12 +40,10 @@ impl Consumer {
     }
 
     pub fn run(&mut self, host: &mut Host<'_>) {
-        for completion in self.link.poll(host) {
-            match completion {
-                Completion::Fetched { partition, records, .. } => {
-                    self.read.entry(partition).or_default().extend(records)
-                }
-                Completion::ReachedEnd { partition, .. } => _ = self.finished.insert(partition),
+        for event in self.link.poll(host) {
+            match event {
+                Event::Fetched { partition, records, .. } => self.read.entry(partition).or_default().extend(records),
+                Event::ReachedEnd { partition, .. } => _ = self.finished.insert(partition),
                 _ => {}
             }
         }

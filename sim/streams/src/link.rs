@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use highwater_core::Now;
 use highwater_core::client::{
-    Address, Client, ClientConfig, Command, Completion, Effect, Input, Isolation, Outbox, PeerInput, TopicPartition,
+    Address, Client, ClientConfig, Effect, Event, Input, Isolation, Operation, Outbox, PeerInput, ProducerHandle,
+    TopicPartition,
 };
 use highwater_core::ids::ConnectionId;
 use highwater_core::time::{Instant, WallMs};
@@ -13,6 +14,8 @@ use highwater_sim::clock::SimTime;
 use highwater_sim::tenant::Host;
 
 pub(crate) const BROKERS: usize = 3;
+/// The only producer of a [`Link`].
+pub(crate) const PRODUCER: ProducerHandle = ProducerHandle(0);
 /// The simulator's faults are short, so clients give up on a connection sooner than by default.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -63,18 +66,18 @@ impl Link {
         }
     }
 
-    pub fn submit(&mut self, commands: Vec<Command>, host: &mut Host<'_>) {
-        self.client.handle_commands(clock(host.now()), commands, &mut self.out);
+    pub fn submit(&mut self, operations: Vec<Operation>, host: &mut Host<'_>) {
+        self.client.operate(clock(host.now()), operations, &mut self.out);
         self.transmit(host);
     }
 
-    /// Does what is due, and returns what has completed.
-    pub fn poll(&mut self, host: &mut Host<'_>) -> Vec<Completion> {
+    /// Does what is due, and returns the client's events.
+    pub fn poll(&mut self, host: &mut Host<'_>) -> Vec<Event> {
         if self.poll_timeout().is_some_and(|at| at <= host.now()) {
             self.client.handle(clock(host.now()), Input::Timeout, &mut self.out);
         }
         self.transmit(host);
-        std::mem::take(&mut self.out.completions)
+        std::mem::take(&mut self.out.events)
     }
 
     pub fn poll_timeout(&self) -> Option<SimTime> {
@@ -92,7 +95,12 @@ impl Link {
         config.producer.buffer_bytes_max = usize::MAX / 2;
         // Small batches let fetches end anywhere.
         config.producer.batch_bytes = 200;
-        Self { client: Client::new(&config), number, wire: Wire::new(number), machine: None, out: Outbox::default() }
+
+        let mut client = Client::new(&config);
+        let mut out = Outbox::default();
+        let add = Operation::AddProducer { producer: PRODUCER, config: config.producer };
+        client.operate(Now::default(), [add], &mut out);
+        Self { client, number, wire: Wire::new(number), machine: None, out }
     }
 
     fn transmit(&mut self, host: &mut Host<'_>) {

@@ -6,13 +6,13 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use highwater_core::client::{Command, Completion, NewRecord};
+use highwater_core::client::{Event, Operation, OutgoingRecord};
 use highwater_core::ids::{CommandId, PartitionIndex};
 use highwater_core::time::WallMs;
 use highwater_sim::clock::SimTime;
 use highwater_sim::tenant::Host;
 
-use crate::link::{Link, Owner};
+use crate::link::{Link, Owner, PRODUCER};
 use crate::scenario::{Burst, InputRecord, Scenario};
 
 pub(crate) struct Producer {
@@ -53,8 +53,8 @@ impl Producer {
     }
 
     pub fn run(&mut self, host: &mut Host<'_>) {
-        for completion in self.link.poll(host) {
-            if let Completion::Produced { id, outcome } = completion {
+        for event in self.link.poll(host) {
+            if let Event::RecordProduced { id, outcome } = event {
                 self.acknowledged.extend(self.in_flight.remove(&id).filter(|_| outcome.is_ok()));
                 self.completed_at = host.now();
             }
@@ -78,10 +78,10 @@ impl Producer {
         let burst = self.unsent.pop_front().expect("a burst is due");
         self.allowance -= 1;
 
-        let mut commands = Vec::new();
+        let mut operations = Vec::new();
         for input in burst.records {
-            let record = NewRecord {
-                topic: input.topic.clone(),
+            let record = OutgoingRecord {
+                topic: input.topic.as_str().into(),
                 partition: Some(PartitionIndex(input.partition)),
                 timestamp: Some(WallMs(input.record.timestamp)),
                 key: input.record.key.clone(),
@@ -94,9 +94,9 @@ impl Producer {
             });
 
             self.last_id += 1;
-            commands.push(Command::Produce { id: CommandId(self.last_id), record });
+            operations.push(Operation::ProduceRecord { producer: PRODUCER, id: CommandId(self.last_id), record });
             self.in_flight.insert(CommandId(self.last_id), input);
         }
-        self.link.submit(commands, host);
+        self.link.submit(operations, host);
     }
 }

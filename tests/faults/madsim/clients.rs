@@ -7,7 +7,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_client::Session;
-use highwater_core::client::{Address, ClientConfig, Command, Completion, NewRecord, Position, Target, TopicPartition};
+use highwater_core::client::{
+    Address, ClientConfig, Event, Operation, OutgoingRecord, Position, ProducerConfig, ProducerHandle, Target,
+    TopicPartition,
+};
 use highwater_core::ids::PartitionIndex;
 use highwater_wire::ErrorCode;
 use highwater_wire::create_topics::{CreatableTopic, CreateTopicsRequest};
@@ -19,6 +22,7 @@ use super::cluster::{BROKERS, client_address};
 
 const TOPIC: &str = "written";
 const PARTITIONS: i32 = 3;
+const PRODUCER: ProducerHandle = ProducerHandle(0);
 
 /// What is read and written, by partition: numbers that rise.
 pub type Values = BTreeMap<i32, Vec<u64>>;
@@ -96,6 +100,7 @@ async fn create_topic() {
 
 async fn write(is_over: Arc<AtomicBool>) -> Values {
     let mut session = session();
+    session.operate([Operation::AddProducer { producer: PRODUCER, config: ProducerConfig::default() }]);
     let (mut given, mut open) = (0_u64, BTreeMap::new());
     let mut acknowledged: Values = (0..PARTITIONS).map(|partition| (partition, Vec::new())).collect();
     let mut next_at = Instant::now();
@@ -106,8 +111,8 @@ async fn write(is_over: Arc<AtomicBool>) -> Values {
         }
         tokio::select! {
             biased;
-            completion = session.next() => match completion {
-                Ok(Completion::Produced { id, outcome }) => {
+            event = session.next_event() => match event {
+                Ok(Event::RecordProduced { id, outcome }) => {
                     let (partition, value) = open.remove(&id).unwrap();
                     if outcome.is_ok() {
                         acknowledged.get_mut(&partition).unwrap().push(value);
@@ -122,16 +127,17 @@ async fn write(is_over: Arc<AtomicBool>) -> Values {
                     given += 1;
                     let (id, partition) = (session.next_id(), (given % PARTITIONS as u64) as i32);
                     open.insert(id, (partition, given));
-                    session.command(Command::Produce { id, record: record(partition, given) });
+                    let record = record(partition, given);
+                    session.operate([Operation::ProduceRecord { producer: PRODUCER, id, record }]);
                 }
             }
         }
     }
 }
 
-fn record(partition: i32, value: u64) -> NewRecord {
-    NewRecord {
-        topic: TOPIC.to_owned(),
+fn record(partition: i32, value: u64) -> OutgoingRecord {
+    OutgoingRecord {
+        topic: TOPIC.into(),
         partition: Some(PartitionIndex(partition)),
         value: Some(Bytes::copy_from_slice(&value.to_be_bytes())),
         ..Default::default()
@@ -143,18 +149,18 @@ async fn read() -> Values {
     let partitions = (0..PARTITIONS).map(|index| TopicPartition::new(TOPIC, PartitionIndex(index)));
     let mut unfinished: Vec<_> = partitions.collect();
     for partition in &unfinished {
-        session.command(Command::Assign { partition: partition.clone(), from: Position::Earliest });
+        session.operate([Operation::Assign { partition: partition.clone(), from: Position::Earliest }]);
     }
     let mut values: Values = (0..PARTITIONS).map(|partition| (partition, Vec::new())).collect();
     while !unfinished.is_empty() {
-        match session.next().await.unwrap() {
-            Completion::Fetched { partition, records, .. } => {
+        match session.next_event().await.unwrap() {
+            Event::Fetched { partition, records, .. } => {
                 let read = records
                     .iter()
                     .map(|record| u64::from_be_bytes(record.value.as_deref().unwrap().try_into().unwrap()));
                 values.get_mut(&partition.index.0).unwrap().extend(read);
             }
-            Completion::ReachedEnd { partition, .. } => unfinished.retain(|known| *known != partition),
+            Event::ReachedEnd { partition, .. } => unfinished.retain(|known| *known != partition),
             _ => {}
         }
     }

@@ -10,6 +10,5 @@ mod disk;
 mod docs;
 mod manual;
 mod planted;
-mod released;
 mod repository;
 mod timeline;

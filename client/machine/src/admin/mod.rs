@@ -1,8 +1,8 @@
 //! The admin API: builds administrative requests, and reads their responses.
 //!
-//! A machine sends a request with [`Command::Call`](crate::Command::Call), and `async` code through its session. Topics
-//! and partitions keep the order in which they are given. An option without a parameter, such as `validate_only`, has
-//! the protocol's default, and can be set on the request:
+//! A machine sends a request with [`Operation::Call`](crate::Operation::Call), and `async` code through its session.
+//! Topics and partitions keep the order in which they are given. An option without a parameter, such as
+//! `validate_only`, has the protocol's default, and can be set on the request:
 //!
 //! ```
 //! use highwater_client_machine::admin::topics;

@@ -27,9 +27,10 @@ use highwater_wire::{AnyRequest, ApiKey, ErrorCode, Isolation, Records};
 use self::session::{FetchSession, Want};
 use self::validation::LastRead;
 use super::answer::Answer;
-use super::boundary::{Completion, ConsumeError, Outbox, Position, TopicPartition};
+use super::boundary::{ConsumeError, Outbox, Position, TopicPartition};
 use super::config::{ClientConfig, ConsumerConfig, OutOfRange};
 use super::error_of;
+use super::event::Event;
 use super::metadata::{Leader, Metadata};
 use super::network::{Backoff, Lane, Network};
 use super::purpose::Purpose;
@@ -137,7 +138,7 @@ impl Consumer {
     pub fn assign(&mut self, partition: TopicPartition, from: Position, out: &mut Outbox) {
         if !partition.has_valid_topic() {
             let error = ConsumeError::Refused(ErrorCode::InvalidTopicException);
-            return out.completions.push(Completion::ConsumeFailed { partition, error });
+            return out.events.push(Event::ConsumeFailed { partition, error });
         }
         let place = match from {
             Position::Offset(offset) => Place::At(offset),
@@ -280,13 +281,13 @@ impl Consumer {
             return self.on_fetch_rejected(now, broker, code, metadata);
         }
         fetching.session.on_answer(response.session_id);
-        let first_completion = out.completions.len();
+        let first_event = out.events.len();
         for (partition, want, row) in self.rows(broker, response) {
             self.on_row(now, &partition, (broker, want), row, metadata, out);
         }
 
-        let has_records = |completion: &Completion| matches!(completion, Completion::Fetched { .. });
-        if self.permit == Permit::Granted && out.completions[first_completion..].iter().any(has_records) {
+        let has_records = |event: &Event| matches!(event, Event::Fetched { .. });
+        if self.permit == Permit::Granted && out.events[first_event..].iter().any(has_records) {
             self.permit = Permit::Used;
         }
     }
@@ -437,7 +438,7 @@ impl Consumer {
         let Some(assigned) = self.partitions.remove(partition) else { return };
         let topic_id = assigned.topic_id.filter(|_| matches!(error, ConsumeError::Refused(_)));
         self.interrupted.insert(partition.clone(), Interrupted { topic_id, epoch: assigned.epoch, restored_end: None });
-        out.completions.push(Completion::ConsumeFailed { partition: partition.clone(), error });
+        out.events.push(Event::ConsumeFailed { partition: partition.clone(), error });
     }
 }
 
@@ -510,15 +511,11 @@ impl Assigned {
         let decoded = decode(bytes, from, isolation, row.aborted_transactions.as_deref().unwrap_or_default())?;
         self.move_to(Place::At(decoded.next_offset));
         if !decoded.records.is_empty() {
-            out.completions.push(Completion::Fetched {
-                partition: partition.clone(),
-                records: decoded.records,
-                high_watermark,
-            });
+            out.events.push(Event::Fetched { partition: partition.clone(), records: decoded.records, high_watermark });
         }
         if decoded.next_offset >= end && !self.at_end {
             self.at_end = true;
-            out.completions.push(Completion::ReachedEnd { partition: partition.clone(), offset: decoded.next_offset });
+            out.events.push(Event::ReachedEnd { partition: partition.clone(), offset: decoded.next_offset });
         }
         Ok(())
     }

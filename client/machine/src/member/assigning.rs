@@ -1,28 +1,11 @@
-//! Kafka's `range` assignor, which the group leader runs.
+//! What the group leader's assignors share: partition counts, ranges, and the consumer protocol's lists.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use highwater_wire::consumer_protocol::TopicPartition;
-use highwater_wire::join_group::JoinGroupResponseMember;
-use highwater_wire::sync_group::SyncGroupRequestAssignment;
-use highwater_wire::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, EncodeError};
 
-use super::requests::CONSUMER_PROTOCOL_VERSION;
 use crate::metadata::{Metadata, may_pass};
-
-/// The subscribers of each topic, in assignment order. A member with an unreadable subscription gets nothing.
-pub(super) fn subscribers(members: &[JoinGroupResponseMember]) -> BTreeMap<String, Vec<&str>> {
-    let mut subscribers: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for member in members {
-        let subscription = ConsumerProtocolSubscription::from_bytes(&member.metadata);
-        for topic in subscription.map(|subscription| subscription.topics).unwrap_or_default() {
-            subscribers.entry(topic).or_default().push(&member.member_id);
-        }
-    }
-    subscribers.values_mut().for_each(|members| members.sort_unstable());
-    subscribers
-}
 
 /// The partition count of each topic, 0 for a missing topic; `None` while metadata is pending.
 pub(super) fn partition_counts<'a>(
@@ -44,31 +27,6 @@ pub(super) fn partition_counts<'a>(
 pub(super) fn partition_count(topic: &str, metadata: &mut Metadata) -> Option<usize> {
     metadata.watch(topic, false);
     metadata.partition_count(topic)?.map_or_else(|code| (!may_pass(code)).then_some(0), Some)
-}
-
-/// An assignment for each member.
-///
-/// # Errors
-/// An assignment cannot be encoded.
-pub(super) fn by_range(
-    members: &[JoinGroupResponseMember],
-    subscribers: &BTreeMap<String, Vec<&str>>,
-    counts: &BTreeMap<String, usize>,
-) -> Result<Vec<SyncGroupRequestAssignment>, EncodeError> {
-    let mut given: BTreeMap<&str, Vec<TopicPartition>> = BTreeMap::new();
-    for (topic, members) in subscribers {
-        for (member, partitions) in members.iter().zip(ranges(counts[topic], members.len())) {
-            let partitions = partitions.map(|index| i32::try_from(index).expect("an index on the wire")).collect();
-            given.entry(member).or_default().push(TopicPartition { topic: topic.clone(), partitions });
-        }
-    }
-    let assignment = |member: &JoinGroupResponseMember| {
-        let assigned_partitions = given.remove(member.member_id.as_str()).unwrap_or_default();
-        let assignment = ConsumerProtocolAssignment { assigned_partitions, user_data: None };
-        let assignment = assignment.to_bytes(CONSUMER_PROTOCOL_VERSION)?;
-        Ok(SyncGroupRequestAssignment { member_id: member.member_id.clone(), assignment })
-    };
-    members.iter().map(assignment).collect()
 }
 
 /// Partitions as the consumer protocol lists them.

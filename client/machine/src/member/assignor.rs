@@ -10,7 +10,6 @@ use crate::boundary::TopicPartition;
 
 /// How a consumer group divides its partitions. The coordinator picks one that all members offer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Assignor {
     /// Balances with few moves, and revokes only the partitions that move (KIP-429).
     CooperativeSticky,

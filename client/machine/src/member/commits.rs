@@ -11,7 +11,7 @@ use highwater_base::time::Instant;
 
 use super::MemberError;
 use crate::boundary::TopicPartition;
-use crate::operation::Event;
+use crate::event::Event;
 use crate::wake::Wake;
 
 #[derive(Debug, Default)]

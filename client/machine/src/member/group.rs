@@ -1,7 +1,7 @@
 //! A member of a classic group whose protocol and assignor are its owner's.
 //!
 //! It has a connection of its own, because the coordinator holds back a JoinGroup until the last member has joined. It
-//! retries transient errors for as long as it exists.
+//! retries transient errors until its `retry_timeout`, if it has one.
 //!
 //! A response that is held back looks like one that is lost. So the member repeats such a request on a new connection
 //! well within its session, after a heartbeat that tells whether it is still in the group.
@@ -22,16 +22,20 @@ use highwater_wire::sync_group::SyncGroupRequestAssignment;
 use highwater_wire::{AnyRequest, ErrorCode};
 
 use super::commits::Commits;
-use super::link::{Asked, Joined, LEAVE_TIMEOUT, Link, Rejection, Retry};
+use super::link::{Asked, Joined, Link, Rejection, Retry};
 use super::offset_fetches::{OffsetFetches, no_group};
 use super::requests::{self, Terms};
 use super::{Context, MemberError};
 use crate::answer::Answer;
 use crate::boundary::TopicPartition;
+use crate::event::Event;
 use crate::network::{Backoff, Lane};
-use crate::operation::{Event, GroupConfig};
+use crate::operation::GroupConfig;
 use crate::purpose::Ticket;
 use crate::wake::Wake;
+
+/// How long a member that leaves waits for its coordinator.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 const HEARTBEAT_INTERVAL_MIN: Duration = Duration::from_millis(1);
 
@@ -43,6 +47,7 @@ pub(super) struct Group {
     /// What the owner has yet to handle. `Assigned` is the result of [`look_up`](Self::look_up).
     pub events: VecDeque<Event>,
     heartbeat_interval: Duration,
+    retry_timeout: Option<Duration>,
     backoff: Backoff,
     phase: Phase,
     is_leader: bool,
@@ -88,11 +93,12 @@ impl Group {
         let GroupConfig { group, session_timeout, heartbeat_interval, rebalance_timeout, instance_id, .. } = config;
         let terms = Terms { protocol_type, protocol_names, instance_id, session_timeout, rebalance_timeout };
         Self {
-            link: Link::new(group, terms, Lane::Group),
+            link: Link::new(group, terms),
             commits: Commits::default(),
             fetches: OffsetFetches::default(),
             events: VecDeque::new(),
             heartbeat_interval: heartbeat_interval.max(HEARTBEAT_INTERVAL_MIN),
+            retry_timeout: config.retry_timeout,
             backoff,
             phase: Phase::Due,
             is_leader: false,
@@ -241,7 +247,7 @@ impl Group {
         let taken = match self.take(now, &asked, sent_at, answer) {
             Ok(()) => Ok(()),
             Err(Rejection::Rebalance(code)) => self.on_rebalance(&asked, sent_at, code),
-            Err(Rejection::Retry(Retry::Fatal(error))) if matches!(asked, Asked::Commit(_)) => {
+            Err(Rejection::Retry(Retry::Fatal(error))) if asked == Asked::Commit => {
                 self.commits.end_sent(Err(error));
                 Ok(())
             }
@@ -253,7 +259,7 @@ impl Group {
         }
         let has_failed = taken.is_err();
         match self.link.settle(now, taken, &mut self.backoff) {
-            Ok(()) if has_failed => self.on_failure(&asked),
+            Ok(()) if has_failed => self.on_failure(now, &asked),
             Ok(()) => {}
             Err(error) => self.end(Err(error)),
         }
@@ -262,7 +268,7 @@ impl Group {
     /// Handles the loss of the connection during a request.
     pub fn on_lost(&mut self, now: Instant, ticket: Ticket, reason: &str) {
         if let Some(asked) = self.link.on_lost(now, ticket, reason, &mut self.backoff) {
-            self.on_failure(&asked);
+            self.on_failure(now, &asked);
         }
     }
 
@@ -330,7 +336,7 @@ impl Group {
         }
         if let Some(commit) = self.commits.next() {
             let request = self.link.commit_request(&commit.offsets, commit.topic_ids.as_ref());
-            return Some((Asked::Commit(commit.offsets.clone()), request));
+            return Some((Asked::Commit, request));
         }
         if let Some(partitions) = &self.lookup {
             return Some((Asked::Offsets(partitions.clone()), self.link.offsets_request(partitions)));
@@ -372,7 +378,7 @@ impl Group {
                 };
                 self.events.extend(self.fetches.end(*id, outcome));
             }
-            Asked::Commit(_) => {
+            Asked::Commit => {
                 requests::committed(answer, self.commits.needs_known_topics())?;
                 self.offsets_go_first = true;
                 self.commits.end_sent(Ok(()));
@@ -456,10 +462,13 @@ impl Group {
         }
     }
 
-    fn on_failure(&mut self, asked: &Asked) {
+    fn on_failure(&mut self, now: Instant, asked: &Asked) {
+        if self.retry_timeout.is_some_and(|timeout| self.link.failing_since() + timeout <= now) {
+            return self.end(Err(self.link.timed_out()));
+        }
         match asked {
             Asked::Join | Asked::Sync => self.start_over(),
-            Asked::Offsets(_) | Asked::OffsetsFor(..) | Asked::Commit(_) => self.offsets_go_first = false,
+            Asked::Offsets(_) | Asked::OffsetsFor(..) | Asked::Commit => self.offsets_go_first = false,
             Asked::Coordinator | Asked::Heartbeat | Asked::Leave => {}
         }
     }

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_base::ids::{BrokerId, CommandId, Offset};
+use highwater_base::ids::{BrokerId, CommandId};
 use highwater_base::time::Instant;
 use highwater_wire::join_group::JoinGroupResponseMember;
 use highwater_wire::{AnyRequest, DecodeError, ErrorCode, JoinGroupRequest};
@@ -24,9 +24,6 @@ use crate::purpose::{Purpose, Ticket};
 use crate::wake::Wake;
 use crate::{GroupOffsets, error_of};
 
-/// How long a member that leaves waits for its coordinator.
-pub(super) const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
-
 /// How much longer than the rebalance timeout a JoinGroup or SyncGroup may take, as in Kafka's clients.
 const REBALANCE_MARGIN: Duration = Duration::from_secs(5);
 
@@ -34,7 +31,6 @@ const REBALANCE_MARGIN: Duration = Duration::from_secs(5);
 pub(super) struct Link {
     pub group: String,
     pub terms: Terms,
-    pub lane: Lane,
     /// Empty until the coordinator gives it one.
     pub member_id: String,
     pub generation: i32,
@@ -60,7 +56,7 @@ pub(super) enum Asked {
     /// The offsets of an [`Operation::FetchOffsets`](crate::Operation::FetchOffsets).
     OffsetsFor(CommandId, Vec<TopicPartition>),
     Heartbeat,
-    Commit(BTreeMap<TopicPartition, Offset>),
+    Commit,
     Leave,
 }
 
@@ -89,11 +85,10 @@ pub(super) enum Retry {
 }
 
 impl Link {
-    pub fn new(group: String, terms: Terms, lane: Lane) -> Self {
+    pub fn new(group: String, terms: Terms) -> Self {
         Self {
             group,
             terms,
-            lane,
             member_id: String::new(),
             generation: -1,
             protocol_name: None,
@@ -121,9 +116,9 @@ impl Link {
         matches!(asked, Asked::Join | Asked::Sync).then_some(*sent_at)
     }
 
-    /// Since when every request has failed.
-    pub fn failing_since(&self) -> Option<Instant> {
-        (self.failures > 0).then_some(self.failing_since)
+    /// When the latest series of failures began.
+    pub fn failing_since(&self) -> Instant {
+        self.failing_since
     }
 
     /// The error of an operation that has run out of time.
@@ -168,9 +163,9 @@ impl Link {
         let coordinator = self.coordinator.expect("the link is prepared");
         metadata.want_broker(coordinator);
         let ticket = network.ticket();
-        let Some(connection) = network.ready_on(now, coordinator, self.lane, out) else { return Ok(()) };
+        let Some(connection) = network.ready_on(now, coordinator, Lane::Group, out) else { return Ok(()) };
         self.transmit(now, ticket, request, connection, out)?;
-        if let Some(sent_at) = self.held_since().filter(|_| self.lane == Lane::Group) {
+        if let Some(sent_at) = self.held_since() {
             connection.wait_until(sent_at + self.terms.rebalance_timeout + REBALANCE_MARGIN);
         }
         Ok(())
@@ -181,9 +176,9 @@ impl Link {
         self.asked.take_if(|(awaited, ..)| *awaited == ticket).map(|(_, asked, sent_at)| (asked, sent_at))
     }
 
-    /// Stops waiting for the request in flight. Returns whether there was one.
-    pub fn abandon_request(&mut self) -> bool {
-        self.asked.take().is_some()
+    /// Stops waiting for the request in flight.
+    pub fn abandon_request(&mut self) {
+        self.asked = None;
     }
 
     /// Handles a FindCoordinator response.
@@ -258,8 +253,8 @@ impl Link {
         connection: &mut Connection<Purpose>,
         out: &mut Outbox,
     ) -> Result<(), MemberError> {
-        let version = requests::version(&request, connection.version_for(request.key()).map_err(senseless)?);
-        connection.send(now, &request, version, Purpose::Member(ticket), out).map_err(senseless)?;
+        let version = requests::version(&request, connection.version_for(request.key()).map_err(malformed)?);
+        connection.send(now, &request, version, Purpose::Member(ticket), out).map_err(malformed)?;
         self.asked = Some((ticket, asked, now));
         Ok(())
     }
@@ -275,8 +270,8 @@ impl Link {
 }
 
 impl Rejection {
-    pub fn senseless(reason: impl ToString) -> Self {
-        Self::Retry(Retry::Fatal(senseless(reason)))
+    pub fn malformed(reason: impl ToString) -> Self {
+        Self::Retry(Retry::Fatal(malformed(reason)))
     }
 }
 
@@ -295,11 +290,11 @@ impl From<ErrorCode> for Rejection {
 
 impl From<DecodeError> for Rejection {
     fn from(error: DecodeError) -> Self {
-        Self::senseless(error)
+        Self::malformed(error)
     }
 }
 
 /// The error for a message that cannot be encoded or decoded.
-pub(super) fn senseless(reason: impl ToString) -> MemberError {
-    MemberError::Senseless(reason.to_string())
+pub(super) fn malformed(reason: impl ToString) -> MemberError {
+    MemberError::Malformed(reason.to_string())
 }

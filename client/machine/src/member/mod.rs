@@ -1,8 +1,7 @@
 //! Membership of a classic group.
 //!
-//! Every kind of member talks to its coordinator through a `link`. The `eager` consumer serves
-//! [`Command::Join`](crate::Command::Join). A `group` serves [`Operation::Join`](crate::Operation::Join), and the
-//! cooperative `subscriber` is built on it.
+//! A `group` talks to its coordinator through a `link`. Its owner is the application after an
+//! [`Operation::Join`](crate::Operation::Join), and a `subscriber` after a [`Subscribe`](crate::Operation::Subscribe).
 //!
 //! Sources: KIP-62 (rebalance timeout), KIP-394 (a member id before the first join), KIP-429 (cooperative rebalances),
 //! KIP-345 (static members).
@@ -11,10 +10,9 @@
 mod assigning;
 mod assignor;
 mod commits;
-mod cooperative;
-mod eager;
 mod group;
 mod link;
+mod membership;
 mod offset_fetches;
 mod requests;
 mod sticky;
@@ -24,8 +22,7 @@ mod subscription;
 use highwater_wire::ErrorCode;
 
 pub use self::assignor::Assignor;
-pub(super) use self::cooperative::{Context, Cooperative};
-pub(super) use self::eager::Member;
+pub(super) use self::membership::{Context, Member};
 
 /// The reason why a client left its group involuntarily, or without its last commit.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -41,5 +38,5 @@ pub enum MemberError {
     NotCommitted,
     /// A request cannot be encoded, or the coordinator or another member sent an invalid message.
     #[error("{0}")]
-    Senseless(String),
+    Malformed(String),
 }

@@ -54,7 +54,7 @@ pub(super) fn version(request: &AnyRequest, common: i16) -> i16 {
 /// The group's coordinator.
 pub(super) fn coordinator(answer: &Answer) -> Result<BrokerId, Rejection> {
     coordinators::found(answer.decode::<FindCoordinatorRequest>()?).map_err(|error| match error {
-        FindError::Omitted => Rejection::senseless(error),
+        FindError::Omitted => Rejection::malformed(error),
         FindError::Rejected(code, _) => code.into(),
     })
 }
@@ -93,7 +93,7 @@ pub(super) fn partitions(assignment: &Bytes) -> Result<Vec<TopicPartition>, Deco
 pub(super) fn offsets(answer: &Answer, owned: &[TopicPartition]) -> Result<Vec<Option<Offset>>, Rejection> {
     let response = answer.decode::<OffsetFetchRequest>()?;
     let group = response.groups.into_iter().next();
-    let group = group.ok_or_else(|| Rejection::senseless("the response omits the group's offsets"))?;
+    let group = group.ok_or_else(|| Rejection::malformed("the response omits the group's offsets"))?;
     if let Some(code) = error_of(group.error_code) {
         return Err(code.into());
     }

@@ -16,12 +16,12 @@ use highwater_base::time::Instant;
 use highwater_wire::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
 
 use super::group::Group;
-use super::link::senseless;
+use super::link::malformed;
 use super::sticky::{self, Candidate};
 use super::subscription::Subscription;
 use super::{Assignor, Context, MemberError, assigning, requests};
 use crate::boundary::TopicPartition;
-use crate::operation::Event;
+use crate::event::Event;
 use crate::wake::Wake;
 
 /// The user data in the assignments of a leader that withholds owned partitions under eager assignors too.
@@ -134,7 +134,7 @@ impl Subscriber {
                         self.follow_leader(&assignment, &assigned, group, context);
                         self.adopt(assigned, group, context);
                     }
-                    Err(error) => group.end(Err(senseless(error))),
+                    Err(error) => group.end(Err(malformed(error))),
                 }
             }
             Event::Assigned { .. } => {
@@ -148,7 +148,13 @@ impl Subscriber {
                 self.give_up_all(context);
                 context.report(event);
             }
-            Event::Completion(_)
+            Event::Answered { .. }
+            | Event::Unreachable { .. }
+            | Event::RecordProduced { .. }
+            | Event::Timed(_)
+            | Event::Fetched { .. }
+            | Event::ReachedEnd { .. }
+            | Event::ConsumeFailed { .. }
             | Event::Appended { .. }
             | Event::Produced { .. }
             | Event::Transacted { .. }
@@ -187,7 +193,7 @@ impl Subscriber {
             generation_id,
             ..Default::default()
         };
-        subscription.to_bytes(SUBSCRIPTION_VERSION).map_err(senseless)
+        subscription.to_bytes(SUBSCRIPTION_VERSION).map_err(malformed)
     }
 
     fn offers_eager(&self) -> bool {
@@ -287,7 +293,7 @@ impl Subscriber {
             assigned_partitions: assigning::listed(share.iter()),
             user_data: self.offers_eager().then_some(Bytes::from_static(WITHHOLDS_OWNED)),
         };
-        assignment.to_bytes(requests::CONSUMER_PROTOCOL_VERSION).map_err(senseless)
+        assignment.to_bytes(requests::CONSUMER_PROTOCOL_VERSION).map_err(malformed)
     }
 
     /// Fails for an own topic that is denied or invalid. It would otherwise count as missing, and nobody would notice.

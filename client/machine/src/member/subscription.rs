@@ -5,7 +5,7 @@ use std::time::Duration;
 use highwater_base::time::Instant;
 use highwater_wire::{AnyRequest, ErrorCode, MetadataRequest};
 
-use super::link::senseless;
+use super::link::malformed;
 use super::{Context, MemberError};
 use crate::admin::topics;
 use crate::answer::Answer;
@@ -52,8 +52,8 @@ impl Subscription {
         let ticket = context.network.ticket();
         let Some(connection) = context.network.any_ready(context.now, context.out) else { return Ok(()) };
         let request: AnyRequest = topics::list().into();
-        let version = connection.version_for(request.key()).map_err(senseless)?;
-        connection.send(context.now, &request, version, Purpose::Topics(ticket), context.out).map_err(senseless)?;
+        let version = connection.version_for(request.key()).map_err(malformed)?;
+        connection.send(context.now, &request, version, Purpose::Topics(ticket), context.out).map_err(malformed)?;
         self.asked = Some(ticket);
         Ok(())
     }

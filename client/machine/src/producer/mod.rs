@@ -20,7 +20,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::Included;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
 use highwater_base::ids::{BrokerId, CommandId, PartitionIndex, Producer as Identity, ProducerEpoch, ProducerId};
 use highwater_base::limits::TOPIC_NAME_BYTES_MAX;
@@ -34,16 +33,14 @@ use self::partition::PartitionQueue;
 use self::records::{Pending, PendingList, record_size};
 use self::topic::TopicQueue;
 use super::answer::Answer;
-use super::boundary::{
-    Completion, NewRecord, Outbox, ProduceError, ProduceErrorReason, Produced, TopicPartition, is_topic_name,
-};
+use super::boundary::{Outbox, ProduceError, ProduceErrorReason, Produced, TopicPartition, is_topic_name};
 use super::config::{Acks, ClientConfig, ProducerConfig};
 use super::error_of;
+use super::event::Event;
 use super::metadata::{Metadata, may_pass};
 use super::network::{Backoff, Network};
 use super::operation::{OutgoingRecord, ProducerHandle};
 use super::packed::{PackedRecord, PackedRecords};
-use super::partitioner::Partitioner;
 use super::purpose::{ProducerPurpose, Purpose, SentBatch};
 use super::random::Random;
 use super::wake::Wake;
@@ -51,9 +48,6 @@ use crate::admin::transactions;
 
 /// The last version of Produce that does not add its partitions to its transaction.
 const UNADDING_VERSION: i16 = 11;
-
-/// How long a record of an added producer waits for the partition that it names to appear in the metadata.
-const NEW_PARTITION_WAIT: Duration = Duration::from_secs(10);
 
 /// The outcome of records of one command that are adjacent in a batch.
 #[derive(Debug)]
@@ -82,14 +76,11 @@ enum IdentityState {
 
 #[derive(Debug)]
 pub(super) struct Producer {
-    /// `None` for the client's own producer.
-    handle: Option<ProducerHandle>,
+    handle: ProducerHandle,
     /// Outcomes that the owner has yet to report.
     pub settled: Vec<Settled>,
     config: ProducerConfig,
     create_topics: bool,
-    /// The partitioner of topics that get their first record.
-    pub partitioner: Partitioner,
     random: Random,
     backoff: Backoff,
     identity: IdentityState,
@@ -104,7 +95,7 @@ pub(super) struct Producer {
 }
 
 impl Producer {
-    pub fn new(config: &ClientConfig, handle: Option<ProducerHandle>) -> Self {
+    pub fn new(config: &ClientConfig, handle: ProducerHandle) -> Self {
         let idempotent = config.producer.idempotent;
         assert!(!idempotent || config.producer.acks == Acks::All, "only acks=all tells a retry from a loss");
         Self {
@@ -112,7 +103,6 @@ impl Producer {
             settled: Vec::new(),
             config: config.producer.clone(),
             create_topics: config.create_topics,
-            partitioner: Partitioner::default(),
             random: Random::new(config.seed),
             backoff: Backoff::new(config, 3),
             identity: if config.producer.transactional.is_some() {
@@ -136,22 +126,20 @@ impl Producer {
         self.buffered_bytes
     }
 
-    /// Takes a record. Returns whether something can be sent earlier than was known before.
-    pub fn add(&mut self, now: Now, id: CommandId, record: NewRecord, metadata: &mut Metadata) -> bool {
-        let NewRecord { topic, partition, timestamp, key, value, headers } = record;
+    /// Takes a record.
+    pub fn add(&mut self, now: Now, id: CommandId, record: OutgoingRecord, metadata: &mut Metadata) {
+        let OutgoingRecord { topic, partition, timestamp, key, value, headers } = record;
         if !is_topic_name(&topic) {
-            self.refuse(id, 1, invalid_topic());
-            return false;
+            return self.refuse(id, 1, invalid_topic());
         }
         let timestamp = timestamp.unwrap_or(now.wall).0;
         let pending = Pending::new(id, now.mono, Record { offset: 0, timestamp, key, value, headers });
         if self.buffered_bytes + pending.size > self.config.buffer_bytes_max {
-            self.refuse(id, 1, ProduceErrorReason::BufferFull);
-            return false;
+            return self.refuse(id, 1, ProduceErrorReason::BufferFull);
         }
         self.buffered_bytes += pending.size;
         self.watch(&topic, metadata);
-        self.enqueue(&topic, partition, pending)
+        self.enqueue(&topic, partition, pending);
     }
 
     /// Takes all of these records, or none.
@@ -279,7 +267,7 @@ impl Producer {
         let Ok(response) = answer.decode::<ProduceRequest>() else {
             return self.on_lost(now, sent, "malformed response to Produce", metadata);
         };
-        out.completions.extend(request::parts(&response).map(Completion::Timed));
+        out.events.extend(request::parts(&response).map(Event::Timed));
         for batch in sent {
             match request::find_result(&response, batch) {
                 Some(result) => {
@@ -332,7 +320,7 @@ impl Producer {
     fn watch(&mut self, topic: &str, metadata: &mut Metadata) {
         metadata.watch(topic, self.create_topics);
         if !self.topics.contains_key(topic) {
-            self.topics.insert(topic.into(), TopicQueue::new(self.partitioner));
+            self.topics.insert(topic.into(), TopicQueue::default());
         }
     }
 
@@ -340,20 +328,17 @@ impl Producer {
         self.topics.get_mut(topic).expect("topics are never forgotten")
     }
 
-    /// Puts a record into its partition's queue, or lets it wait for metadata. Returns whether something can be sent
-    /// earlier than was known before.
-    fn enqueue(&mut self, topic: &str, wish: Option<PartitionIndex>, pending: Pending) -> bool {
+    /// Puts a record into its partition's queue, or lets it wait for metadata.
+    fn enqueue(&mut self, topic: &str, wish: Option<PartitionIndex>, pending: Pending) {
         let queue = self.topics.get_mut(topic).expect("a record is placed in a known topic");
-        if queue.partition_count() == 0 || !queue.unplaced.is_empty() || (self.handle.is_some() && queue.lacks(wish)) {
-            queue.unplaced.push_back((wish, pending));
-            return true;
+        if queue.partition_count() == 0 || !queue.unplaced.is_empty() || queue.lacks(wish) {
+            return queue.unplaced.push_back((wish, pending));
         }
         let placed = queue.place(wish, pending, &self.config, &mut self.random, &mut self.next_batch);
-        placed.unwrap_or_else(|(id, size, reason)| {
+        if let Err((id, size, reason)) = placed {
             self.buffered_bytes -= size;
             self.refuse(id, 1, reason);
-            false
-        })
+        }
     }
 
     /// Enqueues records of a list that have one topic. Those whose partition is not settled yet are copied.
@@ -379,8 +364,9 @@ impl Producer {
             match count {
                 Some(Ok(_)) => {
                     while let Some((wish, pending)) = queue.unplaced.pop_front() {
-                        let deadline = pending.created_at + NEW_PARTITION_WAIT.min(self.config.delivery_timeout);
-                        if self.handle.is_some() && queue.lacks(wish) && deadline > now {
+                        let wait = self.config.new_partition_wait.min(self.config.delivery_timeout);
+                        let deadline = pending.created_at + wait;
+                        if queue.lacks(wish) && deadline > now {
                             queue.unplaced.push_front((wish, pending));
                             metadata.refresh();
                             wake.at(deadline);
@@ -408,8 +394,6 @@ impl Producer {
                     queue.unplaced.front().iter().for_each(|(_, pending)| wake.at(deadline(pending)));
                     if queue.has_records() {
                         metadata.await_topic(name);
-                    }
-                    if self.handle.is_some() && queue.has_records() {
                         // The topic may be created by somebody else meanwhile.
                         metadata.watch(name, self.create_topics);
                         metadata.refresh();

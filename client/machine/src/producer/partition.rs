@@ -92,11 +92,9 @@ impl PartitionQueue {
         self.batches.back().is_some_and(|batch| batch.has_room_for(size, bytes_max))
     }
 
-    /// Adds a record; returns whether that opened or filled a batch.
-    pub fn push(&mut self, pending: Pending, config: &ProducerConfig, next_batch: &mut u64) -> bool {
-        let batch = self.reserve(pending.size, config, next_batch);
-        batch.records.push(pending);
-        batch.records.len() == 1 || batch.sealed
+    /// Adds a record.
+    pub fn push(&mut self, pending: Pending, config: &ProducerConfig, next_batch: &mut u64) {
+        self.reserve(pending.size, config, next_batch).records.push(pending);
     }
 
     /// Adds a record of a list, without copying it.

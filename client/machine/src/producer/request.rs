@@ -45,7 +45,7 @@ impl PartitionResult {
 /// Sends batches, sorted by topic, in one request.
 pub(super) fn send(
     now: Instant,
-    handle: Option<ProducerHandle>,
+    handle: ProducerHandle,
     version: i16,
     batches: &[Outgoing],
     config: &ProducerConfig,

@@ -11,7 +11,6 @@ use super::{Settled, fail};
 use crate::boundary::ProduceErrorReason;
 use crate::config::ProducerConfig;
 use crate::metadata::Metadata;
-use crate::partitioner::Partitioner;
 use crate::random::Random;
 
 #[derive(Debug, Default)]
@@ -23,14 +22,9 @@ pub(super) struct TopicQueue {
     /// Never shrinks: a partition beyond `count` may have batches in flight, and needs its sequence if it returns.
     pub partitions: Vec<PartitionQueue>,
     count: PartitionCount,
-    partitioner: Partitioner,
 }
 
 impl TopicQueue {
-    pub fn new(partitioner: Partitioner) -> Self {
-        Self { partitioner, ..Self::default() }
-    }
-
     pub fn has_records(&self) -> bool {
         !self.unplaced.is_empty() || !self.partitions.iter().all(PartitionQueue::is_empty)
     }
@@ -61,7 +55,7 @@ impl TopicQueue {
         self.partitions.get_mut(index).filter(|_| self.unplaced.is_empty())
     }
 
-    /// Puts a record into its partition's queue; returns whether that opened or filled a batch.
+    /// Puts a record into its partition's queue.
     ///
     /// # Errors
     /// The record's id and size, if there is no such partition.
@@ -72,13 +66,13 @@ impl TopicQueue {
         config: &ProducerConfig,
         random: &mut Random,
         next_batch: &mut u64,
-    ) -> Result<bool, (CommandId, usize, ProduceErrorReason)> {
+    ) -> Result<(), (CommandId, usize, ProduceErrorReason)> {
         let count = self.partition_count();
         let index = match wish {
             Some(wish) => usize::try_from(wish.0).unwrap_or(usize::MAX),
             None if count == 0 => 0,
             None => {
-                let by_key = self.partitioner.partition(pending.record.key.as_deref(), count);
+                let by_key = config.partitioner.partition(pending.record.key.as_deref(), count);
                 by_key.unwrap_or_else(|| self.sticky_partition(&pending, config, random))
             }
         };
@@ -86,7 +80,8 @@ impl TopicQueue {
             let reason = ProduceErrorReason::NoSuchPartition { partition: wish.unwrap_or_default(), count };
             return Err((pending.id, pending.size, reason));
         };
-        Ok(partition.push(pending, config, next_batch))
+        partition.push(pending, config, next_batch);
+        Ok(())
     }
 
     /// Fails the first `count` records that have no partition; returns their bytes.

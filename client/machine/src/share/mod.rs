@@ -33,9 +33,9 @@ use crate::ClientConfig;
 use crate::answer::Answer;
 use crate::boundary::{Outbox, TopicPartition, is_topic_name};
 use crate::connection::Connection;
+use crate::event::Event;
 use crate::metadata::Metadata;
 use crate::network::{Backoff, Lane, Network};
-use crate::operation::{Event, Events};
 use crate::purpose::{Purpose, Ticket};
 use crate::random::Random;
 use crate::wake::Wake;
@@ -51,7 +51,6 @@ pub(crate) struct Context<'a> {
     pub now: Instant,
     pub metadata: &'a mut Metadata,
     pub network: &'a mut Network<Purpose>,
-    pub events: &'a mut Events,
     pub out: &'a mut Outbox,
 }
 
@@ -88,7 +87,7 @@ struct Identity {
 
 impl Context<'_> {
     fn report(&mut self, event: ShareEvent) {
-        self.events.push(Event::Share(event), self.out);
+        self.out.events.push(Event::Share(event));
     }
 }
 

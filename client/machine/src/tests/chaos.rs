@@ -16,7 +16,7 @@ const PARTITIONS: usize = 2;
 const RECORDS: u64 = 60;
 
 #[test]
-fn whatever_goes_wrong_completions_tell_the_truth() {
+fn whatever_goes_wrong_outcomes_tell_the_truth() {
     let mut seen = BTreeSet::new();
     for seed in 0..2_000 {
         let mut chaos = Chaos::new(seed);
@@ -71,12 +71,16 @@ impl Chaos {
         config.producer.retries_max = [0, 3, u32::MAX, u32::MAX][random.below(4)];
         config.request_timeout = Duration::from_millis([500, 5_000][random.below(2)]);
         let idempotent = config.producer.idempotent;
+        let mut client = Client::new(&config);
+        let add = Operation::AddProducer { producer: PRODUCER, config: config.producer };
+        let mut out = Outbox::default();
+        client.operate(Now::default(), [add], &mut out);
         Self {
             seed,
             random,
-            client: Client::new(&config),
+            client,
             now: Now { mono: Instant(1), wall: WallMs(1) },
-            out: Outbox::default(),
+            out,
             connections: BTreeMap::new(),
             waiting: BTreeMap::new(),
             held: BTreeMap::new(),
@@ -112,13 +116,13 @@ impl Chaos {
     }
 
     fn produce(&mut self, id: u64) {
-        let record = NewRecord {
+        let record = OutgoingRecord {
             topic: "t".into(),
             partition: Some(PartitionIndex(self.random.below(PARTITIONS) as i32)),
             value: Some(id.to_string().into()),
             ..Default::default()
         };
-        self.input(Input::Command(Command::Produce { id: CommandId(id), record }));
+        self.input(Input::Operation(Operation::ProduceRecord { producer: PRODUCER, id: CommandId(id), record }));
     }
 
     /// One thing happens: time passes, a request is carried out, or something breaks.
@@ -164,8 +168,8 @@ impl Chaos {
         let mut out = std::mem::take(&mut self.out);
         self.client.handle(self.now, input, &mut out);
         self.client.check();
-        for completion in out.completions.drain(..) {
-            if let Completion::Produced { id, outcome } = completion {
+        for event in out.events.drain(..) {
+            if let Event::RecordProduced { id, outcome } = event {
                 assert!(self.outcomes.insert(id.0, outcome).is_none(), "seed {}: two outcomes of {id}", self.seed);
             }
         }

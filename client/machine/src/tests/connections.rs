@@ -98,6 +98,8 @@ fn a_transactional_id_that_fits_no_request_fails_the_first_step() {
     let mut config = config();
     let (id, timeout) = ("x".repeat(40_000), Duration::from_secs(60));
     config.producer.transactional = Some(TransactionalConfig { id, timeout, bumps_epochs: true });
-    let lines = Script::with_topic(&config, 1).step(Input::Command(Command::Transact(TransactionStep::Start)));
+    let mut script = Script::with_topic(&config, 1);
+    script.operate(Operation::AddProducer { producer: PRODUCER, config: config.producer });
+    let lines = script.operate(Operation::Transact { producer: PRODUCER, step: TransactionStep::Start });
     assert!(matches!(&lines[..], [failed] if failed.contains("cannot encode FindCoordinator")), "{lines:?}");
 }

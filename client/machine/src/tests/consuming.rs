@@ -197,7 +197,7 @@ fn a_partition_that_old_metadata_lacks_is_asked_for_again() {
 fn a_topic_that_no_request_can_name_is_refused_at_once() {
     let mut script = Script::new(&config());
     let partition = TopicPartition::new("x".repeat(40_000), PartitionIndex(0));
-    let lines = script.step(Input::Command(Command::Assign { partition, from: Position::Earliest }));
+    let lines = script.operate(Operation::Assign { partition, from: Position::Earliest });
     assert!(lines.len() == 1 && lines[0].ends_with("INVALID_TOPIC_EXCEPTION"), "{lines:?}");
 }
 

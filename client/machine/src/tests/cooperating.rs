@@ -15,7 +15,7 @@ const REBALANCING: Option<ErrorCode> = Some(ErrorCode::RebalanceInProgress);
 
 impl Script {
     /// Responds to FindCoordinator, so that a JoinGroup waits.
-    fn reach_coordinator(&mut self) {
+    pub(super) fn reach_coordinator(&mut self) {
         assert_eq!(self.answer(0, coordinator(Ok(1))), ["connect 1 boot:9092"]);
         assert_eq!(self.accept(1), ["send 1 JoinGroup v9"]);
     }
@@ -106,7 +106,7 @@ impl Script {
     }
 }
 
-fn joined_with(generation: i32, leader: &str, assignor: Assignor) -> JoinGroupResponse {
+pub(super) fn joined_with(generation: i32, leader: &str, assignor: Assignor) -> JoinGroupResponse {
     JoinGroupResponse { protocol_name: Some(assignor.name().into()), ..joined(generation, leader) }
 }
 

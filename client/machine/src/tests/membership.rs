@@ -1,6 +1,5 @@
-//! A client in a group, and what it does when the group changes or cannot be reached.
+//! A coordinator's responses, and a member whose coordinator moves, is unavailable or rejects it.
 
-use highwater_base::ids::Offset;
 use highwater_wire::consumer_protocol::TopicPartition as OwnedPartitions;
 use highwater_wire::find_coordinator::{Coordinator, FindCoordinatorResponse};
 use highwater_wire::join_group::{JoinGroupResponse, JoinGroupResponseMember};
@@ -8,10 +7,9 @@ use highwater_wire::offset_commit::{OffsetCommitResponse, OffsetCommitResponsePa
 use highwater_wire::offset_fetch::{
     OffsetFetchResponse, OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
 };
-use highwater_wire::{
-    ConsumerProtocolAssignment, ConsumerProtocolSubscription, HeartbeatResponse, LeaveGroupResponse, SyncGroupResponse,
-};
+use highwater_wire::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, HeartbeatResponse, SyncGroupResponse};
 
+use super::cooperating::joined_with;
 use super::*;
 
 pub(super) fn coordinator(result: Result<i32, ErrorCode>) -> FindCoordinatorResponse {
@@ -61,82 +59,38 @@ pub(super) fn committed(code: Option<ErrorCode>) -> OffsetCommitResponse {
     OffsetCommitResponse { topics: vec![topic], ..Default::default() }
 }
 
-/// Long polls are answered when a test ends, so that what the member says is answered in turn.
-fn without_fetches() -> ClientConfig {
-    let mut config = config();
-    config.consumer.out_of_range = OutOfRange::Fail;
-    config
-}
-
 impl Script {
-    fn join(&mut self) -> Vec<String> {
-        let (group, topics, from) = ("g".into(), vec!["t".into()], Position::Offset(Offset(0)));
-        self.step(Input::Command(Command::Join { group, topics, from }))
+    fn join(&mut self, group: &str, topic: &str) -> Vec<String> {
+        let group = GroupConfig::eager(group, Duration::from_secs(60));
+        self.operate(Operation::Subscribe { group, topics: Topics::Named(vec![topic.into()]) })
     }
 
-    fn advance_to(&mut self, next: i64) -> Vec<String> {
-        let partition = TopicPartition::new("t", PartitionIndex(0));
-        self.step(Input::Command(Command::Advance { partition, next: Offset(next) }))
-    }
-
-    /// A member that owns partition 0 of two, where the group stood at 7, and whose fetch has been answered with
-    /// nothing.
-    fn with_member() -> Self {
-        let mut script = Self::with_topic(&without_fetches(), 2);
-        assert_eq!(script.join(), ["send 0 FindCoordinator v6"]);
-        assert_eq!(script.answer(0, coordinator(Ok(1))), ["send 0 JoinGroup v9"]);
-        assert_eq!(script.answer(0, joined(1, "you")), ["send 0 SyncGroup v5"]);
-        assert_eq!(script.answer(0, synced(&[0])), ["send 0 OffsetFetch v9"]);
-        let lines = script.answer(0, stands_at(7));
-        assert_eq!(lines, ["send 0 Fetch v18 session 0/0 0@7", "assigned t-0"]);
+    /// A follower with automatic commits that owns partition 0 of two. Connection 1 goes to its coordinator.
+    pub(super) fn with_eager_member() -> Self {
+        let mut script = Self::with_topic(&config(), 2);
+        script.auto_commit = Some(AutoCommit::default());
+        assert_eq!(script.join("g", "t"), ["send 0 FindCoordinator v6"]);
+        script.reach_coordinator();
+        assert_eq!(script.answer(1, joined_with(1, "you", Assignor::Range)), ["send 1 SyncGroup v5"]);
+        assert_eq!(script.answer(1, synced(&[0])), ["send 1 OffsetFetch v9"]);
+        assert_eq!(script.answer(1, stands_at(7)), ["assigned [t-0@7]"]);
         script
     }
-
-    /// Answers the fetch that is always under way, and returns what else is said.
-    fn fetch_nothing(&mut self) -> Vec<String> {
-        let response = FetchResponse { session_id: 9, ..Default::default() };
-        let mut lines = self.answer(0, response);
-        lines.retain(|line| !line.contains("Fetch v18"));
-        lines
-    }
 }
 
 #[test]
-fn a_member_reads_from_where_its_group_stands_and_commits_what_is_done() {
-    let mut script = Script::with_member();
-    assert_eq!(script.advance_to(9), [""; 0]);
-    assert_eq!(script.advance(3_000), ["send 0 Heartbeat v4"]);
-    assert_eq!(script.fetch_nothing(), [""; 0]);
-    assert_eq!(script.answer(0, heartbeat(None)), [""; 0]);
-    assert_eq!(script.advance(2_000), ["send 0 OffsetCommit v9 0@9"]);
-    assert_eq!(script.fetch_nothing(), [""; 0]);
-    assert_eq!(script.answer(0, committed(None)), [""; 0]);
-    assert_eq!(script.step(Input::Command(Command::Leave)), ["send 0 LeaveGroup v5"]);
-    script.fetch_nothing();
-    assert_eq!(script.answer(0, LeaveGroupResponse::default()), ["left"]);
-}
-
-#[test]
-fn a_rebalance_waits_for_the_user_and_for_a_last_commit() {
-    let mut script = Script::with_member();
-    assert_eq!(script.advance(3_000), ["send 0 Heartbeat v4"]);
-    script.fetch_nothing();
-    assert_eq!(script.answer(0, heartbeat(Some(ErrorCode::RebalanceInProgress))), ["revoked"]);
-    assert_eq!(script.advance_to(8), [""; 0], "the user was still busy");
-    assert_eq!(script.step(Input::Command(Command::Release)), ["send 0 OffsetCommit v9 0@8"]);
-    script.fetch_nothing();
-    assert_eq!(script.answer(0, committed(None)), ["send 0 JoinGroup v9"]);
-    assert_eq!(script.answer(0, joined(2, "me")), ["send 0 SyncGroup v5"], "it leads, and knows the topic");
-}
-
-#[test]
-fn the_leader_gives_a_range_to_each_member() {
+fn an_eager_member_offers_only_range_and_gives_a_range_to_each_member() {
     let mut script = Script::with_topic(&config(), 3);
-    script.join();
-    script.answer(0, coordinator(Ok(1)));
-    assert_eq!(script.answer(0, joined(1, "me")), ["send 0 SyncGroup v5"]);
-    let (.., request) = &script.waiting[&ConnectionId(0)][0];
-    let AnyRequest::SyncGroup(sync) = request else { panic!("{request:?}") };
+    script.join("g", "t");
+    script.reach_coordinator();
+    let AnyRequest::JoinGroup(join) = script.request(1) else { panic!("{:?}", script.request(1)) };
+    let protocols: Vec<_> = join.protocols.iter().map(|protocol| protocol.name.as_str()).collect();
+    assert_eq!((join.protocol_type.as_str(), protocols), ("consumer", vec!["range"]));
+
+    script.answer(1, joined_with(1, "me", Assignor::Range));
+    script.advance(150);
+    assert_eq!(script.answer(0, metadata(&[(1, "boot")], &[1, 1, 1])), ["send 1 SyncGroup v5"]);
+    let AnyRequest::SyncGroup(sync) = script.request(1) else { panic!("{:?}", script.request(1)) };
     let given = |row: &highwater_wire::sync_group::SyncGroupRequestAssignment| {
         let assignment = ConsumerProtocolAssignment::from_bytes(&row.assignment).unwrap();
         (row.member_id.clone(), assignment.assigned_partitions[0].partitions.clone())
@@ -146,88 +100,46 @@ fn the_leader_gives_a_range_to_each_member() {
 }
 
 #[test]
-fn a_member_that_was_forgotten_joins_again_as_another_one() {
-    let mut script = Script::with_member();
-    script.advance_to(9);
-    assert_eq!(script.advance(3_000), ["send 0 Heartbeat v4"]);
-    script.fetch_nothing();
-    assert_eq!(script.answer(0, heartbeat(Some(ErrorCode::UnknownMemberId))), ["revoked"]);
-    assert_eq!(script.step(Input::Command(Command::Release)), ["send 0 JoinGroup v9"], "nobody would take its commit");
-    script.fetch_nothing();
-    assert_eq!(script.answer(0, refused_join(ErrorCode::MemberIdRequired)), ["send 0 JoinGroup v9"]);
-}
-
-#[test]
 fn a_coordinator_that_has_moved_is_found_again_and_the_member_stays() {
-    let mut script = Script::with_member();
-    assert_eq!(script.advance(3_000), ["send 0 Heartbeat v4"]);
-    script.fetch_nothing();
-    assert_eq!(script.answer(0, heartbeat(Some(ErrorCode::NotCoordinator))), [""; 0]);
+    let mut script = Script::with_eager_member();
+    assert_eq!(script.advance(3_000), ["send 1 Heartbeat v4"]);
+    assert_eq!(script.answer(1, heartbeat(Some(ErrorCode::NotCoordinator))), [""; 0]);
     assert_eq!(script.advance(150), ["send 0 FindCoordinator v6"]);
-    script.fetch_nothing();
     assert_eq!(script.answer(0, coordinator(Err(ErrorCode::CoordinatorNotAvailable))), [""; 0]);
     assert_eq!(script.advance(300), ["send 0 FindCoordinator v6"]);
-    script.fetch_nothing();
-    assert_eq!(script.answer(0, coordinator(Ok(1))), [""; 0], "it owns what it owned");
-    assert_eq!(script.advance(3_000), ["send 0 Heartbeat v4"]);
+    assert_eq!(script.answer(0, coordinator(Ok(1))), ["send 1 Heartbeat v4"]);
+    assert_eq!(script.answer(1, heartbeat(None)), [""; 0], "it owns what it owned");
 }
 
 #[test]
-fn a_group_that_nobody_coordinates_is_given_up_in_time() {
+fn a_group_that_nobody_coordinates_is_given_up_after_the_retry_timeout() {
     let mut script = Script::with_topic(&config(), 1);
-    script.join();
-    let mut lines = script.answer(0, coordinator(Err(ErrorCode::CoordinatorNotAvailable)));
-    for _ in 0..200 {
-        lines.extend(script.advance(1_000));
-        if lines.last().is_some_and(|line| line.starts_with("left")) {
-            assert!(lines.last().unwrap().contains("COORDINATOR_NOT_AVAILABLE"), "{lines:?}");
-            return;
-        }
-        if script.waiting.values().any(|waiting| !waiting.is_empty()) {
-            script.answer(0, coordinator(Err(ErrorCode::CoordinatorNotAvailable)));
-        }
+    script.join("g", "t");
+    let unavailable = || coordinator(Err(ErrorCode::CoordinatorNotAvailable));
+    for _ in 0..30 {
+        assert_eq!(script.answer(0, unavailable()), [""; 0]);
+        assert_eq!(script.advance(2_000), ["send 0 FindCoordinator v6"]);
     }
-    panic!("it has tried for 200 seconds: {lines:?}");
+    let lines = script.answer(0, unavailable());
+    assert!(lines[0].starts_with("left") && lines[0].contains("COORDINATOR_NOT_AVAILABLE"), "{lines:?}");
 }
 
 #[test]
 fn a_group_that_refuses_a_member_says_why() {
     let mut script = Script::with_topic(&config(), 1);
-    script.join();
-    script.answer(0, coordinator(Ok(1)));
-    let lines = script.answer(0, refused_join(ErrorCode::InconsistentGroupProtocol));
-    assert!(lines.len() == 1 && lines[0].starts_with("left INCONSISTENT_GROUP_PROTOCOL"), "{lines:?}");
-}
-
-#[test]
-fn leaving_after_a_rebalance_reports_the_lost_commit() {
-    let mut script = Script::with_member();
-    script.advance_to(9);
-    assert_eq!(script.step(Input::Command(Command::Leave)), ["send 0 OffsetCommit v9 0@9"]);
-    script.fetch_nothing();
-    let lines = script.answer(0, committed(Some(ErrorCode::IllegalGeneration)));
-    assert!(lines.len() == 1 && lines[0].contains("other members will read those records again"), "{lines:?}");
+    script.join("g", "t");
+    script.reach_coordinator();
+    let lines = script.answer(1, refused_join(ErrorCode::InconsistentGroupProtocol));
+    assert_eq!(lines, ["close 1", "left INCONSISTENT_GROUP_PROTOCOL"]);
 }
 
 #[test]
 fn a_name_that_fits_no_request_ends_the_membership_at_once() {
     let long = "x".repeat(40_000);
-    let from = Position::Earliest;
     let mut script = Script::with_topic(&config(), 1);
-    let lines = script.step(Input::Command(Command::Join { group: long.clone(), topics: vec!["t".into()], from }));
+    let lines = script.join(&long, "t");
     assert!(matches!(&lines[..], [left] if left.starts_with("left cannot encode FindCoordinator")), "{lines:?}");
 
-    script.step(Input::Command(Command::Join { group: "g".into(), topics: vec![long], from }));
-    let lines = script.answer(0, coordinator(Ok(1)));
+    let lines = script.join("g", &long);
     assert!(matches!(&lines[..], [left] if left.starts_with("left cannot encode")), "{lines:?}");
-}
-
-/// The member waited for that broker's address for ever.
-#[test]
-fn a_coordinator_that_is_not_in_the_metadata_is_looked_up_again() {
-    let mut script = Script::with_topic(&config(), 1);
-    script.join();
-    script.answer(0, coordinator(Ok(2)));
-    assert_eq!(script.advance(150), ["send 0 Metadata v13"]);
-    assert_eq!(script.answer(0, metadata(&[(1, "boot")], &[1])), ["send 0 FindCoordinator v6"]);
 }

@@ -1,5 +1,6 @@
 //! Golden traces: steps into a client, and what comes out of it as text.
 
+mod auto_commit;
 mod calls;
 mod chaos;
 mod connections;
@@ -33,15 +34,20 @@ use super::*;
 
 const TOPIC_ID: Uuid = Uuid(0x70);
 
+/// The producer of [`Script::produce`].
+const PRODUCER: ProducerHandle = ProducerHandle(0);
+
 /// A client, its clock, and the requests that nobody has answered yet.
 struct Script {
     client: Client,
+    /// The settings of [`PRODUCER`], until its first record adds it.
+    producer: Option<ProducerConfig>,
     now: Now,
     waiting: BTreeMap<ConnectionId, VecDeque<(i32, i16, AnyRequest)>>,
-    /// Whether the client is driven through [`Client::operate`] and [`Client::receive`].
-    operates: bool,
     /// The share consumer's deliveries, in order.
     locks: Vec<RecordLock>,
+    /// If set, it sees every event, and its operations are carried out.
+    auto_commit: Option<AutoCommit>,
 }
 
 fn config() -> ClientConfig {
@@ -53,7 +59,15 @@ fn config() -> ClientConfig {
 impl Script {
     fn new(config: &ClientConfig) -> Self {
         let now = Now { mono: Instant(1), wall: WallMs(1_000) };
-        Self { client: Client::new(config), now, waiting: BTreeMap::new(), operates: false, locks: Vec::new() }
+        let producer = Some(config.producer.clone());
+        Self {
+            client: Client::new(config),
+            producer,
+            now,
+            waiting: BTreeMap::new(),
+            locks: Vec::new(),
+            auto_commit: None,
+        }
     }
 
     /// A client that is connected to broker 1 as connection 0 and knows topic `t` with `partitions` led by it.
@@ -77,26 +91,24 @@ impl Script {
     }
 
     fn step(&mut self, input: Input) -> Vec<String> {
-        let mut out = Output::default();
-        if self.operates {
-            self.client.receive(self.now, input, &mut out);
-        } else {
-            let mut outbox = Outbox::default();
-            self.client.handle(self.now, input, &mut outbox);
-            out.effects = outbox.effects;
-            out.events.extend(outbox.completions.into_iter().map(Event::Completion));
+        let mut out = Outbox::default();
+        self.client.handle(self.now, input, &mut out);
+        let Some(auto_commit) = &mut self.auto_commit else { return self.lines(&out) };
+
+        out.events = out.events.into_iter().map(|event| auto_commit.handle_event(event)).collect();
+        let operation = auto_commit.poll_operation(self.now.mono);
+        let mut lines = self.lines(&out);
+        if let Some(operation) = operation {
+            lines.extend(self.operate(operation));
         }
-        self.lines(&out)
+        lines
     }
 
     fn operate(&mut self, operation: Operation) -> Vec<String> {
-        let mut out = Output::default();
-        self.operates = true;
-        self.client.operate(self.now, [operation], &mut out);
-        self.lines(&out)
+        self.step(Input::Operation(operation))
     }
 
-    fn lines(&mut self, out: &Output) -> Vec<String> {
+    fn lines(&mut self, out: &Outbox) -> Vec<String> {
         self.client.check();
         if let Some(at) = self.client.poll_timeout() {
             assert!(at > self.now.mono, "a deadline lies ahead");
@@ -123,22 +135,29 @@ impl Script {
     }
 
     fn produce(&mut self, id: u64, partition: Option<i32>, value: &'static str) -> Vec<String> {
-        let record = NewRecord {
+        let record = OutgoingRecord {
             topic: "t".into(),
             partition: partition.map(PartitionIndex),
             value: Some(Bytes::from_static(value.as_bytes())),
             ..Default::default()
         };
-        self.step(Input::Command(Command::Produce { id: CommandId(id), record }))
+        self.produce_record(id, record)
+    }
+
+    fn produce_record(&mut self, id: u64, record: OutgoingRecord) -> Vec<String> {
+        if let Some(config) = self.producer.take() {
+            assert_eq!(self.operate(Operation::AddProducer { producer: PRODUCER, config }), [""; 0]);
+        }
+        self.operate(Operation::ProduceRecord { producer: PRODUCER, id: CommandId(id), record })
     }
 
     fn assign(&mut self, partition: i32, from: Position) -> Vec<String> {
         let partition = TopicPartition::new("t", PartitionIndex(partition));
-        self.step(Input::Command(Command::Assign { partition, from }))
+        self.operate(Operation::Assign { partition, from })
     }
 
     fn call(&mut self, id: u64, target: Target, request: AnyRequest) -> Vec<String> {
-        self.step(Input::Command(Command::Call { id: CommandId(id), target, request: Box::new(request) }))
+        self.operate(Operation::Call { id: CommandId(id), target, request: Box::new(request) })
     }
 
     fn connected(&mut self, connection: u64) -> Vec<String> {
@@ -166,12 +185,17 @@ impl Script {
     fn advance(&mut self, ms: u64) -> Vec<String> {
         let end = self.now.mono + Duration::from_millis(ms);
         let mut lines = Vec::new();
-        while let Some(at) = self.client.poll_timeout().filter(|at| *at <= end) {
+        while let Some(at) = self.poll_timeout().filter(|at| *at <= end) {
             self.now.mono = at;
             lines.extend(self.step(Input::Timeout));
         }
         self.now.mono = end;
         lines
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        let commit_at = self.auto_commit.as_ref().and_then(AutoCommit::poll_timeout);
+        self.client.poll_timeout().into_iter().chain(commit_at).min()
     }
 
     fn effect(&mut self, effect: &Effect) -> String {
@@ -247,7 +271,23 @@ fn event(event: &Event) -> String {
     let list = |items: Vec<String>| items.join(",");
     let result = |outcome: Result<(), String>| outcome.err().unwrap_or_else(|| "ok".to_owned());
     match event {
-        Event::Completion(inner) => completion(inner),
+        Event::RecordProduced { id, outcome: Ok(produced) } => {
+            let offset = produced.offset.map_or("?".to_owned(), |offset| offset.to_string());
+            format!("ok {id} {}@{offset}", produced.partition)
+        }
+        Event::RecordProduced { id, outcome: Err(error) } => {
+            format!("{} {id} {}", if error.maybe_written { "info" } else { "fail" }, error.reason)
+        }
+        Event::Fetched { partition, records, .. } => {
+            let rows: Vec<_> = records.iter().map(|record| format!("{}:{}", record.offset, text(record))).collect();
+            format!("fetched {partition} {}", rows.join(","))
+        }
+        Event::ReachedEnd { partition, offset } => format!("end {partition}@{offset}"),
+        Event::ConsumeFailed { partition, error } => format!("failed {partition} {error}"),
+        Event::Timed(parts) => format!("timed {parts}"),
+        Event::Answered { id, outcome: Ok(_) } => format!("answered {id}"),
+        Event::Answered { id, outcome: Err(error) } => format!("unanswered {id} {error}"),
+        Event::Unreachable { address, reason, .. } => format!("unreachable {address} {reason}"),
         Event::Appended { id, partition, offsets } => {
             format!("appended {id} {partition}@{}..{}", offsets.start, offsets.end)
         }
@@ -286,36 +326,6 @@ fn event(event: &Event) -> String {
         }
         Event::OffsetsFetched { id, outcome: Err(_) } => format!("no offsets {id}"),
         Event::Left(outcome) => format!("left {}", result(outcome.clone().map_err(|it| it.to_string()))),
-    }
-}
-
-fn completion(completion: &Completion) -> String {
-    match completion {
-        Completion::Produced { id, outcome: Ok(produced) } => {
-            let offset = produced.offset.map_or("?".to_owned(), |offset| offset.to_string());
-            format!("ok {id} {}@{offset}", produced.partition)
-        }
-        Completion::Produced { id, outcome: Err(error) } => {
-            format!("{} {id} {}", if error.maybe_written { "info" } else { "fail" }, error.reason)
-        }
-        Completion::Fetched { partition, records, .. } => {
-            let rows: Vec<_> = records.iter().map(|record| format!("{}:{}", record.offset, text(record))).collect();
-            format!("fetched {partition} {}", rows.join(","))
-        }
-        Completion::ReachedEnd { partition, offset } => format!("end {partition}@{offset}"),
-        Completion::ConsumeFailed { partition, error } => format!("failed {partition} {error}"),
-        Completion::Assigned { partitions } => {
-            let partitions: Vec<_> = partitions.iter().map(TopicPartition::to_string).collect();
-            format!("assigned {}", partitions.join(","))
-        }
-        Completion::Timed(parts) => format!("timed {parts}"),
-        Completion::Revoked => "revoked".to_owned(),
-        Completion::Transacted(outcome) => format!("transacted {outcome:?}"),
-        Completion::Left { outcome: Ok(()) } => "left".to_owned(),
-        Completion::Left { outcome: Err(error) } => format!("left {error}"),
-        Completion::Answered { id, outcome: Ok(_) } => format!("answered {id}"),
-        Completion::Answered { id, outcome: Err(error) } => format!("unanswered {id} {error}"),
-        Completion::Unreachable { address, reason, .. } => format!("unreachable {address} {reason}"),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Added producers, pausing, and the lag of a partition.
+//! Lists of records, transactions, pausing, and the lag of a partition.
 
 use highwater_base::ids::Offset;
 use highwater_wire::add_partitions_to_txn::{AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult};
@@ -159,7 +159,7 @@ fn records_for_a_missing_topic_do_not_delay_the_abort_of_a_failed_transaction() 
     script.write(1, 11, "missing", &["d"]);
     let lines = script.answer(0, produced(0, Err(ErrorCode::InvalidRecord)));
     assert!(lines.iter().any(|line| line.starts_with("fail 11 TRANSACTION_ABORTABLE")), "{lines:?}");
-    assert_eq!(script.client.buffered_bytes_of(ProducerHandle(1)), 0);
+    assert_eq!(script.client.buffered_bytes(ProducerHandle(1)), 0);
 }
 
 /// The producer waited for that broker's address until its step timed out.
@@ -214,7 +214,7 @@ fn a_pause_concerns_one_partition_and_outlasts_a_seek_but_not_an_unassign() {
     script.operate(Operation::Pause(vec![partition(0)]));
     assert_eq!(script.assign(0, Position::Offset(Offset(3))), [""; 0]);
     assert_eq!(script.assign(1, Position::Offset(Offset(5))), ["send 0 Fetch v18 session 0/0 1@5"]);
-    script.operate(Operation::Command(Command::Unassign(partition(0))));
+    script.operate(Operation::Unassign(partition(0)));
     script.assign(0, Position::Offset(Offset(4)));
     let lines = script.answer(0, FetchResponse { session_id: 9, ..Default::default() });
     assert_eq!(lines, ["send 0 Fetch v18 session 9/1 0@4"]);

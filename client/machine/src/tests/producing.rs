@@ -141,12 +141,13 @@ fn batches_in_flight_on_a_lost_connection_are_repeated_in_order_with_their_seque
     script.connected(1);
     let lines = script.answer(1, api_versions());
     let resent = [
+        "send 1 Metadata v13",
         "send 1 Produce v13 0:b#0/1",
         "send 1 Produce v13 0:c#0/2",
         "send 1 Produce v13 0:d#0/3",
-        "send 1 Metadata v13",
     ];
     assert_eq!(lines, resent);
+    script.answer(1, metadata(&[(1, "boot")], &[1]));
     // The broker had written the first one already and answers with its original offset.
     assert_eq!(script.answer(1, produced(0, Ok(1))), ["ok 2 0@1"]);
     assert_eq!(script.answer(1, produced(0, Ok(2))), ["ok 3 0@2"]);
@@ -281,6 +282,16 @@ fn a_partition_that_does_not_exist_is_refused_with_how_many_there_are() {
     let mut script = Script::with_topic(&plain(), 2);
     script.produce(1, Some(0), "a");
     assert_eq!(script.produce(2, Some(2), "b"), ["fail 2 partition 2 does not exist; the topic has 2 partitions"]);
+}
+
+#[test]
+fn a_record_may_wait_for_a_partition_that_is_new() {
+    let mut config = plain();
+    config.producer.new_partition_wait = NEW_PARTITION_WAIT;
+    let mut script = Script::with_topic(&config, 2);
+    assert_eq!(script.produce(1, Some(2), "a"), [""; 0]);
+    assert_eq!(script.advance(150), ["send 0 Metadata v13"]);
+    assert_eq!(script.answer(0, metadata(&[(1, "boot")], &[1, 1, 1])), ["send 0 Produce v13 2:a"]);
 }
 
 #[test]

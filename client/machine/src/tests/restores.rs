@@ -88,11 +88,11 @@ fn a_stored_epoch_is_validated_before_the_first_fetch() {
     let (mut script, _) = fenced_by(RESTORED_EPOCH);
     script.answer(0, ends_at(3));
     let operations = [
-        Operation::Command(Command::Unassign(partition(0))),
-        Operation::Command(Command::Assign { partition: partition(0), from: Position::Offset(Offset(9)) }),
+        Operation::Unassign(partition(0)),
+        Operation::Assign { partition: partition(0), from: Position::Offset(Offset(9)) },
         Operation::SetPositionEpoch(partition(0), LeaderEpoch(1)),
     ];
-    let mut out = Output::default();
+    let mut out = Outbox::default();
     script.client.operate(script.now, operations, &mut out);
     assert_eq!(script.lines(&out), [VALIDATION]);
 }

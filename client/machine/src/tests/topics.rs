@@ -12,19 +12,19 @@ impl Script {
         (names.collect(), request.allow_auto_topic_creation)
     }
 
-    /// Rejects the fetch that waits as one of a deleted topic, so that a Metadata request waits.
-    fn delete_topic(&mut self) {
+    /// Rejects the fetch that waits on a connection as one of a deleted topic, so that a Metadata request waits.
+    fn delete_topic(&mut self, connection: u64) {
         self.advance(200);
         let rejection = fetched(9, 0, Some(ErrorCode::UnknownTopicId), Bytes::new(), -1);
-        assert_eq!(self.answer(0, rejection), ["send 0 Metadata v13"]);
+        assert_eq!(self.answer(connection, rejection), ["send 0 Metadata v13"]);
     }
 }
 
 #[test]
 fn a_producers_missing_topic_is_created_without_those_that_are_read() {
     let mut script = Script::with_topic(&config(), 1);
-    let record = NewRecord { topic: "out".into(), ..Default::default() };
-    script.step(Input::Command(Command::Produce { id: CommandId(1), record }));
+    let record = OutgoingRecord { topic: "out".into(), ..Default::default() };
+    script.produce_record(1, record);
     let mut missing = unknown_topic();
     missing.topics[0].name = Some("out".into());
 
@@ -42,7 +42,8 @@ fn a_topic_that_is_read_and_written_is_created_only_for_a_record() {
     script.answer(0, producer_id(7));
     script.answer(0, produced(0, Ok(0)));
     script.assign(0, Position::Offset(Offset(1)));
-    script.delete_topic();
+    script.accept(1);
+    script.delete_topic(1);
     assert_eq!(script.asked_topics(), (vec!["t"], false));
 
     script.answer(0, unknown_topic());
@@ -72,7 +73,7 @@ pub(super) fn recreated() -> MetadataResponse {
 fn a_position_is_out_of_range_in_a_recreated_topic() {
     let check = |policy, offset, expected: &str| {
         let mut script = reading(policy, offset);
-        script.delete_topic();
+        script.delete_topic(0);
         let mut lines = script.answer(0, recreated());
         lines.extend(script.advance(200));
         assert_eq!(lines, [expected]);
@@ -88,7 +89,7 @@ fn a_position_is_out_of_range_in_a_recreated_topic() {
 fn a_position_keeps_its_topic_id_while_the_topic_is_missing() {
     let mut script = reading(OutOfRange::Fail, 0);
     script.answer(0, fetched(9, 0, None, batch(0, &["a"]), 1));
-    script.delete_topic();
+    script.delete_topic(0);
     assert_eq!(script.answer(0, unknown_topic()), ["failed t-0 UNKNOWN_TOPIC_OR_PARTITION"]);
 
     assert_eq!(script.assign(0, Position::Offset(Offset(1))), ["send 0 Metadata v13"]);

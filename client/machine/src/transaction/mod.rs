@@ -64,8 +64,7 @@ pub enum TransactionError {
 
 #[derive(Debug)]
 pub(super) struct Transactions {
-    /// `None` for the client's own producer.
-    handle: Option<ProducerHandle>,
+    handle: ProducerHandle,
     /// Outcomes of steps that the owner has yet to report.
     pub outcomes: Vec<Result<(), TransactionError>>,
     /// The first rejection by a coordinator in the transaction that ended last.
@@ -110,8 +109,8 @@ enum Phase {
 }
 
 impl Transactions {
-    /// None if the client has no transactional id.
-    pub fn new(config: &ClientConfig, handle: Option<ProducerHandle>) -> Option<Self> {
+    /// `None` if the producer has no transactional id.
+    pub fn new(config: &ClientConfig, handle: ProducerHandle) -> Option<Self> {
         Some(Self {
             handle,
             outcomes: Vec::new(),

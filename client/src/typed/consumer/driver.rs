@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::{Context, Poll};
 
-use highwater_client_machine::{ClientConfig, Completion, Event, Target, admin};
+use highwater_client_machine::{ClientConfig, Event, Target, admin};
 use tokio::sync::Notify;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
@@ -112,10 +112,10 @@ impl Driver {
         loop {
             while let Some(event) = first.take().or_else(|| self.session.try_next_event()) {
                 match event {
-                    Ok(Event::Completion(Completion::Unreachable { .. })) => {}
+                    Ok(Event::Unreachable { .. }) => {}
                     Ok(event) => {
                         self.is_failing = false;
-                        if let Event::Completion(Completion::ConsumeFailed { partition, .. }) = &event
+                        if let Event::ConsumeFailed { partition, .. } = &event
                             && let Some(end) = self.session.restored_end(partition)
                         {
                             state.rewind_to_restored(partition, end);

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use highwater_base::ids::Offset;
-use highwater_client_machine::{Command, GroupOffsets, MemberError, Operation, TopicPartition, Topics};
+use highwater_client_machine::{GroupOffsets, MemberError, Operation, TopicPartition, Topics};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -128,7 +128,7 @@ impl State {
             self.partitions.keys().filter(|name| self.membership.covers(&name.topic)).cloned().collect();
         for name in covered {
             self.remove_partition(&name);
-            self.operations.push(Operation::Command(Command::Unassign(name)));
+            self.operations.push(Operation::Unassign(name));
         }
         Ok(())
     }

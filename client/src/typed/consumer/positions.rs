@@ -2,7 +2,7 @@
 
 use highwater_base::ids::Offset;
 use highwater_base::time::WallMs;
-use highwater_client_machine::{Command, ConsumeError, Operation, Position, TopicPartition};
+use highwater_client_machine::{ConsumeError, Operation, Position, TopicPartition};
 
 use super::SeekTo;
 use super::partition::{Feed, Lookup, Validity};
@@ -166,6 +166,6 @@ impl State {
 
         let flow = if self.paused.contains(name) { Operation::Pause } else { Operation::Resume };
         self.operations.push(flow(vec![name.clone()]));
-        self.operations.push(Operation::Command(Command::Assign { partition: name.clone(), from }));
+        self.operations.push(Operation::Assign { partition: name.clone(), from });
     }
 }

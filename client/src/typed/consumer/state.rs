@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::task::Waker;
 
 use highwater_base::ids::{CommandId, Offset, TopicId};
-use highwater_client_machine::{Completion, ConsumeError, Event, Operation, TopicPartition};
+use highwater_client_machine::{ConsumeError, Event, Operation, TopicPartition};
 use highwater_wire::ErrorCode;
 use highwater_wire::records::Record;
 use tokio::time::Instant;
@@ -97,19 +97,19 @@ impl State {
     /// Handles an event of the session, which also knows the topic id of each position.
     pub fn handle(&mut self, event: Event, topic_id: impl Fn(&TopicPartition) -> Option<TopicId>) {
         match event {
-            Event::Completion(Completion::Fetched { partition, records, .. }) => {
+            Event::Fetched { partition, records, .. } => {
                 let is_current = self.accept_fetch(&partition, Offset(records[0].offset), topic_id(&partition));
                 if is_current {
                     self.buffer.push_back((partition, Buffered::Records(records)));
                 }
             }
-            Event::Completion(Completion::ReachedEnd { partition, offset }) => {
+            Event::ReachedEnd { partition, offset } => {
                 let is_current = self.accept_fetch(&partition, offset, topic_id(&partition));
                 if is_current && self.settings.reports_ends {
                     self.buffer.push_back((partition, Buffered::End(offset)));
                 }
             }
-            Event::Completion(Completion::ConsumeFailed { partition, error }) => self.handle_failure(partition, error),
+            Event::ConsumeFailed { partition, error } => self.handle_failure(partition, error),
             Event::OffsetsCommitted { id, outcome } => self.handle_committed(id, outcome),
             Event::OffsetsFetched { id, outcome } => self.handle_offsets(id, outcome),
             Event::Assigned { partitions } => self.handle_assigned(partitions),

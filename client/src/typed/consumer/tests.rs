@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use highwater_base::ids::{CommandId, TopicId};
-use highwater_client_machine::{Command, Completion, ConsumeError, Event, GroupOffsets, Operation};
+use highwater_client_machine::{ConsumeError, Event, GroupOffsets, Operation};
 use highwater_wire::records::Record;
 
 use super::transaction::AbortReason;
@@ -57,7 +57,7 @@ impl Script {
     fn fetched(&self, offsets: std::ops::Range<i64>) {
         let high_watermark = Offset(offsets.end);
         let records = offsets.map(|offset| Record { offset, ..Default::default() }).collect();
-        self.handle(Event::Completion(Completion::Fetched { partition: partition(), records, high_watermark }));
+        self.handle(Event::Fetched { partition: partition(), records, high_watermark });
     }
 
     fn poll(&self) -> Option<ConsumerEvent> {
@@ -88,8 +88,8 @@ impl Script {
     fn describe(&mut self, operation: Operation) -> Option<String> {
         Some(match operation {
             Operation::Subscribe { .. } => "subscribe".into(),
-            Operation::Command(Command::Assign { from: Position::Offset(offset), .. }) => format!("read {offset}"),
-            Operation::Command(Command::Assign { from, .. }) => format!("read {from:?}"),
+            Operation::Assign { from: Position::Offset(offset), .. } => format!("read {offset}"),
+            Operation::Assign { from, .. } => format!("read {from:?}"),
             Operation::CommitOffsetsById { id, offsets, .. } => {
                 self.last_id = id;
                 format!("commit {}", offsets[&partition()])
@@ -188,7 +188,7 @@ fn offsets_of_a_deleted_topic_are_neither_committed_nor_resumed() {
         script.topic_id = TopicId(2);
         if is_reported {
             let error = ConsumeError::OutOfRange(Offset(8));
-            script.handle(Event::Completion(Completion::ConsumeFailed { partition: partition(), error }));
+            script.handle(Event::ConsumeFailed { partition: partition(), error });
         } else {
             script.fetched(8..9);
             script.expect(&["pause"]);

@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 use highwater_base::ids::CommandId;
 use highwater_client_machine::{
-    Command, Completion, NewRecord, ProduceError, ProduceErrorReason, Produced, TransactionError, TransactionStep,
+    Event, Operation, OutgoingRecord, ProduceError, ProduceErrorReason, Produced, TransactionError, TransactionStep,
 };
 use highwater_wire::ErrorCode;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
 use super::RecordMetadata;
-use super::settings::Settings;
+use super::settings::{PRODUCER, Settings};
 use crate::typed::aborts::TransactionStatus;
 use crate::typed::consumer::{Outcome, TransactionInput};
 use crate::{Error, Session, SessionError};
@@ -24,7 +24,7 @@ pub(super) type Reply<T> = oneshot::Sender<Result<T, Error>>;
 
 #[derive(Debug)]
 pub(super) enum Request {
-    Send(NewRecord, Reply<RecordMetadata>, OwnedSemaphorePermit),
+    Send(OutgoingRecord, Reply<RecordMetadata>, OwnedSemaphorePermit),
     Flush(Reply<()>),
     Transact(TransactionStep, Option<Box<TransactionInput>>, Reply<()>),
 }
@@ -33,7 +33,7 @@ pub(super) struct Driver {
     settings: Settings,
     session: Session,
     status: Arc<TransactionStatus>,
-    records: BTreeMap<CommandId, (String, Reply<RecordMetadata>, OwnedSemaphorePermit)>,
+    records: BTreeMap<CommandId, (Arc<str>, Reply<RecordMetadata>, OwnedSemaphorePermit)>,
     /// Each waits for the records before its id.
     flushes: VecDeque<(CommandId, Reply<()>)>,
     step: Option<Step>,
@@ -83,9 +83,9 @@ impl Driver {
                     is_open = request.is_some();
                     self.submit(request.into_iter().chain(std::iter::from_fn(|| requests.try_recv().ok())));
                 }
-                completion = self.session.next() => match completion {
-                    Ok(Completion::Produced { id, outcome }) => self.end_record(id, outcome),
-                    Ok(Completion::Transacted(outcome)) => self.end_step(outcome.map_err(transaction_error)),
+                event = self.session.next_event() => match event {
+                    Ok(Event::RecordProduced { id, outcome }) => self.end_record(id, outcome),
+                    Ok(Event::Transacted { outcome, .. }) => self.end_step(outcome.map_err(transaction_error)),
                     Ok(_) => {}
                     Err(error) => self.handle_session_error(error)?,
                 },
@@ -100,22 +100,23 @@ impl Driver {
     }
 
     fn submit(&mut self, requests: impl Iterator<Item = Request>) {
-        let mut commands = Vec::new();
+        let mut operations = Vec::new();
         for request in requests {
             let id = self.session.next_id();
             match request {
                 Request::Send(record, reply, permit) => {
-                    self.records.insert(id, (record.topic.clone(), reply, permit));
-                    commands.push(Command::Produce { id, record });
+                    self.records.insert(id, (Arc::clone(&record.topic), reply, permit));
+                    operations.push(Operation::ProduceRecord { producer: PRODUCER, id, record });
                 }
                 Request::Flush(reply) => self.flushes.push_back((id, reply)),
                 Request::Transact(step, input, reply) => {
-                    commands.push(Command::Transact(self.begin_step(step, input, reply)));
+                    let step = self.begin_step(step, input, reply);
+                    operations.push(Operation::Transact { producer: PRODUCER, step });
                     break;
                 }
             }
         }
-        self.session.commands(commands);
+        self.session.operate(operations);
     }
 
     /// Returns the step to take. It is decided only now, when the outcomes of all earlier steps are known.

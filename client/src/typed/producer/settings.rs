@@ -1,8 +1,11 @@
 //! The keys of a producer.
 
-use highwater_client_machine::{Acks, ClientConfig, Operation, Partitioner, TransactionalConfig};
+use highwater_client_machine::{Acks, ClientConfig, Operation, Partitioner, ProducerHandle, TransactionalConfig};
 
 use crate::{Config, Connector, Error, Session};
+
+/// The only producer of a session.
+pub(super) const PRODUCER: ProducerHandle = ProducerHandle(0);
 
 const PARTITIONERS: &[(&str, Partitioner)] = &[
     ("murmur2_random", Partitioner::Murmur2Random),
@@ -18,7 +21,6 @@ const PARTITIONERS: &[(&str, Partitioner)] = &[
 pub(super) struct Settings {
     client: ClientConfig,
     connector: Connector,
-    partitioner: Partitioner,
     /// `buffer.memory`, which the producer enforces before its session.
     pub buffer_bytes: u32,
     /// `message.max.bytes`.
@@ -50,9 +52,9 @@ impl Settings {
 
         let ignores_keys = config.flag("partitioner.ignore.keys", false)?;
         let partitioner = config.choice("partitioner", PARTITIONERS)?.unwrap_or_default();
+        producer.partitioner = if ignores_keys { Partitioner::Random } else { partitioner };
         let buffer_bytes = std::mem::replace(&mut producer.buffer_bytes_max, usize::MAX / 2);
         Ok(Self {
-            partitioner: if ignores_keys { Partitioner::Random } else { partitioner },
             buffer_bytes: buffer_bytes.min(i32::MAX as usize) as u32,
             record_bytes_max: config.positive("message.max.bytes")?.map_or(usize::MAX, |bytes| bytes as usize),
             waits_for_brokers: config.get("delivery.timeout.ms").is_some(),
@@ -69,7 +71,7 @@ impl Settings {
         // SASL nonces are derived from the seed.
         self.client.seed = crate::typed::config::random_seed()?;
         let mut session = Session::with_connector(&self.client, self.connector.clone());
-        session.operate([Operation::SetPartitioner(self.partitioner)]);
+        session.operate([Operation::AddProducer { producer: PRODUCER, config: self.client.producer.clone() }]);
         Ok(session)
     }
 }

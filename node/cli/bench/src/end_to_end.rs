@@ -8,7 +8,7 @@ use hdrhistogram::Histogram;
 use highwater_base::ids::PartitionIndex;
 use highwater_cli::error::CliError;
 use highwater_client::Session;
-use highwater_client_machine::{Command, Completion, Position, TopicPartition};
+use highwater_client_machine::{Event, Operation, Position, TopicPartition};
 
 /// How long the consumer may receive nothing once the producers have finished.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
@@ -37,10 +37,10 @@ impl Consumer {
         let mut pending: Vec<_> =
             (0..partitions as i32).map(|index| TopicPartition::new(topic, PartitionIndex(index))).collect();
         session
-            .commands(pending.iter().cloned().map(|partition| Command::Assign { partition, from: Position::Latest }));
+            .operate(pending.iter().cloned().map(|partition| Operation::Assign { partition, from: Position::Latest }));
         let mut consumer = Self { session, latencies_us: Histogram::new(3).expect("three digits are possible") };
         while !pending.is_empty() {
-            if let Completion::ReachedEnd { partition, .. } = consumer.next().await? {
+            if let Event::ReachedEnd { partition, .. } = consumer.next().await? {
                 pending.retain(|other| *other != partition);
             }
         }
@@ -70,7 +70,7 @@ impl Consumer {
     }
 
     async fn receive(&mut self, start: Instant) -> Result<(), CliError> {
-        let Completion::Fetched { records, .. } = self.next().await? else { return Ok(()) };
+        let Event::Fetched { records, .. } = self.next().await? else { return Ok(()) };
         let now_us = start.elapsed().as_micros() as u64;
         for key in records.iter().filter_map(|record| record.key.as_deref()?.try_into().ok()) {
             self.latencies_us += now_us.saturating_sub(u64::from_be_bytes(key));
@@ -78,12 +78,12 @@ impl Consumer {
         Ok(())
     }
 
-    async fn next(&mut self) -> Result<Completion, CliError> {
-        match self.session.next().await? {
-            Completion::ConsumeFailed { partition, error } => {
+    async fn next(&mut self) -> Result<Event, CliError> {
+        match self.session.next_event().await? {
+            Event::ConsumeFailed { partition, error } => {
                 Err(CliError::Failed(format!("cannot read {partition}: {error}")))
             }
-            completion => Ok(completion),
+            event => Ok(event),
         }
     }
 }

@@ -7,7 +7,7 @@ use highwater_base::ids::PartitionIndex;
 use highwater_cli::error::CliError;
 use highwater_cli::options::ClientOptions;
 use highwater_cli::{json, topic_metadata};
-use highwater_client_machine::{Command, Completion, Position, TopicPartition};
+use highwater_client_machine::{Event, Operation, Position, TopicPartition};
 use highwater_program::terminal::table::print_line;
 
 use crate::Throughput;
@@ -36,21 +36,21 @@ pub async fn run(args: Args) -> Result<(), CliError> {
     let indexes = found.iter().flat_map(|topic| &topic.partitions).map(|row| PartitionIndex(row.partition_index));
     let mut unread: BTreeSet<_> = indexes.map(|index| TopicPartition::new(&args.topic, index)).collect();
     let (began, mut records_in_all, mut bytes_in_all) = (Instant::now(), 0, 0);
-    session.commands(unread.iter().cloned().map(|partition| Command::Assign { partition, from: Position::Earliest }));
+    session.operate(unread.iter().cloned().map(|partition| Operation::Assign { partition, from: Position::Earliest }));
     let mut last_record = began;
     while !unread.is_empty() {
         match session.next().await? {
-            Completion::Fetched { records, .. } => {
+            Event::Fetched { records, .. } => {
                 records_in_all += records.len() as u64;
                 bytes_in_all +=
                     records.iter().flat_map(|record| &record.value).map(|value| value.len() as u64).sum::<u64>();
                 last_record = Instant::now();
             }
-            Completion::ReachedEnd { partition, .. } => {
+            Event::ReachedEnd { partition, .. } => {
                 unread.remove(&partition);
-                session.command(Command::Unassign(partition));
+                session.operate([Operation::Unassign(partition)]);
             }
-            Completion::ConsumeFailed { partition, error } => {
+            Event::ConsumeFailed { partition, error } => {
                 return Err(CliError::Failed(format!("cannot read {partition}: {error}")));
             }
             _ => {}

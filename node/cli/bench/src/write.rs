@@ -7,6 +7,7 @@ use std::io::Read as _;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -18,7 +19,7 @@ use highwater_cli::options::ClientOptions;
 use highwater_cli::produce::Delivery;
 use highwater_cli::{json, topic_metadata};
 use highwater_client::Session;
-use highwater_client_machine::{Command, Completion, NewRecord};
+use highwater_client_machine::{Event, Operation, OutgoingRecord, ProducerHandle};
 use highwater_program::terminal::table::print_line;
 use tokio::task::JoinSet;
 
@@ -27,6 +28,8 @@ use crate::broker_latency::{self, BrokerLatency};
 use crate::end_to_end::{self, Consumer};
 use crate::schedule::{self, Times};
 
+/// The only producer of a session.
+const PRODUCER: ProducerHandle = ProducerHandle(0);
 /// Maximum unacknowledged bytes across all producers, like Java's `buffer.memory`.
 const WAITING_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// Maximum bytes submitted to a producer at once.
@@ -81,6 +84,7 @@ pub struct Args {
 /// The settings and results that all producers share.
 struct Load {
     args: Args,
+    topic: Arc<str>,
     partitions: usize,
     /// What the values are sliced from: random letters, or the one value of `--value-file`.
     pool: Bytes,
@@ -140,7 +144,7 @@ pub async fn run(mut args: Args) -> Result<(), CliError> {
     let mut schedules = args.rate.map(|rate| schedule::start(rate, producers, began..measured.end)).unwrap_or_default();
     let latencies_us = Histogram::new(3).expect("three digits are possible");
     let seen = RefCell::new(Seen { submitted: 0, acknowledged_in_time: 0, latencies_us, broker_latency: None });
-    let load = Rc::new(Load { args, partitions, pool, measured, seen });
+    let load = Rc::new(Load { topic: args.topic.as_str().into(), args, partitions, pool, measured, seen });
     let mut running = JoinSet::new();
     for _ in 0..producers {
         running.spawn_local(Producer::new(Rc::clone(&load)).run(schedules.pop()));
@@ -159,14 +163,14 @@ pub async fn run(mut args: Args) -> Result<(), CliError> {
 
 impl Load {
     /// The next record, for the next partition.
-    fn record(&self, scheduled: Instant) -> NewRecord {
+    fn record(&self, scheduled: Instant) -> OutgoingRecord {
         let (len, mut seen) = (self.args.record_bytes as usize, self.seen.borrow_mut());
         let from = seen.submitted * len % (self.pool.len() - len + 1);
         let partition = Some(PartitionIndex((seen.submitted % self.partitions) as i32));
         seen.submitted += 1;
         let value = Some(self.pool.slice(from..from + len));
         let key = self.args.end_to_end.then(|| end_to_end::key(scheduled, &self.measured)).flatten();
-        NewRecord { topic: self.args.topic.clone(), partition, key, value, ..NewRecord::default() }
+        OutgoingRecord { topic: Arc::clone(&self.topic), partition, key, value, ..OutgoingRecord::default() }
     }
 
     fn note(&self, scheduled: Instant, acknowledged: Instant) {
@@ -217,7 +221,9 @@ impl Producer {
         config.producer.wants_parts = true;
         // `Producer::capacity` enforces this producer's share instead.
         config.producer.buffer_bytes_max = usize::MAX;
-        Self { session: load.args.client.session_with(&config), load, waiting: VecDeque::new(), first: 0 }
+        let mut session = load.args.client.session_with(&config);
+        session.operate([Operation::AddProducer { producer: PRODUCER, config: config.producer }]);
+        Self { session, load, waiting: VecDeque::new(), first: 0 }
     }
 
     /// Produces on this schedule, or without one as fast as possible.
@@ -227,8 +233,8 @@ impl Producer {
             None => self.flood().await?,
         }
         while !self.waiting.is_empty() {
-            let completion = self.session.next().await?;
-            self.handle_completion(completion)?;
+            let event = self.session.next_event().await?;
+            self.handle_event(event)?;
         }
         Ok(())
     }
@@ -238,7 +244,7 @@ impl Producer {
             let (mut due, capacity) = (Vec::new(), self.capacity());
             tokio::select! {
                 biased;
-                completion = self.session.next() => self.handle_completion(completion?)?,
+                event = self.session.next_event() => self.handle_event(event?)?,
                 count = times.recv_many(&mut due, capacity), if capacity > 0 => match count {
                     0 => return Ok(()),
                     _ => self.submit(due),
@@ -251,8 +257,8 @@ impl Producer {
         while Instant::now() < self.load.measured.end {
             match self.capacity() {
                 0 => {
-                    let completion = self.session.next().await?;
-                    self.handle_completion(completion)?;
+                    let event = self.session.next_event().await?;
+                    self.handle_event(event)?;
                 }
                 capacity => self.submit(vec![Instant::now(); capacity]),
             }
@@ -263,27 +269,30 @@ impl Producer {
     /// How many more records may be submitted now.
     fn capacity(&self) -> usize {
         let share = WAITING_BYTES_MAX / usize::from(self.load.args.producers);
-        let free = share.saturating_sub(self.session.buffered_bytes());
+        let free = share.saturating_sub(self.session.buffered_bytes(PRODUCER));
         free.min(SUBMITTED_BYTES_MAX).div_ceil(self.load.args.record_bytes as usize)
     }
 
     fn submit(&mut self, scheduled: Vec<Instant>) {
         let ids = (self.first + self.waiting.len() as u64..).zip(&scheduled);
-        self.session
-            .commands(ids.map(|(id, at)| Command::Produce { id: CommandId(id), record: self.load.record(*at) }));
+        self.session.operate(ids.map(|(id, at)| Operation::ProduceRecord {
+            producer: PRODUCER,
+            id: CommandId(id),
+            record: self.load.record(*at),
+        }));
         self.waiting.extend(scheduled.into_iter().map(Some));
     }
 
-    /// Handles this completion and all others that are ready.
-    fn handle_completion(&mut self, first: Completion) -> Result<(), CliError> {
+    /// Handles this event and all others that are ready.
+    fn handle_event(&mut self, first: Event) -> Result<(), CliError> {
         let now = Instant::now();
-        for completion in std::iter::once(first).chain(std::iter::from_fn(|| self.session.take_completion())) {
-            if let Completion::Timed(parts) = completion
+        for event in std::iter::once(first).chain(std::iter::from_fn(|| self.session.take_event())) {
+            if let Event::Timed(parts) = event
                 && self.load.measured.contains(&now)
             {
                 self.load.seen.borrow_mut().broker_latency.get_or_insert_default().note(parts);
             }
-            let Completion::Produced { id, outcome } = completion else { continue };
+            let Event::RecordProduced { id, outcome } = event else { continue };
             outcome.map_err(|error| CliError::Failed(CliError::produce(&self.load.args.topic, &error)))?;
             let scheduled = self.waiting[(id.0 - self.first) as usize].take().expect("a record is acknowledged once");
             self.load.note(scheduled, now);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use highwater_base::ids::BrokerId;
 use highwater_base::limits::CLIENT_CALLS_MAX;
 use highwater_client::{Clock, Session, SessionError};
-use highwater_client_machine::{CallError, Command, Completion, Target};
+use highwater_client_machine::{CallError, Event, Operation, Target};
 use highwater_client_session::Retry;
 use highwater_wire::{AnyRequest, ErrorCode, RequestMessage};
 
@@ -62,7 +62,7 @@ impl Admin {
         let retry = Retry::within(self.timeout, RETRY_BACKOFF);
         let attempt = async move || {
             let outcome = self.session.call(target.clone(), request.clone()).await;
-            self.discard_completions();
+            self.discard_events();
             self.has_response |= outcome.is_ok();
             let is_retriable = match &outcome {
                 Ok(response) => {
@@ -91,16 +91,16 @@ impl Admin {
             let mut pending = BTreeMap::new();
             for (broker, request) in requests {
                 let (id, target) = (self.session.next_id(), Target::Broker(BrokerId(broker.id)));
-                self.session.command(Command::Call { id, target, request: Box::new(request.clone().into()) });
+                self.session.operate([Operation::Call { id, target, request: Box::new(request.clone().into()) }]);
                 pending.insert(id, *broker);
             }
             while !pending.is_empty() {
-                let completion = self.session.next().await?;
-                if let Completion::Answered { id, outcome } = completion {
+                let event = self.session.next_event().await?;
+                if let Event::Answered { id, outcome } = event {
                     let Some(broker) = pending.remove(&id) else { continue };
                     let response = outcome.map_err(SessionError::from).and_then(|answer| Ok(answer.decode::<R>()?));
                     outcomes.insert(broker.id, response.map_err(|error| error.to_string()));
-                } else if let Completion::Unreachable { address, reason, .. } = completion {
+                } else if let Event::Unreachable { address, reason, .. } = event {
                     let is_there =
                         |broker: &Broker| broker.host == address.host && broker.port == i32::from(address.port);
                     let failed = pending.extract_if(.., |_, broker| is_there(broker));
@@ -112,7 +112,7 @@ impl Admin {
     }
 
     /// Drops reports of lost connections, which would otherwise pile up during a long command.
-    fn discard_completions(&mut self) {
-        while self.session.take_completion().is_some() {}
+    fn discard_events(&mut self) {
+        while self.session.take_event().is_some() {}
     }
 }

@@ -4,7 +4,7 @@ use std::io::Write;
 
 use highwater_client::Session;
 use highwater_client_machine::{
-    Acknowledgement, AcquiredRecord, Completion, Event, Operation, ShareConfig, ShareError, ShareEvent, ShareOperation,
+    Acknowledgement, AcquiredRecord, Event, Operation, ShareConfig, ShareError, ShareEvent, ShareOperation,
 };
 use highwater_program::signals::Signals;
 
@@ -126,7 +126,7 @@ impl Member<'_> {
                 }
                 Event::Share(ShareEvent::Acknowledged(_, Err(error))) => self.failure = Some(error),
                 Event::Share(event) => return Ok(event),
-                Event::Completion(Completion::Unreachable { address, reason, .. }) => {
+                Event::Unreachable { address, reason, .. } => {
                     self.warnings.unreachable(&address, reason);
                 }
                 _ => {}

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use highwater_base::time::Instant;
 use highwater_client::{Clock, Session, SessionError};
-use highwater_client_machine::{Command, Isolation, OutOfRange, Position, Target, TopicPartition};
+use highwater_client_machine::{Isolation, Operation, OutOfRange, Position, Target, TopicPartition};
 use highwater_client_session::Timer;
 use highwater_program::signals::Signals;
 use highwater_program::terminal::table::{counted, print_line};
@@ -109,7 +109,7 @@ impl Driver for CliDriver<'_> {
 
         // A session of its own, so that nothing is fetched while the leaders are busy.
         let mut session = self.options.session_with(&config);
-        session.command(Command::Assign { partition: partition.clone(), from: Position::Offset(scan.position()) });
+        session.operate([Operation::Assign { partition: partition.clone(), from: Position::Offset(scan.position()) }]);
         while !scan.is_complete() {
             tokio::select! {
                 outcome = advance(&mut session, scan) => outcome?,
@@ -146,8 +146,8 @@ impl Timer for CliDriver<'_> {
 async fn advance(session: &mut Session, scan: &mut Scan<'_>) -> Result<(), Cause> {
     let before = scan.position();
     while scan.position() == before {
-        let completion = session.next().await.map_err(cause_of)?;
-        scan.handle_completion(&completion)?;
+        let event = session.next_event().await.map_err(cause_of)?;
+        scan.handle_event(&event)?;
     }
     Ok(())
 }

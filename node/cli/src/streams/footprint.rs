@@ -8,7 +8,7 @@ use std::time::Duration;
 use highwater_base::ids::PartitionIndex;
 use highwater_client::Session;
 use highwater_client_machine::admin::offsets::LATEST;
-use highwater_client_machine::{Command, Completion, Isolation, Position, TopicPartition};
+use highwater_client_machine::{Event, Isolation, Operation, Position, TopicPartition};
 use highwater_wire::Uuid;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -84,22 +84,23 @@ impl Footprint {
         config.consumer.isolation = Isolation::ReadCommitted;
         let mut reader = options.session_with(&config);
         let partition = TopicPartition::new(log, PartitionIndex(0));
-        reader.command(Command::Assign { partition, from: Position::Earliest });
+        reader.operate([Operation::Assign { partition, from: Position::Earliest }]);
 
         loop {
-            let Ok(completion) = tokio::time::timeout(Duration::from_secs(options.timeout), reader.next()).await else {
+            let Ok(event) = tokio::time::timeout(Duration::from_secs(options.timeout), reader.next_event()).await
+            else {
                 return Err(CliError::Failed(format!(
                     "cannot read {log} to its end; see `highwater transaction list`"
                 )));
             };
-            match completion? {
-                Completion::Fetched { records, .. } => {
+            match event? {
+                Event::Fetched { records, .. } => {
                     for record in records {
                         self.add_record(&record.key.unwrap_or_default(), &record.value.unwrap_or_default());
                     }
                 }
-                Completion::ReachedEnd { offset, .. } if Some(&offset.0) >= ends.get(&0) => return Ok(()),
-                Completion::ConsumeFailed { error, .. } => return Err(CliError::consume(log, &error)),
+                Event::ReachedEnd { offset, .. } if Some(&offset.0) >= ends.get(&0) => return Ok(()),
+                Event::ConsumeFailed { error, .. } => return Err(CliError::consume(log, &error)),
                 _ => {}
             }
         }

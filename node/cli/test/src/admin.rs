@@ -11,7 +11,9 @@ use highwater_client_machine::admin::configs::{self, Resource};
 use highwater_client_machine::admin::{
     coordinators, group_offsets, offsets, partitions, share_groups, topics, transactions,
 };
-use highwater_client_machine::{Address, ClientConfig, Command, Completion, NewRecord, Target, TopicPartition};
+use highwater_client_machine::{
+    Address, ClientConfig, Event, Operation, OutgoingRecord, ProducerHandle, Target, TopicPartition,
+};
 use highwater_wire::leave_group::MemberIdentity;
 use highwater_wire::{
     ConsumerGroupHeartbeatRequest, ErrorCode, FetchRequest, FetchResponse, FindCoordinatorRequest, Isolation,
@@ -21,6 +23,9 @@ use highwater_wire::{
 use crate::cluster::{BROKERS, FIRST_BROKER};
 use crate::traffic::{Member, Protocol};
 use crate::{Offsets, Partition, Result, Undecided};
+
+/// The only producer of the session.
+const PRODUCER: ProducerHandle = ProducerHandle(0);
 
 const TIMEOUT_MS: i32 = 30_000;
 
@@ -36,7 +41,9 @@ impl Admin {
     pub fn new(bootstrap: Vec<Address>) -> Self {
         let mut config = ClientConfig::new(bootstrap);
         config.retry_backoff = Duration::from_millis(20);
-        Self(Session::new(&config))
+        let mut session = Session::new(&config);
+        session.operate([Operation::AddProducer { producer: PRODUCER, config: config.producer }]);
+        Self(session)
     }
 
     pub async fn metadata(&mut self) -> Result<MetadataResponse> {
@@ -77,14 +84,16 @@ impl Admin {
     }
 
     /// Writes records, and returns their offsets in the same order.
-    pub async fn produce(&mut self, records: &[NewRecord]) -> Result<Vec<i64>> {
-        let commands: Vec<_> =
-            records.iter().map(|record| Command::Produce { id: self.0.next_id(), record: record.clone() }).collect();
-        self.0.commands(commands);
+    pub async fn produce(&mut self, records: &[OutgoingRecord]) -> Result<Vec<i64>> {
+        let operations: Vec<_> = records
+            .iter()
+            .map(|record| Operation::ProduceRecord { producer: PRODUCER, id: self.0.next_id(), record: record.clone() })
+            .collect();
+        self.0.operate(operations);
 
         let mut offsets = BTreeMap::new();
         while offsets.len() < records.len() {
-            if let Completion::Produced { id, outcome } = self.0.next().await? {
+            if let Event::RecordProduced { id, outcome } = self.0.next_event().await? {
                 let produced = outcome.map_err(|error| Undecided(CliError::produce("the input", &error)))?;
                 let unknown = || Undecided("The offset of an input record is unknown.".to_owned());
                 offsets.insert(id, produced.offset.ok_or_else(unknown)?.0);

@@ -9,8 +9,9 @@ use std::time::Duration;
 use highwater_base::ids::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 use highwater_client_machine::admin::topics;
 use highwater_client_machine::{
-    Acks, Client, ClientConfig, Command, Event, Isolation, MemberError, Operation, OutgoingRecord, ProduceError,
-    ProduceErrorReason, ProducerConfig, ProducerHandle, Target, TopicPartition, TransactionStep, TransactionalConfig,
+    Acks, Client, ClientConfig, Event, Isolation, MemberError, NEW_PARTITION_WAIT, Operation, OutgoingRecord,
+    ProduceError, ProduceErrorReason, ProducerConfig, ProducerHandle, Target, TopicPartition, TransactionStep,
+    TransactionalConfig,
 };
 use highwater_client_session::{RequestError, SharedSession};
 use highwater_connect_api::{Access, Error, Pending, Properties, Result, restore};
@@ -129,8 +130,8 @@ impl Producer {
     pub fn request_creation<'a>(&self, names: impl IntoIterator<Item = &'a Arc<str>>) {
         let request = topics::describe_or_create(names);
         let id = self.session.next_id();
-        let call = Command::Call { id, target: Target::Any, request: Box::new(request.into()) };
-        self.session.operate(Operation::Command(call));
+        let call = Operation::Call { id, target: Target::Any, request: Box::new(request.into()) };
+        self.session.operate(call);
     }
 
     /// The id of a topic in the client's latest metadata.
@@ -168,6 +169,7 @@ fn with_guarantees(mut config: ClientConfig, seed: u64) -> ClientConfig {
     config.producer.acks = Acks::All;
     config.producer.idempotent = true;
     config.producer.transactional = None;
+    config.producer.new_partition_wait = NEW_PARTITION_WAIT;
     config
 }
 

@@ -25,9 +25,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_base::ids::{Offset, PartitionIndex};
-use highwater_client_machine::{
-    Command, Completion, Event, Operation, OutgoingRecord, Position, TopicPartition, TransactionStep,
-};
+use highwater_client_machine::{Event, Operation, OutgoingRecord, Position, TopicPartition, TransactionStep};
 use highwater_connect_api::{Error, ErrorKind, Result};
 
 pub(crate) use self::configs::{Configs, RestartRequest, Stored, TASK_CLASS};
@@ -218,9 +216,7 @@ pub(crate) async fn follow(node: Rc<Node>) {
 
     let read = async {
         loop {
-            if let Event::Completion(completion) = reader.next().await {
-                handle_fetched(&node, reader, completion).await;
-            }
+            handle_fetched(&node, reader, reader.next().await).await;
         }
     };
 
@@ -275,12 +271,12 @@ async fn finish_loading_offsets(node: &Node, ends: &BTreeMap<TopicPartition, Off
 
 fn read_from(reader: &Session, partition: TopicPartition, next: i64) {
     let from = if next == 0 { Position::Earliest } else { Position::Offset(Offset(next)) };
-    reader.operate(Operation::Command(Command::Assign { partition, from }));
+    reader.operate(Operation::Assign { partition, from });
 }
 
-async fn handle_fetched(node: &Node, reader: &Session, completion: Completion) {
-    match completion {
-        Completion::Fetched { partition, records, .. } => {
+async fn handle_fetched(node: &Node, reader: &Session, event: Event) {
+    match event {
+        Event::Fetched { partition, records, .. } => {
             let is_its = |store: &Store| store.topic(&node.settings).name == partition.topic;
             let store = Store::ALL.into_iter().find(is_its).expect("only these topics are read");
             for record in records {
@@ -288,13 +284,13 @@ async fn handle_fetched(node: &Node, reader: &Session, completion: Completion) {
                 apply_fetched(node, &partition, record.offset, record.timestamp, entry);
             }
         }
-        Completion::ReachedEnd { partition, offset } => node.change(|shared| {
+        Event::ReachedEnd { partition, offset } => node.change(|shared| {
             shared.stores.unreadable.remove(&partition);
             if let Some(position) = shared.stores.positions.get_mut(&partition) {
                 *position = offset.0.max(*position);
             }
         }),
-        Completion::ConsumeFailed { partition, error } => {
+        Event::ConsumeFailed { partition, error } => {
             let reason = format!("cannot read {partition}: {error}");
             node.change(|shared| shared.stores.unreadable.insert(partition.clone(), reason.clone()));
             node.note_obstacle(reason);

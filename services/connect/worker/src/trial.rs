@@ -5,9 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_base::ids::PartitionIndex;
-use highwater_client_machine::{
-    Command, Completion, Event, Operation, Position, Target, TopicPartition, Topics, admin,
-};
+use highwater_client_machine::{Event, Operation, Position, Target, TopicPartition, Topics, admin};
 use highwater_connect_api::{
     Direction, Error, Origin, Plugins, Properties, Record, Result, SourceOffsets, Task, Warnings,
 };
@@ -117,16 +115,16 @@ impl Trial<'_> {
         }
 
         for partition in partitions {
-            session.operate(Operation::Command(Command::Assign { partition, from: Position::Earliest }));
+            session.operate(Operation::Assign { partition, from: Position::Earliest });
         }
 
         while self.samples.len() < self.count && !unfinished.is_empty() {
             match session.next().await {
-                Event::Completion(Completion::Fetched { partition, records, .. }) => {
+                Event::Fetched { partition, records, .. } => {
                     self.add_consumed(partition, &records).await;
                 }
-                Event::Completion(Completion::ReachedEnd { partition, .. }) => _ = unfinished.remove(&partition),
-                Event::Completion(Completion::ConsumeFailed { partition, error }) => {
+                Event::ReachedEnd { partition, .. } => _ = unfinished.remove(&partition),
+                Event::ConsumeFailed { partition, error } => {
                     return Err(Error::failed(format_args!("cannot read {partition}: {error}")));
                 }
                 _ => {}

@@ -15,7 +15,7 @@ use std::time::Duration;
 use highwater_audit::{Interface, Record};
 use highwater_base::config::SecurityProtocol;
 use highwater_client::{Config, Connector, Session, SessionError};
-use highwater_client_machine::{BOOTSTRAP_ATTEMPT_DELAY, CallError, ClientConfig, Completion, Target, admin};
+use highwater_client_machine::{BOOTSTRAP_ATTEMPT_DELAY, CallError, ClientConfig, Event, Target, admin};
 use highwater_http_server::{Authorization, Rejection};
 use highwater_security::Principal;
 use highwater_security::acl::{Operation, Resource};
@@ -267,8 +267,8 @@ impl Callers {
         if is_suspect && let Some(first) = &first {
             self.bootstrap_order.demote(first);
         }
-        while let Some(completion) = session.take_completion() {
-            if let Completion::Unreachable { address, .. } = completion {
+        while let Some(event) = session.take_event() {
+            if let Event::Unreachable { address, .. } = event {
                 self.bootstrap_order.demote(&address);
             }
         }

@@ -211,7 +211,7 @@ impl Link {
         self.wake_at = wake.earliest();
 
         effects.append(&mut self.out.effects);
-        self.out.completions.clear();
+        self.out.events.clear();
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use highwater_base::ids::{BrokerId, Offset, PartitionIndex};
-use highwater_client_machine::admin::{coordinators, error_of, group_offsets, groups, offsets, topics};
+use highwater_client_machine::admin::{coordinators, error_of, group_offsets, offsets, topics};
 use highwater_client_machine::{GroupOffsets, Isolation, Target, TopicPartition};
 use highwater_client_session::Session;
 use highwater_http::Caller;
@@ -158,14 +158,6 @@ impl Cluster {
             }
         })
         .await
-    }
-
-    /// Removes a member from its group, in one attempt.
-    pub(super) async fn leave(&self, member: GroupOffsets) -> Result<(), Failure> {
-        let mut session = self.proxy.lease(&self.caller)?;
-        let target = coordinator(&mut session, &member.group).await?;
-        let request = groups::leave(&member.group, &member.member_id);
-        Failure::check(session.call(target, request).await?.error_code, None)
     }
 
     async fn retry<T>(&self, attempt: impl AsyncFn(&mut Session) -> Result<T, Failure>) -> Result<T, Failure> {

@@ -19,7 +19,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_base::ids::{Offset, TopicId};
 use highwater_client_machine::{
-    Command, Completion, ConsumeError, GroupOffsets, MemberError, OutOfRange, Position, TopicPartition,
+    ConsumeError, Event, GroupConfig, GroupOffsets, MemberError, Operation, OutOfRange, Position, TopicPartition,
+    Topics,
 };
 use highwater_wire::records::Record;
 
@@ -28,11 +29,11 @@ use super::cluster::{Boundary, Cluster, Commits, Partitions};
 use super::fetcher::{FetchEvent, Fetcher};
 use super::settings::Settings;
 use crate::failure::Failure;
-use crate::session::client_config;
+use crate::session::{CALL_TIMEOUT, client_config};
 
 /// The buffered bytes at which fetching pauses. The fetches in flight come on top.
 const BUFFER_BYTES_MAX: usize = 1 << 20;
-/// How long a fetch waits for records. A seek or a heartbeat can wait as long behind it.
+/// How long a fetch waits for records. A seek can wait as long behind it.
 const FETCH_WAIT: Duration = Duration::from_millis(250);
 /// How soon a group's leader notices new topics and partitions.
 const METADATA_AGE_MAX: Duration = Duration::from_secs(5);
@@ -120,12 +121,17 @@ impl Feed {
 
     pub(super) fn join(&mut self, group: String, topics: Vec<String>) {
         assert!(self.phase == Phase::Standalone && self.partitions.is_empty(), "only a new feed joins a group");
-        let from = match self.reset {
-            Boundary::Start => Position::Earliest,
-            Boundary::End => Position::Latest,
-        };
         self.phase = Phase::Joining;
-        self.fetcher.submit([Command::Join { group, topics, from }]);
+        let group = GroupConfig::eager(group, CALL_TIMEOUT);
+        self.fetcher.submit([Operation::Subscribe { group, topics: Topics::Named(topics) }]);
+    }
+
+    /// Leaves the group, if the feed is in one. If that fails, the member's session expires.
+    pub(super) async fn leave(mut self) {
+        self.forget_partitions();
+        self.fetcher.pause(true);
+        self.fetcher.submit([Operation::Leave]);
+        while !matches!(poll_fn(|context| self.fetcher.poll_next(context)).await, FetchEvent::Other(Event::Left(_))) {}
     }
 
     /// Gives up the revoked partitions, and joins the next generation.
@@ -133,7 +139,7 @@ impl Feed {
         if self.phase == Phase::Revoked {
             self.phase = Phase::Joining;
             self.partitions.clear();
-            self.fetcher.submit([Command::Release]);
+            self.fetcher.submit([Operation::Release]);
         }
     }
 
@@ -146,7 +152,7 @@ impl Feed {
     pub(super) fn unassign(&mut self, partition: &TopicPartition) {
         self.drop_records(partition);
         self.partitions.remove(partition);
-        self.fetcher.submit([Command::Unassign(partition.clone())]);
+        self.fetcher.submit([Operation::Unassign(partition.clone())]);
     }
 
     /// Whether a partition is assigned, and not revoked.
@@ -161,7 +167,7 @@ impl Feed {
         state.fetched_end = Some(offset);
         state.is_stopped = false;
         state.failure = None;
-        self.fetcher.submit([Command::Assign { partition: partition.clone(), from: Position::Offset(offset) }]);
+        self.fetcher.submit([Operation::Assign { partition: partition.clone(), from: Position::Offset(offset) }]);
     }
 
     /// Whether this many bytes are buffered, or as many as will be.
@@ -304,40 +310,51 @@ impl Feed {
                     self.is_dormant = true;
                     self.fail(failure);
                 }
-                FetchEvent::Other(completion) => self.handle(completion),
+                FetchEvent::Other(event) => self.handle(event),
             }
             has_changed = true;
         }
     }
 
-    fn handle(&mut self, completion: Completion) {
-        match completion {
-            Completion::ReachedEnd { partition, offset } => self.handle_fetched(&partition, offset, None),
-            Completion::ConsumeFailed { partition, error } => self.handle_failed(&partition, &error),
-            Completion::Assigned { partitions } => {
-                self.phase = Phase::Member;
-                self.is_dormant = false;
-                self.partitions = partitions.into_iter().map(|partition| (partition, Partition::default())).collect();
-            }
-            Completion::Revoked => {
+    fn handle(&mut self, event: Event) {
+        match event {
+            Event::ReachedEnd { partition, offset } => self.handle_fetched(&partition, offset, None),
+            Event::ConsumeFailed { partition, error } => self.handle_failed(&partition, &error),
+            Event::Assigned { partitions } => self.handle_assigned(partitions),
+            Event::Revoking { .. } => {
                 self.phase = Phase::Revoked;
                 for partition in self.partitions() {
                     self.drop_records(&partition);
                 }
             }
-            Completion::Left { outcome } => {
+            Event::Lost { .. } => {
+                self.phase = Phase::Joining;
+                self.forget_partitions();
+            }
+            Event::Left(outcome) => {
                 self.phase = Phase::Stale;
-                self.buffered_bytes = 0;
-                self.partitions.clear();
+                self.forget_partitions();
                 self.failure = outcome.err().map(|error| member_failure(&error));
             }
-            Completion::Fetched { .. }
-            | Completion::Produced { .. }
-            | Completion::Timed(_)
-            | Completion::Transacted(_)
-            | Completion::Answered { .. }
-            | Completion::Unreachable { .. } => {}
+            _ => {}
         }
+    }
+
+    /// Reads the group's whole assignment, from its committed offsets.
+    fn handle_assigned(&mut self, partitions: Vec<(TopicPartition, Option<Offset>)>) {
+        self.phase = Phase::Member;
+        self.is_dormant = false;
+
+        let reset = match self.reset {
+            Boundary::Start => Position::Earliest,
+            Boundary::End => Position::Latest,
+        };
+        let mut operations = Vec::new();
+        for (partition, committed) in partitions {
+            self.partitions.insert(partition.clone(), Partition::default());
+            operations.push(Operation::Assign { partition, from: committed.map_or(reset, Position::Offset) });
+        }
+        self.fetcher.submit(operations);
     }
 
     fn handle_fetched(&mut self, partition: &TopicPartition, end: Offset, records: Option<Backlog>) {
@@ -374,6 +391,11 @@ impl Feed {
         }
     }
 
+    fn forget_partitions(&mut self) {
+        self.partitions.clear();
+        self.buffered_bytes = 0;
+    }
+
     /// Empties a partition's buffer, and keeps its position.
     fn drop_records(&mut self, partition: &TopicPartition) {
         let Some(state) = self.partitions.get_mut(partition) else { return };
@@ -405,6 +427,6 @@ fn member_failure(error: &MemberError) -> Failure {
     match error {
         MemberError::Refused(code) => Failure::of_kafka(*code, Some("the instance cannot join its group")),
         MemberError::TimedOut(_) | MemberError::NotCommitted => Failure::new(503, error),
-        MemberError::Senseless(_) => Failure::new(50002, error),
+        MemberError::Malformed(_) => Failure::new(50002, error),
     }
 }

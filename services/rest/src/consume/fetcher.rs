@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use highwater_base::ids::Offset;
 use highwater_base::time::Instant;
-use highwater_client_machine::{Client, ClientConfig, Command, Completion, TopicPartition};
+use highwater_client_machine::{Client, ClientConfig, Event, Operation, TopicPartition};
 use highwater_client_session::{Session, Task};
 use highwater_http::{Caller, Stream, StreamError};
 use highwater_wire::records::Record;
@@ -46,8 +46,8 @@ pub enum FetchEvent {
     Records(Backlog),
     /// There is no memory for the next records. Nothing is skipped.
     Rejected(Failure),
-    /// Any completion but [`Completion::Fetched`].
-    Other(Completion),
+    /// Any event but [`Event::Fetched`].
+    Other(Event),
 }
 
 /// The memory for repeating a fetch.
@@ -57,7 +57,7 @@ enum Retry {
 }
 
 impl Fetcher {
-    /// A consumer that acts as the caller. It connects with its first command.
+    /// A consumer that acts as the caller. It connects with its first operation.
     pub fn new(proxy: &Rc<Proxy>, caller: &Caller, config: &ClientConfig) -> Self {
         let session = session::open(&proxy.host, caller, config);
         Self {
@@ -70,19 +70,19 @@ impl Fetcher {
         }
     }
 
-    /// Passes commands to the client.
-    pub fn submit(&mut self, commands: impl IntoIterator<Item = Command>) {
-        let commands: Vec<_> = commands.into_iter().collect();
-        for command in &commands {
-            if let Command::Assign { partition, .. } = command {
+    /// Passes operations to the client.
+    pub fn submit(&mut self, operations: impl IntoIterator<Item = Operation>) {
+        let operations: Vec<_> = operations.into_iter().collect();
+        for operation in &operations {
+            if let Operation::Assign { partition, .. } = operation {
                 self.behind.insert(partition.clone());
-            } else if let Command::Unassign(partition) = command {
+            } else if let Operation::Unassign(partition) = operation {
                 self.behind.remove(partition);
             }
         }
         // Only `poll_session` turns fetching on, after it has checked the retry and the slots.
         self.session.set_fetching(false);
-        self.session.submit(commands);
+        self.session.submit(operations);
     }
 
     /// Drives the client until it has an event.
@@ -91,10 +91,10 @@ impl Fetcher {
             if let Err(failure) = self.drive_retry(context) {
                 return Poll::Ready(FetchEvent::Rejected(failure));
             }
-            let completion = ready!(self.poll_session(context));
-            self.track_ends(&completion);
-            let Completion::Fetched { partition, records, .. } = completion else {
-                return Poll::Ready(FetchEvent::Other(completion));
+            let event = ready!(self.poll_session(context));
+            self.track_ends(&event);
+            let Event::Fetched { partition, records, .. } = event else {
+                return Poll::Ready(FetchEvent::Other(event));
             };
             if let Some(backlog) = self.admit(partition, &records) {
                 return Poll::Ready(FetchEvent::Records(backlog));
@@ -138,34 +138,29 @@ impl Fetcher {
         self.session.rewind(partition, offset);
     }
 
-    fn poll_session(&mut self, context: &mut Context<'_>) -> Poll<Completion> {
+    fn poll_session(&mut self, context: &mut Context<'_>) -> Poll<Event> {
         let mut may_fetch = !self.is_paused && !matches!(self.retry, Some(Retry::Waiting(_)));
         let needs_slots = may_fetch && !self.behind.is_empty();
         if needs_slots {
             let fetches = self.behind.len().min(self.client().brokers().count());
             may_fetch = self.slots.poll_acquire(context, &self.proxy, fetches).is_ready();
         }
-        let completion = self.session.poll_consuming(context, may_fetch);
+        let event = self.session.poll_consuming(context, may_fetch);
 
-        // Slots are held only for a fetch in flight. A completion also ends the wait for slots, since the next poll may
+        // Slots are held only for a fetch in flight. An event also ends the wait for slots, since the next poll may
         // be a long time away.
-        self.slots.maybe_release(context, self.session.has_fetch_in_flight(), needs_slots && completion.is_pending());
-        completion
+        self.slots.maybe_release(context, self.session.has_fetch_in_flight(), needs_slots && event.is_pending());
+        event
     }
 
-    fn track_ends(&mut self, completion: &Completion) {
-        match completion {
-            Completion::Fetched { partition, .. } => _ = self.behind.insert(partition.clone()),
-            Completion::Assigned { partitions } => self.behind = partitions.iter().cloned().collect(),
-            Completion::ReachedEnd { partition, .. } | Completion::ConsumeFailed { partition, .. } => {
+    fn track_ends(&mut self, event: &Event) {
+        match event {
+            Event::Fetched { partition, .. } => _ = self.behind.insert(partition.clone()),
+            Event::ReachedEnd { partition, .. } | Event::ConsumeFailed { partition, .. } => {
                 self.behind.remove(partition);
             }
-            Completion::Revoked | Completion::Left { .. } => self.behind.clear(),
-            Completion::Produced { .. }
-            | Completion::Timed(_)
-            | Completion::Transacted(_)
-            | Completion::Answered { .. }
-            | Completion::Unreachable { .. } => {}
+            Event::Revoking { .. } | Event::Lost { .. } | Event::Left(_) => self.behind.clear(),
+            _ => {}
         }
     }
 

@@ -204,13 +204,8 @@ impl Instance {
     /// Commits what is acknowledged, gives up all partitions and leaves the group.
     async fn stop(&mut self) {
         self.auto_commit().await;
-        // The client's own `Leave` does not notify the coordinator during a rebalance, which would stall the group.
-        let member = self.feed.member().filter(|member| !member.member_id.is_empty());
-        self.feed = Feed::new(&self.cluster, &self.settings);
-        if let Some(member) = member {
-            // If this fails, the member's session expires.
-            _ = self.cluster.leave(member).await;
-        }
+        let former = std::mem::replace(&mut self.feed, Feed::new(&self.cluster, &self.settings));
+        former.leave().await;
     }
 
     /// Replaces the assignment. Partitions that stay keep their positions.

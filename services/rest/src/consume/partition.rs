@@ -15,7 +15,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use highwater_base::ids::{Offset, PartitionIndex};
-use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position, TopicPartition};
+use highwater_client_machine::{Event, Isolation, Operation, OutOfRange, Position, TopicPartition};
 use highwater_http::{Response, Stream, StreamError};
 use highwater_shares::Shares;
 use highwater_wire::records::Record;
@@ -218,7 +218,8 @@ impl Query {
         }
 
         let mut fetcher = Fetcher::new(&call.proxy, &call.request.caller, &config);
-        fetcher.submit([Command::Assign { partition: self.partition.clone(), from: Position::Offset(Offset(start)) }]);
+        fetcher
+            .submit([Operation::Assign { partition: self.partition.clone(), from: Position::Offset(Offset(start)) }]);
         fetcher
     }
 }
@@ -246,8 +247,8 @@ impl Reader<'_> {
             match self.next().await? {
                 Some(FetchEvent::Records(backlog)) => position = self.drain(backlog).await?,
                 Some(FetchEvent::Rejected(failure)) => return Err(failure.into()),
-                Some(FetchEvent::Other(Completion::ReachedEnd { offset, .. })) => position = offset.0,
-                Some(FetchEvent::Other(Completion::ConsumeFailed { partition, error })) => {
+                Some(FetchEvent::Other(Event::ReachedEnd { offset, .. })) => position = offset.0,
+                Some(FetchEvent::Other(Event::ConsumeFailed { partition, error })) => {
                     return Err(Failure::of_fetch(&partition, &error).into());
                 }
                 Some(FetchEvent::Other(_)) => continue,

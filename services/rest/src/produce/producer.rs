@@ -1,21 +1,22 @@
 //! Produces the records of one request to one topic, and returns their outcomes in the order of the records.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use highwater_base::ids::CommandId;
 use highwater_base::limits::TOPIC_NAME_BYTES_MAX;
 use highwater_client_machine::admin::{error_of, topics};
-use highwater_client_machine::{Command, Completion, NewRecord, ProduceError, ProduceErrorReason, Produced, Target};
-use highwater_security::acl::Operation;
+use highwater_client_machine::{Event, Operation, OutgoingRecord, ProduceError, ProduceErrorReason, Produced, Target};
+use highwater_security::acl;
 use highwater_wire::ErrorCode;
 use highwater_wire::metadata::MetadataResponseTopic;
 
 use crate::call::Call;
 use crate::failure::Failure;
 use crate::memory::{Budget, Reservation};
-use crate::session::Lease;
+use crate::session::{Lease, PRODUCER};
 
 /// The memory that a record takes beyond its bytes, until its outcome is reported.
 const RECORD_COST: usize = 256;
@@ -27,14 +28,14 @@ const MESSAGE_BYTES_MAX: usize = 1000;
 /// The producer of one request's records. `T` is what the handler keeps about a record.
 pub(super) struct Producer<T> {
     session: Lease,
-    topic: String,
+    topic: Arc<str>,
     partition_count: usize,
     /// The records whose outcome is not taken yet. Their ids are consecutive.
     window: VecDeque<Entry<T>>,
     cost: usize,
     budget: Budget,
     reservation: Reservation,
-    unsubmitted: Vec<Command>,
+    unsubmitted: Vec<Operation>,
 }
 
 struct Entry<T> {
@@ -53,7 +54,7 @@ impl<T> Producer<T> {
         let mut session = call.session()?;
         let topic = describe(&mut session, name).await?;
         let topic = topic.ok_or_else(|| Failure::new(missing_code, format_args!("Topic {name} does not exist.")))?;
-        if topic.topic_authorized_operations & (1 << Operation::Write.code()) == 0 {
+        if topic.topic_authorized_operations & (1 << acl::Operation::Write.code()) == 0 {
             return Err(Failure::of_kafka(ErrorCode::TopicAuthorizationFailed, None));
         }
 
@@ -61,7 +62,7 @@ impl<T> Producer<T> {
         session.prepare_to_produce(name, topic.topic_id, partition_count);
         Ok(Self {
             session,
-            topic: name.to_owned(),
+            topic: name.into(),
             partition_count,
             window: VecDeque::new(),
             cost: 0,
@@ -82,12 +83,12 @@ impl<T> Producer<T> {
     }
 
     /// Fits the reservation to the records without a reported outcome, the `next` one, and `other_bytes`.
-    pub(super) fn reserve(&mut self, next: Option<&NewRecord>, other_bytes: usize) -> Result<(), Failure> {
+    pub(super) fn reserve(&mut self, next: Option<&OutgoingRecord>, other_bytes: usize) -> Result<(), Failure> {
         if self.try_reserve(next, other_bytes) { Ok(()) } else { Err(self.budget.reject()) }
     }
 
     /// Like [`reserve`](Self::reserve), for a request that continues in any case.
-    pub(super) fn try_reserve(&mut self, next: Option<&NewRecord>, other_bytes: usize) -> bool {
+    pub(super) fn try_reserve(&mut self, next: Option<&OutgoingRecord>, other_bytes: usize) -> bool {
         // A record is both in its batch and in the request to its broker.
         let bytes = 2 * (self.cost + next.map_or(0, cost_of)) + other_bytes;
         self.budget.try_resize(&mut self.reservation, bytes)
@@ -99,13 +100,13 @@ impl<T> Producer<T> {
 
     /// Adds a record, whose topic is set here, or the failure that takes its place. Nothing is sent before
     /// [`submit`](Self::submit).
-    pub(super) fn push(&mut self, prepared: Result<(NewRecord, T), Failure>) {
+    pub(super) fn push(&mut self, prepared: Result<(OutgoingRecord, T), Failure>) {
         let id = self.session.next_id();
         let (cost, tag) = match prepared {
             Ok((record, tag)) => {
                 let cost = cost_of(&record);
-                self.unsubmitted
-                    .push(Command::Produce { id, record: NewRecord { topic: self.topic.clone(), ..record } });
+                let record = OutgoingRecord { topic: Arc::clone(&self.topic), ..record };
+                self.unsubmitted.push(Operation::ProduceRecord { producer: PRODUCER, id, record });
                 (cost, Ok(tag))
             }
             Err(failure) => {
@@ -126,16 +127,16 @@ impl<T> Producer<T> {
 
     /// Drives the client, and takes note of every outcome that has arrived.
     pub(super) fn poll_outcomes(&mut self, context: &mut Context<'_>) {
-        while let Poll::Ready(completion) = self.session.poll_next(context) {
-            self.complete(completion);
+        while let Poll::Ready(event) = self.session.poll_next(context) {
+            self.complete(event);
         }
     }
 
     /// Waits for the outcomes of all submitted records, which the delivery timeout bounds.
     pub(super) async fn settle(&mut self) {
         while !self.session.is_settled() {
-            let completion = self.session.next().await;
-            self.complete(completion);
+            let event = self.session.next().await;
+            self.complete(event);
         }
     }
 
@@ -146,8 +147,8 @@ impl<T> Producer<T> {
         Some(entry.tag.map(|tag| (entry.produced.expect("it has not failed"), tag)))
     }
 
-    fn complete(&mut self, completion: Completion) {
-        let Completion::Produced { id, outcome } = completion else { return };
+    fn complete(&mut self, event: Event) {
+        let Event::RecordProduced { id, outcome } = event else { return };
         let first = self.window.front().expect("a record stays until its outcome is known").id;
         let entry = &mut self.window[(id.0 - first.0) as usize];
         assert_eq!(entry.id, id, "ids are consecutive, or a record would get another's outcome");
@@ -176,7 +177,7 @@ async fn describe(session: &mut Lease, name: &str) -> Result<Option<MetadataResp
     }
 }
 
-fn cost_of(record: &NewRecord) -> usize {
+fn cost_of(record: &OutgoingRecord) -> usize {
     let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
     let headers: usize = record.headers.iter().map(|(name, value)| HEADER_COST + name.len() + len(value)).sum();
     RECORD_COST + len(&record.key) + len(&record.value) + headers

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use highwater_base::ids::PartitionIndex;
 use highwater_base::time::WallMs;
 use highwater_calendar::iso::{parse_timestamp, print_timestamp};
-use highwater_client_machine::{NewRecord, Produced};
+use highwater_client_machine::{OutgoingRecord, Produced};
 use highwater_formats::SchemaType;
 use highwater_metadata::config::SubjectNameStrategy;
 use serde::{Deserialize, Serialize};
@@ -135,13 +135,18 @@ impl<'a> Record<'a> {
             .map_err(|error| Failure::new(400, format_args!("The record is not valid: {error}.")))
     }
 
-    pub(super) async fn encode(self, call: &Call, encoders: &mut Encoders) -> Result<(NewRecord, Summary), Failure> {
+    pub(super) async fn encode(
+        self,
+        call: &Call,
+        encoders: &mut Encoders,
+    ) -> Result<(OutgoingRecord, Summary), Failure> {
         let timestamp = self.timestamp.map_or_else(|| Ok(call.proxy.host.now().wall), |text| timestamp_of(&text))?;
         let headers = self.headers.into_iter().flatten().map(Header::decode).collect::<Result<_, _>>()?;
         let (key, key_summary) = Data::encode(self.key, Part::Key, call, encoders).await?.unzip();
         let (value, value_summary) = Data::encode(self.value, Part::Value, call, encoders).await?.unzip();
         let partition = self.partition_id.map(PartitionIndex);
-        let record = NewRecord { partition, timestamp: Some(timestamp), key, value, headers, ..NewRecord::default() };
+        let record =
+            OutgoingRecord { partition, timestamp: Some(timestamp), key, value, headers, ..OutgoingRecord::default() };
         Ok((record, Summary { timestamp, key: key_summary, value: value_summary }))
     }
 }

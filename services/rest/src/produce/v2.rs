@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use highwater_base::ids::PartitionIndex;
-use highwater_client_machine::{NewRecord, Produced};
+use highwater_client_machine::{OutgoingRecord, Produced};
 use highwater_formats::SchemaType;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -90,7 +90,7 @@ async fn produce(call: &Call, partition: Option<i32>) -> Outcome {
         let key = encode(call, &keys, record.key, Part::Key, index).await?;
         let value = encode(call, &values, record.value, Part::Value, index).await?;
         let partition = partition.or(record.partition).map(PartitionIndex);
-        producer.push(Ok((NewRecord { partition, key, value, ..NewRecord::default() }, ())));
+        producer.push(Ok((OutgoingRecord { partition, key, value, ..OutgoingRecord::default() }, ())));
         check_cost(&mut producer)?;
     }
 

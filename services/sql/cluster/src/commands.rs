@@ -19,8 +19,8 @@ use std::time::Duration;
 use highwater_base::ids::{CommandId, Offset, PartitionIndex, TopicId};
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::{
-    self as client, Acks, Client, ClientConfig, Completion, NewRecord, OutOfRange, Position, Target, TopicPartition,
-    admin,
+    self as client, Acks, Client, ClientConfig, Event, Operation, OutOfRange, OutgoingRecord, Position, ProducerHandle,
+    Target, TopicPartition, admin,
 };
 use highwater_sql_engine::{Catalog, Change, LogEntry, Owner};
 use highwater_streams_engine::{Input, Level, Outbox, RawRecord};
@@ -31,6 +31,8 @@ use serde::{Deserialize, Serialize};
 use self::log_queue::LogQueue;
 use crate::{Bug, Config};
 
+/// The only producer of the client.
+const PRODUCER: ProducerHandle = ProducerHandle(0);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// When a command that has not been read back is sent again, and when its author gives up.
 const RESEND_INTERVAL: Duration = Duration::from_secs(2);
@@ -80,6 +82,8 @@ pub(crate) struct CommandLog {
     /// Whether the catalog has commands that a restore of the cluster has lost. Nothing is read or sent then.
     pub is_ahead: bool,
     client: Client,
+    /// The operations for the client at the next input.
+    operations: Vec<Operation>,
     /// `None` on a headless server.
     partition: Option<TopicPartition>,
     log_topic: String,
@@ -119,6 +123,7 @@ impl CommandLog {
             decisions: Vec::new(),
             is_ahead: false,
             client: Client::new(&client),
+            operations: vec![Operation::AddProducer { producer: PRODUCER, config: client.producer }],
             partition: config.fixed.is_none().then(|| TopicPartition::new(&topic, PartitionIndex(0))),
             replication_factor: replication_factor.unwrap_or(-1),
             catalog: Arc::new(config.fixed.clone().unwrap_or_else(|| Catalog::new(&log_topic))),
@@ -168,19 +173,19 @@ impl CommandLog {
             Input::Timeout | Input::Flushed(_) | Input::Stop => {}
         }
 
-        // A command of the client may complete at once.
+        // An operation of the client may complete at once.
         loop {
-            let mut commands = Vec::new();
-            for completion in received.completions.drain(..) {
-                self.handle_completion(now.mono, completion, &mut commands, out);
+            let mut operations = std::mem::take(&mut self.operations);
+            for event in received.events.drain(..) {
+                self.handle_event(now.mono, event, &mut operations, out);
             }
-            self.maybe_create_topics(now.mono, &mut commands);
-            self.send_pending(now.mono, &mut commands);
-            self.send_entries(now, &mut commands);
-            if commands.is_empty() {
+            self.maybe_create_topics(now.mono, &mut operations);
+            self.send_pending(now.mono, &mut operations);
+            self.send_entries(now, &mut operations);
+            if operations.is_empty() {
                 break;
             }
-            self.client.handle_commands(now, commands, &mut received);
+            self.client.operate(now, operations, &mut received);
         }
 
         out.effects.append(&mut received.effects);
@@ -209,7 +214,7 @@ impl CommandLog {
     }
 
     fn can_send(&self) -> bool {
-        self.has_topics && !self.is_ahead && self.client.buffered_bytes() < BUFFERED_BYTES_MAX
+        self.has_topics && !self.is_ahead && self.client.buffered_bytes(PRODUCER) < BUFFERED_BYTES_MAX
     }
 
     /// Whether an id is that of a new topic with the command topic's name. Its commands belong to another catalog.
@@ -217,7 +222,7 @@ impl CommandLog {
         self.topic_id.zip(id).is_some_and(|(own, id)| own != id)
     }
 
-    fn maybe_create_topics(&mut self, now: Instant, commands: &mut Vec<client::Command>) {
+    fn maybe_create_topics(&mut self, now: Instant, operations: &mut Vec<Operation>) {
         if self.connect_at.take_if(|at| *at <= now).is_none() {
             return;
         }
@@ -230,11 +235,11 @@ impl CommandLog {
         topics.push(admin::topics::new_topic(&self.log_topic, 1, self.replication_factor, []));
 
         let request = Box::new(admin::topics::create(topics, 5_000).into());
-        commands.push(client::Command::Call { id: CommandId(0), target: Target::Controller, request });
+        operations.push(Operation::Call { id: CommandId(0), target: Target::Controller, request });
     }
 
     /// Sends the commands that are due, and gives up on those that have taken too long.
-    fn send_pending(&mut self, now: Instant, commands: &mut Vec<client::Command>) {
+    fn send_pending(&mut self, now: Instant, operations: &mut Vec<Operation>) {
         let partition = self
             .partition
             .as_ref()
@@ -252,7 +257,7 @@ impl CommandLog {
 
             pending.send_at = now + RESEND_INTERVAL;
             if let Some(partition) = partition {
-                commands.push(produce(&partition.topic, pending.value.clone(), None));
+                operations.push(produce(&partition.topic, pending.value.clone(), None));
             }
             if is_statement && Bug::DecidedEarly.is(self.bug) {
                 decided.push((*id, Decision::Applied));
@@ -264,31 +269,25 @@ impl CommandLog {
         }
     }
 
-    fn send_entries(&mut self, now: Now, commands: &mut Vec<client::Command>) {
+    fn send_entries(&mut self, now: Now, operations: &mut Vec<Operation>) {
         if self.can_send() {
             for entry in self.entries.take() {
-                commands.push(produce(&self.log_topic, entry.to_json(now.wall.0), entry.owner.as_ref()));
+                operations.push(produce(&self.log_topic, entry.to_json(now.wall.0), entry.owner.as_ref()));
             }
         }
     }
 
-    fn handle_completion(
-        &mut self,
-        now: Instant,
-        completion: Completion,
-        commands: &mut Vec<client::Command>,
-        out: &mut Outbox,
-    ) {
-        match completion {
-            Completion::Answered { outcome: Ok(response), .. } => match response.decode::<CreateTopicsRequest>() {
-                Ok(response) => self.handle_created(now, response, commands, out),
+    fn handle_event(&mut self, now: Instant, event: Event, operations: &mut Vec<Operation>, out: &mut Outbox) {
+        match event {
+            Event::Answered { outcome: Ok(response), .. } => match response.decode::<CreateTopicsRequest>() {
+                Ok(response) => self.handle_created(now, response, operations, out),
                 Err(error) => self.retry(now, format!("cannot reach the brokers: {error}"), out),
             },
-            Completion::Answered { outcome: Err(error), .. } => {
+            Event::Answered { outcome: Err(error), .. } => {
                 self.retry(now, format!("cannot reach the brokers: {error}"), out);
             }
-            Completion::Fetched { partition, records, .. } => self.handle_fetched(now, &partition, &records, out),
-            Completion::ConsumeFailed { partition, error } => {
+            Event::Fetched { partition, records, .. } => self.handle_fetched(now, &partition, &records, out),
+            Event::ConsumeFailed { partition, error } => {
                 if let Some(end) = self.client.restored_end(&partition) {
                     self.is_ahead = end < self.catalog_end;
                     self.position = self.position.min(end);
@@ -297,7 +296,7 @@ impl CommandLog {
                     self.retry(now, format!("cannot read {}: {error}", partition.topic), out);
                 }
             }
-            Completion::Produced { outcome: Err(error), .. } => {
+            Event::RecordProduced { outcome: Err(error), .. } => {
                 self.warn(now, format!("cannot write a command or a log entry: {error}"), out);
             }
             _ => {}
@@ -308,7 +307,7 @@ impl CommandLog {
         &mut self,
         now: Instant,
         response: CreateTopicsResponse,
-        commands: &mut Vec<client::Command>,
+        operations: &mut Vec<Operation>,
         out: &mut Outbox,
     ) {
         // Without the permission to create the topics, they may exist all the same.
@@ -323,7 +322,7 @@ impl CommandLog {
             pending.send_at = Instant(0);
         }
         if let Some(partition) = self.partition.clone() {
-            commands.push(client::Command::Assign { partition, from: Position::Offset(self.position) });
+            operations.push(Operation::Assign { partition, from: Position::Offset(self.position) });
         }
     }
 
@@ -393,14 +392,14 @@ impl CommandLog {
     }
 }
 
-fn produce(topic: &str, value: Vec<u8>, owner: Option<&Owner>) -> client::Command {
-    let record = NewRecord {
-        topic: topic.to_owned(),
+fn produce(topic: &str, value: Vec<u8>, owner: Option<&Owner>) -> Operation {
+    let record = OutgoingRecord {
+        topic: topic.into(),
         partition: Some(PartitionIndex(0)),
         timestamp: None,
         key: None,
         value: Some(value.into()),
         headers: Vec::from_iter(owner.map(LogEntry::header)),
     };
-    client::Command::Produce { id: CommandId(0), record }
+    Operation::ProduceRecord { producer: PRODUCER, id: CommandId(0), record }
 }

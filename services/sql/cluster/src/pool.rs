@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use highwater_base::ids::ConnectionId;
 use highwater_base::time::Instant;
-use highwater_client_machine::{Address, ClientConfig, Completion, Effect, Network, NetworkConfig, Outbox, PeerInput};
+use highwater_client_machine::{Address, ClientConfig, Effect, Event, Network, NetworkConfig, Outbox, PeerInput};
 
 /// After this time without a lease a connection is closed. It is longer than the interval between heartbeats.
 const IDLE_MAX: Duration = Duration::from_secs(10);
@@ -175,8 +175,8 @@ impl Pool {
     fn advance(&mut self, now: Instant, id: ConnectionId, mut out: Outbox) {
         if out.effects.contains(&Effect::Close { connection: id }) {
             self.effects.push(Effect::Close { connection: id });
-            let reason = match out.completions.pop() {
-                Some(Completion::Unreachable { reason, .. }) => reason,
+            let reason = match out.events.pop() {
+                Some(Event::Unreachable { reason, .. }) => reason,
                 _ => "unexpected response".to_owned(),
             };
             return self.fail(id, reason);

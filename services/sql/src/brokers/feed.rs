@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_client::Session;
-use highwater_client_machine::{Command, Completion, ConsumeError, Operation, Position, TopicPartition};
+use highwater_client_machine::{ConsumeError, Event, Operation, Position, TopicPartition};
 use highwater_sql_engine::{Error, Feed, Polled, Result, has_connector_config};
 use highwater_sql_postgres::check_planning;
 use highwater_sql_syntax::fail;
@@ -31,11 +31,11 @@ impl<'a> Fetcher<'a> {
         for &(topic, index, start) in starts {
             let partition = TopicPartition::new(topic, PartitionIndex(index));
             partitions.push(partition.clone());
-            assignments.push(Command::Assign { partition, from: Position::Offset(Offset(start)) });
+            assignments.push(Operation::Assign { partition, from: Position::Offset(Offset(start)) });
         }
 
         let _runtime = runtime.enter();
-        session.commands(assignments);
+        session.operate(assignments);
         Self { session, runtime, partitions }
     }
 
@@ -51,11 +51,11 @@ impl<'a> Fetcher<'a> {
 impl Feed for Fetcher<'_> {
     fn poll(&mut self) -> Result<Polled> {
         check_planning().map_err(Error::new)?;
-        let wait = async { tokio::time::timeout(POLL_TIMEOUT, self.session.next()).await };
-        let Ok(completion) = self.runtime.block_on(wait) else { return Ok(Polled::Idle) };
+        let wait = async { tokio::time::timeout(POLL_TIMEOUT, self.session.next_event()).await };
+        let Ok(event) = self.runtime.block_on(wait) else { return Ok(Polled::Idle) };
 
-        match completion.map_err(session_error)? {
-            Completion::Fetched { partition, records, .. } => {
+        match event.map_err(session_error)? {
+            Event::Fetched { partition, records, .. } => {
                 let Some(next) = records.last().map(|record| record.offset + 1) else { return Ok(Polled::Idle) };
                 if records.iter().any(has_connector_config) {
                     let topic = &partition.topic;
@@ -63,12 +63,12 @@ impl Feed for Fetcher<'_> {
                 }
                 Ok(self.polled(&partition, records, next))
             }
-            Completion::ReachedEnd { partition, offset } => Ok(self.polled(&partition, Vec::new(), offset.0)),
-            Completion::ConsumeFailed {
+            Event::ReachedEnd { partition, offset } => Ok(self.polled(&partition, Vec::new(), offset.0)),
+            Event::ConsumeFailed {
                 partition,
                 error: error @ ConsumeError::Refused(ErrorCode::TopicAuthorizationFailed),
             } => Err(Error::denied(format_args!("cannot read {partition}: {error}"))),
-            Completion::ConsumeFailed { partition, error } => fail!("cannot read {partition}: {error}"),
+            Event::ConsumeFailed { partition, error } => fail!("cannot read {partition}: {error}"),
             _ => Ok(Polled::Idle),
         }
     }

@@ -4,28 +4,28 @@ use highwater_base::ids::PartitionIndex;
 use highwater_base::time::WallMs;
 use highwater_client::Session;
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
-use highwater_client_machine::{Command, Completion, Isolation, NewRecord, Position, Target, TopicPartition, admin};
+use highwater_client_machine::{Event, Isolation, Operation, OutgoingRecord, Position, Target, TopicPartition, admin};
 use highwater_sql_engine::{Error, Result};
 use highwater_streams_engine::RawRecord;
 use highwater_wire::ErrorCode;
 
 use super::Brokers;
-use super::session::{Attempt, retry};
+use super::session::{Attempt, PRODUCER, retry};
 
 /// Writes each record to its partition, and returns when all are acknowledged or one has failed.
 pub(super) async fn produce(session: &mut Session, topic: &str, records: Vec<(i32, RawRecord)>) -> Result<()> {
-    let mut commands = Vec::with_capacity(records.len());
+    let mut operations = Vec::with_capacity(records.len());
     for (partition, RawRecord { timestamp, key, value, headers, .. }) in records {
         let partition = Some(PartitionIndex(partition));
         let timestamp = Some(WallMs(timestamp));
-        let record = NewRecord { topic: topic.to_owned(), partition, timestamp, key, value, headers };
-        commands.push(Command::Produce { id: session.next_id(), record });
+        let record = OutgoingRecord { topic: topic.into(), partition, timestamp, key, value, headers };
+        operations.push(Operation::ProduceRecord { producer: PRODUCER, id: session.next_id(), record });
     }
 
-    let mut waiting = commands.len();
-    session.commands(commands);
+    let mut waiting = operations.len();
+    session.operate(operations);
     while waiting > 0 {
-        if let Completion::Produced { outcome, .. } = session.next().await.map_err(Error::new)? {
+        if let Event::RecordProduced { outcome, .. } = session.next_event().await.map_err(Error::new)? {
             outcome.map_err(|error| Error::new(format_args!("cannot write to {topic}: {error}")))?;
             waiting -= 1;
         }

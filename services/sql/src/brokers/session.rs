@@ -6,8 +6,8 @@ use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use highwater_client::{Clock, Session, SessionError};
-use highwater_client_machine::{Acks, Isolation, OutOfRange, Target};
+use highwater_client::{Clock, Connector, Session, SessionError};
+use highwater_client_machine::{Acks, ClientConfig, Isolation, Operation, OutOfRange, ProducerHandle, Target};
 use highwater_client_session::Retry;
 use highwater_sql_engine::{Error, Result};
 use highwater_sql_postgres::check_planning;
@@ -16,6 +16,8 @@ use highwater_wire::{AnyRequest, ErrorCode, RequestMessage};
 
 use super::Brokers;
 
+/// The only producer of a session.
+pub(super) const PRODUCER: ProducerHandle = ProducerHandle(0);
 /// How long a retriable error is retried.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -57,7 +59,7 @@ impl Brokers {
     pub(super) fn with_session<T>(&self, work: impl AsyncFnOnce(&mut Session) -> Result<T>) -> Result<T> {
         let mut session = match self.session.idle.take().and_then(|session| self.catch_up(session)) {
             Some(session) => session,
-            None => self.connect()?,
+            None => self.connect_with_producer()?,
         };
 
         // After an error the session may have requests under way, so it is dropped.
@@ -82,15 +84,28 @@ impl Brokers {
 
     /// Creates a session with the caller's credentials.
     pub(super) fn connect(&self) -> Result<Session> {
+        let (config, connector) = self.client()?;
+        let _runtime = self.context.runtime.enter();
+        Ok(Session::with_connector(&config, connector))
+    }
+
+    /// Like [`connect`](Self::connect), with [`PRODUCER`]. Such a session needs further connections to fetch.
+    fn connect_with_producer(&self) -> Result<Session> {
+        let (config, connector) = self.client()?;
+        let _runtime = self.context.runtime.enter();
+        let mut session = Session::with_connector(&config, connector);
+        session.operate([Operation::AddProducer { producer: PRODUCER, config: config.producer }]);
+        Ok(session)
+    }
+
+    fn client(&self) -> Result<(ClientConfig, Connector)> {
         let (mut config, connector) = self.identity.client()?;
         config.create_topics = false;
         config.producer.acks = Acks::All;
         config.producer.delivery_timeout = 2 * RETRY_TIMEOUT;
         config.consumer.isolation = Isolation::ReadCommitted;
         config.consumer.out_of_range = OutOfRange::Fail;
-
-        let _runtime = self.context.runtime.enter();
-        Ok(Session::with_connector(&config, connector))
+        Ok((config, connector))
     }
 }
 

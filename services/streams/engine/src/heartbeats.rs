@@ -10,7 +10,7 @@ use std::time::Duration;
 use highwater_base::ids::{BrokerId, CommandId};
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::{
-    Answer, Client, ClientConfig, Command, Completion, Input as ClientInput, Outbox as ClientOutbox, Target, admin,
+    Answer, Client, ClientConfig, Event, Input as ClientInput, Operation, Outbox as ClientOutbox, Target, admin,
 };
 use highwater_wire::{AnyRequest, ErrorCode, FindCoordinatorRequest, HeartbeatRequest};
 
@@ -47,11 +47,8 @@ struct Session {
 impl Heartbeats {
     /// The first timeout is due at once.
     pub fn new(config: &ClientConfig, memberships: Vec<Membership>, blocked_since: Instant) -> Self {
-        let mut config = config.clone();
-        config.producer.transactional = None;
-
         let sessions = memberships.into_iter().map(|membership| Session::new(membership, blocked_since)).collect();
-        Self { client: Client::new(&config), sessions }
+        Self { client: Client::new(config), sessions }
     }
 
     /// Handles an event of a connection, or a timeout.
@@ -65,13 +62,13 @@ impl Heartbeats {
 
         for (id, session) in (0..).map(CommandId).zip(&mut self.sessions) {
             if let Some((target, request)) = session.take_request(now.mono, out) {
-                let call = Command::Call { id, target, request: Box::new(request) };
-                self.client.handle_commands(now, [call], &mut received);
+                let call = Operation::Call { id, target, request: Box::new(request) };
+                self.client.operate(now, [call], &mut received);
             }
         }
 
-        for completion in received.completions {
-            if let Completion::Answered { id, outcome } = completion {
+        for event in received.events {
+            if let Event::Answered { id, outcome } = event {
                 self.sessions[id.0 as usize].handle_response(now.mono, outcome.ok());
             }
         }

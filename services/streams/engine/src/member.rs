@@ -43,8 +43,8 @@ use std::time::Duration;
 use highwater_base::ids::CommandId;
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::{
-    Acks, Answer, Client, ClientConfig, Command, Completion, Event, Isolation, Operation, OutOfRange,
-    Output as ClientOutput, Target, TopicPartition,
+    Acks, Answer, Client, ClientConfig, Event, Isolation, NEW_PARTITION_WAIT, Operation, OutOfRange,
+    Outbox as ClientOutbox, Target, TopicPartition,
 };
 use highwater_wire::AnyRequest;
 
@@ -194,7 +194,7 @@ impl Member {
         }
     }
 
-    fn drain(&mut self, now: Now, received: &mut ClientOutput, out: &mut Outbox) {
+    fn drain(&mut self, now: Now, received: &mut ClientOutbox, out: &mut Outbox) {
         out.effects.append(&mut received.effects);
         for event in received.events.drain(..) {
             let outcome = self.handle_event(now, event, out);
@@ -204,16 +204,18 @@ impl Member {
 
     fn handle_event(&mut self, now: Now, event: Event, out: &mut Outbox) -> Result<()> {
         match event {
-            Event::Completion(Completion::Answered { id, outcome }) => self.handle_response(now, id, outcome.ok(), out),
-            Event::Completion(Completion::Unreachable { address, reason, is_kept_out }) => {
-                if is_kept_out && self.layout.is_none() {
+            Event::Answered { id, outcome } => self.handle_response(now, id, outcome.ok(), out),
+            Event::Unreachable { address, reason, is_fatal } => {
+                if is_fatal && self.layout.is_none() {
                     fail!(Config, "cannot connect to {address}: {reason}");
                 }
                 self.stats
                     .warn(now.mono, "connection", out, || format!("the connection to {address} has failed: {reason}"));
                 Ok(())
             }
-            Event::Completion(completion) => self.handle_fetch(now, completion, out),
+            Event::Fetched { .. } | Event::ReachedEnd { .. } | Event::ConsumeFailed { .. } => {
+                self.handle_fetch(now, event, out)
+            }
             Event::Appended { id, partition, offsets } => {
                 self.writer.handle_appended(id, partition, offsets);
                 Ok(())
@@ -253,27 +255,22 @@ impl Member {
         Ok(())
     }
 
-    fn handle_fetch(&mut self, now: Now, completion: Completion, out: &mut Outbox) -> Result<()> {
-        let (Completion::Fetched { partition, .. }
-        | Completion::ReachedEnd { partition, .. }
-        | Completion::ConsumeFailed { partition, .. }) = &completion
-        else {
-            return Ok(());
-        };
-        self.fetching.note_completion(&completion);
+    fn handle_fetch(&mut self, now: Now, event: Event, out: &mut Outbox) -> Result<()> {
+        let partition = event.consumed_partition().expect("it is an event of the consumer");
+        self.fetching.note_event(&event);
 
         if self.checkpoint_log.reads(partition) {
             let replicas = &mut self.replicas;
-            return self.checkpoint_log.handle_fetch(now.mono, completion, replicas, &self.client, &mut self.requests);
+            return self.checkpoint_log.handle_fetch(now.mono, event, replicas, &self.client, &mut self.requests);
         }
         if self.leftovers.reads(partition) {
-            return self.leftovers.handle_fetch(now.mono, completion, &self.client, &mut self.requests);
+            return self.leftovers.handle_fetch(now.mono, event, &self.client, &mut self.requests);
         }
         let reader = self.reader_of(partition);
         let Some(replica) = reader.and_then(|task| self.replicas.get_mut(&task)) else { return Ok(()) };
         self.scheduler.wake(now.mono);
         self.fetching.note_received(now.mono);
-        replica.handle_fetch(now.mono, completion, &self.topology.0, &mut self.stats, out)
+        replica.handle_fetch(now.mono, event, &self.topology.0, &mut self.stats, out)
     }
 
     fn reader_of(&self, partition: &TopicPartition) -> Option<TaskId> {
@@ -349,7 +346,7 @@ impl Member {
         let state = self.replicas.state_bytes();
         state.iter().sum::<usize>() > budget / 2
             || state[0] > budget / 8
-            || self.output.bytes + self.client.buffered_bytes_of(self.writer.handle) >= budget / 8
+            || self.output.bytes + self.client.buffered_bytes(self.writer.handle) >= budget / 8
     }
 
     fn stop_on_error(&mut self, now: Now, outcome: Result<()>) {
@@ -377,10 +374,10 @@ impl Machine for Member {
             return;
         }
         let client_now = self.client_clock.advance(now);
-        let mut received = ClientOutput::default();
+        let mut received = ClientOutbox::default();
 
         match input {
-            Input::Connection(id, input) => self.client.receive(client_now, input.on(id), &mut received),
+            Input::Connection(id, input) => self.client.handle(client_now, input.on(id), &mut received),
             Input::Flushed(flushed) => {
                 let outcome = self.handle_flushed(now, flushed, out);
                 self.stop_on_error(now, outcome);
@@ -388,7 +385,7 @@ impl Machine for Member {
             Input::Stop => self.stop(now, Ok(())),
             Input::Timeout => {
                 if self.client.poll_timeout().is_some_and(|at| at <= client_now.mono) {
-                    self.client.receive(client_now, highwater_client_machine::Input::Timeout, &mut received);
+                    self.client.handle(client_now, highwater_client_machine::Input::Timeout, &mut received);
                 }
                 self.drain(now, &mut received, out);
                 let outcome = self.maybe_work(now, out);
@@ -467,12 +464,8 @@ impl Requests {
 
     fn call(&mut self, target: Target, request: impl Into<AnyRequest>) -> CommandId {
         let id = self.next_id();
-        self.command(Command::Call { id, target, request: Box::new(request.into()) });
+        self.operations.push(Operation::Call { id, target, request: Box::new(request.into()) });
         id
-    }
-
-    fn command(&mut self, command: Command) {
-        self.operations.push(Operation::Command(command));
     }
 }
 
@@ -491,6 +484,7 @@ fn with_guarantees(mut config: ClientConfig, settings: &Settings) -> ClientConfi
     producer.transactional = None;
     producer.buffer_bytes_max = usize::MAX / 2;
     producer.retries_max = u32::MAX;
+    producer.new_partition_wait = NEW_PARTITION_WAIT;
 
     let consumer = &mut config.consumer;
     consumer.isolation =

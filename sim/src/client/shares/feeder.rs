@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_core::client::{
-    Command, Completion, Input, NewRecord, TransactionError, TransactionStep, TransactionalConfig,
+    Event, Input, Operation, OutgoingRecord, TransactionError, TransactionStep, TransactionalConfig,
 };
 use highwater_core::ids::CommandId;
 use highwater_core::time::WallMs;
 use highwater_wire::records::Record;
 
-use crate::client::process::Process;
+use crate::client::process::{PRODUCER, Process};
 use crate::client::{Action, Client, ClientEvent, Context};
 use crate::clock::SimTime;
 use crate::options::{Cleanup, FeederOptions, ShareOptions};
@@ -66,13 +66,14 @@ impl Feeder {
         } else if self.is_in_transaction && self.rng.chance(600) {
             self.is_in_transaction = false;
             let step = if self.rng.chance(600) { TransactionStep::Commit(None) } else { TransactionStep::Abort };
-            self.command(Command::Transact(step), context);
+            self.operate(Operation::Transact { producer: PRODUCER, step }, context);
         } else {
             for _ in 0..self.rng.between(1, self.options.records_max).min(self.records_left) {
                 self.records_left -= 1;
                 self.is_in_transaction = self.options.is_transactional;
                 let record = self.draw_record(context);
-                self.command(Command::Produce { id: CommandId(self.records_left), record }, context);
+                let id = CommandId(self.records_left);
+                self.operate(Operation::ProduceRecord { producer: PRODUCER, id, record }, context);
             }
         }
     }
@@ -93,8 +94,9 @@ impl Feeder {
         });
 
         self.process = Some(Process::start(&config));
+        self.give(Input::Operation(Operation::AddProducer { producer: PRODUCER, config: config.producer }), context);
         if self.options.is_transactional {
-            self.command(Command::Transact(TransactionStep::Start), context);
+            self.operate(Operation::Transact { producer: PRODUCER, step: TransactionStep::Start }, context);
         }
     }
 
@@ -106,7 +108,7 @@ impl Feeder {
         self.is_in_transaction = false;
     }
 
-    fn draw_record(&mut self, context: &mut Context<'_>) -> NewRecord {
+    fn draw_record(&mut self, context: &mut Context<'_>) -> OutgoingRecord {
         let rng = &mut self.rng;
         let key = if rng.chance(self.options.hot_per_mille) { 0 } else { rng.below(KEYS) };
         let off_ms = if rng.chance(30) { *rng.pick(&[-60_000, 1_200_000]) } else { 0 };
@@ -120,21 +122,21 @@ impl Feeder {
 
         let Record { timestamp, key, value, headers, .. } =
             context.oracle.shares.produce(record, rng.index(120), context.now);
-        NewRecord { topic: JOBS.to_owned(), partition: None, timestamp: Some(WallMs(timestamp)), key, value, headers }
+        OutgoingRecord { topic: JOBS.into(), partition: None, timestamp: Some(WallMs(timestamp)), key, value, headers }
     }
 
-    fn command(&mut self, command: Command, context: &mut Context<'_>) {
+    fn operate(&mut self, operation: Operation, context: &mut Context<'_>) {
         self.pending += u64::from(self.process.is_some());
-        self.give(Input::Command(command), context);
+        self.give(Input::Operation(operation), context);
     }
 
     fn give(&mut self, input: Input, context: &mut Context<'_>) {
         let Some(process) = &mut self.process else { return };
-        for completion in process.give(input, |_, _| false, context) {
-            if matches!(completion, Completion::Transacted(Err(TransactionError::Failed(_)))) {
+        for event in process.give(input, |_, _| false, context) {
+            if matches!(event, Event::Transacted { outcome: Err(TransactionError::Failed(_)), .. }) {
                 return self.stop(context);
             }
-            if matches!(completion, Completion::Transacted(_) | Completion::Produced { .. }) {
+            if matches!(event, Event::Transacted { .. } | Event::RecordProduced { .. }) {
                 self.pending -= 1;
             }
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use highwater_core::client::{Command, Completion, Position, TopicPartition};
+use highwater_core::client::{Event, Operation, Position, TopicPartition};
 use highwater_core::ids::PartitionIndex;
 
 use super::{Program, Scene};
@@ -20,19 +20,21 @@ impl Program for Auditor {
         None
     }
 
-    fn step(&mut self, scene: &mut Scene<'_>) -> Vec<Command> {
+    fn step(&mut self, scene: &mut Scene<'_>) -> Vec<Operation> {
         if self.unread.is_some() {
             return Vec::new();
         }
         let of_topic =
             |topic| (0..scene.options.partitions).map(move |index| TopicPartition::new(topic, PartitionIndex(index)));
         let all = self.unread.insert(TOPICS.into_iter().flat_map(of_topic).collect());
-        all.iter().map(|partition| Command::Assign { partition: partition.clone(), from: Position::Earliest }).collect()
+        all.iter()
+            .map(|partition| Operation::Assign { partition: partition.clone(), from: Position::Earliest })
+            .collect()
     }
 
-    fn take(&mut self, completion: Completion, scene: &mut Scene<'_>) -> Result<(), String> {
-        match completion {
-            Completion::Fetched { partition, records, .. } => {
+    fn take(&mut self, event: Event, scene: &mut Scene<'_>) -> Result<(), String> {
+        match event {
+            Event::Fetched { partition, records, .. } => {
                 for record in records {
                     let entry = scene.see(&record);
                     match partition.topic.as_str() {
@@ -42,7 +44,7 @@ impl Program for Auditor {
                     }
                 }
             }
-            Completion::ReachedEnd { partition, offset }
+            Event::ReachedEnd { partition, offset }
                 if offset.0 >= scene.oracle.committed_end((&partition.topic, partition.index.0)) =>
             {
                 let was_last =
@@ -51,7 +53,7 @@ impl Program for Auditor {
                     scene.oracle.note(scene.oracle.ledger.judge(&self.books));
                 }
             }
-            Completion::ConsumeFailed { error, .. } => return Err(error.to_string()),
+            Event::ConsumeFailed { error, .. } => return Err(error.to_string()),
             _ => {}
         }
         Ok(())

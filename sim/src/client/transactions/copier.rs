@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use highwater_core::client::{
-    Answer, Command, Completion, GroupOffsets, NewRecord, Position, TopicPartition, TransactionStep,
+    Answer, Event, GroupOffsets, Operation, OutgoingRecord, Position, TopicPartition, TransactionStep,
 };
 use highwater_core::ids::{CommandId, Offset, PartitionIndex};
 use highwater_core::metadata::OFFSETS_TOPIC;
@@ -12,7 +12,7 @@ use highwater_wire::records::Record;
 use highwater_wire::{OffsetFetchRequest, Uuid};
 
 use super::membership::{GROUP, Membership};
-use super::{Program, Scene, Stage, call};
+use super::{Program, Scene, Stage, call, produce, transact};
 use crate::oracle::ledger::{COPIES, LEDGER};
 
 /// Records of one partition in one transaction.
@@ -51,8 +51,8 @@ impl Copier {
         Self { number, membership: Membership::new(is_classic), next: Next::Heartbeat, reading: BTreeMap::new() }
     }
 
-    fn copy(&mut self, scene: &mut Scene<'_>) -> Vec<Command> {
-        let (mut commands, mut offsets) = (Vec::new(), BTreeMap::new());
+    fn copy(&mut self, scene: &mut Scene<'_>) -> Vec<Operation> {
+        let (mut operations, mut offsets) = (Vec::new(), BTreeMap::new());
         for (index, reading) in &mut self.reading {
             if reading.in_hand.is_empty() {
                 let copied = scene.oracle.ledger.copied_to.entry(*index).or_default();
@@ -60,10 +60,8 @@ impl Copier {
             }
             for Record { offset, value, .. } in reading.in_hand.drain(..reading.in_hand.len().min(RECORDS_MAX)) {
                 offsets.insert(partition(*index), Offset(offset + 1));
-                commands.push(Command::Produce {
-                    id: CommandId(0),
-                    record: NewRecord { topic: COPIES.to_owned(), value, ..NewRecord::default() },
-                });
+                let record = OutgoingRecord { topic: COPIES.into(), value, ..OutgoingRecord::default() };
+                operations.push(produce(CommandId(0), record));
             }
         }
         if commands.is_empty() {
@@ -73,13 +71,9 @@ impl Copier {
         let commits = scene.stage > Stage::Chaos || scene.rng.chance(900);
         let Membership { member_id, generation, .. } = self.membership.clone();
         let read = GroupOffsets { group: GROUP.to_owned(), member_id, generation, offsets };
-        commands.push(Command::Transact(if commits {
-            TransactionStep::Commit(Some(read))
-        } else {
-            TransactionStep::Abort
-        }));
+        operations.push(transact(if commits { TransactionStep::Commit(Some(read)) } else { TransactionStep::Abort }));
         self.next = Next::Ended { commits };
-        commands
+        operations
     }
 
     fn look_up(&self, scene: &Scene<'_>) -> OffsetFetchRequest {
@@ -113,7 +107,7 @@ impl Program for Copier {
         Some(format!("copier-{}", self.number))
     }
 
-    fn step(&mut self, scene: &mut Scene<'_>) -> Vec<Command> {
+    fn step(&mut self, scene: &mut Scene<'_>) -> Vec<Operation> {
         let coordinator = match scene.coordinator(OFFSETS_TOPIC, GROUP) {
             Ok(broker) => broker,
             Err(find) => return find,
@@ -124,7 +118,7 @@ impl Program for Copier {
             Next::Assign(offsets) => {
                 self.reading = offsets.iter().map(|(index, _)| (*index, Reading::default())).collect();
                 self.next = Next::Heartbeat;
-                let assign = |(index, offset)| Command::Assign {
+                let assign = |(index, offset)| Operation::Assign {
                     partition: partition(index),
                     from: Position::Offset(Offset(offset)),
                 };
@@ -135,24 +129,24 @@ impl Program for Copier {
         }
     }
 
-    fn take(&mut self, completion: Completion, scene: &mut Scene<'_>) -> Result<(), String> {
-        match completion {
-            Completion::Fetched { partition, records, .. } => {
+    fn take(&mut self, event: Event, scene: &mut Scene<'_>) -> Result<(), String> {
+        match event {
+            Event::Fetched { partition, records, .. } => {
                 records.iter().for_each(|record| _ = scene.see(record));
                 self.reading.entry(partition.index.0).and_modify(|reading| reading.in_hand.extend(records));
             }
-            Completion::ReachedEnd { partition, offset } => {
+            Event::ReachedEnd { partition, offset } => {
                 _ = self.reading.entry(partition.index.0).and_modify(|reading| reading.end = offset.0)
             }
-            Completion::Answered { outcome, .. } => self.next = self.answered(outcome.ok().as_ref(), scene),
-            Completion::Transacted(outcome) => {
+            Event::Answered { outcome, .. } => self.next = self.answered(outcome.ok().as_ref(), scene),
+            Event::Transacted { outcome, .. } => {
                 outcome.map_err(|error| error.to_string())?;
                 match std::mem::replace(&mut self.next, Next::Heartbeat) {
                     Next::Ended { commits: true } => scene.oracle.count("copies committed"),
                     _ => self.reading.clear(),
                 }
             }
-            Completion::ConsumeFailed { error, .. } => return Err(error.to_string()),
+            Event::ConsumeFailed { error, .. } => return Err(error.to_string()),
             _ => {}
         }
         Ok(())

@@ -6,12 +6,12 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use highwater_core::client::{Command, Completion, NewRecord, TransactionError, TransactionStep};
+use highwater_core::client::{Event, Operation, OutgoingRecord, TransactionError, TransactionStep};
 use highwater_core::ids::{CommandId, PartitionIndex};
 use highwater_wire::DeleteRecordsRequest;
 use highwater_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 
-use super::{Program, Scene, Stage, call};
+use super::{Program, Scene, Stage, call, produce, transact};
 
 /// The topic. Only its first partition is written.
 pub const JOURNAL: &str = "journal";
@@ -56,12 +56,12 @@ impl Journalist {
         Self { number, trims, trimmed_in: None, next: Next::Write }
     }
 
-    fn write(&mut self, scene: &mut Scene<'_>) -> Vec<Command> {
+    fn write(&mut self, scene: &mut Scene<'_>) -> Vec<Operation> {
         // A marker goes only after the records of its transaction, so soonest if that has aborted.
         let commits = scene.rng.chance(if self.trims { 300 } else { 650 });
         let records = scene.rng.between(1, if commits && !self.trims { RECORDS_MAX } else { 3 });
         self.next = Next::Wait { records, commits };
-        (0..records).map(|_| Command::Produce { id: CommandId(0), record: record(scene) }).collect()
+        (0..records).map(|_| produce(CommandId(0), record(scene))).collect()
     }
 }
 
@@ -70,7 +70,7 @@ impl Program for Journalist {
         Some(format!("journalist-{}", self.number))
     }
 
-    fn step(&mut self, scene: &mut Scene<'_>) -> Vec<Command> {
+    fn step(&mut self, scene: &mut Scene<'_>) -> Vec<Operation> {
         let now_ms = scene.now.0 / 1_000_000;
         let (period, within_ms) = (now_ms / PERIOD_MS, now_ms % PERIOD_MS);
         let is_trim_due = self.trims && self.trimmed_in != Some(period);
@@ -85,17 +85,17 @@ impl Program for Journalist {
                 (self.trimmed_in, self.next) = (Some(period), Next::WriteMore);
                 trim(scene).into_iter().collect()
             }
-            Next::End { commits: true } => vec![Command::Transact(TransactionStep::Commit(None))],
-            Next::End { commits: false } => vec![Command::Transact(TransactionStep::Abort)],
+            Next::End { commits: true } => vec![transact(TransactionStep::Commit(None))],
+            Next::End { commits: false } => vec![transact(TransactionStep::Abort)],
         }
     }
 
-    fn take(&mut self, completion: Completion, _: &mut Scene<'_>) -> Result<(), String> {
-        self.next = match (completion, self.next) {
-            (Completion::Transacted(Err(TransactionError::Failed(why))), _) => return Err(why),
-            (Completion::Transacted(_), _) => Next::Write,
-            (Completion::Produced { .. }, Next::Wait { records: 1, commits }) => Next::End { commits },
-            (Completion::Produced { .. }, Next::Wait { records, commits }) => {
+    fn take(&mut self, event: Event, _: &mut Scene<'_>) -> Result<(), String> {
+        self.next = match (event, self.next) {
+            (Event::Transacted { outcome: Err(TransactionError::Failed(why)), .. }, _) => return Err(why),
+            (Event::Transacted { .. }, _) => Next::Write,
+            (Event::RecordProduced { .. }, Next::Wait { records: 1, commits }) => Next::End { commits },
+            (Event::RecordProduced { .. }, Next::Wait { records, commits }) => {
                 Next::Wait { records: records - 1, commits }
             }
             (_, next) => next,
@@ -108,16 +108,22 @@ impl Program for Journalist {
     }
 }
 
-fn record(scene: &mut Scene<'_>) -> NewRecord {
+fn record(scene: &mut Scene<'_>) -> OutgoingRecord {
     let (key_len, value_len) = (scene.rng.between(1, 3), scene.rng.below(4));
     let mut bytes = |len: u64| Bytes::copy_from_slice(&scene.rng.bits().to_le_bytes()[..len as usize]);
     let (key, value) = (Some(bytes(key_len)), bytes(value_len));
     let value = scene.rng.chance(800).then_some(value);
-    NewRecord { topic: JOURNAL.to_owned(), partition: Some(PartitionIndex(0)), key, value, ..NewRecord::default() }
+    OutgoingRecord {
+        topic: JOURNAL.into(),
+        partition: Some(PartitionIndex(0)),
+        key,
+        value,
+        ..OutgoingRecord::default()
+    }
 }
 
 /// Deletes all records below the high watermark.
-fn trim(scene: &Scene<'_>) -> Option<Command> {
+fn trim(scene: &Scene<'_>) -> Option<Operation> {
     let leader = scene.oracle.newest_image()?.partition_named((JOURNAL, 0))?.1.leader?;
     let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: -1 }];
     let topics = vec![DeleteRecordsTopic { name: JOURNAL.to_owned(), partitions }];

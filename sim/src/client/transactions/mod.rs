@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_core::client::{
-    Command, Completion, Input, Isolation, OutOfRange, Target, TransactionStep, TransactionalConfig,
+    Event, Input, Isolation, Operation, OutOfRange, OutgoingRecord, Target, TransactionStep, TransactionalConfig,
 };
 use highwater_core::ids::{BrokerId, CommandId};
 use highwater_core::metadata::{TRANSACTIONS_TOPIC, coordinator_partition};
@@ -27,7 +27,7 @@ use highwater_wire::{AnyRequest, ApiKey, CreateTopicsRequest, FindCoordinatorReq
 
 use self::journal::{JOURNAL, Journalist};
 use self::late::LateRequests;
-use super::process::Process;
+use super::process::{PRODUCER, Process};
 use super::{Action, Client, ClientEvent, Context};
 use crate::clock::SimTime;
 use crate::options::{TransactionOptions, Transactor};
@@ -47,14 +47,14 @@ trait Program: Clone + Debug {
     /// The id that its transactions have, if the library is to write any.
     fn transactional_id(&self) -> Option<String>;
 
-    /// The next command for the library.
-    fn step(&mut self, scene: &mut Scene<'_>) -> Vec<Command>;
+    /// The next operations for the library.
+    fn step(&mut self, scene: &mut Scene<'_>) -> Vec<Operation>;
 
-    /// Handles a completion from the library.
+    /// Handles an event from the library.
     ///
     /// # Errors
     /// The reason why the process exits.
-    fn take(&mut self, completion: Completion, scene: &mut Scene<'_>) -> Result<(), String>;
+    fn take(&mut self, event: Event, scene: &mut Scene<'_>) -> Result<(), String>;
 
     /// Whether nothing is left to do.
     fn is_over(&self, scene: &Scene<'_>) -> bool;
@@ -157,7 +157,7 @@ impl<P: Program> Runner<P> {
     fn step(&mut self, context: &mut Context<'_>) {
         self.steps_at = Some(context.now + self.options.think.pick(&mut self.rng));
         let mishap_per_mille = if self.stage == Stage::Chaos { self.options.mishap_per_mille } else { 0 };
-        let commands = if self.with_scene(context, |program, scene| program.is_over(scene)) {
+        let operations = if self.with_scene(context, |program, scene| program.is_over(scene)) {
             self.is_over = true;
             return self.end("is done", context);
         } else if self.process.is_none() {
@@ -176,14 +176,14 @@ impl<P: Program> Runner<P> {
         } else {
             self.with_scene(context, P::step)
         };
-        for command in commands {
-            context.trace.log(context.now, &self.name, || format!("{command:?}"));
-            self.steps_at.take_if(|_| matches!(command, Command::Call { .. } | Command::Transact(_)));
-            self.give(Input::Command(command), context);
+        for operation in operations {
+            context.trace.log(context.now, &self.name, || format!("{operation:?}"));
+            self.steps_at.take_if(|_| matches!(operation, Operation::Call { .. } | Operation::Transact { .. }));
+            self.give(Input::Operation(operation), context);
         }
     }
 
-    fn start(&mut self) -> Vec<Command> {
+    fn start(&mut self) -> Vec<Operation> {
         let mut config = Process::config(&self.name, self.brokers, &mut self.rng);
         (config.retry_backoff, config.retry_backoff_max) = (Duration::from_millis(20), Duration::from_millis(300));
         (config.request_timeout, config.call_timeout) = (Duration::from_secs(2), Duration::from_secs(4));
@@ -199,7 +199,10 @@ impl<P: Program> Runner<P> {
             bumps_epochs: self.rng.chance(500),
         });
         self.process = Some(Process::start(&config));
-        Vec::from_iter(config.producer.transactional.map(|_| Command::Transact(TransactionStep::Start)))
+        if config.producer.transactional.is_none() {
+            return Vec::new();
+        }
+        vec![Operation::AddProducer { producer: PRODUCER, config: config.producer }, transact(TransactionStep::Start)]
     }
 
     /// A timeout too short for a slow run counts as a fault, and is healed with the others.
@@ -228,15 +231,15 @@ impl<P: Program> Runner<P> {
             }
             self.late.maybe_divert(now, broker, frame, per_mille, &mut self.rng)
         };
-        for completion in process.give(input, diverts, context) {
-            if matches!(completion, Completion::Answered { .. } | Completion::Transacted(_)) {
+        for event in process.give(input, diverts, context) {
+            if matches!(event, Event::Answered { .. } | Event::Transacted { .. }) {
                 self.steps_at = Some(now + self.options.think.pick(&mut self.rng));
             }
-            if let Completion::Transacted(outcome) = &completion {
+            if let Event::Transacted { outcome, .. } = &event {
                 context.trace.log(now, &self.name, || format!("gets the result {outcome:?}"));
             }
-            if !matches!(completion, Completion::Answered { id: UNHEEDED, .. })
-                && let Err(why) = self.with_scene(context, |program, scene| program.take(completion, scene))
+            if !matches!(event, Event::Answered { id: UNHEEDED, .. })
+                && let Err(why) = self.with_scene(context, |program, scene| program.take(event, scene))
             {
                 return self.end(&why, context);
             }
@@ -258,7 +261,7 @@ impl<P: Program> Runner<P> {
     }
 
     /// With two or more brokers every committed record is on two disks, as the fault budget requires.
-    fn create_topics(&self) -> Command {
+    fn create_topics(&self) -> Operation {
         let topics = self.topics().map(|name| {
             let mut configs = BTreeMap::from([
                 ("cleanup.policy", if name == BALANCES { "compact" } else { "delete" }.to_owned()),
@@ -331,7 +334,7 @@ impl Scene<'_> {
     ///
     /// # Errors
     /// The call that creates the topic, while there is no coordinator.
-    fn coordinator(&self, topic: &str, key: &str) -> Result<BrokerId, Vec<Command>> {
+    fn coordinator(&self, topic: &str, key: &str) -> Result<BrokerId, Vec<Operation>> {
         let key_type = if topic == TRANSACTIONS_TOPIC {
             FindCoordinatorRequest::TRANSACTIONS
         } else {
@@ -345,10 +348,18 @@ impl Scene<'_> {
     }
 }
 
-fn call(broker: BrokerId, request: impl Into<AnyRequest>) -> Command {
-    Command::Call { id: HEEDED, target: Target::Broker(broker), request: Box::new(request.into()) }
+fn produce(id: CommandId, record: OutgoingRecord) -> Operation {
+    Operation::ProduceRecord { producer: PRODUCER, id, record }
 }
 
-fn unheeded(request: impl Into<AnyRequest>) -> Command {
-    Command::Call { id: UNHEEDED, target: Target::Any, request: Box::new(request.into()) }
+fn transact(step: TransactionStep) -> Operation {
+    Operation::Transact { producer: PRODUCER, step }
+}
+
+fn call(broker: BrokerId, request: impl Into<AnyRequest>) -> Operation {
+    Operation::Call { id: HEEDED, target: Target::Broker(broker), request: Box::new(request.into()) }
+}
+
+fn unheeded(request: impl Into<AnyRequest>) -> Operation {
+    Operation::Call { id: UNHEEDED, target: Target::Any, request: Box::new(request.into()) }
 }

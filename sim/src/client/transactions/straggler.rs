@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use highwater_core::client::{Command, Completion};
+use highwater_core::client::{Event, Operation};
 use highwater_core::ids::{BrokerId, Producer};
 use highwater_core::metadata::TRANSACTIONS_TOPIC;
 use highwater_wire::add_partitions_to_txn::AddPartitionsToTxnTopic;
@@ -29,7 +29,7 @@ impl Program for Straggler {
         None
     }
 
-    fn step(&mut self, scene: &mut Scene<'_>) -> Vec<Command> {
+    fn step(&mut self, scene: &mut Scene<'_>) -> Vec<Operation> {
         if !scene.rng.chance(300) {
             return Vec::new();
         }
@@ -46,9 +46,8 @@ impl Program for Straggler {
         )]
     }
 
-    fn take(&mut self, completion: Completion, scene: &mut Scene<'_>) -> Result<(), String> {
-        if let (Completion::Answered { outcome: Ok(answer), .. }, Self::Starting(coordinator, id)) =
-            (completion, &*self)
+    fn take(&mut self, event: Event, scene: &mut Scene<'_>) -> Result<(), String> {
+        if let (Event::Answered { outcome: Ok(answer), .. }, Self::Starting(coordinator, id)) = (event, &*self)
             && let Ok(given) = answer.decode::<InitProducerIdRequest>()
             && given.error_code == 0
             && let Some(leader) =

@@ -1,13 +1,13 @@
 //! Writes entries and a balance, then commits or aborts.
 
 use bytes::Bytes;
-use highwater_core::client::{Command, Completion, NewRecord, Produced, TransactionError, TransactionStep};
+use highwater_core::client::{Event, Operation, OutgoingRecord, Produced, TransactionError, TransactionStep};
 use highwater_core::ids::{CommandId, PartitionIndex};
 
-use super::{Program, Scene, Stage};
+use super::{Program, Scene, Stage, produce, transact};
 use crate::oracle::ledger::{BALANCES, Entry, Fate, LEDGER};
 
-/// How many keys the balances have. A balance's command has its key for a name.
+/// How many keys the balances have. The id of a balance's record is its key.
 const KEYS: u64 = 8;
 
 #[derive(Clone, Debug)]
@@ -28,13 +28,13 @@ impl Program for Writer {
         Some(format!("writer-{}", self.id))
     }
 
-    fn step(&mut self, scene: &mut Scene<'_>) -> Vec<Command> {
+    fn step(&mut self, scene: &mut Scene<'_>) -> Vec<Operation> {
         match self.open {
             Some((transaction, true)) => {
                 scene.learn(transaction, Fate::Undecided);
-                vec![Command::Transact(TransactionStep::Commit(None))]
+                vec![transact(TransactionStep::Commit(None))]
             }
-            Some((_, false)) => vec![Command::Transact(TransactionStep::Abort)],
+            Some((_, false)) => vec![transact(TransactionStep::Abort)],
             None => {
                 let entries = scene.rng.between(1, 4) as usize;
                 let transaction = scene.oracle.ledger.begin(entries);
@@ -44,10 +44,10 @@ impl Program for Writer {
         }
     }
 
-    fn take(&mut self, completion: Completion, scene: &mut Scene<'_>) -> Result<(), String> {
-        match (completion, self.open) {
-            (Completion::Transacted(Err(TransactionError::Failed(why))), _) => return Err(why),
-            (Completion::Transacted(outcome), Some((transaction, commits))) => {
+    fn take(&mut self, event: Event, scene: &mut Scene<'_>) -> Result<(), String> {
+        match (event, self.open) {
+            (Event::Transacted { outcome: Err(TransactionError::Failed(why)), .. }, _) => return Err(why),
+            (Event::Transacted { outcome, .. }, Some((transaction, commits))) => {
                 let (fate, what) = match commits && outcome.is_ok() {
                     true => (Fate::Committed, "transaction committed"),
                     false => (Fate::Aborted, "transaction aborted"),
@@ -57,7 +57,7 @@ impl Program for Writer {
                 self.open = None;
             }
             (
-                Completion::Produced {
+                Event::RecordProduced {
                     id: CommandId(key @ ..KEYS),
                     outcome: Ok(Produced { offset: Some(offset), .. }),
                 },
@@ -73,17 +73,17 @@ impl Program for Writer {
     }
 }
 
-fn records(transaction: usize, entries: usize, scene: &mut Scene<'_>) -> Vec<Command> {
-    let record = |topic: &str, index| NewRecord {
-        topic: topic.to_owned(),
+fn records(transaction: usize, entries: usize, scene: &mut Scene<'_>) -> Vec<Operation> {
+    let record = |topic: &str, index| OutgoingRecord {
+        topic: topic.into(),
         value: Some(Entry { transaction, index }.to_value()),
-        ..NewRecord::default()
+        ..OutgoingRecord::default()
     };
     let key = scene.rng.below(KEYS);
-    let balance = NewRecord { key: Some(Bytes::from(vec![key as u8])), ..record(BALANCES, 0) };
+    let balance = OutgoingRecord { key: Some(Bytes::from(vec![key as u8])), ..record(BALANCES, 0) };
     let entries = (0..entries).map(|index| {
         let partition = Some(PartitionIndex(scene.rng.below(scene.options.partitions as u64) as i32));
-        Command::Produce { id: CommandId(KEYS), record: NewRecord { partition, ..record(LEDGER, index) } }
+        produce(CommandId(KEYS), OutgoingRecord { partition, ..record(LEDGER, index) })
     });
-    entries.chain([Command::Produce { id: CommandId(key), record: balance }]).collect()
+    entries.chain([produce(CommandId(key), balance)]).collect()
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_core::client::{Answer, Command, Completion, Target, TopicPartition};
+use highwater_core::client::{Answer, Event, Operation, Target, TopicPartition};
 use highwater_core::ids::{BrokerId, CommandId, PartitionIndex, TopicId};
 use highwater_core::metadata::Image;
 use highwater_sim::clock::SimTime;
@@ -68,8 +68,8 @@ impl Caller {
     }
 
     pub fn poll(&mut self, host: &mut Host<'_>) {
-        for completion in self.link.poll(host) {
-            if let Completion::Answered { outcome, .. } = completion {
+        for event in self.link.poll(host) {
+            if let Event::Answered { outcome, .. } = event {
                 self.state = State::Completed(outcome.ok());
             }
         }
@@ -81,7 +81,7 @@ impl Caller {
             State::ReadyAt(at) if *at <= host.now() => {
                 let coordinator = Target::Broker(BrokerId((self.failures % BROKERS) as i32 + 1));
                 let (target, request) = call.request(coordinator, image);
-                self.link.submit(vec![Command::Call { id: CommandId(0), target, request: Box::new(request) }], host);
+                self.link.submit(vec![Operation::Call { id: CommandId(0), target, request: Box::new(request) }], host);
                 self.state = State::Waiting;
                 None
             }

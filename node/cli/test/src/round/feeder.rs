@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use highwater_base::ids::PartitionIndex;
 use highwater_cli::SchemaCodec;
-use highwater_client_machine::NewRecord;
+use highwater_client_machine::OutgoingRecord;
 
 use super::{Plan, Round, Script};
 use crate::history::{Actor, Event};
@@ -28,7 +28,7 @@ const PROCESSING_PAUSES_MAX: usize = 20;
 pub struct Feeder<'a> {
     /// In the order in which they are written.
     sources: Vec<&'a InputRecord>,
-    records: Vec<NewRecord>,
+    records: Vec<OutgoingRecord>,
     /// Of those that are written.
     offsets: Vec<i64>,
     portion: usize,
@@ -131,7 +131,7 @@ impl Round<'_> {
     }
 }
 
-fn encode(sources: &[&InputRecord], schemas: &[(String, String)], codec: &SchemaCodec) -> Result<Vec<NewRecord>> {
+fn encode(sources: &[&InputRecord], schemas: &[(String, String)], codec: &SchemaCodec) -> Result<Vec<OutgoingRecord>> {
     let mut encoders = BTreeMap::new();
     for (topic, path) in schemas {
         encoders.insert(topic, codec.register(&format!("{topic}-value"), Path::new(path))?);
@@ -145,8 +145,8 @@ fn encode(sources: &[&InputRecord], schemas: &[(String, String)], codec: &Schema
                 .map_err(|error| Undecided(format!("{place}: the record does not fit its schema: {error}")))?,
             None => value.clone().into_bytes(),
         };
-        records.push(NewRecord {
-            topic: topic.clone(),
+        records.push(OutgoingRecord {
+            topic: topic.as_str().into(),
             partition: Some(PartitionIndex(*index)),
             key: key.clone().map(Into::into),
             value: Some(value.into()),

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use highwater_base::ids::{BrokerId, Offset, PartitionIndex};
 use highwater_client::Session;
-use highwater_client_machine::{Command, Completion, Position};
+use highwater_client_machine::{Event, Operation, Position};
 use highwater_connect_api::{
     AclOperation, Context, Error, Need, Pending, Result, Source, SourceBatch, SourceOffset, SourceOffsets,
     SourcePartition, TopicPartition, WarningKind, Warnings,
@@ -317,13 +317,13 @@ impl SyncReader {
 
     /// Reads the syncs that have been committed since the last call.
     async fn catch_up(&mut self) -> Result<()> {
-        self.session.command(Command::Assign { partition: self.partition.clone(), from: self.position });
+        self.session.operate([Operation::Assign { partition: self.partition.clone(), from: self.position }]);
 
         let end: Offset = loop {
-            let next = timeout(READ_TIMEOUT, self.session.next()).await;
+            let next = timeout(READ_TIMEOUT, self.session.next_event()).await;
             let next = next.map_err(|_| Error::unavailable("its leader does not respond"))?;
             match next.map_err(|error| Side::Target.session_error(error))? {
-                Completion::Fetched { records, .. } => {
+                Event::Fetched { records, .. } => {
                     for record in &records {
                         if let Some(key) = &record.key
                             && let Some(value) = &record.value
@@ -332,14 +332,14 @@ impl SyncReader {
                         }
                     }
                 }
-                Completion::ReachedEnd { offset, .. } => break offset,
-                Completion::ConsumeFailed { error, .. } => return Err(Error::failed(error)),
+                Event::ReachedEnd { offset, .. } => break offset,
+                Event::ConsumeFailed { error, .. } => return Err(Error::failed(error)),
                 _ => {}
             }
         };
 
         self.position = Position::Offset(end);
-        self.session.command(Command::Unassign(self.partition.clone()));
+        self.session.operate([Operation::Unassign(self.partition.clone())]);
         Ok(())
     }
 }

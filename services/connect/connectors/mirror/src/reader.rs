@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use highwater_base::ids::Offset;
 use highwater_client::Session;
-use highwater_client_machine::{Command, Completion, Isolation, OutOfRange, Position};
+use highwater_client_machine::{Event, Isolation, Operation, OutOfRange, Position};
 use highwater_connect_api::{Context, Error, Result, TopicPartition};
 use highwater_wire::records::Record;
 use tokio::time::{Instant, timeout_at};
@@ -38,7 +38,7 @@ impl Reader {
     pub fn open(&mut self, partition: &TopicPartition, offsets: Range<i64>) {
         self.close();
         let from = Position::Offset(Offset(offsets.start));
-        self.session.command(Command::Assign { partition: partition.clone(), from });
+        self.session.operate([Operation::Assign { partition: partition.clone(), from }]);
         self.assigned = Some(partition.clone());
         self.unread = offsets;
     }
@@ -66,15 +66,15 @@ impl Reader {
     async fn fetch(&mut self) -> Result<()> {
         let deadline = Instant::now() + READ_TIMEOUT;
         loop {
-            let next = timeout_at(deadline, self.session.next()).await;
+            let next = timeout_at(deadline, self.session.next_event()).await;
             let next = next.map_err(|_| Error::unavailable("its leader does not respond"))?;
             match next.map_err(|error| self.side.session_error(error))? {
-                Completion::Fetched { records, .. } => self.fetched = records.into_iter(),
-                Completion::ReachedEnd { offset, .. } => {
+                Event::Fetched { records, .. } => self.fetched = records.into_iter(),
+                Event::ReachedEnd { offset, .. } => {
                     self.unread.start = offset.0;
                     self.close();
                 }
-                Completion::ConsumeFailed { error, .. } => return Err(Error::failed(error)),
+                Event::ConsumeFailed { error, .. } => return Err(Error::failed(error)),
                 _ => continue,
             }
             return Ok(());
@@ -84,10 +84,10 @@ impl Reader {
     /// Stops reading, and drops what has been fetched.
     pub fn close(&mut self) {
         if let Some(partition) = self.assigned.take() {
-            self.session.command(Command::Unassign(partition));
+            self.session.operate([Operation::Unassign(partition)]);
         }
         self.fetched = Default::default();
-        while self.session.take_completion().is_some() {}
+        while self.session.take_event().is_some() {}
     }
 }
 

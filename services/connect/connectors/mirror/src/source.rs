@@ -17,9 +17,7 @@ use std::time::Duration;
 
 use highwater_base::ids::{LeaderEpoch, Offset};
 use highwater_client::{Clock, Session};
-use highwater_client_machine::{
-    Command, Completion, ConsumeError, Isolation, Operation, OutOfRange, OutgoingRecord, Position,
-};
+use highwater_client_machine::{ConsumeError, Event, Isolation, Operation, OutOfRange, OutgoingRecord, Position};
 use highwater_connect_api::{
     AclOperation, Committed, Context, Error, Header, Lag, Need, Pending, Record, Result, Source, SourceBatch,
     SourceOffsets, SourcePartition, TopicPartition, WarningKind, Warnings,
@@ -155,16 +153,16 @@ impl SourceTask {
         Ok(batch)
     }
 
-    /// Handles the consumer's completions until there are records, for as long as a poll may wait.
+    /// Handles the consumer's events until there are records, for as long as a poll may wait.
     async fn wait_for_records(&mut self) -> Result<()> {
         let deadline = Instant::now() + POLL_WAIT_MAX;
         while self.fetched.is_empty() {
-            let Ok(outcome) = timeout_at(deadline, self.consumer.next()).await else { break };
-            let completion = outcome.map_err(|error| Side::Source.blame(Side::Source.session_error(error)))?;
-            self.handle(completion)?;
+            let Ok(outcome) = timeout_at(deadline, self.consumer.next_event()).await else { break };
+            let event = outcome.map_err(|error| Side::Source.blame(Side::Source.session_error(error)))?;
+            self.handle(event)?;
 
-            while let Some(completion) = self.consumer.take_completion() {
-                self.handle(completion)?;
+            while let Some(event) = self.consumer.take_event() {
+                self.handle(event)?;
             }
         }
         Ok(())
@@ -189,7 +187,7 @@ impl SourceTask {
             if copied.is_assigned && !found.contains_key(partition) {
                 copied.is_assigned = false;
                 copied.is_behind = false;
-                self.consumer.command(Command::Unassign(partition.clone()));
+                self.consumer.operate([Operation::Unassign(partition.clone())]);
             }
         }
 
@@ -203,8 +201,8 @@ impl SourceTask {
             copied.bind(&partition.topic, ids, &self.warnings)?;
             if !copied.is_assigned {
                 copied.is_assigned = true;
-                let assign = Command::Assign { partition: partition.clone(), from: copied.position };
-                operations.push(Operation::Command(assign));
+                let assign = Operation::Assign { partition: partition.clone(), from: copied.position };
+                operations.push(assign);
                 operations.extend(copied.epoch.map(|epoch| Operation::SetPositionEpoch(partition, epoch)));
             }
         }
@@ -272,19 +270,19 @@ impl SourceTask {
         }
     }
 
-    fn handle(&mut self, completion: Completion) -> Result<()> {
-        match completion {
-            Completion::Fetched { partition, records, .. } => {
+    fn handle(&mut self, event: Event) -> Result<()> {
+        match event {
+            Event::Fetched { partition, records, .. } => {
                 if let Some(copied) = self.partitions.get_mut(&partition) {
                     copied.is_behind = true;
                     copied.epoch = self.consumer.position_epoch(&partition).or(copied.epoch);
                 }
                 self.fetched.push_back((partition, records.into_iter()));
             }
-            Completion::ReachedEnd { partition, offset } => self.handle_end(&partition, offset),
-            Completion::ConsumeFailed { partition, error } => self.handle_failure(&partition, &error)?,
+            Event::ReachedEnd { partition, offset } => self.handle_end(&partition, offset),
+            Event::ConsumeFailed { partition, error } => self.handle_failure(&partition, &error)?,
             // The client retries for ever. A refresh fails the task if the whole cluster is gone.
-            Completion::Unreachable { address, reason, .. } => {
+            Event::Unreachable { address, reason, .. } => {
                 let message = format!("the source's broker {address} cannot be reached: {reason}");
                 self.warnings.raise(WarningKind::StalledInput, UNREACHABLE, message);
                 self.unreachable_at = Some(Instant::now());

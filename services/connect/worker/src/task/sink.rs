@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_base::ids::{LeaderEpoch, Offset, TopicId};
-use highwater_client_machine::{Command, Completion, ConsumeError, Event, Operation, Position, TopicPartition, Topics};
+use highwater_client_machine::{ConsumeError, Event, Operation, Position, TopicPartition, Topics};
 use highwater_connect_api::{
     AclOperation, Backlog, Error, Flush, Lag, LeaderEpochs, Need, Origin, Result, Sink, SinkBatch, SinkOffsets,
     SourceOffsets, Task, TopicIds, WarningKind,
@@ -154,7 +154,7 @@ impl Reader<'_> {
 
     async fn handle_event(&mut self, event: Event) -> Result<()> {
         match event {
-            Event::Completion(completion) => self.handle_fetched(completion).await,
+            event if event.consumed_partition().is_some() => self.handle_fetched(event).await,
             Event::Assigned { partitions } if !partitions.is_empty() => self.handle_assigned(partitions).await,
             Event::Revoking { partitions } => {
                 self.flush(Flush::All).await?;
@@ -210,7 +210,7 @@ impl Reader<'_> {
 
             let start = if self.fresh_topics.contains(&partition.topic) { Position::Earliest } else { reset };
             let from = durable.map_or(start, |offset| Position::Offset(Offset(offset)));
-            self.session.operate(Operation::Command(Command::Assign { partition, from }));
+            self.session.operate(Operation::Assign { partition, from });
         }
         Ok(())
     }
@@ -269,31 +269,31 @@ impl Reader<'_> {
     }
 
     /// Takes all partitions of a response together, so that the sink gets few, large batches.
-    async fn handle_fetched(&mut self, first: Completion) -> Result<()> {
-        let mut completions = vec![first];
-        while let Some(Event::Completion(next)) = self.session.take_if(|event| matches!(event, Event::Completion(_))) {
-            completions.push(next);
+    async fn handle_fetched(&mut self, first: Event) -> Result<()> {
+        let mut events = vec![first];
+        while let Some(next) = self.session.take_if(|event| event.consumed_partition().is_some()) {
+            events.push(next);
         }
         self.check_epochs()?;
 
-        for completion in completions {
-            match completion {
-                Completion::Fetched { partition, .. } | Completion::ReachedEnd { partition, .. }
+        for event in events {
+            match event {
+                Event::Fetched { partition, .. } | Event::ReachedEnd { partition, .. }
                     if self.is_recreated(&partition) =>
                 {
                     self.note_recreated(partition.topic);
                 }
-                Completion::Fetched { partition, records, high_watermark } => {
+                Event::Fetched { partition, records, high_watermark } => {
                     if let Some(first) = records.first() {
                         self.check_continuity(&partition, first.offset)?;
                     }
                     self.add_records(&partition, records, high_watermark.0).await?;
                 }
-                Completion::ReachedEnd { partition, offset } => {
+                Event::ReachedEnd { partition, offset } => {
                     self.check_continuity(&partition, offset.0)?;
                     self.note_end(&partition, offset.0);
                 }
-                Completion::ConsumeFailed { partition, error } => self.handle_unreadable(partition, error).await?,
+                Event::ConsumeFailed { partition, error } => self.handle_unreadable(partition, error).await?,
                 _ => {}
             }
         }
@@ -305,7 +305,7 @@ impl Reader<'_> {
         let is_out_of_range = matches!(error, ConsumeError::OutOfRange(_));
         if is_out_of_range && let Some(from) = self.run.recipe.offset_reset()? {
             state.is_reset = true;
-            self.session.operate(Operation::Command(Command::Assign { partition, from }));
+            self.session.operate(Operation::Assign { partition, from });
             return Ok(());
         }
 

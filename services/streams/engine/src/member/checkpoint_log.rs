@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use highwater_base::time::Instant;
-use highwater_client_machine::{Client, Command, Completion, ConsumeError, Position, TopicPartition};
+use highwater_client_machine::{Client, ConsumeError, Event, Operation, Position, TopicPartition};
 
 use super::replicas::Replicas;
 use super::{RETRY_PAUSE, Requests, permanent};
@@ -61,7 +61,7 @@ impl CheckpointLog {
 
         if is_wanted {
             let partition = shared.layout.partition(log, 0);
-            requests.command(Command::Assign { partition: partition.clone(), from: Position::Earliest });
+            requests.operations.push(Operation::Assign { partition: partition.clone(), from: Position::Earliest });
             self.reader = Some(LogReader { partition, latest: BTreeMap::new(), end: None });
         }
     }
@@ -69,28 +69,28 @@ impl CheckpointLog {
     pub fn handle_fetch(
         &mut self,
         now: Instant,
-        completion: Completion,
+        event: Event,
         replicas: &mut Replicas,
         client: &Client,
         requests: &mut Requests,
     ) -> Result<()> {
         let reader = self.reader.as_mut().expect("the partition is its reader's");
-        match completion {
-            Completion::Fetched { records, .. } => {
+        match event {
+            Event::Fetched { records, .. } => {
                 for record in records {
                     // Copies, since a slice would keep its whole response in memory.
                     let value = Bytes::copy_from_slice(&record.value.unwrap_or_default());
                     reader.latest.insert(record.key.unwrap_or_default().to_vec(), (record.offset, value));
                 }
             }
-            Completion::ReachedEnd { partition, offset } => {
+            Event::ReachedEnd { partition, offset } => {
                 let high_watermark = offset.0.saturating_add_unsigned(client.lag(&partition).unwrap_or(0));
                 if offset.0 >= *reader.end.get_or_insert(high_watermark) {
-                    requests.command(Command::Unassign(partition));
+                    requests.operations.push(Operation::Unassign(partition));
                     self.finish_read(now, replicas);
                 }
             }
-            Completion::ConsumeFailed { partition, error } => {
+            Event::ConsumeFailed { partition, error } => {
                 self.reader = None;
                 for replica in replicas.values_mut().filter(|replica| replica.lookup.log.is_awaited()) {
                     replica.lookup.log = LogState::Unread;

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use highwater_base::ids::{BrokerId, CommandId, Offset, PartitionIndex};
 use highwater_base::time::Instant;
 use highwater_client_machine::{
-    Answer, Client, Command, Completion, ConsumeError, Position, Target, TopicPartition, admin,
+    Answer, Client, ConsumeError, Event, Operation, Position, Target, TopicPartition, admin,
 };
 use highwater_wire::metadata::{MetadataRequest, MetadataResponseTopic};
 use highwater_wire::offset_fetch::{OffsetFetchResponseGroup, OffsetFetchResponseTopics};
@@ -54,7 +54,7 @@ impl Leftovers {
     pub fn restart(&mut self, at: Instant, requests: &mut Requests) {
         if let Self::Reading(partitions) = std::mem::replace(self, Self::Due(at)) {
             for partition in partitions {
-                requests.command(Command::Unassign(partition));
+                requests.operations.push(Operation::Unassign(partition));
             }
         }
     }
@@ -90,24 +90,18 @@ impl Leftovers {
         Ok(())
     }
 
-    pub fn handle_fetch(
-        &mut self,
-        now: Instant,
-        completion: Completion,
-        client: &Client,
-        requests: &mut Requests,
-    ) -> Result<()> {
+    pub fn handle_fetch(&mut self, now: Instant, event: Event, client: &Client, requests: &mut Requests) -> Result<()> {
         let Self::Reading(partitions) = self else { unreachable!("only this step reads") };
-        match completion {
-            Completion::Fetched { partition, .. } => return Err(unprocessed(&partition.topic)),
-            Completion::ReachedEnd { partition, .. } if client.lag(&partition) == Some(0) => {
+        match event {
+            Event::Fetched { partition, .. } => return Err(unprocessed(&partition.topic)),
+            Event::ReachedEnd { partition, .. } if client.lag(&partition) == Some(0) => {
                 partitions.remove(&partition);
-                requests.command(Command::Unassign(partition));
+                requests.operations.push(Operation::Unassign(partition));
             }
-            Completion::ConsumeFailed { partition, error: ConsumeError::OutOfRange(_) } => {
-                requests.command(Command::Assign { partition, from: Position::Earliest });
+            Event::ConsumeFailed { partition, error: ConsumeError::OutOfRange(_) } => {
+                requests.operations.push(Operation::Assign { partition, from: Position::Earliest });
             }
-            Completion::ConsumeFailed { partition, error } => {
+            Event::ConsumeFailed { partition, error } => {
                 self.restart(now + RETRY_PAUSE, requests);
                 check_retriable(&partition, &error)?;
             }
@@ -159,7 +153,7 @@ fn read_removed_topics(
             let row = offsets.and_then(|offsets| offsets.partitions.iter().find(|row| row.partition_index == index));
             let from = Position::Offset(Offset(row.map_or(0, |row| row.committed_offset.max(0))));
             let partition = TopicPartition::new(name, PartitionIndex(index));
-            requests.command(Command::Assign { partition: partition.clone(), from });
+            requests.operations.push(Operation::Assign { partition: partition.clone(), from });
             partitions.insert(partition);
         }
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use highwater_base::ids::Offset;
 use highwater_base::time::Instant;
-use highwater_client_machine::{Command, Completion, Operation, Position};
+use highwater_client_machine::{Event, Operation, Position};
 
 use super::Requests;
 use super::replica::Replica;
@@ -32,8 +32,8 @@ pub(super) struct Fetching {
 }
 
 impl Fetching {
-    pub fn note_completion(&mut self, completion: &Completion) {
-        self.is_allowed &= !matches!(completion, Completion::Fetched { .. });
+    pub fn note_event(&mut self, event: &Event) {
+        self.is_allowed &= !matches!(event, Event::Fetched { .. });
     }
 
     pub fn note_received(&mut self, now: Instant) {
@@ -102,7 +102,7 @@ pub(super) fn limit_prefetch(replicas: &mut Replicas, settings: &Settings, reque
         total -= largest.pinned_bytes();
         if let Some(offset) = largest.truncate(share) {
             let from = Position::Offset(Offset(offset));
-            requests.command(Command::Assign { partition: largest.partition.clone(), from });
+            requests.operations.push(Operation::Assign { partition: largest.partition.clone(), from });
         }
         total += largest.pinned_bytes();
     }

@@ -18,8 +18,8 @@ use std::time::Duration;
 use highwater_base::ids::{BrokerId, CommandId, LeaderEpoch, PartitionIndex};
 use highwater_base::time::Instant;
 use highwater_client_machine::{
-    Acks, Answer, Client, Operation, OutgoingRecord, ProduceError, ProduceErrorReason, ProducerConfig, ProducerHandle,
-    Target, admin, restore,
+    Acks, Answer, Client, NEW_PARTITION_WAIT, Operation, OutgoingRecord, ProduceError, ProduceErrorReason,
+    ProducerConfig, ProducerHandle, Target, admin, restore,
 };
 use highwater_wire::create_partitions::CreatePartitionsRequest;
 use highwater_wire::create_topics::CreateTopicsRequest;
@@ -409,6 +409,7 @@ fn register(records: Vec<OutgoingRecord>, requests: &mut Requests) -> CommandId 
         acks: Acks::All,
         idempotent: false,
         delivery_timeout: MISSING_TIMEOUT,
+        new_partition_wait: NEW_PARTITION_WAIT,
         ..ProducerConfig::default()
     };
     requests.operations.push(Operation::AddProducer { producer: registrar(id), config });

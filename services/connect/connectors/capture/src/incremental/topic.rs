@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_client::Session;
-use highwater_client_machine::{Command, Completion, ConsumeError, Isolation, OutOfRange, Position, Target, admin};
+use highwater_client_machine::{ConsumeError, Event, Isolation, Operation, OutOfRange, Position, Target, admin};
 use highwater_connect_api::{
     Access, AclOperation, Context, Error, Need, Properties, Result, TopicPartition, WarningKind, Warnings, with_prefix,
 };
@@ -128,8 +128,8 @@ impl Reader {
         loop {
             self.refresh(&mut session, &mut assigned).await?;
             let deadline = Instant::now() + REFRESH_INTERVAL;
-            while let Ok(completion) = timeout_at(deadline, session.next()).await {
-                self.handle(completion.map_err(Error::unavailable)?).await?;
+            while let Ok(event) = timeout_at(deadline, session.next_event()).await {
+                self.handle(event.map_err(Error::unavailable)?).await?;
             }
         }
     }
@@ -154,15 +154,15 @@ impl Reader {
                 let partition = TopicPartition::new(self.name.as_str(), PartitionIndex(index));
                 let from =
                     self.positions.next.get(&index).map_or(Position::Earliest, |next| Position::Offset(Offset(*next)));
-                session.command(Command::Assign { partition, from });
+                session.operate([Operation::Assign { partition, from }]);
             }
         }
         Ok(())
     }
 
-    async fn handle(&mut self, completion: Completion) -> Result<()> {
-        match completion {
-            Completion::Fetched { partition, records, .. } => {
+    async fn handle(&mut self, event: Event) -> Result<()> {
+        match event {
+            Event::Fetched { partition, records, .. } => {
                 for record in records {
                     self.positions.next.insert(partition.index.0, record.offset.saturating_add(1));
                     if Some(record.timestamp) <= self.positions.taken_over_ms {
@@ -172,8 +172,8 @@ impl Reader {
                     self.deliver(id, record.key.as_deref(), record.value.as_deref()).await?;
                 }
             }
-            Completion::ReachedEnd { .. } => self.warnings.clear(WarningKind::StalledInput, SUBJECT),
-            Completion::ConsumeFailed { partition, error } => {
+            Event::ReachedEnd { .. } => self.warnings.clear(WarningKind::StalledInput, SUBJECT),
+            Event::ConsumeFailed { partition, error } => {
                 if matches!(error, ConsumeError::OutOfRange(_)) {
                     self.positions.next.remove(&partition.index.0);
                 }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use highwater_base::ids::Offset;
 use highwater_base::time::Instant;
-use highwater_client_machine::{Command, Completion, ConsumeError, Operation, Position, TopicPartition};
+use highwater_client_machine::{ConsumeError, Event, Operation, Position, TopicPartition};
 use highwater_wire::ErrorCode;
 use highwater_wire::records::Record as Fetched;
 
@@ -28,20 +28,20 @@ impl Replica {
     pub fn handle_fetch(
         &mut self,
         now: Instant,
-        completion: Completion,
+        event: Event,
         graph: &Graph,
         stats: &mut Stats,
         out: &mut Outbox,
     ) -> Result<()> {
-        match completion {
-            Completion::Fetched { partition, records, .. } if self.assigned.contains_key(&partition) => {
+        match event {
+            Event::Fetched { partition, records, .. } if self.assigned.contains_key(&partition) => {
                 self.handle_records(now, &partition, records, graph, stats, out)
             }
-            Completion::ReachedEnd { partition, offset } if self.assigned.contains_key(&partition) => {
+            Event::ReachedEnd { partition, offset } if self.assigned.contains_key(&partition) => {
                 self.handle_end(&partition, offset.0);
                 Ok(())
             }
-            Completion::ConsumeFailed { partition, error } if self.assigned.contains_key(&partition) => {
+            Event::ConsumeFailed { partition, error } if self.assigned.contains_key(&partition) => {
                 self.handle_failure(now, &partition, &error, graph)?;
                 stats.warn(now, "fetch", out, || format!("cannot read {partition}: {error}"));
                 Ok(())
@@ -84,7 +84,7 @@ impl Replica {
 
     pub(super) fn unassign_all(&mut self, requests: &mut Requests) {
         for partition in std::mem::take(&mut self.assigned).into_keys() {
-            requests.command(Command::Unassign(partition));
+            requests.operations.push(Operation::Unassign(partition));
         }
     }
 
@@ -193,8 +193,8 @@ impl Reading<'_> {
         if self.may_assign && !self.assigned.contains_key(partition) {
             self.assigned.insert(partition.clone(), false);
             // This also ends the pause of an assignment that has failed.
-            self.requests.command(Command::Unassign(partition.clone()));
-            self.requests.command(Command::Assign { partition: partition.clone(), from });
+            self.requests.operations.push(Operation::Unassign(partition.clone()));
+            self.requests.operations.push(Operation::Assign { partition: partition.clone(), from });
         }
     }
 

@@ -19,9 +19,10 @@ use crate::answer::Answer;
 use crate::boundary::{Outbox, TopicPartition};
 use crate::config::ClientConfig;
 use crate::consumer::Consumer;
+use crate::event::Event;
 use crate::metadata::Metadata;
 use crate::network::{Backoff, Lane, Network};
-use crate::operation::{Event, Events, GroupConfig, Topics};
+use crate::operation::{GroupConfig, Topics};
 use crate::purpose::{Purpose, Ticket};
 use crate::wake::Wake;
 
@@ -31,18 +32,18 @@ pub(crate) struct Context<'a> {
     pub consumer: &'a mut Consumer,
     pub metadata: &'a mut Metadata,
     pub network: &'a mut Network<Purpose>,
-    pub events: &'a mut Events,
     pub out: &'a mut Outbox,
 }
 
 impl Context<'_> {
     pub(super) fn report(&mut self, event: Event) {
-        self.events.push(event, self.out);
+        self.out.events.push(event);
     }
 }
 
+/// A client's group membership, if it has one.
 #[derive(Debug)]
-pub(crate) struct Cooperative {
+pub(crate) struct Member {
     commit_timeout: Duration,
     metadata_age_max: Duration,
     backoff: Backoff,
@@ -57,7 +58,7 @@ struct Membership {
     subscriber: Option<Subscriber>,
 }
 
-impl Cooperative {
+impl Member {
     pub fn new(config: &ClientConfig) -> Self {
         Self {
             commit_timeout: config.call_timeout,

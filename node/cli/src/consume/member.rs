@@ -1,0 +1,100 @@
+//! `consume --group`: a member that resumes from its group's offsets, and commits those of printed records.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use highwater_base::ids::Offset;
+use highwater_client::{Clock, Session};
+use highwater_client_machine::{AutoCommit, Event, GroupConfig, Operation, Position, TopicPartition, Topics};
+use tokio::time::Instant;
+
+use crate::error::CliError;
+use crate::topic::metadata;
+
+pub(super) struct Member {
+    group: String,
+    topics: Vec<String>,
+    /// The start position in a partition without a committed offset.
+    from: Position,
+    auto_commit: AutoCommit,
+    clock: Clock,
+}
+
+impl Member {
+    /// Subscribes to the topics. The member ends when its group's requests have failed for `timeout`.
+    pub fn join(session: &mut Session, group: &str, topics: Vec<String>, from: Position, timeout: Duration) -> Self {
+        session.operate([Operation::Subscribe {
+            group: GroupConfig::eager(group, timeout),
+            topics: Topics::Named(topics.clone()),
+        }]);
+        Self { group: group.to_owned(), topics, from, auto_commit: AutoCommit::default(), clock: Clock::start() }
+    }
+
+    /// When [`store`](Self::store) must be called next, even without offsets.
+    pub fn commit_deadline(&self) -> Option<Instant> {
+        self.auto_commit.poll_timeout().map(|at| self.clock.deadline(at))
+    }
+
+    /// Marks the records below these offsets as printed, and commits if that is due.
+    pub fn store(&mut self, session: &mut Session, offsets: BTreeMap<TopicPartition, Offset>) {
+        for (partition, next) in offsets {
+            self.auto_commit.store(partition, next);
+        }
+        self.drive(session);
+    }
+
+    /// Gives up the revoked partitions, after a last commit.
+    pub fn release(&mut self, session: &mut Session) {
+        self.auto_commit.release();
+        self.drive(session);
+    }
+
+    /// Takes note of an event, and starts reading newly assigned partitions.
+    pub async fn handle_event(&mut self, session: &mut Session, event: Event) -> Result<Event, CliError> {
+        let event = self.auto_commit.handle_event(event);
+        if let Event::Assigned { partitions } = &event {
+            self.check_topics(session, partitions).await?;
+            session.operate(partitions.iter().map(|(partition, committed)| Operation::Assign {
+                partition: partition.clone(),
+                from: committed.map_or(self.from, Position::Offset),
+            }));
+        }
+        self.drive(session);
+        Ok(event)
+    }
+
+    /// Commits the stored offsets and leaves the group.
+    pub async fn leave(mut self, session: &mut Session) -> Result<(), CliError> {
+        session.operate([Operation::SuspendFetching(true)]);
+        self.auto_commit.leave();
+        loop {
+            self.drive(session);
+            if let Event::Left(outcome) = self.auto_commit.handle_event(session.next_event().await?) {
+                return outcome.map_err(|error| CliError::member(&self.group, &error));
+            }
+        }
+    }
+
+    /// Fails if a topic is missing from the assignment because it was deleted. The group would wait for it in silence.
+    async fn check_topics(
+        &self,
+        session: &mut Session,
+        assigned: &[(TopicPartition, Option<Offset>)],
+    ) -> Result<(), CliError> {
+        let is_assigned = |topic: &String| assigned.iter().any(|(partition, _)| partition.topic == *topic);
+        if self.topics.iter().all(is_assigned) {
+            return Ok(());
+        }
+        match metadata(session, Some(self.topics.clone())).await {
+            Err(error @ CliError::NotFound(_)) => Err(error),
+            // A member outlasts an outage, and reports it through its own requests.
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+
+    fn drive(&mut self, session: &mut Session) {
+        if let Some(operation) = self.auto_commit.poll_operation(self.clock.mono()) {
+            session.operate([operation]);
+        }
+    }
+}
