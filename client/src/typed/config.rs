@@ -127,13 +127,6 @@ impl Config {
             Some(_) | None => Ok(()),
         }
     }
-
-    /// Like [`Self::refuse`], for a key that version 0.1.0 has ignored. Programs that set it must keep running.
-    pub(super) fn ignore(&self, key: &str, accepted: &[&str], advice: &str) {
-        if self.refuse(key, accepted, advice).is_err() {
-            eprintln!("warning: this value of {key} is ignored: {advice}");
-        }
-    }
 }
 
 impl<K: Into<String>, V: Into<String>> FromIterator<(K, V)> for Config {

@@ -36,8 +36,8 @@ pub(super) struct Settings {
 
 impl Settings {
     pub fn parse(config: &Config, reset: OutOfRange) -> Result<Self, Error> {
-        config.ignore("offset.store.method", &["broker"], "offsets are stored in the group");
-        config.ignore("topic.blacklist", &[], "use subscribe_matching");
+        config.refuse("offset.store.method", &["broker"], "offsets are stored in the group")?;
+        config.refuse("topic.blacklist", &[], "use subscribe_matching")?;
 
         let poll_interval_max = config.duration("max.poll.interval.ms", 300_000)?;
         let mut group = config.get("group.id").map(GroupConfig::new);
@@ -46,7 +46,7 @@ impl Settings {
             group.heartbeat_interval = config.duration("heartbeat.interval.ms", 3_000)?;
             group.rebalance_timeout = poll_interval_max;
             group.instance_id = config.get("group.instance.id").map(str::to_owned);
-            group.assignors = assignors(config);
+            group.assignors = assignors(config)?;
         }
 
         let commits = config.flag("enable.auto.commit", true)? && group.is_some();
@@ -80,18 +80,34 @@ impl Settings {
     }
 }
 
-fn assignors(config: &Config) -> Vec<Assignor> {
+fn assignors(config: &Config) -> Result<Vec<Assignor>, Error> {
     const KEY: &str = "partition.assignment.strategy";
     let mut assignors = Vec::new();
     for name in config.get(KEY).unwrap_or(DEFAULT_ASSIGNORS).split(',') {
         let name = name.trim().trim_start_matches(JAVA_PACKAGE);
-        let assignor = keys::choice(name, ASSIGNORS).unwrap_or_else(|reason| {
-            config.ignore(KEY, &[], &format!("it {reason}"));
-            Assignor::CooperativeSticky
-        });
+        let assignor = keys::choice(name, ASSIGNORS).map_err(|reason| Error::Config(format!("{KEY} {reason}")))?;
         if !assignors.contains(&assignor) {
             assignors.push(assignor);
         }
     }
-    assignors
+    Ok(assignors)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_is_refused_by_name_unless_its_value_describes_this_consumer() {
+        for (key, refused, accepted) in [
+            ("offset.store.method", "file", "broker"),
+            ("topic.blacklist", "^secret", ""),
+            ("partition.assignment.strategy", "range,sticky", "org.apache.kafka.clients.consumer.RangeAssignor"),
+        ] {
+            let config = Config::new("broker").set("group.id", "billing");
+            let parse = |value| Settings::parse(&config.clone().set(key, value), OutOfRange::Earliest);
+            assert!(matches!(parse(refused), Err(Error::Config(message)) if message.contains(key)), "{key}");
+            assert!(parse(accepted).is_ok(), "{key}");
+        }
+    }
 }

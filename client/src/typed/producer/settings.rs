@@ -34,9 +34,9 @@ impl Settings {
         config.warn_of_default("partitioner", "consistent_random");
         let config = config.translated()?;
         let default_class = "org.apache.kafka.clients.producer.internals.DefaultPartitioner";
-        config.ignore("partitioner.class", &[default_class], "set partitioner, or each record's partition");
-        config.ignore("enable.gapless.guarantee", &["false"], "use a transaction");
-        config.ignore("queuing.strategy", &["fifo"], "records are sent in order");
+        config.refuse("partitioner.class", &[default_class], "set partitioner, or each record's partition")?;
+        config.refuse("enable.gapless.guarantee", &["false"], "use a transaction")?;
+        config.refuse("queuing.strategy", &["fifo"], "records are sent in order")?;
 
         let (mut client, connector) = config.resolve()?;
         let producer = &mut client.producer;
@@ -47,7 +47,7 @@ impl Settings {
             producer.transactional = Some(TransactionalConfig { id: id.to_owned(), timeout, bumps_epochs: true });
         }
         if config.flag("enable.idempotence", false)? && !producer.idempotent {
-            config.ignore("enable.idempotence", &[], "it needs acks=all");
+            config.refuse("enable.idempotence", &[], "it needs acks=all")?;
         }
 
         let ignores_keys = config.flag("partitioner.ignore.keys", false)?;
@@ -80,16 +80,33 @@ impl Settings {
 mod tests {
     use super::*;
 
+    fn parse(key: &str, value: &str) -> Result<Settings, Error> {
+        Settings::parse(&Config::new("broker").set("acks", 1).set(key, value))
+    }
+
     #[test]
-    fn keys_that_the_first_release_has_ignored_are_accepted() {
+    fn a_key_that_would_change_placement_or_delivery_is_refused_by_name() {
         for (key, value) in [
             ("partitioner.class", "com.example.Partitioner"),
+            ("partitioner", "modulo"),
             ("enable.gapless.guarantee", "true"),
             ("queuing.strategy", "lifo"),
             ("enable.idempotence", "true"),
         ] {
-            assert!(Settings::parse(&Config::new("broker").set("acks", 1).set(key, value)).is_ok(), "{key}");
+            assert!(matches!(parse(key, value), Err(Error::Config(message)) if message.contains(key)), "{key}");
         }
-        assert!(Settings::parse(&Config::new("broker").set("partitioner", "modulo")).is_err());
+    }
+
+    #[test]
+    fn a_value_that_describes_this_producer_is_accepted() {
+        for (key, value) in [
+            ("partitioner.class", "org.apache.kafka.clients.producer.internals.DefaultPartitioner"),
+            ("enable.gapless.guarantee", "false"),
+            ("queuing.strategy", "fifo"),
+            ("enable.idempotence", "false"),
+        ] {
+            assert!(parse(key, value).is_ok(), "{key}");
+        }
+        assert!(Settings::parse(&Config::new("broker").set("enable.idempotence", true)).is_ok());
     }
 }
