@@ -406,7 +406,7 @@ fn long_poll(request: &AnyRequest) -> Duration {
 /// The versions of an API that the client sends.
 fn spoken(api: ApiKey) -> std::ops::RangeInclusive<i16> {
     match api {
-        // Version 5 adds nothing that the client uses, and would cost a round trip with every older broker.
+        // Version 5 adds nothing that the client uses, and would cost a round trip with Apache Kafka.
         ApiKey::ApiVersions => 0..=4,
         // Callers name their topics, and version 6 has only ids.
         ApiKey::TxnOffsetCommit => 0..=5,

@@ -19,8 +19,8 @@ pub(crate) type Permissions = BTreeSet<Permission>;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CheckError {
     #[error(
-        "the brokers cannot tell the permissions of a user. Use brokers of Highwater 0.1.2 or newer, or terminate a \
-         user's queries when you revoke its permissions"
+        "the brokers cannot tell the permissions of a user. Use Highwater's brokers, or terminate a user's \
+         queries when you revoke its permissions"
     )]
     Unsupported,
     #[error(

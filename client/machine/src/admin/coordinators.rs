@@ -58,7 +58,7 @@ pub fn found(response: FindCoordinatorResponse) -> Result<BrokerId, FindError> {
 /// Checks that the responses of all brokers to ListGroups, or to ListTransactions, together cover every coordinator.
 ///
 /// While one broker hangs, its coordinators move to those that were already asked. It then resumes and responds without
-/// them. Kafka and older brokers report no coverage, so their lists pass.
+/// them. Apache Kafka reports no coverage, so its lists pass.
 ///
 /// # Errors
 /// No response covers some partition: it has moved meanwhile, or has no leader.
@@ -92,6 +92,6 @@ mod tests {
         assert_eq!(check_coverage(&[of(3, &[0, 2]), of(3, &[2])]), lacks(1), "a repeated partition replaces none");
         assert_eq!(check_coverage(&[of(3, &[0]), of(0, &[])]), lacks(2), "one broker has not seen the topic yet");
         assert_eq!(check_coverage(&[of(0, &[]), of(0, &[])]), Ok(()), "there is no topic yet");
-        assert_eq!(check_coverage(&[of(3, &[0]), None]), Ok(()), "an older broker may cover the others");
+        assert_eq!(check_coverage(&[of(3, &[0]), None]), Ok(()), "a broker that reports nothing may cover the others");
     }
 }

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use highwater_base::ids::BrokerId;
-use highwater_client::{Session, SessionError};
-use highwater_client_machine::{CallError, Target, admin};
+use highwater_client::Session;
+use highwater_client_machine::{Target, admin};
 use highwater_metadata::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use highwater_program::terminal::table::{Table, counted, print_line};
 use highwater_wire::metadata::{MetadataResponsePartition, MetadataResponseTopic};
@@ -132,11 +132,7 @@ pub async fn open_transactions(
 
     for (leader, partition_indexes) in leaders {
         let request = admin::transactions::describe_producers(topic, partition_indexes);
-        let response = match session.call(Target::Broker(leader), request).await {
-            // An older broker has no transactions.
-            Err(SessionError::Call(CallError::Unsupported(_))) => continue,
-            response => response?,
-        };
+        let response = session.call(Target::Broker(leader), request).await?;
         for row in response.topics.into_iter().flat_map(|topic| topic.partitions) {
             found.failed.extend(error_of(row.error_code).map(|code| (row.partition_index, code)));
             let producers = row.active_producers.into_iter().filter(|producer| producer.current_txn_start_offset >= 0);

@@ -105,8 +105,7 @@ async fn read<'a>(
         }
     }
     let ends = admin.offsets(partitions.clone(), LATEST).await?;
-    // A broker of an earlier version rejects this request.
-    let records_ends = admin.offsets(partitions, RECORDS_END).await.unwrap_or_default();
+    let records_ends = admin.offsets(partitions, RECORDS_END).await?;
 
     let owned = |consumer: &'a Consumer| consumer.assignment.iter().map(move |partition| (partition, consumer));
     let owners: BTreeMap<_, _> = group.consumers.iter().flat_map(owned).collect();

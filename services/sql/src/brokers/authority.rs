@@ -13,19 +13,6 @@ impl Brokers {
     pub(super) fn is_granted(&self, access: Access, topic: &str) -> Result<bool> {
         Ok(!self.granted([Permission::Topic(access, topic.to_owned())].into())?.is_empty())
     }
-
-    /// In a rolling upgrade, a statement may reach an older broker than the one that has identified its caller.
-    fn granted_on_topics(&self, wanted: Permissions) -> Result<Permissions> {
-        let mut granted = Permissions::new();
-        for permission in wanted {
-            if let Permission::Topic(access, topic) = &permission
-                && self.may_use(topic, *access)?
-            {
-                granted.insert(permission);
-            }
-        }
-        Ok(granted)
-    }
 }
 
 impl Authority for Brokers {
@@ -38,7 +25,6 @@ impl Authority for Brokers {
             return Ok(wanted);
         }
         match self.with_session(async |session| Ok(permissions::granted(session, None, &wanted).await))? {
-            Err(CheckError::Unsupported) => self.granted_on_topics(wanted),
             Err(CheckError::Unauthenticated(why)) => Err(Error::unauthenticated(why)),
             outcome => outcome.map_err(Error::new),
         }
