@@ -11,6 +11,5 @@ mod disk;
 mod docs;
 mod manual;
 mod planted;
-mod released;
 mod repository;
 mod timeline;
