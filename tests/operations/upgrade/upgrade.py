@@ -1,8 +1,7 @@
-"""A rolling upgrade under load: `upgrade.py OLD NEW`. See `run`."""
+"""An upgrade under load: `upgrade.py PART OLD NEW`. See `run`."""
 
 import base64
 import itertools
-import json
 import os
 import sys
 import threading
@@ -22,7 +21,6 @@ TOPICS = {"plain": {}, "encrypted": {"encryption": "on"}, "transactional": {"enc
 # Each stage lasts until every client has handled this many more records.
 STAGE_RECORDS = 100
 SHARE_GROUP = "queue"
-CLUSTER_ID = "highwaterUpgradeSuitew"
 
 
 class Load:
@@ -138,16 +136,6 @@ def check_records(cluster, load):
         assert found == expected, f"{topic}: lost {expected - found}, unexpected {found - expected}"
 
 
-def share_versions(cluster: Cluster) -> list[int]:
-    """The level of share.version with each broker as the bootstrap server, or 0 where it is absent."""
-    levels = []
-    for broker in cluster:
-        output = cluster.cli(f"feature list --json --bootstrap {broker.bootstrap}")
-        features = {row["feature"]: row["level"] for row in map(json.loads, output.splitlines())}
-        levels.append(features.get("share.version") or 0)
-    return levels
-
-
 def check_share_group(cluster: Cluster, admin: AdminClient, load: Load) -> None:
     config = {"share.auto.offset.reset": "earliest", "share.isolation.level": "read_committed"}
     configure_group(admin, SHARE_GROUP, config)
@@ -163,51 +151,78 @@ def check_share_group(cluster: Cluster, admin: AdminClient, load: Load) -> None:
     assert delivered == load.consumed, f"the share group read aborted records: {sorted(delivered - load.consumed)[:5]}"
 
 
-def old_cluster(old: str, new: str) -> Cluster:
-    """Its command line is the new one. The oldest release has no list of voters and no HTTP listener."""
-    cluster = Cluster(f"cluster.id={CLUSTER_ID}", lists_voters=False, binary=new)
+def upgrade_node_by_node(cluster: Cluster, admin: AdminClient, load: Load, new: str) -> None:
+    # The controller goes second, so that both versions are active controller of a mixed cluster if possible.
+    controller = cluster.controller()
+    first, last = (broker for broker in BROKERS if broker != controller)
+
+    # SIGKILL leaves a WAL of the old version for the new one to replay.
+    for broker, end in (first, cluster.kill), (controller, cluster.stop), (last, cluster.stop):
+        end(broker)
+        cluster[broker].binary = new
+        cluster.start(broker)
+        assert os.path.samefile(f"/proc/{cluster[broker].process.pid}/exe", new)
+
+        cluster.wait_until_in_sync(FINISH_S)
+        create_topic(admin, f"after-{broker}", {"encryption": "on"})
+        load.wait_for_progress()
+        assert cluster.running() == list(BROKERS), "a broker has exited"
+        print(f"broker {broker} upgraded after a {end.__name__}; controller {cluster.controller()}", flush=True)
+
+
+def upgrade_with_stop(cluster: Cluster, admin: AdminClient, load: Load, new: str) -> None:
+    check_rejection(cluster, load, new)
+
+    cluster.stop(*cluster.running())
     for broker in cluster:
-        broker.binary = os.path.abspath(old)
-        del broker.settings["http.listeners"]
-    return cluster
+        broker.binary = new
+    cluster.start()
+
+    cluster.wait_until_in_sync(FINISH_S)
+    create_topic(admin, "after", {"encryption": "on"})
+    load.wait_for_progress()
+    assert cluster.running() == list(BROKERS), "a broker has exited"
 
 
-def main(old, new):
+def check_rejection(cluster: Cluster, load: Load, new: str) -> None:
+    """An operator begins a rolling upgrade. The new node exits with the remedy, and the old ones serve on."""
+    first, *others = BROKERS
+    cluster.stop(first)
+    cluster[first].binary = new
+    cluster[first].launch()
+
+    wait_for("the exit of the new node", lambda: not cluster[first].is_running(), FINISH_S)
+    assert cluster[first].process.returncode > 0, f"the new node has exited with {cluster[first].process.returncode}"
+    assert "stop all nodes" in cluster[first].log_since_start(), "the new node has not named the remedy"
+
+    load.wait_for_progress()
+    assert cluster.running() == others, "an old broker has exited"
+
+
+PARTS = {"rolling": upgrade_node_by_node, "stop": upgrade_with_stop}
+
+
+def main(part: str, old: str, new: str) -> None:
     os.environ["HIGHWATER_ENCRYPTION_MASTER_KEYS"] = base64.b64encode(os.urandom(32)).decode()
-    with old_cluster(old, new) as cluster:
+    with Cluster(binary=old) as cluster:
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 0})
         for topic, config in TOPICS.items():
             create_topic(admin, topic, config)
+
         with Load(cluster.bootstrap) as load:
             load.wait_for_progress()
-            old_versions = share_versions(cluster)
-            # The controller goes second, so that both versions are active controller of a mixed cluster if possible.
-            controller = cluster.controller()
-            first, last = (broker for broker in BROKERS if broker != controller)
-            # SIGKILL leaves a WAL of the old version for the new one to replay.
-            for broker, end in (first, cluster.kill), (controller, cluster.stop), (last, cluster.stop):
-                assert share_versions(cluster) == old_versions, f"share.version has changed before broker {broker}"
-                end(broker)
-                cluster[broker].binary = cluster.binary
-                cluster[broker].configure(f"http.listeners={cluster[broker].registry}")
-                cluster.start(broker)
-                assert os.path.samefile(f"/proc/{cluster[broker].process.pid}/exe", new)
-                cluster.wait_until_in_sync(FINISH_S)
-                create_topic(admin, f"after-{broker}", {"encryption": "on"})
-                load.wait_for_progress()
-                assert cluster.running() == list(BROKERS), "a broker has exited"
-                print(f"broker {broker} upgraded after a {end.__name__}; controller {cluster.controller()}", flush=True)
-            wait_for("share.version is set", lambda: all(share_versions(cluster)), FINISH_S)
+            PARTS[part](cluster, admin, load, os.path.abspath(new))
             load.finish()
         check_records(cluster, load)
         check_share_group(cluster, admin, load)
+
         cluster.kill(*BROKERS)
         cluster.start()
         cluster.wait_until_in_sync(FINISH_S)
         check_records(cluster, load)
         wait_for("the share group has its state again", lambda: total_lag(cluster.bootstrap, SHARE_GROUP) == 0,
                  FINISH_S)
-        print(f"upgrade: {len(load.consumed)} acknowledged records, none lost, duplicated or aborted")
+        print(f"upgrade, {part}: {len(load.consumed)} acknowledged records, none lost, duplicated or aborted")
 
 
 if __name__ == "__main__":
