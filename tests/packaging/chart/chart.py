@@ -1,4 +1,4 @@
-"""chart.py BINARIES RELEASED_CHART HELM_3 HELM_4 PART..."""
+"""chart.py BINARIES HELM_3 HELM_4 PART..."""
 
 import ctypes
 import os
@@ -16,7 +16,7 @@ from engine import built_image
 from kubelet import Kubelet
 from net_cluster import ip
 
-BIN, RELEASED_CHART, HELM_3, HELM_4 = map(Path, sys.argv[1:5])
+BIN, HELM_3, HELM_4 = map(Path, sys.argv[1:4])
 CLONE_NEWNET = 0x40000000
 
 
@@ -36,14 +36,14 @@ def start_cluster(cleanup):
 
 
 def main():
-    for part in sys.argv[5:]:
+    for part in sys.argv[4:]:
         with ExitStack() as cleanup:
             match part:
                 case "values":
-                    values.check(HELM_3, RELEASED_CHART)
-                    values.check(HELM_4, RELEASED_CHART)
+                    values.check(HELM_3)
+                    values.check(HELM_4)
                 case "upgrade":
-                    upgrade.check(start_cluster(cleanup), HELM_3, RELEASED_CHART)
+                    upgrade.check(start_cluster(cleanup), HELM_3)
                 case "secured":
                     secured.check(start_cluster(cleanup), HELM_4)
                 case _:

@@ -80,12 +80,12 @@ class Release:
         self.name = name
         self.helm = [helm, f"--kubeconfig={cluster.api.kubeconfig}", f"--namespace={NAMESPACE}"]
 
-    def try_upgrade(self, values, chart=CHART, reuse="--reuse-values"):
-        command = [*self.helm, "upgrade", "--install", reuse, self.name, chart, "--values=-"]
+    def try_upgrade(self, values, reuse="--reuse-values"):
+        command = [*self.helm, "upgrade", "--install", reuse, self.name, CHART, "--values=-"]
         return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, check=False)
 
-    def upgrade(self, values, chart=CHART, meanwhile=lambda: None):
-        result = self.try_upgrade(values, chart)
+    def upgrade(self, values, meanwhile=lambda: None):
+        result = self.try_upgrade(values)
         assert result.returncode == 0, result.stderr
 
         def is_done():

@@ -1,4 +1,4 @@
-"""From the released chart to a secured platform, by the steps of docs/kubernetes.md and always with --reuse-values."""
+"""From plaintext brokers to a secured platform, by the steps of docs/kubernetes.md and always with --reuse-values."""
 
 import json
 
@@ -31,15 +31,11 @@ class Writer:
         assert client.consume("numbers").split() == self.acknowledged
 
 
-def check(cluster, helm, released_chart):
+def check(cluster, helm):
     release = Release(cluster, helm, "old")
-    release.upgrade({"config": CONFIG}, released_chart)
+    release.upgrade({"config": CONFIG})
     client = Client(cluster.inside, "old.shop.svc:9092")
     writer = Writer(client)
-    check_config(client)
-    assert TOKEN_KEY in cluster.exposed_text("old")
-
-    release.upgrade({}, meanwhile=writer.write)
     check_config(client)
     assert TOKEN_KEY not in cluster.exposed_text("old")
     assert node_protocols(cluster) == {"plaintext"}

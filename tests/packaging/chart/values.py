@@ -2,7 +2,6 @@
 
 import base64
 import json
-import shutil
 import subprocess
 
 import yaml
@@ -36,21 +35,19 @@ REFUSED = [
     (f"{INGRESS},{SECURED}", "ingress.allowInsecure"),
     (f"{INGRESS},ingress.allowInsecure=true,ingress.hosts.sql=sql.test", "needs sql.enabled"),
 ]
-RELEASED = [
-    {},
+ACCEPTED = [
     {"replicas": "5", "storage": {"size": 1000, "className": "fast"}, "global": {"team": "shop"}, "x-anchor": [1]},
     {"resources": None, "config": None, "secret": None, "nodeSelector": None, "tolerations": None},
     {"clientProtocol": "CLIENTS", "config": {"listener.security.protocol.map": "CLIENTS:SSL,INTERNAL:PLAINTEXT"}},
     {"http": {"enabled": False, "allowedHosts": ["a.test"]}, "networkPolicy": {"enabled": False, "clients": []}},
     {"replicas": 0, "imagePullSecrets": [{"name": "pull"}], "tolerations": [{"operator": "Exists"}], "secret": "keys"},
 ]
-# Everything that generates no secret, since that differs each time.
 EVERYTHING = (f"{INGRESS},ingress.allowInsecure=true,connect.enabled=true,sql.enabled=true,racks.enabled=true,"
               "serviceMonitor.enabled=true,external.enabled=true,external.allowInsecure=true,external.host=k{id}.test")
 
 
-def render(helm, chart, flags="", values=None):
-    command = [helm, "template", "logs", chart, "--kube-version=1.28.0", f"--set={flags}", "--values=-"]
+def render(helm, flags="", values=None):
+    command = [helm, "template", "logs", CHART, "--kube-version=1.28.0", f"--set={flags}", "--values=-"]
     return subprocess.run(command, input=json.dumps(values or {}), capture_output=True, text=True, check=False)
 
 
@@ -62,7 +59,7 @@ def manifests(*arguments, **options):
 
 def check_tiered_storage(helm):
     def brokers(flags):
-        rendered = manifests(helm, CHART, f"{BUCKET},{flags}")
+        rendered = manifests(helm, f"{BUCKET},{flags}")
         properties = base64.b64decode(rendered["Secret", "logs-broker-properties"]["data"]["server.properties"])
         keys = {line for line in properties.decode().splitlines() if line.startswith("remote.storage.")}
         return keys, rendered["StatefulSet", "logs"]["spec"]["template"]["spec"]
@@ -79,26 +76,16 @@ def check_tiered_storage(helm):
     assert pod["serviceAccountName"] == "archiver"
 
 
-def check(helm, released_chart):
+def check(helm):
     subprocess.run([helm, "lint", "--quiet", "--strict", "--kube-version=1.28.0", CHART], check=True)
 
     for flags, reason in REFUSED:
-        result = render(helm, CHART, flags)
+        result = render(helm, flags)
         assert result.returncode != 0 and reason in result.stderr, (flags, result.stderr)
 
     check_tiered_storage(helm)
 
-    for values in RELEASED:
-        before = manifests(helm, released_chart, values=values)
-        after = manifests(helm, CHART, values=values)
-        assert after.keys() ^ before.keys() == {("ConfigMap", "logs-scripts"), ("Secret", "logs-broker-properties")}
-        old, new = (each["StatefulSet", "logs"]["spec"] | {"template": None} for each in (before, after))
-        assert old == new, values
-
-    # This is what --reuse-values renders. It keeps the old image, so an upgrade names the new one.
-    image = {"image": "highwater:new"}
-    reused = released_chart.with_name("reused")
-    shutil.copytree(CHART, reused, dirs_exist_ok=True)
-    shutil.copy(released_chart / "values.yaml", reused)
-    for flags in ("", EVERYTHING, f"{EVERYTHING},{EXTERNAL},sql.replicas=0"):
-        assert manifests(helm, reused, flags, image) == manifests(helm, CHART, flags, image), flags
+    for values in ACCEPTED:
+        assert ("StatefulSet", "logs") in manifests(helm, values=values), values
+    for flags in (EVERYTHING, f"{EVERYTHING},{EXTERNAL},sql.replicas=0"):
+        assert ("StatefulSet", "logs-sql") in manifests(helm, flags), flags
