@@ -3,8 +3,6 @@
 #
 #   need_release RELEASE WORK           sets OLD_HIGHWATER. RELEASE is a binary, or a commit
 #   need_programs RELEASE WORK          the same with Connect and SQL beside it. RELEASE is their folder, or a commit
-#   need_platform COMMIT WORK SOURCE    also sets OLD_EXAMPLE to the Rust file SOURCE, built as an example of that
-#                                       commit's Streams
 
 need_release() {
   export OLD_HIGHWATER=$1
@@ -20,13 +18,6 @@ need_programs() {
   locked releases build_release "$1" "$2" highwater highwater-connect highwater-sql
 }
 
-need_platform() {
-  need_programs "$1" "$2"
-  OLD_EXAMPLE=$(cached "release-$1/example" "$3")
-  export OLD_EXAMPLE
-  locked releases build_release_example "$@" "$OLD_EXAMPLE"
-}
-
 # build_release COMMIT WORK PROGRAM...
 build_release() {
   local program missing=()
@@ -40,15 +31,6 @@ build_release() {
   for program in "${missing[@]}"; do
     install -D "$2/target/debug/$program" "$CACHE/release-$1/$program"
   done
-}
-
-# build_release_example COMMIT WORK SOURCE DESTINATION
-build_release_example() {
-  [ ! -f "$4" ] || return 0
-  unpack_release "$1" "$2"
-  install -D -m 644 "$3" "$2/$1/services/streams/examples/copied.rs"
-  cargo_build_release "$1" "$2" --example=copied
-  install -D "$2/target/debug/examples/copied" "$4"
 }
 
 # unpack_release COMMIT WORK

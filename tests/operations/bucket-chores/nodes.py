@@ -40,9 +40,8 @@ def store_settings(store, prefix):
 
 
 class Node(Broker):
-    def __init__(self, *settings, binary=None):
-        super().__init__("num.shards=1", "http.listeners=", "offsets.topic.num.partitions=1", *SHORT_TIMERS, *settings,
-                         binary=binary)
+    def __init__(self, *settings):
+        super().__init__("num.shards=1", "http.listeners=", "offsets.topic.num.partitions=1", *SHORT_TIMERS, *settings)
 
     def restore(self, *flags):
         return json.loads(self.run("cluster", "restore", "--json", *self.configuration(), *flags).stdout)

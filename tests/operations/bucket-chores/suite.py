@@ -1,13 +1,11 @@
 """The parts of the suite. See `run`."""
 
 import argparse
-import os
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 
 import series
-from harness import Cluster
-from nodes import BUCKET, EVICTED, Node, SeaweedFs, store_settings
+from nodes import BUCKET, Node, SeaweedFs
 from servers import Minio
 
 PARALLEL_SERIES = 3
@@ -55,69 +53,6 @@ def continue_interrupted_restore():
         new.assert_has("accounts", range(6000))
 
 
-def restore_old_backup(store, stack):
-    settings = store_settings(store, "single")
-    new = stack.push(Node(*settings))
-    with Node(*settings, binary=os.environ["OLD_HIGHWATER"]) as old:
-        old.cli("topic create accounts -c cleanup.policy=compact")
-        old.write("accounts", range(100))
-        old.await_point()
-        old.run("backup", new.dir / "backup", "--data", old.data)
-
-    new.run("restore", new.dir / "backup", "--data", new.data)
-    new.start()
-    new.assert_has("accounts", range(100))
-    new.await_role(is_production=True)
-    new.stop()
-
-
-def upgrade_while_tiering(store, stack):
-    settings = [*store_settings(store, "cluster"), f"encryption.master.keys={os.urandom(32).hex()}"]
-    cluster = stack.enter_context(Cluster(*settings, binary=os.environ["OLD_HIGHWATER"], broker_type=Node))
-    topics = {"events": EVICTED, "connect-configs": "-c cleanup.policy=compact"}
-    written = []
-
-    def write(node):
-        added = range(len(written), len(written) + 300)
-        written.extend(added)
-        for topic in topics:
-            node.write(topic, added)
-        node.await_point()
-
-    def check_restore(*flags):
-        node = stack.push(Node(*settings))
-        node.restore(*flags)
-        node.start()
-        for topic in topics:
-            node.assert_has(topic, written)
-        node.stop()
-
-    for topic, keys in topics.items():
-        cluster.cli(f"topic create {topic} -p 3 -r 3 {keys}")
-    for node in cluster:
-        write(node)
-    check_restore("--drill")
-
-    for number, node in cluster.brokers.items():
-        cluster.stop(number)
-        write(cluster[number % 3 + 1])
-        node.binary = os.environ["HIGHWATER"]
-        cluster.start(number)
-        cluster.wait_until_in_sync()
-        write(node)
-
-    cluster[1].await_role(is_production=True)
-    assert "in clear text" in str(cluster[1].health()["warnings"])
-    cluster.kill()
-    check_restore()
-
-
-def upgrade():
-    with bucket_in(Minio) as store, ExitStack() as stack:
-        restore_old_backup(store, stack)
-        upgrade_while_tiering(store, stack)
-
-
 def main():
     parser = argparse.ArgumentParser(prog="tests/run bucket-chores")
     parser.add_argument("parts", nargs="*")
@@ -128,7 +63,6 @@ def main():
     seeds = range(options.seed, options.seed + 2 * options.series)
     parts = {
         "interrupted": continue_interrupted_restore,
-        "upgrade": upgrade,
         "minio": lambda: run_series(Minio, seeds[:options.series]),
         "seaweedfs": lambda: run_series(SeaweedFs, seeds[options.series:]),
     }

@@ -30,14 +30,14 @@ class Jobs:
 
         deployment.cli(f"topic create {TOPIC} --partitions 2 {TIERED}")
         deployment.cli(f"topic create {DEAD_LETTERS} {TIERED} -c errors.deadletterqueue.group.enable=true")
-        self.configure_group()
+        self._configure_group()
 
         client = deployment.endpoint.client("shop")
         self.producer = Producer(client | {"enable.idempotence": True, "on_delivery": self._note_stored})
         # A second worker could hold a delivery of a former leader, which the judge would take for a repetition.
         self.consumer = ShareConsumer(client | {"group.id": GROUP, "share.acknowledgement.mode": "explicit"})
 
-    def configure_group(self) -> None:
+    def _configure_group(self) -> None:
         settings = ["share.auto.offset.reset=earliest", "share.ordering=key", "share.retry.backoff.ms=500",
                     f"errors.deadletterqueue.topic.name={DEAD_LETTERS}",
                     "errors.deadletterqueue.copy.record.enable=true"]

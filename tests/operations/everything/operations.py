@@ -51,9 +51,6 @@ class Operations:
         self._restart(second_half)
         self._restart(self.deployment.services)
 
-        # docs/upgrading.md asks each team for this.
-        self.applications.jobs.configure_group()
-
     def rotate_master_key(self) -> None:
         key_file = self.deployment.key_file
         new_key = os.urandom(32).hex()

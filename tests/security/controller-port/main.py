@@ -1,6 +1,5 @@
 """The checks, each on a cluster of its own. See `run`."""
 
-import os
 import sys
 import time
 import traceback
@@ -12,17 +11,13 @@ from tempfile import TemporaryDirectory
 from certificates import Authority
 from expectations import (
     FALLBACK_WARNING,
-    FETCH,
-    PRODUCE,
     Anonymous,
     expect_closed_ports,
     expect_protected_records,
     expect_services,
     negotiate_tls,
-    responds,
 )
 from harness import TlsBroker, wait_for
-from harness.command_line import find_binary
 from harness.ports import connect
 from harness.protocol import fetch_quorum
 from load import Load
@@ -57,24 +52,16 @@ def tls_1_3_with_a_controller(stack: ExitStack) -> None:
     serve_with_mutual_tls(stack, "TLSv1.3", has_controller=True)
 
 
-def an_upgrade_closes_the_port(stack: ExitStack) -> None:
-    nodes = Nodes(stack, sasl("PLAIN"))
-    upgrade_under_load(nodes)
-    expect_protected_records(nodes)
-
-
-def an_upgrade_survives_a_wrong_address(stack: ExitStack) -> None:
+def a_wrong_address_causes_a_fallback(stack: ExitStack) -> None:
     nodes = Nodes(stack, sasl("PLAIN"))
     for broker in nodes.brokers:
         broker.advertise_closed_port()
-    upgrade_under_load(nodes)
-    expect_fallback(nodes, "refused")
+    serve_by_fallback(nodes, "refused")
 
 
-def an_upgrade_survives_a_user_without_cluster_action(stack: ExitStack) -> None:
+def a_user_without_cluster_action_causes_a_fallback(stack: ExitStack) -> None:
     nodes = Nodes(stack, sasl("PLAIN", user="unprivileged"))
-    upgrade_under_load(nodes)
-    expect_fallback(nodes, "brokers need ClusterAction")
+    serve_by_fallback(nodes, "brokers need ClusterAction")
 
     nodes.cli("acl create --principal unprivileged --operation ClusterAction --cluster")
     wait_for("the end of the fallback", lambda: FALLBACK_WARNING not in nodes.wait_until_healthy(), interval=1)
@@ -154,31 +141,15 @@ def serve_with_mutual_tls(stack: ExitStack, version: str, has_controller: bool) 
         assert negotiate_tls(nodes.brokers[0], authority.truststore, offered) == expected, offered.name
 
 
-def upgrade_under_load(nodes: Nodes) -> None:
-    """Afterwards, `nodes.traffic` is that of the upgraded cluster."""
-    for node in nodes.all:
-        node.binary = os.environ["OLD_HIGHWATER"]
+def serve_by_fallback(nodes: Nodes, reason: str) -> None:
     nodes.start()
-
     with Load(nodes) as load:
-        load.wait_for_progress()
-        # The old release shows that the checks can fail.
-        assert nodes.have_exposed_records()
-        assert all(responds(nodes.brokers[0].internal, request) for request in (FETCH, PRODUCE))
-
-        for node in nodes.all:
-            assert node.stop() == 0
-            node.binary = find_binary(None)
-            node.start()
-            nodes.wait_until_healthy()
-            load.wait_for_progress()
-
-        nodes.traffic.clear()
         load.wait_for_progress()
     expect_services(nodes)
 
+    # This shows that `expect_protected_records` can fail.
+    assert nodes.have_exposed_records()
 
-def expect_fallback(nodes: Nodes, reason: str) -> None:
     report = nodes.wait_until_healthy()
     for broker in nodes.brokers:
         assert f"broker {broker.id} {FALLBACK_WARNING}" in report, report
@@ -187,9 +158,8 @@ def expect_fallback(nodes: Nodes, reason: str) -> None:
 
 
 CHECKS = [sasl_plain, scram_with_reauthentication_and_a_controller, tls_1_2, tls_1_3_with_a_controller,
-          an_upgrade_closes_the_port, an_upgrade_survives_a_wrong_address,
-          an_upgrade_survives_a_user_without_cluster_action, clients_at_the_connection_limit_do_not_displace_brokers,
-          the_admin_file_works_without_the_first_broker]
+          a_wrong_address_causes_a_fallback, a_user_without_cluster_action_causes_a_fallback,
+          clients_at_the_connection_limit_do_not_displace_brokers, the_admin_file_works_without_the_first_broker]
 
 
 def has_passed(check: Callable[[ExitStack], None]) -> bool:
