@@ -102,7 +102,7 @@ fn the_founder_s_administrator_makes_users_and_rules_that_outlive_a_crash() {
     fixture.refused("alice", "topic list", "Authentication failed");
 }
 
-/// Written by 4bc98ba with `tests/formats/make-secured`.
+/// Written by 4bc98ba.
 #[test]
 fn a_released_cluster_keeps_its_administrator_with_its_token_and_its_users() {
     let root = tempfile::tempdir().unwrap();

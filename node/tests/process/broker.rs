@@ -82,11 +82,15 @@ impl Broker {
     }
 
     fn start_as(command: Command) -> Self {
-        let mut broker = Self::launch(command);
-        let serving = broker.wait_for_log("serving on");
+        Self::launch(command).await_serving()
+    }
+
+    /// Waits until a launched broker serves, which gives it its address.
+    pub fn await_serving(mut self) -> Self {
+        let serving = self.wait_for_log("serving on");
         let listening = serving["listening"].as_str().unwrap();
-        broker.address = listening.split(',').next().unwrap().parse().unwrap();
-        broker
+        self.address = listening.split(',').next().unwrap().parse().unwrap();
+        self
     }
 
     /// Where it listens: its first address.

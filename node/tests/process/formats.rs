@@ -1,4 +1,7 @@
-//! Data directories that released versions have written (`tests/formats/make`): each opens, whole.
+//! Data directories of the formats 1 and 2: each opens, whole. [`releases`] has all that each release has stored.
+
+mod releases;
+mod written;
 
 use std::path::Path;
 use std::process::Command;
@@ -35,8 +38,7 @@ fn data_directories_of_format_2_open_whole_and_go_on() {
     opens_whole_and_goes_on("2-encrypted", &[KEEP_OFFSETS, &["--set", KEY]].concat());
 }
 
-/// Written by `make-written-ahead`, the encrypted one with 4bc98ba: as after a loss of power, the segment has only the
-/// records that were synced in it.
+/// As after a loss of power, the segment has only the records that were synced in it.
 #[test]
 fn one_of_format_2_gets_its_last_records_back_from_its_wal() {
     for (name, flags) in [("2-written-ahead", &[][..]), ("2-encrypted-written-ahead", &["--set", KEY])] {
