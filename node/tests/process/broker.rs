@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader};
 use std::net::{SocketAddr, TcpListener};
 use std::ops::Range;
 use std::path::Path;
-use std::process::{Child, ChildStderr, Command, ExitStatus, Stdio};
+use std::process::{Child, ChildStderr, Command, ExitStatus, Output, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
@@ -169,7 +169,12 @@ pub fn refused(data: &Path, flags: &[&str]) -> Ended {
 
 /// Runs a command to its end, which is near: a broker that serves although it should refuse is killed.
 pub fn run(mut command: Command) -> Ended {
-    let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let output = await_output(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap());
+    Ended { code: output.status.code(), stderr: String::from_utf8(output.stderr).unwrap() }
+}
+
+/// Waits until a process has ended, and kills one that hangs.
+pub fn await_output(child: Child) -> Output {
     let pid = rustix::process::Pid::from_child(&child);
     let (ended, end) = mpsc::channel::<()>();
     thread::spawn(move || {
@@ -179,7 +184,7 @@ pub fn run(mut command: Command) -> Ended {
     });
     let output = child.wait_with_output().unwrap();
     drop(ended);
-    Ended { code: output.status.code(), stderr: String::from_utf8(output.stderr).unwrap() }
+    output
 }
 
 /// `highwater serve` with flags, its environment free of configuration.

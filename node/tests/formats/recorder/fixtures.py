@@ -59,8 +59,9 @@ def record_killed(root: Path) -> Workload:
             workload.write_singly(topic, ["synced"] * 5)
 
         sizes = {segment: segment.stat().st_size for topic in topics for segment in segments(broker, topic)}
+        producer = workload.producer()
         for topic in topics:
-            workload.write_singly(topic, ["written ahead"])
+            workload.write(producer, topic, [(None, "written ahead")])
         broker.crash()
 
         if has("wal"):
@@ -84,6 +85,10 @@ def record_reused(root: Path) -> Workload:
             return newest.read_bytes().count(b"." * 999) > end - int(newest.stem) + 5
 
         wait_for("a reused segment", has_stale_records)
+
+        # The kill comes before the next sync, so `log-end` has the digest of this batch.
+        producer = workload.producer()
+        workload.write(producer, "orders", [(None, "last")])
         broker.crash()
     return workload
 

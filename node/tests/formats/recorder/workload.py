@@ -196,7 +196,8 @@ class Workload:
         wait_for("the transaction's marker", lambda: end_offset() == log["end_offset"])
 
     def _note_offsets(self, group: str, offsets: list[TopicPartition]) -> None:
-        rows = [[each.topic, each.partition, each.offset, each.metadata or ""] for each in offsets]
+        # This client sends the metadata with its terminating NUL.
+        rows = [[each.topic, each.partition, each.offset, f"{each.metadata}\0"] for each in offsets]
         self.written["consumer_groups"].append({"group": group, "offsets": rows})
 
     def _drop_records(self, topic: str, before: int) -> None:
