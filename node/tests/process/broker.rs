@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader};
 use std::net::{SocketAddr, TcpListener};
 use std::ops::Range;
 use std::path::Path;
-use std::process::{Child, ChildStderr, Command, ExitStatus, Stdio};
+use std::process::{Child, ChildStderr, Command, ExitStatus, Output, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
@@ -82,11 +82,15 @@ impl Broker {
     }
 
     fn start_as(command: Command) -> Self {
-        let mut broker = Self::launch(command);
-        let serving = broker.wait_for_log("serving on");
+        Self::launch(command).await_serving()
+    }
+
+    /// Waits until a launched broker serves, which gives it its address.
+    pub fn await_serving(mut self) -> Self {
+        let serving = self.wait_for_log("serving on");
         let listening = serving["listening"].as_str().unwrap();
-        broker.address = listening.split(',').next().unwrap().parse().unwrap();
-        broker
+        self.address = listening.split(',').next().unwrap().parse().unwrap();
+        self
     }
 
     /// Where it listens: its first address.
@@ -165,7 +169,12 @@ pub fn refused(data: &Path, flags: &[&str]) -> Ended {
 
 /// Runs a command to its end, which is near: a broker that serves although it should refuse is killed.
 pub fn run(mut command: Command) -> Ended {
-    let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let output = await_output(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap());
+    Ended { code: output.status.code(), stderr: String::from_utf8(output.stderr).unwrap() }
+}
+
+/// Waits until a process has ended, and kills one that hangs.
+pub fn await_output(child: Child) -> Output {
     let pid = rustix::process::Pid::from_child(&child);
     let (ended, end) = mpsc::channel::<()>();
     thread::spawn(move || {
@@ -175,7 +184,7 @@ pub fn run(mut command: Command) -> Ended {
     });
     let output = child.wait_with_output().unwrap();
     drop(ended);
-    Ended { code: output.status.code(), stderr: String::from_utf8(output.stderr).unwrap() }
+    output
 }
 
 /// `highwater serve` with flags, its environment free of configuration.
