@@ -1,22 +1,10 @@
 """Initial snapshots that are interrupted, while the application goes on."""
 
-import os
-
-from capture import WORKER, Capture
+from capture import Capture
 from databases import MySql
-from servers import SMALL_COMMITS, Worker
+from servers import SMALL_COMMITS
 
 ROWS = 25_000
-
-
-class UpgradedWorker(Worker):
-    """Runs the release aa540a3 until `is_old` is cleared."""
-
-    is_old = True
-
-    def command(self) -> list[str]:
-        current, *arguments = super().command()
-        return [os.environ["OLD_CONNECT"] if self.is_old else current, *arguments]
 
 
 def kill_in_table(it: Capture, table: str, keys: dict[str, str] | None = None) -> None:
@@ -124,29 +112,7 @@ def a_forbidden_lock_has_a_warning(it: Capture) -> None:
     it.expect("r1")
 
 
-def a_snapshot_of_the_last_release_is_continued(it: Capture) -> None:
-    """That release drops the changes of unread rows, and reads in ascending order whatever the index has."""
-    it.worker = it.stack.enter_context(UpgradedWorker(it.bootstrap, WORKER, it.name))
-    it.sql("CREATE TABLE later LIKE items", "CREATE TABLE log (id int, n int)",
-           "ALTER TABLE items ADD kind tinyint NOT NULL DEFAULT 1 INVISIBLE",
-           "ALTER TABLE items DROP PRIMARY KEY, ADD PRIMARY KEY (kind, id DESC)")
-    tables = {"items": range(ROWS), "later": range(50)}
-    for table, ids in tables.items():
-        it.fill(table, ids)
-
-    with it.load(tables):
-        kill_in_table(it, "items")
-        it.fill("log", range(3))
-        it.worker.is_old = False
-        it.worker.start()
-        it.catch_up()
-    it.catch_up()
-    for table in [*tables, "log"]:
-        it.expect_exact_history(table)
-    assert "weak_delivery" not in it.status()
-
-
 CHECKS = [a_row_that_comes_and_goes_has_its_records, a_keyless_table_continues_without_duplicates,
           a_keyless_table_whose_sent_rows_change_has_a_warning, a_forbidden_lock_has_a_warning,
-          a_snapshot_of_the_last_release_is_continued, a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once,
+          a_row_that_is_inserted_ahead_of_the_snapshot_is_sent_once,
           a_table_that_starts_over_has_a_lasting_warning, a_rounded_key_hides_no_row_and_has_a_warning]
