@@ -1,72 +1,54 @@
-"""The secured broker that all parts share, and its users."""
+"""The brokers that the services share, and their users."""
 
+import json
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from contextlib import ExitStack
-from pathlib import Path
 
-import requests
-from confluent_kafka import Message
-from harness import SaslBroker, wait_for
+from harness import AUTHORIZER, Cluster, wait_for
 from servers import consume
 
 OLD_HIGHWATER = os.environ["OLD_HIGHWATER"]
 NEW_HIGHWATER = os.environ["HIGHWATER"]
-OLD_APPLICATION = os.environ["OLD_EXAMPLE"]
-NEW_APPLICATION = f"{os.environ['EXAMPLES']}/streams-upgrade"
 PASSWORD = "upgrade-secret"
 OPERATOR = ("operator", PASSWORD)
-SMALL = ("num.shards=1", "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1")
+SETTINGS = (AUTHORIZER, "super.users=User:ANONYMOUS", "unsafe.allow.unauthenticated.nodes=true", "num.shards=1",
+            "default.replication.factor=3", "min.insync.replicas=2", "offsets.topic.num.partitions=2",
+            "transaction.state.log.num.partitions=2")
 
 
 class Deployment:
-    """The operator writes the input and calls the services, which have users and ACLs of their own."""
+    """The services authenticate, and so does the operator who calls them. The test reads on a plaintext listener."""
 
-    def __init__(self, stack: ExitStack, release: str) -> None:
+    def __init__(self, stack: ExitStack) -> None:
         self.enter = stack.enter_context
-        self.is_from_0_1_0 = {"5b36dbc": True, "aa540a3": False}[release]
-        self.broker = self.enter(SaslBroker(*SMALL, binary=OLD_HIGHWATER))
-        self.cli = self.broker.cli
-
-        self.operator = self.create_user("operator", "All --topic '*' --group '*' --cluster")
-
-    def create_user(self, name: str, *acls: str) -> dict[str, str]:
-        """Returns its client configuration."""
-        self.cli(f"user create {name} --password-file -", stdin=PASSWORD)
-        for acl in acls:
-            self.broker.grant(name, acl)
-        return {"bootstrap.servers": self.broker.bootstrap, "security.protocol": "SASL_PLAINTEXT",
-                "sasl.mechanism": "SCRAM-SHA-256", "sasl.username": name, "sasl.password": PASSWORD}
+        self.cluster = Cluster(*SETTINGS, binary=OLD_HIGHWATER)
+        self.sasl_bootstrap = ",".join(broker.add_listener("SASL_PLAINTEXT") for broker in self.cluster)
+        self.enter(self.cluster)
+        self._create_user("operator", "All --topic '*' --group '*' --cluster")
 
     def create_service_user(self, name: str, *prefixes: str) -> dict[str, str]:
-        """It has all permissions on the names with these prefixes, and what the old release needs for owners."""
+        """It has all permissions on the names with these prefixes. Returns its client configuration."""
         acls = [f"All --prefix --topic {prefix} --group {prefix} --transactional-id {prefix}" for prefix in prefixes]
-        if not self.is_from_0_1_0:
-            acls.append("Describe --cluster")
-        return self.create_user(name, *acls)
+        self._create_user(name, "Describe --cluster", *acls)
+        return {"bootstrap.servers": self.sasl_bootstrap, "security.protocol": "SASL_PLAINTEXT",
+                "sasl.mechanism": "SCRAM-SHA-256", "sasl.username": name, "sasl.password": PASSWORD}
 
-    def write(self, topic: str, lines: list[str]) -> None:
-        """A line has a key if it has a `|`."""
-        self.cli(f"produce {topic} --key-separator |", stdin="\n".join(lines))
+    def upgrade(self, node: int) -> None:
+        self.cluster.stop(node)
+        self.cluster[node].binary = NEW_HIGHWATER
+        self.cluster.start(node)
+        self.cluster.wait_until_in_sync()
 
-    def read(self, topic: str) -> list[Message]:
-        return consume(self.broker.bootstrap, topic, self.operator | {"log_level": 0})
+    def records(self, topic: str) -> list[tuple[bytes, dict]]:
+        messages = consume(self.cluster.bootstrap, topic, {"log_level": 0})
+        return [(message.key(), json.loads(message.value())) for message in messages]
 
-    def values(self, topic: str) -> list[str]:
-        return [message.value().decode() for message in self.read(topic)]
-
-
-def append_keys(path: Path, keys: Mapping[str, str]) -> None:
-    with path.open("a") as file:
-        file.writelines(f"{key}={value}\n" for key, value in keys.items())
+    def _create_user(self, name: str, *acls: str) -> None:
+        self.cluster.cli(f"user create {name} --password-file -", stdin=PASSWORD)
+        for acl in acls:
+            self.cluster.cli(f"acl create --principal {name} --operation {acl}")
 
 
 def expect(what: str, read: Callable[[], object], expected: object) -> None:
     wait_for(lambda: f"{expected} as {what}, but found {read()}", lambda: read() == expected, 120, interval=1)
-
-
-def scrape(url: str, user: str) -> set[str]:
-    """The series that a user gets, each with its labels."""
-    response = requests.get(f"{url}/metrics", auth=(user, PASSWORD), timeout=60)
-    assert response.ok, response.text
-    return {line.rpartition(" ")[0] for line in response.text.splitlines() if line.startswith("highwater_")}
