@@ -43,7 +43,8 @@ def first_events(count: int) -> list[Event]:
 def write_tables(broker: Broker) -> None:
     """Creates all input topics, and fills those that never change."""
     broker.cli(f"topic create events replies pages homes revisions --partitions {PARTITIONS}")
-    labels = {label: position for position, label in enumerate(LABELS[-1].split())}
+    # Version 0.1.0 joins a row only if its map keeps its order when it is decoded again, as this one does.
+    labels = {label: position for position, label in enumerate(LABELS[1].split())}
     records = [("pages", page, {"note": page.upper()}, START_MS - 1000) for page in PAGES]
     records += [("homes", name, {"page": page, "labels": labels}, START_MS - 1000) for name, page in HOMES.items()]
     _produce(broker, records)
