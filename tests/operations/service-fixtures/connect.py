@@ -17,7 +17,7 @@ WORKER = PROVIDERS | SESSION_KEYS | {"offset.storage.partitions": 2, "status.sto
 
 
 class Connect:
-    """Each part has `record`, which creates its connectors, and `add_input` and `expect_results` for the new worker."""
+    """Its parts are groups of connectors. `record` and `resume` call the same methods of each."""
 
     def __init__(self, stack: ExitStack, folder: Path, fixture: Fixture) -> None:
         self.stack = stack
@@ -68,7 +68,7 @@ class Connect:
         self.stack.enter_context(self.broker)
         self.stack.enter_context(self.origin)
         worker = Worker(self.broker.bootstrap, WORKER)
-        parts = [Files(worker, self.broker, self.fixture), Tables(worker, self.postgres),
+        parts = [Files(worker, self.broker, self.fixture), Tables(worker, self.broker, self.postgres),
                  Mirror(worker, self.broker, self.origin),
                  PostgresCapture(worker, self.broker, self.fixture, self.postgres)]
         if not self.fixture.is_from_0_1_0:

@@ -5,7 +5,7 @@ from contextlib import closing
 
 from confluent_kafka import Consumer, TopicPartition
 from fixture import Fixture, expect
-from harness import Broker
+from harness import Broker, wait_for
 from postgres import RebuiltPostgres
 from servers import Worker, consume, produce
 
@@ -20,6 +20,13 @@ OBJECT_RECORDS = 5
 
 def expect_numbers(broker: Broker, topic: str, numbers: range) -> None:
     expect(topic, lambda: [int(message.value()) for message in consume(broker.bootstrap, topic)], list(numbers))
+
+
+def rewind_sink(broker: Broker, name: str, topic: str) -> None:
+    """Lets its group lag as after a crash before a commit, so that only the offset in its target prevents repeats."""
+    command = ["group", "reset-offsets", f"connect-{name}", "--topic", topic, "--to", "earliest"]
+    # The killed worker is a member until its session ends.
+    wait_for(f"the reset of {name}", lambda: broker.run(*command, check=False).returncode == 0, interval=0.3)
 
 
 class Files:
@@ -51,6 +58,7 @@ class Files:
 
     def add_input(self) -> None:
         self._append(LATER)
+        rewind_sink(self.broker, "lake", "lines")
 
     def expect_results(self) -> None:
         for topic in self.topics:
@@ -90,8 +98,9 @@ class Files:
 class Tables:
     """The SQL source, and a SQL sink whose table has no key, so that it would show a repeated row."""
 
-    def __init__(self, worker: Worker, postgres: RebuiltPostgres) -> None:
+    def __init__(self, worker: Worker, broker: Broker, postgres: RebuiltPostgres) -> None:
         self.worker = worker
+        self.broker = broker
         self.postgres = postgres
         worker.environment["FIXTURE_JDBC"] = postgres.jdbc
         postgres.create_table("orders", "id int PRIMARY KEY")
@@ -113,6 +122,7 @@ class Tables:
 
     def add_input(self) -> None:
         self._insert(LATER)
+        rewind_sink(self.broker, "orders-out", "polled-orders")
 
     def expect_results(self) -> None:
         expect("the sink's table", self._copied_ids, list(ALL))
