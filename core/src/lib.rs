@@ -52,7 +52,6 @@ mod unconfirmed;
 
 pub use disk::Disk;
 pub use highwater_base::{ids, limits, planted, time};
-pub use highwater_client_machine as client;
 use highwater_coordinator::pattern;
 pub use highwater_coordinator::{group, txn};
 pub use highwater_metadata::{self as metadata, config, replicated};

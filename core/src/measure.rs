@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use highwater_base::latency::{Parts, ProduceLatency};
+pub use highwater_base::latency::ProduceLatency;
 use highwater_wire::ApiKey;
 
 use crate::disk::space::SpaceReport;

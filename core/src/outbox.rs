@@ -12,14 +12,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_client_machine::Effect;
+pub use highwater_client_machine::PeerInput;
 use highwater_security::sasl::SigningKeys;
 pub use highwater_storage::Halt;
 pub use highwater_storage::disk::{Overwrite, SyncRequest};
 use highwater_wire::ApiKey;
 use highwater_wire::describe_activity::ActivitySample;
 
-use crate::client::Effect;
-pub use crate::client::PeerInput;
 use crate::disk::FileSlice;
 use crate::event::{AuthenticationFailure, Event};
 use crate::ids::{ConnectionId, JobId, ShardId, SyncToken, Ticket};

@@ -17,10 +17,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use highwater_client_machine::{
+    Address, Answer, Arrival, Effect, Event as ClientEvent, Network, NetworkConfig, Outbox as Effects, Wake,
+};
 use highwater_security::sasl::Login;
 use highwater_wire::{AnyRequest, ApiKey};
 
-use crate::client::{Address, Answer, Arrival, Effect, Event as ClientEvent, Network, NetworkConfig, Outbox as Effects, Wake};
 use crate::event::Event;
 use crate::ids::{BrokerId, ConnectionId};
 use crate::limits::PEER_REQUESTS_WAITING_MAX;

@@ -5,13 +5,13 @@
 //! used that listener ran with configurations in which it does not work, so a route can fall back.
 
 use bytes::Bytes;
+use highwater_client_machine::Address;
 use highwater_security::sasl::{Attempt, Login};
 use highwater_wire::{
     ErrorCode, IdentifyBrokerRequest, RequestMessage, SaslAuthenticateRequest, SaslHandshakeRequest, Uuid,
     decode_response, encode_request,
 };
 
-use crate::client::Address;
 use crate::config::ReplicationListener;
 use crate::metadata::Image;
 

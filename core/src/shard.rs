@@ -11,12 +11,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_client_machine::Address;
 use highwater_wire::FetchRequest;
 
 pub(crate) use self::data_plane::{DataInput, DataPlane};
 use self::leader_survey::LeaderSurvey;
 use self::rpc_sender::RpcSender;
-use crate::client::Address;
 use crate::config::BrokerConfig;
 use crate::disk::Disk;
 use crate::event::Event;

@@ -8,7 +8,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
-use highwater_core::client::Address;
+use highwater_client_machine::Address;
 use highwater_core::config::{BrokerConfig, Listener};
 use highwater_core::controller::META_FILE;
 use highwater_core::metadata::Image;

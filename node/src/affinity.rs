@@ -40,7 +40,7 @@ fn modulus(shards: u16) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    use highwater_core::client::Address;
+    use highwater_client_machine::Address;
 
     use super::*;
 

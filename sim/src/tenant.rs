@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_client_machine::Effect;
 use highwater_core::Now;
-use highwater_core::client::Effect;
 use highwater_core::ids::ConnectionId;
 use highwater_core::metadata::Image;
 use highwater_core::outbox::PeerInput;

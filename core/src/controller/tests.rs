@@ -5,10 +5,10 @@ mod upgrades;
 use std::sync::Arc;
 use std::time::Duration;
 
+use highwater_client_machine::Effect;
 use highwater_wire::create_topics::{CreatableTopic, CreateTopicsRequest};
 use highwater_wire::{DeleteTopicsRequest, ErrorCode, RaftMessagesRequest};
 
-use crate::client::Effect;
 use crate::config::BrokerConfig;
 use crate::controller::*;
 use crate::disk::Disk;

@@ -1,8 +1,8 @@
 //! What keeps a node from taking part in its cluster.
 
+use highwater_client_machine::Address;
 use highwater_wire::ErrorCode;
 
-use crate::client::Address;
 use crate::ids::BrokerId;
 
 /// What a node waits for.

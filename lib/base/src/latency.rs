@@ -18,9 +18,6 @@ pub struct ProduceLatency {
     pub replication: Duration,
 }
 
-/// The name under which [`ProduceLatency`] was released.
-pub type Parts = ProduceLatency;
-
 impl ProduceLatency {
     /// The stages' names, as shown to users.
     pub const NAMES: [&str; 5] = ["read", "queue", "log", "sync", "replication"];

@@ -1,6 +1,6 @@
 //! The warnings of a node that waits for its cluster: what it waits for, and the remedy.
 
-use highwater_core::client::Address;
+use highwater_client_machine::Address;
 use highwater_core::event::Wait;
 use highwater_wire::ErrorCode;
 

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _, UdpSocket};
 
-use highwater_core::client::Address;
+use highwater_client_machine::Address;
 use highwater_core::config::{BrokerConfig, ListedNode};
 use highwater_core::ids::BrokerId;
 use slog::{Logger, info};

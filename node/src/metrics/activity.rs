@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_client::Clock;
+use highwater_client_machine::admin::offsets::LATEST;
 use highwater_core::Input;
-use highwater_core::client::admin::offsets::LATEST;
 use highwater_core::ids::{Offset, TopicId};
 use highwater_core::measure::{Gauge, Histogram, Measures, Traffic};
 use highwater_core::metadata::{Image, OFFSETS_TOPIC, coordinator_coverage};

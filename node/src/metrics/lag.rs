@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_client::Session;
-use highwater_core::client::admin::offsets::{self, LATEST};
-use highwater_core::client::{Address, ClientConfig, Isolation, Target};
+use highwater_client_machine::admin::offsets::{self, LATEST};
+use highwater_client_machine::{Address, ClientConfig, Isolation, Target};
 use highwater_core::config::BrokerConfig;
 use highwater_core::ids::{BrokerId, Offset, PartitionId, TopicId};
 use highwater_core::measure::Measures;

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use highwater_core::client::admin::share_groups::{self, Backlog};
+use highwater_client_machine::admin::share_groups::{self, Backlog};
 use highwater_core::group::SHARE_PROTOCOL;
 use highwater_core::ids::{PartitionId, PartitionIndex, TopicId};
 use highwater_core::measure::{Measures, ShareCounters, ShareMeasures};

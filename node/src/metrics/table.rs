@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 use highwater_audit_shared::SharedJournal;
-use highwater_core::client::admin::share_groups::Backlog;
+use highwater_client_machine::admin::share_groups::Backlog;
 use highwater_core::disk::space::{SpaceLevel, SpaceReport};
 use highwater_core::ids::{PartitionId, TopicId};
 use highwater_core::measure::{Gauge, LogMeasures, Measures, ProduceLatency, ShareCounters, ShareMeasures, Traffic};

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use highwater_audit::Record;
 use highwater_audit_shared::SharedJournal;
+use highwater_client_machine::{Client, Event, Operation, OutgoingRecord, ProduceError, ProducerHandle, Target, admin};
 use highwater_client_session::{RequestError, Session};
-use highwater_core::client::{Client, Event, Operation, OutgoingRecord, ProduceError, ProducerHandle, Target, admin};
 use highwater_core::config::AUDIT_PARTITIONS;
 use highwater_core::ids::PartitionIndex;
 use highwater_core::metadata::Image;

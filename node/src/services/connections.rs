@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::task::{Context, Poll};
 
-use highwater_core::client::{Address, Effect, PeerInput};
+use highwater_client_machine::{Address, Effect, PeerInput};
 use highwater_core::config::BrokerConfig;
 use highwater_core::ids::ConnectionId;
 use highwater_rest::Transport;

@@ -12,8 +12,8 @@ use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 
+use highwater_client_machine::Address;
 use highwater_container::Front;
-use highwater_core::client::Address;
 use highwater_core::config::{BrokerConfig, HttpListener};
 use highwater_platform::{https_url, is_loopback};
 use slog::{Logger, warn};

@@ -19,7 +19,7 @@ use std::rc::Rc;
 
 use highwater_audit::{Interface, Outcome, Record};
 use highwater_audit_shared::SharedJournal;
-use highwater_core::client::Address;
+use highwater_client_machine::Address;
 use highwater_core::config::{BrokerConfig, Listener};
 use highwater_core::limits::INVITATION_MS_MAX;
 use highwater_core::metadata::Image;

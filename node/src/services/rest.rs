@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex};
 
 use highwater_client::Clock;
+use highwater_client_machine::Address;
 use highwater_core::Now;
-use highwater_core::client::Address;
 use highwater_core::metadata::Image;
 use highwater_core::time::Instant;
 use highwater_http::{Request, Response};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_client::Connector;
-use highwater_core::client::{Address, Effect};
+use highwater_client_machine::{Address, Effect};
 use highwater_core::ids::ConnectionId;
 use highwater_core::outbox::PeerInput;
 use highwater_core::route::{Route, Stage};

@@ -6,8 +6,8 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use highwater_client::{Event, Link};
+use highwater_client_machine::{Address, Effect};
 use highwater_core::Input;
-use highwater_core::client::{Address, Effect};
 use highwater_core::ids::ConnectionId;
 use highwater_core::outbox::PeerInput;
 use highwater_core::route::{Action, Route, Stage};

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use highwater_client::Connector;
 use highwater_client::tls::{Current, Revocations, TlsError};
-use highwater_core::client::Address;
+use highwater_client_machine::Address;
 use highwater_core::config::{BrokerConfig, Listener};
 use highwater_core::metadata::Roster;
 use rustls::ServerConfig;

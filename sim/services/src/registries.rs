@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_core::client::{Address, Effect};
+use highwater_client_machine::{Address, Effect};
 use highwater_core::config::SCHEMAS_TOPIC;
 use highwater_core::ids::{ConnectionId, LeaderEpoch, PartitionIndex};
 use highwater_core::metadata::Image;

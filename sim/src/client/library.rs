@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use highwater_core::client::{AutoCommit, Event, GroupConfig, Input, Operation, Position, TopicPartition, Topics};
+use highwater_client_machine::{AutoCommit, Event, GroupConfig, Input, Operation, Position, TopicPartition, Topics};
 use highwater_core::ids::Offset;
 use highwater_core::time::Instant;
 

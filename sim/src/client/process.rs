@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_client_machine::{
+    Address, Client as Library, ClientConfig, Effect, Event, Input, Outbox, ProducerHandle,
+};
 use highwater_core::Now;
-use highwater_core::client::{Address, Client as Library, ClientConfig, Effect, Event, Input, Outbox, ProducerHandle};
 use highwater_core::ids::ConnectionId;
 use highwater_core::time::{Instant, WallMs};
 

@@ -41,8 +41,8 @@ mod wal_damage;
 
 use std::sync::Arc;
 
+use highwater_client_machine::Effect;
 use highwater_core::Input;
-use highwater_core::client::Effect;
 use highwater_core::ids::{ConnectionId, ShardId};
 use highwater_core::message::ShardMessage;
 use highwater_core::outbox::{Outbox, PeerInput};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_core::client::{Address, Effect};
+use highwater_client_machine::{Address, Effect};
 use highwater_core::ids::{ConnectionId, ShardId};
 use highwater_core::outbox::PeerInput;
 use highwater_wire::ApiKey;

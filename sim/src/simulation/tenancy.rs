@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use highwater_core::client::Effect;
+use highwater_client_machine::Effect;
 use highwater_core::ids::ShardId;
 use highwater_core::metadata::Image;
 

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_core::client::TopicPartition;
+use highwater_client_machine::TopicPartition;
 use highwater_core::ids::{PartitionIndex, TopicId};
 use highwater_core::metadata::Image;
 use highwater_sim::clock::SimTime;

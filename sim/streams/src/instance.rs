@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_core::client::PeerInput;
+use highwater_client_machine::PeerInput;
 use highwater_core::ids::ConnectionId;
 use highwater_sim::clock::SimTime;
 use highwater_sim::rng::Stream;

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use highwater_core::Now;
-use highwater_core::client::{
+use highwater_client_machine::{
     Address, Client, ClientConfig, Effect, Event, Input, Isolation, Operation, Outbox, PeerInput, ProducerHandle,
     TopicPartition,
 };
+use highwater_core::Now;
 use highwater_core::ids::ConnectionId;
 use highwater_core::time::{Instant, WallMs};
 use highwater_sim::clock::SimTime;

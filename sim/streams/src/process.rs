@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use highwater_client_machine::{Effect, PeerInput};
 use highwater_core::Now;
-use highwater_core::client::{Effect, PeerInput};
 use highwater_core::ids::ConnectionId;
 use highwater_core::time::Instant;
 use highwater_sim::clock::SimTime;

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use highwater_core::client::{Event, Operation, OutgoingRecord};
+use highwater_client_machine::{Event, Operation, OutgoingRecord};
 use highwater_core::ids::{CommandId, PartitionIndex};
 use highwater_core::time::WallMs;
 use highwater_sim::clock::SimTime;

@@ -5,7 +5,7 @@ use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_core::client::partition_of_key;
+use highwater_client_machine::partition_of_key;
 use highwater_sim::rng::Stream;
 use highwater_streams_engine::{Deviations, RawRecord, Settings};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_core::client::ClientConfig;
+use highwater_client_machine::ClientConfig;
 use highwater_sim::tenant::Host;
 use highwater_streams_engine::{
     Bug, Endpoint, Error, Machine, Member, RawRecord, Settings, Stats, TestDriver, Topology,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_client::Session;
-use highwater_core::client::{
+use highwater_client_machine::{
     Address, ClientConfig, Event, Operation, OutgoingRecord, Position, ProducerConfig, ProducerHandle, Target,
     TopicPartition,
 };

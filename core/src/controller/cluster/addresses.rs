@@ -8,7 +8,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::client::Address;
+use highwater_client_machine::Address;
+
 use crate::controller::quorum::{Member, Members};
 use crate::ids::{BrokerId, RaftId};
 

@@ -13,6 +13,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use highwater_client_machine::Address;
 use highwater_wire::probe_node::{NodeAddress, NodeState};
 use highwater_wire::{ProbeNodeRequest, ProbeNodeResponse};
 
@@ -20,7 +21,6 @@ use super::addresses::{at_address, is_stored_at};
 use super::formation;
 use super::probes::Probes;
 use super::{Cluster, Sender};
-use crate::client::Address;
 use crate::config::{BrokerConfig, ListedNode};
 use crate::controller::QuorumHost;
 use crate::controller::quorum::{Member, MemberChange, Quorum};

@@ -9,10 +9,10 @@
 
 use std::collections::BTreeMap;
 
+use highwater_client_machine::Address;
 use highwater_wire::ProbeNodeResponse;
 
 use super::probes::Outcome;
-use crate::client::Address;
 use crate::config::ListedNode;
 use crate::event::Wait;
 use crate::ids::BrokerId;

@@ -13,10 +13,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
+use highwater_client_machine::{Address, Answer};
 use highwater_wire::delete_topics::DeleteTopicState;
 use highwater_wire::{AnyRequest, EnvelopeRequest, ErrorCode, JoinQuorumRequest, JoinQuorumResponse};
 
-use crate::client::{Address, Answer};
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::ids::{BrokerId, ConnectionId, Offset};
 use crate::limits::FORWARDED_REQUESTS_MAX;

@@ -6,9 +6,9 @@
 
 use std::time::Duration;
 
+use highwater_client_machine::Address;
 use highwater_wire::{ErrorCode, JoinQuorumRequest, JoinQuorumResponse};
 
-use crate::client::Address;
 use crate::ids::{BrokerId, RaftId};
 use crate::peer::Peer;
 use crate::time::Instant;

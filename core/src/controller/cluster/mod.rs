@@ -20,6 +20,7 @@ mod versions;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use highwater_client_machine::Address;
 use highwater_controller::membership::{decide_join, decide_voters};
 use highwater_security::encryption::Seed;
 use highwater_wire::{
@@ -39,7 +40,6 @@ use super::QuorumHost;
 use super::Request;
 use super::quorum::{Member, MemberChange, Quorum};
 use super::{ControllerEvent, ControllerRequest, ControllerResponse, Registration, identity};
-use crate::client::Address;
 use crate::config::BrokerConfig;
 use crate::disk::reserve::DiskWithReserve;
 use crate::disk::space::SpaceLevel;

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use highwater_client_machine::Address;
 use highwater_wire::{ProbeNodeRequest, ProbeNodeResponse};
 
-use crate::client::Address;
 use crate::ids::{BrokerId, ConnectionId};
 use crate::outbox::{Outbox, PeerInput};
 use crate::peer::{OlderNode, Peer, PeerEvent, Peers, PeersConfig};

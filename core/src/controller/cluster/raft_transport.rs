@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use highwater_client_machine::Address;
 use highwater_wire::RaftMessagesRequest;
 
-use crate::client::Address;
 use crate::ids::{BrokerId, ConnectionId, RaftId};
 use crate::limits::QUORUM_REQUESTS_WAITING_MAX;
 use crate::metadata::features::CapabilityLevel;

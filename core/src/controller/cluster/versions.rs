@@ -8,10 +8,10 @@
 
 use std::collections::BTreeSet;
 
+use highwater_client_machine::Address;
 use highwater_wire::ProbeNodeRequest;
 
 use super::Cluster;
-use crate::client::Address;
 use crate::controller::QuorumHost;
 use crate::event::Event;
 use crate::metadata::features::is_upgrade_complete;

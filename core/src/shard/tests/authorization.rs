@@ -392,7 +392,7 @@ fn users_and_acls_survive_a_snapshot() {
 fn anybody_may_check_its_own_permissions_and_only_an_operator_those_of_others() {
     let check = |world: &mut World, who: Option<Principal>| {
         let checks = [(Read, Resource::topic("t")), (Write, Resource::topic("t"))];
-        let response = ask!(world, CheckAccess, crate::client::admin::acls::check(who.as_ref(), checks), 0);
+        let response = ask!(world, CheckAccess, highwater_client_machine::admin::acls::check(who.as_ref(), checks), 0);
         (response.error_code, response.user.unwrap_or_default(), response.allowed)
     };
     let mut world = World::secured(&[]);

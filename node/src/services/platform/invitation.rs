@@ -7,7 +7,7 @@
 //!
 //! SCRAM reveals a salt to anybody. The digest covers a random secret, so it is of no use.
 
-use highwater_core::client::admin;
+use highwater_client_machine::admin;
 use highwater_core::metadata::Image;
 use highwater_platform::messages::Invitation;
 use highwater_security::sasl::{Credential, Hash, Mechanism};

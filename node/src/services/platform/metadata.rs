@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
+use highwater_client_machine::{Client, Target, admin};
 use highwater_client_session::Session;
-use highwater_core::client::{Client, Target, admin};
 use highwater_core::metadata::Image;
 use highwater_http::Caller;
 use highwater_rest::{Failure, Host};

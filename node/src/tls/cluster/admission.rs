@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_client::{Connector, Session};
-use highwater_core::client::{Address, ClientConfig, Target};
+use highwater_client_machine::{Address, ClientConfig, Target};
 use highwater_core::ids::BrokerId;
 use highwater_wire::{AdmitNodeRequest, ErrorCode};
 use serde::{Deserialize, Serialize};

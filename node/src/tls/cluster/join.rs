@@ -10,7 +10,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use highwater_client::tls::Current;
 use highwater_client::{Connector, LinkError, Stream};
-use highwater_core::client::Address;
+use highwater_client_machine::Address;
 use highwater_core::config::TlsConfig;
 use highwater_core::ids::BrokerId;
 use rcgen::KeyPair;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use highwater_client_machine::{Address, Effect};
 use highwater_connect_api::Pending;
 use highwater_connect_worker::{Bug, Mode, PANICKED, Settings, State, Status, Worker};
-use highwater_core::client::{Address, Effect};
 use highwater_core::ids::ConnectionId;
 use highwater_core::outbox::PeerInput;
 use highwater_sim::clock::SimTime;

@@ -8,10 +8,10 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
+use highwater_client_machine::{Address, ClientConfig, Effect};
 use highwater_connect_api::{Access, Pending, Properties, Result};
 use highwater_connect_worker::{Bug, Host, Isolated, Level, Runtime, Scope, Transport};
 use highwater_core::Now;
-use highwater_core::client::{Address, ClientConfig, Effect};
 use highwater_core::ids::ConnectionId;
 use highwater_core::outbox::PeerInput;
 use highwater_core::time::Instant;

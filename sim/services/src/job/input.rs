@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use highwater_core::client::partition_of_key;
+use highwater_client_machine::partition_of_key;
 use highwater_sim::rng::Stream;
 use highwater_streams_engine::RawRecord;
 use highwater_streams_sim::internal::{Burst, InputRecord};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_core::client::{
+use highwater_client_machine::{
     Event, Input, Operation, OutgoingRecord, TransactionError, TransactionStep, TransactionalConfig,
 };
 use highwater_core::ids::CommandId;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use highwater_core::client::admin::share_groups;
+use highwater_client_machine::admin::share_groups;
 use highwater_core::metadata::{Image, OFFSETS_TOPIC};
 use highwater_wire::redrive_records::RedriveOutcome;
 use highwater_wire::{

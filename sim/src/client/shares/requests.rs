@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_core::client::admin::share_groups;
+use highwater_client_machine::admin::share_groups;
 use highwater_wire::alter_partition_reassignments::{ReassignablePartition, ReassignableTopic};
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig};
 use highwater_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use highwater_core::client::{Event, Operation, Position, TopicPartition};
+use highwater_client_machine::{Event, Operation, Position, TopicPartition};
 use highwater_core::ids::PartitionIndex;
 
 use super::{Program, Scene};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use highwater_core::client::{
+use highwater_client_machine::{
     Answer, Event, GroupOffsets, Operation, OutgoingRecord, Position, TopicPartition, TransactionStep,
 };
 use highwater_core::ids::{CommandId, Offset, PartitionIndex};

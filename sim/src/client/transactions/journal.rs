@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use highwater_core::client::{Event, Operation, OutgoingRecord, TransactionError, TransactionStep};
+use highwater_client_machine::{Event, Operation, OutgoingRecord, TransactionError, TransactionStep};
 use highwater_core::ids::{CommandId, PartitionIndex};
 use highwater_wire::DeleteRecordsRequest;
 use highwater_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};

@@ -1,7 +1,7 @@
 //! A copier's group membership, in either protocol. It contacts the coordinator only between transactions, so a paused
 //! copier is removed from the group and continues unaware.
 
-use highwater_core::client::Answer;
+use highwater_client_machine::Answer;
 use highwater_wire::consumer_group_heartbeat::TopicPartitions;
 use highwater_wire::join_group::JoinGroupRequestProtocol;
 use highwater_wire::sync_group::SyncGroupRequestAssignment;

@@ -16,7 +16,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_core::client::{
+use highwater_client_machine::{
     Event, Input, Isolation, Operation, OutOfRange, OutgoingRecord, Target, TransactionStep, TransactionalConfig,
 };
 use highwater_core::ids::{BrokerId, CommandId};

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use highwater_core::client::{Event, Operation};
+use highwater_client_machine::{Event, Operation};
 use highwater_core::ids::{BrokerId, Producer};
 use highwater_core::metadata::TRANSACTIONS_TOPIC;
 use highwater_wire::add_partitions_to_txn::AddPartitionsToTxnTopic;

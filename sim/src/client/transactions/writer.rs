@@ -1,7 +1,7 @@
 //! Writes entries and a balance, then commits or aborts.
 
 use bytes::Bytes;
-use highwater_core::client::{Event, Operation, OutgoingRecord, Produced, TransactionError, TransactionStep};
+use highwater_client_machine::{Event, Operation, OutgoingRecord, Produced, TransactionError, TransactionStep};
 use highwater_core::ids::{CommandId, PartitionIndex};
 
 use super::{Program, Scene, Stage, produce, transact};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_core::client::{Answer, Event, Operation, Target, TopicPartition};
+use highwater_client_machine::{Answer, Event, Operation, Target, TopicPartition};
 use highwater_core::ids::{BrokerId, CommandId, PartitionIndex, TopicId};
 use highwater_core::metadata::Image;
 use highwater_sim::clock::SimTime;

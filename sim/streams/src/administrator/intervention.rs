@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_core::client::TopicPartition;
+use highwater_client_machine::TopicPartition;
 use highwater_core::ids::PartitionIndex;
 use highwater_core::metadata::{Image, Topic};
 use highwater_sim::tenant::Host;
