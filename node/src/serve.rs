@@ -13,8 +13,8 @@ use highwater_core::controller::ControllerShard;
 use highwater_core::ids::BootId;
 use highwater_core::outbox::Halt;
 use highwater_core::shard::Shard;
+use highwater_object_store::{Location, Store};
 use highwater_program::logging;
-use highwater_store::{Location, Store};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use slog::{Logger, debug, info, warn};
 

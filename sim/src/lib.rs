@@ -35,4 +35,4 @@ mod topology;
 pub mod trace;
 mod wal_writes;
 
-pub use highwater_machine::{clock, digest, disk, rng};
+pub use highwater_sim_host::{clock, digest, disk, rng};

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use highwater_base::time::Instant;
-use highwater_shares::{Holder, Share, Shares};
+use highwater_fair_pool::{FairPool, Holder, Share};
 use highwater_wire::Uuid;
 
 use crate::runtime::Runtime;
@@ -30,7 +30,7 @@ pub struct Pool<Owner> {
     open: Box<dyn Fn(&Owner) -> Session>,
     /// The longest idle first, each with its expiry.
     idle: RefCell<VecDeque<(Entry<Owner>, Instant)>>,
-    leased: Shares,
+    leased: FairPool,
     is_expiring: Cell<bool>,
 }
 
@@ -60,7 +60,7 @@ impl<Owner: 'static> Pool<Owner> {
             runtime,
             open: Box::new(open),
             idle: RefCell::default(),
-            leased: Shares::new(SESSIONS_MAX),
+            leased: FairPool::new(SESSIONS_MAX),
             is_expiring: Cell::new(false),
         })
     }

@@ -11,7 +11,7 @@ use highwater_base::ids::{CommandId, ConnectionId};
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::admin::cluster;
 use highwater_client_machine::{CallError, Client, ClientConfig, Effect, PeerInput, Target};
-use highwater_shares::Holder;
+use highwater_fair_pool::Holder;
 use highwater_wire::Uuid;
 
 use super::pool::{IDLE_MAX, SESSIONS_MAX};

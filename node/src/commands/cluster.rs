@@ -14,8 +14,8 @@ use highwater_client::Clock;
 use highwater_core::config::{BrokerConfig, Configs};
 use highwater_core::remote::point::{LogCopy, RestorePoint};
 use highwater_core::restore::{self, Founder, Plan, RestoreError, RestoreOptions, Restored, Selection};
+use highwater_object_store::Store;
 use highwater_program::terminal::table::{counted, print_line};
-use highwater_store::Store;
 use serde::Serialize;
 
 use self::journal::{Entries, Journal};

@@ -4,8 +4,8 @@ mod open_sockets;
 mod socket;
 mod threads;
 
+pub use highwater_object_store::Store;
 pub use highwater_program::signals::Signals;
-pub use highwater_store::Store;
 
 pub use self::open_sockets::OpenSockets;
 pub use self::socket::{Handed, Reserved, Socket, listen};

@@ -13,8 +13,8 @@ use highwater_core::measure::{Gauge, LogMeasures, Measures, ProduceLatency, Shar
 use highwater_core::metadata::Image;
 use highwater_core::metadata::racks::{RackRisks, Subject};
 use highwater_http::prometheus::{Family, Kind};
+use highwater_object_store::Store;
 use highwater_rest::Rejections;
-use highwater_store::Store;
 
 use super::lag::Lag;
 use super::series::Series;

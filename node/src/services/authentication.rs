@@ -19,11 +19,11 @@ use highwater_core::config::BrokerConfig;
 use highwater_core::gateway::{ListenerAccounts, identify};
 use highwater_core::ids::Offset;
 use highwater_core::metadata::Image;
+use highwater_fair_pool::{FairPool, Holder};
 use highwater_http_server::{Authorization, Credentials, Rejection};
 use highwater_registry::CALL_TIMEOUT;
 use highwater_security::Principal;
 use highwater_security::sasl::{Exchange, Failure, Identity, Mechanism, Nonces, SigningKeys, Step};
-use highwater_shares::{Holder, Shares};
 use ring::hmac;
 use rustls::Side;
 use rustls::pki_types::CertificateDer;
@@ -46,8 +46,8 @@ pub(super) struct Authenticator {
     /// Remembered credentials are known only by their HMAC under this random key.
     key: hmac::Key,
     remembered: RefCell<HashMap<Vec<u8>, Remembered>>,
-    waiting: Shares,
-    checking: Shares,
+    waiting: FairPool,
+    checking: FairPool,
     clock: Clock,
     audit: SharedJournal,
 }
@@ -89,8 +89,8 @@ impl Authenticator {
             revocations,
             key: hmac::Key::new(hmac::HMAC_SHA256, &key),
             remembered: RefCell::default(),
-            waiting: Shares::new(CHECKS_MAX),
-            checking: Shares::new(1),
+            waiting: FairPool::new(CHECKS_MAX),
+            checking: FairPool::new(1),
             clock,
             audit,
         }

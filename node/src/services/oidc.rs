@@ -17,9 +17,9 @@ use highwater_audit::{Interface, Record};
 use highwater_audit_shared::SharedJournal;
 use highwater_client::Clock;
 use highwater_core::config::BrokerConfig;
+use highwater_fair_pool::{FairPool, Holder};
 use highwater_http::{Method, Request, Response};
 use highwater_rest::Failure;
-use highwater_shares::{Holder, Shares};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use slog::{Logger, warn};
@@ -36,8 +36,8 @@ const WAITING_MAX: usize = 128;
 /// The broker's side of the console's OpenID Connect sign-in.
 pub(super) struct SignIn {
     provider: Arc<Provider>,
-    calling: Shares,
-    waiting: Shares,
+    calling: FairPool,
+    waiting: FairPool,
     failures: Repeats,
     clock: Clock,
     audit: SharedJournal,
@@ -60,8 +60,8 @@ impl SignIn {
         let client = config.http.console.as_ref()?.oidc.clone()?;
         Some(Self {
             provider: Arc::new(Provider::new(client, config.http_bearer()?.clone())),
-            calling: Shares::new(CALLS_MAX),
-            waiting: Shares::new(WAITING_MAX),
+            calling: FairPool::new(CALLS_MAX),
+            waiting: FairPool::new(WAITING_MAX),
             failures: Repeats::default(),
             audit,
             clock,

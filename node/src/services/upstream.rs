@@ -10,11 +10,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use highwater_console::{Body, Reply, Settings, Upstream, UpstreamError};
 use highwater_core::config::{BrokerConfig, Refusal, TlsConfig};
+use highwater_fair_pool::{FairPool, Holder};
 use highwater_http::Request;
 use highwater_http_client::{Endpoint, FetchError};
 use highwater_platform::{Kind, trust};
 use highwater_rest::Task;
-use highwater_shares::{Holder, Shares};
 use tokio::sync::{mpsc, oneshot};
 
 use super::platform::Directory;
@@ -33,7 +33,7 @@ const CHUNK_BYTES: usize = 16 << 10;
 /// Connect or SQL.
 struct Program {
     location: Location,
-    permits: Shares,
+    permits: FairPool,
 }
 
 enum Location {
@@ -104,7 +104,7 @@ pub(super) fn settings(
                 known: RefCell::default(),
             }),
         };
-        Ok(Box::new(Program { location, permits: Shares::new(REQUESTS_MAX) }))
+        Ok(Box::new(Program { location, permits: FairPool::new(REQUESTS_MAX) }))
     };
 
     Ok(Some(Settings {

@@ -12,11 +12,11 @@ use highwater_audit::{Outcome, Record};
 use highwater_connect_api::{Config, Properties};
 use highwater_connect_rest::{AllowAll, BODY_BYTES_MAX, Caller, DisabledRoutes, Permission, Rest, error};
 use highwater_connect_worker::Worker;
+use highwater_fair_pool::FairPool;
 use highwater_http::{Method, Request, Response};
 use highwater_http_access::{Callers, Certificate, Interface, Listener, Listeners, Reporter, UNAUTHENTICATED};
 use highwater_http_server::{BrowserPolicy, Credentials, Holder, Rejection, Service};
 use highwater_security::Principal;
-use highwater_shares::Shares;
 use slog::{Logger, info};
 
 use self::permissions::BrokerPermissions;
@@ -48,7 +48,7 @@ struct Routes {
     worker: Worker,
     rest: Rc<Rest>,
     audit: Reporter,
-    requests: Shares,
+    requests: FairPool,
     certificate: Option<Rc<Certificate>>,
     /// Set if callers need Kafka credentials.
     callers: Option<Rc<Callers>>,
@@ -118,7 +118,7 @@ impl Server {
             tokio::task::spawn_local(probe_owners(worker.clone()));
         }
 
-        let requests = Shares::new(REQUEST_BYTES_MAX);
+        let requests = FairPool::new(REQUEST_BYTES_MAX);
         for listener in self.listeners {
             info!(self.log, "REST API on {}", listener.url());
             let certificate = self.certificate.clone().filter(|_| listener.is_https);

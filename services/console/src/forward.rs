@@ -8,9 +8,9 @@ use std::io;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use highwater_fair_pool::Holder;
 use highwater_http::{Method, Request, Response, Stream};
 use highwater_rest::{Failure, Proxy, Task};
-use highwater_shares::Holder;
 use serde::Deserialize;
 use serde_json::json;
 

@@ -32,10 +32,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use highwater_audit::Record;
+use highwater_fair_pool::FairPool;
 use highwater_http::{Api, Method, Request, Response, Stream};
 use highwater_metadata::config::{BrokerConfig, CONSOLE_CLIENT_ID};
 use highwater_rest::{Failure, Proxy};
-use highwater_shares::Shares;
 
 use self::call::Call;
 pub use self::forward::{Body, Reply, Upstream, UpstreamError};
@@ -53,7 +53,7 @@ pub struct Console {
     audit: Box<dyn Fn(Record)>,
     api: Api<Operation>,
     /// The searches and queries in progress.
-    streams: Shares,
+    streams: FairPool,
 }
 
 /// What the operator has chosen.
@@ -72,7 +72,7 @@ impl Console {
     /// A console that reaches the brokers and the registry through a proxy. `audit` takes its own denials.
     pub fn new(proxy: Rc<Proxy>, settings: Settings, audit: Box<dyn Fn(Record)>) -> Rc<Self> {
         let proxy = proxy.with_client_id(CONSOLE_CLIENT_ID);
-        Rc::new(Self { proxy, settings, audit, api: routes::API, streams: Shares::new(STREAMS_MAX) })
+        Rc::new(Self { proxy, settings, audit, api: routes::API, streams: FairPool::new(STREAMS_MAX) })
     }
 
     /// Whether a request is the console's. `GET /` is only if a browser asks, since registry clients expect `{}`.

@@ -38,12 +38,12 @@ use highwater_base::Address;
 use highwater_base::ids::{BrokerId, ConnectionId, Offset, TopicId};
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::{Effect, PeerInput};
+use highwater_fair_pool::{FairPool, Holder};
 use highwater_http::{Request, Response};
 use highwater_metadata::config::{BrokerConfig, SCHEMAS_TOPIC};
 use highwater_metadata::validation::{ProducedBatch, Verdict};
 use highwater_metadata::{Image, Topic};
 use highwater_security::Principal;
-use highwater_shares::{Holder, Shares};
 
 pub use self::jobs::{Job, JobOutcome};
 use self::link::Link;
@@ -154,7 +154,7 @@ pub struct Registry {
     /// Whose call the latest job was.
     job_user: Option<Principal>,
     quotas: Quotas,
-    shares: Shares,
+    shares: FairPool,
     /// Oldest first, so their numbers ascend.
     calls: VecDeque<Pending>,
     /// What the audit log needs to know of each call.
@@ -183,7 +183,7 @@ impl Registry {
             job_cache: Some(Cache::default()),
             job_user: None,
             quotas: Quotas::default(),
-            shares: Shares::new(CALLS_MAX),
+            shares: FairPool::new(CALLS_MAX),
             calls: VecDeque::new(),
             attempts: BTreeMap::new(),
             validations: Validations::default(),

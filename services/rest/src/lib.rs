@@ -35,8 +35,8 @@ use std::rc::Rc;
 use highwater_client_machine::Target;
 use highwater_client_session::Pool;
 pub use highwater_client_session::{Runtime, Task, Transport};
+use highwater_fair_pool::{FairPool, Holder, Share};
 use highwater_http::{Api, Caller, Request, Response, Stream};
-use highwater_shares::{Holder, Share, Shares};
 
 use self::call::Call;
 pub use self::consume::Cluster;
@@ -99,7 +99,7 @@ impl Proxy {
     ///
     /// # Errors
     /// The user has its share of them already.
-    pub fn take_one(&self, pool: &Shares, things: &str) -> Result<Share, Failure> {
+    pub fn take_one(&self, pool: &FairPool, things: &str) -> Result<Share, Failure> {
         pool.try_take(&self.holder, 1).ok_or_else(|| {
             Failure::new(429, format_args!("This user's share of {} {things} is in progress already.", pool.limit()))
         })

@@ -13,7 +13,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_shares::{Holder, Share, Shares};
+use highwater_fair_pool::{FairPool, Holder, Share};
 
 use crate::failure::Failure;
 use crate::host::Host;
@@ -31,7 +31,7 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 /// The memory budgets for records, one for each stage.
 pub(crate) struct Memory {
     /// A permit for each of [`FETCHES_MAX`].
-    pub(crate) fetch_slots: Shares,
+    pub(crate) fetch_slots: FairPool,
     /// Batches as they were fetched.
     pub(crate) fetched: Budget,
     pub(crate) decompressed: Budget,
@@ -51,8 +51,8 @@ pub(crate) struct Budget {
     /// What it holds, for messages.
     contents: &'static str,
     holder: Holder,
-    small: Shares,
-    large: Shares,
+    small: FairPool,
+    large: FairPool,
 }
 
 /// A part of a budget, which is released on drop. The default is empty.
@@ -66,7 +66,7 @@ struct ReservedBytes {
 
 impl Memory {
     pub(crate) fn new(host: &Rc<dyn Host>) -> Self {
-        let capacity = |mib: usize| Shares::new(mib << 20);
+        let capacity = |mib: usize| FairPool::new(mib << 20);
         let budget = |resource, contents, small_mib, large_mib| Budget {
             host: Rc::clone(host),
             resource,
@@ -76,7 +76,7 @@ impl Memory {
             large: capacity(large_mib),
         };
         Self {
-            fetch_slots: Shares::new(FETCHES_MAX),
+            fetch_slots: FairPool::new(FETCHES_MAX),
             fetched: budget(Resource::Fetched, "fetched batches", 48, 48),
             decompressed: budget(Resource::Decompressed, "decompressed batches", 32, 96),
             converted: budget(Resource::Converted, "converted records", 16, 48),
@@ -150,7 +150,7 @@ impl Budget {
         self.small.is_exhausted() || self.large.is_exhausted()
     }
 
-    fn pool_for(&self, bytes: usize) -> &Shares {
+    fn pool_for(&self, bytes: usize) -> &FairPool {
         if bytes <= SMALL_BYTES_MAX { &self.small } else { &self.large }
     }
 }
@@ -185,7 +185,7 @@ pub(crate) fn too_large(purpose: &str, bytes: usize, bytes_max: usize) -> Failur
 }
 
 /// Waits for a part of a pool; `None` after [`WAIT_MAX`].
-pub(crate) async fn acquire(host: &dyn Host, pool: &Shares, holder: &Holder, amount: usize) -> Option<Share> {
+pub(crate) async fn acquire(host: &dyn Host, pool: &FairPool, holder: &Holder, amount: usize) -> Option<Share> {
     if let Some(share) = pool.try_take(holder, amount) {
         return Some(share);
     }

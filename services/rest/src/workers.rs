@@ -13,7 +13,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use highwater_base::time::Instant;
-use highwater_shares::{Holder, Share, Shares};
+use highwater_fair_pool::{FairPool, Holder, Share};
 use tokio::sync::oneshot;
 
 use crate::failure::Failure;
@@ -33,9 +33,9 @@ const TIME_SLICE: Duration = Duration::from_millis(1);
 pub(crate) struct Workers {
     host: Rc<dyn Host>,
     holder: Holder,
-    decompression: Shares,
-    light: Shares,
-    heavy: Shares,
+    decompression: FairPool,
+    light: FairPool,
+    heavy: FairPool,
     yield_at: Rc<Cell<Instant>>,
 }
 
@@ -61,7 +61,7 @@ pub(crate) struct Turn<'a> {
 
 impl Workers {
     pub(crate) fn new(host: Rc<dyn Host>) -> Self {
-        let lane = || Shares::new(1);
+        let lane = || FairPool::new(1);
         let holder = Holder::anonymous();
         Self { host, holder, decompression: lane(), light: lane(), heavy: lane(), yield_at: Rc::default() }
     }

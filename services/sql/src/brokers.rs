@@ -20,8 +20,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use highwater_client_machine::{Position, Target, admin};
+use highwater_fair_pool::FairPool;
 use highwater_http_access::{DELETE, READ, Reporter, WRITE, may_use};
-use highwater_shares::Shares;
 use highwater_sql_engine::{
     Access, Action, Authority, Catalog, Change, Error, Feed, LogEntry, NewTopic, Permission, Platform, QueryStatus,
     Reservation, Result, ServerPlatform, Services, TopicInfo,
@@ -47,7 +47,7 @@ pub(crate) struct Brokers {
     /// Set for the callers of a server.
     pub audit: Option<Reporter>,
     /// The memory of all statements, if callers authenticate.
-    pub memory: Option<Shares>,
+    pub memory: Option<FairPool>,
     services: Services,
     session: SessionCache,
     /// When a request for a query's counts has last timed out.

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
+use highwater_fair_pool::{FairPool, Share};
 use highwater_http_access::{Interface, Listener, Listeners, Reporter, UNAUTHENTICATED};
 use highwater_http_server::{Authorization, BrowserPolicy, Rejection};
 use highwater_platform::Kind;
@@ -15,7 +16,6 @@ use highwater_program::signals::Signals;
 use highwater_program::terminal::sanitize::{one_line, printable};
 use highwater_security::Principal;
 use highwater_service_join::{JoinOptions, Membership};
-use highwater_shares::{Share, Shares};
 use highwater_sql_engine::{Catalog, Discard, Session, Settings, Venue};
 use highwater_sql_postgres::Limits;
 use highwater_sql_syntax::ast::Statement;
@@ -59,10 +59,10 @@ pub(crate) struct Server {
     /// The URL at which other servers reach it.
     pub url: String,
     pub audit: Reporter,
-    statements: Shares,
-    probes: Shares,
+    statements: FairPool,
+    probes: FairPool,
     /// The memory of statements, if callers authenticate.
-    memory: Option<Shares>,
+    memory: Option<FairPool>,
     pub log: Logger,
 }
 
@@ -142,7 +142,7 @@ async fn serve(args: &Args, config: &Config, membership: Option<Membership>, log
     };
     let (workers, mut threads, _locked) = launch.start()?;
 
-    let memory = Shares::new(config.user_memory_bytes(settings.memory_bytes)?);
+    let memory = FairPool::new(config.user_memory_bytes(settings.memory_bytes)?);
     let server = Arc::new(Server {
         context,
         workers,
@@ -151,8 +151,8 @@ async fn serve(args: &Args, config: &Config, membership: Option<Membership>, log
         service_id: config.service_id().to_owned(),
         url,
         audit: listeners.audit.clone(),
-        statements: Shares::new(config.0.integer("highwater.statements.max")),
-        probes: Shares::new(PROBES_MAX),
+        statements: FairPool::new(config.0.integer("highwater.statements.max")),
+        probes: FairPool::new(PROBES_MAX),
         memory: listeners.callers.is_some().then_some(memory),
         log: log.clone(),
     });

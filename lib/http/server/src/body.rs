@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use highwater_shares::{Holder, Share, Shares};
+use highwater_fair_pool::{FairPool, Holder, Share};
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
 use tokio::sync::watch;
@@ -23,7 +23,7 @@ pub(crate) struct BodyReader {
     bytes_max: u32,
     timeout: Duration,
     contended_timeout: Duration,
-    budget: Shares,
+    budget: FairPool,
     /// How many bodies wait for the budget.
     waiting: watch::Sender<usize>,
 }
@@ -34,7 +34,7 @@ impl BodyReader {
             bytes_max: config.body_bytes_max,
             timeout: config.body_timeout,
             contended_timeout: config.contended_body_timeout,
-            budget: Shares::new(config.body_bytes_total_max.max(config.body_bytes_max) as usize),
+            budget: FairPool::new(config.body_bytes_total_max.max(config.body_bytes_max) as usize),
             waiting: watch::Sender::new(0),
         }
     }

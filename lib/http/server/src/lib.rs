@@ -35,9 +35,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use highwater_fair_pool::Holder;
 use highwater_http::{Caller, Request, Response, Stream};
 use highwater_security::Principal;
-pub use highwater_shares::Holder;
 use tokio::net::{TcpListener, TcpStream};
 
 use self::body::BodyReader;

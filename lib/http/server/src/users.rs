@@ -10,8 +10,8 @@ use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use highwater_fair_pool::{FairPool, Holder, Share};
 use highwater_security::Principal;
-use highwater_shares::{Holder, Share, Shares};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::Failure;
@@ -19,14 +19,18 @@ use crate::slots::{EVICTION_INTERVAL, Slot, evict_oldest};
 
 /// The connection slots of authenticated users.
 pub(crate) struct UserSlots {
-    shares: Shares,
+    shares: FairPool,
     taken: RefCell<Vec<Weak<Slot>>>,
     evicted_at: Cell<Instant>,
 }
 
 impl UserSlots {
     pub(crate) fn new(connections_max: usize) -> Self {
-        Self { shares: Shares::new(connections_max), taken: RefCell::default(), evicted_at: Cell::new(Instant::now()) }
+        Self {
+            shares: FairPool::new(connections_max),
+            taken: RefCell::default(),
+            evicted_at: Cell::new(Instant::now()),
+        }
     }
 
     /// Counts a connection for a user. It waits for a share until `wait_max` is over, or its anonymous slot is needed.

@@ -6,8 +6,8 @@ use highwater_cli::{format_timestamp, json};
 use highwater_core::config::BrokerConfig;
 use highwater_core::metadata::remote::{PointId, Role};
 use highwater_core::restore::{self, Generations, RestoreError};
+use highwater_object_store::Store;
 use highwater_program::terminal::table::{Table, print_line};
-use highwater_store::Store;
 use serde::Serialize;
 
 use super::{StoreArgs, failed};

@@ -9,7 +9,7 @@ use highwater_core::remote::manifest::{Entry, Manifest};
 use highwater_core::remote::names;
 use highwater_core::remote::store::{Operation, StoreError};
 use highwater_core::restore::{self, RestoreError};
-use highwater_store::Store;
+use highwater_object_store::Store;
 use serde::Serialize;
 
 use super::catalog::Log;

@@ -16,7 +16,7 @@ use clap::{Args, Subcommand};
 use highwater_cli::error::CliError;
 use highwater_core::config::BrokerConfig;
 use highwater_core::restore::RestoreError;
-use highwater_store::Store;
+use highwater_object_store::Store;
 
 use crate::args::ServeArgs;
 use crate::config::Loaded;

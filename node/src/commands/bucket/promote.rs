@@ -4,8 +4,8 @@ use clap::Args;
 use highwater_cli::error::CliError;
 use highwater_core::config::BrokerConfig;
 use highwater_core::restore::{self, Generations, RestoreError, Selection};
+use highwater_object_store::Store;
 use highwater_program::terminal::table::print_line;
-use highwater_store::Store;
 
 use super::{StoreArgs, failed, parse_generation};
 

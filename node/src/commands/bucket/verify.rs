@@ -12,8 +12,8 @@ use highwater_cli::progress::Progress;
 use highwater_cli::{format_size, json};
 use highwater_core::config::BrokerConfig;
 use highwater_core::restore::RestoreError;
+use highwater_object_store::Store;
 use highwater_program::terminal::table::{counted, print_line};
-use highwater_store::Store;
 use serde::Serialize;
 
 use super::catalog::Catalog;

@@ -16,11 +16,11 @@ use highwater_audit::{Interface, Record};
 use highwater_base::config::SecurityProtocol;
 use highwater_client::{Config, Connector, Session, SessionError};
 use highwater_client_machine::{BOOTSTRAP_ATTEMPT_DELAY, CallError, ClientConfig, Event, Target, admin};
+use highwater_fair_pool::{FairPool, Holder};
 use highwater_http_server::{Authorization, Rejection};
 use highwater_security::Principal;
 use highwater_security::acl::{Operation, Resource};
 use highwater_security::sasl::{Login, Mechanism};
-use highwater_shares::{Holder, Shares};
 use ring::hmac;
 use tokio::time::Instant;
 
@@ -50,8 +50,8 @@ pub struct Callers {
     /// A token does not reveal its user, so a caller's principal is the HMAC of the credentials under this random key.
     key: hmac::Key,
     known: RefCell<BTreeMap<Principal, Rc<Caller>>>,
-    waiting: Shares,
-    checking: Shares,
+    waiting: FairPool,
+    checking: FairPool,
     interface: Interface,
     audit: Reporter,
 }
@@ -122,8 +122,8 @@ impl Callers {
             mechanism: (mechanism != Mechanism::OAuthBearer).then_some(mechanism),
             key: hmac::Key::new(hmac::HMAC_SHA256, &secret),
             known: RefCell::default(),
-            waiting: Shares::new(WAITING_MAX),
-            checking: Shares::new(CHECKS_MAX),
+            waiting: FairPool::new(WAITING_MAX),
+            checking: FairPool::new(CHECKS_MAX),
             interface,
             audit: audit.clone(),
         }))

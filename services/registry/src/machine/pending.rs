@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use highwater_base::ids::Offset;
 use highwater_base::time::Instant;
+use highwater_fair_pool::Share;
 use highwater_security::Principal;
-use highwater_shares::Share;
 
 use super::replica::Replica;
 use super::{CALL_TIMEOUT, RequestId};

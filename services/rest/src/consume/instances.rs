@@ -11,8 +11,8 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
+use highwater_fair_pool::{FairPool, Holder, Share};
 use highwater_security::Principal;
-use highwater_shares::{Holder, Share, Shares};
 
 use super::instance::Action;
 use super::partition::Readers;
@@ -29,7 +29,7 @@ type Table = RefCell<BTreeMap<Key, Rc<Mailbox>>>;
 
 /// The consumer instances of one broker.
 pub(crate) struct Instances {
-    shares: Shares,
+    shares: FairPool,
     table: Rc<Table>,
     /// The requests that read a partition directly, without a consumer instance.
     pub(super) readers: Readers,
@@ -106,7 +106,7 @@ impl Instances {
 
 impl Default for Instances {
     fn default() -> Self {
-        Self { shares: Shares::new(INSTANCES_MAX), table: Rc::default(), readers: Readers::default() }
+        Self { shares: FairPool::new(INSTANCES_MAX), table: Rc::default(), readers: Readers::default() }
     }
 }
 

@@ -16,8 +16,8 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_client_machine::{Event, Isolation, Operation, OutOfRange, Position, TopicPartition};
+use highwater_fair_pool::FairPool;
 use highwater_http::{Response, Stream, StreamError};
-use highwater_shares::Shares;
 use highwater_wire::records::Record;
 use serde::Serialize;
 use serde_json::json;
@@ -48,8 +48,8 @@ const RANGE_FETCH_WAIT: Duration = Duration::from_millis(10);
 
 /// The reads in progress on this broker.
 pub(super) struct Readers {
-    ranges: Shares,
-    followers: Shares,
+    ranges: FairPool,
+    followers: FairPool,
 }
 
 /// The parameters of a read.
@@ -158,7 +158,7 @@ pub(super) async fn records(call: Call, stream: &mut dyn Stream) -> Result<(), F
 
 impl Default for Readers {
     fn default() -> Self {
-        Self { ranges: Shares::new(READERS_MAX), followers: Shares::new(READERS_MAX) }
+        Self { ranges: FairPool::new(READERS_MAX), followers: FairPool::new(READERS_MAX) }
     }
 }
 

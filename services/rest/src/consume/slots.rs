@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use highwater_client_session::Task;
-use highwater_shares::Share;
+use highwater_fair_pool::Share;
 
 use crate::Proxy;
 use crate::memory::FETCHES_MAX;

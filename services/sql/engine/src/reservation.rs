@@ -1,6 +1,6 @@
 //! A statement's part of the memory that all callers of a server share.
 
-use highwater_shares::Share;
+use highwater_fair_pool::Share;
 use highwater_sql_syntax::{Result, fail};
 
 /// Memory is reserved in steps, so that few rows take the pool's lock.
@@ -31,13 +31,13 @@ impl Reservation {
 
 #[cfg(test)]
 mod tests {
-    use highwater_shares::{Holder, Shares};
+    use highwater_fair_pool::{FairPool, Holder};
 
     use super::*;
 
     #[test]
     fn the_statements_of_a_user_have_one_limit() {
-        let pool = Shares::new(4 * STEP_BYTES);
+        let pool = FairPool::new(4 * STEP_BYTES);
         let mut first = Reservation(pool.try_take(&Holder::anonymous(), 0));
         let mut second = Reservation(pool.try_take(&Holder::anonymous(), 0));
 

@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex};
 
 use highwater_client::Connector;
 use highwater_client_machine::ClientConfig;
+use highwater_fair_pool::Holder;
 use highwater_http_access::{BootstrapOrder, Callers};
 use highwater_http_client::{Credentials, Endpoint};
-use highwater_shares::Holder;
 use highwater_sql_engine::{Error, Result};
 use highwater_sql_syntax::fail;
 

@@ -105,6 +105,6 @@ fn a_user_reads_while_another_holds_all_the_memory_and_workers_that_it_can() {
     let mut batches = backlog(Compression::Zstd, 0, &[&[record(&vec![0; 1 << 20])]]);
     assert_eq!(run(batches.next(&greedy)).unwrap_err().status, 503);
 
-    let other = greedy.for_holder(highwater_shares::Holder::ordinary(highwater_security::Principal::user("other")));
+    let other = greedy.for_holder(highwater_fair_pool::Holder::ordinary(highwater_security::Principal::user("other")));
     assert_eq!(run(batches.next(&other)).unwrap().unwrap().offset, 0);
 }

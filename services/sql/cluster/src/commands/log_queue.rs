@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use highwater_shares::{Holder, Share, Shares};
+use highwater_fair_pool::{FairPool, Holder, Share};
 use highwater_sql_engine::{LogEntry, Owner};
 
 const ENTRIES_MAX: usize = 1000;
 
 /// A bounded queue with a share for each owner. What does not fit is counted by query, and becomes one entry for each.
 pub(super) struct LogQueue {
-    shares: Shares,
+    shares: FairPool,
     entries: Vec<(LogEntry, Share)>,
     omitted: BTreeMap<(String, Option<Owner>), u64>,
 }
@@ -43,7 +43,7 @@ impl LogQueue {
 
 impl Default for LogQueue {
     fn default() -> Self {
-        Self { shares: Shares::new(ENTRIES_MAX), entries: Vec::new(), omitted: BTreeMap::new() }
+        Self { shares: FairPool::new(ENTRIES_MAX), entries: Vec::new(), omitted: BTreeMap::new() }
     }
 }
 

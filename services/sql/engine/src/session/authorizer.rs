@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use highwater_fair_pool::{FairPool, Holder};
 use highwater_formats::framing::SchemaRef;
-use highwater_shares::{Holder, Shares};
 use highwater_sql_syntax::ast::Control;
 use highwater_sql_syntax::{Error, Result, fail};
 
@@ -140,7 +140,7 @@ impl<'a> Authorizer<'a> {
         let is_administrator = self.is_administrator()?;
 
         let holder = Holder { principal: caller.principal(), is_administrator };
-        if own >= Shares::new(limit).allowance(&holder, owners.len() - own) {
+        if own >= FairPool::new(limit).allowance(&holder, owners.len() - own) {
             fail!("{caller} has used up its share of the cluster's {what}: remove one of its {own}");
         }
         Ok(())

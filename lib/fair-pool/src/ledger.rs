@@ -5,7 +5,7 @@ use std::task::Waker;
 
 use highwater_security::Principal;
 
-use crate::{Holder, Shares, with_reserve};
+use crate::{FairPool, Holder, with_reserve};
 
 /// The holders of a pool and its waiters.
 #[derive(Debug, Default)]
@@ -136,7 +136,7 @@ impl Ledger {
     }
 
     fn guaranteed(&self, holder: &Holder, others: usize) -> usize {
-        let capacity = if holder.is_administrator { Shares::total_max(self.limit) } else { with_reserve(self.limit) };
+        let capacity = if holder.is_administrator { FairPool::total_max(self.limit) } else { with_reserve(self.limit) };
         capacity.saturating_sub(others).div_ceil(4)
     }
 

@@ -6,7 +6,7 @@
 //! Invariants:
 //! * A user holds at most the limit, and can hold all of it while there is no other user. The callers of a service
 //!   without authentication are one user.
-//! * All users together hold at most [`Shares::total_max`].
+//! * All users together hold at most [`FairPool::total_max`].
 //! * A user's waiters are served in their order.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
@@ -25,7 +25,7 @@ use self::ledger::{Ledger, Ticket};
 
 /// A pool. Its clones are the same pool.
 #[derive(Clone, Debug)]
-pub struct Shares(Arc<Mutex<Ledger>>);
+pub struct FairPool(Arc<Mutex<Ledger>>);
 
 /// A user of a pool.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,14 +39,14 @@ pub struct Holder {
 /// A part of a pool, which is returned when it is dropped.
 #[derive(Debug)]
 pub struct Share {
-    pool: Shares,
+    pool: FairPool,
     holder: Holder,
     amount: usize,
-    /// Set while [`Shares::take`] waits for it.
+    /// Set while [`FairPool::take`] waits for it.
     ticket: Option<Ticket>,
 }
 
-impl Shares {
+impl FairPool {
     /// A pool of which one user may hold `limit`.
     pub fn new(limit: usize) -> Self {
         Self(Arc::new(Mutex::new(Ledger::new(limit))))
@@ -145,7 +145,7 @@ impl Share {
     }
 
     /// Whether it is a part of this pool.
-    pub fn is_of(&self, pool: &Shares) -> bool {
+    pub fn is_of(&self, pool: &FairPool) -> bool {
         Arc::ptr_eq(&self.pool.0, &pool.0)
     }
 
@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     /// A call of `take` that has begun to wait.
-    fn waiting(pool: &Shares, holder: Holder, amount: usize) -> Pin<Box<impl Future<Output = Share>>> {
+    fn waiting(pool: &FairPool, holder: Holder, amount: usize) -> Pin<Box<impl Future<Output = Share>>> {
         let mut taking = Box::pin(async move { pool.take(&holder, amount).await });
         assert!(poll(&mut taking).is_pending());
         taking
@@ -202,7 +202,7 @@ mod tests {
         Holder::ordinary(Principal::user(&number.to_string()))
     }
 
-    fn take_all(pool: &Shares, holder: &Holder) -> Share {
+    fn take_all(pool: &FairPool, holder: &Holder) -> Share {
         let mut share = pool.try_take(holder, 0).unwrap();
         while share.try_grow(1) {}
         share
@@ -210,7 +210,7 @@ mod tests {
 
     #[test]
     fn the_first_user_gets_the_limit_and_later_ones_a_part_of_the_reserve() {
-        let pool = Shares::new(512);
+        let pool = FairPool::new(512);
         let shares = [0, 1, 2].map(|number| take_all(&pool, &user(number)));
         assert_eq!(shares.each_ref().map(Share::amount), [512, 64, 48]);
 
@@ -220,7 +220,7 @@ mod tests {
 
     #[test]
     fn a_user_above_its_share_cannot_take_back_what_it_returns() {
-        let pool = Shares::new(512);
+        let pool = FairPool::new(512);
         let mut first = take_all(&pool, &user(0));
         let _second = take_all(&pool, &user(1));
         first.shrink_to(500);
@@ -229,7 +229,7 @@ mod tests {
 
     #[test]
     fn a_user_overtakes_the_waiters_of_others_only_within_its_share_and_never_its_own() {
-        let pool = Shares::new(96);
+        let pool = FairPool::new(96);
         let held = pool.try_take(&user(0), 40).unwrap();
         let mut large = waiting(&pool, user(0), 64);
         assert!(pool.try_take(&user(0), 1).is_none());
@@ -244,7 +244,7 @@ mod tests {
 
     #[test]
     fn a_cancelled_wait_holds_nothing_whether_or_not_its_turn_has_come() {
-        let pool = Shares::new(10);
+        let pool = FairPool::new(10);
         let _held = pool.try_take(&user(0), 5).unwrap();
         let first = waiting(&pool, user(0), 10);
         let second = waiting(&pool, user(0), 1);
@@ -258,14 +258,14 @@ mod tests {
     #[test]
     fn an_administrator_gets_through_when_users_hold_everything() {
         for limit in [1, 4, 512] {
-            let pool = Shares::new(limit);
+            let pool = FairPool::new(limit);
             let _held: Vec<_> = (0..100).map(|number| take_all(&pool, &user(number))).collect();
             assert!(pool.try_take(&user(100), 1).is_none());
 
             let administrators = (100..200).map(|number| Holder { is_administrator: true, ..user(number) });
             let shares: Vec<_> = administrators.map(|holder| take_all(&pool, &holder)).collect();
             assert!(shares[0].amount() > 0);
-            assert_eq!(pool.total(), Shares::total_max(limit));
+            assert_eq!(pool.total(), FairPool::total_max(limit));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The machine that a simulated broker runs on: its disk, its clocks and its random streams.
+//! The host that a simulated broker runs on: its disk, its clocks and its random streams.
 //!
 //! It is a crate of its own because `tests/faults/madsim` runs whole brokers on the same disk as the
 //! [simulator](../highwater_sim/index.html).
