@@ -9,7 +9,6 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use highwater_storage::directory::{self, PARTITIONS};
 use highwater_wire::Uuid;
 
 use super::quorum::Member;

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use highwater::config::{KAFKA_KEYS, KafkaKeys};
 use highwater_core::config::{
     ACCESS_KEYS, BROKER_KEYS, COORDINATOR_KEYS, ENCRYPTION_KEYS, GROUP_KEYS, IGNORED_KEYS, Key, LOG_KEYS, TLS_KEYS,
-    TOPIC_KEYS, Update,
+    TOPIC_KEYS,
 };
 use highwater_core::gateway::served;
 use highwater_wire::ApiKey;

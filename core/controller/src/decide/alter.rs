@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use highwater_base::ids::{BrokerId, TopicId};
 use highwater_base::planted::{self, Bug};
 use highwater_metadata::config::{
-    Configs, Configurer, DEAD_LETTER_TOPIC, ENCRYPTION, Flush, KEY_VERSION, Key, Kind, Refusal, Update,
+    Configs, Configurer, DEAD_LETTER_TOPIC, ENCRYPTION, Flush, KEY_VERSION, KafkaType, Key, Refusal,
     check_broker_value, check_group_configs, check_group_value, check_topic_configs, check_topic_value, describe,
     group_key, key_of, topic_key,
 };
@@ -316,7 +316,7 @@ fn list_key(owner: Owner<'_>, name: &str) -> Result<&'static Key, ApiError> {
         Owner::Broker(_) => key_of(name),
         Owner::Group(_) => group_key(name),
     };
-    key.filter(|key| key.kind == Kind::List).ok_or_else(|| {
+    key.filter(|key| key.ty.in_kafka() == KafkaType::List).ok_or_else(|| {
         ApiError::new(ErrorCode::InvalidConfig, format!("{name} is not a list, so APPEND and SUBTRACT do not apply"))
     })
 }

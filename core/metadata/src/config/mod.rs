@@ -55,7 +55,7 @@ pub use group::{check_group_configs, check_group_value, resolve_group};
 pub use group_keys::{GROUP_KEYS, group_key};
 pub use highwater_base::config::{ClientAuth, Configs, Keystore, SecurityProtocol, Store, TLS_KEYS, TlsConfig};
 pub use highwater_keys::secrets::has_credentials;
-pub use highwater_keys::{ConfigError, ConfigErrors, Key, Refusal, Value};
+pub use highwater_keys::{ConfigError, ConfigErrors, KafkaType, Key, Refusal, Value};
 pub use http::{
     CONSOLE_CLIENT_ID, ConsoleConfig, HTTP_PORT, HttpConfig, HttpListener, OidcConfig, SCHEMAS_TOPIC,
     SCHEMAS_TOPIC_CONFIGS,

@@ -169,11 +169,11 @@ mod tests {
         let mut tracker = two_transactions();
         let mut earlier = Producers::default();
         earlier.update(&header_at(10, &in_transaction(1)), None);
-        assert!(tracker.ended().has_aborted());
+        assert_eq!(tracker.ended().aborted_ranges(Offset(0)..Offset(20)).len(), 1);
 
         tracker.truncate(Offset(11), earlier);
         tracker.check(Offset(11));
-        assert!(!tracker.ended().has_aborted());
+        assert_eq!(tracker.ended().aborted_ranges(Offset(0)..Offset(20)), []);
         assert_eq!(tracker.state().oldest_open(), Some(Offset(10)));
     }
 

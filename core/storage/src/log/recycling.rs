@@ -373,7 +373,7 @@ mod tests {
         /// Whether there is a spare, and whether there is an end file.
         fn files(&self) -> (bool, bool) {
             let has_spare = self.disk.bytes(&names::spare(&dir(), Offset(0))).is_some();
-            (has_spare, has_recycled_segments(&self.disk, &dir()).unwrap())
+            (has_spare, self.disk.bytes(&dir().join(names::END)).is_some())
         }
     }
 

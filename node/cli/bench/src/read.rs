@@ -39,7 +39,7 @@ pub async fn run(args: Args) -> Result<(), CliError> {
     session.operate(unread.iter().cloned().map(|partition| Operation::Assign { partition, from: Position::Earliest }));
     let mut last_record = began;
     while !unread.is_empty() {
-        match session.next().await? {
+        match session.next_event().await? {
             Event::Fetched { records, .. } => {
                 records_in_all += records.len() as u64;
                 bytes_in_all +=

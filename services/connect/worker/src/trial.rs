@@ -154,7 +154,6 @@ fn subscribed(topics: &Topics, known: Vec<highwater_wire::metadata::MetadataResp
         let is_subscribed = match topics {
             Topics::Named(names) => names.contains(&name),
             Topics::Matching(matches) => !topic.is_internal && matches(&name),
-            _ => false,
         };
         if !is_subscribed {
             continue;

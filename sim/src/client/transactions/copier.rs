@@ -52,7 +52,8 @@ impl Copier {
     }
 
     fn copy(&mut self, scene: &mut Scene<'_>) -> Vec<Operation> {
-        let (mut operations, mut offsets) = (Vec::new(), BTreeMap::new());
+        let mut operations = Vec::new();
+        let mut offsets = BTreeMap::new();
         for (index, reading) in &mut self.reading {
             if reading.in_hand.is_empty() {
                 let copied = scene.oracle.ledger.copied_to.entry(*index).or_default();
@@ -64,7 +65,7 @@ impl Copier {
                 operations.push(produce(CommandId(0), record));
             }
         }
-        if commands.is_empty() {
+        if operations.is_empty() {
             self.next = Next::Heartbeat;
             return self.step(scene);
         }
