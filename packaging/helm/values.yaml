@@ -4,7 +4,7 @@
 replicas: 3
 
 # Build it from packaging/container/Dockerfile, and push it to a registry of your own.
-image: highwater:0.1.6
+image: highwater:0.2.0
 imagePullSecrets: []
 
 storage:

@@ -38,7 +38,7 @@ pub struct ActivitySample {
     pub groups: Vec<GroupActivity>,
     /// The lags of the groups that the broker coordinates.
     pub lags: Vec<LagActivity>,
-    /// The partitions of the offsets topic whose groups the broker had loaded. Null from an older broker.
+    /// The partitions of the offsets topic whose groups the broker had loaded.
     #[field(tag = 0, ignorable)]
     pub coverage: Option<Coverage>,
     /// The groups whose lags lack a partition, since its leader has not responded.
@@ -84,7 +84,7 @@ pub struct TopicActivity {
     pub bytes_in_rate: f64,
     /// Bytes to consumers.
     pub bytes_out_rate: f64,
-    /// How many partitions `offsets` counts; -1 from an older broker.
+    /// How many partitions `offsets` counts.
     #[field(tag = 0, default = -1, ignorable)]
     pub led_partitions: i32,
 }
