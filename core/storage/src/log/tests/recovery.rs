@@ -307,15 +307,18 @@ fn the_batch_that_holds_the_start_is_known_even_if_deleting_meets_a_full_disk() 
     }
 }
 
-/// Creates the directory what version 3 of checkpoints left, which had the leader epochs in a file of their own.
+/// Leaves the directory as version 3 of checkpoints did, which had the leader epochs in a file of their own.
 fn as_of_version_3(disk: &mut MemoryDisk, log: &Log) {
     const FRONT_LEN: usize = 6;
     const CHECKSUM_LEN: usize = 4;
     let path = dir().join(names::CHECKPOINT);
     let mut epochs = Vec::new();
     log.epochs.put(&mut epochs);
+
+    // Later versions append the epochs, each segment's age, and the counts of markers and of aborts, which are 0 here.
+    let appended_len = epochs.len() + log.segment_count() * size_of::<i64>() + 2 * size_of::<u32>();
     let bytes = disk.bytes(&path).unwrap();
-    let contents = bytes[FRONT_LEN..bytes.len() - CHECKSUM_LEN - epochs.len()].to_vec();
+    let contents = bytes[FRONT_LEN..bytes.len() - CHECKSUM_LEN - appended_len].to_vec();
     disk.put(&path, small_file::frame(*b"HWcp", 3, &contents));
     disk.put(&dir().join(names::LEADER_EPOCHS), small_file::frame(*b"HWle", 1, &epochs));
 }
