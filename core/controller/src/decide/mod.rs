@@ -94,6 +94,9 @@ pub enum Request {
     },
     /// All nodes have the capability level of this version.
     CompleteUpgrade,
+    /// UnregisterBroker has removed a member of the quorum that the metadata does not know. The response waits for the
+    /// commit of that removal.
+    ConfirmRemoval(Origin),
     /// The deadline from [`StateMachine::poll_timeout`] has passed.
     Timeout,
     /// A request from a client or a broker.
@@ -163,6 +166,9 @@ impl StateMachine for Controller {
                 soft.push(Soft::Suspected { broker: *broker, deadline: now });
             }
             Request::CompleteUpgrade => features::decide_own_level(&mut draft),
+            Request::ConfirmRemoval(origin) => {
+                replies.push((*origin, ControllerResponse::UnregisterBroker(Default::default())));
+            }
             Request::Timeout => soft.extend(self.decide_timeout(&mut draft, now)),
             Request::Ask { origin, entropy, seed, request } => {
                 let (response, contact) =
@@ -185,6 +191,9 @@ impl StateMachine for Controller {
     fn refuse(&self, request: &Request, refusal: Refusal) -> Vec<(Origin, ControllerResponse)> {
         match request {
             Request::Ask { origin, request, .. } => vec![(*origin, reject_request(request, &refusal.into()))],
+            Request::ConfirmRemoval(origin) => {
+                vec![(*origin, ControllerResponse::UnregisterBroker(reject_unregister(&refusal.into())))]
+            }
             Request::Bootstrap { .. }
             | Request::Register(_)
             | Request::BeginTerm { .. }

@@ -23,7 +23,7 @@ use highwater_wire::{
 
 use super::QuorumHost;
 use crate::ControllerResponse;
-use crate::decide::{check_revoke, check_unregister, reject_revoke, reject_unregister, still_running};
+use crate::decide::{Request, check_revoke, check_unregister, reject_revoke, reject_unregister, still_running};
 use crate::error::ApiError;
 use crate::quorum::{Member, MemberChange, MemberChangeError};
 
@@ -93,8 +93,8 @@ impl QuorumHost {
         Ok(())
     }
 
-    /// Removes a broker from the quorum before the state machine unregisters it. Returns true if that is not possible
-    /// now, in which case an error response is released.
+    /// Removes a broker from the quorum before the state machine unregisters it. Returns false if the request is left
+    /// to the state machine.
     pub(super) fn remove_members(
         &mut self,
         disk: &mut dyn Disk,
@@ -104,17 +104,25 @@ impl QuorumHost {
     ) -> Result<bool, Halt> {
         let broker = BrokerId(request.broker_id);
         let image = self.machine.image();
-        if check_unregister(image, broker).is_err() {
-            return Ok(false);
-        }
+
+        // Without node keys, only the quorum knows a node that is only a controller.
+        let is_member = self.quorum.members().of_broker(broker).next().is_some();
+        let is_only_member = match check_unregister(image, broker) {
+            Ok(()) => false,
+            Err(error) if error.code == ErrorCode::BrokerIdNotRegistered && is_member => true,
+            Err(_) => return Ok(false),
+        };
 
         // A controller-only node is never fenced, so only its Raft messages show that it is running.
         let is_reachable = |member: &Member| self.is_reachable(member.id(), now);
         let runs = image.broker(broker).is_none() && self.quorum.members().of_broker(broker).any(is_reachable);
         let removed = if runs { Err(still_running(image, "node", broker)) } else { self.remove(disk, now, broker)? };
 
-        let Err(error) = removed else { return Ok(false) };
-        self.released.push((origin, ControllerResponse::UnregisterBroker(reject_unregister(&error))));
+        match removed {
+            Ok(()) if is_only_member => self.handle(disk, now, Request::ConfirmRemoval(origin))?,
+            Ok(()) => return Ok(false),
+            Err(error) => self.released.push((origin, ControllerResponse::UnregisterBroker(reject_unregister(&error)))),
+        }
         Ok(true)
     }
 

@@ -5,6 +5,7 @@ use highwater_metadata::METADATA_TOPIC;
 use highwater_metadata::features::{CapabilityLevel, is_upgrade_complete};
 use highwater_metadata::replicated::Origin;
 use highwater_wire::describe_quorum::{DescribeQuorumRequest, PartitionRequest, TopicRequest};
+use highwater_wire::{ErrorCode, UnregisterBrokerRequest};
 
 use super::hosts::Hosts;
 use crate::{ControllerRequest, ControllerResponse, Request};
@@ -39,6 +40,18 @@ fn check(hosts: &mut Hosts, leader: usize, awaited: &[i32]) {
     assert_eq!(response.topics[0].partitions[0].awaited_nodes, awaited);
 }
 
+fn unregister(hosts: &mut Hosts, broker_id: i32) -> ErrorCode {
+    let request = ControllerRequest::UnregisterBroker(UnregisterBrokerRequest { broker_id });
+    let origin = Origin::client(ShardId(1), Ticket(1));
+    hosts.ask(0, Request::Ask { origin, entropy: 0, seed: Default::default(), request });
+    hosts.pass(500);
+
+    let Some((_, ControllerResponse::UnregisterBroker(response))) = hosts.hosts[0].1.take_released().pop() else {
+        panic!("the leader responds once its decision is committed")
+    };
+    ErrorCode::try_from(response.error_code).unwrap()
+}
+
 #[test]
 fn the_upgrade_waits_for_every_voter_and_learner_and_is_never_undone() {
     let mut hosts = Hosts::of_previous_version();
@@ -57,6 +70,23 @@ fn the_upgrade_waits_for_every_voter_and_learner_and_is_never_undone() {
     report(&mut hosts, 0, &[2], CapabilityLevel::OWN);
     check(&mut hosts, 0, &[]);
     report(&mut hosts, 0, &[2], OMITTED);
+    check(&mut hosts, 0, &[]);
+}
+
+/// Without node keys, only the quorum knows a node that is only a controller. It could not be unregistered, so one that
+/// was gone for good held the upgrade up for ever.
+#[test]
+fn the_upgrade_ends_once_a_lost_controller_is_unregistered() {
+    let mut hosts = Hosts::of_previous_version();
+    report(&mut hosts, 0, &[1], CapabilityLevel::OWN);
+    assert_eq!(unregister(&mut hosts, 2), ErrorCode::InvalidRequest, "it is running");
+
+    hosts.cut_off.push(2);
+    hosts.pass(3000);
+    assert_eq!(unregister(&mut hosts, 2), ErrorCode::None);
+    assert_eq!(unregister(&mut hosts, 2), ErrorCode::BrokerIdNotRegistered);
+
+    hosts.hosts.truncate(2);
     check(&mut hosts, 0, &[]);
 }
 
