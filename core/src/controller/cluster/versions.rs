@@ -77,8 +77,7 @@ impl Cluster {
 
 fn refusal(older: &OlderNode) -> Halt {
     Halt::Refused(format!(
-        "{}, which cannot run beside this one. To upgrade, stop all nodes, and then start them with this version. \
-         Until then, this node can run its previous version again",
+        "{}, which cannot run beside this one. To upgrade, stop all nodes, and then start them with this version",
         older.reason
     ))
 }
