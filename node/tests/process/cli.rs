@@ -351,6 +351,18 @@ fn a_member_commits_while_it_waits_and_fails_when_its_topic_is_deleted() {
     assert_eq!(member.wait().unwrap().code(), Some(NOT_FOUND));
 }
 
+/// A partition without a commit began at its end again after each rebalance, which skipped the records since the start.
+#[test]
+fn a_member_that_starts_at_the_end_commits_that_offset() {
+    let fixture = Fixture::new();
+    fixture.produce("one\ntwo\n", &["orders"]);
+    let consume = ["consume", "orders", "-g", "billing", "--from", "latest", "--exit-at-end"];
+    assert_eq!(fixture.lines(&consume), [""; 0]);
+
+    fixture.produce("three\n", &["orders"]);
+    assert_eq!(fixture.lines(&consume), ["three"]);
+}
+
 #[test]
 fn errors_say_what_happened_to_what_and_what_to_do() {
     let fixture = Fixture::new();

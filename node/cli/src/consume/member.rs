@@ -1,6 +1,6 @@
 //! `consume --group`: a member that resumes from its group's offsets, and commits those of printed records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use highwater_base::ids::Offset;
@@ -16,6 +16,10 @@ pub(super) struct Member {
     topics: Vec<String>,
     /// The start position in a partition without a committed offset.
     from: Position,
+    /// The partitions in which `from` has yet to become an offset.
+    unresolved: BTreeSet<TopicPartition>,
+    /// What `from` has become. It stands in for the commit of that offset, which an outage may prevent.
+    starts: BTreeMap<TopicPartition, Offset>,
     auto_commit: AutoCommit,
     clock: Clock,
 }
@@ -27,7 +31,15 @@ impl Member {
             group: GroupConfig::eager(group, timeout),
             topics: Topics::Named(topics.clone()),
         }]);
-        Self { group: group.to_owned(), topics, from, auto_commit: AutoCommit::default(), clock: Clock::start() }
+        Self {
+            group: group.to_owned(),
+            topics,
+            from,
+            unresolved: BTreeSet::new(),
+            starts: BTreeMap::new(),
+            auto_commit: AutoCommit::default(),
+            clock: Clock::start(),
+        }
     }
 
     /// When [`store`](Self::store) must be called next, even without offsets.
@@ -52,12 +64,20 @@ impl Member {
     /// Takes note of an event, and starts reading newly assigned partitions.
     pub async fn handle_event(&mut self, session: &mut Session, event: Event) -> Result<Event, CliError> {
         let event = self.auto_commit.handle_event(event);
-        if let Event::Assigned { partitions } = &event {
-            self.check_topics(session, partitions).await?;
-            session.operate(partitions.iter().map(|(partition, committed)| Operation::Assign {
-                partition: partition.clone(),
-                from: committed.map_or(self.from, Position::Offset),
-            }));
+        match &event {
+            Event::Assigned { partitions } => {
+                self.check_topics(session, partitions).await?;
+                self.unresolved.clear();
+                for (partition, committed) in partitions {
+                    let from = self.start_of(partition, *committed);
+                    session.operate([Operation::Assign { partition: partition.clone(), from }]);
+                }
+            }
+            Event::Fetched { partition, records, .. } if let Some(first) = records.first() => {
+                self.note_start(partition, Offset(first.offset));
+            }
+            Event::ReachedEnd { partition, offset } => self.note_start(partition, *offset),
+            _ => {}
         }
         self.drive(session);
         Ok(event)
@@ -72,6 +92,25 @@ impl Member {
             if let Event::Left(outcome) = self.auto_commit.handle_event(session.next_event().await?) {
                 return outcome.map_err(|error| CliError::member(&self.group, &error));
             }
+        }
+    }
+
+    /// Where to read a newly assigned partition.
+    fn start_of(&mut self, partition: &TopicPartition, committed: Option<Offset>) -> Position {
+        if let Some(offset) = committed {
+            return Position::Offset(offset);
+        }
+        if matches!(self.from, Position::Latest | Position::Timestamp(_)) {
+            self.unresolved.insert(partition.clone());
+        }
+        self.starts.get(partition).map_or(self.from, |start| Position::Offset(*start))
+    }
+
+    /// Commits where reading has begun. Otherwise the next assignment would begin at a later end, and skip records.
+    fn note_start(&mut self, partition: &TopicPartition, start: Offset) {
+        if self.unresolved.remove(partition) {
+            self.starts.insert(partition.clone(), start);
+            self.auto_commit.store(partition.clone(), start);
         }
     }
 
