@@ -36,6 +36,8 @@ pub struct AutoCommit {
     /// When the next periodic commit is due; `None` while no offset waits for one.
     commit_at: Option<Instant>,
     phase: Phase,
+    /// Whether partitions were lost with uncommitted offsets, and no assignment has followed.
+    has_lost_offsets: bool,
     /// Why the member leaves without its last commit.
     failure: Option<MemberError>,
 }
@@ -73,6 +75,9 @@ impl AutoCommit {
         if self.phase != Phase::Left {
             self.phase = Phase::Leaving;
         }
+        if self.has_lost_offsets {
+            self.failure = Some(MemberError::NotCommitted);
+        }
     }
 
     /// Takes note of an event, and returns it for the application. After [`leave`](Self::leave), or a commit that was
@@ -80,6 +85,7 @@ impl AutoCommit {
     pub fn handle_event(&mut self, event: Event) -> Event {
         match &event {
             Event::Assigned { partitions } => {
+                self.has_lost_offsets = false;
                 self.owned.extend(partitions.iter().map(|(partition, _)| partition.clone()));
             }
             Event::Revoking { partitions } => self.revoked.clone_from(partitions),
@@ -148,6 +154,7 @@ impl AutoCommit {
     }
 
     fn handle_lost(&mut self) {
+        self.has_lost_offsets |= !self.uncommitted.is_empty();
         self.abandon_offsets(&MemberError::NotCommitted);
         self.owned.clear();
         self.revoked.clear();

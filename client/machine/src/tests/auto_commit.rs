@@ -76,6 +76,14 @@ fn an_expelled_member_joins_again_without_a_commit() {
 }
 
 #[test]
+fn leaving_after_an_expulsion_reports_the_lost_commit() {
+    let mut auto_commit = Script::committing().auto_commit.unwrap();
+    auto_commit.handle_event(Event::Lost { reason: "expelled".to_owned() });
+    auto_commit.leave();
+    assert!(matches!(auto_commit.handle_event(Event::Left(Ok(()))), Event::Left(Err(MemberError::NotCommitted))));
+}
+
+#[test]
 fn leaving_after_a_rebalance_reports_the_lost_commit() {
     let mut script = Script::with_eager_member();
     script.store(0, 9);
