@@ -29,7 +29,7 @@ enum Token {
 }
 
 impl Comments {
-    /// The position of the first `wanted` outside the comments. The lines of `text` end in LF.
+    /// The position of the first `wanted` outside the comments. The lines of `text` end in LF or CR LF.
     pub(crate) fn find_outside(self, text: &str, wanted: char) -> Option<usize> {
         let mut position = 0;
         while position < text.len() {

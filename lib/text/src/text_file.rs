@@ -49,6 +49,14 @@ pub fn read_or_stdin(path: &Path, bytes_max: u64, comments: Comments) -> Result<
     }
 }
 
+/// Reads standard input with its line ends as they are, since a program may have put them into a string.
+///
+/// # Errors
+/// As [`read`].
+pub fn read_stdin_verbatim(bytes_max: u64, comments: Comments) -> Result<String, TextError> {
+    Decoded::verbatim(&read_bytes(io::stdin(), bytes_max)?).check(comments)
+}
+
 /// Whether these first bytes of a file are the byte order mark of UTF-16.
 pub fn is_utf16(beginning: &[u8]) -> bool {
     Encoding::for_bom(beginning).is_some_and(|(encoding, _)| encoding != UTF_8)
@@ -64,9 +72,14 @@ pub struct Decoded {
 impl Decoded {
     /// Decodes the bytes of a file.
     pub fn new(bytes: &[u8]) -> Self {
-        let (text, encoding, is_malformed) = UTF_8.decode(bytes);
+        let decoded = Self::verbatim(bytes);
         // A lone CR ends a line for Java, but not for `str::lines` or TOML.
-        Self { text: text.replace("\r\n", "\n").replace('\r', "\n"), encoding, is_malformed }
+        Self { text: decoded.text.replace("\r\n", "\n").replace('\r', "\n"), ..decoded }
+    }
+
+    fn verbatim(bytes: &[u8]) -> Self {
+        let (text, encoding, is_malformed) = UTF_8.decode(bytes);
+        Self { text: text.into_owned(), encoding, is_malformed }
     }
 
     /// Reads and decodes at most `bytes_max` bytes.
@@ -74,13 +87,7 @@ impl Decoded {
     /// # Errors
     /// The source is larger or unreadable.
     pub fn read(source: impl io::Read, bytes_max: u64) -> io::Result<Self> {
-        let mut bytes = Vec::new();
-        source.take(bytes_max + 1).read_to_end(&mut bytes)?;
-        if bytes.len() as u64 > bytes_max {
-            let message = format!("the file is larger than {bytes_max} bytes");
-            return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
-        }
-        Ok(Self::new(&bytes))
+        Ok(Self::new(&read_bytes(source, bytes_max)?))
     }
 
     /// The text, with U+FFFD for what is malformed.
@@ -101,6 +108,16 @@ impl Decoded {
         }
         Ok(self.text)
     }
+}
+
+fn read_bytes(source: impl io::Read, bytes_max: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    source.take(bytes_max + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > bytes_max {
+        let message = format!("the file is larger than {bytes_max} bytes");
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
+    }
+    Ok(bytes)
 }
 
 #[cfg(test)]
@@ -125,6 +142,12 @@ mod tests {
     fn every_kind_of_line_end_becomes_a_line_feed() {
         assert_eq!(decode(b"# a\rb=1\r\nc=2\n\r", Comments::None), "# a\nb=1\nc=2\n\n");
         assert!(decode(b"a\rb\r\xF6", Comments::None).starts_with("line 3 "));
+    }
+
+    #[test]
+    fn verbatim_text_keeps_its_line_ends() {
+        let text = Decoded::verbatim(b"\xEF\xBB\xBF'a\r\nb\rc'").check(Comments::Sql);
+        assert_eq!(text.unwrap(), "'a\r\nb\rc'");
     }
 
     #[test]

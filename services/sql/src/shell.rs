@@ -87,7 +87,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         (Some(text), _) => text.clone(),
         (None, Some(path)) => config::read(path, Comments::Sql)?,
         (None, None) if std::io::stdin().is_terminal() => return editor::run(&mut shell),
-        (None, None) => text_file::read_or_stdin(Path::new("-"), STDIN_BYTES_MAX, Comments::Sql)
+        (None, None) => text_file::read_stdin_verbatim(STDIN_BYTES_MAX, Comments::Sql)
             .map_err(|error| Failure::usage(format_args!("standard input: {error}")))?,
     };
     shell.script(&script, 0).map_err(|error| match error.kind {
