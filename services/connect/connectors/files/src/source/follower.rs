@@ -130,7 +130,8 @@ impl Follower {
             return Ok(absence);
         }
         Ok(Some(format!(
-            "the record at byte {position} is incomplete. End it with a line break; in CSV, close its quotes."
+            "the record at byte {position} is incomplete. End it with a line break; in CSV, close its quotes. \
+             If it is not UTF-8, set encoding."
         )))
     }
 

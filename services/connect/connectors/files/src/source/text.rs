@@ -130,7 +130,11 @@ impl Charset {
     fn malformed(self, example: &str) -> Error {
         let error = Error::data(format_args!("the text is not valid {}", self.encoding.name()));
         match self.key {
-            Some(key) => error.with_remedy(format_args!("Set {key} to the file's encoding, such as {example}.")),
+            Some(key) => error.with_remedy(format_args!(
+                "Set {key} if all files without a byte order mark have another encoding, such as {example}. \
+                 Otherwise save this one as {}, or correct the line.",
+                self.encoding.name()
+            )),
             None => error.with_remedy("Correct the text, or remove the byte order mark that declares this encoding."),
         }
     }
