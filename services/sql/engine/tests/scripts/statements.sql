@@ -79,7 +79,7 @@ SHOW VARIABLES;
 SET 'cache.max.bytes.buffering' = '0';
 --> cache.max.bytes.buffering has no effect in Highwater
 SET 'auto.offset.reset' = 'first';
---> error: auto.offset.reset must be one of earliest, latest
+--> error: auto.offset.reset: must be one of earliest, latest
 DESCRIBE FUNCTION round;
 --> Rounds to an integer or to some places; a half away from zero.
 --> N | BIGINT
