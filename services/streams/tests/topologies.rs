@@ -176,7 +176,7 @@ fn a_bad_configuration_is_named_before_anything_starts() {
     for (key, value, expected) in [
         ("application.id", "../up", "application.id must have"),
         ("bootstrap.servers", "", "bootstrap.servers is required"),
-        ("state.memory.bytes", "64m", "state.memory.bytes must be a number"),
+        ("state.memory.bytes", "64m", "state.memory.bytes: must be a whole number of bytes"),
         ("processing.exception.handler", "dead-letter", "needs errors.dead.letter.queue.topic.name"),
         ("application.server", "0.0.0.0:0", "own address"),
         ("application.server", "192.0.2.1:0", "needs application.server.secret"),
