@@ -17,7 +17,7 @@
 //! another part.
 //!
 //! Coordinators, share partitions, tiering and restore points are built on this module, which knows none of them. They
-//! use it through [`LocalReplicas`], and it reports to them through [`Hooks`]. `shard/data_plane.rs` connects both.
+//! use it through `LocalReplicas`, and it reports to them through `Hooks`. `shard/data_plane.rs` connects both.
 //!
 //! Invariants, of which [`Partitions::check_within`] asserts the first:
 //! * A partition is led, or followed, or its log is being removed, or its log could not be opened for lack of space.
