@@ -751,7 +751,8 @@ fn a_stop_checkpoints_many_logs_in_portions() {
         world.handle(Input::Synced { token: sync.token, result: Ok(()) });
     }
     assert!(matches!(world.halt, Some(Halt::Stopped)));
-    let (disk, root) = (world.shard.data.partitions.memory_disk(), LogPath::root().join("partitions"));
+    let disk = world.shard.data.partitions.memory_disk();
+    let root = LogPath::root().join("partitions");
     let has_checkpoint = |name: &str| disk.list(&root.join(name)).unwrap().iter().any(|file| file.name == "checkpoint");
     assert_eq!(disk.list(&root).unwrap().iter().filter(|log| has_checkpoint(&log.name)).count(), logs as usize - 1);
 }

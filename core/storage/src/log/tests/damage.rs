@@ -90,7 +90,8 @@ fn a_scrub_finds_every_flipped_bit_and_all_around_it_can_be_read() {
     let mut log = Log::create(&mut disk, dir(), small()).unwrap();
     (0..12).for_each(|at| _ = append(&mut log, &mut disk, &batch(2, 1000 + at)));
     assert_eq!(scrubbed(&log, &disk, 1), []);
-    let (file, end) = (log.segments.first().path(&dir()), log.end_offset());
+    let file = log.segments.first().path(&dir());
+    let end = log.end_offset();
     let batch_len = batch(2, 1000).len();
     for at in 0..disk.bytes(&file).unwrap().len() {
         disk.bytes_mut(&file).unwrap()[at] ^= 1 << (at % 7);

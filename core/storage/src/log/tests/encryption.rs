@@ -90,7 +90,8 @@ fn with_the_keys_every_flipped_byte_is_found_and_none_reaches_a_reader() {
     for count in 1..4 {
         append(&mut log, &mut disk, &batch(count, 1000));
     }
-    let (path, sound) = (log.segments.active().path(&dir()), read_all(&log, &disk));
+    let path = log.segments.active().path(&dir());
+    let sound = read_all(&log, &disk);
     for at in 0..disk.bytes(&path).unwrap().len() {
         disk.bytes_mut(&path).unwrap()[at] ^= 1;
         let verified = inspect::verify(&mut disk, &dir(), log.end_offset(), log.keys(), |_| {}).unwrap();
