@@ -62,6 +62,7 @@ fn state(image: &Image, broker: BrokerId, topic: &Topic, id: PartitionId, partit
         isr: partition.isr.iter().copied().collect(),
         isr_min: partition.isr_min,
         is_recovering: partition.is_recovering,
+        has_witness: partition.unverified.iter().any(|replica| !partition.elr.contains(replica)),
         is_cached: partition.is_cached,
         elects_outside_isr: !partition.elr.is_empty() || topic.config.unclean_leader_election_enable,
         has_successor: partition.successor.is_some(),

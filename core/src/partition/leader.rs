@@ -303,6 +303,10 @@ impl Leader {
         if self.is_under_minimum() && !planted::is(Bug::HighWatermarkBelowMinimum) {
             return;
         }
+        // The witness would lack what is committed now, and could then vouch for a replica that has lost it.
+        if self.state().has_witness {
+            return;
+        }
 
         let Some(offset) = self.reached(now).filter(|&offset| offset > self.replica.high_watermark) else { return };
         assert!(offset <= self.replica.log.end_offset(), "a replica cannot be ahead of its leader's log");
@@ -488,10 +492,10 @@ impl Leader {
         true
     }
 
-    /// Whether [`Self::maybe_shrink_isr`] or [`Self::maybe_end_recovery`] may have anything to propose.
+    /// Whether [`Self::maybe_shrink_isr`] or [`Self::maybe_confirm_isr`] may have anything to propose.
     pub(super) fn needs_lag_check(&self, now: Instant) -> bool {
         let lags = |&replica: &BrokerId| replica != self.me && !self.is_caught_up_with(replica, now);
-        self.state().is_recovering || self.state().isr.iter().any(lags)
+        self.owes_confirmation() || self.state().isr.iter().any(lags)
     }
 
     /// Proposes an ISR without members that have not caught up for too long.
@@ -507,9 +511,15 @@ impl Leader {
         self.propose_only(staying, now, image)
     }
 
-    /// Proposes the unchanged ISR, to report that this broker has recovered from an unclean election.
-    pub(super) fn maybe_end_recovery(&mut self, now: Instant, image: &Image) -> bool {
-        let is_due = self.state().is_recovering && self.pending.may_propose(now);
+    /// Whether the controller waits to learn that this broker leads: to end the recovery from an unclean election, or
+    /// to drop a witness.
+    fn owes_confirmation(&self) -> bool {
+        self.state().is_recovering || self.state().has_witness
+    }
+
+    /// Proposes the unchanged ISR, if the controller waits for that.
+    pub(super) fn maybe_confirm_isr(&mut self, now: Instant, image: &Image) -> bool {
+        let is_due = self.owes_confirmation() && self.pending.may_propose(now);
         if is_due {
             self.propose(self.state().isr.clone(), image);
         }

@@ -49,6 +49,9 @@ pub struct PartitionState {
     pub isr_min: usize,
     /// Whether the leader was elected uncleanly and has not yet reported that it has recovered.
     pub is_recovering: bool,
+    /// Whether a replica that left the ISR after a power loss still counts as having all committed records, so that it
+    /// can verify another one after a blackout.
+    pub has_witness: bool,
     /// Whether committed data may still be only in page caches, from before the topic switched to fsync.
     pub is_cached: bool,
     /// Whether a replica outside the ISR may be elected: from the ELR, or uncleanly.

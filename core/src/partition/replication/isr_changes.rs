@@ -95,7 +95,7 @@ impl IsrChanges {
         let lagging = replicas.leaders.iter().filter(|(_, leader)| leader.needs_lag_check(now));
         for id in lagging.map(|(id, _)| *id).collect::<Vec<_>>() {
             let leader = replicas.leaders.get_mut(&id).expect("it was just listed");
-            if leader.maybe_shrink_isr(now, image) || leader.maybe_end_recovery(now, image) {
+            if leader.maybe_shrink_isr(now, image) || leader.maybe_confirm_isr(now, image) {
                 self.due.insert(id);
             }
         }
@@ -116,7 +116,7 @@ impl IsrChanges {
         // A leader has one proposal at a time, so this is an order of priority.
         let is_proposed = leader.maybe_drop_from_isr(now, image)
             || leader.maybe_expand_isr(now, image)
-            || leader.maybe_end_recovery(now, image)
+            || leader.maybe_confirm_isr(now, image)
             || leader.maybe_report_synced(now, image)
             || leader.maybe_propose_successor(now, id, image);
         if is_proposed {
@@ -139,6 +139,7 @@ impl IsrChanges {
         leader: &mut Leader,
     ) {
         let is_proposed = leader.maybe_expand_isr(now, image)
+            || leader.maybe_confirm_isr(now, image)
             || leader.maybe_report_synced(now, image)
             || leader.maybe_propose_successor(now, id, image);
         if is_proposed {

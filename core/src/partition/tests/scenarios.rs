@@ -308,6 +308,26 @@ fn a_leader_reports_when_all_have_synced_what_was_only_written() {
     assert_eq!(cluster.controller.isr(), [1, 2]);
 }
 
+/// Regression: the leader committed records without a replica that had just left the ISR. After a power loss of the
+/// other two, that replica vouched for one whose last write was damaged.
+#[test]
+fn nothing_is_committed_while_a_replica_outside_the_isr_can_verify_others() {
+    let mut cluster = Cluster::new(3, 2);
+    cluster.partitioned = vec![3];
+    cluster.holds_proposals = true;
+    cluster.controller.make_witness(3);
+    cluster.publish();
+    cluster.produce("a");
+    cluster.settle();
+    assert_eq!(cluster.high_watermark(1), 0);
+
+    cluster.holds_proposals = false;
+    cluster.settle();
+    assert!(!cluster.controller.has_witness());
+    assert_eq!(cluster.acknowledged(), ["a"]);
+    assert_eq!(cluster.isr(), [1, 2]);
+}
+
 /// A direct append is only in the process's memory, where `kill -9` would lose it.
 #[test]
 pub(super) fn a_direct_append_waits_for_its_sync_after_a_switch_to_the_page_cache() {

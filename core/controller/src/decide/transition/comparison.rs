@@ -8,8 +8,9 @@
 //! * Each member has a prefix of a complete log, so one that reaches as far as an intact member is complete. A member
 //!   may lead once `min.insync.replicas` members, and at least two, have reported logs that end no later than its own.
 //! * After a blackout, the first broker to register leaves an ISR that still counts the others, so it is not in the
-//!   ELR. Its replica stays marked as unverified and stands in for a member that is down, so that any two brokers
-//!   suffice. The mark ends with any sign that it was no blackout: a proposal of the leader, or a second power loss.
+//!   ELR. Its replica stays marked as unverified. This *witness* stands in for a member that is down, so that any two
+//!   brokers suffice. A leader commits nothing while there is a witness, and ends the mark with a proposal. A second
+//!   power loss ends it too.
 //! * The only member of the ELR is compared with the other running replicas.
 //! * A replica outside the ELR may have diverged, so it leads only if its log continues that of the best member in the
 //!   same leader epoch.
