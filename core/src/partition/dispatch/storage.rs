@@ -113,7 +113,7 @@ impl Partitions {
     pub(crate) fn handle_job(&mut self, now: Now, job: JobId, output: JobOutput, out: &mut Outbox) {
         match output {
             JobOutput::FoundTimestamp(found) => {
-                self.requests.searches.handle_found(job, found, &mut self.replicas, out)
+                self.requests.searches.handle_found(now.mono, job, found, &mut self.replicas, &mut self.jobs, out)
             }
             JobOutput::Prefetched => self.watches().1.handle_prefetched(now, job, out),
             JobOutput::ScannedForRollback(point) => {

@@ -3,12 +3,16 @@
 //! Sources: KIP-79 and KIP-734 (ListOffsets), KIP-207 (after an election), KIP-405 and KIP-1005 (local and tiered
 //! offsets), KIP-101 (epochs).
 
+mod largest;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use highwater_wire::{ErrorCode, Isolation};
 
+use self::largest::Largest;
 use super::{Caller, respond};
 use crate::disk::Disk;
 use crate::ids::{JobId, LeaderEpoch, Offset, PartitionId};
@@ -60,6 +64,8 @@ enum Lookup {
     Done(Listed),
     /// A segment has to be read.
     Search(TimestampSearch),
+    /// No record is new enough.
+    NotFound,
     /// It must be repeated when more has been read from tiered storage.
     Loading,
 }
@@ -74,7 +80,7 @@ impl Leader {
         now: Instant,
         disk: &dyn Disk,
         cache: &mut Cache,
-        target: &ListOffsetsTarget,
+        Row { target, largest, .. }: &mut Row,
     ) -> io::Result<Lookup> {
         if let Err(code) = self.replica.check_epoch(target.current_leader_epoch) {
             return Ok(Lookup::Done(Err(code)));
@@ -95,14 +101,16 @@ impl Leader {
                 let next = self.replica.pointer().map(|pointer| pointer.end());
                 return at(next.filter(|next| *next < self.replica.log.end_offset()));
             }
-            special::MAX_TIMESTAMP => self.replica.largest_timestamp().max(0),
+            special::MAX_TIMESTAMP => {
+                largest.get_or_insert_with(|| Largest::new(self.replica.largest_timestamp())).probe()
+            }
             timestamp if timestamp < 0 => return Ok(Lookup::Done(Err(ErrorCode::UnsupportedVersion))),
             timestamp => timestamp,
         };
 
         Ok(match self.replica.find_timestamp(now, disk, cache, timestamp)? {
             Ok(TimestampAnswer::Search(search)) => Lookup::Search(search),
-            Ok(TimestampAnswer::NotFound) => Lookup::Done(self.visible(None, target.isolation)),
+            Ok(TimestampAnswer::NotFound) => Lookup::NotFound,
             Err(Miss::Pending) => Lookup::Loading,
             Err(Miss::Failed) => Lookup::Done(Err(ErrorCode::KafkaStorageError)),
         })
@@ -161,6 +169,8 @@ struct Row {
     index: usize,
     target: ListOffsetsTarget,
     deadline: Instant,
+    /// The progress of a search for the largest timestamp.
+    largest: Option<Largest>,
 }
 
 struct Pending {
@@ -185,7 +195,8 @@ impl Searches {
         self.pending.insert(request, Pending { caller, listed: vec![None; targets.len()], missing: targets.len() });
         self.maybe_respond(request, out);
         for (index, &target) in targets.iter().enumerate() {
-            self.look_up(now, Row { request, index, target, deadline: now + REMOTE_WAIT_MAX }, replicas, jobs, out);
+            let row = Row { request, index, target, deadline: now + REMOTE_WAIT_MAX, largest: None };
+            self.look_up(now, row, replicas, jobs, out);
         }
     }
 
@@ -204,10 +215,10 @@ impl Searches {
         }
     }
 
-    fn look_up(&mut self, now: Instant, row: Row, replicas: &mut Replicas, jobs: &mut JobIds, out: &mut Outbox) {
+    fn look_up(&mut self, now: Instant, mut row: Row, replicas: &mut Replicas, jobs: &mut JobIds, out: &mut Outbox) {
         let id = row.target.partition;
         let lookup = match replicas.leaders.get(&id) {
-            Some(leader) => leader.list_offset(now, &replicas.disk, &mut replicas.cache, &row.target),
+            Some(leader) => leader.list_offset(now, &replicas.disk, &mut replicas.cache, &mut row),
             None => Ok(Lookup::Done(Err(replicas.error_for_absent(id)))),
         };
         match lookup.unwrap_or_else(|error| Lookup::Done(Err(replicas.handle_read_error(id, error, out)))) {
@@ -217,6 +228,7 @@ impl Searches {
                 self.jobs.insert(job, row);
                 out.jobs.push((job, Job::FindTimestamp(search)));
             }
+            Lookup::NotFound => self.advance(now, row, None, replicas, jobs, out),
             Lookup::Loading if now < row.deadline => self.loading.push(row),
             Lookup::Loading => self.complete(row, Err(ErrorCode::KafkaStorageError), out),
         }
@@ -225,19 +237,42 @@ impl Searches {
     /// Handles the result of a timestamp search.
     pub(in crate::partition) fn handle_found(
         &mut self,
+        now: Instant,
         job: JobId,
         found: io::Result<Option<TimestampAndOffset>>,
         replicas: &mut Replicas,
+        jobs: &mut JobIds,
         out: &mut Outbox,
     ) {
         let row = self.jobs.remove(&job).expect("a job ends once");
-        let ListOffsetsTarget { partition: id, isolation, .. } = row.target;
-        let listed = match (found, replicas.leaders.get(&id)) {
-            (Ok(found), Some(leader)) => leader.visible(found, isolation),
-            (Ok(_), None) => Err(ErrorCode::NotLeaderOrFollower),
-            (Err(error), _) => Err(replicas.handle_read_error(id, error, out)),
-        };
-        self.complete(row, listed, out);
+        match found {
+            Ok(found) => self.advance(now, row, found, replicas, jobs, out),
+            Err(error) => {
+                let code = replicas.handle_read_error(row.target.partition, error, out);
+                self.complete(row, Err(code), out);
+            }
+        }
+    }
+
+    /// Completes a row with the result of its lookup by timestamp, or begins its next lookup.
+    fn advance(
+        &mut self,
+        now: Instant,
+        mut row: Row,
+        mut found: Option<TimestampAndOffset>,
+        replicas: &mut Replicas,
+        jobs: &mut JobIds,
+        out: &mut Outbox,
+    ) {
+        if let Some(largest) = &mut row.largest {
+            let ControlFlow::Break(newest) = largest.narrow(found) else {
+                return self.look_up(now, row, replicas, jobs, out);
+            };
+            found = newest;
+        }
+
+        let leader = replicas.leaders.get(&row.target.partition).ok_or(ErrorCode::NotLeaderOrFollower);
+        self.complete(row, leader.and_then(|leader| leader.visible(found, row.target.isolation)), out);
     }
 
     fn complete(&mut self, Row { request, index, .. }: Row, listed: Listed, out: &mut Outbox) {
