@@ -142,6 +142,7 @@ pub(crate) fn prepare(
     let is_secure = args.secure || token.as_ref().is_some_and(|token| token.is_secure);
     let http = services::bind(&config, &directory, is_secure, log)?;
     directory.prepare()?;
+    check_file_system(&directory, log)?;
     let tls = open_tls(&config, &directory, token, log)?;
     let authority = Files::of(directory.path()).authority_certificate()?;
     let https = services::advertised(&config, &http);
@@ -167,6 +168,22 @@ pub(crate) fn prepare(
         log: log.clone(),
     };
     Ok((setup, directory))
+}
+
+/// Keeps a new node off a file system that can lose acknowledged records. An existing node must still start.
+fn check_file_system(directory: &DataDir, log: &Logger) -> Result<(), String> {
+    const PROBLEM: &str =
+        "the data directory is on ext4 with fast_commit, which can lose synced writes in a power failure";
+    const REMEDY: &str = "unmount it and run tune2fs -O ^fast_commit DEVICE";
+
+    if !disk::has_fast_commit(directory.path()) {
+        return Ok(());
+    }
+    if directory.owner().is_none() {
+        return Err(format!("{PROBLEM}; {REMEDY}, or choose another directory with --data"));
+    }
+    warn!(log, "{}", PROBLEM; "remedy" => REMEDY);
+    Ok(())
 }
 
 /// Runs after every other check that can fail the start, because it consumes the join token.
@@ -217,11 +234,6 @@ fn start(setup: Setup) -> Exit {
 /// Sets up the data directory's storage, and logs what the system lacks.
 fn open_storage(setup: &Setup) -> DataDirectory {
     let log = &setup.log;
-    if disk::has_fast_commit(&setup.root) {
-        warn!(log, "the data directory is on ext4 with fast_commit, which can lose synced writes in a power failure";
-            "remedy" => "unmount it and run tune2fs -O ^fast_commit DEVICE");
-    }
-
     let mut storage = DataDirectory::new(setup.root.clone());
     let Some(direct) = setup.config.direct_io else { return storage };
     if let Err(reason) = storage.enable_direct_io(direct.cache_bytes, setup.data_shards) {

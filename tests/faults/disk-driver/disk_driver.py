@@ -288,11 +288,21 @@ def a_full_thin_volume_loses_no_record(work: Path) -> None:
                 assert read_topic(reader.bootstrap, TOPIC, 1) == writer.acknowledged, "other records are on the volume"
 
 
-def fast_commit_is_reported(work: Path) -> None:
-    for feature, warnings in [("fast_commit", 1), ("^fast_commit", 0)]:
-        with mounted(work, make_image(work, "ext4", "-O", feature)) as disk, Node(disk) as node:
+def only_an_existing_node_starts_with_fast_commit(work: Path) -> None:
+    image = make_image(work, "ext4", "-O", "^fast_commit")
+    with mounted(work, image) as disk, Node(disk) as node:
+        node.wait_for("the broker serves", lambda: node.logged("serving on"), FINISH_S)
+        assert not node.logged("ext4 with fast_commit")
+
+    run("tune2fs", "-O", "fast_commit", image)
+    with mounted(work, image) as disk:
+        with Node(disk) as node:
             node.wait_for("the broker serves", lambda: node.logged("serving on"), FINISH_S)
-            assert node.logged("ext4 with fast_commit") == warnings, feature
+            assert node.logged("ext4 with fast_commit") == 1
+
+        with contextlib.closing(Node(disk / "new")) as node:
+            node.launch()
+            assert node.process.wait(FINISH_S) == 1 and node.logged("ext4 with fast_commit")
 
 
 CASES = [
@@ -305,7 +315,7 @@ CASES = [
     few_descriptors_reject_and_damage_nothing,
     a_busy_disk_is_not_hung,
     a_full_thin_volume_loses_no_record,
-    fast_commit_is_reported,
+    only_an_existing_node_starts_with_fast_commit,
 ]
 
 
