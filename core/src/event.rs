@@ -86,6 +86,11 @@ pub enum Event {
     Isolated,
     /// Every leader on this broker has evidence again that it leads.
     IsolationEnded,
+    /// The clock of a single broker has leaped forward, which retention does not count as the age of records.
+    ClockLeaped {
+        /// How far.
+        by: Duration,
+    },
     /// A leader stops with records of `acks=1` or `acks=0` that a replica which may be elected next lacks.
     StopsUnreplicated {
         /// The partition.

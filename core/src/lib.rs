@@ -34,6 +34,7 @@ mod coordinators;
 pub mod event;
 pub mod gateway;
 mod job;
+pub mod leaps;
 pub mod measure;
 pub mod message;
 pub mod outbox;

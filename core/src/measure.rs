@@ -89,6 +89,8 @@ pub enum Gauge {
     RemoteProblems,
     /// 1 on the node that leads the metadata's quorum, else 0.
     ActiveController,
+    /// The longest time by which leaps of the clock delay the retention of a topic.
+    RetentionDelaySeconds,
 }
 
 /// How long requests have taken.

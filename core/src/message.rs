@@ -29,6 +29,7 @@ use crate::disk::space::{SpaceLevel, SpaceReport};
 use crate::disk::{FileSlice, Unreadable};
 use crate::group::{GroupClientRequest, GroupResponse};
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, ShardId, Ticket};
+use crate::leaps::Leaps;
 use crate::log::{History, RecordError, TransactionEnd};
 use crate::metadata::Image;
 use crate::remote::point::step::{Report, StepRequest};
@@ -58,6 +59,10 @@ pub enum ShardMessage {
     ImageStale(bool),
     /// Whether this broker has been without the controller for so long that others may have taken over.
     LeaseExpired(bool),
+    /// The wall clock time that another node has reported in a Raft message.
+    Clock(BrokerId, WallMs),
+    /// The leaps of this broker's clock that retention ignores. Those of a start precede the first image.
+    Leaps(Arc<Leaps>),
     /// The sender's partitions whose leader has no evidence that it still leads.
     Unconfirmed(Arc<BTreeSet<PartitionId>>),
     /// The partitions whose leaders on other brokers have no evidence that they still lead.

@@ -173,6 +173,8 @@ impl Shard {
             ShardMessage::Suspected(broker) => self.gateway.handle_suspected_broker(now, broker),
             ShardMessage::ImageStale(is_stale) => self.gateway.handle_stale_image(now, is_stale, out),
             ShardMessage::LeaseExpired(is_expired) => self.handle_lease(now, is_expired, out),
+            ShardMessage::Clock(node, wall) => self.data.handle(now, DataInput::Clock(node, wall), out),
+            ShardMessage::Leaps(leaps) => self.data.handle(now, DataInput::Leaps(leaps), out),
             ShardMessage::Fallback { broker, is_used } => self.gateway.handle_fallback(broker, is_used),
             ShardMessage::UnconfirmedElsewhere(partitions) => self.gateway.handle_unconfirmed_elsewhere(partitions),
             ShardMessage::Unconfirmed(partitions) => self.gateway.handle_unconfirmed(from, partitions),

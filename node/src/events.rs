@@ -60,6 +60,12 @@ pub fn log(log: &Logger, event: &Event, repeats: &Repeats) {
              it sends the clients of those partitions elsewhere. Check the connections between the nodes"
         ),
         Event::IsolationEnded => info!(log, "this broker is in contact with the controller or its followers again"),
+        Event::ClockLeaped { by } => warn!(
+            log,
+            "the clock has leaped forward, as after a long stop or a restore, so records keep the retention time that \
+             they had left. To let them expire now, check the clock and set log.retention.clock.leaps.ignore=false";
+            "seconds" => by.as_secs()
+        ),
         Event::NoUsers { listener } => {
             warn!(log, "nobody can authenticate, because the cluster has no users; define one with user_NAME in the listener's \
                 sasl.jaas.config, and add it to super.users"; "listener" => listener);

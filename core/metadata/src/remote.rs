@@ -211,7 +211,7 @@ pub struct Span {
     /// Their largest timestamp, or -1.
     #[prost(sint64, tag = "4")]
     pub max_timestamp: i64,
-    /// The time from which retention counts: the largest timestamp, or the time of the upload if there is none.
+    /// The time from which retention counts: that of the last append, or a later timestamp.
     #[prost(int64, tag = "5")]
     pub newest_ms: i64,
 }

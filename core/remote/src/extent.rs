@@ -68,7 +68,7 @@ pub struct Aborted {
 }
 
 impl Extent {
-    /// Reads the next extent of about `bytes_max` from a log; `None` at the end. Records without a timestamp age from
+    /// Reads the next extent of about `bytes_max` from a log; `None` at the end. No record counts as appended after
     /// `now_ms`. This blocks, so it belongs in a job.
     ///
     /// # Errors
@@ -81,10 +81,8 @@ impl Extent {
         while position + block_bytes <= bytes_max
             && let Some(bytes) = source.next_batches(block_bytes)?
         {
-            let mut span = span_of(&bytes, now_ms)?;
-            if source.ages_from_append {
-                span.newest_ms = span.newest_ms.max(now_ms);
-            }
+            let appended_ms = source.appended_ms().map_or(now_ms, |appended_ms| appended_ms.min(now_ms));
+            let span = span_of(&bytes, appended_ms)?;
             footer.blocks.push(Block { span, position, checksum: crc32c(&[&bytes]) });
             position += bytes.len() as u64;
             blocks.push(bytes);
@@ -165,8 +163,9 @@ impl Block {
     }
 }
 
-fn span_of(batches: &Bytes, now_ms: i64) -> io::Result<Span> {
-    let mut span = Span { base: i64::MAX, end: 0, bytes: batches.len() as u64, max_timestamp: -1, newest_ms: now_ms };
+fn span_of(batches: &Bytes, appended_ms: i64) -> io::Result<Span> {
+    let mut span =
+        Span { base: i64::MAX, end: 0, bytes: batches.len() as u64, max_timestamp: -1, newest_ms: appended_ms };
     for (header, batch) in Batches(batches.clone()).flatten() {
         if has_plaintext_checksum(&batch) {
             let reason = "the log has batches in the first layout of encryption; run `highwater log reencrypt`";
@@ -181,8 +180,6 @@ fn span_of(batches: &Bytes, now_ms: i64) -> io::Result<Span> {
         }
     }
 
-    if span.max_timestamp >= 0 {
-        span.newest_ms = span.max_timestamp;
-    }
+    span.newest_ms = appended_ms.max(span.max_timestamp);
     Ok(span)
 }

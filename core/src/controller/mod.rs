@@ -6,6 +6,7 @@
 
 mod adoption;
 mod clean_stop;
+mod clock;
 mod cluster;
 mod identity;
 mod inventory;
@@ -16,6 +17,7 @@ mod space;
 #[cfg(test)]
 mod tests;
 
+pub use clock::{CLOCK_FILE, note_backup_time};
 pub use highwater_controller::*;
 pub use identity::{ABANDONED_FILE, KAFKA_FILE, META_FILE, check_directory, copy_identity, raise_format};
 pub(crate) use recovery::create_first_node;

@@ -24,6 +24,7 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use super::QuorumHost;
 use super::adoption::Adoption;
+use super::clock::{CLOCK_FILE, ClockWatch};
 use super::cluster::{Cluster, ForwardedResponse, Local};
 use super::identity::{Identity, IdentityError};
 use super::inventory::{Inventory, wal_events};
@@ -62,6 +63,7 @@ const NO_LISTENER: &str = "other nodes are listed, but this node has no listener
 pub struct ControllerShard {
     disk: DiskWithReserve,
     space: SpaceMonitor,
+    clock: ClockWatch,
     config: Arc<BrokerConfig>,
     incarnation: Incarnation,
     host: QuorumHost,
@@ -224,6 +226,9 @@ impl ControllerShard {
             ..Registration::new(&config, incarnation, identity.directory_id)
         };
 
+        let failed = |error| Halt::Io { action: "cannot read", path: CLOCK_FILE.into(), error };
+        let clock = ClockWatch::open(&mut disk, now).map_err(failed)?;
+
         let raft_id = host.quorum().id();
         let mut cluster =
             Cluster::new(&config, &identity.cluster_id, &registration, raft_id, random.next_u64(), now.mono);
@@ -234,6 +239,7 @@ impl ControllerShard {
         let mut shard = Self {
             disk,
             space: SpaceMonitor::default(),
+            clock,
             config,
             incarnation,
             host,
@@ -443,6 +449,8 @@ impl ControllerShard {
             | ShardMessage::SpaceLevel(_)
             | ShardMessage::ImageStale(_)
             | ShardMessage::LeaseExpired(_)
+            | ShardMessage::Clock(..)
+            | ShardMessage::Leaps(_)
             | ShardMessage::UnconfirmedElsewhere(_)
             | ShardMessage::Fallback { .. }
             | ShardMessage::QuotaUsed(_)
@@ -604,6 +612,24 @@ impl ControllerShard {
         cluster.note_disk_space(now, &mut local)
     }
 
+    fn watches_clock(&self) -> bool {
+        self.image().is_some() && self.stop == StopState::Serving
+    }
+
+    /// Looks for a leap of the clock. The first review precedes the publication of the first image.
+    fn review_clock(&mut self, now: Now) -> Result<(), Halt> {
+        if !self.watches_clock() {
+            return Ok(());
+        }
+
+        let reviewed = self.clock.review(now, self.host.view(), &mut self.disk, &mut self.events);
+        if reviewed.map_err(|error| Halt::Io { action: "cannot write to", path: CLOCK_FILE.into(), error })? {
+            self.directories.push(LogPath::root());
+            self.sync.is_due = true;
+        }
+        Ok(())
+    }
+
     /// Takes the next step towards stopping, once the last one is durable.
     fn maybe_stop(&mut self, now: Now, out: &mut Outbox) -> Result<(), Halt> {
         let is_durable = self.host.is_durable() && !self.sync.is_due && self.sync.in_flight.is_none();
@@ -639,9 +665,14 @@ impl ControllerShard {
     fn measures(&self) -> Measures {
         let quorum = self.host.quorum();
         let leads = quorum.leading_term().is_some();
+        let delay = self.clock.delay_max(self.host.view());
         Measures {
-            gauges: [(Gauge::ActiveController, leads.into()), (Gauge::UnconfirmedLeaders, self.unconfirmed.len())]
-                .into(),
+            gauges: [
+                (Gauge::ActiveController, leads.into()),
+                (Gauge::RetentionDelaySeconds, usize::try_from(delay.as_secs()).unwrap_or(usize::MAX)),
+                (Gauge::UnconfirmedLeaders, self.unconfirmed.len()),
+            ]
+            .into(),
             is_lease_expired: self.is_lease_expired,
             space: self.disk.report(),
             image: self.image().cloned(),
@@ -665,6 +696,7 @@ impl ControllerShard {
             out.events.push(Event::Roster(Arc::clone(roster)));
         }
 
+        self.deliver_time(out);
         let newest = self.image().filter(|_| !self.replay.is_pending()).map(Arc::clone);
         if let Some(image) = newest.filter(|image| self.adoption.announce(image.offset())) {
             let images = self.adoption.shards().map(|shard| (shard, ShardMessage::Image(Arc::clone(&image))));
@@ -708,6 +740,16 @@ impl ControllerShard {
         }
 
         out.shards.extend(self.adoption.take_ready().into_iter().map(|(origin, response)| answer(origin, response)));
+    }
+
+    /// Sends the data shards what they need to know the age of records.
+    fn deliver_time(&mut self, out: &mut Outbox) {
+        if let Some(leaps) = self.clock.take_changed() {
+            out.shards.extend(self.adoption.shards().map(|shard| (shard, ShardMessage::Leaps(Arc::clone(&leaps)))));
+        }
+        for (node, wall) in self.cluster.take_clocks() {
+            out.shards.extend(self.adoption.shards().map(|shard| (shard, ShardMessage::Clock(node, wall))));
+        }
     }
 }
 
@@ -753,7 +795,7 @@ impl Machine for ControllerShard {
             }
         };
 
-        let driven = result.and_then(|()| self.drive(now, out));
+        let driven = result.and_then(|()| self.drive(now, out)).and_then(|()| self.review_clock(now));
         if let Err(halt) = driven.and_then(|()| self.maybe_stop(now, out)) {
             out.halt(halt);
         }
@@ -772,7 +814,8 @@ impl Machine for ControllerShard {
         let host = self.host.poll_timeout().map(|due| (due, "a tick of the metadata quorum"));
         let cluster = self.cluster.poll_timeout(&self.host).filter(|_| !self.is_silent);
         let cluster = cluster.map(|due| (due, "the other nodes"));
-        earliest(&[host, cluster, self.space.poll_timeout(&self.disk), self.disk.poll_timeout()])
+        let clock = self.clock.poll_timeout().filter(|_| self.watches_clock()).map(|due| (due, "the wall clock"));
+        earliest(&[host, cluster, clock, self.space.poll_timeout(&self.disk), self.disk.poll_timeout()])
     }
 }
 

@@ -1,5 +1,6 @@
 //! The controller's shard, driven by hand: what leaves when, and what a restart finds.
 
+mod leaps;
 mod upgrades;
 
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use crate::ids::{
     BootId, BrokerId, Incarnation, LeaderEpoch, Offset, PartitionId, PartitionIndex, ShardId, SyncToken, Ticket,
     TopicId,
 };
+use crate::leaps::Leaps;
 use crate::log::RecoveryPoints;
 use crate::message::{QuorumRequest, ShardMessage};
 use crate::metadata::Image;
@@ -40,6 +42,8 @@ struct Driver {
     images: Vec<(ShardId, Arc<Image>)>,
     responses: Vec<(ShardId, Asker, ControllerResponse)>,
     levels: Vec<SpaceLevel>,
+    leaps: Arc<Leaps>,
+    now: Now,
 }
 
 impl Driver {
@@ -48,22 +52,29 @@ impl Driver {
     }
 
     fn try_open(disk: &MemoryDisk, seed: u8, pairs: &[(&str, &str)]) -> Result<Self, Halt> {
+        Self::open_at(disk, seed, pairs, Now::default())
+    }
+
+    fn open_at(disk: &MemoryDisk, seed: u8, pairs: &[(&str, &str)], now: Now) -> Result<Self, Halt> {
         let config = BrokerConfig::from_pairs(pairs.iter().map(|(key, value)| (*key, *value, "the test"))).unwrap();
-        let shard = ControllerShard::open(
-            Arc::new(config),
-            Box::new(disk.clone()),
-            [seed; 32],
-            Some(BootId(1)),
-            Now::default(),
-            SHARDS,
-        )?;
-        Ok(Self { shard, out: Outbox::default(), syncs: vec![], images: vec![], responses: vec![], levels: vec![] })
+        let shard =
+            ControllerShard::open(Arc::new(config), Box::new(disk.clone()), [seed; 32], Some(BootId(1)), now, SHARDS)?;
+        Ok(Self {
+            shard,
+            out: Outbox::default(),
+            syncs: vec![],
+            images: vec![],
+            responses: vec![],
+            levels: vec![],
+            leaps: Arc::default(),
+            now,
+        })
     }
 
     fn input(&mut self, input: Input) {
-        self.shard.handle(Now::default(), input, &mut self.out);
-        while self.shard.poll_timeout().is_some_and(|(at, _)| at <= Instant::default()) {
-            self.shard.handle(Now::default(), Input::Timeout, &mut self.out);
+        self.shard.handle(self.now, input, &mut self.out);
+        while self.shard.poll_timeout().is_some_and(|(at, _)| at <= self.now.mono) {
+            self.shard.handle(self.now, Input::Timeout, &mut self.out);
         }
         self.shard.check();
         self.syncs.extend(self.out.syncs.drain(..).map(|sync| sync.token));
@@ -72,6 +83,7 @@ impl Driver {
                 ShardMessage::Image(image) => self.images.push((to, image)),
                 ShardMessage::ControllerResponse { asker, response, .. } => self.responses.push((to, asker, *response)),
                 ShardMessage::SpaceLevel(level) => self.levels.push(level),
+                ShardMessage::Leaps(leaps) => self.leaps = leaps,
                 other => panic!("{other:?}"),
             }
         }

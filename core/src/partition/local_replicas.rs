@@ -13,6 +13,7 @@ use crate::disk::reserve::DiskWithReserve;
 use crate::disk::space::{Purpose, SpaceReport};
 use crate::event::Event;
 use crate::ids::{JobId, Offset, PartitionId, TopicId};
+use crate::leaps::Leaps;
 use crate::log::{DeleteRecordsError, TimestampAnswer};
 use crate::outbox::{Job, Outbox};
 use crate::remote::cache::{Cache, Miss};
@@ -104,6 +105,9 @@ pub(crate) trait LocalReplicas {
 
     /// Whether the agreed time may be used to delete records.
     fn is_time_known(&self, now: Instant) -> bool;
+
+    /// The leaps of a single broker's clock, which do not count as the age of records.
+    fn leaps(&self) -> &Leaps;
 
     /// Whether the shard's shutdown has begun.
     fn is_stopping(&self) -> bool;
@@ -228,6 +232,10 @@ impl LocalReplicas for Partitions {
 
     fn is_time_known(&self, now: Instant) -> bool {
         self.cleaning.is_time_known(now, self.image.as_deref())
+    }
+
+    fn leaps(&self) -> &Leaps {
+        self.cleaning.leaps()
     }
 
     fn is_stopping(&self) -> bool {

@@ -12,7 +12,7 @@ use crate::controller::draw_id;
 use crate::disk::Disk;
 use crate::encryption::{Decryptor, Encryptor};
 use crate::ids::{Offset, PartitionId};
-use crate::log::Log;
+use crate::log::{History, Log};
 use crate::metadata::{Image, OFFSETS_TOPIC, Topic};
 use crate::planted::{self, Bug};
 use crate::remote::manifest::Entry;
@@ -46,13 +46,15 @@ impl<'a> LogWriter<'a> {
         let start = Offset(copy.start);
         let mut created = None;
         for piece in &copy.pieces {
+            let append_times = vec![(Offset(piece.span.end), piece.span.newest_ms)];
+            let history = History { append_times, ..History::default() };
             for (base, batch) in self.batches_in(downloads.take()?, copy, piece)? {
                 let log = match &mut created {
                     Some(log) => log,
                     // The start may lie inside the first batch.
                     None => created.insert(self.create(disk, id, start.min(base))?),
                 };
-                log.append_as_follower(disk, &batch).map_err(RestoreError::disk)?;
+                log.append_replicated(disk, &batch, &history).map_err(RestoreError::disk)?;
             }
             progress.note_bytes(piece.span.bytes);
         }

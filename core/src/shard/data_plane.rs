@@ -84,6 +84,8 @@ impl DataPlane {
 
             DataInput::Image(image) => self.adopt(now, &image, out),
             DataInput::LeaseExpired(is_expired) => partitions.handle_lease(now, is_expired),
+            DataInput::Clock(node, wall) => partitions.record_clock(now, node, wall),
+            DataInput::Leaps(leaps) => partitions.set_leaps(leaps),
             DataInput::SpaceLevel(level) => partitions.handle_space_level(now, level, out),
             DataInput::ReadsBucket(shard, is_reading) => partitions.cache_mut().handle_announcement(shard, is_reading),
 

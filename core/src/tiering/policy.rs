@@ -85,7 +85,8 @@ impl Expiry {
 
 /// The limits of both tiers together. That of age does not apply until the brokers have compared their clocks.
 pub(super) fn retention(host: &Host<'_>, config: &TierConfig) -> AgeLimit {
-    AgeLimit { ms: config.retention.ms.filter(|_| host.is_time_known), ..config.retention }
+    let delayed = |ms: u64| ms.saturating_add(host.replicas.leaps().delay_ms(host.now.wall, ms));
+    AgeLimit { ms: config.retention.ms.filter(|_| host.is_time_known).map(delayed), ..config.retention }
 }
 
 /// The offsets that the topic's settings allow to be uploaded, including those of open transactions.
@@ -117,7 +118,7 @@ pub(super) fn due(
         return None;
     }
 
-    // Records with old timestamps are beyond local retention when they arrive, and would each be an upload.
+    // If the leader's clock is behind, records may be beyond local retention when they arrive. Each would be an upload.
     let ms = config.local_retention.ms.filter(|ms| waited + super::TICK >= Duration::from_millis(*ms));
     let local_retention = AgeLimit { ms, ..config.local_retention };
 

@@ -316,6 +316,12 @@ pub const METRICS: &[Metric] = &[
             }
         },
     ),
+    gauge(
+        "highwater_retention_delay_seconds",
+        &[],
+        "The longest time by which leaps of a single broker's clock delay the retention of a topic.",
+        |it, out| it.gauge(out, Gauge::RetentionDelaySeconds),
+    ),
     gauge("highwater_tiered_cache_bytes", &[], "Memory of the cache for reads from the object store.", |it, out| {
         it.gauge(out, Gauge::RemoteCacheBytes);
     }),

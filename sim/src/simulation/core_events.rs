@@ -122,6 +122,7 @@ impl CoreEvents {
             CoreEvent::DiskHangs { .. } => env.outcome.branch("hung disk detected"),
             CoreEvent::Isolated => env.outcome.branch("leader isolated"),
             CoreEvent::IsolationEnded => env.outcome.branch("isolation ended"),
+            CoreEvent::ClockLeaped { .. } => env.outcome.branch("clock leaped"),
             CoreEvent::DiskResponsive => env.outcome.branch("disk responsive again"),
             CoreEvent::PeerUnreachable { .. } => env.outcome.branch("peer unreachable"),
             CoreEvent::ReplicaTruncated { .. } => env.outcome.branch("replica truncated"),

@@ -54,6 +54,7 @@ pub fn describe(event: &CoreEvent, names: &Names) -> Option<Description> {
         CoreEvent::NoUsers { listener } => note(format!("has no users for {listener}"), None),
         CoreEvent::Isolated => note("has no evidence that it still leads".to_owned(), None),
         CoreEvent::IsolationEnded => note("knows again what it leads".to_owned(), None),
+        CoreEvent::ClockLeaped { .. } => note("detects a leap of its clock".to_owned(), None),
         CoreEvent::DiskResponsive => note("detects that its disk responds again".to_owned(), None),
         CoreEvent::ReplicaLost { partition, .. } => note("detects that its log is lost".to_owned(), of(*partition)),
         CoreEvent::DirectoryUntrusted => note("distrusts its whole data directory".to_owned(), None),

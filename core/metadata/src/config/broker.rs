@@ -141,6 +141,8 @@ pub struct BrokerConfig {
     pub queued_max_unsynced_bytes: u64,
     /// `log.retention.check.interval.ms`.
     pub log_retention_check_interval: Duration,
+    /// `log.retention.clock.leaps.ignore`.
+    pub log_retention_ignores_clock_leaps: bool,
     /// `log.write.ahead.bytes`.
     pub log_write_ahead_bytes: u64,
     /// `log.write.ahead.bulk.bytes.per.second`.
@@ -333,6 +335,7 @@ impl BrokerConfig {
             max_incremental_fetch_session_cache_slots: read.integer("max.incremental.fetch.session.cache.slots"),
             queued_max_unsynced_bytes: read.integer("queued.max.unsynced.bytes"),
             log_retention_check_interval: Duration::from_millis(read.integer("log.retention.check.interval.ms")),
+            log_retention_ignores_clock_leaps: read.boolean("log.retention.clock.leaps.ignore"),
             log_write_ahead_bytes: read.integer("log.write.ahead.bytes"),
             log_write_ahead_bulk_bytes_per_s: read.integer("log.write.ahead.bulk.bytes.per.second"),
             log_write_ahead_is_adaptive: !settings.contains_key("log.write.ahead.bulk.bytes.per.second"),

@@ -211,6 +211,13 @@ pub const LOG_KEYS: &[Key] = &[
     .default("300000")
     .read_only(),
     Key::new(
+        "log.retention.clock.leaps.ignore",
+        KeyType::Boolean,
+        "Whether a single broker leaves leaps of its clock out of the age of records: a stop of over an hour, the time \
+         since a restored backup, or a clock that is set ahead. With false, earlier leaps count too. Highwater's own key.",
+    )
+    .default("true"),
+    Key::new(
         "log.retention.hours",
         KeyType::Integer(-1, INT_MAX),
         "The default for the topic key retention.ms, in hours. It applies if neither log.retention.ms nor \

@@ -228,7 +228,7 @@ impl TopicConfig {
             index_interval_bytes: self.index_interval_bytes,
             retention_ms: self.retention_ms.map(millis),
             // A dead letter has the timestamp of its record.
-            ages_from_append: self.takes_dead_letters,
+            takes_dead_letters: self.takes_dead_letters,
             retention_bytes: self.retention_bytes,
             delete: self.cleanup_policy.delete,
             compact: self.cleanup_policy.compact,

@@ -6,6 +6,7 @@
 //! * A forwarded request is never forwarded again. If this node is not the active controller, the sender gets an error.
 
 mod addresses;
+mod clocks;
 mod discovery;
 mod formation;
 mod forward;
@@ -30,6 +31,7 @@ use rand_chacha::ChaCha12Rng;
 use rand_chacha::rand_core::Rng;
 
 use self::addresses::MovedMembers;
+use self::clocks::ClockReports;
 use self::discovery::Discovery;
 use self::forward::{ForwardEvent, Forwarder};
 use self::joining::{Hint, Joining};
@@ -52,7 +54,7 @@ use crate::outbox::{Halt, Outbox, PeerInput};
 use crate::peer::{Peer, PeersConfig};
 use crate::planted::{self, Bug};
 use crate::replicated::{Asker, Origin, Refusal};
-use crate::time::{Instant, Now};
+use crate::time::{Instant, Now, WallMs};
 
 /// How often the leader checks for members to promote or demote.
 const PROMOTION_INTERVAL: Duration = Duration::from_millis(200);
@@ -100,6 +102,7 @@ pub struct Cluster {
     discovery: Discovery,
     moved: MovedMembers,
     racks: ControllerRacks,
+    clocks: ClockReports,
     raft: RaftTransport,
     forwarder: Forwarder,
     lifecycle: Lifecycle,
@@ -192,6 +195,7 @@ impl Cluster {
             discovery: Discovery::new(config, peers(RAFT_TIMEOUT, FIRST_PROBE_CONNECTION, Vec::new()), now),
             moved: MovedMembers::default(),
             racks: ControllerRacks::new(config),
+            clocks: ClockReports::default(),
             raft: RaftTransport::new(peers(RAFT_TIMEOUT, ConnectionId(0), Vec::new())),
             forwarder: Forwarder::new(peers(REQUEST_TIMEOUT, FIRST_REQUEST_CONNECTION, bootstrap)),
             lifecycle: Lifecycle::new(registration.to_request(cluster_id), config, now),
@@ -281,6 +285,7 @@ impl Cluster {
             self.moved.note(quorum.members(), sender.broker, Some(from), address);
         }
 
+        self.clocks.record(now.mono, sender.broker, request.wall_ms);
         self.last_sender = Some(sender);
         self.contacted_at = now.mono;
         self.lifecycle.lease.note_contact(now.mono);
@@ -290,7 +295,7 @@ impl Cluster {
 
         let rack = self.racks.report(local.host.quorum());
         let messages = local.host.take_messages_for(from);
-        Ok(RaftMessagesResponse { messages, rack, capability_level: CapabilityLevel::OWN.0 })
+        Ok(RaftMessagesResponse { messages, rack, capability_level: CapabilityLevel::OWN.0, wall_ms: now.wall.0 })
     }
 
     /// Handles a sender that knows this node by another Raft id. A node without a log joins the sender's cluster. The
@@ -370,6 +375,9 @@ impl Cluster {
         if id < FIRST_REQUEST_CONNECTION {
             let mut events = self.raft.handle(now.mono, id, input, out);
             self.racks.handle_reports(std::mem::take(&mut events.racks));
+            for (node, wall_ms) in std::mem::take(&mut events.clocks) {
+                self.clocks.record(now.mono, node, wall_ms);
+            }
             return handle_transport(now, local, events);
         }
 
@@ -546,6 +554,11 @@ impl Cluster {
         self.lifecycle.lease.is_expired()
     }
 
+    /// The wall clock times of other nodes that the data shards have not received yet.
+    pub fn take_clocks(&mut self) -> Vec<(BrokerId, WallMs)> {
+        self.clocks.take()
+    }
+
     /// The responses of a remote controller, for shards of this broker.
     pub fn take_responses(&mut self) -> Vec<ForwardedResponse> {
         std::mem::take(&mut self.responses)
@@ -653,6 +666,7 @@ impl Cluster {
             sender_raft_id: quorum.id().0 as i64,
             sender_host: self.address.as_ref().map_or_else(String::new, |address| address.host.clone()),
             sender_port: self.address.as_ref().map_or(0, |address| address.port.into()),
+            wall_ms: now.wall.0,
             ..Default::default()
         };
 

@@ -39,6 +39,8 @@ pub struct TransportEvents {
     pub racks: Vec<(RaftId, String)>,
     /// The capability levels in those responses.
     pub levels: Vec<(RaftId, CapabilityLevel)>,
+    /// The wall clock times in those responses.
+    pub clocks: Vec<(BrokerId, i64)>,
     /// Members that a message did not reach.
     pub unreached: Vec<RaftId>,
     /// Brokers whose connection broke.
@@ -133,6 +135,7 @@ impl RaftTransport {
                     let Ok(response) = answer.decode::<RaftMessagesRequest>() else { continue };
                     all.responses.extend(response.messages.into_iter().map(|message| (member, message)));
                     all.levels.push((member, CapabilityLevel(response.capability_level)));
+                    all.clocks.push((broker, response.wall_ms));
                     all.racks.extend(response.rack.map(|rack| (member, rack)));
                 }
                 // Requests that were lost with a connection are reported before the connection itself.
@@ -157,6 +160,7 @@ impl TransportEvents {
         self.responses.extend(other.responses);
         self.racks.extend(other.racks);
         self.levels.extend(other.levels);
+        self.clocks.extend(other.clocks);
         self.unreached.extend(other.unreached);
         self.broken.extend(other.broken);
         self.refusing.extend(other.refusing);

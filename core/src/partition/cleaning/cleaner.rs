@@ -17,6 +17,7 @@ use crate::config::CleanerConfig;
 use crate::disk::space::Purpose;
 use crate::event::Event;
 use crate::ids::{JobId, Offset, PartitionId};
+use crate::leaps::Leaps;
 use crate::log::{Cleanable, Compacted, CompactionLimits, CompactionProgress, CompactionStep, CompactionStepDone};
 use crate::outbox::{Job, Outbox};
 use crate::partition::JobIds;
@@ -87,6 +88,7 @@ pub(super) struct Resources<'a> {
     /// Logs with a pending truncation are not compacted.
     pub(super) truncations: &'a Truncations,
     pub(super) clocks: &'a mut Clocks,
+    pub(super) leaps: &'a Leaps,
     pub(super) jobs: &'a mut JobIds,
 }
 
@@ -111,7 +113,7 @@ impl Cleaner {
         let now = resources.clocks.agreed(now);
 
         let mut best: Option<(PartitionId, Cleanable)> = None;
-        let candidates = resources.replicas.iter().filter(|(_, replica)| has_work(now, replica));
+        let candidates = resources.replicas.iter().filter(|(_, replica)| has_work(now, resources.leaps, replica));
         for id in candidates.map(|(id, _)| id).collect::<Vec<_>>() {
             let Some(found) = self.cleanable(now, id, resources, out) else { continue };
             let gain = |cleanable: &Cleanable| (cleanable.is_overdue, cleanable.dirty_ratio());
@@ -121,18 +123,23 @@ impl Cleaner {
         }
         let Some((id, cleanable)) = best else { return };
 
+        // Existing delete horizons do not pass with a leap of the clock, and new ones count from its end.
+        let (replica, _) = resources.replicas.on_disk(id).expect("checked by the caller");
+        let delayed = resources.leaps.delayed(now, replica.log.config().delete_retention_ms);
+        let delay_ms = now.wall.0.saturating_sub(delayed.wall.0);
+
         let CleanerConfig { dedupe_buffer_bytes, io_buffer_bytes, .. } = self.config;
         let limits = CompactionLimits {
             map_bytes_max: dedupe_buffer_bytes,
             step_bytes: io_buffer_bytes,
             seed: id.topic.0,
             tombstones_until: tombstones_until(now, id, resources.replicas),
-            clock_behind_ms: resources.clocks.behind_ms(now),
+            clock_behind_ms: resources.clocks.behind_ms(now).saturating_add(delay_ms),
         };
 
         let (replica, disk) = resources.replicas.on_disk(id).expect("checked by the caller");
         match disk
-            .for_purpose(Purpose::Coordination, |disk| replica.log.begin_compaction(disk, &cleanable, limits, now))
+            .for_purpose(Purpose::Coordination, |disk| replica.log.begin_compaction(disk, &cleanable, limits, delayed))
         {
             Ok(()) => self.advance(now, id, None, resources, out),
             Err(error) => resources.replicas.handle_io_error(id, "cannot compact", error, out),
@@ -171,7 +178,7 @@ impl Cleaner {
 
         let replica = replicas.get_mut(id)?;
         self.awaits_sync |= replica.log.is_checkpoint_pending();
-        worth_compacting(now, replica)
+        worth_compacting(now, resources.leaps, replica)
     }
 
     fn submit_step(&mut self, id: PartitionId, step: CompactionStep, resources: &mut Resources<'_>, out: &mut Outbox) {
@@ -268,16 +275,17 @@ impl Cleaner {
 }
 
 /// Whether the cleaner has anything to do or to wait for in a log. At most checks, no log has.
-fn has_work(now: Now, replica: &Replica) -> bool {
+fn has_work(now: Now, leaps: &Leaps, replica: &Replica) -> bool {
     let log = &replica.log;
     if !log.config().compact {
         return log.awaits_checkpoint();
     }
-    log.must_roll_for_compaction(now) || log.is_checkpoint_pending() || worth_compacting(now, replica).is_some()
+    log.must_roll_for_compaction(now) || log.is_checkpoint_pending() || worth_compacting(now, leaps, replica).is_some()
 }
 
 /// The part of a log that may be compacted now, if it is overdue or dirty enough.
-fn worth_compacting(now: Now, replica: &Replica) -> Option<Cleanable> {
+fn worth_compacting(now: Now, leaps: &Leaps, replica: &Replica) -> Option<Cleanable> {
+    let now = leaps.delayed(now, replica.log.config().min_compaction_lag_ms);
     let found = replica.log.cleanable(now, replica.last_stable_offset())?;
     let ratio_min = replica.log.config().min_cleanable_dirty_ratio;
     (found.is_overdue || found.dirty_ratio() >= ratio_min).then_some(found)

@@ -1,15 +1,15 @@
 //! The wall clock time for everything that deletes by age.
 //!
 //! A wall clock that jumps far ahead would expire every record at once. So a leader deletes by the median of several
-//! clocks: its own, and those of the brokers that follow partitions of this shard, which report their time in each
-//! fetch. Of two clocks, the earlier one counts. A forward jump of the broker's own clock is ignored until it has
-//! persisted for a long time. The clock may also be wrong from the start, so nothing expires until another broker has
-//! reported its time or an hour has passed.
+//! clocks: its own, those of the brokers that fetch from this shard, and those that shard 0 sees in Raft messages. Of
+//! two clocks, the earlier one counts. A forward jump of the broker's own clock is ignored until it has persisted for a
+//! long time. The clock may also be wrong from the start, so nothing expires by time until another node has reported
+//! its own or an hour has passed.
 //!
 //! That time errs on the early side, and a delete horizon must not: it would pass as soon as the clock is right again.
 //! So for horizons it is a backward jump that is ignored for a long time.
 //!
-//! Deliberately absent: protection for a single broker whose clock is wrong at startup.
+//! A single broker has no other clock, and relies on [`Leaps`](crate::leaps::Leaps).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -73,6 +73,13 @@ impl Clocks {
         self.sorted.push(own);
         self.sorted.sort_unstable();
         Now { wall: self.sorted[(self.sorted.len() - 1) / 2], ..now }
+    }
+
+    /// The current time, erring on the late side: of two clocks, the later one counts. No append can be later.
+    pub(super) fn latest(&mut self, now: Now) -> WallMs {
+        let agreed = self.agreed(now);
+        let upper_median = self.sorted.get(self.sorted.len() / 2).copied().unwrap_or(agreed.wall);
+        upper_median.max(WallMs(agreed.wall.0.saturating_add(self.behind_ms(agreed))))
     }
 
     /// How far an agreed time is behind, if a recent backward jump of this broker's clock was wrong.
@@ -144,6 +151,13 @@ mod tests {
         ] {
             assert_eq!(agreed(clocks), expected, "{clocks:?}");
         }
+    }
+
+    #[test]
+    fn one_clock_that_is_behind_does_not_backdate_appends() {
+        let mut clocks = Clocks::new(Instant::default());
+        clocks.record(at(HOUR, 0).mono, BrokerId(2), at(HOUR, -YEAR_MS).wall);
+        assert_eq!(clocks.latest(at(HOUR, 0)), at(HOUR, 0).wall);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 mod cleaner;
 mod clocks;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use cleaner::{Cleaner, Resources};
@@ -15,15 +16,17 @@ use crate::config::CleanerConfig;
 use crate::disk::space::Purpose;
 use crate::event::Event;
 use crate::ids::{JobId, PartitionId};
-use crate::log::{CompactionStepDone, RemovedSegment};
+use crate::leaps::Leaps;
+use crate::log::{CompactionStepDone, Log, RemovedSegment};
 use crate::metadata::Image;
 use crate::outbox::Outbox;
-use crate::time::{Instant, Now, Reason};
+use crate::time::{Instant, Now, Reason, WallMs};
 
 /// The retention and compaction of a shard's logs, and the clock that both use.
 pub(super) struct Cleaning {
     cleaner: Cleaner,
     clocks: Clocks,
+    leaps: Arc<Leaps>,
     retention_check_interval: Duration,
     retention_due: Instant,
 }
@@ -33,6 +36,7 @@ impl Cleaning {
         Self {
             cleaner: Cleaner::new(config.cleaner, now),
             clocks: Clocks::new(now),
+            leaps: Arc::default(),
             retention_check_interval: config.retention_check_interval,
             retention_due: now + config.retention_check_interval,
         }
@@ -40,6 +44,14 @@ impl Cleaning {
 
     pub(super) fn clocks_mut(&mut self) -> &mut Clocks {
         &mut self.clocks
+    }
+
+    pub(super) fn leaps(&self) -> &Leaps {
+        &self.leaps
+    }
+
+    pub(super) fn set_leaps(&mut self, leaps: Arc<Leaps>) {
+        self.leaps = leaps;
     }
 
     /// Applies a changed compaction configuration.
@@ -85,13 +97,9 @@ impl Cleaning {
         replicas: &mut Replicas,
         out: &mut Outbox,
     ) {
-        let now = self.clocks.agreed(now);
-        let is_time_known = self.is_time_known(now.mono, image);
-        let decides = is_time_known && replicas.leaders.get(&id).is_some_and(|leader| leader.state().tier.is_none());
+        let decides = replicas.leaders.get(&id).is_some_and(|leader| leader.state().tier.is_none());
         let (replica, disk) = replicas.on_disk(id).expect("retention applies to open logs");
-        if is_time_known {
-            replica.log.note_time(now);
-        }
+        let now = self.time_for(&mut replica.log, now, image);
 
         let replaced_before = disk.unsynced_replacements();
         let removed = disk.for_purpose(Purpose::Cleanup, |disk| {
@@ -116,6 +124,18 @@ impl Cleaning {
         }
     }
 
+    /// The time by which the segments of a log expire. While it is unknown, this is one by which none is old, so that
+    /// only the size limit applies.
+    fn time_for(&mut self, log: &mut Log, now: Now, image: Option<&Image>) -> Now {
+        if !self.is_time_known(now.mono, image) {
+            return Now { wall: WallMs(i64::MIN), ..now };
+        }
+        log.note_time(self.clocks.latest(now));
+
+        let agreed = self.clocks.agreed(now);
+        log.config().retention_ms.map_or(agreed, |retention_ms| self.leaps.delayed(agreed, retention_ms))
+    }
+
     /// Borrows the logs in order to advance compaction.
     pub(super) fn compaction<'a>(
         &'a mut self,
@@ -125,7 +145,7 @@ impl Cleaning {
     ) -> Compaction<'a> {
         Compaction {
             cleaner: &mut self.cleaner,
-            resources: Resources { replicas, truncations, clocks: &mut self.clocks, jobs },
+            resources: Resources { replicas, truncations, clocks: &mut self.clocks, leaps: &self.leaps, jobs },
         }
     }
 

@@ -11,12 +11,15 @@ mod storage;
 mod tiered;
 mod transactions;
 
+use std::sync::Arc;
+
 use super::cleaning::Compaction;
 use super::commit::CommitPath;
 use super::replicas::Replicas;
 use super::requests::{Reader, Watches};
 use super::{Hooks, LocalReplicas, Partitions};
 use crate::ids::PartitionId;
+use crate::leaps::Leaps;
 use crate::outbox::Outbox;
 use crate::time::Now;
 
@@ -34,6 +37,11 @@ impl Partitions {
         if self.begin_commit(now, id, bytes as u64, out) {
             hooks.handle_commit(now, id, self, out);
         }
+    }
+
+    /// Has retention ignore these leaps of the clock.
+    pub(crate) fn set_leaps(&mut self, leaps: Arc<Leaps>) {
+        self.cleaning.set_leaps(leaps);
     }
 
     /// Deletes the segments that a log no longer needs.

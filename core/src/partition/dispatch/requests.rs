@@ -265,10 +265,11 @@ impl Partitions {
         self.requests.watches.extend(caller, targets, &mut self.replicas);
     }
 
-    fn record_clock(&mut self, now: Now, follower: BrokerId, wall: WallMs) {
+    /// Records the wall clock time of another node.
+    pub(crate) fn record_clock(&mut self, now: Now, node: BrokerId, wall: WallMs) {
         // A broker that has taken over a leader's address gets its own fetches. Its clock must not count twice.
-        if follower != self.config.broker || planted::is(Bug::OwnClockCountedTwice) {
-            self.cleaning.clocks_mut().record(now.mono, follower, wall);
+        if node != self.config.broker || planted::is(Bug::OwnClockCountedTwice) {
+            self.cleaning.clocks_mut().record(now.mono, node, wall);
         }
     }
 

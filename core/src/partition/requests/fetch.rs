@@ -340,11 +340,11 @@ impl Replica {
                     outcome.aborted = self.log.aborted_between(from, self.log.end_of(disk, &read)?).collect();
                 }
 
+                if target.replica.is_some() {
+                    outcome.history = self.log.history(target.offset, target.last_fetched_epoch, &read);
+                }
                 let origin = Some((target.partition, from));
                 outcome.records = read.slices.into_iter().map(|slice| FileSlice { origin, ..slice }).collect();
-                if target.replica.is_some() {
-                    outcome.history = self.log.history(target.offset, target.last_fetched_epoch);
-                }
             }
             Ok(()) => {}
         }

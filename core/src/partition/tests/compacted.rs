@@ -1,8 +1,11 @@
 //! Replication of compacted logs. Each broker compacts its own replica.
 
+use std::sync::Arc;
+
 use highwater_wire::records::{ControlType, Marker};
 
 use super::*;
+use crate::leaps::Leaps;
 
 /// A cluster whose topic is compacted as early as possible, with the given `delete.retention.ms`.
 fn cluster(delete_retention_ms: u64) -> Cluster {
@@ -100,6 +103,29 @@ fn what_was_deleted_while_a_replica_was_down_does_not_come_back() {
     assert_eq!(cluster.isr(), [1, 2, 3]);
     assert_eq!(cluster.rest(1), [""; 0]);
     assert!(cluster.has_started_over(1));
+}
+
+#[test]
+fn a_tombstone_outlasts_a_leap_of_the_clock_that_is_ignored() {
+    const HOUR_MS: i64 = 60 * 60 * 1000;
+    for is_ignored in [false, true] {
+        let mut cluster = cluster(HOUR_MS.unsigned_abs());
+        cluster.put("k", "");
+        cluster.compact(Duration::from_secs(60));
+
+        let before = cluster.now.wall;
+        cluster.now.wall.0 += 48 * HOUR_MS;
+        if is_ignored {
+            let now = cluster.now;
+            let mut leaps = Leaps::default();
+            leaps.observe(before, now.wall);
+            cluster.node(1).data_mut().handle(now, DataInput::Leaps(Arc::new(leaps)), &mut Outbox::default());
+        }
+
+        cluster.compact(Duration::from_secs(60));
+        cluster.compact(Duration::from_secs(60));
+        assert_eq!(cluster.rest(1).len(), usize::from(is_ignored));
+    }
 }
 
 /// Regression: all records were deleted during a transaction, and a replica was down until the marker was compacted

@@ -10,6 +10,7 @@ use highwater_wire::fetch::FetchResponse;
 use crate::disk::space::SpaceLevel;
 use crate::group::GroupClientRequest;
 use crate::ids::{BrokerId, JobId, PartitionId, ShardId, SyncToken, Ticket};
+use crate::leaps::Leaps;
 use crate::message::PartitionRequest;
 use crate::metadata::Image;
 use crate::outbox::JobOutput;
@@ -17,6 +18,7 @@ use crate::partition::FetchNumber;
 use crate::remote::store::{StoreId, StoreResult};
 use crate::replicated::Origin;
 use crate::rpc::RpcPurpose;
+use crate::time::WallMs;
 use crate::txn::{TransactionalId, TxnCall};
 
 /// An input of [`DataPlane::handle`](super::DataPlane::handle).
@@ -49,6 +51,10 @@ pub(crate) enum DataInput {
     Image(Arc<Image>),
     /// The broker's lease from the controller has expired (true), or was renewed.
     LeaseExpired(bool),
+    /// The wall clock time of another node.
+    Clock(BrokerId, WallMs),
+    /// The leaps of this broker's clock that retention ignores.
+    Leaps(Arc<Leaps>),
     /// The level of free disk space that the controller's shard has decided.
     SpaceLevel(SpaceLevel),
     /// Another shard has begun (true) or ceased to read from the bucket.

@@ -32,6 +32,15 @@ const VERSION_WITHOUT_IDLE_TIMES: u16 = 2;
 /// The version without segment generations and the cleaned offset.
 const VERSION_WITHOUT_COMPACTION: u16 = 1;
 
+/// The append time of a segment that versions before 0.2.0 have written. Its timestamps alone give its age.
+pub(super) const APPENDED_LONG_AGO: i64 = 0;
+
+/// What those versions have stored in place of an append time.
+const STORED_WITHOUT_APPEND_TIME: i64 = -1;
+
+/// What is stored for an append time that is unknown.
+const STORED_UNKNOWN_APPEND_TIME: i64 = -2;
+
 /// The state of a log at an offset, from which recovery resumes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Checkpoint {
@@ -58,7 +67,7 @@ pub(super) struct SegmentMark {
     pub size: u64,
     pub max_timestamp: i64,
     pub first_timestamp: Option<i64>,
-    pub undated_since: Option<i64>,
+    pub appended_ms: Option<i64>,
     /// How many entries the file of the index had.
     pub index_entries: usize,
 }
@@ -80,7 +89,7 @@ impl SegmentMark {
             size: 0,
             max_timestamp: -1,
             first_timestamp: None,
-            undated_since: None,
+            appended_ms: None,
             index_entries: 0,
         }
     }
@@ -94,12 +103,12 @@ impl SegmentMark {
             size: segment.size,
             max_timestamp: segment.max_timestamp,
             first_timestamp: segment.first_timestamp,
-            undated_since: segment.undated_since,
+            appended_ms: segment.appended_ms,
             index_entries: segment.index.len(),
         }
     }
 
-    /// Encodes all fields but `undated_since`, which has its own section in the file.
+    /// Encodes all fields but `appended_ms`, which has its own section in the file.
     fn put(&self, contents: &mut Vec<u8>) {
         contents.put_i64(self.base.0);
         contents.put_u32(self.generation.0);
@@ -121,8 +130,9 @@ impl SegmentMark {
         let first = contents.i64()?;
         let index_entries = usize::try_from(contents.u32()?).map_err(|_| SmallFileError::Damaged)?;
         let first_timestamp = has_first.then_some(first);
+        let appended_ms = (max_timestamp >= 0).then_some(APPENDED_LONG_AGO);
 
-        Ok(Self { base, generation, next, size, max_timestamp, first_timestamp, undated_since: None, index_entries })
+        Ok(Self { base, generation, next, size, max_timestamp, first_timestamp, appended_ms, index_entries })
     }
 }
 
@@ -147,7 +157,7 @@ impl Checkpoint {
         self.epochs.as_ref().expect("this version knows the epochs").put(&mut contents);
 
         for mark in &self.segments {
-            contents.put_i64(mark.undated_since.unwrap_or(-1));
+            contents.put_i64(mark.appended_ms.unwrap_or(STORED_UNKNOWN_APPEND_TIME));
         }
         self.producers.put_markers(&mut contents);
         self.ended.put(&mut contents);
@@ -172,7 +182,10 @@ impl Checkpoint {
         let epochs = if has_epochs { Some(LeaderEpochs::take(&mut contents)?) } else { None };
         if version > VERSION_WITHOUT_AGES {
             for mark in &mut segments {
-                mark.undated_since = Some(contents.i64()?).filter(|since| *since >= 0);
+                let stored = contents.i64()?;
+                if stored != STORED_WITHOUT_APPEND_TIME {
+                    mark.appended_ms = (stored >= 0).then_some(stored);
+                }
             }
         }
 
@@ -202,7 +215,7 @@ mod tests {
             size: 700,
             max_timestamp: 5,
             first_timestamp: Some(3),
-            undated_since: None,
+            appended_ms: Some(APPENDED_LONG_AGO),
             index_entries: 2,
         };
         let (offset, producers) = (Offset(20), Producers::default());
@@ -219,9 +232,13 @@ mod tests {
             epochs,
         };
         assert_eq!(Checkpoint::from_bytes(&checkpoint.to_bytes()), Ok(checkpoint.clone()));
-        let mut undated = checkpoint.clone();
-        undated.segments[1].undated_since = Some(9);
-        assert_eq!(Checkpoint::from_bytes(&undated.to_bytes()), Ok(undated));
+        for (stored, expected) in
+            [(Some(9), Some(9)), (None, None), (Some(STORED_WITHOUT_APPEND_TIME), Some(APPENDED_LONG_AGO))]
+        {
+            let mut dated = checkpoint.clone();
+            dated.segments[1].appended_ms = stored;
+            assert_eq!(Checkpoint::from_bytes(&dated.to_bytes()).unwrap().segments[1].appended_ms, expected);
+        }
         let mut contents = Vec::new();
         contents.put_i64(20);
         contents.put_u32(2);

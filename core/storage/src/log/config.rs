@@ -14,8 +14,8 @@ pub struct LogConfig {
     pub index_interval_bytes: u32,
     /// Age in milliseconds from which a segment is deleted (`retention.ms`); none keeps all.
     pub retention_ms: Option<i64>,
-    /// Whether that age counts from the last append at the earliest, however old the records' timestamps are.
-    pub ages_from_append: bool,
+    /// Whether share groups may write dead letters to it (`errors.deadletterqueue.group.enable`).
+    pub takes_dead_letters: bool,
     /// Bytes that a log keeps at least before its oldest segment goes (`retention.bytes`); none keeps all.
     pub retention_bytes: Option<u64>,
     /// Whether segments are deleted by age and size at all (`cleanup.policy` has `delete`).
@@ -68,7 +68,7 @@ impl Default for LogConfig {
             segment_ms: 7 * DAY_MS,
             index_interval_bytes: 4096,
             retention_ms: Some(7 * DAY_MS),
-            ages_from_append: false,
+            takes_dead_letters: false,
             retention_bytes: None,
             delete: true,
             compact: false,

@@ -11,7 +11,6 @@ use highwater_base::ids::{Offset, ProducerId};
 use highwater_base::planted::{self, Bug};
 use highwater_wire::records::{BatchHeader, verify_crc};
 
-use super::config::LogConfig;
 use super::leader_epochs::LeaderEpochs;
 use super::names::Generation;
 use super::scan::Headers;
@@ -30,8 +29,6 @@ pub struct Export {
     offsets: Range<Offset>,
     aborted: Vec<AbortedRange>,
     epochs: LeaderEpochs,
-    /// As in the log's [configuration](LogConfig::ages_from_append).
-    pub ages_from_append: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -44,6 +41,7 @@ struct PinnedSegment {
     /// A position at which the index has a batch, and that batch's offset.
     hint: Option<(u64, i64)>,
     is_compacted: bool,
+    appended_ms: Option<i64>,
 }
 
 impl Export {
@@ -53,7 +51,6 @@ impl Export {
         stored: &Segments,
         ended: &EndedTransactions,
         epochs: &LeaderEpochs,
-        config: &LogConfig,
         mut offsets: Range<Offset>,
         bytes_max: u64,
     ) -> io::Result<Self> {
@@ -75,11 +72,12 @@ impl Export {
                 offsets: segment.base.0..segment.next.0,
                 hint: hint.map(|entry| (entry.position.into(), segment.base.0 + i64::from(entry.relative_offset))),
                 is_compacted: segment.generation != Generation::ORIGINAL,
+                appended_ms: segment.appended_ms,
             });
         }
 
         let aborted = ended.aborted_ranges(offsets.clone());
-        Ok(Self { segments, offsets, aborted, epochs: epochs.clone(), ages_from_append: config.ages_from_append })
+        Ok(Self { segments, offsets, aborted, epochs: epochs.clone() })
     }
 
     /// Reads and verifies the next batches: at most `bytes_max`, unless the first is larger. `None` at the end.
@@ -119,6 +117,11 @@ impl Export {
             return Ok((len > 0).then(|| bytes.into()));
         }
         Ok(None)
+    }
+
+    /// When the batches that [`Self::next_batches`] has just returned were appended at the latest, if that is known.
+    pub fn appended_ms(&self) -> Option<i64> {
+        self.segments.front()?.appended_ms
     }
 
     /// The aborted transactions that reach into these offsets, each up to its marker.
@@ -188,8 +191,7 @@ mod tests {
         let ended = EndedTransactions::default();
         let epochs = LeaderEpochs::default();
         let offsets = Offset(3)..Offset(11);
-        let mut export =
-            Export::pin(&disk, &segments, &ended, &epochs, &LogConfig::default(), offsets, u64::MAX).unwrap();
+        let mut export = Export::pin(&disk, &segments, &ended, &epochs, offsets, u64::MAX).unwrap();
 
         let mut exported = Vec::new();
         while let Some(bytes) = export.next_batches(u64::MAX).unwrap() {

@@ -73,6 +73,7 @@ pub fn segments_of(batches: &[&[Bytes]]) -> (MemoryDisk, Segments) {
             let header = header_at(segment.next.0, batch);
             let parts = [&header.to_bytes()[..], &batch[BatchHeader::LEN..]];
             segment.append(&mut disk, WritePath::PageCache, &parts, &[header], 1).unwrap();
+            segment.appended_ms = Some(header.max_timestamp).filter(|timestamp| *timestamp >= 0);
         }
         segments.push(segment);
     }

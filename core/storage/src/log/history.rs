@@ -6,12 +6,14 @@
 //! the replica appends an empty batch where such an epoch began. The batches alone are then sufficient again: for
 //! recovery, for truncation, and for that replica's own followers. Compaction keeps such a batch for each epoch.
 //!
+//! The history also says when the batches were appended, so that a new replica does not restart their retention time.
+//!
 //! Deliberately absent: repair. A replica that was built without a history keeps the epochs that it derived.
 
 use bytes::Bytes;
 use highwater_base::ids::{LeaderEpoch, Offset};
 use highwater_base::limits::EPOCHS_PER_RESPONSE_MAX;
-use highwater_wire::fetch::{EpochStart, LogHistory};
+use highwater_wire::fetch::{AppendTime, EpochStart, LogHistory};
 use highwater_wire::records::{BatchHeader, crc32c};
 
 /// What a replica must know beside the batches that it copies.
@@ -25,9 +27,17 @@ pub struct History {
     pub tombstones_from: Offset,
     /// For a replica that must start over: the result of [`producers_at`](super::Log::producers_at) there.
     pub producers: Bytes,
+    /// Offsets in ascending order, each with the time by which the batches below it were appended.
+    pub append_times: Vec<(Offset, i64)>,
 }
 
 impl History {
+    /// When the batch at `offset` was appended, at the latest.
+    pub(super) fn appended_ms(&self, offset: Offset) -> Option<i64> {
+        let at = self.append_times.partition_point(|(end, _)| *end <= offset);
+        self.append_times.get(at).map(|(_, time)| *time).filter(|time| *time >= 0)
+    }
+
     /// Whether a batch at `offset` lies beyond epochs that this history omits.
     pub(super) fn ends_before(&self, offset: Offset) -> bool {
         self.epochs.len() >= EPOCHS_PER_RESPONSE_MAX && self.epochs.last().is_some_and(|(_, start)| *start < offset)
@@ -51,24 +61,32 @@ impl History {
     /// The wire form; `None` if there is nothing to send.
     pub fn into_wire(self) -> Option<LogHistory> {
         let start = |(epoch, start): (LeaderEpoch, Offset)| EpochStart { epoch: epoch.0, start_offset: start.0 };
+        let time = |(end, wall_ms): (Offset, i64)| AppendTime { end_offset: end.0, wall_ms };
         let is_empty = self == Self::default();
-        let Self { epochs, producers_from, tombstones_from, producers } = self;
+        let Self { epochs, producers_from, tombstones_from, producers, append_times } = self;
         (!is_empty).then(|| LogHistory {
             epochs: epochs.into_iter().map(start).collect(),
             producers_from: producers_from.0,
             tombstones_from: tombstones_from.0,
             producers,
+            append_times: append_times.into_iter().map(time).collect(),
         })
     }
 
     /// Parses the wire form. A leader that sends none has no more information.
     pub fn from_wire(history: Option<LogHistory>) -> Self {
-        let Some(LogHistory { epochs, producers_from, tombstones_from, producers }) = history else {
+        let Some(LogHistory { epochs, producers_from, tombstones_from, producers, append_times }) = history else {
             return Self::default();
         };
         let start = |EpochStart { epoch, start_offset }| (LeaderEpoch(epoch), Offset(start_offset));
-        let epochs = epochs.into_iter().map(start).collect();
-        Self { epochs, producers_from: Offset(producers_from), tombstones_from: Offset(tombstones_from), producers }
+        let time = |AppendTime { end_offset, wall_ms }| (Offset(end_offset), wall_ms);
+        Self {
+            epochs: epochs.into_iter().map(start).collect(),
+            producers_from: Offset(producers_from),
+            tombstones_from: Offset(tombstones_from),
+            producers,
+            append_times: append_times.into_iter().map(time).collect(),
+        }
     }
 }
 

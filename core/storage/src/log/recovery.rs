@@ -135,9 +135,9 @@ pub(super) fn prepare_first_sync(
 
 /// The segment that a checkpoint's `mark` describes.
 pub(super) fn marked_segment(mark: &SegmentMark, file: FileId, index: Index) -> Segment {
-    let SegmentMark { base, generation, next, size, max_timestamp, first_timestamp, undated_since, .. } = *mark;
+    let SegmentMark { base, generation, next, size, max_timestamp, first_timestamp, appended_ms, .. } = *mark;
     let empty = Segment::empty(base, generation, file);
-    Segment { next, size, max_timestamp, first_timestamp, undated_since, index, ..empty }
+    Segment { next, size, max_timestamp, first_timestamp, appended_ms, index, ..empty }
 }
 
 /// Reads and parses the small file `name`, or returns `None` if it does not exist.

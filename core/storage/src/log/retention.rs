@@ -1,5 +1,8 @@
 //! Decides which of a log's oldest segments have expired: by age, by size, or after DeleteRecords.
 //!
+//! A segment's age counts from its last append or its largest timestamp, whichever is later. So records with old
+//! timestamps stay for the whole retention time.
+//!
 //! Deliberately absent: I/O. The log removes what these functions select.
 
 use highwater_base::ids::Offset;
@@ -27,12 +30,13 @@ impl AgeLimit {
     }
 }
 
-/// Starts the age of the segments whose timestamps do not give one. Returns whether there were any.
-pub(super) fn date_undated(segments: &mut Segments, config: &LogConfig, now: WallMs) -> bool {
+/// Makes `now` the append time of the segments that have none, or one from a clock that was ahead. Returns whether
+/// there were any.
+pub(super) fn bound_append_times(segments: &mut Segments, now: WallMs) -> bool {
     let mut has_changed = false;
-    for segment in segments.iter_mut() {
-        if !segment.is_empty() && !segment.is_emptied() && !has_age(segment, config) {
-            segment.undated_since = Some(now.0);
+    for segment in segments.iter_mut().filter(|segment| !segment.is_empty()) {
+        if segment.appended_ms.is_none_or(|appended_ms| appended_ms > now.0) {
+            segment.appended_ms = Some(now.0);
             has_changed = true;
         }
     }
@@ -62,7 +66,7 @@ pub(super) fn expired(
             break;
         }
 
-        // A segment that compaction has emptied has no age, so it is removed with the next one that expires.
+        // A segment that compaction has emptied is removed with the next one that expires, whatever its age.
         excess = excess.saturating_sub(segment.size);
         if is_expired {
             count = index + 1;
@@ -89,12 +93,8 @@ pub(super) fn aged_end(segments: &Segments, limit: AgeLimit, start: Offset, end:
 fn is_too_old(segment: &Segment, config: &LogConfig, now: WallMs) -> bool {
     let Some(limit) = config.retention_ms.filter(|_| config.delete) else { return false };
     let is_over = |time: i64| now.0.saturating_sub(time) > limit;
-    has_age(segment, config) && segment.newest_time().is_some_and(is_over)
+    segment.newest_time().is_some_and(is_over)
         || segment.first_timestamp.is_some_and(is_over) && planted::is(Bug::AgeOfFirstRecord)
-}
-
-fn has_age(segment: &Segment, config: &LogConfig) -> bool {
-    if config.ages_from_append { segment.undated_since.is_some() } else { segment.newest_time().is_some() }
 }
 
 #[cfg(test)]
@@ -126,11 +126,11 @@ mod tests {
     }
 
     #[test]
-    fn a_segment_without_timestamps_ages_from_when_it_was_first_seen() {
+    fn a_segment_without_an_append_time_ages_from_when_it_was_first_seen() {
         let (_, mut segments) = segments_of(&[&[batch(1, -1)], &[]]);
         let config = LogConfig { retention_ms: Some(500), ..LogConfig::default() };
-        assert!(date_undated(&mut segments, &config, WallMs(7000)));
-        assert!(!date_undated(&mut segments, &config, WallMs(7400)));
+        assert!(bound_append_times(&mut segments, WallMs(7000)));
+        assert!(!bound_append_times(&mut segments, WallMs(7400)));
 
         for (now, expected) in [(7500, 0), (7501, 1)] {
             assert_eq!(expired(&segments, &config, Offset(0), Offset(1), Some(WallMs(now))), expected);

@@ -116,6 +116,7 @@ impl Rollback<'_> {
             None => Segment::empty(segment.base, segment.generation, segment.file),
         };
         extend(&mut kept, Headers::new(disk, segment.file, segment.size), self.target(segment, offset))?;
+        kept.appended_ms = segment.appended_ms.filter(|_| !kept.is_empty());
         Ok(kept)
     }
 

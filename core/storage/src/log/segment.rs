@@ -31,8 +31,8 @@ pub(super) struct Segment {
     pub max_timestamp: i64,
     /// The largest timestamp of the first batch: `segment.ms` counts from it.
     pub first_timestamp: Option<i64>,
-    /// Since when it has had no append. It is set only if the timestamps of its records do not give its age.
-    pub undated_since: Option<i64>,
+    /// When its last batch was first appended to any replica, at the latest. Unknown after recovery has read that batch.
+    pub appended_ms: Option<i64>,
     /// The number of its encrypted batches, known after the first append.
     pub encrypted_count: Option<u32>,
     /// The index.
@@ -68,7 +68,7 @@ impl Segment {
             size: 0,
             max_timestamp: -1,
             first_timestamp: None,
-            undated_since: None,
+            appended_ms: None,
             encrypted_count: None,
             index: Index::new(base),
             path_in_wal: OnceCell::new(),
@@ -103,9 +103,19 @@ impl Segment {
         self.max_timestamp < 0 && self.first_timestamp.is_some_and(|first| first >= 0)
     }
 
-    /// The timestamp from which retention counts its age, if there is one.
+    /// The time from which its age counts, if that is known: its last append, or a later timestamp.
     pub fn newest_time(&self) -> Option<i64> {
-        Some(self.max_timestamp).filter(|newest| *newest >= 0).max(self.undated_since)
+        self.appended_ms.map(|appended_ms| appended_ms.max(self.max_timestamp))
+    }
+
+    /// Whether a batch that is appended at `now_ms` belongs into the next segment, although its timestamp may not say
+    /// so. Records with old timestamps or none would otherwise keep one segment young until it is full.
+    ///
+    /// The time of the first append is not stored, so such a segment ends with the current period of `segment.ms`.
+    pub fn is_over_at(&self, now_ms: i64, config: &LogConfig) -> bool {
+        let Some((first_ms, last_ms)) = self.first_timestamp.zip(self.appended_ms) else { return false };
+        let period_ms = config.roll_ms();
+        now_ms.saturating_sub(first_ms) > period_ms && now_ms.checked_div(period_ms) > last_ms.checked_div(period_ms)
     }
 
     /// Whether a batch, which encryption extends by `overhead` bytes, belongs into the next segment.
@@ -174,7 +184,7 @@ impl Segment {
             self.max_timestamp = self.max_timestamp.max(header.max_timestamp);
         }
         self.first_timestamp.get_or_insert(header.max_timestamp);
-        self.undated_since = None;
+        self.appended_ms = None;
 
         self.index.note(
             IndexEntry {

@@ -195,6 +195,18 @@ pub struct LogHistory {
     /// With OFFSET_MOVED_TO_TIERED_STORAGE: the producers' state at the offset where the replica is to start.
     #[field(tag = 0)]
     pub producers: bytes::Bytes,
+    /// When the records of this response were appended, in the order of their offsets.
+    #[field(tag = 1)]
+    pub append_times: Vec<AppendTime>,
+}
+
+/// When the records below an offset were appended, at the latest.
+#[derive(Part, Clone, Debug, PartialEq)]
+pub struct AppendTime {
+    /// The offset after them.
+    pub end_offset: i64,
+    /// Milliseconds since the Unix epoch.
+    pub wall_ms: i64,
 }
 
 /// Where a leader epoch began.

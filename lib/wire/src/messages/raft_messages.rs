@@ -29,6 +29,9 @@ pub struct RaftMessagesRequest {
     /// The recipient's `node.id`, since another node may have had the same address. -1 if the sender omits it.
     #[field(tag = 0, default = -1)]
     pub recipient_node_id: i32,
+    /// The sender's wall clock, in milliseconds since the Unix epoch. -1 if the sender omits it.
+    #[field(tag = 1, default = -1)]
+    pub wall_ms: i64,
 }
 
 /// The response to [`RaftMessagesRequest`].
@@ -43,4 +46,7 @@ pub struct RaftMessagesResponse {
     /// The capability level of the recipient's version, for which an upgrade waits. Version 0.1.6 omits it.
     #[field(tag = 1)]
     pub capability_level: i8,
+    /// The recipient's wall clock, in milliseconds since the Unix epoch. -1 if the recipient omits it.
+    #[field(tag = 2, default = -1)]
+    pub wall_ms: i64,
 }

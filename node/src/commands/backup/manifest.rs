@@ -32,7 +32,7 @@ pub const PERMISSIONS: u32 = 0o777;
 #[derive(Deserialize, Serialize)]
 pub struct Manifest {
     version: u32,
-    summary: Summary,
+    pub summary: Summary,
     /// The mode of the data directory.
     pub mode: u32,
     /// Each directory precedes its entries.

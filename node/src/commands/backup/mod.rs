@@ -25,7 +25,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use highwater_cli::error::CliError;
 use highwater_core::Disk;
-use highwater_core::controller::{META_FILE, check_directory, copy_identity};
+use highwater_core::controller::{CLOCK_FILE, META_FILE, check_directory, copy_identity};
 use highwater_core::disk::{LogPath, read_file};
 use highwater_core::log::RecoveryPointsError;
 use highwater_core::log::copy::CopyError;
@@ -43,8 +43,8 @@ use super::data_keys::KeyArgs;
 /// The data directory of `serve`, unless it is given another.
 const DEFAULT_DATA: &str = "highwater-data";
 
-/// What the node keeps in a data directory besides the core's files. Nothing else is copied, such as a master key.
-const NODE_FILES: [&str; 4] = ["admin.properties", "http-by-default", "protections", "tls"];
+/// The entries of a data directory that are copied as they are. Unknown ones are left out, such as a master key.
+const NODE_FILES: [&str; 5] = ["admin.properties", CLOCK_FILE, "http-by-default", "protections", "tls"];
 
 /// The maximum size of a file that is read whole.
 const SMALL_FILE_BYTES_MAX: u64 = 1024 * 1024 * 1024;

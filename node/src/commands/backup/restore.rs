@@ -9,7 +9,8 @@ use clap::Args;
 use highwater_cli::error::CliError;
 use highwater_cli::progress::Progress;
 use highwater_client::Clock;
-use highwater_core::controller::{METADATA_LOG, revive_backup};
+use highwater_core::controller::{CLOCK_FILE, METADATA_LOG, note_backup_time, revive_backup};
+use highwater_core::time::WallMs;
 
 use super::files::{PlainDisk, at, create_directory, create_file, sync};
 use super::manifest::{Contents, Manifest, PERMISSIONS, damaged};
@@ -19,8 +20,6 @@ use super::{DEFAULT_DATA, Failure};
 /// What can lose records after a restore, unless the operator acts before the node starts.
 const NOTES: &str = "\
 Before you start the node:
-* Retention will delete any records that have expired since the backup. To keep them, start the node with a large
-  log.retention.check.interval.ms, and raise retention.ms.
 * Offsets and schema ids after the backup will be assigned again. Restart the clients that use this node, and reset
   the positions that they store elsewhere.";
 
@@ -91,6 +90,8 @@ fn restore(args: &RestoreArgs) -> Result<Manifest, Failure> {
     let random = u16::from_le_bytes(highwater_os::seed()?);
     revive_backup(&mut PlainDisk::writable(data), Clock::start().now(), random, args.drill)?;
     sync_tree(&data.join(METADATA_LOG))?;
+    note_backup_time(&mut PlainDisk::writable(data), WallMs(manifest.summary.timestamp))?;
+    sync(&data.join(CLOCK_FILE))?;
 
     for directory in manifest.entries.iter().filter(|entry| entry.contents.is_none()) {
         let path = data.join(&directory.path);

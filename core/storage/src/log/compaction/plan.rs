@@ -42,7 +42,7 @@ impl Cleanable {
                 continue;
             }
 
-            let is_too_new = config.min_compaction_lag_ms > 0 && segment.max_timestamp > newest;
+            let is_too_new = config.min_compaction_lag_ms > 0 && segment.newest_time().is_none_or(|time| time > newest);
             let stable = if planted::is(Bug::CompactionPastWatermark) { checkpointed } else { stable };
             if segment.next > stable.min(checkpointed) || is_too_new {
                 break;

@@ -184,10 +184,9 @@ impl Rewriting {
         self.report.bytes_before += sources.iter().map(|base| log.segments[*base].size).sum::<u64>();
         self.report.bytes_after += output.size;
 
-        // Otherwise each compaction would restart the retention time of records without timestamps.
-        if output.max_timestamp < 0 {
-            output.undated_since = sources.iter().filter_map(|base| log.segments[*base].undated_since).max();
-        }
+        // The output is as old as its youngest source.
+        let append_times: Option<Vec<i64>> = sources.iter().map(|base| log.segments[*base].appended_ms).collect();
+        output.appended_ms = append_times.and_then(|times| times.into_iter().max());
 
         let cleaned_offset = output.next.min(self.report.cleaned_offset);
         Action::Swap { sources, output, cleaned_offset }

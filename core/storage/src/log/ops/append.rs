@@ -157,9 +157,10 @@ impl Log {
             return Ok(self.duplicate_at(original.base_offset, original.last_offset));
         }
 
-        let rolled = self.maybe_roll(disk, &header).map_err(AppendError::of_disk)?;
+        let appended_ms = Some(now.wall.0.max(0));
+        let rolled = self.maybe_roll(disk, &header, appended_ms).map_err(AppendError::of_disk)?;
         self.epochs.assign(epoch, self.end_offset());
-        self.write(disk, &header, &body).map_err(AppendError::of_disk)?;
+        self.write(disk, &header, &body, appended_ms).map_err(AppendError::of_disk)?;
 
         // The producer's state changes only after the write. Otherwise the retry of a failed append would be
         // acknowledged as a duplicate.
@@ -229,15 +230,16 @@ impl Log {
                 return Err(AppendError::CorruptMessage(message));
             }
 
+            let appended_ms = history.appended_ms(Offset(header.base_offset));
             for first in history.placeholders(self.latest_epoch(), self.end_offset(), &header) {
-                rolled = self.append_replicated_batch(disk, &first, &[])?.or(rolled);
+                rolled = self.append_replicated_batch(disk, &first, &[], appended_ms)?.or(rolled);
             }
             // A response lists a limited number of epochs. The next fetch brings the later ones.
             if history.ends_before(Offset(header.base_offset)) {
                 break;
             }
 
-            rolled = self.append_replicated_batch(disk, &header, &bytes[BatchHeader::LEN..])?.or(rolled);
+            rolled = self.append_replicated_batch(disk, &header, &bytes[BatchHeader::LEN..], appended_ms)?.or(rolled);
             // Older batches must not revive producers that have expired on the leader.
             if Offset(header.last_offset()) >= history.producers_from || header.is_transactional() {
                 self.producers.note(&header, &bytes);
@@ -260,11 +262,12 @@ impl Log {
         disk: &mut dyn Disk,
         header: &BatchHeader,
         records: &[u8],
+        appended_ms: Option<i64>,
     ) -> Result<Option<Offset>, AppendError> {
-        let rolled = self.maybe_roll(disk, header).map_err(AppendError::of_disk)?;
+        let rolled = self.maybe_roll(disk, header, appended_ms).map_err(AppendError::of_disk)?;
         let epoch = LeaderEpoch(header.partition_leader_epoch);
         self.epochs.assign(epoch, Offset(header.base_offset));
-        if let Err(error) = self.write(disk, header, records) {
+        if let Err(error) = self.write(disk, header, records, appended_ms) {
             // After a gap, the epoch that was just assigned would begin beyond the log end offset.
             self.end_epoch();
             return Err(AppendError::of_disk(error));
@@ -273,13 +276,22 @@ impl Log {
     }
 
     /// Writes one batch to the active segment. It is not durable until a sync or a WAL write covers it.
-    fn write(&mut self, disk: &mut dyn Disk, header: &BatchHeader, records: &[u8]) -> io::Result<()> {
+    fn write(
+        &mut self,
+        disk: &mut dyn Disk,
+        header: &BatchHeader,
+        records: &[u8],
+        appended_ms: Option<i64>,
+    ) -> io::Result<()> {
         let interval = self.config.index_interval_bytes;
         let segment = self.segments.active_mut();
         let len = header.size_in_bytes() as u64;
         let path = self.config.direct_bytes_min.map_or(WritePath::PageCache, |threshold| {
             self.direct.choose_path(threshold, len, segment.size, &self.durability, self.recycling.is_on())
         });
+
+        // A clock that goes back must not age the earlier batches.
+        let appended_ms = appended_ms.map(|time| segment.appended_ms.map_or(time, |earlier| earlier.max(time)));
 
         let mut stored = *header;
         match &mut self.encryptor {
@@ -288,6 +300,7 @@ impl Log {
                 stored = segment.append_encrypted(disk, path, encryptor, [(header, records)], interval)?[0]
             }
         }
+        segment.appended_ms = appended_ms;
 
         if path == WritePath::Direct {
             self.direct.note_append(segment.next);
@@ -301,8 +314,15 @@ impl Log {
     }
 
     /// Opens a new segment if the batch does not belong into the current one. Returns its base offset.
-    fn maybe_roll(&mut self, disk: &mut dyn Disk, header: &BatchHeader) -> io::Result<Option<Offset>> {
-        if !self.segments.active().is_full_for(header, self.overhead(), &self.config) {
+    fn maybe_roll(
+        &mut self,
+        disk: &mut dyn Disk,
+        header: &BatchHeader,
+        appended_ms: Option<i64>,
+    ) -> io::Result<Option<Offset>> {
+        let active = self.segments.active();
+        let is_over = appended_ms.is_some_and(|time| active.is_over_at(time, &self.config));
+        if !is_over && !active.is_full_for(header, self.overhead(), &self.config) {
             return Ok(None);
         }
         self.roll(disk).map(Some)

@@ -38,10 +38,11 @@ pub enum DeleteRecordsError {
 }
 
 impl Log {
-    /// Records the current time for segments whose timestamps do not give their age, which counts from then. Kafka uses
-    /// the file's modification time, which a copied file does not preserve.
-    pub fn note_time(&mut self, now: Now) {
-        if retention::date_undated(&mut self.segments, &self.config, now.wall) {
+    /// Records that every batch was appended by `now`. Kafka has the files' modification times for that, which a new
+    /// replica or a copied file does not preserve.
+    pub fn note_time(&mut self, now: WallMs) {
+        // A prepared checkpoint stays: its times are only too late, and retention may be waiting for it.
+        if retention::bound_append_times(&mut self.segments, now) && !self.checkpointer.has_prepared() {
             self.checkpointer.outdate();
         }
     }

@@ -134,7 +134,7 @@ impl Log {
     /// # Errors
     /// An index cannot be read.
     pub fn export(&self, disk: &dyn Disk, offsets: Range<Offset>, bytes_max: u64) -> io::Result<Export> {
-        Export::pin(disk, &self.segments, self.producers.ended(), &self.epochs, &self.config, offsets, bytes_max)
+        Export::pin(disk, &self.segments, self.producers.ended(), &self.epochs, offsets, bytes_max)
     }
 
     /// Begins a pass over those of `offsets` that the log has now.
@@ -182,14 +182,22 @@ impl Log {
         self.epochs.after(epoch)
     }
 
-    /// What a replica must know whose log ends at `offset`, with a record of `last_epoch` if it has any.
-    pub fn history(&self, offset: Offset, last_epoch: Option<LeaderEpoch>) -> History {
+    /// What a replica must know whose log ends at `offset`, with a record of `last_epoch` if it has any, and that
+    /// is sent `read`.
+    pub fn history(&self, offset: Offset, last_epoch: Option<LeaderEpoch>, read: &LogRead) -> History {
         let sends_epochs = !(self.config.compact && planted::is(Bug::EpochStartsGuessed));
         let epochs = self.epochs.after(last_epoch).filter(|(_, start)| sends_epochs && *start < self.end_offset());
         let producers_from = Some(self.producers.expired_below()).filter(|from| *from > offset).unwrap_or_default();
         let tombstones_from = self.start.tombstones_from();
+
+        // A read has one slice of each segment.
+        let segments =
+            self.segments.ending_after(offset.max(self.start.offset())).filter(|segment| !segment.is_empty());
+        let append_times =
+            segments.take(read.slices.len()).map_while(|segment| Some((segment.next, segment.appended_ms?)));
         History {
             epochs: epochs.take(EPOCHS_PER_RESPONSE_MAX).collect(),
+            append_times: append_times.collect(),
             producers_from,
             tombstones_from,
             ..History::default()

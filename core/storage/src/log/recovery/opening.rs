@@ -12,7 +12,7 @@ use highwater_wire::records::BatchHeader;
 use super::{OpenLogError, Recovery, SMALL_FILE_BYTES_MAX, damaged, marked_segment, read_small};
 use crate::disk::{DirEntry, Disk, LogPath, OpenMode, read_file};
 use crate::log::Log;
-use crate::log::checkpoint::{Checkpoint, SegmentMark};
+use crate::log::checkpoint::{APPENDED_LONG_AGO, Checkpoint, SegmentMark};
 use crate::log::checkpointer::Checkpointer;
 use crate::log::compaction::Compactor;
 use crate::log::config::LogConfig;
@@ -219,6 +219,13 @@ impl Opening {
         let Checkpoint { offset, mut segments, producers, ended, .. } = checkpoint;
         let Some(oldest) = segments.first().map(|mark| mark.base) else { return Ok(()) };
 
+        // Versions before 0.2.0 dated dead letters only at the next check of retention, and ignored their timestamps.
+        if self.config.takes_dead_letters {
+            for mark in &mut segments {
+                mark.appended_ms.take_if(|appended_ms| *appended_ms == APPENDED_LONG_AGO);
+            }
+        }
+
         // Retention removes segments oldest first, once the log start offset is durable. A segment before a removed one
         // was therefore restored by a power loss, and is removed again.
         let start = self.start.unwrap_or(oldest);
@@ -304,7 +311,7 @@ impl Opening {
         self.recovery.files_rebuilt += 1;
 
         if (segment.size, segment.next) == (mark.size, mark.next) {
-            return Ok(segment);
+            return Ok(Segment { appended_ms: mark.appended_ms, ..segment });
         }
         let size = mark.size;
         let next = mark.next;

@@ -21,14 +21,14 @@ fn emptied(disk: &mut MemoryDisk, epochs: &[(i32, i64)], left: i64) -> Log {
 }
 
 /// Copies as a replica does, fetch by fetch. Returns how many it took.
-fn copy(log: &Log, disk: &MemoryDisk, copy: &mut Log, copys_disk: &mut MemoryDisk) -> usize {
+pub(super) fn copy(log: &Log, disk: &MemoryDisk, copy: &mut Log, copys_disk: &mut MemoryDisk) -> usize {
     for fetches in 0.. {
         let from = copy.end_offset();
         if from == log.end_offset() {
             return fetches;
         }
         let read = log.read(disk, from, log.end_offset(), u64::MAX, true).unwrap();
-        let history = History::from_wire(log.history(from, copy.latest_epoch()).into_wire());
+        let history = History::from_wire(log.history(from, copy.latest_epoch(), &read).into_wire());
         copy.append_replicated(copys_disk, &resolve(&read), &history).unwrap();
         copy.check();
         assert!(copy.end_offset() > from, "each fetch brings something");

@@ -15,10 +15,15 @@ fn five(config: LogConfig) -> (Log, MemoryDisk) {
     let size = u32::try_from(batch(10, 1000).len()).unwrap();
     let mut log = Log::create(&mut disk, dir(), LogConfig { segment_bytes: size, ..config }).unwrap();
     for at in 1..=5 {
-        append(&mut log, &mut disk, &batch(10, at * 1000));
+        append_at(&mut log, &mut disk, &batch(10, at * 1000), at * 1000);
     }
     sync(&mut log, &disk);
     (log, disk)
+}
+
+fn append_at(log: &mut Log, disk: &mut MemoryDisk, records: &Bytes, ms: i64) {
+    log.append_as_leader(disk, &mut Codecs::default(), EPOCH, records, now(ms)).unwrap();
+    sync(log, disk);
 }
 
 fn retain(log: &mut Log, disk: &mut MemoryDisk, ms: i64, high_watermark: i64) -> Vec<i64> {
@@ -202,30 +207,116 @@ fn what_compaction_has_emptied_keeps_nothing_that_is_too_old() {
     }
     let end = log.end_offset();
     assert_eq!(retain(&mut log, &mut disk, DAY, end.0), [], "nothing is too old");
-    retain(&mut log, &mut disk, DAY + 1001, end.0);
+    retain(&mut log, &mut disk, DAY + 2001, end.0);
     assert_eq!((log.start_offset(), log.size_bytes()), (end, 0));
 }
 
-/// Kafka's clients of old versions send such records, and others may.
-#[test]
-fn records_without_timestamps_are_as_old_as_the_time_since_they_were_seen() {
+/// Three segments whose records have this timestamp, appended on the days 100, 101 and 102. They are kept for a week.
+fn backfill(timestamp: i64) -> (Log, MemoryDisk) {
     let mut disk = MemoryDisk::new();
-    let mut log = Log::create(&mut disk, dir(), LogConfig { retention_ms: Some(DAY), ..small() }).unwrap();
-    for _ in 0..12 {
-        append(&mut log, &mut disk, &batch(10, -1));
+    let segment_bytes = u32::try_from(batch(10, timestamp).len()).unwrap();
+    let mut log = Log::create(&mut disk, dir(), LogConfig { segment_bytes, ..LogConfig::default() }).unwrap();
+    for day in 100..=102 {
+        append_at(&mut log, &mut disk, &batch(10, timestamp), day * DAY);
     }
-    assert!(log.segment_count() > 2);
+    (log, disk)
+}
+
+fn assert_ages_of_backfill(log: &mut Log, disk: &mut MemoryDisk) {
+    sync(log, disk);
+    log.note_time(WallMs(107 * DAY));
+    assert_eq!(retain(log, disk, 107 * DAY, 30), []);
+    assert_eq!(retain(log, disk, 107 * DAY + 1, 30), [0]);
+    assert_eq!(retain(log, disk, 108 * DAY + 1, 30), [10]);
+}
+
+/// Regression: last month's orders were acknowledged, and deleted at the next check.
+#[test]
+fn records_with_old_timestamps_or_none_age_from_their_append_also_after_a_restart() {
+    for timestamp in [1000, -1] {
+        let (mut log, mut disk) = backfill(timestamp);
+        log.checkpoint(&mut disk, now(102 * DAY)).unwrap();
+        let (mut log, _) = reopen(&mut disk, log.config().clone(), Offset(30));
+        assert_ages_of_backfill(&mut log, &mut disk);
+    }
+}
+
+#[test]
+fn a_replica_that_is_moved_again_and_again_keeps_the_age_of_its_records() {
+    let (mut log, mut disk) = backfill(1000);
+    for _ in 0..3 {
+        let mut new_disk = MemoryDisk::new();
+        let mut replica = Log::create(&mut new_disk, dir(), log.config().clone()).unwrap();
+        history::copy(&log, &disk, &mut replica, &mut new_disk);
+        log = replica;
+        disk = new_disk;
+    }
+    assert_ages_of_backfill(&mut log, &mut disk);
+}
+
+#[test]
+fn an_export_has_the_append_times() {
+    let (log, disk) = backfill(1000);
+    let mut export = log.export(&disk, Offset(0)..Offset(30), u64::MAX).unwrap();
+    for day in 100..=102 {
+        assert!(export.next_batches(u64::MAX).unwrap().is_some());
+        assert_eq!(export.appended_ms(), Some(day * DAY));
+    }
+}
+
+#[test]
+fn records_that_no_checkpoint_covers_age_from_their_recovery() {
+    let (log, mut disk) = backfill(1000);
+    let (mut log, _) = reopen(&mut disk, log.config().clone(), Offset(30));
     sync(&mut log, &disk);
-    log.note_time(now(5000));
-    assert_eq!(retain(&mut log, &mut disk, DAY + 5000, 120), []);
+    assert_eq!(retain(&mut log, &mut disk, 200 * DAY, 30), []);
+
+    log.note_time(WallMs(200 * DAY));
+    assert_eq!(retain(&mut log, &mut disk, 207 * DAY + 1, 30), [0, 10, 20]);
+}
+
+#[test]
+fn an_append_by_a_clock_that_was_ahead_does_not_hold_retention_back() {
+    let (mut log, mut disk) = backfill(1000);
+    log.note_time(WallMs(DAY));
+    assert_eq!(retain(&mut log, &mut disk, 8 * DAY + 1, 30), [0, 10, 20]);
+}
+
+#[test]
+fn a_trickle_of_records_with_one_old_timestamp_does_not_stay_in_one_segment() {
+    let mut disk = MemoryDisk::new();
+    let mut log = Log::create(&mut disk, dir(), LogConfig::default()).unwrap();
+    for day in 70..91 {
+        append_at(&mut log, &mut disk, &batch(1, 1000), day * DAY);
+    }
+    assert_eq!(retain(&mut log, &mut disk, 91 * DAY, 21), [0, 7]);
+}
+
+#[test]
+fn segments_of_an_earlier_version_age_by_their_timestamps_except_for_dead_letters() {
+    for (takes_dead_letters, expected) in [(false, 3), (true, 0)] {
+        let (mut log, mut disk) = backfill(1000);
+        for segment in log.segments.iter_mut() {
+            segment.appended_ms = Some(-1);
+        }
+        log.checkpoint(&mut disk, now(102 * DAY)).unwrap();
+
+        let (mut log, _) = reopen(&mut disk, LogConfig { takes_dead_letters, ..LogConfig::default() }, Offset(30));
+        log.note_time(WallMs(102 * DAY));
+        assert_eq!(retain(&mut log, &mut disk, 102 * DAY, 30).len(), expected);
+    }
+}
+
+#[test]
+fn the_minimum_compaction_lag_counts_from_the_append() {
+    let (mut log, mut disk) = backfill(1000);
+    log.set_config(LogConfig { compact: true, min_compaction_lag_ms: 3 * DAY, ..log.config().clone() });
+    log.checkpoint(&mut disk, now(102 * DAY)).unwrap();
     sync(&mut log, &disk);
-    log.checkpoint(&mut disk, now(2000)).unwrap();
-    let (mut log, _) = reopen(&mut disk, log.config().clone(), Offset(120));
-    log.note_time(now(DAY));
-    append(&mut log, &mut disk, &batch(1, -1));
-    sync(&mut log, &disk);
-    assert!(!retain(&mut log, &mut disk, DAY + 5001, 121).is_empty(), "a restart makes nothing younger");
-    assert!(log.start_offset() < Offset(121), "what was written to since is not that old");
+
+    let cleanable_until = |day| log.cleanable(now(day * DAY), Offset(30)).map(|cleanable| cleanable.until);
+    assert_eq!(cleanable_until(102), None);
+    assert_eq!(cleanable_until(103), Some(Offset(10)));
 }
 
 fn prepare_sync(log: &mut Log, disk: &mut MemoryDisk, releases_space: bool) {
