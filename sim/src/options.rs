@@ -403,12 +403,13 @@ impl Options {
         ADMINS + self.producers.len() + self.consumers.len() + self.garbage_think.iter().count() + members
     }
 
-    /// Lets some producers use timestamps from days ago: older than the producer expiration, but within the retention.
+    /// Lets some producers use timestamps from days ago: older than the producer expiration, and often than the
+    /// default retention.
     fn with_old_events(mut self, rng: &mut Stream) -> Self {
         const DAY: Duration = Duration::from_secs(24 * 60 * 60);
         for producer in &mut self.producers {
             if rng.chance(300) {
-                producer.events_age = DAY * rng.between(2, 5) as u32;
+                producer.events_age = DAY * rng.between(2, 30) as u32;
             }
         }
         self

@@ -94,6 +94,11 @@ impl Oracle {
         self.follow_transactions((broker, incarnation), partitions, scope);
     }
 
+    /// The earliest time that a broker's clock may show.
+    pub fn earliest_ms(&self, at: SimTime) -> i64 {
+        self.replicas.earliest_ms(at)
+    }
+
     /// Repeats the comparison of all replicas.
     pub fn compare_again(&mut self) {
         self.replicas.compare_again();

@@ -14,7 +14,8 @@
 //! * **WatermarkGrows**: within an incarnation and a leader epoch, the high watermark never decreases, unless the
 //!   replica discards its log and starts over.
 //! * **RetentionAsSet**: a replica's log start offset advances only by retention (size or age), by `DeleteRecords`, or
-//!   to follow its leader. Compacted replicas are not checked.
+//!   to follow its leader. Age counts from the append, however old the timestamps are. Compacted replicas are not
+//!   checked.
 //! * **DeletedEverywhere**: once a deletion is acknowledged, no in-sync replica has those records, nor does one that
 //!   joins the ISR.
 //! * Those of [`committed_view`].
@@ -22,6 +23,7 @@
 //! Under `flush=page-cache`, committed records may be lost, but only if all complete replicas lose power before one of
 //! them has caught up again. An unclean election loses records too. In both cases the partition starts a new era.
 
+mod appends;
 mod committed;
 mod committed_view;
 mod compacted;
@@ -41,7 +43,7 @@ use highwater_core::log::LogConfig;
 use highwater_core::metadata::remote::RemoteLog;
 use highwater_core::metadata::{Image, Partition, Topic};
 use highwater_core::partition::{Partitions, ReplicaView, Scope};
-use highwater_wire::records::Codecs;
+use highwater_wire::records::{BatchHeader, Codecs};
 
 use self::committed::Committed;
 use self::flips::Flips;
@@ -110,25 +112,42 @@ struct Retention {
     bytes: Option<u64>,
 }
 
-/// The most that each broker's clock has been ahead, in milliseconds. A single clock that is ahead of all others must
-/// not cause deletions.
+/// How wrong the brokers' clocks have been, in milliseconds.
 #[derive(Debug, Default)]
-struct Clocks(BTreeMap<usize, i64>);
+struct Clocks {
+    /// The most that each has been ahead. A single clock that is ahead of all others must not cause deletions.
+    ahead: BTreeMap<usize, i64>,
+    /// The most that any has been behind.
+    behind: i64,
+}
+
+/// The drift between two exchanges of clock readings.
+const DRIFT_MS: i64 = 20;
 
 impl Clocks {
     fn record(&mut self, broker: usize, at: SimTime, now: Now) {
         let ahead = now.wall.0 - at.wall_ms();
-        let most = self.0.entry(broker).or_insert(ahead);
+        let most = self.ahead.entry(broker).or_insert(ahead);
         *most = ahead.max(*most);
+        self.behind = self.behind.max(-ahead);
+    }
+
+    /// The earliest time that a broker's clock may show.
+    fn earliest_ms(&self, at: SimTime) -> i64 {
+        at.wall_ms() - self.behind - DRIFT_MS
+    }
+
+    /// The earliest time at which a broker may date an append. It may go by the delayed reports of others.
+    fn earliest_append_ms(&self, at: SimTime) -> i64 {
+        let delay_ms = if self.ahead.len() > 1 { CLOCK_TRUSTED_FOR.as_millis() as i64 } else { 0 };
+        self.earliest_ms(at) - delay_ms
     }
 
     /// The latest time that brokers may agree on.
     fn latest_ms(&self, at: SimTime, is_alone: bool) -> i64 {
         /// Before this time, a broker may not know of the others.
         const ALONE_UNTIL: SimTime = SimTime(2_000_000_000);
-        /// The drift between two exchanges of clock readings.
-        const DRIFT_MS: i64 = 20;
-        let mut all: Vec<i64> = self.0.values().copied().collect();
+        let mut all: Vec<i64> = self.ahead.values().copied().collect();
         all.sort_unstable();
         let second = all.len().checked_sub(2).filter(|_| at > ALONE_UNTIL && !is_alone);
         at.wall_ms() + second.map_or(all[all.len() - 1], |second| all[second]) + DRIFT_MS
@@ -179,7 +198,7 @@ impl Replicas {
         newest: Option<&Arc<Image>>,
         decisions: &mut Decisions,
     ) -> Result<(), Violation> {
-        // Only followers report the time to a shard. Without any, it trusts its own clock after a while.
+        // A shard without followers may get no report of the time, and then trusts its own clock after a while.
         let has_followers = || partitions.copies().any(|view| view.leads && view.state.replicas.len() > 1);
         let is_alone = || {
             newest.is_none_or(|image| image.brokers().nth(1).is_none())
@@ -210,6 +229,11 @@ impl Replicas {
                 .look(&view, adopted, &before, seen)
                 .map_err(|failure| violation(broker, view.partition, failure))?;
             let committed = self.committed.entry(view.partition).or_default();
+            let has_led = before.leads && (before.incarnation, before.epoch) == (incarnation, seen.epoch);
+            if has_led && view.leads && before.log_end < seen.log_end {
+                let earliest_ms = self.clocks.earliest_append_ms(at);
+                committed.appends.record(seen.epoch, before.log_end..seen.log_end, earliest_ms);
+            }
             let row = newest.and_then(|image| image.partition(view.partition));
             if !committed.binds(broker, &view, row) {
                 seen.compared = Offset(0);
@@ -375,6 +399,16 @@ impl Replicas {
     /// The latest time that brokers may agree on.
     pub fn latest_ms(&self, at: SimTime, is_alone: bool) -> i64 {
         self.clocks.latest_ms(at, is_alone)
+    }
+
+    /// The earliest time that a broker's clock may show.
+    pub fn earliest_ms(&self, at: SimTime) -> i64 {
+        self.clocks.earliest_ms(at)
+    }
+
+    /// The earliest time from which a broker may count the age of a batch.
+    pub fn newest_ms(&self, partition: PartitionId, header: &BatchHeader) -> i64 {
+        self.committed.get(&partition).map_or(header.max_timestamp, |committed| committed.appends.newest_ms(header))
     }
 
     /// The highest high watermark that a partition has had.

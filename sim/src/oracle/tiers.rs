@@ -209,7 +209,9 @@ impl Oracle {
         let Offset(explained) = self.replicas.start_explained(partition);
         let expired = explained.max(before.start)..pointer.start;
         if !expired.is_empty() {
-            log.judge_retention(expired, topic, journal, tiers.latest_ms)?;
+            log.judge_retention(expired, topic, journal, tiers.latest_ms, |header| {
+                self.replicas.newest_ms(partition, header)
+            })?;
             self.count("tier: extents expired");
         }
         for state in reached {

@@ -10,4 +10,5 @@ pub mod history;
 pub mod leaks;
 pub mod leftovers;
 pub mod membership;
+pub mod retention;
 pub mod shutdown;

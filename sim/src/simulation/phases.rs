@@ -7,6 +7,7 @@ use super::checks::availability::{healthy_group, patience};
 use super::checks::growth::unneeded_files;
 use super::checks::leaks::judge_leaks;
 use super::checks::membership::judge_votes;
+use super::checks::retention::overdue_retention;
 use super::clients::Clients;
 use super::connections::Connections;
 use super::drain::pending_in_tiers;
@@ -120,7 +121,11 @@ impl Phases<'_> {
             Phase::Settle => {
                 self.tenant_waits_for().is_some() || self.env.oracle.is_lacking(self.env.brokers.len()).is_some()
             }
-            Phase::LastAudit => self.is_starting().is_some() || self.env.oracle.differing_replicas().is_some(),
+            Phase::LastAudit => {
+                self.is_starting().is_some()
+                    || self.env.oracle.differing_replicas().is_some()
+                    || overdue_retention(self.env).is_some()
+            }
             Phase::Chaos
             | Phase::CatchUp
             | Phase::Audit
@@ -258,6 +263,7 @@ impl Phases<'_> {
         waiting.extend(self.env.oracle.is_lacking(self.env.brokers.len()));
         waiting.extend(self.env.oracle.differing_replicas().map(|difference| difference.to_string()));
         waiting.extend(self.is_starting());
+        waiting.extend(overdue_retention(self.env));
         let at_most = self.at_most(phase);
         self.env.oracle.require(false, "Liveness", || {
             format!("phase {phase:?} timed out after {at_most:?}, waiting for: {}", waiting.join("; "))

@@ -11,6 +11,7 @@ use highwater_core::partition::ReplicaView;
 use highwater_wire::records::{BatchHeader, Batches, Codecs};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::appends::Appends;
 use super::committed_view::Outcomes;
 use super::compacted::Compacted;
 use super::{Brokers, Failure, Retention, Seen};
@@ -24,6 +25,8 @@ pub struct Committed {
     /// Replaces `batches` for a compacted log, since each replica compacts on its own.
     compacted: Option<Compacted>,
     transactions: Outcomes,
+    /// When its leaders have appended.
+    pub appends: Appends,
     /// The highest log start offset of any leader. Earlier records are gone for good.
     pub start: Offset,
     /// The highest offset of any `DeleteRecords` request.
@@ -53,7 +56,8 @@ pub struct Committed {
 struct Batch {
     hash: u64,
     bytes: u64,
-    max_timestamp: i64,
+    /// The earliest time from which its age may count.
+    newest_ms: i64,
 }
 
 impl Committed {
@@ -190,7 +194,7 @@ impl Committed {
             kept += before.bytes.saturating_sub(recorded.sum());
         }
         for (base, batch) in self.batches.range(from.0..to.0).rev() {
-            let may_go = |rule: &Retention| rule.takes(latest_ms, batch.max_timestamp, kept);
+            let may_go = |rule: &Retention| rule.takes(latest_ms, batch.newest_ms, kept);
             if ![before.retention, seen.retention].iter().any(may_go) {
                 let what = format!("the batch at {base} was deleted with {from}..{to}, leaving {kept} bytes");
                 let property = if seen.pointer_start.is_some() { "UploadedBeforeEvicted" } else { "RetentionAsSet" };
@@ -236,7 +240,7 @@ impl Committed {
             let (header, bytes) = batch.map_err(|error| ("LogMatching", error.to_string()))?;
             self.transactions.note(&header, &bytes);
             present.extend_from_slice(&compacted.compare(codecs, (Offset(header.base_offset), &bytes), is_news)?);
-            self.batches.entry(header.base_offset).or_insert_with(|| Batch::of(&header, &bytes));
+            self.batches.entry(header.base_offset).or_insert_with(|| Batch::of(&header, &bytes, &self.appends));
         }
         // A follower of an incomplete leader may have been compacted against that leader's log.
         let is_whole = from == seen.log_start && self.era == 0;
@@ -279,7 +283,7 @@ impl Committed {
 
     /// Compares a batch with the one that was there, or remembers it.
     fn compare(&mut self, header: &BatchHeader, bytes: &Bytes) -> Result<(), Failure> {
-        let (batch, base) = (Batch::of(header, bytes), Offset(header.base_offset));
+        let (batch, base) = (Batch::of(header, bytes, &self.appends), Offset(header.base_offset));
         let next = header.next_offset();
         let is_inside = base < self.end && self.batches.first_key_value().is_some_and(|(first, _)| *first <= base.0);
         let was_seen = !self.unseen.iter().any(|range| range.contains(&base));
@@ -299,8 +303,8 @@ impl Committed {
 }
 
 impl Batch {
-    fn of(header: &BatchHeader, bytes: &Bytes) -> Self {
-        Self { hash: xxh3_64(bytes), bytes: bytes.len() as u64, max_timestamp: header.max_timestamp }
+    fn of(header: &BatchHeader, bytes: &Bytes, appends: &Appends) -> Self {
+        Self { hash: xxh3_64(bytes), bytes: bytes.len() as u64, newest_ms: appends.newest_ms(header) }
     }
 }
 

@@ -102,10 +102,11 @@ impl UploadedLog {
         topic: &Topic,
         journal: &Journal,
         now_ms: i64,
+        newest_ms: impl Fn(&BatchHeader) -> i64,
     ) -> Result<(), Failure> {
         let config = &topic.config;
         let is_expired = |header: &BatchHeader| {
-            config.retention_ms.is_some_and(|limit| now_ms - header.max_timestamp > limit as i64)
+            config.retention_ms.is_some_and(|limit| now_ms - newest_ms(header) > limit as i64)
                 || config.retention_bytes.is_some_and(|limit| journal.bytes_from(header.next_offset()) >= limit)
         };
 
