@@ -229,13 +229,6 @@ def a_lookup_agrees_with_a_scan(server: SqlServer) -> None:
     assert "lookup by key may miss" in str(server.run("INSERT INTO plain VALUES ('other', 1);"))
 
 
-def an_old_backlog_gives_a_warning_about_retention(server: SqlServer) -> None:
-    server.run("""CREATE STREAM old (at BIGINT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1, RETENTION_MS=-1);
-        INSERT INTO old (ROWTIME, at) VALUES (1000, 1);""")
-    for definition, expected in (("lost WITH (RETENTION_MS=86400000)", True), ("inheriting", False)):
-        assert ("may expire" in str(server.run(f"CREATE STREAM {definition} AS SELECT * FROM old;"))) == expected
-
-
 def main() -> None:
     with Broker() as broker, SqlServer(broker, {"highwater.statements.max": STATEMENTS_MAX}) as server:
         server.run(declare("sales", "item STRING, price DECIMAL(5, 2), sold TIMESTAMP, tags ARRAY<STRING>"))
@@ -255,7 +248,6 @@ def main() -> None:
         skipped_records_give_a_notice(broker, server)
         a_key_has_its_windows_past_their_retention(server)
         a_lookup_agrees_with_a_scan(server)
-        an_old_backlog_gives_a_warning_about_retention(server)
     print("PostgreSQL's dialect worked through psycopg, the shell and the REST API")
 
 

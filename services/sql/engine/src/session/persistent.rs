@@ -80,18 +80,11 @@ impl<'a> QueryDefiner<'a> {
         }
         plan.sink = Some(sink.clone());
         let mut query = self.persistent(id, &plan, true)?;
-        warnings.extend(match &new_topic {
-            Some(_) if self.starts_at_end() => None,
-            Some(topic) => {
-                let now_ms = self.context.platform.services().environment.now_ms();
-                warnings::of_retention(self.context.platform, &plan, topic, now_ms)
-            }
-            None => {
-                let warning = self.reuse_warning(&sink.source, &plan, old_plan.as_ref())?;
-                query.has_older_results = warning.is_some() || old_query.is_some_and(|old| old.has_older_results);
-                warning
-            }
-        });
+        if new_topic.is_none() {
+            let warning = self.reuse_warning(&sink.source, &plan, old_plan.as_ref())?;
+            query.has_older_results = warning.is_some() || old_query.is_some_and(|old| old.has_older_results);
+            warnings.extend(warning);
+        }
 
         // The sink has the query's text.
         sink.source.owner = sink.source.owner.or_else(|| query.owner.clone());
@@ -234,7 +227,7 @@ impl<'a> QueryDefiner<'a> {
         Ok(Sink { source, values, is_materialized })
     }
 
-    /// Results have the timestamps of their input, so a shorter retention would delete those of a backlog at once.
+    /// Results are kept for at least as long as their input.
     fn inherit_retention(&self, topic: &mut NewTopic, plan: &Plan) {
         let is_decided = topic.configs.iter().any(|(key, value)| *key == "retention.ms" || value == "compact");
         let Some(server) = self.context.platform.server().filter(|_| !is_decided) else { return };

@@ -14,7 +14,7 @@ use crate::records::Reader;
 use crate::source::Part;
 use crate::topics::{self, Edge};
 use crate::topology::Row;
-use crate::{Catalog, DEFAULT_RETENTION_MS, NewTopic, Plan, Platform, Source};
+use crate::{Catalog, Plan, Platform, Source};
 
 /// A warning for each schema of these sinks that has encryption rules. A registry that fails is not asked again.
 pub(super) fn of_encryption_rules<'a>(
@@ -85,37 +85,6 @@ fn has_placeholder(reader: &Reader, sample: &[(i32, RawRecord)]) -> bool {
     let last_events: BTreeMap<_, _> = sample.iter().map(|event| (&event.1.key, event)).collect();
     let mut rows = last_events.values().filter_map(|(partition, record)| reader.read(*partition, record).ok()?.row);
     rows.any(|row| String::from_utf8_lossy(&Row(row).to_bytes()).contains(PLACEHOLDER))
-}
-
-/// A result has the timestamp of its input, so the results of an old backlog may expire as soon as they are written.
-pub(super) fn of_retention(platform: &dyn Platform, plan: &Plan, topic: &NewTopic, now_ms: i64) -> Option<String> {
-    let sink = &plan.sink.as_ref()?.source;
-    let retention_ms = match topic.configs.iter().find(|(key, _)| *key == "retention.ms") {
-        Some((_, configured)) => configured.parse().ok()?,
-        None => DEFAULT_RETENTION_MS,
-    };
-    let is_compacted = sink.kind == SourceKind::Table && sink.window.is_none();
-    if is_compacted || !(0..now_ms).contains(&retention_ms) {
-        return None;
-    }
-
-    let cutoff_ms = now_ms - retention_ms;
-    let is_old = |source: &&Source| {
-        // The sink's `TIMESTAMP` column is taken to be the source's column of that name.
-        let timestamp = sink.timestamp.clone().or_else(|| source.timestamp.clone());
-        let reader = Reader::new(&Source { timestamp, ..(*source).clone() }, &[], true, &platform.services().registry);
-        let sample = topics::sample(platform, &source.topic, source.partitions, Edge::Oldest);
-        let (Ok(reader), Ok(sample)) = (reader, sample) else { return false };
-        sample
-            .iter()
-            .any(|(partition, record)| reader.read(*partition, record).is_ok_and(|row| row.timestamp < cutoff_ms))
-    };
-    let source = plan.root.sources().into_iter().filter(|source| source.kind == SourceKind::Stream).find(is_old)?;
-    Some(format!(
-        "{} has rows that are older than the retention of the new topic {}, by default 7 days, so their \
-         results may expire at once. To keep them, create it WITH (RETENTION_MS = -1)",
-        source.name, topic.name
-    ))
 }
 
 /// A table's `GROUP BY` keeps a group that has lost all its rows, and a later step takes that group for a row.
@@ -218,24 +187,6 @@ mod tests {
                 let created = fixture.run(&format!("CREATE TABLE q AS {};", query.replace("$input", &input)));
                 assert_eq!(created["warnings"].to_string().contains("HAVING"), is_expected, "{groups}: {created}");
             }
-        }
-    }
-
-    #[test]
-    fn a_sink_gets_a_warning_if_a_backlog_is_beyond_its_retention() {
-        let now_ms = 2 * DEFAULT_RETENTION_MS;
-        for (column, retention, is_expected) in
-            [("recent", None, false), ("old", None, true), ("recent", Some("1"), true), ("old", Some("-1"), false)]
-        {
-            let mut fixture = Fixture::default();
-            fixture.produce_values("S", [format!(r#"{{"old":1,"recent":{}}}"#, now_ms - 1000)]);
-            fixture.run("CREATE STREAM s (old BIGINT, recent BIGINT) WITH (VALUE_FORMAT='JSON', TIMESTAMP='recent');");
-            fixture.run(&format!("CREATE STREAM copy WITH (TIMESTAMP='{column}') AS SELECT * FROM s;"));
-
-            let configs = Vec::from_iter(retention.map(|ms| ("retention.ms", ms.to_owned())));
-            let topic = NewTopic { name: "COPY".to_owned(), partitions: 1, replicas: None, configs };
-            let warning = of_retention(&fixture.sandbox, &fixture.query_of("COPY").plan().unwrap(), &topic, now_ms);
-            assert_eq!(warning.is_some(), is_expected, "{column}, {retention:?}");
         }
     }
 }
