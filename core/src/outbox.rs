@@ -256,6 +256,9 @@ pub enum CloseReason {
     /// The frame is not a request.
     #[error("malformed request: {0}")]
     Malformed(String),
+    /// The request repeats entries whose responses may be large, or has very long filters.
+    #[error("the {0} request has too many repeated entries or filters")]
+    Repetitive(ApiKey),
     /// An API or version that is not served; the protocol has no response for that.
     #[error("API key {key} version {version} is not supported")]
     Unsupported {

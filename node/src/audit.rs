@@ -111,6 +111,7 @@ fn claimed_user(reason: &AuthenticationFailure) -> Option<&str> {
         },
         AuthenticationFailure::Deleted(principal)
         | AuthenticationFailure::OtherPrincipal(_, principal)
+        | AuthenticationFailure::EscapedName(principal)
         | AuthenticationFailure::NoNode(principal) => principal.name().map(AsRef::as_ref),
         AuthenticationFailure::OutOfTurn(_)
         | AuthenticationFailure::Unfinished

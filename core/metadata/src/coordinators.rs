@@ -2,6 +2,7 @@
 
 use highwater_base::ids::{PartitionId, PartitionIndex};
 use highwater_wire::list_groups::Coverage;
+use highwater_wire::text::to_lossy;
 
 use super::{Image, OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::config::{BrokerConfig, CoordinatorTopicConfig};
@@ -34,6 +35,7 @@ pub fn coordinator_index(key: &str, partitions: i32) -> PartitionIndex {
 
 /// The absolute value of Java's `String.hashCode`, as Kafka takes it.
 fn java_hash(text: &str) -> u32 {
+    let text = to_lossy(text);
     let hash = text.encode_utf16().fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
     hash.checked_abs().unwrap_or(0).unsigned_abs()
 }

@@ -36,4 +36,7 @@ pub enum AuthenticationFailure {
     /// The client presented a user's certificate on the inter-node listener.
     #[error("{0} is not in super.users, which the inter-node listener requires")]
     NoNode(Principal),
+    /// The principal could be mistaken for another in an ACL.
+    #[error("the name of {0} is not UTF-8, or has the noncharacter U+FDD0")]
+    EscapedName(Principal),
 }

@@ -9,20 +9,24 @@ use highwater_security::Principal;
 use highwater_security::sasl::{Identity, SigningKeys, Step};
 use highwater_wire::api::Asker;
 use highwater_wire::frame::HeaderError;
-use highwater_wire::{AnyRequest, ApiKey, DecodeError, Decoder, RequestHeader, SaslAuthenticateRequest};
+use highwater_wire::{AnyRequest, ApiKey, DecodeError, Decoder, RequestHeader, SaslAuthenticateRequest, text};
 
 use super::authorization::Denials;
 use super::backpressure::Queued;
 use super::call::{Caller, Completion, Outcome};
 use super::connection::Connection;
-use super::{Gateway, Sender, api_versions, authentication};
+use super::{Gateway, Sender, api_versions, authentication, repeated};
 use crate::event::{AccessEvent, AuthenticationFailure, Event};
 use crate::ids::{ConnectionId, JobId, Ticket};
 use crate::message::QuotaUse;
 use crate::metadata::Access;
+use crate::metadata::features::is_upgrade_complete;
 use crate::outbox::{CloseReason, Outbox};
 use crate::peer::MULTIPLEXED_SUFFIX;
 use crate::time::{Instant, Now};
+
+/// A node's request may expand to this multiple of a client's. AlterPartition has an element for each replica.
+const NODE_REQUEST_FACTOR: usize = 4;
 
 impl Gateway {
     /// Takes the keys by which a listener checks bearer tokens from now on.
@@ -117,8 +121,9 @@ impl Gateway {
 
         // After version 0 of SaslHandshake, the SASL messages come without Kafka's header.
         let decoded =
-            if self.authenticator.expects_bare(id) { Ok(bare(frame)) } else { decode(frame, &identity.principal) };
+            if self.authenticator.expects_bare(id) { Ok(bare(frame)) } else { self.decode(frame, &identity.principal) };
         let admitted = decoded.and_then(|(header, request)| {
+            check_name(&identity.principal)?;
             self.authenticator.admit(now.mono, id, header.api).map_err(CloseReason::Login)?;
             Ok((self.restrict(id, header.api, identity)?, header, request))
         });
@@ -151,6 +156,21 @@ impl Gateway {
             read,
         };
         self.serve_or_defer(now, id, caller, request, out);
+    }
+
+    fn decode(&self, frame: &Bytes, principal: &Principal) -> Result<(RequestHeader, Decoded), CloseReason> {
+        let asker = if *principal == Principal::Node { Asker::Brokers } else { Asker::Clients };
+        let mut input = Decoder::new(frame);
+        input.limit_expanded_bytes(match asker {
+            Asker::Clients => self.config.request_expanded_bytes_max,
+            Asker::Brokers => self.config.request_expanded_bytes_max * NODE_REQUEST_FACTOR,
+        });
+
+        // A node of the previous version could not read such strings in the coordinators' records.
+        if !is_upgrade_complete(&self.image) && asker == Asker::Clients {
+            input.require_utf8();
+        }
+        decode(input, asker)
     }
 
     /// Counts a request as in progress, and gives it its place among the responses.
@@ -281,9 +301,16 @@ fn is_multiplexed(caller: &Caller) -> bool {
     caller.is_node() && caller.client_id.as_ref().is_some_and(|id| id.ends_with(MULTIPLEXED_SUFFIX))
 }
 
-fn decode(frame: &Bytes, principal: &Principal) -> Result<(RequestHeader, Decoded), CloseReason> {
+/// A name from a certificate or from SASL is not escaped, so one with an escape would match the ACLs of other bytes.
+fn check_name(principal: &Principal) -> Result<(), CloseReason> {
+    if principal.name().is_some_and(|name| text::has_escapes(name)) {
+        return Err(CloseReason::Login(AuthenticationFailure::EscapedName(principal.clone())));
+    }
+    Ok(())
+}
+
+fn decode(mut input: Decoder<'_>, asker: Asker) -> Result<(RequestHeader, Decoded), CloseReason> {
     let malformed = |error: DecodeError| CloseReason::Malformed(error.to_string());
-    let mut input = Decoder::new(frame);
     let header = RequestHeader::decode(&mut input).map_err(|error| match error {
         HeaderError::UnknownApi { key, version } => CloseReason::Unsupported { key, version },
         HeaderError::Malformed(error) => malformed(error),
@@ -291,7 +318,6 @@ fn decode(frame: &Bytes, principal: &Principal) -> Result<(RequestHeader, Decode
 
     let api = header.api;
     let version = header.version;
-    let asker = if *principal == Principal::Node { Asker::Brokers } else { Asker::Clients };
     if !api_versions::served_to(asker, api).is_some_and(|versions| versions.contains(&version)) {
         return match api {
             ApiKey::ApiVersions => Ok((header, Decoded::UnsupportedApiVersions)),
@@ -300,6 +326,9 @@ fn decode(frame: &Bytes, principal: &Principal) -> Result<(RequestHeader, Decode
     }
 
     let request = AnyRequest::decode(api, version, input).map_err(malformed)?;
+    if repeated::is_excessive(&request) {
+        return Err(CloseReason::Repetitive(api));
+    }
     Ok((header, Decoded::Request(request.into())))
 }
 

@@ -6,7 +6,7 @@
 use highwater_security::acl::{Operation, Resource};
 use highwater_wire::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult, DescribeConfigsResponse,
-    DescribeConfigsResult,
+    DescribeConfigsResult, DescribeConfigsSynonym,
 };
 use highwater_wire::list_config_resources::ConfigResource;
 use highwater_wire::{ErrorCode, ListConfigResourcesRequest, ListConfigResourcesResponse};
@@ -18,6 +18,9 @@ use crate::controller::check_topic_name;
 
 /// The types of Kafka's loggers and telemetry subscriptions, of which Highwater has none.
 const ABSENT_TYPES: [i8; 2] = [8, 16];
+
+/// The memory for the keys in one response, as a multiple of the largest expanded request.
+const RESPONSE_FACTOR: usize = 3;
 
 /// Handles ListConfigResources.
 pub(super) fn list(context: &mut Context<'_>, request: &ListConfigResourcesRequest) -> ListConfigResourcesResponse {
@@ -43,18 +46,25 @@ pub(super) fn list(context: &mut Context<'_>, request: &ListConfigResourcesReque
     ListConfigResourcesResponse { config_resources, ..Default::default() }
 }
 
-/// Handles DescribeConfigs.
+/// Handles DescribeConfigs. Every name is a group with all its defaults, so only a budget bounds the response.
 pub(super) fn describe(context: &mut Context<'_>, request: &DescribeConfigsRequest) -> DescribeConfigsResponse {
+    let mut bytes_left = context.config.request_expanded_bytes_max * RESPONSE_FACTOR;
     let describe = |resource: &DescribeConfigsResource| {
         let detail = Detail {
             keys: resource.configuration_keys.as_deref().filter(|keys| !keys.is_empty()),
             synonyms: request.include_synonyms,
             documentation: request.include_documentation,
         };
-        let (code, error_message, configs) = match rows(context, resource, detail) {
+        let rows = match bytes_left {
+            0 => Err((ErrorCode::InvalidRequest, "the response is full; describe fewer resources at once".to_owned())),
+            _ => rows(context, resource, detail),
+        };
+        let (code, error_message, mut configs) = match rows {
             Ok(rows) => (ErrorCode::None, None, rows),
             Err((code, message)) => (code, Some(message), Vec::new()),
         };
+        configs.shrink_to_fit();
+        bytes_left = bytes_left.saturating_sub(configs.iter().map(memory_of).sum());
 
         DescribeConfigsResult {
             error_code: code.code(),
@@ -66,6 +76,14 @@ pub(super) fn describe(context: &mut Context<'_>, request: &DescribeConfigsReque
     };
 
     DescribeConfigsResponse { results: request.resources.iter().map(describe).collect(), ..Default::default() }
+}
+
+/// The memory of a key in the response. Its texts count twice, since they are also encoded.
+fn memory_of(row: &DescribeConfigsResourceResult) -> usize {
+    let len = |text: &Option<String>| text.as_ref().map_or(0, String::len);
+    let synonyms: usize = row.synonyms.iter().map(|synonym| synonym.name.len() + len(&synonym.value)).sum();
+    let texts = row.name.len() + len(&row.value) + len(&row.documentation) + synonyms;
+    size_of_val(row) + row.synonyms.capacity() * size_of::<DescribeConfigsSynonym>() + 2 * texts
 }
 
 fn rows(

@@ -43,8 +43,11 @@ pub(super) fn metadata(context: &mut Context<'_>, request: &MetadataRequest) -> 
             .map(|topic| metadata_topic(context, topic))
             .collect(),
         Some(named) => {
+            // A row with an id asks for that id, whatever name it has too.
             let mut seen = BTreeSet::new();
-            let different = named.iter().filter(|wanted| seen.insert((&wanted.name, wanted.topic_id)));
+            let different = named.iter().filter(|wanted| {
+                seen.insert((wanted.topic_id, wanted.name.as_ref().filter(|_| wanted.topic_id == Uuid::ZERO)))
+            });
             different.map(|wanted| named_topic(context, wanted)).collect()
         }
     };

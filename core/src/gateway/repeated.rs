@@ -1,10 +1,67 @@
-//! Topics that a message names several times.
+//! Entries that a message names several times.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
+use highwater_wire::{AnyRequest, OffsetFetchRequest};
+
+/// Repeated groups or resources in one request. As in Kafka, each gets its response again, which may have megabytes.
+const REPEATED_RESOURCES_MAX: usize = 8;
+
+/// Repeated partitions in one OffsetFetch. Each gets the metadata of its offset again.
+const REPEATED_OFFSETS_MAX: usize = 100;
+
+/// Bytes of the filters of one ListGroups, which each coordinator gets again. All states and types take a tenth.
+const GROUP_FILTER_BYTES_MAX: usize = 4096;
+
 /// A topic's name and what is asked of its partitions.
 type TopicOf<P> = (String, Vec<P>);
+
+/// Whether a request would multiply the broker's state. Other APIs respond to a repeated entry once, or with a row of
+/// a fixed size.
+pub(super) fn is_excessive(request: &AnyRequest) -> bool {
+    let resources = match request {
+        AnyRequest::DescribeGroups(request) => repeats(&request.groups),
+        AnyRequest::ConsumerGroupDescribe(request) => repeats(&request.group_ids),
+        AnyRequest::ShareGroupDescribe(request) => repeats(&request.group_ids),
+        AnyRequest::DescribeConfigs(request) => repeats(
+            request
+                .resources
+                .iter()
+                .map(|resource| (resource.resource_type, &resource.resource_name, &resource.configuration_keys)),
+        ),
+        AnyRequest::OffsetFetch(request) if repeated_offsets(request) > REPEATED_OFFSETS_MAX => return true,
+        AnyRequest::OffsetFetch(request) => {
+            repeats(request.groups.iter().filter(|group| group.topics.is_none()).map(|group| &group.group_id))
+        }
+        AnyRequest::ListGroups(request) => {
+            let filters = request.states_filter.iter().chain(&request.types_filter);
+            return filters.map(|name| size_of_val(name) + name.len()).sum::<usize>() > GROUP_FILTER_BYTES_MAX;
+        }
+        _ => 0,
+    };
+    resources > REPEATED_RESOURCES_MAX
+}
+
+fn repeated_offsets(request: &OffsetFetchRequest) -> usize {
+    let of_only_group = request
+        .topics
+        .iter()
+        .flatten()
+        .flat_map(|topic| topic.partition_indexes.iter().map(move |index| (index, &topic.name)));
+    let topics = request.groups.iter().flat_map(|group| group.topics.iter().flatten().map(move |topic| (group, topic)));
+    let of_groups = topics.flat_map(|(group, topic)| {
+        topic.partition_indexes.iter().map(move |index| (index, topic.topic_id, &topic.name, &group.group_id))
+    });
+    repeats(of_only_group) + repeats(of_groups)
+}
+
+/// The number of keys that equal an earlier one.
+fn repeats<K: Ord>(keys: impl IntoIterator<Item = K>) -> usize {
+    let mut keys: Vec<K> = keys.into_iter().collect();
+    keys.sort_unstable();
+    keys.windows(2).filter(|pair| pair[0] == pair[1]).count()
+}
 
 /// Merges the entries of each topic, and keeps the last entry of each partition. Also returns the partitions that were
 /// named more than once.

@@ -41,6 +41,7 @@ mod backpressure;
 mod controller_port;
 mod first_batch;
 mod followers;
+mod foreign_text;
 mod full_disk;
 mod groups;
 mod groups_bad_input;

@@ -282,6 +282,20 @@ macro_rules! define_any {
                 }
             }
 
+            /// The message of an API that a plan chooses.
+            #[inline]
+            pub fn build(api: ApiKey, plan: &mut dyn $crate::testing::Plan) -> Self {
+                match api {
+                    $(
+                        ApiKey::$name => {
+                            let mut message = <$message>::default();
+                            $crate::testing::Build::build(&mut message, "", plan);
+                            Self::$name(message)
+                        }
+                    )+
+                }
+            }
+
             /// The message, field by field.
             #[inline]
             pub fn to_tree(&self) -> $crate::testing::Tree {

@@ -5,6 +5,9 @@
 //! * A length or a count is compared with the bytes that remain before anything is allocated for it.
 //! * The elements of all arrays of a request are at most [`ELEMENTS_MAX`]: an element can take 24 times the memory of
 //!   its bytes, so that the largest frame alone would not bound it.
+//! * The *expanded size* of a message is at most what [`Decoder::limit_expanded_bytes`] has set. It estimates the
+//!   message as a flat table, which is what a broker makes of it: each string counts once, and each array element
+//!   counts as [`ROW_BYTES`] and the strings before it in all enclosing structs, such as its topic and its group.
 //! * The decoder never reads past its limit: the frame's end, or a tagged field's.
 //!
 //! Sources: KIP-482 (flexible versions and tagged fields), Kafka's protocol guide.
@@ -14,9 +17,17 @@ use bytes::Bytes;
 
 use crate::encoder::STRING_BYTES_MAX;
 use crate::field::{Field, Nullable};
+use crate::text;
 
 /// The most elements that all arrays of a request may have together.
 pub const ELEMENTS_MAX: usize = 1 << 20;
+
+/// The expanded size of an array element, without strings.
+pub const ROW_BYTES: usize = 256;
+
+/// The expanded size of an element of one byte, which is a code and gets no row. A share consumer sends one for each
+/// record.
+const CODE_BYTES: usize = 64;
 
 /// Bytes that are not the message they claim to be.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -47,10 +58,13 @@ pub enum DecodeErrorKind {
     /// More elements in its arrays than a request may have.
     #[error("{0} elements are too many")]
     TooManyElements(usize),
+    /// The expanded size exceeds its limit.
+    #[error("the request has too many entries, or their names are too long")]
+    TooLarge,
     /// Null where the version allows none.
     #[error("null is not allowed")]
     Null,
-    /// A string that is not UTF-8.
+    /// A string that is not UTF-8, after [`Decoder::require_utf8`].
     #[error("the string is not UTF-8")]
     Utf8,
     /// A variable-length integer of more than 32 bits.
@@ -73,6 +87,10 @@ pub struct Decoder<'a> {
     at: usize,
     limit: usize,
     elements_left: usize,
+    expanded_bytes_left: usize,
+    /// Bytes of the strings that were read so far in the enclosing structs.
+    enclosing_string_bytes: usize,
+    requires_utf8: bool,
     version: i16,
     flexible: bool,
 }
@@ -80,7 +98,27 @@ pub struct Decoder<'a> {
 impl<'a> Decoder<'a> {
     /// A decoder at the start of `frame`, which has no length prefix.
     pub fn new(frame: &'a Bytes) -> Self {
-        Self { frame, at: 0, limit: frame.len(), elements_left: ELEMENTS_MAX, version: 0, flexible: false }
+        Self {
+            frame,
+            at: 0,
+            limit: frame.len(),
+            elements_left: ELEMENTS_MAX,
+            expanded_bytes_left: usize::MAX,
+            enclosing_string_bytes: 0,
+            requires_utf8: false,
+            version: 0,
+            flexible: false,
+        }
+    }
+
+    /// Limits the expanded size of what follows.
+    pub fn limit_expanded_bytes(&mut self, bytes_max: usize) {
+        self.expanded_bytes_left = bytes_max;
+    }
+
+    /// Rejects strings that are not UTF-8, instead of [keeping their bytes](text).
+    pub fn require_utf8(&mut self) {
+        self.requires_utf8 = true;
     }
 
     /// The version of the message that is being read.
@@ -158,8 +196,43 @@ impl<'a> Decoder<'a> {
         Err(self.error(DecodeErrorKind::Varint))
     }
 
+    /// A string; `None` is null.
+    pub(crate) fn take_string(&mut self) -> Result<Option<String>, DecodeError> {
+        let Some(len) = self.take_string_len()? else { return Ok(None) };
+        let bytes = self.take(len)?;
+        let string = match std::str::from_utf8(bytes) {
+            Ok(string) if !text::has_escapes(string) => string.to_owned(),
+            Err(_) if self.requires_utf8 => return Err(self.error(DecodeErrorKind::Utf8)),
+            Ok(_) | Err(_) => text::from_bytes(bytes),
+        };
+
+        self.expand(string.len())?;
+        self.enclosing_string_bytes += string.len();
+        Ok(Some(string))
+    }
+
+    /// The elements of an array, after [`Self::take_count`].
+    pub(crate) fn take_elements<T: Field>(&mut self, count: usize) -> Result<Vec<T>, DecodeError> {
+        let enclosing_string_bytes = self.enclosing_string_bytes;
+        let element_bytes = if size_of::<T>() == 1 { CODE_BYTES } else { ROW_BYTES + enclosing_string_bytes };
+        self.expand(count.saturating_mul(element_bytes))?;
+
+        let mut elements = Vec::with_capacity(count);
+        for _ in 0..count {
+            elements.push(T::decode(self)?);
+            self.enclosing_string_bytes = enclosing_string_bytes;
+        }
+        Ok(elements)
+    }
+
+    fn expand(&mut self, bytes: usize) -> Result<(), DecodeError> {
+        let left = self.expanded_bytes_left.checked_sub(bytes);
+        self.expanded_bytes_left = left.ok_or_else(|| self.error(DecodeErrorKind::TooLarge))?;
+        Ok(())
+    }
+
     /// The length of a string that lies ahead whole; `None` is null.
-    pub(crate) fn take_string_len(&mut self) -> Result<Option<usize>, DecodeError> {
+    fn take_string_len(&mut self) -> Result<Option<usize>, DecodeError> {
         let len = if self.flexible {
             i64::from(self.take_unsigned_varint()?) - 1
         } else {
@@ -318,8 +391,8 @@ mod tests {
     }
 
     #[test]
-    fn a_string_is_utf8_of_a_length_that_kafka_allows() {
-        use DecodeErrorKind::{Length, Null, Truncated, Utf8, Varint};
+    fn a_string_has_a_length_that_kafka_allows() {
+        use DecodeErrorKind::{Length, Null, Truncated, Varint};
         check(&[0, 2, b'h', b'i'], false, Ok("hi".to_owned()));
         check(&[3, b'h', b'i'], true, Ok("hi".to_owned()));
         check(&[0xff, 0xff], false, Ok(None::<String>));
@@ -329,9 +402,23 @@ mod tests {
         check::<String>(&[0xff, 0xfe], false, Err(Length(-2)));
         check::<String>(&[0x81, 0x80, 0x02, b'x'], true, Err(Length(0x8000)));
         check::<String>(&[0, 2, b'h'], false, Err(Truncated { needed: 2, remaining: 1 }));
-        check::<String>(&[0, 1, 0xff], false, Err(Utf8));
+        check(&[0, 1, 0xff], false, Ok("\u{fdd0}\u{ff}".to_owned()));
         check::<String>(&[0xff, 0xff, 0xff, 0xff, 0x1f], true, Err(Varint));
         check::<String>(&[0x80, 0x80, 0x80, 0x80, 0x80, 0], true, Err(Varint));
+    }
+
+    #[test]
+    fn a_name_counts_again_for_each_element_below_it() {
+        use crate::describe_producers::TopicRequest;
+
+        // Two topics, "ab" and "c", with two partitions and with one.
+        let bytes = Bytes::from_static(&[3, 3, b'a', b'b', 3, 0, 0, 0, 0, 0, 0, 0, 1, 0, 2, b'c', 2, 0, 0, 0, 0, 0]);
+        let expanded_bytes = 5 * ROW_BYTES + 3 * "ab".len() + 2 * "c".len();
+        for (bytes_max, expected) in [(expanded_bytes, None), (expanded_bytes - 1, Some(DecodeErrorKind::TooLarge))] {
+            let mut input = decoder(&bytes, true);
+            input.limit_expanded_bytes(bytes_max);
+            assert_eq!(Vec::<TopicRequest>::decode(&mut input).err().map(|error| error.kind), expected);
+        }
     }
 
     #[test]

@@ -9,6 +9,7 @@
 use bytes::Bytes;
 
 use crate::field::{Field, Nullable};
+use crate::text;
 
 /// The longest string that Kafka accepts, in bytes, compact or not.
 pub(crate) const STRING_BYTES_MAX: usize = i16::MAX as usize;
@@ -143,8 +144,15 @@ impl Encoder {
         self.bytes.push(rest as u8);
     }
 
-    /// The length of a string in front of its bytes; `None` is null.
-    pub(crate) fn put_string_len(&mut self, len: Option<usize>) -> Result<(), EncodeError> {
+    /// A string behind its length; `None` is null.
+    pub(crate) fn put_string(&mut self, value: Option<&str>) -> Result<(), EncodeError> {
+        let bytes = value.map(text::to_bytes);
+        self.put_string_len(bytes.as_deref().map(<[u8]>::len))?;
+        self.put(bytes.as_deref().unwrap_or_default());
+        Ok(())
+    }
+
+    fn put_string_len(&mut self, len: Option<usize>) -> Result<(), EncodeError> {
         let Some(len) = len else {
             self.put_null_len(&(-1i16).to_be_bytes());
             return Ok(());
@@ -222,8 +230,7 @@ impl Encoder {
     /// its length is not under the broker's control.
     pub fn text_field(&mut self, value: &Option<String>) {
         let text = value.as_deref().map(|text| &text[..text.floor_char_boundary(STRING_BYTES_MAX)]);
-        self.put_string_len(text.map(str::len)).expect("the text was truncated to the longest string");
-        self.put(text.unwrap_or_default().as_bytes());
+        self.put_string(text).expect("the text was truncated to the longest string");
     }
 
     /// Rejects a field that the version does not have, unless it holds its default.

@@ -138,18 +138,11 @@ field_by_nullable!({ <T: Field> } Vec<T>, 4);
 
 impl Nullable for String {
     fn encode_nullable(value: Option<&Self>, out: &mut Encoder) -> Result<(), EncodeError> {
-        out.put_string_len(value.map(Self::len))?;
-        out.put(value.map_or(&[], |string| string.as_bytes()));
-        Ok(())
+        out.put_string(value.map(Self::as_str))
     }
 
     fn decode_nullable(input: &mut Decoder<'_>) -> Result<Option<Self>, DecodeError> {
-        let Some(len) = input.take_string_len()? else { return Ok(None) };
-        let bytes = input.take(len)?;
-        match std::str::from_utf8(bytes) {
-            Ok(string) => Ok(Some(string.to_owned())),
-            Err(_) => Err(input.error(DecodeErrorKind::Utf8)),
-        }
+        input.take_string()
     }
 }
 
@@ -175,11 +168,7 @@ impl<T: Field> Nullable for Vec<T> {
     fn decode_nullable(input: &mut Decoder<'_>) -> Result<Option<Self>, DecodeError> {
         let element_len_min = T::len_min(input.version(), input.is_flexible());
         let Some(count) = input.take_count(element_len_min)? else { return Ok(None) };
-        let mut elements = Self::with_capacity(count);
-        for _ in 0..count {
-            elements.push(T::decode(input)?);
-        }
-        Ok(Some(elements))
+        input.take_elements(count).map(Some)
     }
 }
 

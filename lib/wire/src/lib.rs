@@ -26,6 +26,7 @@ pub mod messages;
 mod payload;
 pub mod records;
 pub mod testing;
+pub mod text;
 pub mod transaction_records;
 mod uuid;
 

@@ -1,13 +1,15 @@
-//! Random messages, for property tests, and messages as trees, to compare any of them.
+//! Random messages, for property tests, messages by plan, and messages as trees, to compare any of them.
 //!
-//! The derives implement [`Sample`] and [`ToTree`] as inline functions, so only a crate that calls them pays for
-//! their code. A cargo feature would make `cargo test` and `cargo build` compile everything above this crate twice.
+//! The derives implement [`Sample`], [`Build`] and [`ToTree`] as inline functions, so only a crate that calls them pays
+//! for their code. A cargo feature would make `cargo test` and `cargo build` compile everything above this crate twice.
 //!
 //! A message is a function of its
 //! seed and its version, and holds only what the version can represent.
 
+mod plan;
 mod tree;
 
+pub use plan::{Build, Plan, build_nullable};
 pub use tree::{ToTree, Tree};
 
 use bytes::Bytes;

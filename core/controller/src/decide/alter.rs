@@ -147,12 +147,12 @@ fn change_key(
             let elements = required(name, change.value.as_ref())?;
             let list = list_key(owner, name)?;
             let mut value = elements_of(&owner.effective(image, list, configs));
-            for element in elements_of(elements) {
-                match change.config_operation {
-                    SUBTRACT => value.retain(|other| *other != element),
-                    _ if value.contains(&element) => {}
-                    _ => value.push(element),
-                }
+            if change.config_operation == SUBTRACT {
+                let removed = BTreeSet::from_iter(elements_of(elements));
+                value.retain(|element| !removed.contains(element));
+            } else {
+                let mut present = BTreeSet::from_iter(value.clone());
+                value.extend(elements_of(elements).into_iter().filter(|element| present.insert(element.clone())));
             }
             configs.insert(name.clone(), value.join(","));
         }

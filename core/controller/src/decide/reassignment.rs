@@ -6,6 +6,8 @@
 //!
 //! Sources: KIP-455, KIP-860.
 
+use std::collections::BTreeSet;
+
 use highwater_base::ids::{BrokerId, PartitionIndex};
 use highwater_base::planted::{self, Bug, refuses};
 use highwater_metadata::record::Record;
@@ -62,8 +64,12 @@ pub(super) fn reject_list(error: &ApiError) -> ListPartitionReassignmentsRespons
 /// Handles a ListPartitionReassignments request.
 pub(super) fn list(image: &Image, request: &ListPartitionReassignmentsRequest) -> ListPartitionReassignmentsResponse {
     let ongoing = |topic: &Topic, indexes: Option<&[i32]>| {
-        let is_wanted = |index: PartitionIndex| indexes.is_none_or(|indexes| indexes.contains(&index.0));
-        let moved = topic.partitions().filter(|(index, partition)| is_wanted(*index) && partition.is_reassigning());
+        let wanted: BTreeSet<PartitionIndex> = match indexes {
+            Some(indexes) => indexes.iter().copied().map(PartitionIndex).collect(),
+            None => topic.partitions().map(|(index, _)| index).collect(),
+        };
+        let found = wanted.into_iter().filter_map(|index| Some((index, topic.partition(index)?)));
+        let moved = found.filter(|(_, partition)| partition.is_reassigning());
         let partitions = moved.map(|(index, partition)| OngoingPartitionReassignment {
             partition_index: index.0,
             replicas: numbers(&partition.replicas),

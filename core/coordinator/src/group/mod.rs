@@ -33,7 +33,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use event::{GroupEvent, SESSION_EXPIRED, Standing};
-use highwater_wire::Uuid;
+use highwater_wire::{Uuid, text};
 pub use known::KnownGroups;
 pub use machine::GroupCoordinator;
 pub use request::{Client, CommitKind, GroupCall, GroupClientRequest, GroupRequest, GroupResponse};
@@ -55,7 +55,7 @@ fn member_id(name: &str, entropy: u128) -> MemberId {
     let part = |shift: u32, digits: u32| id >> shift & ((1 << (4 * digits)) - 1);
     let uuid =
         format!("{:08x}-{:04x}-{:04x}-{:04x}-{:012x}", part(96, 8), part(80, 4), part(64, 4), part(48, 4), part(0, 12));
-    format!("{}-{uuid}", &name[..end]).into()
+    format!("{}-{uuid}", name[..end].trim_end_matches(text::ESCAPE)).into()
 }
 
 /// Converts a timeout from a request. A negative one becomes zero.

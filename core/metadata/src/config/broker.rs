@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use highwater_base::Address;
 use highwater_base::ids::BrokerId;
+use highwater_base::limits::REQUEST_BYTES_MAX;
 use highwater_keys::{ConfigError, ConfigErrors, Key, Reader, Refusal, Value, invalid, known, nearest};
 use highwater_security::HIDDEN;
 use highwater_storage::disk::space::SpaceConfig;
@@ -125,6 +126,9 @@ pub struct BrokerConfig {
     pub delete_topic_enable: bool,
     /// `socket.request.max.bytes`.
     pub socket_request_max_bytes: u32,
+    /// The largest [expanded size](highwater_wire::decoder) of a client's request. It grows with
+    /// `socket.request.max.bytes`, but does not shrink with it: a few MB can name 100,000 partitions.
+    pub request_expanded_bytes_max: usize,
     /// `max.connections`.
     pub max_connections: u32,
     /// `max.connections.per.ip`.
@@ -315,6 +319,7 @@ impl BrokerConfig {
             auto_create_topics_enable: read.boolean("auto.create.topics.enable"),
             delete_topic_enable: read.boolean("delete.topic.enable"),
             socket_request_max_bytes: read.integer("socket.request.max.bytes"),
+            request_expanded_bytes_max: REQUEST_BYTES_MAX.max(read.integer("socket.request.max.bytes")) as usize,
             max_connections: read.integer("max.connections"),
             max_connections_per_ip: read.integer("max.connections.per.ip"),
             controller_quorum_voter_count: read.integer("controller.quorum.voter.count"),

@@ -160,7 +160,12 @@ pub struct Token {
 impl Token {
     /// Whether a user may describe, renew and expire it.
     pub fn is_manageable_by(&self, user: &str) -> bool {
-        [&self.owner, &self.requester].into_iter().chain(&self.renewers).any(|known| known == user)
+        self.managers().any(|known| known == user)
+    }
+
+    /// The users who may do so.
+    pub fn managers(&self) -> impl Iterator<Item = &String> {
+        [&self.owner, &self.requester].into_iter().chain(&self.renewers)
     }
 }
 

@@ -1,5 +1,7 @@
 //! DescribeDelegationToken, and the check of which callers may use the token APIs.
 
+use std::collections::BTreeSet;
+
 use highwater_security::Principal;
 use highwater_security::acl::{Operation, Resource, ResourceType};
 use highwater_security::sasl::{Identity, token_hmac};
@@ -44,11 +46,11 @@ fn visible(
     let requester = token_requester(context)?;
     let config = context.config.access.tokens.as_ref().ok_or(ErrorCode::DelegationTokenAuthDisabled)?;
 
+    let users = request.owners.iter().flatten().filter(|owner| owner.principal_type == Principal::USER_TYPE);
+    let wanted: BTreeSet<&String> = users.map(|user| &user.principal_name).collect();
     let is_wanted = |token: &Token| {
-        let has_it = |user: &TokenPrincipal| {
-            user.principal_type == Principal::USER_TYPE && token.is_manageable_by(&user.principal_name)
-        };
-        context.now.wall.0 <= token.expires_ms && request.owners.as_ref().is_none_or(|owners| owners.iter().any(has_it))
+        context.now.wall.0 <= token.expires_ms
+            && (request.owners.is_none() || token.managers().any(|user| wanted.contains(user)))
     };
 
     let may_see = |id: &str, token: &Token| {

@@ -21,6 +21,10 @@ use crate::partition::replicas::Replicas;
 use crate::planted::{self, Bug};
 use crate::time::Now;
 
+/// The first batches of a request on a shard, whose rejections list the invalid records. Such a list can be a hundred
+/// times as long as its batch.
+const DETAILED_BATCHES_MAX: usize = 100;
+
 /// A producer's batch for one partition.
 #[derive(Clone, Copy)]
 pub(in crate::partition) struct Batch<'a> {
@@ -82,6 +86,11 @@ impl Appender {
         }
 
         let mut result = finish_append(id, accepted, replicas, wal, out);
+        if let Err(rejection) = &mut result
+            && waiter.1 >= DETAILED_BATCHES_MAX
+        {
+            rejection.records = Vec::new();
+        }
 
         let Some(leader) = replicas.leaders.get_mut(&id) else { return result };
         if let Err(rejection) = &mut result {

@@ -45,6 +45,7 @@ pub fn part(part: &Part) -> TokenStream {
     let decode = decode(part);
     let len_min = len_min(part);
     let sample = sample(part);
+    let build = build(part);
     let to_tree = to_tree(part);
     let field_names = part.fields.iter().map(|field| &field.name);
     let defaults = part.fields.iter().map(default);
@@ -111,6 +112,7 @@ pub fn part(part: &Part) -> TokenStream {
         }
 
         #sample
+        #build
         #to_tree
     }
 }
@@ -270,6 +272,38 @@ fn sample(part: &Part) -> TokenStream {
                 let version = source.version();
                 let _ = version;
                 Self { #(#fields),* }
+            }
+        }
+    }
+}
+
+/// The value that a plan chooses. Inline, so that only a user compiles it.
+fn build(part: &Part) -> TokenStream {
+    let name = &part.name;
+    let fields = part.fields.iter().map(|field| {
+        let name = &field.name;
+        let label = label(part, field);
+        let in_version = exists(field.versions);
+        let build = match field.nullable.map(exists) {
+            None => quote! { ::highwater_wire::testing::Build::build(&mut self.#name, #label, plan) },
+            Some(nullable) => {
+                quote! { ::highwater_wire::testing::build_nullable(&mut self.#name, #label, #nullable, plan) }
+            }
+        };
+        if field.versions.is_all() {
+            quote! { #build; }
+        } else {
+            quote! { if #in_version { #build; } }
+        }
+    });
+    quote! {
+        #[automatically_derived]
+        impl ::highwater_wire::testing::Build for #name {
+            #[inline]
+            fn build(&mut self, _: &'static str, plan: &mut dyn ::highwater_wire::testing::Plan) {
+                let version = plan.version();
+                let _ = version;
+                #(#fields)*
             }
         }
     }

@@ -11,7 +11,7 @@ use highwater_wire::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestTopic, OffsetDeleteResponse, OffsetDeleteResponsePartition,
     OffsetDeleteResponseTopic,
 };
-use highwater_wire::{ErrorCode, GroupRecord};
+use highwater_wire::{ErrorCode, GroupRecord, text};
 
 use super::{committed, remove};
 use crate::group::CommitKind;
@@ -150,7 +150,7 @@ fn commit_one(
 ) -> ErrorCode {
     let metadata = partition.committed_metadata.as_deref().unwrap_or_default();
     // Kafka's limit counts UTF-16 code units.
-    if metadata.encode_utf16().count() > draft.config().offset_metadata_max_bytes {
+    if text::to_lossy(metadata).encode_utf16().count() > draft.config().offset_metadata_max_bytes {
         return ErrorCode::OffsetMetadataTooLarge;
     }
 

@@ -1,0 +1,189 @@
+//! One data shard on a disk in memory, with a controller that decides at once.
+
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use highwater_core::config::BrokerConfig;
+use highwater_core::controller::{Controller, Registration, Request};
+use highwater_core::disk::memory::MemoryDisk;
+use highwater_core::ids::{ConnectionId, Incarnation, Offset, ShardId};
+use highwater_core::message::ShardMessage;
+use highwater_core::outbox::{CloseReason, ConnectionInput, Flow, Machine, Part, Reply};
+use highwater_core::replicated::{Origin, StateMachine};
+use highwater_core::shard::Shard;
+use highwater_core::time::{Instant, WallMs};
+use highwater_core::{Input, Now, Outbox};
+use highwater_wire::api::Asker;
+use highwater_wire::create_topics::CreatableTopic;
+use highwater_wire::join_group::JoinGroupRequestProtocol;
+use highwater_wire::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use highwater_wire::{
+    CreateTopicsRequest, FindCoordinatorRequest, JoinGroupRequest, OffsetCommitRequest, RequestMessage,
+    SyncGroupRequest, Uuid, decode_response, encode_request,
+};
+
+/// A topic with [`PARTITIONS`].
+pub const TOPIC: &str = "t";
+/// A group with a member and offsets, all with long metadata.
+pub const GROUP: &str = "g";
+
+const PARTITIONS: i32 = 30;
+const METADATA_BYTES: usize = 4000;
+const SHARD: ShardId = ShardId(1);
+const CLIENT: ConnectionId = ConnectionId(1);
+const NODE: ConnectionId = ConnectionId(2);
+
+pub struct Broker {
+    shard: Shard,
+    controller: Controller,
+    now: Now,
+    next_offset: Offset,
+    out: Outbox,
+}
+
+impl Broker {
+    /// A broker with [`TOPIC`] and [`GROUP`].
+    pub fn with_state(request_expanded_bytes_max: usize) -> Self {
+        let pairs = [
+            ("log.write.ahead.bytes", "0"),
+            ("log.disk.min.free.bytes", "0"),
+            // Topics that are created are the broker's state, and not the memory of a request.
+            ("auto.create.topics.enable", "false"),
+            ("offsets.topic.num.partitions", "16"),
+            ("group.initial.rebalance.delay.ms", "0"),
+            ("transaction.state.log.num.partitions", "1"),
+        ];
+        let config = BrokerConfig::from_pairs(pairs.map(|(key, value)| (key, value, "the test"))).unwrap();
+        let config = Arc::new(BrokerConfig { request_expanded_bytes_max, ..config });
+        let now = Now { mono: Instant(1), wall: WallMs(1_000_000) };
+        let mut broker = Self {
+            shard: Shard::open(SHARD, 1, Arc::clone(&config), Box::new(MemoryDisk::new()), [7; 32], now).unwrap(),
+            controller: Controller::new(Arc::clone(&config)),
+            now,
+            next_offset: Offset(0),
+            out: Outbox::default(),
+        };
+
+        broker.decide(&Request::Bootstrap { cluster_id: "test".to_owned(), founder: None }, false);
+        broker.decide(&Request::Register(Registration::new(&config, Incarnation(1), 1)), true);
+        let opened = ConnectionInput::Opened { listener: 0, peer: Ipv4Addr::LOCALHOST.into(), certificate: None };
+        broker.handle(Input::Connection(CLIENT, opened));
+        broker.handle(Input::Connection(NODE, ConnectionInput::OpenedInProcess));
+
+        broker.create_topics();
+        broker.commit_offsets();
+        broker.join_group();
+        broker
+    }
+
+    pub fn topic_id(&self) -> Uuid {
+        Uuid(self.controller.image().topic(TOPIC).unwrap().id.0)
+    }
+
+    /// Serves a request until it has a response. Returns the reason if its connection is closed.
+    pub fn serve(&mut self, asker: Asker, frame: Bytes) -> Option<CloseReason> {
+        let connection = if asker == Asker::Clients { CLIENT } else { NODE };
+        self.handle(Input::Connection(connection, ConnectionInput::Frame(frame, None)));
+        if self.out.replies.is_empty() {
+            self.now.mono = self.now.mono + Duration::from_secs(60);
+            self.handle(Input::Timeout);
+        }
+
+        self.out.flow.drain(..).find_map(|(_, flow)| if let Flow::Close(reason) = flow { Some(reason) } else { None })
+    }
+
+    fn create_topics(&mut self) {
+        let name = TOPIC.to_owned();
+        let topic = CreatableTopic { name, num_partitions: PARTITIONS, replication_factor: 1, ..Default::default() };
+        self.ask(&CreateTopicsRequest { topics: vec![topic], ..Default::default() }, 7);
+
+        for key_type in [FindCoordinatorRequest::GROUPS, FindCoordinatorRequest::TRANSACTIONS] {
+            self.ask(&FindCoordinatorRequest { key: GROUP.to_owned(), key_type, ..Default::default() }, 3);
+        }
+    }
+
+    fn commit_offsets(&mut self) {
+        let partitions = (0..PARTITIONS).map(|partition_index| OffsetCommitRequestPartition {
+            partition_index,
+            committed_metadata: Some("x".repeat(METADATA_BYTES)),
+            ..Default::default()
+        });
+        let partitions = partitions.collect();
+        let topics = vec![OffsetCommitRequestTopic { name: TOPIC.to_owned(), partitions, ..Default::default() }];
+        let response = self.ask(&OffsetCommitRequest { group_id: GROUP.to_owned(), topics, ..Default::default() }, 8);
+        assert_eq!(response.topics[0].partitions[0].error_code, 0);
+    }
+
+    fn join_group(&mut self) {
+        let protocol = JoinGroupRequestProtocol { name: "p".to_owned(), metadata: vec![0; METADATA_BYTES].into() };
+        let join = JoinGroupRequest {
+            group_id: GROUP.to_owned(),
+            session_timeout_ms: 600_000,
+            rebalance_timeout_ms: 10_000,
+            protocol_type: "test".to_owned(),
+            protocols: vec![protocol],
+            ..Default::default()
+        };
+        let joined = self.ask(&join, 3);
+
+        let sync = SyncGroupRequest {
+            group_id: GROUP.to_owned(),
+            generation_id: joined.generation_id,
+            member_id: joined.member_id,
+            ..Default::default()
+        };
+        assert_eq!(self.ask(&sync, 3).error_code, 0);
+    }
+
+    fn ask<R: RequestMessage>(&mut self, request: &R, version: i16) -> R::Response {
+        let frame = encode_request(request, version, 0, None).unwrap().into_bytes();
+        assert_eq!(self.serve(Asker::Clients, frame.slice(size_of::<i32>()..)), None);
+
+        let (_, Reply { parts, .. }) = self.out.replies.pop().unwrap();
+        let [Part::Bytes(frame)] = &parts[..] else { panic!("{} has records", R::NAME) };
+        decode_response::<R>(&frame.slice(size_of::<i32>()..), version).unwrap().1
+    }
+
+    /// Handles an input, and everything that follows from it.
+    fn handle(&mut self, input: Input) {
+        self.shard.handle(self.now, input, &mut self.out);
+        while self.shard.poll_timeout().is_some_and(|(at, _)| at <= self.now.mono) {
+            self.shard.handle(self.now, Input::Timeout, &mut self.out);
+        }
+        assert!(self.out.halt.is_none(), "{:?}", self.out.halt);
+        self.out.events.clear();
+
+        for (job, work) in std::mem::take(&mut self.out.jobs) {
+            self.handle(Input::JobDone { job, output: work.run().into() });
+        }
+        for request in std::mem::take(&mut self.out.syncs) {
+            self.handle(Input::Synced { token: request.token, result: Ok(()) });
+        }
+        for (_, message) in std::mem::take(&mut self.out.shards) {
+            if let ShardMessage::ControllerRequest { asker, request, .. } = message {
+                let origin = Origin { shard: SHARD, asker };
+                let entropy = 0x7777 + self.next_offset.0 as u128;
+                self.decide(&Request::Ask { origin, entropy, seed: Default::default(), request: *request }, true);
+            }
+        }
+    }
+
+    fn decide(&mut self, request: &Request, must_publish: bool) {
+        let decision = self.controller.decide(self.now, request);
+        for record in &decision.records {
+            self.controller.apply(self.next_offset, record);
+            self.next_offset = self.next_offset.advanced(1);
+        }
+
+        if must_publish {
+            let image = Arc::clone(self.controller.image());
+            self.handle(Input::Shard(ShardId::CONTROLLER, ShardMessage::Image(image)));
+        }
+        for (Origin { asker, .. }, response) in decision.replies {
+            let response = ShardMessage::ControllerResponse { asker, response: Box::new(response), unadopted: None };
+            self.handle(Input::Shard(ShardId::CONTROLLER, response));
+        }
+    }
+}

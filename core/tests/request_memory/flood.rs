@@ -1,0 +1,195 @@
+//! Requests in which one array has many entries.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use bytes::Bytes;
+use highwater_wire::records::{BatchBuilder, Compression, Record};
+use highwater_wire::testing::Plan;
+use highwater_wire::{AnyRequest, ApiKey, Uuid};
+
+use crate::broker::{GROUP, TOPIC};
+
+const BROKER_RESOURCE: i64 = 4;
+const GROUP_RESOURCE: i64 = 32;
+
+/// Below the longest string, to leave space for what the broker appends to a client id.
+const LONG_NAME_BYTES: usize = 30_000;
+
+/// What the entries are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shape {
+    /// All name the same existing things, and ask for everything about them.
+    Repeated,
+    /// The same topic id, with different names and numbers.
+    Aliased,
+    /// Different names, numbers and ids.
+    Distinct,
+    /// Different entries, below long names.
+    LongNames,
+    /// Repeated entries of an existing topic, below other long names.
+    LongIds,
+}
+
+impl Shape {
+    const ALL: [Self; 5] = [Self::Repeated, Self::Distinct, Self::Aliased, Self::LongNames, Self::LongIds];
+}
+
+/// A kind of request.
+#[derive(Clone)]
+pub struct Flood {
+    pub api: ApiKey,
+    pub shape: Shape,
+    /// The array with many entries. All others have one.
+    pub array: Option<&'static str>,
+    pub topic_id: Uuid,
+    /// The length of the bytes outside the entries, in a request with long names.
+    pub bytes_len: usize,
+    version: i16,
+}
+
+/// A [`Flood`] while it is built.
+struct Builder<'a> {
+    flood: &'a Flood,
+    count: usize,
+    /// The index of the entry that is being built.
+    entry: Option<usize>,
+    arrays: BTreeSet<&'static str>,
+    elements: usize,
+    invalid_batch: Bytes,
+}
+
+impl Flood {
+    /// Every array of an API in every shape, and the request with single entries.
+    pub fn all(api: ApiKey) -> Vec<Self> {
+        let mut floods = Vec::new();
+        let mut flooded = BTreeSet::new();
+        for version in [*api.versions().end(), *api.versions().start()] {
+            let single =
+                Self { api, shape: Shape::LongNames, array: None, topic_id: Uuid(u128::MAX), bytes_len: 0, version };
+            for array in single.build(1).1.arrays {
+                // The oldest version adds the names that the newest has replaced with ids.
+                let shapes: &[Shape] = if flooded.insert(array) { &Shape::ALL } else { &[Shape::LongNames] };
+                floods.extend(shapes.iter().map(|&shape| Self { shape, array: Some(array), ..single.clone() }));
+            }
+            floods.push(single);
+        }
+
+        let mut samples = BTreeSet::new();
+        floods.retain(|flood| samples.insert(flood.frame(2)));
+        floods
+    }
+
+    /// The request with `count` entries, without its length prefix.
+    pub fn frame(&self, count: usize) -> Bytes {
+        let (request, mut builder) = self.build(count);
+        let client_id = builder.text("RequestHeader.client_id");
+        request.encode_frame(self.version, 0, Some(&client_id)).unwrap().into_bytes().slice(size_of::<i32>()..)
+    }
+
+    /// The array elements in one entry, including itself.
+    pub fn elements_per_entry(&self) -> usize {
+        (self.build(2).1.elements - self.build(1).1.elements).max(1)
+    }
+
+    fn build(&self, count: usize) -> (AnyRequest, Builder<'_>) {
+        let invalid_batch = if self.api == ApiKey::Produce { invalid_batch() } else { Bytes::new() };
+        let mut builder =
+            Builder { flood: self, count, entry: None, arrays: BTreeSet::new(), elements: 0, invalid_batch };
+        (AnyRequest::build(self.api, &mut builder), builder)
+    }
+}
+
+impl fmt::Display for Flood {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} v{} {} {:?}", self.api, self.version, self.array.unwrap_or("-"), self.shape)
+    }
+}
+
+impl Builder<'_> {
+    /// The number that distinguishes the current entry, if entries differ.
+    fn number(&self) -> Option<usize> {
+        self.entry.filter(|_| !matches!(self.flood.shape, Shape::Repeated | Shape::LongIds))
+    }
+}
+
+impl Plan for Builder<'_> {
+    fn version(&self) -> i16 {
+        self.flood.version
+    }
+
+    fn integer(&mut self, field: &'static str) -> Option<i64> {
+        match name_of(field) {
+            "resource_type" if self.flood.shape == Shape::Repeated => Some(BROKER_RESOURCE),
+            "resource_type" => Some(GROUP_RESOURCE),
+            "session_timeout_ms" | "rebalance_timeout_ms" | "timeout_ms" => Some(10_000),
+            "generation_id_or_member_epoch" | "num_partitions" | "replication_factor" => Some(-1),
+            "validate_only" | "acks" => Some(1),
+            name if name.starts_with("include_") => Some(1),
+            name if name.contains("partition") || name == "index" => self.number().map(|number| number as i64),
+            _ => None,
+        }
+    }
+
+    fn text(&mut self, field: &'static str) -> String {
+        let name = name_of(field);
+        let is_topic = name.contains("topic") || name == "name" && field.contains("Topic");
+        let is_long = self.flood.shape == Shape::LongNames || self.flood.shape == Shape::LongIds && !is_topic;
+        match self.number() {
+            _ if name == "member_id" && self.entry.is_none() && self.flood.api != ApiKey::ShareFetch => String::new(),
+            _ if field == "ActAsRequest.host" => "127.0.0.1".to_owned(),
+            Some(number) => format!("{number:07}"),
+            None if is_long && self.entry.is_none() => "x".repeat(LONG_NAME_BYTES),
+            None if is_topic => TOPIC.to_owned(),
+            None if name == "resource_name" => "1".to_owned(),
+            None => GROUP.to_owned(),
+        }
+    }
+
+    fn id(&mut self, _: &'static str) -> Uuid {
+        let number = self.number().filter(|_| self.flood.shape != Shape::Aliased);
+        number.map_or(self.flood.topic_id, |number| Uuid(number as u128))
+    }
+
+    fn bytes(&mut self, field: &'static str) -> Bytes {
+        match self.flood.array {
+            None => vec![0; self.flood.bytes_len].into(),
+            Some(_) if name_of(field) == "records" => self.invalid_batch.clone(),
+            Some(_) => Bytes::new(),
+        }
+    }
+
+    /// Within an entry, null asks for everything.
+    fn is_null(&mut self, field: &'static str) -> bool {
+        let name = name_of(field);
+        name.ends_with("instance_id") || self.entry.is_some() && ["topics", "configuration_keys"].contains(&name)
+    }
+
+    fn array(&mut self, field: &'static str, push: &mut dyn FnMut(&mut dyn Plan)) {
+        self.arrays.insert(field);
+        if self.flood.array != Some(field) {
+            self.elements += 1;
+            return push(self);
+        }
+
+        self.elements += self.count;
+        for index in 0..self.count {
+            self.entry = Some(index);
+            push(self);
+        }
+        self.entry = None;
+    }
+}
+
+fn name_of(field: &str) -> &str {
+    field.rsplit('.').next().unwrap()
+}
+
+/// A short batch of records that each get an error message, since their timestamps are in the far future.
+fn invalid_batch() -> Bytes {
+    let mut builder = BatchBuilder::new(Compression::Lz4);
+    for offset in 0..100 {
+        builder.push(&Record { offset, timestamp: 1 << 50, ..Default::default() });
+    }
+    builder.build()
+}

@@ -1,0 +1,111 @@
+//! The largest request of every API is answered or refused within the memory that the manual states.
+//!
+//! The cases come from the messages' definitions, so a new API or array has them at once. Each array in turn is as long
+//! as the broker accepts, in each [`Shape`]. All bounds are multiples of the largest expanded size of a request, which
+//! the test lowers to run in seconds. `EXPANDED_MIB=100` runs it with the default, and `--nocapture` prints each case.
+
+#![allow(clippy::unwrap_used, clippy::disallowed_methods, clippy::disallowed_macros, clippy::disallowed_types)]
+
+mod broker;
+mod flood;
+
+use std::time::Instant;
+
+use bytes::Bytes;
+use highwater_core::outbox::CloseReason;
+use highwater_wire::api::Asker;
+use highwater_wire::{AnyRequest, ApiKey, Decoder, RequestHeader};
+use peak_alloc::PeakAlloc;
+
+use self::broker::Broker;
+use self::flood::{Flood, Shape};
+
+#[global_allocator]
+static HEAP: PeakAlloc = PeakAlloc;
+
+/// The memory for one request beside its frame, as a multiple of its largest expanded size. docs/sizing.md states it.
+const MEMORY_FACTOR: f64 = 8.0;
+
+/// The expanded size of a node's request, as a multiple of a client's.
+const NODE_REQUEST_FACTOR: usize = 4;
+
+/// What a request has cost.
+struct Case {
+    /// Its memory, as a multiple of its largest expanded size.
+    factor: f64,
+    is_handled: bool,
+    report: String,
+}
+
+/// It is the only test of this executable, since the allocator counts for all threads.
+#[test]
+fn the_largest_request_of_every_api_takes_bounded_memory() {
+    let expanded_mib: usize = std::env::var("EXPANDED_MIB").map_or(1, |mib| mib.parse().unwrap());
+    let mut excesses = Vec::new();
+
+    for &api in ApiKey::ALL {
+        let cases: Vec<Case> = Flood::all(api).into_iter().map(|flood| measure(flood, expanded_mib << 20)).collect();
+        assert!(cases.iter().any(|case| case.is_handled), "{api} has no case that reaches its handler");
+        excesses.extend(cases.into_iter().filter(|case| case.factor > MEMORY_FACTOR).map(|case| case.report));
+    }
+    assert!(excesses.is_empty(), "too much memory:\n{}", excesses.join("\n"));
+}
+
+/// Sends the largest request of a kind.
+fn measure(mut flood: Flood, client_bytes_max: usize) -> Case {
+    let asker = flood.api.asker();
+    let bytes_max = match asker {
+        Asker::Clients => client_bytes_max,
+        Asker::Brokers => client_bytes_max * NODE_REQUEST_FACTOR,
+    };
+    let mut broker = Broker::with_state(client_bytes_max);
+    flood.topic_id = broker.topic_id();
+    flood.bytes_len = client_bytes_max / 4;
+    let count = largest_count(&flood, bytes_max);
+
+    let frame = flood.frame(count);
+    let before = HEAP.current_usage();
+    HEAP.reset_peak_usage();
+    let began = Instant::now();
+    let refusal = broker.serve(asker, frame.clone());
+    let factor = (HEAP.peak_usage() - before) as f64 / bytes_max as f64;
+
+    let report = format!("{factor:.1} x for {count} in {flood}, {} ms: {refusal:?}", began.elapsed().as_millis());
+    println!("{report}");
+    assert!(!matches!(refusal, Some(CloseReason::Malformed(_) | CloseReason::Unsupported { .. })), "{report}");
+
+    if flood.array.is_some() && flood.shape == Shape::LongNames && refusal.is_none() {
+        let refusal = broker.serve(asker, flood.frame(count + 1));
+        assert!(matches!(refusal, Some(CloseReason::Malformed(_))), "a larger one is accepted: {report}");
+    }
+    Case { factor, is_handled: !matches!(refusal, Some(CloseReason::Repetitive(_))), report }
+}
+
+fn largest_count(flood: &Flood, bytes_max: usize) -> usize {
+    let first = expanded_bytes(&flood.frame(1));
+    let further = expanded_bytes(&flood.frame(2)) - first;
+    let count = (bytes_max - first).checked_div(further).map_or(1, |more| 1 + more);
+
+    // Records and other bytes count only towards the length of the frame.
+    let further_len = flood.frame(2).len() - flood.frame(1).len();
+    let elements_max = highwater_wire::decoder::ELEMENTS_MAX / flood.elements_per_entry();
+    count.min(bytes_max / further_len.max(1)).min(elements_max - 10)
+}
+
+/// The lowest limit under which a frame decodes.
+fn expanded_bytes(frame: &Bytes) -> usize {
+    let mut refused = 0;
+    let mut accepted = 1 << 24;
+    while accepted - refused > 1 {
+        let limit = usize::midpoint(refused, accepted);
+        let mut input = Decoder::new(frame);
+        input.limit_expanded_bytes(limit);
+        let header = RequestHeader::decode(&mut input);
+        if header.is_ok_and(|header| AnyRequest::decode(header.api, header.version, input).is_ok()) {
+            accepted = limit;
+        } else {
+            refused = limit;
+        }
+    }
+    accepted
+}
