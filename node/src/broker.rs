@@ -29,7 +29,7 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 use crate::acceptor::{Acceptor, Bound};
-use crate::connection::ConnectionCounts;
+use crate::connection::{ConnectionCounts, ResponseBudget};
 use crate::disk::{DiskWaits, Storage};
 use crate::disk_watch::DiskWatch;
 use crate::exit::Exit;
@@ -144,6 +144,7 @@ struct Broker {
     acceptor: Rc<Acceptor>,
     accepting: Vec<AbortHandle>,
     connection_counts: ConnectionCounts,
+    response_budget: ResponseBudget,
     disk_waits: Arc<DiskWaits>,
     /// Whether it accepts clients, and was not asked to stop.
     is_serving: Arc<AtomicBool>,
@@ -208,6 +209,7 @@ impl Broker {
             audit: SharedJournal::new(Journal::new(setup.log.clone(), has_audit_topic)),
             acceptor,
             connection_counts: ConnectionCounts::new(senders.len()),
+            response_budget: ResponseBudget::default(),
             inboxes: senders,
             reports,
             reporter,
@@ -277,6 +279,7 @@ impl Broker {
                 disk_waits: Arc::clone(&self.disk_waits),
                 backlog_percent: setup.config.fetch_backlog_disk_percent,
                 counts: self.connection_counts.clone(),
+                responses: self.response_budget.clone(),
                 audit: self.audit.clone(),
             },
             log: setup.log.new(slog::o!("shard" => id.0)),

@@ -12,12 +12,16 @@ use tokio::time::Instant;
 use super::backlog::Backlog;
 use super::budget::Reservation;
 use super::handover::{Departure, Handover, Placement};
+use super::pipeline::Pipeline;
+use super::unsent::{ResponseBudget, UnsentResponses};
 use super::writer::Writer;
 
 /// One connection, as its shard's loop sees it.
 #[derive(Debug)]
 pub struct Link {
     pub(super) writer: RefCell<Writer>,
+    pub(super) pipeline: RefCell<Pipeline>,
+    pub(super) unsent: RefCell<UnsentResponses>,
     pub(super) paused: Cell<bool>,
     /// Whether the client has authenticated, or need not.
     pub(super) is_authenticated: Cell<bool>,
@@ -49,6 +53,9 @@ pub enum Closing {
     /// Other connections are waiting for the memory that its unfinished request holds.
     #[error("a large request is arriving too slowly while other requests wait for memory")]
     Slow,
+    /// Other connections need the memory that its responses hold.
+    #[error("the client does not read its responses, and others need their memory")]
+    Unread,
     /// The peer's node key was removed from the roster, or the truststore has revoked its certificate.
     #[error("the peer's certificate or node key was revoked")]
     Revoked,
@@ -60,10 +67,13 @@ impl Link {
         is_authenticated: bool,
         revocation: Option<RevocationCheck>,
         backlog: Rc<Backlog>,
+        responses: ResponseBudget,
         placement: Placement,
     ) -> Self {
         Self {
             writer: RefCell::new(Writer::new(backlog)),
+            pipeline: RefCell::default(),
+            unsent: RefCell::new(UnsentResponses::new(responses)),
             paused: Cell::new(false),
             is_authenticated: Cell::new(is_authenticated),
             is_from_node: Cell::new(false),
@@ -80,6 +90,13 @@ impl Link {
 
     /// Queues a response.
     pub fn reply(&self, reply: Reply) {
+        if let Some(answered) = &reply.answered {
+            self.pipeline.borrow_mut().handle_response(answered.api);
+        }
+        // No client's responses may cost a follower its connection.
+        if !self.is_from_node.get() {
+            self.unsent.borrow_mut().push(&reply, self.task.borrow().as_ref().unwrap_or(Waker::noop()));
+        }
         self.writer.borrow_mut().push(reply);
         self.wake();
     }

@@ -2,7 +2,7 @@
 //!
 //! A connection is one task on its shard's thread. It makes no decisions about requests. It only stops reading when the
 //! core pauses it, when the client does not read its responses, when the shard's frame queue is full, or when its
-//! frame has to wait for memory.
+//! frame has to wait for memory or for an earlier response.
 //!
 //! Invariants:
 //! * A connection between frames holds no buffer: all connections of a shard share one. With TLS, rustls keeps 4 KiB.
@@ -15,9 +15,11 @@ mod budget;
 mod handover;
 mod handshake;
 mod link;
+mod pipeline;
 mod read_ahead;
 mod stream;
 mod times;
+mod unsent;
 mod wire;
 mod writer;
 
@@ -43,6 +45,7 @@ pub use self::handshake::{Established, HandshakeError, HandshakeOutcome, accept_
 pub use self::link::{Closing, Link};
 pub use self::stream::Stream;
 pub use self::times::SocketTimes;
+pub use self::unsent::{ResponseBudget, memory_of};
 use crate::host::SendError;
 use crate::limits::ConnectionPermit;
 use crate::shard::FrameQueue;
@@ -148,6 +151,9 @@ impl Connection {
 
     fn poll_serve(&mut self, cx: &mut Context<'_>) -> Poll<Result<Departure, Ended>> {
         let sent = self.poll_send(cx)?;
+        if self.link.unsent.borrow().is_evicted() {
+            return Poll::Ready(Err(Closing::Unread.into()));
+        }
         if let Some(closing) = &*self.link.closing.borrow() {
             let may_flush = matches!(closing, Closing::Core(_));
             if may_flush && sent.is_pending() {
@@ -155,6 +161,7 @@ impl Connection {
             }
             return Poll::Ready(Err(closing.clone().into()));
         }
+        self.pass_on_due();
         if let Some(departure) = ready!(self.poll_handover(sent.is_ready())) {
             return Poll::Ready(Ok(departure));
         }
@@ -173,7 +180,7 @@ impl Connection {
 
     /// Advances a handover. It is pending while the connection must not be read.
     fn poll_handover(&self, has_sent_all: bool) -> Poll<Option<Departure>> {
-        let is_between_frames = self.frame_since.is_none();
+        let is_between_frames = self.frame_since.is_none() && self.link.pipeline.borrow().is_empty();
         let waiting = match self.link.handover.take() {
             Some(Handover::Proposed(placement)) if has_sent_all && is_between_frames => {
                 self.frames.push(self.id, ConnectionInput::Release);
@@ -194,6 +201,7 @@ impl Connection {
         let sent = writer.poll_send_all(cx, &mut self.stream, &mut moved);
         if moved {
             std::iter::from_fn(|| writer.take_sent()).for_each(|answered| self.times.note_sent(answered));
+            self.link.unsent.borrow_mut().release_sent(writer.queued());
             self.link.active_at.set(Instant::now());
         }
         match sent {
@@ -208,7 +216,11 @@ impl Connection {
     }
 
     fn is_paused(&self) -> bool {
-        self.link.paused.get() || self.link.writer.borrow().queued() >= UNSENT_BYTES_MAX
+        self.link.paused.get() || self.is_backlogged() || !self.link.pipeline.borrow().is_empty()
+    }
+
+    fn is_backlogged(&self) -> bool {
+        self.link.writer.borrow().queued() >= UNSENT_BYTES_MAX
     }
 
     /// Whether the frame in progress has its reservation or needs none. A paused connection gets no new memory.
@@ -282,11 +294,23 @@ impl Connection {
     fn pass_on(&mut self, frame: Bytes) {
         self.last_frame_len = frame.len();
         self.is_producing = is_produce(&frame) == Some(true);
-        if self.is_producing {
-            self.budgets.produce.add_queued(frame.len());
-        }
+        self.link.pipeline.borrow_mut().push((frame, self.frame_since.take()));
+        self.pass_on_due();
         self.link.reservation.take();
-        self.frames.push(self.id, ConnectionInput::Frame(frame, self.frame_since.take()));
+    }
+
+    /// Gives the machine the frames that need not wait for a response.
+    fn pass_on_due(&self) {
+        let mut pipeline = self.link.pipeline.borrow_mut();
+        let is_from_node = self.link.is_from_node.get();
+        while let Some((frame, since)) =
+            if is_from_node { pipeline.pop_for_node() } else { pipeline.pop_for_client(self.is_backlogged()) }
+        {
+            if is_produce(&frame) == Some(true) {
+                self.budgets.produce.add_queued(frame.len());
+            }
+            self.frames.push(self.id, ConnectionInput::Frame(frame, since));
+        }
     }
 }
 

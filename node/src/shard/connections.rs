@@ -25,7 +25,7 @@ use super::frames::FrameQueue;
 use super::inbox::{Accepted, InboxSender, Message};
 use crate::connection::{
     self, Backlog, Closing, Connection, ConnectionCounts, Departure, Ended, Established, FrameBudgets, HandshakeError,
-    HandshakeOutcome, Link, Scratch, SocketTimes, Stream,
+    HandshakeOutcome, Link, ResponseBudget, Scratch, SocketTimes, Stream,
 };
 use crate::disk::DiskWaits;
 use crate::host::{SendError, Socket};
@@ -56,6 +56,8 @@ pub struct ConnectionConfig {
     pub audit: SharedJournal,
     /// The connections of all shards.
     pub counts: ConnectionCounts,
+    /// The memory for the unsent responses of all shards.
+    pub responses: ResponseBudget,
 }
 
 /// How often idle and slow connections are looked for.
@@ -178,7 +180,8 @@ impl Connections {
         debug!(arrival.log, "connection moved to the shard of its partitions");
 
         let is_authenticated = true;
-        let link = Link::new(is_authenticated, revocation, Rc::clone(&self.backlog), departure.placement);
+        let responses = self.config.responses.clone();
+        let link = Link::new(is_authenticated, revocation, Rc::clone(&self.backlog), responses, departure.placement);
         // A connection that keeps moving could miss the sweeps of both shards.
         link.close_if_revoked();
         self.frames.push(arrival.id, ConnectionInput::Adopt(departure.state));
@@ -192,7 +195,9 @@ impl Connections {
     fn serve(&self, arrival: Arrival, Established { stream, first, certificate, revocation }: Established) {
         let Arrival { id, listener, peer, .. } = arrival;
         let placement = self.config.counts.place(self.shard);
-        let link = Link::new(!self.config.has_sasl[listener], revocation, Rc::clone(&self.backlog), placement);
+        let responses = self.config.responses.clone();
+        let link =
+            Link::new(!self.config.has_sasl[listener], revocation, Rc::clone(&self.backlog), responses, placement);
         if self.config.is_internal[listener] {
             link.flow(Flow::FromNode);
         }
@@ -244,7 +249,7 @@ impl Connections {
     fn report_end(&self, log: &Logger, ended: Ended) {
         match ended {
             Ended::BadFrame(error) => info!(log, "connection closed"; "reason" => explain(error)),
-            Ended::Here(Closing::Revoked) => info!(log, "connection closed"; "reason" => %ended),
+            Ended::Here(Closing::Revoked | Closing::Unread) => info!(log, "connection closed"; "reason" => %ended),
             Ended::Send(SendError::File(error)) => drop(self.open.failure.borrow_mut().get_or_insert(error)),
             Ended::ByClient | Ended::Here(_) | Ended::Io(_) | Ended::Send(SendError::Socket(_)) => {
                 debug!(log, "connection ended"; "reason" => %ended);

@@ -50,6 +50,7 @@ pub use self::peers::PeerConnections;
 use self::sync_worker::SyncWorkers;
 use self::wal_worker::WalWorkers;
 use crate::affinity::Affinity;
+use crate::connection::memory_of;
 use crate::disk::{MakeDurable, OverwriteDurably, ShardStorage, WalRing};
 use crate::events;
 use crate::host::Store;
@@ -57,6 +58,8 @@ use crate::repeats::Repeats;
 
 /// Messages of other threads that one batch takes.
 const MESSAGES_PER_BATCH: usize = 1024;
+/// The memory of responses at which a batch is interrupted: only their connections count them against the budget.
+const RESPONSE_BYTES_PER_BATCH: usize = 1024 * 1024;
 /// Deadlines that one batch serves; the rest is due again at once.
 const TIMEOUTS_PER_BATCH: usize = 64;
 /// How soon a shard looks again whether a peer has caught up.
@@ -206,8 +209,12 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
     async fn serve(&mut self) -> Halt {
         loop {
             // Connections read and write between two batches.
-            yield_at_least_once(self.wait()).await;
-            self.collect();
+            if self.batch.is_empty() {
+                yield_at_least_once(self.wait()).await;
+                self.collect();
+            } else {
+                tokio::task::yield_now().await;
+            }
             self.handle_batch();
             if let Some(halt) = self.deliver() {
                 return halt;
@@ -261,7 +268,9 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
         self.context.peers.iter().any(InboxSender::is_congested)
     }
 
+    /// Handles the batch, or as much of it as it takes to build [`RESPONSE_BYTES_PER_BATCH`].
     fn handle_batch(&mut self) {
+        let mut response_bytes = 0;
         let mut now = self.context.clock.now();
         let mut batch = self.batch.drain(..);
         let mut timeouts = std::iter::repeat_with(|| Input::Timeout).take(TIMEOUTS_PER_BATCH);
@@ -272,9 +281,18 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
             };
             let Some(input) = batch.next().or_else(due_timeout) else { return };
 
+            let replies_before = self.out.replies.len();
             self.machine.handle(now, input, &mut self.out);
             now = self.context.clock.now();
             self.machine.note_handled(now.mono);
+
+            response_bytes +=
+                self.out.replies[replies_before..].iter().map(|(_, reply)| memory_of(reply)).sum::<usize>();
+            if response_bytes >= RESPONSE_BYTES_PER_BATCH {
+                self.batch = batch.collect();
+                self.due = self.machine.poll_timeout().map(|(at, _)| at);
+                return;
+            }
         }
     }
 

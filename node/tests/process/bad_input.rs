@@ -6,6 +6,9 @@ use std::process::Command;
 
 use highwater_tests::client::Client;
 use highwater_wire::api_versions::ApiVersionsRequest;
+use highwater_wire::describe_configs::DescribeConfigsResource;
+use highwater_wire::frame::correlation_id;
+use highwater_wire::{DescribeConfigsRequest, FindCoordinatorRequest, encode_request};
 
 use crate::broker::{Broker, free_port, serve};
 
@@ -100,6 +103,54 @@ fn frames_that_never_end_hold_little_memory() {
     assert!(serves(&mut bystander));
     let resident = resident_kib(&broker);
     assert!(resident < 60 * 1024, "{resident} KiB for {} connections", held.len());
+}
+
+#[test]
+fn pipelined_requests_get_their_responses_only_as_fast_as_the_client_reads() {
+    const REQUESTS: i32 = 400;
+    let root = tempfile::tempdir().unwrap();
+    let broker = Broker::start(root.path());
+    let resource = DescribeConfigsResource { resource_type: 4, resource_name: "1".into(), configuration_keys: None };
+    let request =
+        DescribeConfigsRequest { resources: vec![resource; 8], include_synonyms: true, include_documentation: true };
+    let frames = (0..REQUESTS).flat_map(|id| encode_request(&request, 4, id, None).unwrap().into_bytes());
+
+    let mut client = Client::connect(broker.address()).unwrap();
+    client.send(&frames.collect::<Vec<u8>>()).unwrap();
+    let before = resident_kib(&broker);
+    for id in 0..REQUESTS {
+        let response = client.receive().unwrap();
+        assert_eq!(correlation_id(&response), Ok(id));
+
+        let all_responses_kib = response.len() as u64 * REQUESTS as u64 / 1024;
+        let grown_kib = resident_kib(&broker).saturating_sub(before);
+        assert!(grown_kib < all_responses_kib / 2, "{grown_kib} KiB for responses of {all_responses_kib} KiB");
+    }
+}
+
+#[test]
+fn clients_that_stop_reading_lose_their_connections_to_one_that_reads() {
+    let root = tempfile::tempdir().unwrap();
+    let broker = Broker::start_with(root.path(), &["--set", "num.shards=4"]);
+    // An unknown type of key is rejected at once. The response repeats the keys, which have 32 MB.
+    let coordinator_keys = vec!["k".repeat(32_000); 1000];
+    let request = FindCoordinatorRequest { key_type: 9, coordinator_keys, ..Default::default() };
+    let frame = encode_request(&request, 4, 0, None).unwrap().into_bytes();
+
+    let mut stalled = Vec::new();
+    for _ in 0..17 {
+        let mut client = Client::connect(broker.address()).unwrap();
+        client.send(&frame).unwrap();
+        client.stream().peek(&mut [0]).unwrap();
+        stalled.push(client);
+    }
+    let closed = broker.wait_for_log("connection closed");
+    assert!(closed["reason"].as_str().unwrap().contains("does not read its responses"), "{closed}");
+
+    let response = Client::connect(broker.address()).unwrap().ask(&request, 4).unwrap();
+    assert_eq!(response.coordinators.len(), 1000);
+    assert!(stalled[0].receive().is_err(), "the oldest is evicted");
+    assert!(stalled[16].receive().is_ok(), "the newest fits the budget");
 }
 
 #[test]
