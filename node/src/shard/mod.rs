@@ -268,9 +268,10 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
         self.context.peers.iter().any(InboxSender::is_congested)
     }
 
-    /// Handles the batch, or as much of it as it takes to build [`RESPONSE_BYTES_PER_BATCH`].
+    /// Handles the batch, or as much of it as it takes to build [`RESPONSE_BYTES_PER_BATCH`], and the due timeouts.
     fn handle_batch(&mut self) {
         let mut response_bytes = 0;
+        let mut postponed = Vec::new();
         let mut now = self.context.clock.now();
         let mut batch = self.batch.drain(..);
         let mut timeouts = std::iter::repeat_with(|| Input::Timeout).take(TIMEOUTS_PER_BATCH);
@@ -279,7 +280,7 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
                 self.due = self.machine.poll_timeout().map(|(at, _)| at);
                 timeouts.next().filter(|_| self.due.is_some_and(|at| at <= now.mono))
             };
-            let Some(input) = batch.next().or_else(due_timeout) else { return };
+            let Some(input) = batch.next().or_else(due_timeout) else { break };
 
             let replies_before = self.out.replies.len();
             self.machine.handle(now, input, &mut self.out);
@@ -289,11 +290,12 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
             response_bytes +=
                 self.out.replies[replies_before..].iter().map(|(_, reply)| memory_of(reply)).sum::<usize>();
             if response_bytes >= RESPONSE_BYTES_PER_BATCH {
-                self.batch = batch.collect();
-                self.due = self.machine.poll_timeout().map(|(at, _)| at);
-                return;
+                postponed.extend(batch.by_ref());
             }
         }
+
+        drop(batch);
+        self.batch.append(&mut postponed);
     }
 
     /// Carries out what the machine has decided.
