@@ -305,6 +305,7 @@ impl Options {
             .with_library(seed)
             .with_damage(seed)
             .with_zombie(seed)
+            .with_offset_sweeps()
             .with_transactions(seed, variation)
             .with_transaction_faults(seed)
             .with_addresses(seed, variation)

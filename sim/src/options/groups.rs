@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{ConsumerOptions, Options, Range};
+use crate::faults::FaultClass;
 use crate::rng::Stream;
 
 /// One group of consumers.
@@ -69,6 +70,9 @@ pub const GROUP_SESSION_MS_MIN: u64 = 500;
 
 /// More bytes than a coordinator writes at once for groups of this size.
 const GROUP_DECISION_BYTES_MAX: u64 = 4096;
+
+/// The interval of sweeps for expired offsets, in runs that look for their early expiry.
+const SWEEP_INTERVAL_MS: u64 = 250;
 
 /// Draws the groups.
 pub fn draw(topics: usize, rng: &mut Stream) -> Vec<GroupOptions> {
@@ -148,6 +152,18 @@ impl Options {
                 ("group.consumer.heartbeat.interval.ms", interval),
             ];
             broker.configs.extend(configs.map(|(key, value)| (key, value.to_string())));
+        }
+        self
+    }
+
+    /// Looks for expired offsets often in runs with a clock that is days late. Once it is corrected, a group that has
+    /// committed or left meanwhile seems to have been away for that long, and must still have its offsets.
+    pub(super) fn with_offset_sweeps(mut self) -> Self {
+        let has_leap = self.faults.iter().any(|scheduled| scheduled.class() == FaultClass::ClockLeap);
+        if has_leap && !self.is_ageing && !self.groups.is_empty() {
+            for broker in &mut self.brokers {
+                broker.configs.push(("offsets.retention.check.interval.ms", SWEEP_INTERVAL_MS.to_string()));
+            }
         }
         self
     }

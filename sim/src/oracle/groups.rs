@@ -12,7 +12,7 @@
 //!   coordinator with a successor returns no stable offsets, whether or not it knows.
 //! * **FencedCommit**: a commit sent after the member's removal is rejected.
 //! * **CommitRegression**: an offset fetch returns the last commit known to have succeeded, or a concurrent or later
-//!   one. It never returns a rejected commit.
+//!   one. It never returns a rejected commit, and never finds that an offset has expired.
 //! * **AtLeastOnce**: every record is processed by some member, unless it was deleted before the group reached it.
 //! * **EventuallyStable**: in the end all members share a generation or an epoch, own every partition between them, and
 //!   have committed its end offset. The phase deadline enforces this.

@@ -353,7 +353,7 @@ impl BrokerConfig {
                 timeout_ms_max: read.integer("transaction.max.timeout.ms"),
                 id_expiration_ms: read.integer("transactional.id.expiration.ms"),
             },
-            groups: Arc::new(groups(&read)),
+            groups: Arc::new(groups(&read, &settings)),
             replica_fetch_backoff: Duration::from_millis(read.integer("replica.fetch.backoff.ms")),
             replica_fetch_max_bytes: read.integer("replica.fetch.max.bytes"),
             replica_fetch_min_bytes: read.integer("replica.fetch.min.bytes"),
@@ -506,7 +506,7 @@ fn nearest_broker_key(name: &str) -> Option<String> {
     synonym.or_else(|| nearest(name, supported_keys().map(|key| key.name))).map(str::to_owned)
 }
 
-fn groups<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> GroupConfig {
+fn groups<F: Fn(&str) -> Option<Value>>(read: &Reader<F>, settings: &Configs) -> GroupConfig {
     let millis = |name| Duration::from_millis(read.integer(name));
     GroupConfig {
         min_session_timeout: millis("group.min.session.timeout.ms"),
@@ -516,6 +516,7 @@ fn groups<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> GroupConfig {
         offset_metadata_max_bytes: read.integer("offset.metadata.max.bytes"),
         offsets_commit_timeout: millis("offsets.commit.timeout.ms"),
         offsets_retention: Duration::from_secs(60 * read.integer::<u64>("offsets.retention.minutes")),
+        idle_groups_max: (!settings.contains_key("offsets.retention.minutes")).then_some(GroupConfig::IDLE_GROUPS_MAX),
         offsets_retention_check_interval: millis("offsets.retention.check.interval.ms"),
         consumer: ConsumerGroupConfig {
             times: MemberTimes {
@@ -579,6 +580,12 @@ mod tests {
     #[test]
     fn groups_use_their_defaults_if_nothing_is_set() {
         assert_eq!(*BrokerConfig::default().groups, GroupConfig::default());
+    }
+
+    #[test]
+    fn a_retention_of_offsets_that_is_set_holds_for_any_number_of_groups() {
+        let config = BrokerConfig::from_pairs([("offsets.retention.minutes", "525600", "--set")]).unwrap();
+        assert_eq!(*config.groups, GroupConfig { idle_groups_max: None, ..GroupConfig::default() });
     }
 
     #[test]

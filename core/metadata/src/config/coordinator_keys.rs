@@ -115,9 +115,10 @@ pub const COORDINATOR_KEYS: &[Key] = &[
         KeyType::Integer(1, INT_MAX),
         "The time in minutes for which committed offsets are retained after their group becomes empty. For a consumer \
          with manual assignment, and for a topic that the group no longer subscribes to, the time runs from the last \
-         commit.",
+         commit. Unless the key is set, each partition of __consumer_offsets keeps at most 1,000 groups that have been \
+         unused for more than 7 days. Kafka's default is 10080.",
     )
-    .default("10080")
+    .default("525600")
     .read_only(),
     Key::new(
         "offsets.topic.num.partitions",

@@ -63,6 +63,8 @@ pub struct GroupConfig {
     pub offsets_commit_timeout: Duration,
     /// `offsets.retention.minutes`.
     pub offsets_retention: Duration,
+    /// How many idle groups a coordinator keeps; `None` if `offsets.retention.minutes` is set, which then holds for all.
+    pub idle_groups_max: Option<usize>,
     /// `offsets.retention.check.interval.ms`.
     pub offsets_retention_check_interval: Duration,
     /// The keys that begin with `group.consumer`.
@@ -125,8 +127,14 @@ impl Default for ConsumerGroupConfig {
     }
 }
 
+impl GroupConfig {
+    /// How many idle groups a coordinator keeps by default.
+    pub const IDLE_GROUPS_MAX: usize = 1000;
+}
+
 impl Default for GroupConfig {
-    /// Kafka's defaults, except for the initial rebalance delay: a single node need not wait for others to start.
+    /// Kafka's defaults, except for the retention of offsets, and for the initial rebalance delay: a single node need
+    /// not wait for others to start.
     fn default() -> Self {
         Self {
             min_session_timeout: Duration::from_secs(6),
@@ -135,7 +143,8 @@ impl Default for GroupConfig {
             max_size: i32::MAX as usize,
             offset_metadata_max_bytes: 4096,
             offsets_commit_timeout: Duration::from_secs(5),
-            offsets_retention: Duration::from_secs(7 * 24 * 60 * 60),
+            offsets_retention: Duration::from_secs(365 * 24 * 60 * 60),
+            idle_groups_max: Some(Self::IDLE_GROUPS_MAX),
             offsets_retention_check_interval: Duration::from_secs(10 * 60),
             consumer: ConsumerGroupConfig::default(),
         }

@@ -4,7 +4,11 @@
 //! topic. Everything else is checked every `offsets.retention.check.interval.ms`, as in Kafka. An offset expires when
 //! it has been unused for the retention time. That time counts from when the group became empty; for groups that never
 //! have members and for unsubscribed topics, it counts from the commit.
+//!
+//! A group that has lost an offset skips records, and even an offset at the end of its log is needed for the records to
+//! come. So the default retention is long, and the number of [idle](IDLE_AFTER) groups is limited instead.
 
+use std::cmp::Reverse;
 use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,17 +17,19 @@ use highwater_base::limits::{SWEPT_BYTES_MAX, SWEPT_OFFSETS_MAX};
 use highwater_base::planted::{self, Bug};
 use highwater_base::time::WallMs;
 use highwater_metadata::Image;
-use highwater_metadata::config::GroupConfig;
 
 use super::{Committed, remove};
 use crate::group::classic::{ClassicGroup, State};
 use crate::group::draft::{Draft, Soft};
-use crate::group::machine::Group;
+use crate::group::machine::{Group, GroupCoordinator};
 use crate::group::timers::{Sweep, TimerKey};
 use crate::group::{GroupId, groups, share};
 
 /// The delay between a metadata change and its sweep, so that many changes share one.
 const SWEEP_DELAY: Duration = Duration::from_secs(1);
+
+/// A group is idle when all its offsets have been unused for this long, which is Kafka's default retention.
+const IDLE_AFTER: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// Adopts a new metadata image, and schedules a sweep for deleted topics.
 pub(in crate::group) fn adopt(draft: &mut Draft<'_>, image: &Arc<Image>) {
@@ -41,17 +47,22 @@ pub(in crate::group) fn adopt(draft: &mut Draft<'_>, image: &Arc<Image>) {
 pub(in crate::group) fn decide_sweep(draft: &mut Draft<'_>, sweep: Sweep) {
     let coordinator = draft.coordinator;
     let mut work = Work { offsets: SWEPT_OFFSETS_MAX, bytes: SWEPT_BYTES_MAX };
+    let timer = TimerKey::Sweep(sweep);
+    if sweep == Sweep::Expired && coordinator.swept_up_to(sweep).is_none() && remove_surplus(draft, &mut work) {
+        return draft.soft(Soft::SetTimer(timer, draft.now.mono));
+    }
+
+    let retention = (sweep == Sweep::Expired).then_some(coordinator.config().offsets_retention);
     let begin = coordinator.swept_up_to(sweep).map_or(Bound::Unbounded, Bound::Included);
     let mut left = coordinator.groups().range::<GroupId, _>((begin, Bound::Unbounded));
     let mut next = left.next();
     while let Some((id, group)) = next
-        && sweep_group(draft, sweep, id, group, &mut work)
+        && sweep_group(draft, retention, id, group, &mut work)
     {
         next = left.next();
     }
 
     draft.soft(Soft::SweptUpTo(sweep, next.map(|(id, _)| GroupId::clone(id))));
-    let timer = TimerKey::Sweep(sweep);
     draft.soft(match (next, sweep) {
         (Some(_), _) => Soft::SetTimer(timer, draft.now.mono),
         (None, Sweep::Deleted) => Soft::CancelTimer(timer),
@@ -67,8 +78,46 @@ struct Work {
     bytes: usize,
 }
 
-/// Sweeps one group. Returns whether it finished the group and has budget for another.
-fn sweep_group(draft: &mut Draft<'_>, sweep: Sweep, id: &GroupId, group: &Group, work: &mut Work) -> bool {
+/// Removes some of the idle groups beyond the limit. Returns whether there were any.
+fn remove_surplus(draft: &mut Draft<'_>, work: &mut Work) -> bool {
+    let surplus = surplus_groups(draft.coordinator, draft.now.wall);
+    for (id, group) in &surplus {
+        if !sweep_group(draft, Some(IDLE_AFTER), id, group, work) {
+            break;
+        }
+    }
+    !surplus.is_empty()
+}
+
+/// The idle groups beyond the limit: those whose last commit is the oldest.
+fn surplus_groups(coordinator: &GroupCoordinator, now: WallMs) -> Vec<(&GroupId, &Group)> {
+    let groups = coordinator.groups();
+    let Some(limit) = coordinator.config().idle_groups_max.filter(|limit| groups.size() > *limit) else {
+        return Vec::new();
+    };
+
+    let is_idle = |(id, group): &(&GroupId, &Group)| {
+        !group.offsets.is_empty()
+            && !group.has_members()
+            && coordinator.known().pending.of_group(id).next().is_none()
+            && group.offsets.iter().all(|(topic, _, committed)| has_expired(IDLE_AFTER, group, topic, committed, now))
+    };
+    let last_commit = |group: &Group| group.offsets.iter().map(|(.., committed)| committed.committed_at).max();
+
+    let mut idle: Vec<_> = groups.iter().filter(|(_, group)| group.share.is_none()).filter(is_idle).collect();
+    idle.sort_by_cached_key(|(_, group)| Reverse(last_commit(group)));
+    idle.split_off(limit.min(idle.len()))
+}
+
+/// Sweeps one group. Without a `retention`, nothing expires. Returns whether it finished the group and has budget for
+/// another.
+fn sweep_group(
+    draft: &mut Draft<'_>,
+    retention: Option<Duration>,
+    id: &GroupId,
+    group: &Group,
+    work: &mut Work,
+) -> bool {
     if group.share.is_some() {
         // The tombstones of one share group may fill the decision.
         return !share::remove_deleted_topics(draft, id);
@@ -78,13 +127,13 @@ fn sweep_group(draft: &mut Draft<'_>, sweep: Sweep, id: &GroupId, group: &Group,
     let now = draft.now.wall;
     // A tombstone would supersede a pending transactional commit.
     let pending = &draft.coordinator.known().pending;
-    let expires = sweep == Sweep::Expired;
+    let expires = retention.is_some();
     work.offsets = work.offsets.saturating_sub(1);
 
     let mut left = 0;
     for (topic, partition, committed) in group.offsets.iter() {
         work.offsets = work.offsets.saturating_sub(1);
-        let has_expired = expires && has_expired(draft.config(), group, topic, committed, now);
+        let has_expired = retention.is_some_and(|retention| has_expired(retention, group, topic, committed, now));
         if committed.is_current(topic, image) && !has_expired || pending.contains(id, topic, partition) {
             if expires {
                 draft.event(super::committed(id, topic, partition, committed.offset));
@@ -106,7 +155,7 @@ fn sweep_group(draft: &mut Draft<'_>, sweep: Sweep, id: &GroupId, group: &Group,
     work.offsets > 0
 }
 
-fn has_expired(config: &GroupConfig, group: &Group, topic: &str, committed: &Committed, WallMs(now): WallMs) -> bool {
+fn has_expired(retention: Duration, group: &Group, topic: &str, committed: &Committed, WallMs(now): WallMs) -> bool {
     let Some(WallMs(unused_since)) = unused_since(group, committed) else { return false };
     if group.is_subscribed_to(topic) && !planted::is(Bug::ExpiresWhileUsed) {
         return false;
@@ -114,7 +163,7 @@ fn has_expired(config: &GroupConfig, group: &Group, topic: &str, committed: &Com
     match committed.expires_at {
         Some(WallMs(expires_at)) => now >= expires_at,
         None => {
-            let retention = i64::try_from(config.offsets_retention.as_millis()).unwrap_or(i64::MAX);
+            let retention = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
             now.saturating_sub(unused_since) >= retention
         }
     }

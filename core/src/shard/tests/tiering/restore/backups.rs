@@ -195,7 +195,8 @@ fn the_offsets_in_an_old_point_do_not_expire_at_the_start() {
     old.wait_s(4);
     old.world.now.wall.0 += 30 * 24 * 3_600_000;
 
-    let mut new = old.restored(&[("offsets.retention.check.interval.ms", "1000")]);
+    let mut new =
+        old.restored(&[("offsets.retention.minutes", "10080"), ("offsets.retention.check.interval.ms", "1000")]);
     new.wait_s(4);
     assert_eq!(groups::fetched(&mut new.world, "g"), Ok(5));
 }
