@@ -6,12 +6,15 @@
 /// The response repeats the timestamp, which tells it from that of a broker that has searched for a time.
 pub const RECORDS_END: i64 = -1001;
 
-/// The distance from a committed offset to the high watermark, or 0 if no record is left to read.
+/// The distance from a group's position to the high watermark, or 0 if no record is left to read.
+///
+/// The position is the committed offset. Without one it is the log start offset, since no broker knows where the
+/// consumers have begun.
 ///
 /// Many consumers commit the offset after their last record, and so never pass a trailing marker.
-pub fn records(committed: i64, high_watermark: i64, records_end: Option<i64>) -> i64 {
-    if records_end.is_some_and(|end| committed >= end) {
+pub fn records(position: i64, high_watermark: i64, records_end: Option<i64>) -> i64 {
+    if records_end.is_some_and(|end| position >= end) {
         return 0;
     }
-    high_watermark.saturating_sub(committed).max(0)
+    high_watermark.saturating_sub(position).max(0)
 }

@@ -18,7 +18,7 @@ use highwater_wire::describe_activity::{ActivitySample, BrokerActivity, GroupAct
 use highwater_wire::list_groups::Coverage;
 use tokio::time::Instant;
 
-use super::lag::{HighWatermarks, Lag, Lags};
+use super::lag::{Lag, LagMeter, Lags, Leaders};
 use super::measure;
 use super::shares::{ShareLag, ShareLags};
 use crate::shard::{InboxSender, Message};
@@ -44,17 +44,15 @@ type Positions = BTreeMap<(String, TopicId), (i64, usize)>;
 
 /// Takes one sample after the other.
 struct Sampler {
-    ends: HighWatermarks,
+    meter: LagMeter,
     clock: Clock,
     counters: Counters,
-    lags: Lags,
     taken_at: Instant,
 }
 
 /// `shards` begin with the controller's.
-pub(super) async fn record(shards: Vec<InboxSender>, ends: HighWatermarks, clock: Clock) {
-    let mut sampler =
-        Sampler { ends, clock, counters: Counters::default(), lags: Lags::default(), taken_at: Instant::now() };
+pub(super) async fn record(shards: Vec<InboxSender>, meter: LagMeter, clock: Clock) {
+    let mut sampler = Sampler { meter, clock, counters: Counters::default(), taken_at: Instant::now() };
     let mut samples: VecDeque<Arc<ActivitySample>> = VecDeque::new();
     loop {
         let Some(sample) = sampler.next(&shards).await else { continue };
@@ -89,14 +87,13 @@ impl Sampler {
         }
         let seconds = std::mem::replace(&mut self.taken_at, Instant::now()).elapsed().as_secs_f64();
 
-        let ends = self.ends.of_consumed(&measures).await;
-        let mut lags = self.lags.of(Instant::now(), &measures, &ends);
+        let Lags { known: mut lags, mut unknown } = self.meter.measure(&measures, self.clock.now().wall.0).await;
         let share_lags = ShareLags::read(&shards[1..], &measures, self.clock.now().wall.0).await;
         lags.extend(share_lags.known.iter().map(ShareLag::to_lag));
-        let positions = positions(&self.ends, &measures, image, &share_lags.known).await;
+        let positions = positions(&self.meter.leaders, &measures, image, &share_lags.known).await;
 
         // Their rows tell the console in which topics a lag is missing.
-        let unknown: Vec<_> = Lag::without_end(&measures, image, &ends).chain(share_lags.unknown).collect();
+        unknown.extend(share_lags.unknown);
         let mut unmeasured = share_lags.failed_groups;
         unmeasured.extend(unknown.iter().map(|lag| lag.group.clone()));
         lags.extend(unknown);
@@ -186,9 +183,9 @@ fn groups_with_members(measures: &Measures) -> Vec<GroupActivity> {
 }
 
 /// A share group's position is the log's end less its lag, since one waiting record holds its start offset back.
-async fn positions(ends: &HighWatermarks, measures: &Measures, image: &Image, share_lags: &[ShareLag]) -> Positions {
+async fn positions(leaders: &Leaders, measures: &Measures, image: &Image, share_lags: &[ShareLag]) -> Positions {
     let partitions = share_lags.iter().map(|lag| lag.partition).collect();
-    let ends = BTreeMap::from_iter(ends.list(image, partitions, LATEST).await);
+    let ends = BTreeMap::from_iter(leaders.list(image, partitions, LATEST).await);
     let finished = share_lags
         .iter()
         .filter_map(|lag| Some((&*lag.group, lag.partition, Offset(ends.get(&lag.partition)?.0 - lag.backlog.lag))));

@@ -33,7 +33,7 @@ use tokio::time::Instant;
 
 use self::http::{Endpoints, error, text};
 use self::in_sync::InSync;
-use self::lag::{HighWatermarks, Lags};
+use self::lag::{LagMeter, Leaders};
 use self::shares::{ShareLags, ShareTotals};
 use self::table::Scrape;
 use crate::broker::Setup;
@@ -82,8 +82,8 @@ pub fn serve(
         let dialer = dialer.clone();
         let (shards, clock) = (shards.to_vec(), setup.clock);
         host::start_thread("activity", move || {
-            let ends = HighWatermarks::new(config, dialer, &shards[1..]);
-            activity::record(shards, ends, clock)
+            let lags = LagMeter::new(Leaders::new(config, dialer, &shards[1..]));
+            activity::record(shards, lags, clock)
         })?;
     }
     let Some(listener) = setup.metrics.take() else { return Ok(()) };
@@ -94,7 +94,7 @@ pub fn serve(
     let clock = setup.clock;
     let store = setup.store.clone();
     host::start_thread("metrics", move || {
-        let ends = HighWatermarks::new(config, dialer, &shards[1..]);
+        let lags = LagMeter::new(Leaders::new(config, dialer, &shards[1..]));
         let broker = Observed {
             shards,
             is_serving,
@@ -102,8 +102,7 @@ pub fn serve(
             rest_rejections,
             audit,
             store,
-            ends,
-            lags: RefCell::default(),
+            lags,
             share_totals: RefCell::default(),
             clock,
             in_sync: InSync::default(),
@@ -123,8 +122,7 @@ struct Observed {
     rest_rejections: Arc<Rejections>,
     audit: SharedJournal,
     store: Store,
-    ends: HighWatermarks,
-    lags: RefCell<Lags>,
+    lags: LagMeter,
     share_totals: RefCell<ShareTotals>,
     clock: Clock,
     in_sync: InSync,
@@ -190,13 +188,12 @@ impl Observed {
         let measures = measure(&self.shards).await?;
         // Before any wait, so that concurrent scrapes add their counters in order.
         self.share_totals.borrow_mut().advance(&measures.shares);
-        let ends = self.ends.of_consumed(&measures).await;
-        let lags = self.lags.borrow_mut().of(Instant::now(), &measures, &ends);
+        let lags = self.lags.measure(&measures, self.clock.now().wall.0).await;
         let share_lags = ShareLags::read(&self.shards[1..], &measures, self.clock.now().wall.0).await;
         Ok(table::render(&Scrape {
             measures: &measures,
-            lags: &lags,
-            share_lags: &share_lags.known,
+            lags: &lags.of_whole_topics(),
+            share_lags: &share_lags.of_whole_topics(),
             share_totals: &self.share_totals.borrow(),
             rest_rejections: &self.rest_rejections,
             audit: &self.audit,

@@ -72,6 +72,13 @@ impl ShareLags {
         lags
     }
 
+    /// The known backlogs, without a group's topics in which any is unknown. Their sums would be too low.
+    pub fn of_whole_topics(mut self) -> Vec<ShareLag> {
+        let partial: BTreeSet<_> = self.unknown.iter().map(|lag| (&*lag.group, lag.partition.topic)).collect();
+        self.known.retain(|lag| !partial.contains(&(&*lag.group, lag.partition.topic)));
+        self.known
+    }
+
     fn add(&mut self, group: &DescribeShareGroupOffsetsResponseGroup, now_ms: i64) {
         if group.error_code == 0 {
             self.failed_groups.remove(&group.group_id);

@@ -464,7 +464,7 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "highwater_group_lag_records",
         &["group", "topic"],
-        "Consumer lag in records, summed over the partitions for which the group has committed an offset.",
+        "Consumer lag in records, summed over the topic's partitions.",
         |it, out| {
             Lag::by_topic(it.lags).for_each(|((group, topic), (records, _))| it.of_topic(out, &[group], topic, records))
         },
@@ -488,7 +488,7 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "highwater_group_partitions_without_offset",
         GROUP_AND_TOPIC,
-        "Partitions that the lag omits because the group has no committed offset there, in topics where it has one.",
+        "Partitions of a group's topic in which it has no committed offset. Their lag counts from the log start offset.",
         |scrape, out| scrape.partitions_without_offset(out),
     ),
     gauge(
@@ -786,17 +786,11 @@ impl Scrape<'_> {
     }
 
     fn partitions_without_offset(&self, out: &mut Series<'_>) {
-        let Some(image) = &self.measures.image else { return };
-        let mut committed: BTreeMap<_, usize> = BTreeMap::new();
-        for (group, partition, _) in self.measures.groups.iter().flat_map(|known| known.offsets()) {
-            *committed.entry((group, partition.topic)).or_default() += 1;
-        }
-
-        for ((group, id), count) in committed {
-            let Some(topic) = image.topic_by_id(id) else { continue };
-            // The coordinator's image may be newer than this one.
-            self.of_topic(out, &[group], id, topic.partition_count().saturating_sub(count));
-        }
+        let groups = || self.measures.groups.iter();
+        let committed = groups().flat_map(|known| known.offsets()).map(|(group, partition, _)| (group, partition, 0));
+        let uncommitted =
+            groups().flat_map(|known| known.uncommitted()).map(|(group, partition)| (group, partition, 1));
+        self.sum_by_topic(out, committed.chain(uncommitted));
     }
 
     fn share_backlogs(&self, out: &mut Series<'_>, count: fn(&Backlog) -> i64) {

@@ -280,7 +280,7 @@ fn a_group_goes_on_where_it_stopped_and_where_it_is_sent() {
     assert_eq!((&described["state"], &described["type"]), (&json!("Empty"), &json!("classic")));
     let partition = &described["partitions"][0];
     assert_eq!((&partition["committed_offset"], &partition["lag"]), (&json!(2), &json!(3)));
-    assert_eq!(described["partitions"].as_array().unwrap().len(), 1, "what was not read is not committed");
+    assert!(described["partitions"][1]["committed_offset"].is_null(), "what was not read is not committed");
 
     assert_eq!(fixture.lines(&["consume", "orders", "-g", "billing", "-e"]), ["3", "4", "5"]);
     let planned = fixture.json(&["group", "reset-offsets", "billing", "-t", "orders:0", "--to", "1", "--dry-run"]);

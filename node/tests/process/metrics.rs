@@ -2,6 +2,7 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
+use std::time::Instant;
 
 use crate::broker::{Broker, highwater};
 use crate::cli::Fixture;
@@ -54,18 +55,37 @@ fn a_scrape_counts_what_was_written_and_read_and_what_a_group_has_not() {
 }
 
 #[test]
-fn partitions_that_the_lag_omits_are_counted() {
+fn a_partition_without_a_commit_counts_from_its_start() {
     let fixture = Fixture::over(tempfile::tempdir().unwrap(), ANY_PORT);
-    let series = r#"highwater_group_partitions_without_offset{group="g",topic="t"}"#;
-    let omitted = || sample(&get(fixture.broker.metrics(), "/metrics"), series);
+    let of_group = |name| {
+        let scrape = get(fixture.broker.metrics(), "/metrics");
+        sample(&scrape, &format!(r#"highwater_group_{name}{{group="g",topic="t"}}"#))
+    };
     fixture.lines(&["topic", "create", "t", "--partitions", "1"]);
     fixture.produce("a\n", &["t"]);
     fixture.lines(&["consume", "t", "--group", "g", "--from", "earliest", "--exit-at-end"]);
-    assert_eq!(omitted(), Some(0.0));
+    assert_eq!(["partitions_without_offset", "lag_records"].map(of_group), [Some(0.0); 2]);
 
     fixture.lines(&["topic", "alter", "t", "--partitions", "3"]);
-    fixture.produce("b\n", &["t", "--partition", "2"]);
-    assert_eq!(omitted(), Some(2.0));
+    fixture.produce("b\nc\nd\n", &["t", "--partition", "2"]);
+    fixture.lines(&["consume", "t", "--from", "earliest", "--exit-at-end"]);
+    assert_eq!(["partitions_without_offset", "lag_records"].map(of_group), [Some(2.0), Some(3.0)]);
+    assert!(fixture.lines(&["group", "describe", "g"])[0].ends_with("lag 3)"));
+}
+
+#[test]
+fn lag_in_seconds_does_not_start_again_with_the_coordinator() {
+    let fixture = Fixture::over(tempfile::tempdir().unwrap(), ANY_PORT);
+    fixture.produce("a\nb\n", &["t"]);
+    let written = Instant::now();
+    fixture.lines(&["group", "reset-offsets", "g", "--topic", "t", "--to", "earliest"]);
+
+    let fixture = Fixture::over(fixture.stop(), ANY_PORT);
+    fixture.lines(&["group", "describe", "g"]);
+    let unread_for = written.elapsed().as_millis() as f64 / 1000.0;
+    let scrape = get(fixture.broker.metrics(), "/metrics");
+    let seconds = sample(&scrape, r#"highwater_group_lag_seconds{group="g",topic="t"}"#).unwrap();
+    assert!((unread_for..unread_for + 60.0).contains(&seconds), "{seconds} s, but unread for {unread_for} s");
 }
 
 #[test]

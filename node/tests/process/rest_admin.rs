@@ -405,6 +405,26 @@ fn groups_of_both_protocols_show_their_consumers_assignments_and_lag() {
 }
 
 #[test]
+fn a_partition_without_a_commit_has_a_lag_in_the_proxy_and_in_the_console() {
+    let node = Node::open();
+    let client = node.anonymous();
+    node.run("topic create t --partitions 2", "");
+    node.run("produce t --partition 0", "a\nb\n");
+    node.run("produce t --partition 1", "a\nb\nc\nd\n");
+    node.run("group reset-offsets stopped --topic t:0 --to 1", "");
+    join_classic(&node, "running");
+
+    for (group, offsets, lags) in [("stopped", [1, -1], [1, 4]), ("running", [-1, -1], [2, 4])] {
+        let path = format!("~/consumer-groups/{group}/lags");
+        assert_eq!(client.column(&path, "current_offset"), json!(offsets));
+        assert_eq!(client.column(&path, "lag"), json!(lags));
+
+        let page = client.get(&format!("/console/api/group?name={group}"));
+        assert_eq!(json!([page["offsets"][0]["lag"], page["offsets"][1]["lag"]]), json!(lags));
+    }
+}
+
+#[test]
 fn acls_are_created_found_and_deleted_only_by_an_explicit_filter() {
     let node = Node::secured("", &[]);
     let root = node.new_user("root");

@@ -1,8 +1,9 @@
 //! Groups of any protocol, with their members and offsets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use highwater_client_machine::admin::offsets::LATEST;
+use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
+use highwater_client_machine::admin::topics::name_of;
 use highwater_client_machine::admin::{self, coordinators, group_offsets, groups};
 use highwater_client_machine::{Isolation, Target};
 use highwater_metadata::OFFSETS_TOPIC;
@@ -101,20 +102,38 @@ pub(crate) async fn describe(call: &Call) -> Outcome {
         return ok(&group);
     }
 
-    let mut group = json!(membership(call, id).await?);
-    let (committed, topics) = committed(call, id).await?;
-    let ends = offsets::list(call, &topics, LATEST, Isolation::ReadUncommitted).await?;
-    let records_ends = offsets::list(call, &topics, RECORDS_END, Isolation::ReadUncommitted).await?;
-    let activity = Activity::of_group(call, id).await?;
+    let membership = membership(call, id).await?;
+    let mut group = json!(membership);
+    group["offsets"] = positions(call, id, &membership.members).await?;
+    add_history(&mut group, id, &Activity::of_group(call, id).await?);
+    ok(&group)
+}
 
-    let row = |(key, offset): (&(String, i32), &i64)| {
+/// The lag of every partition of the topics in which the group has an offset or an assignment.
+async fn positions(call: &Call, id: &str, members: &[Member]) -> Result<Value, Failure> {
+    let (committed, mut topics) = committed(call, id).await?;
+    let mut assigned: BTreeSet<_> = members.iter().flat_map(|member| member.assignment.keys()).collect();
+    assigned.retain(|name| topics.iter().all(|topic| name_of(topic) != *name));
+    let others = topics::metadata(call, admin::topics::describe(assigned)).await?;
+    topics.extend(others.into_iter().filter(|topic| topic.error_code == 0));
+
+    let at = async |timestamp| offsets::list(call, &topics, timestamp, Isolation::ReadUncommitted).await;
+    let starts = at(EARLIEST).await?;
+    let ends = at(LATEST).await?;
+    let records_ends = at(RECORDS_END).await?;
+
+    let mut keys = BTreeSet::new();
+    for topic in &topics {
+        keys.extend(topic.partitions.iter().map(|partition| (name_of(topic).to_owned(), partition.partition_index)));
+    }
+    let row = |key: &(String, i32)| {
         let (topic, partition) = key;
-        let lag = ends.get(key).map(|end| lag::records(*offset, *end, records_ends.get(key).copied()));
+        let offset = committed.get(key);
+        let bounds = offset.or(starts.get(key)).zip(ends.get(key));
+        let lag = bounds.map(|(position, end)| lag::records(*position, *end, records_ends.get(key).copied()));
         json!({"topic": topic, "partition": partition, "committed": offset, "end": ends.get(key), "lag": lag})
     };
-    group["offsets"] = committed.iter().map(row).collect();
-    add_history(&mut group, id, &activity);
-    ok(&group)
+    Ok(keys.iter().map(row).collect())
 }
 
 /// Only the coordinator has the history, so the page must warn while that broker is silent.

@@ -2,10 +2,11 @@
 //!
 //! Cloning is cheap, so reads are served from a committed snapshot and need not wait for uncommitted records.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use highwater_base::ids::{Offset, PartitionId};
-use highwater_metadata::Image;
+use highwater_metadata::{Image, Topic};
 use rpds::RedBlackTreeMapSync as Map;
 
 use super::machine::Group;
@@ -67,6 +68,19 @@ impl KnownGroups {
     pub fn offsets(&self) -> impl Iterator<Item = (&str, PartitionId, Offset)> {
         self.groups.iter().flat_map(|(id, group)| {
             group.offsets.positions(&self.image).map(move |(partition, offset)| (&**id, partition, offset))
+        })
+    }
+
+    /// The partitions in which a group has no offset, of the topics that it subscribes to or has other offsets in.
+    pub fn uncommitted(&self) -> impl Iterator<Item = (&str, PartitionId)> {
+        self.groups.iter().flat_map(|(id, group)| {
+            let committed: BTreeSet<_> = group.offsets.positions(&self.image).map(|(partition, _)| partition).collect();
+            let subscribed = group.subscriptions().filter_map(|name| Some(self.image.topic(name)?.id));
+            let topics: BTreeSet<_> = committed.iter().map(|partition| partition.topic).chain(subscribed).collect();
+
+            let partitions = topics.into_iter().filter_map(|topic| self.image.topic_by_id(topic));
+            let partitions = partitions.flat_map(Topic::partition_ids);
+            partitions.filter(move |partition| !committed.contains(partition)).map(move |partition| (&**id, partition))
         })
     }
 

@@ -92,6 +92,12 @@ impl Group {
         }
     }
 
+    /// The topics that its consumers are known to subscribe to, possibly repeated.
+    pub fn subscriptions(&self) -> impl Iterator<Item = &String> {
+        let classic = self.classic.iter().filter(|classic| classic.state != State::Empty);
+        self.consumer.iter().flat_map(ConsumerGroup::wanted_by_any).chain(classic.flat_map(ClassicGroup::subscriptions))
+    }
+
     /// The last rebalance, as it is described.
     pub fn describe_rebalance(&self) -> Option<LastRebalance> {
         let Rebalance { began, reason } = self.last_rebalance.as_ref()?;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_client::{Session, SessionError};
-use highwater_client_machine::admin::offsets::LATEST;
+use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
 use highwater_client_machine::{CallError, Target, admin};
 use highwater_metadata::lag::{self, RECORDS_END};
 use highwater_program::terminal::table::{Table, counted, print_line};
@@ -210,7 +210,7 @@ impl MemberRow {
     }
 }
 
-/// The lag of every partition that has a committed offset or an owner.
+/// The lag of every partition of the topics in which the group has an offset or an assignment.
 async fn lag(
     session: &mut Session,
     options: &ClientOptions,
@@ -225,41 +225,41 @@ async fn lag(
             owners.extend(partitions.iter().map(|&index| ((topic.clone(), index), member.member.clone())));
         }
     }
-    let keys: BTreeSet<_> = committed.keys().chain(owners.keys()).cloned().collect();
-    let topics = keys.iter().map(|(topic, _)| topic.clone()).collect();
-    let mut ends = BTreeMap::new();
-    let mut records_ends = BTreeMap::new();
-    for (topic, (_, partitions)) in partitions_of(session, &topics).await? {
-        let found = offsets(session, &topic, &partitions, LATEST).await?;
-        ends.extend(found.into_iter().map(|(index, end)| ((topic.clone(), index), end)));
+    let topics: BTreeSet<_> = committed.keys().chain(owners.keys()).map(|(topic, _)| topic.clone()).collect();
 
-        let found = offsets(session, &topic, &partitions, RECORDS_END).await?;
-        records_ends.extend(found.into_iter().map(|(index, end)| ((topic.clone(), index), end)));
-    }
-    let row = |key: (String, i32)| {
-        let (offset, end) = (committed.get(&key).copied(), ends.get(&key).copied());
-        PartitionRow {
-            committed_offset: offset,
-            end_offset: end,
-            lag: offset.zip(end).map(|(offset, end)| lag::records(offset, end, records_ends.get(&key).copied())),
-            member: owners.get(&key).cloned(),
-            topic: key.0,
-            partition: key.1,
+    let mut rows = Vec::new();
+    for (topic, (_, partitions)) in partitions_of(session, &topics).await? {
+        let starts = offsets(session, &topic, &partitions, EARLIEST).await?;
+        let ends = offsets(session, &topic, &partitions, LATEST).await?;
+        let records_ends = offsets(session, &topic, &partitions, RECORDS_END).await?;
+
+        for partition in partitions.iter().map(|partition| partition.partition_index).collect::<BTreeSet<_>>() {
+            let key = (topic.clone(), partition);
+            let committed_offset = committed.get(&key).copied();
+            let position = committed_offset.or(starts.get(&partition).copied());
+            let end_offset = ends.get(&partition).copied();
+            let records_end = records_ends.get(&partition).copied();
+
+            let lag = position.zip(end_offset).map(|(position, end)| lag::records(position, end, records_end));
+            let member = owners.get(&key).cloned();
+            rows.push(PartitionRow { topic: key.0, partition, committed_offset, end_offset, lag, member });
         }
-    };
-    Ok(keys.into_iter().map(row).collect())
+    }
+    Ok(rows)
 }
 
 fn print_text(row: &GroupRow) -> Result<(), CliError> {
     let described = &row.described;
     let assignor = if described.assignor.is_empty() { String::new() } else { format!(", {}", described.assignor) };
     let epoch = described.epoch.map(|epoch| format!(", epoch {epoch}")).unwrap_or_default();
-    let lag: i64 = match &row.partitions {
-        Partitions::Committed(rows) => rows.iter().filter_map(|partition| partition.lag).sum(),
-        Partitions::Share(rows) => rows.iter().filter_map(|partition| partition.lag).sum(),
+    let lags: Vec<_> = match &row.partitions {
+        Partitions::Committed(rows) => rows.iter().map(|partition| partition.lag).collect(),
+        Partitions::Share(rows) => rows.iter().map(|partition| partition.lag).collect(),
     };
+    let lag: i64 = lags.iter().flatten().sum();
+    let qualifier = if lags.contains(&None) { " or more" } else { "" };
     print_line(&format!(
-        "Group {} ({}, {}{assignor}{epoch}, {}, lag {lag})",
+        "Group {} ({}, {}{assignor}{epoch}, {}, lag {lag}{qualifier})",
         row.group,
         described.kind,
         described.state,

@@ -35,7 +35,8 @@ import { backlogStats, queueCards } from "./share-group.js";
  * @typedef {{name: string, type: string, state: string, members: number, topics: number, lag: Lag | null}} GroupRow
  * @typedef {{id: string, instance_id: string | null, client_id: string, host: string,
  *   assignment: Record<string, number[]>}} Member
- * @typedef {{topic: string, partition: number, committed: number, end: number | null, lag: number | null}} Position
+ * @typedef {{topic: string, partition: number, committed: number | null, end: number | null,
+ *   lag: number | null}} Position
  * @typedef {{state: string, protocol: string, assignor: string, operations: string[], members: Member[],
  *   rebalance: {time: number, reason: string} | null, series: (Lag & {time: number})[], silent: number[]}} Membership
  * @typedef {Membership & {is_share?: false, offsets: Position[]}} ConsumerGroup
@@ -209,7 +210,10 @@ function offsetTable(view, { offsets, members }) {
       {
         name: "Committed",
         kind: "number",
-        cell: (it) => h("a", { href: next(it), title: "Show the next records" }, count(it.committed)),
+        cell: (it) =>
+          it.committed === null
+            ? UNKNOWN
+            : h("a", { href: next(it), title: "Show the next records" }, count(it.committed)),
       },
       numbers("End", (it) => it.end),
       numbers("Lag", (it) => it.lag),
@@ -312,6 +316,7 @@ function previewTable(changes, { is_share }) {
  * @param {Group} group
  */
 function deleteDialog(view, name, { offsets, is_share }) {
+  const committed = offsets.filter((it) => "committed" in it && it.committed !== null).length;
   confirm(view, {
     verb: "Delete",
     noun: "group",
@@ -319,7 +324,7 @@ function deleteDialog(view, name, { offsets, is_share }) {
     losesData: true,
     consequence: is_share
       ? `Its progress in ${counted(offsets.length, "partition")} will be deleted. Its consumers then start where share.auto.offset.reset says.`
-      : `Its ${counted(offsets.length, "committed offset")} will be deleted. Its consumers then start where auto.offset.reset says.`,
+      : `Its ${counted(committed, "committed offset")} will be deleted. Its consumers then start where auto.offset.reset says.`,
     run: async () => {
       await call("DELETE", "group", { name });
       view.go(address(["groups"]));

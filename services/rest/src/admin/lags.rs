@@ -1,11 +1,11 @@
-//! The lag of a group: for each partition with a committed offset, the distance from there to the high watermark.
+//! The lag of a group: for each partition of its topics, the distance from its position to the high watermark.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_client_machine::Target;
 use highwater_client_machine::admin::group_offsets;
-use highwater_client_machine::admin::offsets::LATEST;
+use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
 use highwater_client_machine::admin::topics::{self, name_of};
 use highwater_metadata::lag::{self, RECORDS_END};
 use highwater_wire::metadata::MetadataResponseTopic;
@@ -26,7 +26,8 @@ struct Lag<'a> {
     topic: String,
     partition: i32,
     consumer: &'a Consumer,
-    current_offset: i64,
+    committed: Option<i64>,
+    log_start_offset: i64,
     log_end_offset: i64,
     /// The offset from which the partition has only transaction markers and aborted records. From there the lag is 0.
     records_end: Option<i64>,
@@ -43,7 +44,9 @@ pub(super) async fn get(admin: &mut Admin) -> Outcome {
     let group = Group::of_path(admin).await?;
     let partition = (admin.call.path("topic_name").to_owned(), admin.call.path_integer("partition_id"));
     let lag = read(admin, &group, Some(&partition)).await?.pop();
-    let lag = lag.ok_or_else(|| not_found(format_args!("A committed offset for {}-{}", partition.0, partition.1)))?;
+    let lag = lag.ok_or_else(|| {
+        not_found(format_args!("A committed offset or an assignment for {}-{}", partition.0, partition.1))
+    })?;
     admin.call.ok(&lag.describe(&admin.cluster.group(&group.id)))
 }
 
@@ -51,7 +54,8 @@ pub(super) async fn summarize(admin: &mut Admin) -> Outcome {
     let group = Group::of_path(admin).await?;
     let lags = read(admin, &group, None).await?;
     let max = lags.iter().min_by_key(|lag| Reverse(lag.records()));
-    let max = max.ok_or_else(|| not_found(format_args!("A committed offset of group {}", group.id)))?;
+    let max =
+        max.ok_or_else(|| not_found(format_args!("A committed offset or an assignment of group {}", group.id)))?;
 
     let resource = admin.cluster.group(&group.id);
     let fields = json!({
@@ -70,7 +74,7 @@ pub(super) async fn summarize(admin: &mut Admin) -> Outcome {
 
 impl Lag<'_> {
     fn records(&self) -> i64 {
-        lag::records(self.current_offset, self.log_end_offset, self.records_end)
+        lag::records(self.committed.unwrap_or(self.log_start_offset), self.log_end_offset, self.records_end)
     }
 
     fn describe(&self, group: &Resource) -> Value {
@@ -78,7 +82,7 @@ impl Lag<'_> {
             "consumer_id": self.consumer.id,
             "instance_id": self.consumer.instance_id,
             "client_id": self.consumer.client_id,
-            "current_offset": self.current_offset,
+            "current_offset": self.committed.unwrap_or(-1),
             "log_end_offset": self.log_end_offset,
             "lag": self.records(),
         });
@@ -92,18 +96,20 @@ async fn read<'a>(
     group: &'a Group,
     wanted: Option<&(String, i32)>,
 ) -> Result<Vec<Lag<'a>>, Failure> {
-    let (mut committed, topics) = committed_offsets(admin, group).await?;
-    committed.retain(|partition, _| wanted.is_none_or(|wanted| wanted == partition));
+    let (committed, mut topics) = committed_offsets(admin, group).await?;
+    let assigned = assigned_topics(admin, group, &topics).await?;
+    topics.extend(assigned);
 
     let mut partitions = Vec::new();
     for topic in &topics {
         let name = name_of(topic);
         for partition in &topic.partitions {
-            if committed.contains_key(&(name.to_owned(), partition.partition_index)) {
+            if wanted.is_none_or(|(topic, index)| topic == name && *index == partition.partition_index) {
                 partitions.push((name, partition));
             }
         }
     }
+    let starts = admin.offsets(partitions.clone(), EARLIEST).await?;
     let ends = admin.offsets(partitions.clone(), LATEST).await?;
     let records_ends = admin.offsets(partitions, RECORDS_END).await?;
 
@@ -111,14 +117,32 @@ async fn read<'a>(
     let owners: BTreeMap<_, _> = group.consumers.iter().flat_map(owned).collect();
 
     let mut lags = Vec::new();
-    for (key, current_offset) in committed {
-        let Some(&log_end_offset) = ends.get(&key) else { continue };
+    for (key, log_end_offset) in ends {
+        let Some(&log_start_offset) = starts.get(&key) else { continue };
         let consumer = owners.get(&key).copied().unwrap_or(NO_CONSUMER);
+        let committed = committed.get(&key).copied();
         let records_end = records_ends.get(&key).copied();
         let (topic, partition) = key;
-        lags.push(Lag { topic, partition, consumer, current_offset, log_end_offset, records_end });
+        lags.push(Lag { topic, partition, consumer, committed, log_start_offset, log_end_offset, records_end });
     }
     Ok(lags)
+}
+
+/// The metadata of the assigned topics that are not `known`, as far as they exist and the caller may describe them.
+async fn assigned_topics(
+    admin: &mut Admin,
+    group: &Group,
+    known: &[MetadataResponseTopic],
+) -> Result<Vec<MetadataResponseTopic>, Failure> {
+    let assigned = group.consumers.iter().flat_map(|consumer| &consumer.assignment);
+    let mut names: BTreeSet<_> = assigned.map(|(topic, _)| topic.as_str()).collect();
+    for topic in known {
+        names.remove(name_of(topic));
+    }
+
+    let mut topics = admin.metadata(topics::describe(names)).await?.topics;
+    topics.retain(|topic| topic.error_code == 0);
+    Ok(topics)
 }
 
 /// The committed offsets with the metadata of their topics, for the topics that exist and that the caller may describe.

@@ -115,7 +115,7 @@ pub(crate) const ROUTES: &[Route<Operation>] = routes! {
     summarize_lag: Get group "/lag-summary", &[CLUSTER, GROUP],
         lags::summarize() -> [ok("ConsumerGroupLagSummary")], "Returns the maximum and total lag of a group.";
     list_lags: Get group "/lags", &[CLUSTER, GROUP],
-        lags::list() -> [ok("ConsumerLagList")], "Lists the lag of each partition with a committed offset.";
+        lags::list() -> [ok("ConsumerLagList")], "Lists the lag of each partition of the group's topics.";
     get_lag: Get group "/lags/{topic_name}/partitions/{partition_id}", &[CLUSTER, GROUP, TOPIC, PARTITION],
         lags::get() -> [ok("ConsumerLag")], "Returns the lag of a group in one partition.";
 

@@ -1,7 +1,7 @@
 """The lag of a group, as Kafka's own tool and `highwater group describe` tell it: `lag.py BOOTSTRAP PREFIX`.
 
 For groups of both protocols, with a member and after it has left: one partition is read half, one to its end, one not at
-all. Both must print the same rows, and they must be the right ones.
+all. Both must print the right rows, which differ only for the partition without a commit.
 """
 
 import json
@@ -45,12 +45,14 @@ def our_rows(group):
     return sorted((row["topic"], row["partition"], *(cell(row[key]) for key in keys)) for row in described["partitions"])
 
 
-def expected(topic, member):
-    """What both must say. Of a partition that nobody owns and nobody has committed, nobody knows."""
+def expected(topic, member, counts_uncommitted):
+    """Kafka's tool has no lag for a partition without a commit, and omits it unless it has an owner."""
     rows = []
     for partition, (end, committed) in enumerate(zip(RECORDS, COMMITTED)):
         if committed is not None:
             rows.append((topic, partition, str(committed), str(end), str(end - committed), member))
+        elif counts_uncommitted:
+            rows.append((topic, partition, "-", str(end), str(end), member))
         elif member != "-":
             rows.append((topic, partition, "-", str(end), "-", member))
     return rows
@@ -58,8 +60,8 @@ def expected(topic, member):
 
 def compare(group, topic, member):
     theirs, ours = kafkas_rows(group), our_rows(group)
-    assert theirs == ours, f"Kafka's tool says {theirs}, ours {ours}"
-    assert ours == expected(topic, member), f"both say {ours}, not {expected(topic, member)}"
+    assert theirs == expected(topic, member, counts_uncommitted=False), f"Kafka's tool says {theirs}"
+    assert ours == expected(topic, member, counts_uncommitted=True), f"ours says {ours}"
     return len(ours)
 
 

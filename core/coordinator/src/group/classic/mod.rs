@@ -190,6 +190,11 @@ impl ClassicGroup {
         }
     }
 
+    /// The topics that the last generation is known to subscribe to.
+    pub fn subscriptions(&self) -> impl Iterator<Item = &String> {
+        self.subscribed_topics.iter().flat_map(|topics| topics.iter())
+    }
+
     /// Whether the members' subscriptions are known.
     pub fn knows_subscriptions(&self) -> bool {
         self.subscribed_topics.is_some()

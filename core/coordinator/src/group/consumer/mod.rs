@@ -170,7 +170,7 @@ impl ConsumerGroup {
     }
 
     /// The names of the topics that any member subscribes to, possibly repeated.
-    fn wanted_by_any(&self) -> impl Iterator<Item = &String> {
+    pub fn wanted_by_any(&self) -> impl Iterator<Item = &String> {
         self.totals.subscriptions.iter().flat_map(|((topics, regex), _)| self.wanted(topics, regex.as_deref()))
     }
 

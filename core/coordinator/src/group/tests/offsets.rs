@@ -200,7 +200,12 @@ fn groups_are_listed_by_state_and_type() {
 /// A day is 86,400 s; offsets are kept for seven.
 #[test]
 fn offsets_expire_when_they_have_not_been_used_for_the_time_of_retention() {
-    check_trace(
+    check_trace_with(
+        GroupConfig {
+            offsets_retention: Duration::from_secs(604_800),
+            idle_groups_max: None,
+            ..GroupConfig::default()
+        },
         "
         > commit admin group=simple orders-0=5
         admin commit: ok
@@ -347,4 +352,72 @@ fn an_empty_group_stays_until_it_is_time_to_look_for_what_has_expired() {
         nobody list: nothing
         ",
     );
+}
+
+/// A group that came back after eight days had no offset, started at the end, and skipped its records.
+#[test]
+fn offsets_outlast_an_absence_of_up_to_a_year() {
+    check_trace_with(
+        GroupConfig { offsets_retention_check_interval: Duration::from_secs(86_400), ..GroupConfig::default() },
+        "
+        > join a v=3 topics=orders
+        a join: generation 1 as a, range led by a [a]
+        > sync a assign=a:p0
+        a sync: \"p0\"
+        > commit a orders-0=5
+        a commit: ok
+        > leave a
+        a leave: ok
+        > wait 31400000
+        > fetch admin
+        admin fetch: orders-0=5
+        > wait 300000
+        > list
+        nobody list: nothing
+        ",
+    );
+}
+
+#[test]
+fn of_too_many_idle_groups_those_with_the_oldest_commits_expire() {
+    check_trace_with(
+        GroupConfig { idle_groups_max: Some(1), ..GroupConfig::default() },
+        "
+        > commit admin group=b orders-0=1
+        admin commit: ok
+        > wait 1
+        > commit admin group=c orders-0=1
+        admin commit: ok
+        > wait 1
+        > commit admin group=a orders-0=1
+        admin commit: ok
+        > wait 600000
+        > commit admin group=d orders-0=1
+        admin commit: ok
+        > list
+        nobody list: a(,Empty,classic) b(,Empty,classic) c(,Empty,classic) d(,Empty,classic)
+        > wait 10000
+        > list
+        nobody list: a(,Empty,classic) d(,Empty,classic)
+        ",
+    );
+}
+
+#[test]
+fn partitions_without_an_offset_are_known_from_subscriptions_and_from_other_offsets() {
+    for (step, expected) in [
+        ("join a v=3 topics=events", vec![0, 1]),
+        ("beat a topics=events", vec![0, 1]),
+        ("commit admin events-0=5", vec![1]),
+    ] {
+        let mut world = World::new(GroupConfig::default());
+        world.create_topic("orders", 4);
+        world.create_topic("events", 2);
+        let mut runner =
+            script::Runner { world, clients: BTreeMap::new(), asked: BTreeMap::new(), names: BTreeMap::new() };
+        runner.run(step);
+
+        let uncommitted = runner.world.coordinator.known().uncommitted();
+        assert_eq!(uncommitted.map(|(_, partition)| partition.index.0).collect::<Vec<_>>(), expected, "{step}");
+    }
 }
