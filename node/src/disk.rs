@@ -31,6 +31,7 @@ mod pool;
 mod preallocator;
 mod removal;
 mod replacements;
+mod space;
 mod storage;
 mod syncer;
 mod usage;
@@ -49,7 +50,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use highwater_core::Disk;
-use highwater_core::disk::{Block, DirEntry, Inodes, LogPath, OpenMode, Pin, Space};
+use highwater_core::disk::{Block, DirEntry, LogPath, OpenMode, Pin, Space};
 use highwater_core::ids::FileId;
 use rustix::io::Errno;
 
@@ -67,6 +68,7 @@ pub use self::open_file::{OpenFile, Source};
 pub use self::overwriter::Overwriter;
 use self::preallocator::Preallocator;
 use self::replacements::Replacements;
+pub(crate) use self::space::space_of;
 pub use self::storage::{DataDirectory, MakeDurable, OverwriteDurably, ShardStorage, Storage};
 pub use self::syncer::Syncer;
 use self::usage::Usage;
@@ -79,7 +81,7 @@ pub(crate) const SCRATCH_DIRECTORY: &str = ".scratch";
 /// Parts of one vectored write: the kernel takes at most 1024 (`IOV_MAX`).
 const PARTS_PER_WRITE: usize = 1024;
 
-/// Counts `EDQUOT`, since the free space that `statvfs` reports ignores the quotas of users and groups.
+/// Counts `EDQUOT`, which is the only sign of a quota that the kernel does not report.
 static QUOTA_ERRORS: AtomicU64 = AtomicU64::new(0);
 
 /// The files below one data directory, as one shard sees them.
@@ -524,15 +526,6 @@ impl Disk for DirectoryDisk {
 /// A panic ends the process, so no lock is ever found poisoned.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-pub(crate) fn space_of(directory: &Path) -> io::Result<Space> {
-    let stat = rustix::fs::statvfs(directory)?;
-    Ok(Space {
-        total: stat.f_blocks.saturating_mul(stat.f_frsize),
-        usable: stat.f_bavail.saturating_mul(stat.f_frsize),
-        inodes: (stat.f_files > 0).then_some(Inodes { total: stat.f_files, usable: stat.f_favail }),
-    })
 }
 
 /// How many writes of this process have failed because a disk quota was exceeded.

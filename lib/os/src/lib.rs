@@ -37,6 +37,24 @@ pub struct VectoredWrite<'a> {
     pub parts: Vec<IoSlice<'a>>,
 }
 
+/// A disk quota of a user or a group. `None` is no limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DiskQuota {
+    /// Its space.
+    pub bytes: Option<Allowance>,
+    /// Its files and directories.
+    pub inodes: Option<Allowance>,
+}
+
+/// One limit of a [`DiskQuota`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Allowance {
+    /// How much may be used.
+    pub limit: u64,
+    /// How much is used, which may be more.
+    pub used: u64,
+}
+
 /// Whether a call that is only an optimization failed because the kernel, a sandbox or the file system lacks it.
 pub fn is_unsupported(errno: Errno) -> bool {
     matches!(errno, Errno::NOSYS | Errno::OPNOTSUPP | Errno::INVAL | Errno::PERM | Errno::ACCESS)

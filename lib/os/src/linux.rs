@@ -5,6 +5,7 @@ mod files;
 mod mapping;
 mod page_cache;
 mod processes;
+mod quotas;
 mod rings;
 mod sockets;
 
@@ -13,5 +14,6 @@ pub use self::files::*;
 pub use self::mapping::*;
 pub use self::page_cache::*;
 pub use self::processes::*;
+pub use self::quotas::*;
 pub use self::rings::*;
 pub use self::sockets::*;

@@ -16,7 +16,7 @@ use rustix::io::{Errno, FdFlags};
 use rustix::net::{AddressFamily, SocketType};
 use rustix::process::{Pid, Resource, getrlimit};
 
-use crate::VectoredWrite;
+use crate::{DiskQuota, VectoredWrite};
 
 /// Bytes of a file that one call sends.
 const COPY_BYTES_MAX: usize = 64 * 1024;
@@ -25,6 +25,11 @@ const COPY_BYTES_MAX: usize = 64 * 1024;
 const OPEN_MAX: u64 = 10_240;
 
 const MARK_VARIABLE: &str = "STARTED_BY_HIGHWATER_TEST";
+
+/// Finds none.
+pub fn disk_quotas(_directory: &File) -> Vec<DiskQuota> {
+    Vec::new()
+}
 
 /// Opens the file for buffered writes.
 pub fn open_durable(path: &Path, _is_direct: bool) -> io::Result<File> {
