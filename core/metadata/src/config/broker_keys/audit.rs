@@ -14,10 +14,10 @@ pub(super) const KEYS: &[Key] = &[
     Key::new(
         "audit.topic.retention.bytes",
         KeyType::Long(1 << 20, i64::MAX),
-        "The size limit of the audit topic's changes, and separately of its rejections. The active controller's value \
-         applies. Highwater's own key.",
+        "The size limit of the audit topic's changes, and separately of its rejections. Unless it is set, changes \
+         expire only by age, and rejections are limited to 1 GiB. The active controller's value applies. Highwater's \
+         own key.",
     )
-    .default("1073741824")
     .read_only(),
     Key::new(
         "audit.topic.retention.ms",
