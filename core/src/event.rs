@@ -422,6 +422,20 @@ pub enum AccessEvent {
     },
     /// The cluster has ACLs or users, and this node does not enforce them.
     Unenforced,
+    /// A request that may change something is in progress. Only a node with an audit topic reports this.
+    ChangeBegan {
+        /// Names the request within its shard.
+        call: u64,
+        /// The caller.
+        requester: Requester,
+        /// What to record if the node crashes before the request ends.
+        changes: Vec<Change>,
+    },
+    /// Such a request has ended, and its outcome has been reported.
+    ChangeEnded {
+        /// Names the request within its shard.
+        call: u64,
+    },
     /// A request has changed something, or has tried to.
     Changed {
         /// The caller.

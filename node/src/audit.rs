@@ -1,5 +1,7 @@
 //! The core's events as audit records.
 
+mod spool;
+
 use std::net::IpAddr;
 
 use highwater_audit::{Interface, Outcome, Record};
@@ -12,6 +14,8 @@ use highwater_security::acl::reserved::AUDIT_TOPIC;
 use highwater_security::sasl::Failure;
 use highwater_wire::{ApiKey, ErrorCode};
 
+pub use self::spool::open_journal;
+
 /// The client id with which a node acts for those who invite and revoke services.
 pub const PLATFORM_CLIENT_ID: &str = "platform";
 
@@ -23,6 +27,11 @@ pub fn record(journal: &SharedJournal, shard: ShardId, event: &AccessEvent) {
     };
 
     match event {
+        AccessEvent::ChangeBegan { call, requester, changes } => {
+            let records = changes.iter().map(|change| of_interrupted(requester, change)).collect();
+            journal.begin_request((shard.0, *call), records);
+        }
+        AccessEvent::ChangeEnded { call } => journal.lock().end_request((shard.0, *call)),
         AccessEvent::Changed { requester, changes } => {
             for change in changes {
                 record(of_change(requester, change));
@@ -81,6 +90,12 @@ fn of_change(requester: &Requester, change: &Change) -> Record {
         (error, detail) => format!("{error}: {detail}"),
     };
     of_request(requester, outcome_of(change)).on(change.resource_type, &change.resource).with_detail(detail)
+}
+
+fn of_interrupted(requester: &Requester, change: &Change) -> Record {
+    let separator = if change.detail.is_empty() { "" } else { ": " };
+    let detail = format!("the broker crashed during the request{separator}{}", change.detail);
+    of_request(requester, Outcome::Unknown).on(change.resource_type, &change.resource).with_detail(detail)
 }
 
 fn outcome_of(change: &Change) -> Outcome {

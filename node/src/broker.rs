@@ -53,7 +53,7 @@ const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_millis(500);
 pub struct Setup {
     /// Its configuration, with the ports that are bound.
     pub config: Arc<BrokerConfig>,
-    /// The data directory, for log messages.
+    /// The data directory.
     pub root: PathBuf,
     /// How many shards own partitions.
     pub data_shards: u16,
@@ -82,7 +82,7 @@ impl<M, D, F: FnOnce(D) -> Result<M, Halt> + Send + 'static> Open<M, D> for F {}
 /// duplicate of the first.
 ///
 /// # Errors
-/// A signal handler or a thread cannot be set up.
+/// A signal handler or a thread cannot be set up, or the stored audit records cannot be read.
 pub async fn run<T: Storage, C: Machine + 'static, S: Machine + 'static, O: Open<S, T::Disk>>(
     mut setup: Setup,
     storage: T,
@@ -91,7 +91,12 @@ pub async fn run<T: Storage, C: Machine + 'static, S: Machine + 'static, O: Open
 ) -> io::Result<Exit> {
     let mut signals = Signals::listen()?;
     let (validations, validation_requests) = mpsc::channel(VALIDATION_REQUESTS_MAX);
-    let (mut broker, inboxes) = Broker::new(&setup, validations);
+    // Under madsim there are no services, and so nothing writes to the topic.
+    let journal = match cfg!(not(madsim)) && setup.config.has_audit_topic() {
+        true => crate::audit::open_journal(&setup.root, &setup.log)?,
+        false => Journal::new(setup.log.clone(), false),
+    };
+    let (mut broker, inboxes) = Broker::new(&setup, journal, validations);
     #[cfg(madsim)]
     drop(validation_requests);
     #[cfg(not(madsim))]
@@ -180,7 +185,11 @@ impl Failure {
 }
 
 impl Broker {
-    fn new(setup: &Setup, validations: mpsc::Sender<(ShardId, ValidationRequest)>) -> (Self, Vec<Inbox>) {
+    fn new(
+        setup: &Setup,
+        journal: Journal,
+        validations: mpsc::Sender<(ShardId, ValidationRequest)>,
+    ) -> (Self, Vec<Inbox>) {
         let (senders, receivers): (Vec<InboxSender>, Vec<Inbox>) = (0..=setup.data_shards).map(|_| inbox()).unzip();
         let (reporter, reports) = mpsc::unbounded_channel();
         let limits = ConnectionLimits::new(setup.config.max_connections, setup.config.max_connections_per_ip);
@@ -202,10 +211,8 @@ impl Broker {
         let dialer = Dialer::new(setup.tls.clone(), setup.log.clone());
         let dialer = if setup.config.identifies_itself() { dialer.with_routes(images.subscribe()) } else { dialer };
 
-        // Under madsim there are no services, and so nothing writes to the topic.
-        let has_audit_topic = cfg!(not(madsim)) && setup.config.has_audit_topic();
         let broker = Self {
-            audit: SharedJournal::new(Journal::new(setup.log.clone(), has_audit_topic)),
+            audit: SharedJournal::new(journal),
             acceptor,
             connection_counts: ConnectionCounts::new(senders.len()),
             inboxes: senders,

@@ -244,7 +244,9 @@ fn log_access(log: &Logger, event: &AccessEvent, repeats: &Repeats) {
             );
         }
         // The audit journal logs these.
-        AccessEvent::Changed { .. }
+        AccessEvent::ChangeBegan { .. }
+        | AccessEvent::ChangeEnded { .. }
+        | AccessEvent::Changed { .. }
         | AccessEvent::Refused { .. }
         | AccessEvent::RefusedMore { .. }
         | AccessEvent::AuthenticationFailed { .. } => {}

@@ -442,13 +442,16 @@ impl Gateway {
     fn begin(&mut self, now: Now, sender: Sender, caller: Caller, request: AnyRequest, out: &mut Outbox) {
         let id = self.next_call;
         self.next_call = CallId(id.0 + 1);
-        let audit = self.begin_audit(&caller, &request);
+        let mut audit = self.begin_audit(&caller, &request);
 
         let mut context = self.context(now, id, &caller, out);
         let begun = Work::begin(&mut context, request);
         let denials = context.denials;
         match begun {
             Ok(work) => {
+                if let Some(audit) = audit.as_mut().filter(|_| !work.is_complete()) {
+                    audit.announce(id, &caller, out);
+                }
                 let call = Box::new(Call { sender, caller, work, audit, deadline: None });
                 self.finish_or_park(now, id, call, denials, out);
             }

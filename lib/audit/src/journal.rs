@@ -1,7 +1,11 @@
 //! A program's audit records on their way to its log and to the audit topic.
 //!
-//! Invariant: a record is logged before it is queued, so one that never reaches the topic is still in the log.
+//! Invariants:
+//! * A record is logged before it is queued, so one that never reaches the topic is still in the log.
+//! * With a [`Store`], a change is stored from the beginning of its request until the topic has its record.
 
+use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::time::Duration;
 
 use slog::{Logger, warn};
@@ -13,14 +17,26 @@ use crate::{Record, line};
 /// The most records in a batch.
 const BATCH_RECORDS_MAX: usize = 256;
 
+/// Keeps the records of changes across a crash.
+pub trait Store: Debug + Send {
+    /// Adds a record, and returns its id.
+    fn add(&mut self, record: &Record) -> u64;
+
+    /// Removes a record.
+    fn remove(&mut self, id: u64);
+}
+
 /// Sums up repeated rejections, logs each record, and queues it for the topic.
 #[derive(Debug)]
 pub struct Journal {
     summing: Summing,
     /// `None` if there is no topic.
     backlog: Option<Backlog>,
-    /// The records of the batch that is being delivered.
-    in_flight: usize,
+    store: Option<Box<dyn Store>>,
+    /// The stored records of the requests in progress, by shard and call.
+    in_progress: BTreeMap<(u16, u64), Vec<u64>>,
+    /// For each record of the batch that is being delivered, its id if it is stored.
+    in_flight: Vec<Option<u64>>,
     dropped: u64,
     /// How many of the dropped records a warning has covered.
     warned: u64,
@@ -34,7 +50,42 @@ impl Journal {
     /// A journal that only logs, unless it `has_topic`.
     pub fn new(log: Logger, has_topic: bool) -> Self {
         let backlog = has_topic.then(Backlog::default);
-        Self { summing: Summing::default(), backlog, in_flight: 0, dropped: 0, warned: 0, log }
+        Self {
+            summing: Summing::default(),
+            backlog,
+            store: None,
+            in_progress: BTreeMap::new(),
+            in_flight: Vec::new(),
+            dropped: 0,
+            warned: 0,
+            log,
+        }
+    }
+
+    /// A journal with a topic and a store. It queues the records that the store `has`, given with their ids.
+    pub fn with_store(log: Logger, store: Box<dyn Store>, has: Vec<(u64, Record)>) -> Self {
+        let mut journal = Self { store: Some(store), ..Self::new(log, true) };
+        for (id, record) in has {
+            journal.push(Record { stored: Some(id), ..record });
+        }
+        journal
+    }
+
+    /// Stores what is to be recorded if the program crashes before the request [ends](Self::end_request).
+    pub fn begin_request(&mut self, now_ms: i64, request: (u16, u64), records: Vec<Record>) {
+        let Some(store) = &mut self.store else { return };
+        for mut record in records {
+            record.time_ms = now_ms;
+            record.shorten();
+            self.in_progress.entry(request).or_default().push(store.add(&record));
+        }
+    }
+
+    /// Ends a request whose outcome has been recorded.
+    pub fn end_request(&mut self, request: (u16, u64)) {
+        for id in self.in_progress.remove(&request).unwrap_or_default() {
+            self.unstore(Some(id));
+        }
     }
 
     /// Records what has just happened in this program.
@@ -50,11 +101,9 @@ impl Journal {
 
     /// Queues a record that has been summed and logged already, as by another program.
     pub fn queue(&mut self, mut record: Record) {
-        let Some(backlog) = &mut self.backlog else { return };
         record.shorten();
-        if backlog.push(record).is_some() {
-            self.dropped += 1;
-        }
+        record.stored = self.store.as_mut().filter(|_| !record.outcome.is_rejection()).map(|store| store.add(&record));
+        self.push(record);
     }
 
     /// Records the sums of the period, and warns of what was dropped in it. Also called before the program stops.
@@ -67,8 +116,12 @@ impl Journal {
 
     /// Takes the oldest records. The previous batch no longer counts as pending.
     pub fn next_batch(&mut self) -> Vec<Record> {
+        for stored in std::mem::take(&mut self.in_flight) {
+            self.unstore(stored);
+        }
+
         let batch: Vec<_> = std::iter::from_fn(|| self.backlog.as_mut()?.pop()).take(BATCH_RECORDS_MAX).collect();
-        self.in_flight = batch.len();
+        self.in_flight = batch.iter().map(|record| record.stored).collect();
         batch
     }
 
@@ -79,7 +132,7 @@ impl Journal {
 
     /// How many records are queued or being delivered.
     pub fn pending(&self) -> usize {
-        self.in_flight + self.backlog.as_ref().map_or(0, Backlog::len)
+        self.in_flight.len() + self.backlog.as_ref().map_or(0, Backlog::len)
     }
 
     /// How many records were meant for the topic, and have been given up.
@@ -87,13 +140,29 @@ impl Journal {
         self.dropped
     }
 
-    /// Gives up the pending records, because the program stops. Later ones are only logged.
+    /// Gives up the pending records that are not stored, because the program stops. Later ones are not queued.
     pub fn close(&mut self) {
         self.end_period();
-        self.note_dropped(self.pending());
-        self.backlog = None;
-        self.in_flight = 0;
+
+        let mut pending = std::mem::take(&mut self.in_flight);
+        if let Some(mut backlog) = self.backlog.take() {
+            pending.extend(std::iter::from_fn(|| backlog.pop()).map(|record| record.stored));
+        }
+        self.note_dropped(pending.iter().filter(|stored| stored.is_none()).count());
         self.maybe_warn();
+    }
+
+    fn push(&mut self, record: Record) {
+        if let Some(dropped) = self.backlog.as_mut().and_then(|backlog| backlog.push(record)) {
+            self.dropped += 1;
+            self.unstore(dropped.stored);
+        }
+    }
+
+    fn unstore(&mut self, stored: Option<u64>) {
+        if let Some((store, id)) = self.store.as_mut().zip(stored) {
+            store.remove(id);
+        }
     }
 
     fn maybe_warn(&mut self) {

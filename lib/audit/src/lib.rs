@@ -13,5 +13,5 @@ mod record;
 mod summing;
 
 pub use self::filter::Filter;
-pub use self::journal::Journal;
+pub use self::journal::{Journal, Store};
 pub use self::record::{Interface, Outcome, Record};

@@ -46,6 +46,9 @@ pub struct Record {
     /// The broker's shard that has served the request. Only the log has it.
     #[serde(skip)]
     pub shard: Option<u16>,
+    /// Its id in the journal's store, while it waits for the topic.
+    #[serde(skip)]
+    pub(crate) stored: Option<u64>,
 }
 
 /// Where a request arrived.
@@ -110,6 +113,7 @@ impl Record {
             node: None,
             reported_by: None,
             shard: None,
+            stored: None,
         }
     }
 
@@ -219,7 +223,7 @@ impl Outcome {
         !matches!(self, Self::Succeeded | Self::Unknown)
     }
 
-    /// The partition of the audit topic that holds this outcome. Each has its own size limit.
+    /// The partition of the audit topic that holds this outcome.
     pub fn partition(self) -> i32 {
         self.is_rejection().into()
     }

@@ -280,6 +280,12 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
 
     /// Carries out what the machine has decided.
     fn deliver(&mut self) -> Option<Halt> {
+        // First, so that no change and no response leaves the shard before its audit record is stored.
+        for event in &self.out.events {
+            if let Event::Access(event) = event {
+                crate::audit::record(&self.context.connections.audit, self.context.id, event);
+            }
+        }
         for request in self.out.syncs.drain(..) {
             self.syncs.request(request);
         }
@@ -371,9 +377,6 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
         events::log(&self.context.log, event, &self.repeats);
         let report = match event {
             Event::Ready => Report::Ready(self.context.id),
-            Event::Access(event) => {
-                return crate::audit::record(&self.context.connections.audit, self.context.id, event);
-            }
             Event::Left => Report::Left,
             Event::Roster(roster) => return self.context.connections.tls.follow(roster),
             _ => return,

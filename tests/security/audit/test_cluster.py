@@ -1,9 +1,10 @@
 """The audit topic while its cluster grows, fails and shrinks."""
 
 import json
+import struct
 import unittest
 
-from brokers import TOPIC, AuditedBroker
+from brokers import TOPIC, AuditedBroker, Connection, array, string
 from harness import wait_for
 
 
@@ -47,3 +48,23 @@ class ChangingCluster(unittest.TestCase):
         wait_for("three replicas", lambda: replicas(second) == (1, 2, 3))
         self.assertIn("no replicas left", second.ask("broker drain 3"))
         self.assertEqual(replicas(second), (1, 2))
+
+    def test_a_request_in_progress_is_recorded_after_a_crash(self):
+        first = self.enterContext(AuditedBroker())
+        first.add_user("root")
+        first.ask("topic create orders")
+        second = self.enterContext(AuditedBroker(2, first))
+        wait_for("the user", lambda: second.request("GET", "/subjects")[0] == 200)
+
+        # Without the controller, the request waits.
+        with Connection(second, "root") as client:
+            first.kill()
+            client.send(20, 1, array([string("orders")]) + struct.pack(">i", 60_000))
+            wait_for("the stored record", lambda: b"DeleteTopics" in (second.data / ".audit").read_bytes())
+            second.kill()
+        first.start()
+        second.start()
+
+        (deletion,) = [record for record in second.records("--resource orders") if record["node"] == 2]
+        self.assertEqual((deletion["operation"], deletion["outcome"]), ("DeleteTopics", "unknown"))
+        self.assertIn("crashed", deletion["detail"])

@@ -82,16 +82,20 @@ impl<'a> Changes<'a> {
     }
 
     /// Emits the event, unless there is nothing to report.
-    pub(super) fn report(mut self, caller: &Caller, out: &mut Outbox) {
+    pub(super) fn report(self, caller: &Caller, out: &mut Outbox) {
+        let changes = self.finish();
+        if !changes.is_empty() {
+            out.events.push(Event::Access(AccessEvent::Changed { requester: caller.requester(), changes }));
+        }
+    }
+
+    /// The changes, followed by the counts of the rows beyond the limit.
+    pub(super) fn finish(mut self) -> Vec<Change> {
         for (code, rows) in self.omitted {
             let detail = format!("{rows} more rows of the request");
             self.changes.push(Change { resource_type: "*", resource: "*".to_owned(), error: error_of(code), detail });
         }
-
-        if !self.changes.is_empty() {
-            out.events
-                .push(Event::Access(AccessEvent::Changed { requester: caller.requester(), changes: self.changes }));
-        }
+        self.changes
     }
 }
 

@@ -29,9 +29,13 @@ impl SharedJournal {
 
     /// Records what has just happened. It waits neither for the log nor for the brokers.
     pub fn record(&self, record: Record) {
-        let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
-        self.lock().record(now_ms.try_into().unwrap_or(i64::MAX), record);
+        self.lock().record(now_ms(), record);
         self.0.queued.notify_one();
+    }
+
+    /// See [`Journal::begin_request`].
+    pub fn begin_request(&self, request: (u16, u64), records: Vec<Record>) {
+        self.lock().begin_request(now_ms(), request, records);
     }
 
     /// See [`Journal::queue`].
@@ -85,4 +89,8 @@ impl SharedJournal {
         self.lock().end_period();
         self.0.queued.notify_one();
     }
+}
+
+fn now_ms() -> i64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis().try_into().unwrap_or(i64::MAX)
 }

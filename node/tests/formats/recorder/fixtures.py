@@ -31,7 +31,7 @@ LAST_WITHOUT = {
 MASTER_KEY = "encryption.master.keys=AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE="
 ENCRYPTED = {"encryption": "on"}
 # A start creates the first four again, and the last has paths of this machine.
-OMITTED = {".lock", ".scratch", "page-cache", "reserve", "admin.properties"}
+OMITTED = {".audit", ".lock", ".scratch", "page-cache", "reserve", "admin.properties"}
 
 
 def has(feature: str) -> bool:
