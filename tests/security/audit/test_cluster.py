@@ -1,6 +1,7 @@
 """The audit topic while its cluster grows, fails and shrinks."""
 
 import json
+import signal
 import struct
 import unittest
 
@@ -56,13 +57,13 @@ class ChangingCluster(unittest.TestCase):
         second = self.enterContext(AuditedBroker(2, first))
         wait_for("the user", lambda: second.request("GET", "/subjects")[0] == 200)
 
-        # Without the controller, the request waits.
+        # The request waits for the frozen controller.
         with Connection(second, "root") as client:
-            first.kill()
+            first.process.send_signal(signal.SIGSTOP)
             client.send(20, 1, array([string("orders")]) + struct.pack(">i", 60_000))
             wait_for("the stored record", lambda: b"DeleteTopics" in (second.data / ".audit").read_bytes())
             second.kill()
-        first.start()
+        first.process.send_signal(signal.SIGCONT)
         second.start()
 
         (deletion,) = [record for record in second.records("--resource orders") if record["node"] == 2]
