@@ -3,12 +3,14 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod comments;
+mod lines;
 pub mod properties;
 pub mod text_file;
 
 use std::ops::{Index, RangeFrom};
 
 pub use self::comments::Comments;
+pub use self::lines::Lines;
 
 /// The byte order mark in UTF-8.
 pub const BOM: &[u8] = "\u{feff}".as_bytes();

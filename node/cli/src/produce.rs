@@ -1,9 +1,9 @@
-//! `produce`: records from lines.
+//! `produce`: records from lines, files or a JSON array.
 
-use std::collections::VecDeque;
-use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read};
-use std::path::{Path, PathBuf};
+mod input;
+
+use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,11 +12,11 @@ use highwater_base::ids::PartitionIndex;
 use highwater_base::limits::REQUEST_BYTES_MAX;
 use highwater_client::Session;
 use highwater_client_machine::{Acks, Event, Operation, OutgoingRecord, Produced, ProducerConfig, ProducerHandle};
-use highwater_text::{text_file, without_bom};
 use highwater_wire::records::Compression;
 use serde::Serialize;
 use tokio::sync::mpsc;
 
+use self::input::{Chunk, Layout, read_in_background};
 use super::error::CliError;
 use super::json;
 use super::options::{ClientOptions, parse_escapes, parse_pair};
@@ -27,13 +27,6 @@ use super::schema::encode::{EncodeOptions, RecordEncoder};
 const PRODUCER: ProducerHandle = ProducerHandle(0);
 /// Bytes of records that wait for acknowledgement before more input is read.
 const UNACKNOWLEDGED_BYTES_MAX: usize = 32 * 1024 * 1024;
-/// Bytes of input that are handed over at once.
-const CHUNK_BYTES: usize = 256 * 1024;
-/// Chunks between the thread that reads and the session.
-const CHUNKS_MAX: usize = 4;
-/// The error for UTF-16 input, which cannot be split into lines bytewise.
-const UTF16: &str =
-    "the input is UTF-16: convert it first (iconv -f UTF-16 -t UTF-8), or send it unchanged with --whole-files";
 /// Failed records that are reported one by one.
 const ERRORS_SHOWN_MAX: u64 = 10;
 
@@ -44,7 +37,7 @@ const ERRORS_SHOWN_MAX: u64 = 10;
 pub struct Args {
     /// The topic to produce to. A missing topic is created if the broker allows it.
     topic: String,
-    /// Files to read in order, instead of standard input. Lines may end in LF or CRLF.
+    /// Files to read in order, instead of standard input. Lines may end in LF, CRLF or CR.
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Produce one record per file instead of one per line.
@@ -128,7 +121,7 @@ pub async fn run(args: Args) -> Result<(), CliError> {
     args.delivery.apply(&mut config.producer);
     config.producer.buffer_bytes_max = 2 * REQUEST_BYTES_MAX as usize;
     let encoder = RecordEncoder::new(&args.schemas, &args.topic, &args.client)?;
-    let lines = read_in_background(args.files.clone(), args.whole_files);
+    let lines = read_in_background(args.files.clone(), args.layout(&encoder));
     let mut session = args.client.session_with(&config);
     session.operate([Operation::AddProducer { producer: PRODUCER, config: config.producer }]);
     let warnings = Warnings::default();
@@ -147,7 +140,7 @@ struct Producing<'a> {
 }
 
 impl Producing<'_> {
-    async fn run(&mut self, mut lines: mpsc::Receiver<io::Result<VecDeque<Bytes>>>) -> Result<(), CliError> {
+    async fn run(&mut self, mut lines: mpsc::Receiver<Chunk>) -> Result<(), CliError> {
         let mut progress = Progress::beside_output();
         let mut input_error = None;
         let mut open = true;
@@ -170,7 +163,7 @@ impl Producing<'_> {
         input_error.map_or(Ok(()), |error| Err(CliError::Failed(format!("cannot read the input: {error}"))))
     }
 
-    fn submit(&mut self, lines: VecDeque<Bytes>) {
+    fn submit(&mut self, lines: Vec<Bytes>) {
         let topic = Arc::from(self.args.topic.as_str());
         let mut operations = Vec::with_capacity(lines.len());
         for line in lines {
@@ -238,6 +231,16 @@ impl Producing<'_> {
 }
 
 impl Args {
+    fn layout(&self, encoder: &RecordEncoder) -> Layout {
+        match encoder.value_encoder() {
+            _ if self.whole_files => Layout::WholeFiles,
+            Some(values) if self.key_separator.is_none() => {
+                Layout::Json(Box::new(move |text| values.encode(text).is_ok()))
+            }
+            Some(_) | None => Layout::Lines,
+        }
+    }
+
     fn record(&self, topic: &Arc<str>, line: Bytes) -> OutgoingRecord {
         let (key, value) = match &self.key_separator {
             Some(separator) => separator.split(line),
@@ -291,94 +294,6 @@ fn parse_separator(text: &str) -> Result<Separator, String> {
     if bytes.is_empty() { Err("the separator is empty".to_owned()) } else { Ok(Separator(bytes)) }
 }
 
-/// Reads the input on a thread of its own, since reading standard input blocks.
-fn read_in_background(files: Vec<PathBuf>, whole_files: bool) -> mpsc::Receiver<io::Result<VecDeque<Bytes>>> {
-    let (sender, receiver) = mpsc::channel(CHUNKS_MAX);
-    std::thread::spawn(move || {
-        if let Err(error) = read_all(&files, whole_files, &sender) {
-            // Fails only if the command has ended before its input.
-            let _ = sender.blocking_send(Err(error));
-        }
-    });
-    receiver
-}
-
-type Chunks = mpsc::Sender<io::Result<VecDeque<Bytes>>>;
-
-fn read_all(files: &[PathBuf], whole_files: bool, chunks: &Chunks) -> io::Result<()> {
-    if files.is_empty() {
-        return read_lines(BufReader::with_capacity(CHUNK_BYTES, io::stdin()), chunks);
-    }
-    for path in files {
-        let name = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
-        if whole_files { read_whole(path, chunks) } else { open(path).and_then(|file| read_lines(file, chunks)) }
-            .map_err(name)?;
-    }
-    Ok(())
-}
-
-fn open(path: &Path) -> io::Result<BufReader<File>> {
-    Ok(BufReader::with_capacity(CHUNK_BYTES, File::open(path)?))
-}
-
-fn read_whole(path: &Path, chunks: &Chunks) -> io::Result<()> {
-    let file = File::open(path)?;
-    if file.metadata()?.len() > u64::from(REQUEST_BYTES_MAX) {
-        return Err(too_large());
-    }
-    let mut contents = Vec::new();
-    file.take(u64::from(REQUEST_BYTES_MAX)).read_to_end(&mut contents)?;
-    let _ = chunks.blocking_send(Ok(VecDeque::from([contents.into()])));
-    Ok(())
-}
-
-/// Hands lines over in chunks, without waiting for a chunk to fill where the input pauses.
-fn read_lines(mut input: BufReader<impl Read>, chunks: &Chunks) -> io::Result<()> {
-    let mut chunk = VecDeque::new();
-    let mut chunk_bytes = 0;
-    let mut is_first = true;
-    while let Some(mut line) = read_line(&mut input)? {
-        if std::mem::take(&mut is_first) {
-            if text_file::is_utf16(&line) {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, UTF16));
-            }
-            line = line.slice_ref(without_bom(&line[..]));
-        }
-        chunk_bytes += line.len();
-        chunk.push_back(line);
-        if input.buffer().is_empty() || chunk_bytes >= CHUNK_BYTES {
-            chunk_bytes = 0;
-            if chunks.blocking_send(Ok(std::mem::take(&mut chunk))).is_err() {
-                return Ok(());
-            }
-        }
-    }
-    let _ = chunks.blocking_send(Ok(chunk));
-    Ok(())
-}
-
-fn read_line(input: &mut impl BufRead) -> io::Result<Option<Bytes>> {
-    let mut line = Vec::new();
-    let read = input.take(u64::from(REQUEST_BYTES_MAX)).read_until(b'\n', &mut line)?;
-    if read == 0 {
-        return Ok(None);
-    }
-    if line.last() == Some(&b'\n') {
-        line.pop();
-        line.pop_if(|last| *last == b'\r');
-    } else if read as u64 == u64::from(REQUEST_BYTES_MAX) {
-        return Err(too_large());
-    }
-    Ok(Some(line.into()))
-}
-
-fn too_large() -> io::Error {
-    io::Error::new(
-        io::ErrorKind::FileTooLarge,
-        format!("a record exceeds the maximum request size of {REQUEST_BYTES_MAX} bytes"),
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -396,28 +311,5 @@ mod tests {
         check(":", ":empty key", Some(""), "empty key");
         check(r"\t", "k\tv", Some("k"), "v");
         check("::", "k::", Some("k"), "");
-    }
-
-    fn lines(input: &[u8]) -> io::Result<Vec<Bytes>> {
-        let (sender, mut receiver) = mpsc::channel(CHUNKS_MAX);
-        read_lines(BufReader::new(input), &sender)?;
-        drop(sender);
-        let mut lines = Vec::new();
-        while let Some(chunk) = receiver.blocking_recv() {
-            lines.extend(chunk.unwrap());
-        }
-        Ok(lines)
-    }
-
-    #[test]
-    fn lines_end_at_newlines_and_the_last_may_do_without() {
-        assert_eq!(lines(b"a\n\nb").unwrap(), ["a", "", "b"]);
-    }
-
-    #[test]
-    fn what_windows_adds_to_a_text_is_no_part_of_its_records() {
-        assert_eq!(lines(b"\xEF\xBB\xBFk1:v1\r\nk2:v2\r\n").unwrap(), ["k1:v1", "k2:v2"]);
-        assert_eq!(lines(b"a\rb\n").unwrap(), ["a\rb"], "only at a line's end");
-        assert!(lines(b"\xFF\xFEk\0\n\0").unwrap_err().to_string().contains("iconv"));
     }
 }

@@ -177,6 +177,21 @@ fn json_lines_are_encoded_and_decoded_in_every_language() {
 }
 
 #[test]
+fn the_elements_of_a_json_array_are_records_unless_the_values_are_arrays() {
+    let fixture = Fixture::new();
+    fixture.write("list.avsc", r#"{"type": "array", "items": "long"}"#);
+    for (topic, schema, input, expected) in [
+        ("orders", "v1.avsc", "[\n  {\"id\": 1},\n  {\"id\": 2}\n]\n", "{\"id\":1}\n{\"id\":2}\n"),
+        ("compact", "v1.avsc", "[{\"id\": 1}]", "{\"id\":1}\n"),
+        ("lists", "list.avsc", "[1, 2]\r[3]\r", "[1,2]\n[3]\n"),
+    ] {
+        let done = fixture.run(&format!("produce {topic} --value-schema file:{schema}"), input);
+        assert_eq!(done.code, 0, "{done:?}");
+        assert_eq!(fixture.text(&format!("consume {topic} -e --decode")), expected);
+    }
+}
+
+#[test]
 fn keys_have_their_own_schema_and_a_record_without_one_stops_the_decoding() {
     let fixture = Fixture::new();
     assert_fails(&fixture.run("produce t --schema", "{}\n"), NOT_FOUND, "40401");

@@ -1,6 +1,7 @@
 //! Turns the JSON that `produce` reads into payloads in Confluent's wire format.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_formats::ParsedSchema;
@@ -18,7 +19,7 @@ use crate::registry::{Registry, RegistryOption};
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Schemas")]
 pub struct EncodeOptions {
-    /// Read values as JSON, and encode them with the latest schema of the subject TOPIC-value.
+    /// Read values as JSON lines or as one JSON array, and encode them with the latest schema of the subject TOPIC-value.
     #[arg(long, group = "encoded_values")]
     schema: bool,
     /// The same with another schema: `latest`, `subject:NAME`, `id:N`, or `file:PATH`, which is registered.
@@ -80,8 +81,8 @@ impl Source {
 
 /// Encodes the parts of a record that have a schema, and passes the others through.
 pub struct RecordEncoder {
-    key: Option<FramingEncoder>,
-    value: Option<FramingEncoder>,
+    key: Option<Arc<FramingEncoder>>,
+    value: Option<Arc<FramingEncoder>>,
     /// Whether a flag has chosen the form of the JSON.
     is_form_explicit: bool,
     has_warned_of_ambiguity: bool,
@@ -116,7 +117,7 @@ impl RecordEncoder {
                     "warning: readers of {topic} find another schema under the id {id}, unless they use the context of {named}"
                 );
             }
-            framing_encoder(id, &closure, message.as_deref(), form)
+            framing_encoder(id, &closure, message.as_deref(), form).map(Arc::new)
         };
 
         let value = options.value_schema.as_ref().or(options.schema.then_some(&Source::Latest));
@@ -131,6 +132,11 @@ impl RecordEncoder {
     /// Whether values are read as JSON.
     pub fn encodes_values(&self) -> bool {
         self.value.is_some()
+    }
+
+    /// The encoder of the values, for another thread.
+    pub fn value_encoder(&self) -> Option<Arc<FramingEncoder>> {
+        self.value.clone()
     }
 
     /// Replaces a key and a value by their payloads. Null stays null.
