@@ -2,6 +2,7 @@
 //!
 //! * A host name is bound at every address that it resolves to.
 //! * `127.0.0.1` is also bound at `::1` if available, because clients try that first for `localhost`.
+//! * `0.0.0.0` is also bound at `::` if available, because Java takes it for the wildcard of both families.
 //! * A wildcard (`0.0.0.0`, `::` or empty) advertises this machine's outbound address, unless `advertised.listeners` is
 //!   set. Without a default route, that is the address from which it reaches the other nodes.
 
@@ -70,7 +71,8 @@ pub fn bind(listeners: &mut [Listener]) -> Result<Vec<Bound>, BindError> {
     }
     // Last, so that a companion address cannot take the place of a configured one.
     for at in 0..bound.len() {
-        bound.extend(companion(&bound[at]));
+        let Bound { listener, address, .. } = bound[at];
+        bound.extend(companion(address).map(|(socket, address)| Bound { listener, socket, address }));
     }
     Ok(bound)
 }
@@ -105,6 +107,23 @@ pub fn advertised_problem(listener: &Listener) -> Option<String> {
     None
 }
 
+/// Whose connections a socket at `::` accepts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Families {
+    Both,
+    OnlyIpv6,
+}
+
+/// Listens at an address with a single socket, which for `0.0.0.0` serves both families where it can.
+pub(crate) fn bind_address(address: SocketAddr) -> io::Result<TcpListener> {
+    if address.ip() == Ipv4Addr::UNSPECIFIED
+        && let Ok(socket) = listen((Ipv6Addr::UNSPECIFIED, address.port()).into(), Families::Both)
+    {
+        return Ok(socket);
+    }
+    listen(address, Families::Both)
+}
+
 type Sockets = Vec<(TcpListener, SocketAddr)>;
 
 /// Listens on every address of a host, at the same port.
@@ -131,7 +150,7 @@ fn bind_all(hosts: &[IpAddr], mut port: u16) -> io::Result<Sockets> {
     let mut sockets = Vec::new();
     let mut lacking = None;
     for &host in hosts {
-        match listen(SocketAddr::new(host, port)) {
+        match listen(SocketAddr::new(host, port), Families::Both) {
             Ok(socket) => {
                 let address = socket.local_addr()?;
                 port = address.port();
@@ -151,7 +170,7 @@ fn addresses(host: &str) -> io::Result<Vec<IpAddr>> {
     if host.is_empty() {
         // One socket for both families where there are both, else one for the family that there is.
         let both = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
-        let has_ipv6 = listen(SocketAddr::new(both, 0)).is_ok();
+        let has_ipv6 = listen(SocketAddr::new(both, 0), Families::Both).is_ok();
         return Ok(vec![if has_ipv6 { both } else { IpAddr::V4(Ipv4Addr::UNSPECIFIED) }]);
     }
     let mut addresses: Vec<IpAddr> = (host, 0).to_socket_addrs()?.map(|address| address.ip()).collect();
@@ -160,24 +179,28 @@ fn addresses(host: &str) -> io::Result<Vec<IpAddr>> {
     Ok(addresses)
 }
 
-fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+fn listen(address: SocketAddr, families: Families) -> io::Result<TcpListener> {
     let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
     let socket = highwater_os::tcp_socket(family)?;
     // A restarted broker takes its port back although old connections still linger on it.
     sockopt::set_socket_reuseaddr(&socket, true)?;
+    if address.is_ipv6() {
+        sockopt::set_ipv6_v6only(&socket, families == Families::OnlyIpv6)?;
+    }
     rustix::net::bind(&socket, &address)?;
     rustix::net::listen(&socket, BACKLOG)?;
     Ok(socket.into())
 }
 
-/// The other loopback address, if this one is `127.0.0.1` and that one is there and free.
-fn companion(bound: &Bound) -> Option<Bound> {
-    if bound.address.ip() != IpAddr::V4(Ipv4Addr::LOCALHOST) {
-        return None;
-    }
-    let address = SocketAddr::new(IpAddr::V6(Ipv6Addr::LOCALHOST), bound.address.port());
-    let socket = listen(address).ok()?;
-    Some(Bound { listener: bound.listener, socket, address })
+/// Listens at the IPv6 counterpart of `127.0.0.1` or `0.0.0.0`, if that is there and free.
+pub(crate) fn companion(address: SocketAddr) -> Option<(TcpListener, SocketAddr)> {
+    let counterpart = match address.ip() {
+        IpAddr::V4(Ipv4Addr::LOCALHOST) => Ipv6Addr::LOCALHOST,
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv6Addr::UNSPECIFIED,
+        _ => return None,
+    };
+    let address = SocketAddr::from((counterpart, address.port()));
+    Some((listen(address, Families::OnlyIpv6).ok()?, address))
 }
 
 fn is_lacking(error: &io::Error) -> bool {
@@ -204,6 +227,8 @@ fn shown(host: &str, port: u16) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::net::TcpStream;
+
     use super::*;
 
     fn listeners(host: &str, port: u16) -> Vec<Listener> {
@@ -237,6 +262,23 @@ mod tests {
         let has_ipv6 = TcpListener::bind("[::1]:0").is_ok();
         assert_eq!(bound.iter().any(|bound| bound.address.is_ipv6()), has_ipv6);
         assert!(bound.iter().any(|bound| bound.address.is_ipv4()));
+    }
+
+    /// The chart's listeners could not be reached on a cluster whose pods have IPv6 addresses.
+    #[test]
+    fn the_wildcard_of_ipv4_accepts_both_families_and_keeps_the_form_of_each_peer() {
+        let has_ipv6 = TcpListener::bind("[::1]:0").is_ok();
+        let peers = [IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()];
+        let bound = bind(&mut listeners("0.0.0.0", 0)).unwrap();
+        let single = bind_address((Ipv4Addr::UNSPECIFIED, 0).into()).unwrap();
+
+        for (index, peer) in peers.into_iter().enumerate().take(1 + usize::from(has_ipv6)) {
+            let _client = TcpStream::connect((peer, bound[0].address.port())).unwrap();
+            bound[index].socket.set_nonblocking(false).unwrap();
+            assert_eq!(bound[index].socket.accept().unwrap().1.ip(), peer);
+
+            TcpStream::connect((peer, single.local_addr().unwrap().port())).unwrap();
+        }
     }
 
     #[test]

@@ -38,6 +38,7 @@ use self::shares::{ShareLags, ShareTotals};
 use self::table::Scrape;
 use crate::broker::Setup;
 use crate::host;
+use crate::listeners;
 use crate::shard::{Dialer, InboxSender, Message};
 use crate::signing_keys::Issuers;
 
@@ -54,7 +55,7 @@ const WARN_INTERVAL: Duration = Duration::from_secs(15);
 /// An explicitly configured address cannot be bound.
 pub fn bind(config: &BrokerConfig, log: &Logger) -> Result<Option<TcpListener>, String> {
     let Some(address) = config.metrics_listener else { return Ok(None) };
-    match TcpListener::bind(address) {
+    match listeners::bind_address(address) {
         Ok(listener) => Ok(Some(listener)),
         Err(error) if config.metrics_listener == BrokerConfig::default().metrics_listener => {
             info!(log, "cannot serve metrics at {}: {}; set metrics.listener to another address", address, error);

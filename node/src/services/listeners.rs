@@ -38,6 +38,17 @@ pub struct HttpSocket {
 }
 
 impl HttpSocket {
+    fn new((listener, address): (TcpListener, SocketAddr), has_tls: bool) -> Self {
+        let scheme = if has_tls { "https" } else { "http" };
+        Self { listener, has_tls, url: format!("{scheme}://{address}"), front: None, address }
+    }
+
+    /// The socket for IPv6 beside one at `0.0.0.0`.
+    fn companion(&self) -> Option<Self> {
+        let wildcard = Some(self.address).filter(|address| address.ip().is_unspecified())?;
+        Some(Self { front: self.front, ..Self::new(listeners::companion(wildcard)?, self.has_tls) })
+    }
+
     /// Its URL, with the [`advertised`] host in place of a wildcard, which no certificate has.
     pub(super) fn url_for_browsers(&self, advertised: Option<&Address>) -> String {
         match advertised.filter(|_| self.has_tls && self.address.ip().is_unspecified()) {
@@ -89,6 +100,10 @@ pub fn bind(
         warn!(log, "web pages can reach {} by DNS rebinding; list its names in http.allowed.hosts", open.url);
     }
     sockets.extend(bind_for_fronts(config, log));
+
+    // Last, so that a companion address cannot take the place of a configured one.
+    let companions: Vec<_> = sockets.iter().filter_map(HttpSocket::companion).collect();
+    sockets.extend(companions);
     Ok(sockets)
 }
 
@@ -149,15 +164,7 @@ fn bind_for_fronts(config: &BrokerConfig, log: &Logger) -> Vec<HttpSocket> {
 
 fn bind_one(&HttpListener { has_tls, ref host, port }: &HttpListener) -> Result<Vec<HttpSocket>, BindError> {
     let sockets = listeners::bind_host(host, port)?;
-    let scheme = if has_tls { "https" } else { "http" };
-    let socket = |(listener, address)| HttpSocket {
-        listener,
-        has_tls,
-        url: format!("{scheme}://{address}"),
-        front: None,
-        address,
-    };
-    Ok(sockets.into_iter().map(socket).collect())
+    Ok(sockets.into_iter().map(|socket| HttpSocket::new(socket, has_tls)).collect())
 }
 
 /// The message of an error, without the advice that applies only to Kafka listeners.

@@ -113,8 +113,8 @@ impl<'a> Url<'a> {
 
     /// Binds each address of the host that this machine has.
     fn bind_all(&self) -> io::Result<Vec<Listener>> {
-        if self.host.is_empty() {
-            // The machine may have no IPv6.
+        if matches!(self.host, "" | "0.0.0.0") {
+            // As in Java, either is the wildcard of both families. The machine may have no IPv6.
             let ipv6 = SocketAddr::from((Ipv6Addr::UNSPECIFIED, self.port));
             let ipv4 = SocketAddr::from((Ipv4Addr::UNSPECIFIED, self.port));
             return Ok(vec![self.bind(ipv6).or_else(|_| self.bind(ipv4))?]);
