@@ -190,6 +190,17 @@ mod tests {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
     }
 
+    /// Without a version, Kafka UI hid the editing of ACLs and the page of quotas.
+    #[test]
+    fn a_broker_reports_a_kafka_version() {
+        let none = Configs::new();
+        let layers = Layers { dynamic: &none, dynamic_default: &none, fixed: &none };
+        let rows = broker_rows(&layers, Detail { keys: None, synonyms: false, documentation: false });
+
+        let version = rows.iter().find(|row| row.name == "inter.broker.protocol.version");
+        assert_eq!(version.and_then(|row| row.value.as_deref()), Some("4.4"));
+    }
+
     /// Describes one key of a topic or group.
     fn describe(own: &[(&str, &str)], default: &[(&str, &str)], fixed: &[(&str, &str)], key: &str) -> String {
         let (own, default, fixed, none) = (configs(own), configs(default), configs(fixed), Configs::new());

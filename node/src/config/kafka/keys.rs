@@ -214,7 +214,6 @@ pub const KAFKA_KEYS: &[KafkaKeys] = &[
         &[
             "broker.id.generation.enable",
             "control.plane.listener.name",
-            "inter.broker.protocol.version",
             "leader.imbalance.per.broker.percentage",
             "log.cleanup.interval.mins",
             "log.message.downconversion.enable",

@@ -18,6 +18,14 @@ pub(super) const KEYS: &[Key] = &[
     .check(Check::With(cluster_id))
     .read_only(),
     Key::new(
+        "inter.broker.protocol.version",
+        KeyType::String,
+        "The Kafka version that the broker reports to tools such as Kafka UI, which choose their features by it. It has \
+         no other effect.",
+    )
+    .default("4.4")
+    .read_only(),
+    Key::new(
         "log.dirs",
         KeyType::List,
         "The data directory. Unlike Kafka, Highwater supports only one (no JBOD). log.dir is an alias.",
@@ -60,8 +68,8 @@ pub(super) const KEYS: &[Key] = &[
     Key::new(
         "num.shards",
         KeyType::Integer(0, 1024),
-        "The number of shards: the threads over which partitions and connections are spread. 0 means one per CPU core. \
-         Highwater's own key.",
+        "The number of shards: the threads over which partitions and connections are spread. 0 means one per CPU core, \
+         as far as memory and file descriptors allow. Highwater's own key.",
     )
     .default("0")
     .read_only(),
