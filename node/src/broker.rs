@@ -30,7 +30,7 @@ use tokio::task::AbortHandle;
 
 use crate::acceptor::{Acceptor, Bound};
 use crate::connection::ConnectionCounts;
-use crate::disk::{DiskWaits, Storage};
+use crate::disk::{Descriptors, DiskWaits, Storage};
 use crate::disk_watch::DiskWatch;
 use crate::exit::Exit;
 use crate::host::{self, OpenSockets, Signals, Store};
@@ -184,7 +184,8 @@ impl Broker {
         let (senders, receivers): (Vec<InboxSender>, Vec<Inbox>) = (0..=setup.data_shards).map(|_| inbox()).unzip();
         let (reporter, reports) = mpsc::unbounded_channel();
         let limits = ConnectionLimits::new(setup.config.max_connections, setup.config.max_connections_per_ip);
-        let (sockets, disk_waits) = (OpenSockets::default(), Arc::new(DiskWaits::default()));
+        let sockets = OpenSockets::new(Descriptors::of_broker(&setup.config, setup.data_shards));
+        let disk_waits = Arc::new(DiskWaits::default());
         let replication = setup.config.replication_listener.as_ref().map(|listener| &listener.name);
         let replication = setup.config.listeners.iter().position(|listener| Some(&listener.name) == replication);
         let acceptor = Acceptor::new(senders[1..].to_vec(), limits, sockets.clone(), replication, setup.log.clone());

@@ -18,7 +18,9 @@ mod allocation;
 mod block_buffer;
 mod cache;
 mod chunk;
+mod concurrency;
 mod descriptor;
+mod descriptor_limit;
 mod device;
 mod direct;
 mod moves;
@@ -34,6 +36,7 @@ mod replacements;
 mod storage;
 mod syncer;
 mod usage;
+mod verification;
 mod waits;
 mod wal_ring;
 mod window;
@@ -47,6 +50,7 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use highwater_core::Disk;
 use highwater_core::disk::{Block, DirEntry, Inodes, LogPath, OpenMode, Pin, Space};
@@ -56,8 +60,9 @@ use rustix::io::Errno;
 use self::allocation::{Allocation, Headroom};
 pub use self::cache::{is_cached, prefetch, read_ahead_range, read_if_cached};
 pub use self::chunk::{CHUNK_BYTES, Chunk, ChunkId, LoadedChunk};
-pub use self::descriptor::Descriptors;
+use self::concurrency::Helpers;
 use self::descriptor::{Descriptor, with_descriptor};
+pub use self::descriptor_limit::Descriptors;
 pub use self::device::has_fast_commit;
 use self::direct::{DirectTail, SlabPool, Stager};
 pub(crate) use self::moves::complete_all as complete_moves;
@@ -70,6 +75,7 @@ use self::replacements::Replacements;
 pub use self::storage::{DataDirectory, MakeDurable, OverwriteDurably, ShardStorage, Storage};
 pub use self::syncer::Syncer;
 use self::usage::Usage;
+pub use self::verification::{are_intact, is_trusted, is_verifiable, verify};
 pub use self::waits::{BEAT, DiskWaits, Thread, Waited, Waiter};
 pub use self::wal_ring::{RingOutcome, WalRing};
 
@@ -154,13 +160,21 @@ impl DirectoryDisk {
         Self { stager: slabs.map(Stager::new), ..self }
     }
 
+    fn with_descriptors(self, descriptors: Descriptors) -> Self {
+        Self { descriptors, ..self }
+    }
+
     fn with_usage(self, usage: Usage) -> Self {
         Self { usage, ..self }
     }
 
     /// A syncer for the files written through this disk.
     pub fn syncer(&self) -> Syncer {
-        Syncer::new(self.root.clone(), self.replacements.clone())
+        self.syncer_with(Helpers::ALL)
+    }
+
+    fn syncer_with(&self, helpers: Helpers) -> Syncer {
+        Syncer::new(self.root.clone(), self.replacements.clone(), helpers)
     }
 
     fn absolute(&self, path: &LogPath) -> PathBuf {
@@ -301,6 +315,7 @@ impl DirectoryDisk {
         let gone = self.names.within(path).into_iter().filter(|(name, _)| name == path);
         for (_, inode) in gone {
             self.set_path(inode, None);
+            self.nodes[&inode].bytes.descriptor.removed_at.get_or_init(Instant::now);
         }
         self.forget_unpinned();
     }

@@ -19,6 +19,8 @@ pub mod args;
 mod audit;
 pub mod broker;
 #[cfg(not(madsim))]
+mod capacity;
+#[cfg(not(madsim))]
 mod commands;
 #[cfg(not(madsim))]
 pub mod config;

@@ -21,6 +21,7 @@ use slog::{Logger, debug, info, warn};
 use crate::administrator;
 use crate::args::ServeArgs;
 use crate::broker::{self, Setup};
+use crate::capacity;
 use crate::commands::cluster::journal;
 use crate::config::Loaded;
 use crate::data_dir::{DataDir, DataDirError};
@@ -150,10 +151,7 @@ pub(crate) fn prepare(
     protections.record(directory.path(), log);
     raise_descriptor_limit(log);
     warn_of_unreachable(config.listeners.clone(), log.clone());
-    let data_shards = match config.num_shards {
-        0 => thread::available_parallelism().map_or(1, |cores| u16::try_from(cores.get()).unwrap_or(u16::MAX)),
-        shards => shards,
-    };
+    let data_shards = capacity::fit(&mut config, log);
     let setup = Setup {
         config: Arc::new(config),
         root: directory.path().to_owned(),
@@ -222,7 +220,7 @@ fn open_storage(setup: &Setup) -> DataDirectory {
             "remedy" => "unmount it and run tune2fs -O ^fast_commit DEVICE");
     }
 
-    let mut storage = DataDirectory::new(setup.root.clone());
+    let mut storage = DataDirectory::new(setup.root.clone(), &setup.config, setup.data_shards);
     let Some(direct) = setup.config.direct_io else { return storage };
     if let Err(reason) = storage.enable_direct_io(direct.cache_bytes, setup.data_shards) {
         slog::info!(log, "direct I/O is unavailable, so all appends use the page cache"; "reason" => reason);

@@ -49,6 +49,9 @@ pub enum Closing {
     /// Other connections are waiting for the memory that its unfinished request holds.
     #[error("a large request is arriving too slowly while other requests wait for memory")]
     Slow,
+    /// A response that the peer has not read keeps the disk space of a deleted segment.
+    #[error("an unread response holds a deleted segment")]
+    HoldsDeletedFile,
     /// The peer's node key was removed from the roster, or the truststore has revoked its certificate.
     #[error("the peer's certificate or node key was revoked")]
     Revoked,
@@ -129,6 +132,13 @@ impl Link {
     pub fn close_if_slow_since(&self, limit: Instant) {
         if self.reservation.borrow().as_ref().is_some_and(|reservation| reservation.blocks_others_since(limit)) {
             self.close_now(Closing::Slow);
+        }
+    }
+
+    /// Closes the connection if its responses hold a file that was deleted at least `age` ago.
+    pub fn close_if_holding_file_removed_for(&self, age: Duration) {
+        if self.writer.borrow().holds_file_removed_for(age) {
+            self.close_now(Closing::HoldsDeletedFile);
         }
     }
 

@@ -4,6 +4,7 @@
 //! * A slow client delays no other client: bytes that its socket does not accept are queued here.
 //! * A shard's thread does not block on the disk: file bytes outside the page cache are read on another thread, and so
 //!   are those that the client will fetch next.
+//! * A consumer gets no byte of a file part before all of that is verified or trusted. Followers verify for themselves.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -11,6 +12,7 @@ use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use highwater_core::disk::FileSlice;
@@ -19,7 +21,7 @@ use highwater_core::outbox::{Part, Reply};
 
 use super::backlog::{Backlog, off_thread};
 use super::stream::Stream;
-use crate::disk::{OpenFile, Source, is_cached, read_if_cached};
+use crate::disk::{OpenFile, Source, are_intact, is_cached, is_trusted, is_verifiable, read_if_cached, verify};
 use crate::host::SendError;
 
 /// Slices of one vectored write.
@@ -45,12 +47,14 @@ pub struct Writer {
     timed: VecDeque<(u64, Answered)>,
     /// The value of `sent` at the end of the last file part whose read-ahead range was checked.
     looked_ahead_until: u64,
+    /// The value of `sent` at the end of the last file part that is trusted, or whose verification has begun.
+    verified_until: u64,
     reading: Option<Reading>,
     backlog: Rc<Backlog>,
     is_for_replica: bool,
 }
 
-/// A wait for the disk: for the first part's next bytes, or for its read-ahead, which yields none.
+/// A wait for the disk: for the first part's next bytes, or for its read-ahead or verification, which yield none.
 struct Reading(Pin<Box<dyn Future<Output = io::Result<Option<Front>>>>>);
 
 impl fmt::Debug for Reading {
@@ -65,8 +69,17 @@ type Front = (Bytes, FileSlice);
 impl Writer {
     /// Nothing to send yet.
     pub fn new(backlog: Rc<Backlog>) -> Self {
-        let (parts, timed) = (VecDeque::new(), VecDeque::new());
-        Self { parts, queued: 0, sent: 0, timed, looked_ahead_until: 0, reading: None, backlog, is_for_replica: false }
+        Self {
+            parts: VecDeque::new(),
+            queued: 0,
+            sent: 0,
+            timed: VecDeque::new(),
+            looked_ahead_until: 0,
+            verified_until: 0,
+            reading: None,
+            backlog,
+            is_for_replica: false,
+        }
     }
 
     /// Queues a whole response.
@@ -89,6 +102,15 @@ impl Writer {
     /// Bytes that wait to be sent.
     pub fn queued(&self) -> u64 {
         self.queued
+    }
+
+    /// Whether an unsent part keeps the disk space of a file that was deleted at least `age` ago.
+    pub fn holds_file_removed_for(&self, age: Duration) -> bool {
+        self.parts.iter().any(|part| {
+            let Part::File(slice) = part else { return false };
+            let file = slice.bytes.as_any().downcast_ref::<OpenFile>();
+            file.and_then(OpenFile::removed_for).is_some_and(|removed_for| removed_for >= age)
+        })
     }
 
     /// Sends until nothing is left (`Ready(Ok)`) or the socket takes no more for now. Returns through `sent` whether
@@ -155,18 +177,23 @@ impl Writer {
     fn read_small_parts(&mut self, len_max: u64) {
         let mut gathered = 0;
         for part in self.parts.iter_mut().take(SLICES_PER_WRITE) {
+            let is_verified = self.is_for_replica || self.sent + gathered < self.verified_until;
             gathered += part.len();
             let Part::File(slice) = part else { continue };
             if slice.len > len_max || gathered > READ_BYTES_PER_CALL {
                 return;
             }
             let Some(bytes) = read_if_cached(slice) else { return };
+            // A corrupt part stays, and fails when it is the first.
+            if !is_verified && is_verifiable(slice) && !is_trusted(slice) && !are_intact(&bytes) {
+                return;
+            }
             *part = Part::Bytes(bytes);
         }
     }
 
-    /// The disk read that the first part must wait for, if its `front` or its read-ahead range is not cached. For a
-    /// small part, the kernel's own read-ahead is enough.
+    /// The disk read that the first part must wait for, if its `front` or its read-ahead range is not cached, or if it
+    /// needs verification. For a small part, the kernel's own read-ahead is enough.
     fn needed_read(&mut self, slice: &FileSlice, front: &FileSlice) -> io::Result<Option<Reading>> {
         if self.sent >= self.looked_ahead_until && slice.len > COPIED_BYTES_MAX {
             self.looked_ahead_until = self.sent + slice.len;
@@ -174,7 +201,17 @@ impl Writer {
                 return Ok(Some(Reading(Box::pin(async { read_ahead.await.map(|()| None) }))));
             }
         }
-        if is_cached(front)? {
+
+        let is_cached = is_cached(front)?;
+        if self.sent >= self.verified_until && !self.is_for_replica && is_verifiable(slice) {
+            self.verified_until = self.sent + slice.len;
+            if !is_cached || !is_trusted(slice) {
+                let slice = slice.clone();
+                return Ok(Some(Reading(Box::pin(off_thread(move || verify(&slice).map(|()| None))))));
+            }
+        }
+
+        if is_cached {
             return Ok(None);
         }
         let slice = slice.clone();

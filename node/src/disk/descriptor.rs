@@ -15,24 +15,17 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::ops::Deref;
-use std::os::fd::{AsRawFd, IntoRawFd as _};
+use std::os::fd::IntoRawFd as _;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use highwater_os::{Mapping, disable_atime};
 use rustix::io::Errno;
-use rustix::process::{Resource, getrlimit};
 
-use super::{lock, removal};
-
-/// Maximum number of descriptors reserved for files.
-const FOR_FILES_MAX: u64 = 500;
-
-/// A shard may keep one descriptor in so many open for an optimization.
-const SPARE_ONE_IN: u64 = 1024;
+use super::{Descriptors, lock, removal};
 
 /// Files that one eviction tries to close.
 const EVICTED_AT_ONCE: usize = 8;
@@ -54,6 +47,8 @@ pub(super) struct Descriptor {
     is_written: AtomicBool,
     /// What a sync has failed with. Locked during each call that may consume a writeback error.
     failure: Mutex<Option<String>>,
+    /// When the file lost its name. Its space stays in use for as long as it is pinned.
+    pub removed_at: OnceLock<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -86,11 +81,17 @@ impl Descriptor {
     /// Takes over a file that was opened at `path`.
     pub fn new(file: File, path: PathBuf, limit: Descriptors) -> Arc<Self> {
         disable_atime(&file);
-        limit.maybe_evict(&file);
+        maybe_evict(limit, &file);
         let state = Mutex::new(State { file: Some(Arc::new(file)), path: Some(path), ..State::default() });
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
-        let descriptor =
-            Arc::new(Self { id, limit, state, is_written: AtomicBool::new(false), failure: Mutex::default() });
+        let descriptor = Arc::new(Self {
+            id,
+            limit,
+            state,
+            is_written: AtomicBool::new(false),
+            failure: Mutex::default(),
+            removed_at: OnceLock::new(),
+        });
         descriptor.enter_cache();
         descriptor
     }
@@ -110,7 +111,7 @@ impl Descriptor {
         let path = state.path.as_ref().expect("a file without a path stays open");
         let file = Arc::new(with_descriptor(|| File::options().read(true).write(true).open(path))?);
         disable_atime(&file);
-        self.limit.maybe_evict(&file);
+        maybe_evict(self.limit, &file);
         state.file = Some(Arc::clone(&file));
         self.enter_cache();
         Ok(file)
@@ -292,59 +293,6 @@ impl Drop for Writing<'_> {
     }
 }
 
-/// The descriptor limit, and the reserves below it. The kernel allocates the lowest free number, so a new descriptor's
-/// number shows how many are in use.
-#[derive(Clone, Copy, Debug)]
-pub struct Descriptors {
-    max: u64,
-}
-
-impl Descriptors {
-    /// What the system allows now.
-    pub fn of_process() -> Self {
-        Self { max: getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) }
-    }
-
-    #[cfg(test)]
-    pub(super) fn up_to(max: u64) -> Self {
-        Self { max }
-    }
-
-    /// Rejects a connection whose descriptor is in the range reserved for files.
-    ///
-    /// # Errors
-    /// The descriptor is reserved; the message names the limit.
-    pub fn admit_connection(self, socket: &impl AsRawFd) -> io::Result<()> {
-        if number(socket) < self.max - self.for_files() { Ok(()) } else { Err(self.exhausted()) }
-    }
-
-    /// Whether so few descriptors were left when this file was opened that it must not stay open outside the cache.
-    pub(super) fn are_scarce(self, file: &File) -> bool {
-        number(file) >= self.max - 2 * self.for_files()
-    }
-
-    /// How many descriptors a shard may keep open that it could do without.
-    pub(super) fn spare_per_shard(self) -> usize {
-        (self.max / SPARE_ONE_IN) as usize
-    }
-
-    /// Leaves descriptors for connections, now that this file is open.
-    fn maybe_evict(self, opened: &File) {
-        if self.are_scarce(opened) && lock(&CACHE).files.len() as u64 > self.for_files() / 2 {
-            evict();
-        }
-    }
-
-    fn for_files(self) -> u64 {
-        (self.max / 4).min(FOR_FILES_MAX)
-    }
-
-    fn exhausted(self) -> io::Error {
-        let message = format!("too many open files and connections for the limit of {} (ulimit -n)", self.max);
-        io::Error::new(io::ErrorKind::QuotaExceeded, message)
-    }
-}
-
 /// Calls `open`, and closes cached files for as long as it finds no descriptor.
 pub(super) fn with_descriptor<T>(open: impl Fn() -> io::Result<T>) -> io::Result<T> {
     let mut failing_since = None;
@@ -362,6 +310,13 @@ pub(super) fn with_descriptor<T>(open: impl Fn() -> io::Result<T>) -> io::Result
     }
 }
 
+/// Leaves descriptors for connections, now that this file is open.
+fn maybe_evict(limit: Descriptors, opened: &File) {
+    if limit.are_scarce(opened) && lock(&CACHE).files.len() as u64 > limit.for_files() / 2 {
+        evict();
+    }
+}
+
 /// Closes a few cached files. Returns false if all that it tried are in use.
 fn evict() -> bool {
     let mut has_closed = false;
@@ -370,8 +325,4 @@ fn evict() -> bool {
         has_closed |= candidate.is_some_and(|descriptor| descriptor.maybe_close());
     }
     has_closed
-}
-
-fn number(descriptor: &impl AsRawFd) -> u64 {
-    u64::try_from(descriptor.as_raw_fd()).expect("an open descriptor has a number from 0 on")
 }

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Instant;
 
 use highwater_core::disk::LogPath;
 
@@ -37,6 +38,7 @@ impl Node {
             self.bytes = self.bytes.truncate(len, kept as usize)?;
         }
         self.len = len;
+        self.bytes.trusted.clear();
         self.bytes.allocation.reset(len);
         self.bytes.tail().inspect(|tail| tail.reset(len, false));
         Ok(true)
@@ -50,6 +52,7 @@ impl Node {
         }
         let before = std::mem::replace(&mut self.len, written?);
         self.bytes.tail().inspect(|tail| tail.note_len(self.len));
+        self.bytes.trusted.add(before..self.len, Instant::now());
         writeback::after_append(&self.bytes, before..self.len);
         Ok(self.len)
     }
@@ -76,6 +79,7 @@ impl Node {
         let Ok(metadata) = file.metadata() else { return false };
         self.len = 0;
         self.bytes.readers.reset();
+        self.bytes.trusted.clear();
         self.bytes.allocation.recycle(metadata.len());
         self.bytes.tail_or_new(0).reset(0, true);
         true

@@ -8,6 +8,7 @@ use std::fs::File;
 use std::io::{self, IoSlice, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::time::Duration;
 
 use highwater_core::disk::{FileBytes, Pin};
 
@@ -15,6 +16,7 @@ use super::allocation::Allocation;
 use super::chunk::Readers;
 use super::descriptor::{Descriptor, Writing};
 use super::direct::{DirectTail, Location};
+use super::verification::TrustedRanges;
 
 /// A positioned read.
 pub(super) type ReadFile = fn(&File, &mut [u8], u64) -> io::Result<usize>;
@@ -28,6 +30,7 @@ pub struct OpenFile {
     tail: OnceLock<Arc<DirectTail>>,
     pub(super) allocation: Arc<Allocation>,
     pub(super) readers: Arc<Readers>,
+    pub(super) trusted: TrustedRanges,
     /// Dropped after the tail's descriptor, because it leaves the freeing of a deleted file to another thread.
     pub(super) descriptor: Arc<Descriptor>,
 }
@@ -58,7 +61,14 @@ pub enum Source<'a> {
 
 impl OpenFile {
     pub(super) fn new(descriptor: Arc<Descriptor>, allocation: Arc<Allocation>) -> Self {
-        Self { truncation: RwLock::default(), tail: OnceLock::new(), allocation, readers: Arc::default(), descriptor }
+        Self {
+            truncation: RwLock::default(),
+            tail: OnceLock::new(),
+            allocation,
+            readers: Arc::default(),
+            trusted: TrustedRanges::default(),
+            descriptor,
+        }
     }
 
     /// The open file behind a pin.
@@ -67,6 +77,11 @@ impl OpenFile {
     /// If the pin did not come from this process's disk.
     pub fn of(pin: &Pin) -> &Self {
         pin.as_any().downcast_ref().expect("every pin of the disk is an open file")
+    }
+
+    /// How long ago the file was deleted or replaced, if it was.
+    pub fn removed_for(&self) -> Option<Duration> {
+        self.descriptor.removed_at.get().map(|removed_at| removed_at.elapsed())
     }
 
     /// Calls `read` with the location of the first of `len` bytes at `pos`. The location is valid until it returns.

@@ -9,13 +9,11 @@ use std::thread;
 
 use super::waits::Waiter;
 
-/// Files that one shard syncs at once.
-const AT_ONCE: usize = 4;
-
 /// The caller's thread and some helpers, each started when it is first needed. They end when this is dropped.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct ParallelSync {
     helpers: Vec<Helper>,
+    helpers_max: usize,
     /// Reports a separate wait for each group of files: ten thousand fsyncs take long even on a healthy disk.
     pub(super) waiter: Waiter,
 }
@@ -27,13 +25,17 @@ struct Helper {
 }
 
 impl ParallelSync {
+    pub(super) fn new(helpers_max: usize) -> Self {
+        Self { helpers: Vec::new(), helpers_max, waiter: Waiter::default() }
+    }
+
     /// Calls `sync` for each of `files`, until one fails. No call is under way when this returns.
     pub(super) fn sync<F: Clone + Send + 'static>(
         &mut self,
         files: &[F],
         sync: fn(&F) -> io::Result<()>,
     ) -> io::Result<()> {
-        let wanted = files.len().min(AT_ONCE).saturating_sub(1);
+        let wanted = files.len().saturating_sub(1).min(self.helpers_max);
         // If a thread cannot be spawned, fewer files are fsynced at once.
         self.helpers.extend((self.helpers.len()..wanted).map_while(|_| Helper::start().ok()));
         files.chunks(self.helpers.len() + 1).try_for_each(|files| {
@@ -65,6 +67,8 @@ mod tests {
     use super::super::{DiskWaits, Thread};
     use super::*;
 
+    const AT_ONCE: usize = 4;
+
     #[test]
     fn every_file_is_synced_before_the_answer() {
         let files: Vec<_> = (0..2 * AT_ONCE + 1).map(|_| Arc::new(AtomicBool::new(false))).collect();
@@ -72,13 +76,13 @@ mod tests {
             assert!(!file.swap(true, Ordering::Relaxed), "a file is synced once");
             Ok(())
         };
-        ParallelSync::default().sync(&files, sync).unwrap();
+        ParallelSync::new(AT_ONCE - 1).sync(&files, sync).unwrap();
         assert!(files.iter().all(|file| file.load(Ordering::Relaxed) && Arc::strong_count(file) == 1));
     }
 
     #[test]
     fn a_failure_is_told_once_whichever_thread_meets_it() {
-        let mut threads = ParallelSync::default();
+        let mut threads = ParallelSync::new(AT_ONCE - 1);
         let sync = |fails: &bool| if *fails { Err(io::ErrorKind::Other.into()) } else { Ok(()) };
         for failing in 0..2 * AT_ONCE {
             let files: Vec<_> = (0..2 * AT_ONCE).map(|place| place == failing).collect();
@@ -92,7 +96,7 @@ mod tests {
     #[test]
     fn many_syncs_are_no_long_wait() {
         let waits = Arc::new(DiskWaits::default());
-        let mut threads = ParallelSync { waiter: waits.waiter(Thread::Sync), ..ParallelSync::default() };
+        let mut threads = ParallelSync { waiter: waits.waiter(Thread::Sync), ..ParallelSync::new(AT_ONCE - 1) };
         let sync = |waits: &Arc<DiskWaits>| match waits.beat().all < AT_ONCE as u64 {
             true => Ok(()),
             false => Err(io::ErrorKind::TimedOut.into()),

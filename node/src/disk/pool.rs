@@ -8,9 +8,6 @@ use std::thread;
 
 use super::lock;
 
-/// The calls of one pool that run at once.
-const THREADS_MAX: usize = 16;
-
 type Job = Box<dyn FnOnce() + Send>;
 
 /// Starts a thread whenever all others are busy. They end when the pool is dropped. Its users bound the queue.
@@ -19,6 +16,7 @@ pub(super) struct Pool {
     sender: Sender<Job>,
     queue: Arc<Queue>,
     threads: Mutex<usize>,
+    threads_max: usize,
 }
 
 struct Queue {
@@ -28,18 +26,18 @@ struct Queue {
 }
 
 impl Pool {
-    /// A pool whose threads have this name.
-    pub fn new(name: &'static str) -> Self {
+    /// A pool of up to `threads_max` threads with this name.
+    pub fn new(name: &'static str, threads_max: usize) -> Self {
         let (sender, jobs) = mpsc::channel();
         let queue = Arc::new(Queue { jobs: Mutex::new(jobs), unfinished: AtomicUsize::new(0) });
-        Self { name, sender, queue, threads: Mutex::new(0) }
+        Self { name, sender, queue, threads: Mutex::new(0), threads_max }
     }
 
     /// Queues a job. Drops it and returns false if not even one thread can be started.
     #[must_use]
     pub fn submit(&self, job: impl FnOnce() + Send + 'static) -> bool {
         let mut threads = lock(&self.threads);
-        if *threads < THREADS_MAX && *threads <= self.queue.unfinished.load(Ordering::Relaxed) {
+        if *threads < self.threads_max && *threads <= self.queue.unfinished.load(Ordering::Relaxed) {
             let queue = Arc::clone(&self.queue);
             let started = thread::Builder::new().name(self.name.to_owned()).spawn(move || queue.serve());
             *threads += usize::from(started.is_ok());
@@ -76,9 +74,11 @@ mod tests {
 
     use super::*;
 
+    const THREADS_MAX: usize = 16;
+
     #[test]
     fn jobs_that_block_run_at_once_up_to_the_limit() {
-        let pool = Pool::new("test");
+        let pool = Pool::new("test", THREADS_MAX);
         let barrier = Arc::new(Barrier::new(THREADS_MAX + 1));
         for _ in 0..2 * THREADS_MAX {
             let barrier = Arc::clone(&barrier);

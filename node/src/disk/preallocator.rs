@@ -16,6 +16,9 @@ use super::allocation::Allocation;
 use super::pool::Pool;
 use super::{lock, space_of};
 
+/// The allocations that run at once.
+const THREADS_MAX: usize = 16;
+
 /// The budget is one part in so many of the free space.
 const FREE_SPACE_PARTS: u64 = 32;
 
@@ -41,7 +44,7 @@ impl Preallocator {
             root,
             unused: AtomicU64::new(0),
             holders: Mutex::default(),
-            threads: Pool::new("preallocator"),
+            threads: Pool::new("preallocator", THREADS_MAX),
             has_sweeper: OnceLock::new(),
         })
     }

@@ -19,7 +19,8 @@ use std::thread;
 use highwater_core::limits::RESERVE_FILE_BYTES;
 use highwater_os::Mapping;
 
-use super::descriptor::{Descriptors, with_descriptor};
+use super::Descriptors;
+use super::descriptor::with_descriptor;
 
 /// The length at which freeing a file takes milliseconds.
 const LARGE_BYTES: u64 = 8 * 1024 * 1024;

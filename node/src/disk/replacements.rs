@@ -215,7 +215,7 @@ mod tests {
         };
         let found = || fs::read(root.path().join("start")).ok();
         replace(1);
-        let threads = &mut ParallelSync::default();
+        let threads = &mut ParallelSync::new(3);
         let under_way = sync(replacements.lock().choose(|_| true), one_by_one).unwrap();
         replace(2);
         replace(3);

@@ -7,14 +7,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use highwater_core::Disk;
-use highwater_core::disk::{LogPath, Pin, TailSlot};
+use highwater_core::config::BrokerConfig;
+use highwater_core::disk::{LogPath, Pin};
 use highwater_core::outbox::Overwrite;
-use highwater_core::wal::WRITES_IN_FLIGHT_MAX;
 
+use super::concurrency::Concurrency;
 use super::direct::{self, SlabPool};
 use super::preallocator::Preallocator;
 use super::usage::Usage;
-use super::{DirectoryDisk, DiskWaits, FileIds, Overwriter, Syncer, Thread, WalRing, storage_full_or};
+use super::{Descriptors, DirectoryDisk, DiskWaits, FileIds, Overwriter, Syncer, Thread, WalRing, storage_full_or};
 
 /// The storage that all shards of a broker share.
 pub trait Storage {
@@ -68,14 +69,19 @@ pub struct DataDirectory {
     root: PathBuf,
     ids: FileIds,
     usage: Usage,
+    descriptors: Descriptors,
+    concurrency: Concurrency,
     slabs: Option<SlabPool>,
     preallocator: Arc<Preallocator>,
 }
 
 impl DataDirectory {
-    /// The directory `root`, which must exist.
-    pub fn new(root: PathBuf) -> Self {
+    /// The directory `root`, which must exist, for a broker with so many data shards.
+    pub fn new(root: PathBuf, config: &BrokerConfig, shards: u16) -> Self {
+        let descriptors = Descriptors::of_broker(config, shards);
         Self {
+            descriptors,
+            concurrency: Concurrency::new(shards, descriptors),
             preallocator: Preallocator::new(root.clone()),
             usage: Usage::watch(root.clone()),
             root,
@@ -104,19 +110,18 @@ impl Storage for DataDirectory {
         waits.watch_device_of(&self.root);
         let disk = DirectoryDisk::new(self.root.clone(), self.ids.clone())
             .with_preallocator(Arc::clone(&self.preallocator))
+            .with_descriptors(self.descriptors)
             .with_usage(self.usage.clone())
             .with_direct_io(self.slabs.clone())
             .watched_by(waits.waiter(Thread::Shard));
-        let syncer = || disk.syncer().watched_by(waits.waiter(Thread::Sync));
+        let syncer = || disk.syncer_with(self.concurrency.helpers).watched_by(waits.waiter(Thread::Sync));
         let overwriter = || Overwriter::new(self.root.clone(), waits.waiter(Thread::Wal));
 
-        // Each keeps a descriptor open, so they may take only a small part of the limit.
-        let threads_max = 1 + disk.descriptors.spare_per_shard();
-        let tail_syncers = repeat_with(syncer).take(TailSlot::COUNT.min(threads_max)).collect();
-        let writes_max = WRITES_IN_FLIGHT_MAX.min(threads_max);
-        let overwriters = repeat_with(overwriter).take(writes_max).collect();
-        let wal_ring =
-            (threads_max > 1).then(|| WalRing::new(self.root.clone(), writes_max, || waits.waiter(Thread::Wal)));
+        let Concurrency { wal_writes, tail_syncs, .. } = self.concurrency;
+        let tail_syncers = repeat_with(syncer).take(tail_syncs).collect();
+        let overwriters = repeat_with(overwriter).take(wal_writes).collect();
+        let wal_ring = || WalRing::new(self.root.clone(), wal_writes, || waits.waiter(Thread::Wal));
+        let wal_ring = self.concurrency.has_wal_ring().then(wal_ring);
         ShardStorage { syncer: syncer(), disk, tail_syncers, overwriters, wal_ring }
     }
 }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use highwater_core::disk::{LogPath, Pin, SyncPostponed};
 
+use super::concurrency::Helpers;
 use super::descriptor::with_descriptor;
 use super::direct::DirectWriter;
 use super::parallel_sync::ParallelSync;
@@ -27,8 +28,14 @@ pub struct Syncer {
 }
 
 impl Syncer {
-    pub(super) fn new(root: PathBuf, replacements: Replacements) -> Self {
-        Self { root, replacements, threads: RefCell::default(), direct: RefCell::default(), window: RefCell::default() }
+    pub(super) fn new(root: PathBuf, replacements: Replacements, helpers: Helpers) -> Self {
+        Self {
+            root,
+            replacements,
+            threads: RefCell::new(ParallelSync::new(helpers.for_fsyncs)),
+            direct: RefCell::new(DirectWriter::new(helpers.for_writes)),
+            window: RefCell::default(),
+        }
     }
 
     /// Reports to `waiter` how long fsyncs block.

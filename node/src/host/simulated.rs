@@ -23,6 +23,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Sleep, sleep};
 
 use super::SendError;
+use crate::disk::Descriptors;
 
 /// A bound listener that is not accepting yet.
 pub type Reserved = TcpListener;
@@ -87,6 +88,11 @@ pub struct Handed {
 }
 
 impl OpenSockets {
+    /// No sockets yet.
+    pub fn new(_: Descriptors) -> Self {
+        Self::default()
+    }
+
     /// Takes a connection that was accepted.
     pub fn take(&self, stream: TcpStream, _is_from_node: bool) -> io::Result<Handed> {
         Ok(Handed { stream, sockets: self.clone(), hung_up_before: self.0.load(Ordering::Relaxed) })

@@ -96,6 +96,7 @@ pub fn serve(
     let config = Arc::clone(&setup.config);
     let log = setup.log.clone();
     let clock = setup.clock;
+    let descriptors = Descriptors::of_broker(&config, setup.data_shards);
     let tls = setup.tls.listener(config.http.security_listener).cloned();
     let signing_keys = issuers.of_listener(&config.listeners[config.http.security_listener].name);
 
@@ -147,6 +148,7 @@ pub fn serve(
                 platform: socket.front.is_none().then(|| Rc::clone(&platform)),
                 sign_in: sign_in.clone().filter(|_| socket.front.is_none()),
                 audit: audit.clone(),
+                descriptors,
                 refusals: Repeats::default(),
                 log: log.clone(),
             };
@@ -182,6 +184,7 @@ struct Services {
     platform: Option<Rc<PlatformApi>>,
     sign_in: Option<Rc<SignIn>>,
     audit: SharedJournal,
+    descriptors: Descriptors,
     refusals: Repeats,
     log: Logger,
 }
@@ -202,7 +205,7 @@ impl Services {
 
 impl Service for Services {
     fn admits(&self, connection: &tokio::net::TcpStream) -> bool {
-        let Err(reason) = Descriptors::of_process().admit_connection(connection) else { return true };
+        let Err(reason) = self.descriptors.admit_connection(connection) else { return true };
         if let Some(left_out) = self.refusals.count(tokio::time::Instant::now(), reason.to_string()) {
             warn!(self.log, "HTTP connection refused"; "reason" => %reason, "refusals" => left_out + 1);
         }

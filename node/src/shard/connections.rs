@@ -62,6 +62,8 @@ pub struct ConnectionConfig {
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a large request may take to arrive while others wait for the memory that it holds.
 const LARGE_REQUEST_TIME_MAX: Duration = Duration::from_secs(30);
+/// How long a response may keep the disk space of a deleted segment. Its client then reconnects and fetches again.
+const DELETED_FILE_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// The first bytes of a TLS handshake, in the position of a frame's length.
 const HANDSHAKE_MARK: [u8; 2] = [0x16, 0x03];
@@ -244,7 +246,9 @@ impl Connections {
     fn report_end(&self, log: &Logger, ended: Ended) {
         match ended {
             Ended::BadFrame(error) => info!(log, "connection closed"; "reason" => explain(error)),
-            Ended::Here(Closing::Revoked) => info!(log, "connection closed"; "reason" => %ended),
+            Ended::Here(Closing::Revoked | Closing::HoldsDeletedFile) => {
+                info!(log, "connection closed"; "reason" => %ended)
+            }
             Ended::Send(SendError::File(error)) => drop(self.open.failure.borrow_mut().get_or_insert(error)),
             Ended::ByClient | Ended::Here(_) | Ended::Io(_) | Ended::Send(SendError::Socket(_)) => {
                 debug!(log, "connection ended"; "reason" => %ended);
@@ -330,14 +334,17 @@ fn explain(error: FrameError) -> String {
     }
 }
 
-/// Closes idle, slow and revoked connections, for as long as the table exists.
+/// Closes idle, slow, stalled and revoked connections, for as long as the table exists.
 async fn sweep(table: Weak<Table>, idle_max: Option<Duration>) {
     loop {
         tokio::time::sleep(SWEEP_INTERVAL).await;
         let Some(table) = table.upgrade() else { return };
         let now = Instant::now();
         let links = table.links.borrow();
-        links.values().for_each(|link| link.close_if_revoked());
+        for link in links.values() {
+            link.close_if_revoked();
+            link.close_if_holding_file_removed_for(DELETED_FILE_TIME_MAX);
+        }
         if let Some(limit) = idle_max.and_then(|idle_max| now.checked_sub(idle_max)) {
             links.values().for_each(|link| link.close_if_idle_since(limit));
         }

@@ -30,11 +30,17 @@ fn flip(data: &Path, at: usize) {
 #[test]
 fn a_fetch_of_a_damaged_batch_takes_only_its_partition_offline() {
     let flags = ["--set", MASTER_KEY, "--set", "log.scrub.bytes.per.second=0"];
-    // The broker meets a wrong length when it looks for a batch, and a wrong ciphertext when it sends one.
-    for (encryption, at) in [("encryption=off", LENGTH), ("encryption=on", RECORD)] {
+    // The broker meets a wrong length when it looks for a batch, and a wrong record when it sends one: from memory if
+    // it is small, and otherwise with `sendfile`.
+    for (encryption, at, record_len) in [
+        ("encryption=off", LENGTH, 8),
+        ("encryption=on", RECORD, 8),
+        ("encryption=off", RECORD, 8),
+        ("encryption=off", RECORD, 300_000),
+    ] {
         let fixture = Fixture::over(tempfile::tempdir().unwrap(), &flags);
         fixture.lines(&["topic", "create", "t", "-c", encryption]);
-        (0..3).for_each(|_| fixture.produce("a record\n", &["t"]));
+        (0..3).for_each(|_| fixture.produce(&"x".repeat(record_len), &["t"]));
         let data = fixture.stop();
         flip(data.path(), at);
         let fixture = Fixture::over(data, &flags);

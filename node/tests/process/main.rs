@@ -20,6 +20,8 @@ mod metrics;
 mod own_certificates;
 mod pki;
 mod registry;
+#[cfg(target_os = "linux")]
+mod resources;
 mod rest_admin;
 mod rest_consume;
 mod rest_produce;

@@ -123,7 +123,8 @@ fn start(root: &Path) -> (SocketAddr, JoinHandle<Exit>) {
     };
     let broker = thread::spawn(move || {
         let open = |shard| move |disk| Ok(Echo::open(shard, disk));
-        host::block_on(broker::run(setup, DataDirectory::new(root), open(ShardId::CONTROLLER), open)).unwrap().unwrap()
+        let storage = DataDirectory::new(root, &setup.config, setup.data_shards);
+        host::block_on(broker::run(setup, storage, open(ShardId::CONTROLLER), open)).unwrap().unwrap()
     });
     (address, broker)
 }

@@ -296,7 +296,8 @@ pub const LOG_KEYS: &[Key] = &[
         KeyType::Long(16 * 1024, limits::WAL_BYTES_MAX.cast_signed()),
         "The size in bytes of each shard's write-ahead log (WAL). One WAL write makes small appends to any number of \
          partitions durable (group commit), instead of one fsync per partition. 0 disables the WAL, so that the \
-         segment of every partition is fsynced separately. Highwater's own key.",
+         segment of every partition is fsynced separately. If it is not set, more than 32 shards divide 1 GiB. \
+         Highwater's own key.",
     )
     .default("33554432")
     .check(Check::Or(0))

@@ -46,6 +46,11 @@ pub(super) struct Write {
 pub(super) struct AlignedBlock(pub Block);
 
 impl DirectWriter {
+    /// A writer that may start so many threads.
+    pub fn new(threads_max: usize) -> Self {
+        Self { ring: None, ring_failed_at: None, threads: Pool::new("direct-writer", threads_max) }
+    }
+
     /// Writes the direct appends and overwrites of these files, and trims those for which that is due. They are then
     /// durable, unless the file [needs an fsync](OpenFile::needs_fsync).
     pub(in crate::disk) fn flush(&mut self, files: &[Pin], window: &mut Window, waiter: &Waiter) -> io::Result<()> {
@@ -144,12 +149,6 @@ impl DirectWriter {
     }
 }
 
-impl Default for DirectWriter {
-    fn default() -> Self {
-        Self { ring: None, ring_failed_at: None, threads: Pool::new("direct-writer") }
-    }
-}
-
 impl fmt::Debug for DirectWriter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("DirectWriter")
@@ -221,7 +220,7 @@ mod tests {
                 let write = Write { file, position: 0, blocks, last: Some(AlignedBlock::padded(b"last")) };
                 let expected = write.parts().collect::<Vec<_>>().concat();
 
-                let mut writer = DirectWriter { ring_failed_at, ..DirectWriter::default() };
+                let mut writer = DirectWriter { ring_failed_at, ..DirectWriter::new(16) };
                 writer.write([write].into(), &mut Window::default(), &Waiter::default()).unwrap();
                 assert!(std::fs::read(&stored).unwrap() == expected);
             }
@@ -235,7 +234,7 @@ mod tests {
                 let file = if index == failing { File::open("/dev/null") } else { tempfile::tempfile() };
                 Write { file: Arc::new(file.unwrap()), position: 0, blocks: vec!["bytes".into()], last: None }
             };
-            assert!(DirectWriter::default().write_on_threads((0..3).map(write).collect()).is_err());
+            assert!(DirectWriter::new(16).write_on_threads((0..3).map(write).collect()).is_err());
         }
     }
 }

@@ -15,9 +15,6 @@ use tokio::net::TcpStream;
 use super::Handed;
 use crate::disk::Descriptors;
 
-/// Connections of other nodes that may use descriptors which are kept for files.
-const NODE_RESERVE: usize = 32;
-
 /// The list of a broker's sockets. Touched when one opens or closes, never on the data path.
 #[derive(Clone, Debug)]
 pub struct OpenSockets {
@@ -40,21 +37,27 @@ struct Entry {
 }
 
 impl OpenSockets {
+    /// No sockets yet.
+    pub fn new(descriptors: Descriptors) -> Self {
+        Self { list: Arc::default(), descriptors }
+    }
+
     /// Takes a connection that was accepted.
     ///
     /// # Errors
-    /// [`QuotaExceeded`](io::ErrorKind::QuotaExceeded) if it has got a descriptor that is kept for files; else it has
-    /// ended.
+    /// [`QuotaExceeded`](io::ErrorKind::QuotaExceeded) if it has got a descriptor that is reserved for others; else it
+    /// has ended.
     pub fn take(&self, stream: TcpStream, is_from_node: bool) -> io::Result<Handed> {
-        if !is_from_node || self.on_file_descriptors() >= NODE_RESERVE {
+        if !is_from_node || self.in_reserve() >= self.descriptors.for_inbound_nodes() {
             self.descriptors.admit_connection(&stream)?;
         }
         stream.into_std().map(|socket| self.list(socket))
     }
 
-    /// The number of sockets that use a descriptor which is kept for files. Those are the highest.
-    fn on_file_descriptors(&self) -> usize {
-        self.lock().iter().rev().take_while(|socket| self.descriptors.admit_connection(*socket).is_err()).count()
+    /// The number of sockets that have a reserved descriptor. All of them come from nodes.
+    fn in_reserve(&self) -> u64 {
+        let first_reserved = RawFd::try_from(self.descriptors.for_clients()).unwrap_or(RawFd::MAX);
+        self.lock().range(first_reserved..).count() as u64
     }
 
     /// Puts a socket on the list for as long as it is open.
@@ -76,12 +79,6 @@ impl OpenSockets {
 
     fn lock(&self) -> MutexGuard<'_, BTreeSet<RawFd>> {
         self.list.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Default for OpenSockets {
-    fn default() -> Self {
-        Self { list: Arc::default(), descriptors: Descriptors::of_process() }
     }
 }
 
@@ -125,9 +122,27 @@ mod tests {
 
     use super::*;
 
+    /// Nodes had 32 descriptors beyond the clients' limit, which the shards of two followers exceed.
+    #[tokio::test]
+    async fn nodes_get_their_reserve_after_clients_have_taken_all_the_rest() {
+        let descriptors = Descriptors::up_to(384).for_broker(4, true);
+        let sockets = OpenSockets::new(descriptors);
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+
+        let mut taken = Vec::new();
+        for is_from_node in [false, true] {
+            loop {
+                drop(TcpStream::connect(listener.local_addr().unwrap()).unwrap());
+                let Ok(socket) = sockets.take(listener.accept().await.unwrap().0, is_from_node) else { break };
+                taken.push(socket);
+            }
+            assert_eq!(sockets.in_reserve(), if is_from_node { 48 } else { 0 });
+        }
+    }
+
     #[test]
     fn who_waits_for_an_answer_hears_that_there_will_be_none() {
-        let sockets = OpenSockets::default();
+        let sockets = OpenSockets::new(Descriptors::of_process());
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let served = sockets.list(listener.accept().unwrap().0);
