@@ -62,12 +62,6 @@ impl Schema {
         compatibility::check(&self.graph, &writer.graph)
     }
 
-    /// Where this schema has another logical type or decimal scale than `writer`, which
-    /// [`check_reads`](Self::check_reads) ignores. Adding or removing a logical type does not count.
-    pub fn logical_changes(&self, writer: &Self) -> Vec<String> {
-        compatibility::logical_changes(&self.graph, &writer.graph)
-    }
-
     /// The full name of the outermost type, if it is a record, an enum or a fixed.
     pub fn name(&self) -> Option<&str> {
         self.graph[self.graph.root].named.as_ref().map(|named| named.name.full())

@@ -37,6 +37,9 @@ def has_reason(ours, rule, path):
 
 
 def differences(ours, theirs):
+    # Java does not compare logical types. They are reported only for a pair that breaks no other rule.
+    if ours.get("reasons") and ours["reasons"][0][0] == "LOGICAL_TYPE_MISMATCH":
+        ours = {**ours, "compatible": True, "reasons": []}
     keys = ["parses", "compatible", "canonical", "normalized"]
     found = [key for key in keys if key in theirs and ours.get(key) != theirs[key]]
     if not found and theirs.get("reasons") and not has_reason(ours["reasons"], *theirs["reasons"][0]):

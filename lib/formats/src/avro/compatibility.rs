@@ -5,7 +5,7 @@
 //! chains of named types can be of any length. A pair is examined once, and a reader's union tries one branch at a
 //! time, the likeliest first.
 //!
-//! Rule names and paths are those of Java's `SchemaCompatibility`.
+//! Rule names and paths are those of Java's `SchemaCompatibility`, which has no rule on logical types.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,17 +27,10 @@ pub(super) fn check(reader: &Graph, writer: &Graph) -> Vec<Incompatibility> {
     let mut comparison = Comparison::new(reader, writer);
     let root = Pair { reader: reader.root, writer: writer.root };
     if comparison.settle(root) {
-        return comparison.report(root);
+        return if comparison.has_failed(root) { comparison.report(root) } else { comparison.logical_changes(root) };
     }
     let message = "the schemas have too many combinations of types to compare".to_owned();
     vec![Incompatibility { rule: "COMPARISON_TOO_COMPLEX", path: "/".to_owned(), message }]
-}
-
-/// Where the reader resolves a type of the writer, but gives its values another meaning.
-pub(super) fn logical_changes(reader: &Graph, writer: &Graph) -> Vec<String> {
-    let mut comparison = Comparison::new(reader, writer);
-    let root = Pair { reader: reader.root, writer: writer.root };
-    if comparison.settle(root) { comparison.report_logical_changes(root) } else { Vec::new() }
 }
 
 /// One condition for the compatibility of a pair, and the path to it from that pair.
@@ -156,8 +149,9 @@ impl<'a> Comparison<'a> {
         found
     }
 
-    /// Walks all pairs depth first, also the failed ones: a change may be compatible only in the other direction.
-    fn report_logical_changes(&mut self, root: Pair) -> Vec<String> {
+    /// Where the reader resolves a type of the writer, but gives its values another meaning. This is no condition of a
+    /// pair, since a reader's union chooses its branch without regard to logical types.
+    fn logical_changes(&mut self, root: Pair) -> Vec<Incompatibility> {
         let mut found = Vec::new();
         let mut visited = BTreeSet::new();
         let mut path = String::new();
@@ -173,12 +167,13 @@ impl<'a> Comparison<'a> {
             path.truncate(parent_end);
             path.push_str(&step);
 
-            if let Some(ours) = self.reader[pair.reader].logical.map(meaning)
-                && let Some(theirs) = self.writer[pair.writer].logical.map(meaning)
+            if let Some(ours) = meaning(&self.reader[pair.reader])
+                && let Some(theirs) = meaning(&self.writer[pair.writer])
                 && ours != theirs
             {
                 let path = if path.is_empty() { "/" } else { &path };
-                found.push(format!("{path} changes from {theirs} to {ours}"));
+                let message = format!("the reader's {ours} misreads the writer's {theirs}");
+                found.push(Incompatibility { rule: "LOGICAL_TYPE_MISMATCH", path: path.into(), message });
             }
             pending.extend(self.conditions(pair).into_iter().rev().map(|condition| (path.len(), condition)));
         }
@@ -368,15 +363,23 @@ fn readers(writer: Primitive) -> &'static [Primitive] {
     }
 }
 
-/// What a logical type's values mean. A decimal's precision only bounds them.
-fn meaning(logical: Logical) -> String {
-    match logical {
-        Logical::Decimal { scale, .. } => format!("decimal with scale {scale}"),
-        Logical::Date => "date".to_owned(),
-        Logical::TimeMillis => "time-millis".to_owned(),
-        Logical::TimestampMillis => "timestamp-millis".to_owned(),
-        Logical::Other(name) => name.to_owned(),
+/// What the values of a type with a logical type mean. A decimal's precision only bounds them.
+fn meaning(node: &Node) -> Option<String> {
+    if let Some(Logical::Decimal { scale, .. }) = node.logical {
+        return Some(format!("decimal with scale {scale}"));
     }
+
+    let (_, name) = node.properties.iter().find(|(key, _)| key == "logicalType")?;
+    let name = name.as_str()?;
+    // The codecs take these for their underlying types, but newer readers know them.
+    let is_newer = matches!(
+        (&node.shape, name),
+        (Shape::Primitive(Primitive::Long), "timestamp-nanos" | "local-timestamp-nanos")
+            | (Shape::Primitive(Primitive::Bytes), "big-decimal")
+            | (Shape::Fixed(12), "duration")
+            | (Shape::Fixed(16), "uuid")
+    );
+    (node.logical.is_some() || is_newer).then(|| name.to_owned())
 }
 
 fn size(reader: usize, writer: usize) -> Option<Condition> {

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::layout::{difference, readable};
 use super::source::SourceOptions;
-use super::{Output, describe, logical};
+use super::{Output, describe};
 use crate::error::CliError;
 use crate::registry::Registry;
 
@@ -48,7 +48,6 @@ pub fn run(args: &Args, registry: &Registry) -> Result<Output, CliError> {
 
     let old = registry.version(subject, from, false)?;
     let verdict = registry.check(subject, Some(Version::Number(old.version)), &new, false)?;
-    logical::warn_of_changes(subject, Version::Number(old.version), &new, registry);
     let lines = difference(&with_references(&old.definition), &with_references(&new));
 
     let changes = if lines.is_empty() { "no differences".to_owned() } else { lines.join("\n") };
@@ -64,7 +63,7 @@ pub fn run(args: &Args, registry: &Registry) -> Result<Output, CliError> {
 }
 
 /// The latest version before `version` that is not deleted.
-pub fn version_before(subject: &str, version: i32, registry: &Registry) -> Result<Version, CliError> {
+fn version_before(subject: &str, version: i32, registry: &Registry) -> Result<Version, CliError> {
     let earlier = registry.versions(subject, false)?.into_iter().filter(|earlier| *earlier < version).max();
     earlier.map(Version::Number).ok_or_else(|| CliError::NotFound(format!("{subject} has no version before {version}")))
 }

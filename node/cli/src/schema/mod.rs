@@ -5,7 +5,6 @@ pub mod decode;
 mod diff;
 pub mod encode;
 mod layout;
-mod logical;
 mod source;
 
 use std::path::PathBuf;
@@ -180,11 +179,6 @@ fn register(args: &Candidate, registry: &Registry) -> Result<Output, CliError> {
     let id = registry.register(subject, &schema, args.normalize)?;
     // Older registries return only the id.
     let version = registry.look_up(subject, &schema, args.normalize)?.version;
-    if version > 1
-        && let Ok(previous) = diff::version_before(subject, version, registry)
-    {
-        logical::warn_of_changes(subject, previous, &schema, registry);
-    }
 
     let row = json!({ "subject": subject, "version": version, "id": id });
     Ok(Output::one(format!("{subject} version {version} has id {id}"), row))
@@ -221,7 +215,6 @@ fn check(args: &CheckArgs, registry: &Registry) -> Result<Output, CliError> {
     let Candidate { subject, file, source, normalize } = &args.candidate;
     let schema = source.read(file, registry)?;
     let verdict = registry.check(subject, args.version, &schema, *normalize)?;
-    logical::warn_of_changes(subject, args.version.unwrap_or(Version::Latest), &schema, registry);
 
     let row = json!({ "subject": subject, "compatible": verdict.is_compatible, "reasons": verdict.messages });
     Ok(Output { is_negative: !verdict.is_compatible, ..Output::one(describe(&verdict), row) })

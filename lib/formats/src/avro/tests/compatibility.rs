@@ -127,20 +127,30 @@ fn cost_and_the_number_of_reasons_are_limited() {
 }
 
 #[test]
-fn a_logical_type_is_reported_only_if_its_values_change_their_meaning() {
+fn a_logical_type_is_incompatible_only_if_its_values_change_their_meaning() {
     let list_of = |ty: &str| {
         let value = format!("'name':'value','type':['null',{ty}]");
-        schema(&record("R", "", &["'name':'next','type':['null','R']", &value]))
+        record("R", "", &["'name':'next','type':['null','R']", &value])
     };
-    let changes = |old: &str, new: &str| list_of(new).logical_changes(&list_of(old));
+    let changes = |old: &str, new: &str| broken(&list_of(new), &list_of(old));
     let decimal = |precision: u8, scale: u8| {
         format!("{{'type':'bytes','logicalType':'decimal','precision':{precision},'scale':{scale}}}")
     };
-    let millis = "{'type':'long','logicalType':'timestamp-millis'}";
-    let micros = "{'type':'long','logicalType':'timestamp-micros'}";
+    let long = |name: &str| format!("{{'type':'long','logicalType':'{name}'}}");
+    let millis = long("timestamp-millis");
 
-    assert_eq!(changes(millis, micros), ["/fields/1/type changes from timestamp-millis to timestamp-micros"]);
-    assert_eq!(changes(&decimal(9, 2), &decimal(9, 4)).len(), 1);
+    for (old, new) in [
+        (decimal(9, 2), decimal(9, 4)),
+        (decimal(9, 2), "{'type':'bytes','logicalType':'big-decimal'}".to_owned()),
+        ("{'type':'int','logicalType':'date'}".to_owned(), millis.clone()),
+        (millis.clone(), long("timestamp-micros")),
+        (millis.clone(), long("timestamp-nanos")),
+        (long("timestamp-nanos"), long("local-timestamp-nanos")),
+        (millis.clone(), format!("{},'double'", long("timestamp-micros"))),
+    ] {
+        assert_eq!(changes(&old, &new), ["LOGICAL_TYPE_MISMATCH /fields/1/type"], "{old} to {new}");
+    }
     assert!(changes(&decimal(9, 2), &decimal(12, 2)).is_empty());
-    assert!(changes("'long'", millis).is_empty());
+    assert!(changes("'long'", &millis).is_empty());
+    assert!(changes(&long("unknown"), &millis).is_empty());
 }
