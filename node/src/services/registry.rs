@@ -81,7 +81,6 @@ struct Driver {
     jobs: JoinSet<Box<JobOutcome>>,
     next_request: u64,
     bad_records: Repeats,
-    ambiguous_ids: Repeats,
 }
 
 impl RegistryHandle {
@@ -155,7 +154,6 @@ impl Driver {
             jobs: JoinSet::new(),
             next_request: 0,
             bad_records,
-            ambiguous_ids: Repeats::default(),
         }
     }
 
@@ -265,12 +263,6 @@ impl Driver {
             Event::Audit(record) => self.surroundings.audit.record(*record),
             Event::Loaded { end } => info!(log, "schemas loaded"; "end_offset" => end.0),
             Event::Reloading { reason } => warn!(log, "reading the topic _schemas again: {}", reason),
-            Event::AmbiguousId { id, subject, other } => {
-                if let Some(left_out) = self.ambiguous_ids.count(Instant::now(), subject.clone()) {
-                    warn!(log, "a schema id is ambiguous, so a reader may get the schema of the wrong context";
-                        "id" => id, "subject" => subject, "other_subject" => other, "left_out" => left_out);
-                }
-            }
             Event::BadRecord { offset, reason } => {
                 if let Some(left_out) = self.bad_records.count(Instant::now(), String::new()) {
                     warn!(log, "skipped an invalid record in the topic _schemas";

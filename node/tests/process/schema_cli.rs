@@ -95,23 +95,22 @@ fn check_and_diff_follow_the_compatibility_level() {
 }
 
 #[test]
-fn another_scale_of_a_decimal_is_compatible_with_a_warning() {
+fn another_scale_of_a_decimal_is_incompatible() {
     let fixture = Fixture::new();
     for scale in [2, 4] {
         let decimal = json!({ "type": "bytes", "logicalType": "decimal", "precision": 9, "scale": scale });
         fixture.write(&format!("{scale}.avsc"), decimal.to_string());
     }
     fixture.text("schema register s 2.avsc");
-    assert_eq!(fixture.run("schema check s 2.avsc", "").stderr, "");
 
-    for command in ["check", "diff", "register"] {
+    for command in ["check", "register"] {
         let done = fixture.run(&format!("schema {command} s 4.avsc"), "");
-        assert!(done.code == 0 && done.stderr.contains("scale 2 to decimal with scale 4"), "{command}: {done:?}");
+        assert!(done.code != 0 && format!("{done:?}").contains("LOGICAL_TYPE_MISMATCH"), "{command}: {done:?}");
     }
 }
 
 #[test]
-fn reading_an_id_with_different_schemas_in_two_contexts_is_logged() {
+fn reading_an_id_with_different_schemas_in_two_contexts_fails() {
     let fixture = Fixture::new();
     for (topic, context, file) in [("same", "us", "v1.avsc"), ("different", "eu", "v2.avsc")] {
         assert_eq!(fixture.json(&format!("schema register {topic}-value v1.avsc"))["id"], 1);
@@ -120,9 +119,11 @@ fn reading_an_id_with_different_schemas_in_two_contexts_is_logged() {
         // The framing of id 1, and an order.
         fixture.text(&format!("topic create {topic}"));
         assert_eq!(fixture.run(&format!("produce {topic}"), "\0\0\0\0\x01\x02\n").code, 0);
-        fixture.text(&format!("consume {topic} --decode --from earliest --exit-at-end"));
     }
-    assert_eq!(fixture.broker.wait_for_log("a schema id is ambiguous")["other_subject"], ":.eu:different-value");
+
+    fixture.text("consume same --decode --exit-at-end");
+    let done = fixture.run("consume different --decode --exit-at-end", "");
+    assert!(done.code != 0 && done.stderr.contains(":.eu:different-value"), "{done:?}");
 }
 
 #[test]

@@ -39,7 +39,7 @@ pub use self::loader::Cache;
 pub(crate) use self::loader::Loader;
 use self::routes::{API, MEDIA_TYPES, Op};
 pub use crate::state::Compatibility;
-use crate::state::{ContextName, SchemaId, State, Subject};
+use crate::state::{ContextName, State, Subject};
 
 /// What a call needs to know besides the state.
 #[derive(Clone, Copy, Debug)]
@@ -70,6 +70,8 @@ pub struct Call {
     arguments: Arguments,
     /// The scope that names are relative to: the context in a path that starts with `/contexts/NAME/`.
     base: Subject,
+    /// Whether the path starts so, which it may also do for the default context.
+    has_context: bool,
     body: Body,
     caller: Caller,
     media_type: &'static str,
@@ -81,14 +83,24 @@ impl Call {
     /// # Errors
     /// The response for a request that does not fit.
     pub fn parse(mut request: Request) -> Result<Self, Response> {
-        let base = strip_context(&mut request.path).map_err(|failure| failure.response(MEDIA_TYPES[0]))?.scope();
+        let context = strip_context(&mut request.path).map_err(|failure| failure.response(MEDIA_TYPES[0]))?;
+        let has_context = context.is_some();
+        let base = context.unwrap_or_default().scope();
         let resolved = API
             .resolve(&request)
             .map_err(|failure| failure.response(|status, message| error(status, status.into(), message)))?;
         let operation = resolved.operation;
         let media_type = resolved.media_type;
         let body = Body::parse(operation, &request.body).map_err(|failure| failure.response(media_type))?;
-        Ok(Self { operation, arguments: resolved.arguments, base, body, caller: request.caller, media_type })
+        Ok(Self {
+            operation,
+            arguments: resolved.arguments,
+            base,
+            has_context,
+            body,
+            caller: request.caller,
+            media_type,
+        })
     }
 
     /// Whether a decision on this call can have records.
@@ -110,12 +122,6 @@ impl Call {
         matches!(self.operation, Op::SchemaById | Op::TextById)
             && handler.find_by_id().is_ok()
             && state.contexts().len() == 1
-    }
-
-    /// For a lookup by id that fits different schemas: the id, the subject that answers, and one in another context.
-    pub(crate) fn find_ambiguity(&self, state: &State, context: &Context<'_>) -> Option<(SchemaId, [Subject; 2])> {
-        let handler = Handler { call: self, state, context };
-        if matches!(self.operation, Op::SchemaById | Op::TextById) { handler.find_ambiguity() } else { None }
     }
 
     /// Decides the call on a state that is up to date.
@@ -149,12 +155,12 @@ pub fn error(status: u16, error_code: u32, message: &str) -> Response {
 }
 
 /// Removes `/contexts/NAME` from the start of a longer path. Clients select a context with such a base URL.
-fn strip_context(path: &mut String) -> Result<ContextName, Failure> {
+fn strip_context(path: &mut String) -> Result<Option<ContextName>, Failure> {
     let parts = path.strip_prefix("/contexts/").and_then(|rest| rest.split_once('/'));
-    let Some((name, rest)) = parts.filter(|(_, rest)| !rest.is_empty()) else { return Ok(ContextName::default()) };
+    let Some((name, rest)) = parts.filter(|(_, rest)| !rest.is_empty()) else { return Ok(None) };
     let name = percent::decode(name).map_err(|error| Failure::new(400, 400, format_args!("the context {error}")))?;
     *path = format!("/{rest}");
-    parse_context(&name)
+    parse_context(&name).map(Some)
 }
 
 fn parse_context(name: &str) -> Result<ContextName, Failure> {

@@ -125,15 +125,6 @@ pub enum Event {
         /// What is wrong with it.
         reason: String,
     },
-    /// A reader has asked for an id that stands for different schemas in subjects of one name in two contexts.
-    AmbiguousId {
-        /// The id.
-        id: i32,
-        /// The subject whose schema the reader gets.
-        subject: String,
-        /// The subject in the other context.
-        other: String,
-    },
     /// The state is discarded, and the topic is read again.
     Reloading {
         /// Why.
@@ -229,7 +220,7 @@ impl Registry {
     fn dispatch(&mut self, now: Now, input: Input, out: &mut Outbox) {
         match input {
             Input::Request(id, request) => {
-                if let Some(response) = self.accept(now, id, *request, out) {
+                if let Some(response) = self.accept(now, id, *request) {
                     return out.responses.push((id, response));
                 }
             }
@@ -244,7 +235,7 @@ impl Registry {
     }
 
     /// Returns the response if the request need not wait.
-    fn accept(&mut self, now: Now, id: RequestId, request: Request, out: &mut Outbox) -> Option<Response> {
+    fn accept(&mut self, now: Now, id: RequestId, request: Request) -> Option<Response> {
         if let Some(rejection) = self.quotas.charge(now.mono, self.image.access(), &request) {
             return Some(rejection);
         }
@@ -258,10 +249,6 @@ impl Registry {
         let empty = State::default();
         let context = context(&self.image, self.default_compatibility, now);
         let state = self.replica.loaded_state().unwrap_or(&empty);
-        if let Some((schema, subjects)) = call.find_ambiguity(state, &context) {
-            let [subject, other] = subjects.map(|subject| subject.to_string());
-            out.events.push(Event::AmbiguousId { id: schema.0, subject, other });
-        }
 
         // Some responses do not depend on the latest records, and so need no leader.
         let is_early = call.is_answered_early(state, &context);

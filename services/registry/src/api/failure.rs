@@ -6,7 +6,7 @@ use highwater_http::Response;
 use serde_json::json;
 
 use super::limits::MESSAGE_BYTES_MAX;
-use crate::state::{Subject, SubjectVersion};
+use crate::state::{SchemaId, Subject, SubjectVersion};
 
 /// A call that is rejected.
 #[derive(Clone, Debug)]
@@ -82,6 +82,11 @@ impl Failure {
     pub(super) fn incompatible(subject: &Subject, reasons: &[String]) -> Self {
         let known = "Schema being registered is incompatible with an earlier schema";
         Self::new(409, 409, format_args!("{known} for subject \"{subject}\", details: [{}]", reasons.join("; ")))
+    }
+
+    pub(super) fn ambiguous_id(id: SchemaId, one: &Subject, other: &Subject) -> Self {
+        let advice = "end the registry's URL in the context of the records, such as /contexts/.eu or /contexts/:.:";
+        Self::new(409, 40901, format_args!("Schema {id} differs between the subjects '{one}' and '{other}': {advice}"))
     }
 
     pub(super) fn invalid_schema(why: impl Display) -> Self {

@@ -72,41 +72,41 @@ impl<'a> Handler<'a> {
 
     /// A version that has the id and that the caller may see. The parameter `subject` selects the context: its own if
     /// it has the id, else that of a namesake in another context which has it, else its own again.
+    ///
+    /// A record does not name its context, so the lookup fails if it fits another schema in another context too.
     pub(super) fn find_by_id(self) -> Result<Found<'a>, Failure> {
         let id = self.id();
         let hint = self.named_subject();
+        let may_be_elsewhere = self.may_be_elsewhere(&hint);
+        let elsewhere = || {
+            let later = may_be_elsewhere.then(|| self.state.with_id_from(id, &hint.context.successor().scope()));
+            later.into_iter().flatten()
+        };
+
         let own = self.state.with_id_from(id, &hint).take_while(|(at, _)| at.subject == hint);
-        let may_be_elsewhere = hint.context.is_default() && !hint.name.is_empty();
-        let elsewhere = may_be_elsewhere.then_some(()).into_iter().flat_map(|()| {
-            self.state
-                .with_id_from(id, &hint.context.successor().scope())
-                .filter(|(at, _)| at.subject.name == hint.name)
-        });
+        let namesakes = elsewhere().filter(|(at, _)| at.subject.name == hint.name);
         let in_context = self.state.with_id_from(id, &hint.context.scope());
         let in_context = in_context.take_while(|(at, _)| at.subject.context == hint.context);
-        self.first_visible(own.chain(elsewhere).chain(in_context), id)
-    }
+        let found @ (chosen, registration) = self.first_visible(own.chain(namesakes).chain(in_context), id)?;
 
-    /// The subject in which a lookup finds its id, and a namesake that fits the lookup too but has another schema.
-    pub(super) fn find_ambiguity(self) -> Option<(SchemaId, [Subject; 2])> {
-        let hint = self.named_subject();
-        if !hint.context.is_default() || hint.name.is_empty() {
-            return None;
+        // If no subject of the given name has the id, it may be that of any subject that is named after a record.
+        let is_under_name = chosen.subject.name == hint.name;
+        let fits =
+            |subject: &Subject| if is_under_name { subject.name == hint.name } else { subject.topic().is_none() };
+        let rival = elsewhere().find(|(at, other)| {
+            fits(&at.subject) && other.schema.text != registration.schema.text && self.may_see(&at.subject)
+        });
+        match rival {
+            Some((other, _)) => Err(Failure::ambiguous_id(id, &chosen.subject, &other.subject)),
+            None => Ok(found),
         }
-
-        let (chosen, registration) = self.find_by_id().ok()?;
-        let mut later = self.state.with_id_from(registration.id, &chosen.subject.context.successor().scope());
-        let (namesake, _) = later.find(|(at, other)| {
-            at.subject.name == hint.name && other.schema.text != registration.schema.text && self.may_see(&at.subject)
-        })?;
-        Some((registration.id, [chosen.subject.clone(), namesake.subject.clone()]))
     }
 
     /// Whether the id is found where no newer record could take precedence. If a subject of the default context lacks
     /// the id, its namesake in another context may have just got it.
     pub(super) fn has_id_where_named(self) -> bool {
         let hint = self.named_subject();
-        let may_be_elsewhere = hint.context.is_default() && !hint.name.is_empty();
+        let may_be_elsewhere = self.may_be_elsewhere(&hint);
         self.find_by_id()
             .is_ok_and(|(at, _)| if may_be_elsewhere { at.subject == hint } else { at.subject.context == hint.context })
     }
@@ -115,6 +115,12 @@ impl<'a> Handler<'a> {
         let text = self.call.arguments.text("guid").expect("the path has a GUID");
         let guid = Guid::parse(text).ok_or_else(|| Failure::no_schema_named(text))?;
         self.first_visible(self.state.with_guid(guid, &Subject::default()), guid)
+    }
+
+    /// Whether a lookup names a subject, but no context. The path or the subject can name the default context too.
+    fn may_be_elsewhere(self, hint: &Subject) -> bool {
+        let is_qualified = self.call.arguments.text("subject").is_some_and(|subject| subject.starts_with(":."));
+        !hint.name.is_empty() && !is_qualified && !self.call.has_context
     }
 
     fn first_visible(self, found: impl Iterator<Item = Found<'a>>, name: impl Display) -> Result<Found<'a>, Failure> {
