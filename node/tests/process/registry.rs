@@ -78,6 +78,11 @@ fn the_topic_cannot_be_made_unusable_and_a_deleted_one_is_forgotten() {
         assert!(done.code != 0 && done.stderr.contains("the state of the schema registry"), "{done:?}");
     }
     assert_eq!(register(&fixture.broker, "a", "int").1["id"], 1);
+    let done = fixture.run_with(&["topic", "delete", "_schemas"], "");
+    assert!(done.code != 0 && done.stderr.contains("schema.topic.delete.enable"), "{done:?}");
+
+    let fixture = Fixture::over(fixture.kill(), &["--set", "schema.topic.delete.enable=true"]);
+    assert_eq!(get(&fixture.broker, "/subjects"), json!(["a"]));
     for _ in 0..2 {
         fixture.lines(&["topic", "delete", "_schemas"]);
         assert_eq!(get(&fixture.broker, "/subjects"), json!([]));

@@ -1,12 +1,12 @@
-//! Keeps the topic `_schemas` usable for a schema registry: one partition, compacted, and without schema validation.
+//! Keeps the topic `_schemas` usable for a schema registry: one partition, compacted, without schema validation, and
+//! not deleted by accident.
 //!
 //! Confluent's registry and Karapace need the same, and may create the topic themselves.
-//! Deliberately absent: a guard against deleting the topic, which is how a registry is reset.
 
 use std::borrow::Cow;
 
-use highwater_metadata::Image;
 use highwater_metadata::config::{Configs, SCHEMAS_TOPIC, SCHEMAS_TOPIC_CONFIGS};
+use highwater_metadata::{Image, Topic};
 use highwater_wire::ErrorCode;
 use highwater_wire::create_topics::{CreatableTopic, CreatableTopicConfig};
 
@@ -58,6 +58,18 @@ pub(super) fn check_configs(image: &Image, name: &str, before: &Configs, after: 
     }
     if new.schema_validation.is_some() && old.schema_validation.is_none() {
         return Err(violation("its records cannot pass schema validation"));
+    }
+    Ok(())
+}
+
+/// Checks that a topic may be deleted. No registry uses a `_schemas` with several partitions, so that one may.
+pub(super) fn check_deletion(image: &Image, topic: &Topic) -> Result<(), ApiError> {
+    let is_registrys = &*topic.name == SCHEMAS_TOPIC && topic.partition_count() == 1;
+    if is_registrys && !image.broker_config().http.may_delete_schemas {
+        return Err(violation(
+            "deleting it would lose every schema and assign their ids again; to reset the registry, start the \
+             controllers with schema.topic.delete.enable=true",
+        ));
     }
     Ok(())
 }

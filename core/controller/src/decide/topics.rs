@@ -373,6 +373,7 @@ fn find_topic(image: &Image, wanted: &DeleteTopicState) -> Result<(TopicId, Stri
 
     let topic = found.ok_or(missing)?;
     audit_topic::check_deletion(&topic.name)?;
+    schemas_topic::check_deletion(image, topic)?;
     Ok((topic.id, topic.name.to_string()))
 }
 

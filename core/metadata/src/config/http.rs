@@ -51,6 +51,8 @@ pub struct HttpConfig {
     pub compatibility_level: String,
     /// `schema.topic.replication.factor`.
     pub schemas_replication_factor: u16,
+    /// `schema.topic.delete.enable`.
+    pub may_delete_schemas: bool,
 }
 
 /// The keys that begin with `http.console.`.
@@ -139,6 +141,7 @@ impl HttpConfig {
             console,
             compatibility_level: read.text("schema.compatibility.level").to_ascii_uppercase(),
             schemas_replication_factor: read.integer("schema.topic.replication.factor"),
+            may_delete_schemas: read.boolean("schema.topic.delete.enable"),
         })
     }
 }

@@ -45,3 +45,15 @@ fn the_topic_of_another_registry_takes_only_harmless_changes() {
     assert_eq!(harness.change(TOPIC, NAME, &[(SET, "retention.ms", Some("1"))]), ok());
     assert_eq!(harness.topic_configs(NAME), "cleanup.policy=compact retention.ms=1");
 }
+
+#[test]
+fn the_topic_is_deleted_only_if_the_controller_allows_it() {
+    let check = |settings: &[(&str, &str)], expected: ErrorCode| {
+        let mut harness = Harness::new(settings);
+        assert_eq!(harness.create_one(topic(NAME, -1, -1)), ok());
+        assert_eq!(harness.delete(vec![by_name(NAME)])[0].0, expected);
+        assert_eq!(harness.image().topic(NAME).is_none(), expected == ErrorCode::None);
+    };
+    check(&[], ErrorCode::PolicyViolation);
+    check(&[("schema.topic.delete.enable", "true")], ErrorCode::None);
+}

@@ -130,6 +130,14 @@ pub(super) const KEYS: &[Key] = &[
     .check(Check::With(level))
     .read_only(),
     Key::new(
+        "schema.topic.delete.enable",
+        KeyType::Boolean,
+        "Whether the topic _schemas can be deleted, which deletes every schema and lets ids start again at 1. The \
+         active controller's value applies. Highwater's own key.",
+    )
+    .default("false")
+    .read_only(),
+    Key::new(
         "schema.topic.replication.factor",
         KeyType::Short(1, SHORT_MAX),
         "The replication factor of the topic _schemas. In a smaller cluster, replicas are added as brokers join. \
