@@ -14,6 +14,7 @@ mod message;
 mod openapi;
 pub mod percent;
 pub mod prometheus;
+mod receipt;
 mod resolve;
 mod stream;
 #[cfg(test)]
@@ -22,5 +23,6 @@ mod tests;
 pub use self::api::{Api, Content, NamedSchema, Parameter, ParameterType, Reply, Route};
 pub use self::error::RequestError;
 pub use self::message::{Caller, Headers, Method, Request, Response};
+pub use self::receipt::{Delivery, Receipt};
 pub use self::resolve::{Arguments, Resolved};
 pub use self::stream::{Stream, StreamError};

@@ -7,6 +7,8 @@ use bytes::Bytes;
 use highwater_security::Principal;
 use serde::Serialize;
 
+use crate::Receipt;
+
 /// A request whose caller is authenticated and whose body is complete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
@@ -73,12 +75,14 @@ pub struct Response {
     pub headers: Headers,
     /// The body.
     pub body: Bytes,
+    /// Set by a service that must learn whether the response arrives.
+    pub receipt: Option<Receipt>,
 }
 
 impl Response {
     /// A response without a body.
     pub fn empty(status: u16) -> Self {
-        Self { status, headers: Headers::default(), body: Bytes::new() }
+        Self { status, headers: Headers::default(), body: Bytes::new(), receipt: None }
     }
 
     /// A response with a body and its `Content-Type`.

@@ -68,6 +68,11 @@ pub fn send_file(socket: BorrowedFd<'_>, file: &File, position: u64, len: usize)
     send(socket, &[IoSlice::new(&bytes[..read])], false)
 }
 
+/// Takes whatever was written for acknowledged.
+pub fn unacknowledged_bytes(_socket: BorrowedFd<'_>) -> io::Result<usize> {
+    Ok(0)
+}
+
 /// The hard limit, or else what macOS allows.
 pub fn descriptors_max() -> Option<u64> {
     let limit = getrlimit(Resource::Nofile);

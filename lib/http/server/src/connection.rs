@@ -30,6 +30,7 @@ pub(crate) struct Connection<S> {
     pub(crate) certificates: Arc<[CertificateDer<'static>]>,
     pub(crate) slot: Arc<Slot>,
     pub(crate) hangup: Hangup,
+    pub(crate) has_tls: bool,
 }
 
 /// Serves a connection until it closes. Its errors are the client's, and are not reported.
@@ -37,9 +38,24 @@ pub(crate) async fn serve<S: Service>(server: Rc<Server<S>>, stream: TcpStream, 
     if stream.set_nodelay(true).is_err() {
         return;
     }
-    let (stream, hangup) = Socket::new(stream);
+
+    let (socket, hangup) = Socket::new(stream);
+    let send_timeout = server.config.send_timeout;
+    // The slot stays taken while the socket lingers.
+    serve_requests(server, socket.clone(), hangup, address, Arc::clone(&slot)).await;
+    socket.linger(send_timeout).await;
+}
+
+async fn serve_requests<S: Service>(
+    server: Rc<Server<S>>,
+    stream: Socket,
+    hangup: Hangup,
+    address: IpAddr,
+    slot: Arc<Slot>,
+) {
     let Some(tls) = server.service.tls() else {
-        return Connection { server, address, certificates: Arc::default(), slot, hangup }.run(stream).await;
+        let certificates = Arc::default();
+        return Connection { server, address, certificates, slot, hangup, has_tls: false }.run(stream).await;
     };
 
     let mut tls = Arc::unwrap_or_clone(tls);
@@ -52,7 +68,7 @@ pub(crate) async fn serve<S: Service>(server: Rc<Server<S>>, stream: TcpStream, 
     let Ok(Ok(stream)) = outcome else { return };
 
     let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default().into();
-    Connection { server, address, certificates, slot, hangup }.run(stream).await;
+    Connection { server, address, certificates, slot, hangup, has_tls: true }.run(stream).await;
 }
 
 impl<S: Service> Connection<S> {

@@ -4,11 +4,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use highwater_http::{Caller, Headers, Method, Request, Response};
+use highwater_http::{Caller, Delivery, Headers, Method, Request, Response};
 use highwater_security::Principal;
 use http_body_util::{Either, Full};
 use hyper::body::{Body as _, Incoming};
-use hyper::header::{AUTHORIZATION, CONTENT_LENGTH, HOST, X_CONTENT_TYPE_OPTIONS};
+use hyper::header::{AUTHORIZATION, CONNECTION, CONTENT_LENGTH, HOST, X_CONTENT_TYPE_OPTIONS};
 use hyper::http::request::Parts;
 use hyper::{StatusCode, Version};
 use tokio::sync::oneshot;
@@ -136,7 +136,22 @@ impl<S: Service> Connection<S> {
         if self.maybe_discard(unread) && exchange.head.version != Version::HTTP_2 {
             response.headers.append("connection", "close");
         }
+        match &response.receipt {
+            Some(receipt) if exchange.reply.is_closed() => receipt.attach(|| Delivery::Lost),
+            Some(receipt) => {
+                let expects_reset = self.has_tls && self.closes_after(&exchange.head) && !self.hangup.has_happened();
+                self.hangup.track(receipt, &mut response.body, expects_reset);
+            }
+            None => {}
+        }
         self.begin(exchange, response, None);
+    }
+
+    /// Whether the server closes the connection after its response to a request.
+    fn closes_after(&self, head: &Parts) -> bool {
+        let asks_to_close =
+            head.headers.get(CONNECTION).is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"close"));
+        asks_to_close || head.version == Version::HTTP_10 || !self.server.config.keep_alive
     }
 
     /// Discards the rest of a request's body in the background, and returns whether there is any.

@@ -19,6 +19,7 @@ mod browser;
 mod config;
 mod connection;
 mod credentials;
+mod deliveries;
 mod exchange;
 mod pipe;
 mod slots;

@@ -1,33 +1,68 @@
 //! A client's socket, which hyper reads and writes while requests watch for its end.
 
-use std::cell::RefCell;
 use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
-use std::rc::{Rc, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
+use bytes::Bytes;
+use highwater_http::{Delivery, Receipt};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, Interest, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
+
+use crate::deliveries::{Deliveries, unacknowledged_bytes};
 
 /// How long a request runs before the end of its client's input cancels it. Only a write could tell a client that has
 /// gone from one that has just shut down its sending side, as `nc` does, and still expects the response.
 const HALF_CLOSE_GRACE: Duration = Duration::from_millis(500);
 /// How often the socket is checked after that. Pipelined input keeps it readable, so its end cannot be awaited.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a socket with an acknowledged response waits for its client to close or to reset it.
+const LINGER: Duration = Duration::from_secs(1);
+/// How often a lingering socket is checked. The kernel reports no acknowledgement by itself.
+const LINGER_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A client's TCP socket. Dropping it closes the connection.
-pub(crate) struct Socket(Rc<RefCell<TcpStream>>);
+/// A client's TCP socket. Dropping its last clone closes the connection.
+#[derive(Clone)]
+pub(crate) struct Socket(Arc<Mutex<Shared>>);
 
-/// Notices that a client has closed a [`Socket`].
-pub(crate) struct Hangup(Weak<RefCell<TcpStream>>);
+/// Notices that a client has closed a [`Socket`], and whether it got its responses.
+pub(crate) struct Hangup(Weak<Mutex<Shared>>);
+
+/// It is used from one thread, but a [`Receipt`] must be `Send`.
+struct Shared {
+    stream: TcpStream,
+    deliveries: Deliveries,
+}
 
 impl Socket {
     pub(crate) fn new(stream: TcpStream) -> (Self, Hangup) {
-        let shared = Rc::new(RefCell::new(stream));
-        let hangup = Hangup(Rc::downgrade(&shared));
+        let shared = Arc::new(Mutex::new(Shared { stream, deliveries: Deliveries::default() }));
+        let hangup = Hangup(Arc::downgrade(&shared));
         (Self(shared), hangup)
+    }
+
+    /// Closes the socket once the client has shown what has become of the responses with a receipt, or after `limit`.
+    pub(crate) async fn linger(mut self, limit: Duration) {
+        if !self.lock().awaits_client() || self.shutdown().await.is_err() {
+            return;
+        }
+
+        let start = Instant::now();
+        while start.elapsed() < limit {
+            sleep(LINGER_INTERVAL).await;
+            let mut shared = self.lock();
+            shared.discard_input();
+            if !shared.awaits_client() || start.elapsed() >= LINGER && unacknowledged_bytes(&shared.stream) == 0 {
+                return;
+            }
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Shared> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -41,22 +76,75 @@ impl Hangup {
     }
 
     pub(crate) fn has_happened(&self) -> bool {
-        let Some(shared) = self.0.upgrade() else { return true };
-        let stream = shared.borrow();
-        let readiness = pin!(stream.ready(Interest::READABLE)).poll(&mut Context::from_waker(Waker::noop()));
+        let Some(socket) = self.0.upgrade().map(Socket) else { return true };
+        let shared = socket.lock();
+        let readiness = pin!(shared.stream.ready(Interest::READABLE)).poll(&mut Context::from_waker(Waker::noop()));
         matches!(readiness, Poll::Ready(Ok(ready)) if ready.is_read_closed())
+    }
+
+    /// Reports to `receipt` what becomes of the response with this body.
+    pub(crate) fn track(&self, receipt: &Receipt, body: &mut Bytes, expects_reset: bool) {
+        let Some(socket) = self.0.upgrade().map(Socket) else { return receipt.attach(|| Delivery::Lost) };
+        let response = socket.lock().deliveries.track(body, expects_reset);
+
+        let shared = Weak::clone(&self.0);
+        receipt.attach(move || {
+            let probe = || {
+                let socket = Socket(shared.upgrade()?);
+                let Shared { stream, deliveries } = &mut *socket.lock();
+                Some(deliveries.probe(&response, stream))
+            };
+            response.outcome().or_else(probe).unwrap_or(Delivery::Lost)
+        });
+    }
+}
+
+impl Shared {
+    fn awaits_client(&mut self) -> bool {
+        self.deliveries.awaits_client(&self.stream)
+    }
+
+    fn discard_input(&mut self) {
+        match self.stream.try_read(&mut [0; 4096]) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            outcome => self.note_read(outcome.is_ok()),
+        }
+    }
+
+    fn note_read(&mut self, is_ok: bool) {
+        self.deliveries.is_reset |= !is_ok;
+        self.deliveries.note_input(&self.stream);
+    }
+
+    fn note_write(&mut self, progress: &Poll<io::Result<usize>>) {
+        self.deliveries.is_blocked = !matches!(progress, Poll::Ready(Ok(_)));
+        self.deliveries.is_reset |= matches!(progress, Poll::Ready(Err(_)));
+    }
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        self.deliveries.close(&self.stream);
     }
 }
 
 impl AsyncRead for Socket {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut *self.0.borrow_mut()).poll_read(context, buffer)
+        let mut shared = self.lock();
+        let progress = Pin::new(&mut shared.stream).poll_read(context, buffer);
+        if let Poll::Ready(outcome) = &progress {
+            shared.note_read(outcome.is_ok());
+        }
+        progress
     }
 }
 
 impl AsyncWrite for Socket {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut *self.0.borrow_mut()).poll_write(context, bytes)
+        let mut shared = self.lock();
+        let progress = Pin::new(&mut shared.stream).poll_write(context, bytes);
+        shared.note_write(&progress);
+        progress
     }
 
     fn poll_write_vectored(
@@ -64,18 +152,21 @@ impl AsyncWrite for Socket {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut *self.0.borrow_mut()).poll_write_vectored(context, slices)
+        let mut shared = self.lock();
+        let progress = Pin::new(&mut shared.stream).poll_write_vectored(context, slices);
+        shared.note_write(&progress);
+        progress
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.0.borrow().is_write_vectored()
+        self.lock().stream.is_write_vectored()
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut *self.0.borrow_mut()).poll_flush(context)
+        Pin::new(&mut self.lock().stream).poll_flush(context)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut *self.0.borrow_mut()).poll_shutdown(context)
+        Pin::new(&mut self.lock().stream).poll_shutdown(context)
     }
 }

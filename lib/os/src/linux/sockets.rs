@@ -1,8 +1,8 @@
-//! Sends without copies or small packets.
+//! Sends without copies or small packets, and tells what has arrived.
 
 use std::fs::File;
 use std::io::{self, IoSlice};
-use std::os::fd::{BorrowedFd, OwnedFd};
+use std::os::fd::{AsRawFd as _, BorrowedFd, OwnedFd};
 
 use rustix::net::{AddressFamily, SendAncillaryBuffer, SendFlags, SocketFlags, SocketType};
 
@@ -25,4 +25,14 @@ pub fn send_file(socket: BorrowedFd<'_>, file: &File, position: u64, len: usize)
         Err(errno) if is_unsupported(errno) => portable::send_file(socket, file, position, len),
         sent => Ok(sent?),
     }
+}
+
+/// The bytes written to a TCP socket that its peer has not acknowledged. A FIN counts as one, and a reset keeps them.
+pub fn unacknowledged_bytes(socket: BorrowedFd<'_>) -> io::Result<usize> {
+    let mut bytes: libc::c_int = 0;
+    // SAFETY: This request, which is SIOCOUTQ on a socket, writes one `int`.
+    if unsafe { libc::ioctl(socket.as_raw_fd(), libc::TIOCOUTQ, &raw mut bytes) } < 0 {
+        return Err(io::Error::last_os_error());
+    }
+    Ok(bytes.unsigned_abs() as usize)
 }
