@@ -175,7 +175,7 @@ pub enum OutOfRange {
 /// Consumer settings.
 #[derive(Clone, Debug)]
 pub struct ConsumerConfig {
-    /// Which records are visible (`isolation.level`).
+    /// Which records are visible (`isolation.level`). By default only committed ones are, as in librdkafka.
     pub isolation: Isolation,
     /// The policy for an offset that is out of range (`auto.offset.reset`).
     pub out_of_range: OutOfRange,
@@ -194,7 +194,7 @@ pub struct ConsumerConfig {
 impl Default for ConsumerConfig {
     fn default() -> Self {
         Self {
-            isolation: Isolation::ReadUncommitted,
+            isolation: Isolation::ReadCommitted,
             out_of_range: OutOfRange::Earliest,
             fetch_sessions: true,
             fetch_wait_max: Duration::from_millis(500),

@@ -408,8 +408,6 @@ fn spoken(api: ApiKey) -> std::ops::RangeInclusive<i16> {
     match api {
         // Version 5 adds nothing that the client uses, and would cost a round trip with Apache Kafka.
         ApiKey::ApiVersions => 0..=4,
-        // Callers name their topics, and version 6 has only ids.
-        ApiKey::TxnOffsetCommit => 0..=5,
         _ => api.versions(),
     }
 }

@@ -89,13 +89,6 @@ impl Config {
         Ok(Self { keys: super::spellings::translate(&self.keys)?, login: self.login.clone() })
     }
 
-    /// Warns if `key` is unset although other keys have librdkafka's names, which [`Self::translated`] removes.
-    pub(super) fn warn_of_default(&self, key: &str, librdkafka_default: &str) {
-        if let Some(warning) = super::spellings::default_warning(&self.keys, key, librdkafka_default) {
-            log::warn!("{warning}");
-        }
-    }
-
     pub(super) fn get(&self, key: &str) -> Option<&str> {
         self.keys.get(key).map(|value| value.trim()).filter(|value| !value.is_empty())
     }

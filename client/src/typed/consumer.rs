@@ -184,7 +184,6 @@ impl Consumer {
     /// # Errors
     /// A key is invalid.
     pub fn new(config: &Config) -> Result<Self, Error> {
-        config.warn_of_default("isolation.level", "read_committed");
         let config = config.translated()?;
         let (mut client, connector) = config.resolve()?;
         let call_timeout = client.call_timeout;

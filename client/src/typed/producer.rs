@@ -243,7 +243,6 @@ impl Producer {
     /// let config = Config::new("localhost:9092")
     ///     .set("group.id", "labels")
     ///     .set("transactional.id", "labels-1")
-    ///     .set("isolation.level", "read_committed")
     ///     .set("enable.auto.commit", false);
     /// let producer = Producer::new(&config).await?;
     /// let mut consumer = Consumer::new(&config)?;

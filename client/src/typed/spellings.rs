@@ -46,16 +46,9 @@ pub(super) fn translate(keys: &BTreeMap<String, String>) -> Result<BTreeMap<Stri
     Ok(translated)
 }
 
-/// A warning if the configuration was evidently written for librdkafka, but lacks `key`, whose default differs there.
-pub(super) fn default_warning(keys: &BTreeMap<String, String>, key: &str, their_default: &str) -> Option<String> {
-    if keys.contains_key(key) {
-        return None;
-    }
-    let (alias, _) = ALIASES.into_iter().find(|(alias, _)| keys.contains_key(*alias))?;
-    Some(format!(
-        "the configuration has librdkafka's key {alias}, but {key} has Java's default here; \
-         set {key}={their_default} to behave like librdkafka"
-    ))
+/// A key that shows that the configuration was written for librdkafka.
+pub(super) fn librdkafka_key(keys: &BTreeMap<String, String>) -> Option<&'static str> {
+    ALIASES.into_iter().map(|(alias, _)| alias).find(|alias| keys.contains_key(*alias))
 }
 
 /// `None` leaves the value as it is, for its parser to accept or refuse.
@@ -89,14 +82,6 @@ mod tests {
         check("queue.buffering.max.ms=0.5 queue.buffering.max.kbytes=2", "linger.ms=1 buffer.memory=2048");
         check("request.required.acks=-1 acks=all", "acks=all");
         check("auto.offset.reset=Largest sasl.password=Secret", "auto.offset.reset=latest sasl.password=Secret");
-    }
-
-    #[test]
-    fn only_a_configuration_for_librdkafka_is_warned_of_another_default() {
-        let warning = |given| default_warning(&keys(given), "partitioner", "consistent_random");
-        assert!(warning("message.timeout.ms=5").is_some_and(|text| text.contains("partitioner=consistent_random")));
-        assert_eq!(warning("message.timeout.ms=5 partitioner=murmur2_random"), None);
-        assert_eq!(warning("delivery.timeout.ms=5"), None);
     }
 
     #[test]

@@ -34,8 +34,8 @@ const OUTPUT_BUFFER_BYTES: usize = 256 * 1024;
 const STALL_WARNING_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A share group's members choose neither partitions nor positions, and see no end of a partition.
-const NOT_FOR_SHARE_GROUPS: [&str; 6] =
-    ["group", "partition", "from", "from_beginning", "exit_at_end", "read_committed"];
+const NOT_FOR_SHARE_GROUPS: [&str; 7] =
+    ["group", "partition", "from", "from_beginning", "exit_at_end", "read_committed", "read_uncommitted"];
 
 /// The flags of `consume`.
 #[derive(Debug, clap::Args)]
@@ -84,9 +84,12 @@ pub struct Args {
     /// Output format of a record; see the directives below.
     #[arg(long, value_name = "FORMAT", default_value = "%v\\n", conflicts_with = "json", value_parser = Format::parse)]
     format: Format,
-    /// Do not read records of open or aborted transactions (isolation.level=read_committed).
+    /// Skip aborted records, and stop before an open transaction (isolation.level=read_committed). This is the default.
     #[arg(long)]
     read_committed: bool,
+    /// Also read the records of open and aborted transactions (isolation.level=read_uncommitted).
+    #[arg(long, conflicts_with = "read_committed")]
+    read_uncommitted: bool,
     #[command(flatten)]
     client: ClientOptions,
     #[command(flatten)]
@@ -113,8 +116,8 @@ impl Start {
 /// Runs the subcommand.
 pub async fn run(args: Args) -> Result<(), CliError> {
     let mut config = args.client.config();
-    if args.read_committed {
-        config.consumer.isolation = Isolation::ReadCommitted;
+    if args.read_uncommitted {
+        config.consumer.isolation = Isolation::ReadUncommitted;
     }
     // An explicit offset must not be reset silently.
     if let Start::At(Position::Offset(_)) = args.from {
@@ -266,6 +269,14 @@ impl Consuming<'_> {
         }
     }
 
+    /// Reports an end that is the start of an open transaction, behind which committed records may wait.
+    fn report_open_transaction(&self, partition: &TopicPartition, end: Offset) {
+        let stops_there = self.args.exit_at_end && !self.args.read_uncommitted;
+        if stops_there && self.session.lag(partition).is_some_and(|lag| lag > 0) {
+            eprintln!("highwater: an open transaction hides the records of {partition} from offset {end} on");
+        }
+    }
+
     fn report_rewind(&mut self, partition: &TopicPartition, first: i64, last: i64) {
         if let Some(before) = self.last_read.insert(partition.clone(), last).filter(|before| *before >= first) {
             eprintln!(
@@ -295,8 +306,11 @@ impl Consuming<'_> {
                     }
                 }
             }
-            Event::ReachedEnd { partition, .. } => {
-                self.unfinished.iter_mut().for_each(|unfinished| _ = unfinished.remove(&partition));
+            Event::ReachedEnd { partition, offset } => {
+                let is_first_time = self.unfinished.as_mut().is_some_and(|unfinished| unfinished.remove(&partition));
+                if is_first_time {
+                    self.report_open_transaction(&partition, offset);
+                }
             }
             Event::ConsumeFailed { partition, error } => {
                 self.printer.out.flush()?;

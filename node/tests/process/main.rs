@@ -31,4 +31,5 @@ mod share_groups;
 mod shell;
 mod tiered;
 mod tls;
+mod transactions;
 mod validation;

@@ -68,8 +68,9 @@ struct Query {
     #[serde(default)]
     decoders: Decodings,
     limit: usize,
+    /// Whether the records of open and aborted transactions are searched too.
     #[serde(default)]
-    is_committed: bool,
+    is_uncommitted: bool,
     /// Whether records come unshortened, and with their bytes. The limit is then 1.
     #[serde(default)]
     is_whole: bool,
@@ -165,7 +166,7 @@ pub(crate) async fn run(call: &Call, stream: &mut dyn Stream) -> Result<(), Fail
 
 impl Query {
     fn isolation(&self) -> Isolation {
-        if self.is_committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted }
+        if self.is_uncommitted { Isolation::ReadUncommitted } else { Isolation::ReadCommitted }
     }
 
     /// The offsets to scan in each partition that has any.

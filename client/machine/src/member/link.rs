@@ -103,7 +103,13 @@ impl Link {
 
     pub fn group_offsets(&self) -> GroupOffsets {
         let (group, member_id) = (self.group.clone(), self.member_id.clone());
-        GroupOffsets { group, member_id, generation: self.generation, offsets: BTreeMap::new() }
+        GroupOffsets {
+            group,
+            member_id,
+            generation: self.generation,
+            offsets: BTreeMap::new(),
+            topic_ids: BTreeMap::new(),
+        }
     }
 
     pub fn asked(&self) -> Option<&Asked> {

@@ -427,6 +427,7 @@ impl Producer {
         let last = network.last_failure().unwrap_or("no response from the partition's leader");
         for topic in self.topics.values_mut() {
             for queue in &mut topic.partitions {
+                self.buffered_bytes -= queue.fail_misplaced(&mut self.settled);
                 self.buffered_bytes -= queue.expire(now, &self.config, last, wake, &mut self.settled);
             }
         }

@@ -45,6 +45,18 @@ struct Batch {
     last_failure: Option<String>,
     /// It is a part of a batch that was too large.
     is_part: bool,
+    placement: Placement,
+}
+
+/// Whether a batch depends on the topic's partition count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Placement {
+    /// Its records have named the partition, or may go to any.
+    Independent,
+    /// The partitioner has placed a record by its key.
+    ByKey,
+    /// It did so with the count of a topic that has since been created again with another.
+    Misplaced,
 }
 
 #[derive(Debug, Default)]
@@ -64,6 +76,8 @@ pub(super) struct PartitionQueue {
     restart: bool,
     /// Half the size of the smallest batch that was split, which bounds new batches.
     batch_bytes_max: Option<usize>,
+    /// Whether a batch may be [misplaced](Placement::Misplaced).
+    has_misplaced: bool,
 }
 
 /// The producer's state that a queue needs to complete a batch.
@@ -92,9 +106,40 @@ impl PartitionQueue {
         self.batches.back().is_some_and(|batch| batch.has_room_for(size, bytes_max))
     }
 
-    /// Adds a record.
-    pub fn push(&mut self, pending: Pending, config: &ProducerConfig, next_batch: &mut u64) {
-        self.reserve(pending.size, config, next_batch).records.push(pending);
+    /// Adds a record. `is_by_key` says that the partitioner has chosen this partition for its key.
+    pub fn push(&mut self, pending: Pending, is_by_key: bool, config: &ProducerConfig, next_batch: &mut u64) {
+        let batch = self.reserve(pending.size, config, next_batch);
+        batch.records.push(pending);
+        if is_by_key {
+            batch.placement = Placement::ByKey;
+        }
+    }
+
+    /// Notes that the topic was created again with another partition count, so that keys belong elsewhere.
+    pub fn mark_misplaced(&mut self) {
+        for batch in self.batches.iter_mut().filter(|batch| batch.placement == Placement::ByKey) {
+            batch.placement = Placement::Misplaced;
+            batch.sealed = true;
+            self.has_misplaced = true;
+        }
+    }
+
+    /// Fails the misplaced batches that are not in flight; returns their bytes. Moving their records to other
+    /// partitions could put them behind later records with the same key.
+    pub fn fail_misplaced(&mut self, out: &mut Vec<Settled>) -> usize {
+        if !self.has_misplaced {
+            return 0;
+        }
+
+        let last = "the topic was created again with another number of partitions".to_owned();
+        let reason = ProduceErrorReason::TimedOut { last };
+        let is_misplaced = |batch: &Batch| batch.placement == Placement::Misplaced;
+        let mut freed = 0;
+        while let Some(position) = self.batches.iter().position(|batch| is_misplaced(batch) && !batch.in_flight) {
+            freed += self.take(position).fail(&reason, out);
+        }
+        self.has_misplaced = self.batches.iter().any(is_misplaced);
+        freed
     }
 
     /// Adds a record of a list, without copying it.
@@ -430,6 +475,7 @@ impl Batch {
             maybe_written: false,
             last_failure: None,
             is_part: false,
+            placement: Placement::Independent,
         }
     }
 

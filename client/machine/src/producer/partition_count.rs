@@ -14,6 +14,8 @@ pub(super) struct PartitionCount {
     newest_count: usize,
     /// The id before `newest_id`, which stale metadata may still have.
     previous_id: Option<TopicId>,
+    /// The id in the latest metadata.
+    reported_id: Option<TopicId>,
 }
 
 impl PartitionCount {
@@ -22,8 +24,16 @@ impl PartitionCount {
         self.current
     }
 
-    /// Takes the topic's id and partition count from the metadata. Old brokers report no id.
-    pub fn apply(&mut self, id: Option<TopicId>, count: usize) {
+    /// Takes the topic's id and partition count from the metadata. Old brokers report no id. Returns whether the count
+    /// has changed together with the id, so that keys have other partitions than in the topic that was reported before.
+    pub fn apply(&mut self, id: Option<TopicId>, count: usize) -> bool {
+        let former_count = self.current;
+        let is_other_topic = id.is_some_and(|id| self.reported_id.replace(id).is_some_and(|former| former != id));
+        self.update(id, count);
+        is_other_topic && self.current != former_count
+    }
+
+    fn update(&mut self, id: Option<TopicId>, count: usize) {
         if id.is_some() && id == self.previous_id {
             // This may be the live topic after all, if the other id came from stale metadata.
             self.current = self.current.max(count);

@@ -38,7 +38,9 @@ impl TopicQueue {
     /// Updates the partition count from the metadata of this topic, which is called `name`.
     pub fn apply_metadata(&mut self, name: &str, metadata: &Metadata) {
         if let Some(Ok(count)) = metadata.partition_count(name) {
-            self.count.apply(metadata.topic_id(name), count);
+            if self.count.apply(metadata.topic_id(name), count) {
+                self.partitions.iter_mut().for_each(PartitionQueue::mark_misplaced);
+            }
             self.partitions.resize_with(count.max(self.partitions.len()), PartitionQueue::default);
         }
     }
@@ -68,19 +70,19 @@ impl TopicQueue {
         next_batch: &mut u64,
     ) -> Result<(), (CommandId, usize, ProduceErrorReason)> {
         let count = self.partition_count();
-        let index = match wish {
-            Some(wish) => usize::try_from(wish.0).unwrap_or(usize::MAX),
-            None if count == 0 => 0,
-            None => {
-                let by_key = config.partitioner.partition(pending.record.key.as_deref(), count);
-                by_key.unwrap_or_else(|| self.sticky_partition(&pending, config, random))
-            }
+        let (index, is_by_key) = match wish {
+            Some(wish) => (usize::try_from(wish.0).unwrap_or(usize::MAX), false),
+            None if count == 0 => (0, false),
+            None => match config.partitioner.partition(pending.record.key.as_deref(), count) {
+                Some(index) => (index, true),
+                None => (self.sticky_partition(&pending, config, random), false),
+            },
         };
         let Some(partition) = self.partitions[..count].get_mut(index) else {
             let reason = ProduceErrorReason::NoSuchPartition { partition: wish.unwrap_or_default(), count };
             return Err((pending.id, pending.size, reason));
         };
-        partition.push(pending, config, next_batch);
+        partition.push(pending, is_by_key, config, next_batch);
         Ok(())
     }
 

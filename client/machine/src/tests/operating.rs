@@ -222,9 +222,7 @@ fn a_pause_concerns_one_partition_and_outlasts_a_seek_but_not_an_unassign() {
 
 #[test]
 fn the_lag_includes_an_open_transaction_and_is_unknown_without_a_response() {
-    let mut config = config();
-    config.consumer.isolation = Isolation::ReadCommitted;
-    let mut script = Script::with_topic(&config, 1);
+    let mut script = Script::with_topic(&config(), 1);
     script.assign(0, Position::Offset(Offset(3)));
     assert_eq!(script.client.lag(&partition(0)), None);
     let mut response = fetched(9, 0, None, batch(3, &["a"]), 10);

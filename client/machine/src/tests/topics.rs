@@ -111,6 +111,23 @@ fn a_producer_adopts_the_fewer_partitions_of_a_recreated_topic() {
     assert_eq!(script.produce(3, Some(2), "c"), ["fail 3 partition 2 does not exist; the topic has 1 partitions"]);
 }
 
+/// The retry went to the key's partition in the deleted topic, and the key's later records to another.
+#[test]
+fn a_key_is_not_written_by_the_partition_count_of_a_deleted_topic() {
+    let mut script = Script::with_topic(&config(), 1);
+    script.produce_record(1, OutgoingRecord { topic: "t".into(), key: Some("k".into()), ..Default::default() });
+    script.answer(0, producer_id(7));
+    script.advance(200);
+    assert_eq!(script.answer(0, produced(0, Err(ErrorCode::UnknownTopicId))), ["send 0 Metadata v13"]);
+
+    let mut larger = metadata(&[(1, "boot")], &[1, 1, 1]);
+    larger.topics[0].topic_id = Uuid(0x71);
+    let failure =
+        "fail 1 not acknowledged in time; last error: the topic was created again with another number of partitions";
+    assert_eq!(script.answer(0, larger), [failure]);
+    assert_eq!(script.produce(2, Some(0), "b"), ["send 0 Produce v13 0:b#1/0"]);
+}
+
 #[test]
 fn a_partition_that_stale_metadata_omits_keeps_its_batch_in_flight_and_its_sequence() {
     let config = ClientConfig { metadata_age_max: Duration::from_secs(1), ..config() };

@@ -13,7 +13,7 @@ mod requests;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use highwater_base::ids::{BrokerId, Offset, Producer};
+use highwater_base::ids::{BrokerId, Offset, Producer, TopicId};
 use highwater_base::time::Instant;
 use highwater_wire::ErrorCode;
 use highwater_wire::records::ControlType;
@@ -49,6 +49,9 @@ pub struct GroupOffsets {
     pub generation: i32,
     /// The first unprocessed offset of each partition.
     pub offsets: BTreeMap<TopicPartition, Offset>,
+    /// The ids of their topics, from [`position_topic_id`](crate::Client::position_topic_id). With an id for each, and
+    /// a coordinator that has TxnOffsetCommit v6, the transaction is aborted if a topic was created again.
+    pub topic_ids: BTreeMap<String, TopicId>,
 }
 
 /// The reason why a step failed.
@@ -208,6 +211,8 @@ impl Transactions {
                 metadata.refresh();
                 self.back_off(now, code.name());
             }
+            // The offsets belong to a deleted topic, so no retry can succeed.
+            Err(code @ ErrorCode::UnknownTopicId) => self.handle_rejection(&question, code),
             Err(code) if code.retriable() => self.back_off(now, code.name()),
             Err(code) => self.handle_rejection(&question, code),
         }

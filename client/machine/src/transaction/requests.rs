@@ -8,7 +8,7 @@ use highwater_wire::records::ControlType;
 use highwater_wire::txn_offset_commit::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic};
 use highwater_wire::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AnyRequest, DecodeError, EndTxnRequest, ErrorCode,
-    FindCoordinatorRequest, InitProducerIdRequest, TxnOffsetCommitRequest,
+    FindCoordinatorRequest, InitProducerIdRequest, TxnOffsetCommitRequest, Uuid,
 };
 
 use super::GroupOffsets;
@@ -20,6 +20,9 @@ const ADD_PARTITIONS_VERSION_MAX: i16 = 3;
 
 /// The last versions of EndTxn and TxnOffsetCommit for a producer that keeps its epoch.
 const SAME_EPOCH_VERSION_MAX: i16 = 4;
+
+/// The last version of TxnOffsetCommit that names topics.
+const OFFSETS_BY_NAME_VERSION_MAX: i16 = 5;
 
 /// The kind of coordinator.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -88,7 +91,9 @@ impl Question {
                 (AddOffsetsToTxnRequest { transactional_id, producer_id, producer_epoch, group_id }.into(), i16::MAX)
             }
             Self::CommitOffsets(offsets) => {
-                (commit_offsets(transactional_id, producer, offsets, metadata).into(), by_protocol)
+                let request = commit_offsets(transactional_id, producer, offsets, metadata);
+                let has_ids = request.topics.iter().all(|topic| topic.topic_id != Uuid::ZERO);
+                (request.into(), if has_ids { by_protocol } else { by_protocol.min(OFFSETS_BY_NAME_VERSION_MAX) })
             }
             Self::End(control) => {
                 let committed = *control == ControlType::Commit;
@@ -160,9 +165,9 @@ fn commit_offsets(
         (partition, row)
     });
     let topics = by_topic(rows).into_iter().map(|(name, partitions)| TxnOffsetCommitRequestTopic {
+        topic_id: read.topic_ids.get(&name).map_or(Uuid::ZERO, |id| Uuid(id.0)),
         name,
         partitions,
-        ..Default::default()
     });
     TxnOffsetCommitRequest {
         transactional_id,

@@ -31,8 +31,13 @@ impl Script {
         let now = Instant::now();
         let mut state = State::new(Settings::parse(&config, OutOfRange::Earliest).unwrap(), now);
         state.subscribe(Topics::Named(vec!["t".into()]), now).unwrap();
-        state.membership.identity =
-            Some(GroupOffsets { group: "g".into(), member_id: "me".into(), generation: 1, offsets: [].into() });
+        state.membership.identity = Some(GroupOffsets {
+            group: "g".into(),
+            member_id: "me".into(),
+            generation: 1,
+            offsets: [].into(),
+            topic_ids: [].into(),
+        });
 
         let mut script = Self {
             shared: Shared::new(state),

@@ -147,12 +147,14 @@ impl State {
             return Ok(None);
         }
 
+        let topic_id = |name: &TopicPartition| Some((name.topic.clone(), self.partitions[name].topic_id?));
+        let topic_ids = offsets.keys().filter_map(topic_id).collect();
         if self.membership.is_subscribed() {
             let identity = self.membership.identity.clone().ok_or(AbortReason::PartitionsMoved)?;
-            return Ok(Some(GroupOffsets { offsets, ..identity }));
+            return Ok(Some(GroupOffsets { offsets, topic_ids, ..identity }));
         }
         let group = self.settings.group.as_ref().expect("a transaction needs a group").group.clone();
-        Ok(Some(GroupOffsets { group, member_id: String::new(), generation: -1, offsets }))
+        Ok(Some(GroupOffsets { group, member_id: String::new(), generation: -1, offsets, topic_ids }))
     }
 
     fn end_transaction(&mut self, outcome: Outcome, sent: &Offsets) {

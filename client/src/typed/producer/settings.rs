@@ -2,6 +2,7 @@
 
 use highwater_client_machine::{Acks, ClientConfig, Operation, Partitioner, ProducerHandle, TransactionalConfig};
 
+use crate::typed::spellings::librdkafka_key;
 use crate::{Config, Connector, Error, Session};
 
 /// The only producer of a session.
@@ -31,7 +32,7 @@ pub(super) struct Settings {
 
 impl Settings {
     pub fn parse(config: &Config) -> Result<Self, Error> {
-        config.warn_of_default("partitioner", "consistent_random");
+        check_partitioner_is_known(config)?;
         let config = config.translated()?;
         let default_class = "org.apache.kafka.clients.producer.internals.DefaultPartitioner";
         config.refuse("partitioner.class", &[default_class], "set partitioner, or each record's partition")?;
@@ -76,6 +77,20 @@ impl Settings {
     }
 }
 
+/// Fails for a configuration that was written for librdkafka and names no partitioner. Java's default and librdkafka's
+/// put a key into different partitions, and either may have placed the topic's earlier records.
+fn check_partitioner_is_known(config: &Config) -> Result<(), Error> {
+    let is_named = config.get("partitioner").is_some() || config.get("partitioner.class").is_some();
+    if is_named || config.flag("partitioner.ignore.keys", false)? {
+        return Ok(());
+    }
+    let Some(key) = librdkafka_key(config.keys()) else { return Ok(()) };
+    Err(Error::Config(format!(
+        "{key} is librdkafka's key, and its default partitioner differs from Java's: set \
+         partitioner=consistent_random to place keys as librdkafka does, or partitioner=murmur2_random as Java does"
+    )))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -95,6 +110,14 @@ mod tests {
         ] {
             assert!(matches!(parse(key, value), Err(Error::Config(message)) if message.contains(key)), "{key}");
         }
+    }
+
+    #[test]
+    fn a_configuration_for_librdkafka_must_name_its_partitioner() {
+        let config = Config::new("broker").set("message.timeout.ms", 5000);
+        assert!(matches!(Settings::parse(&config), Err(Error::Config(message)) if message.contains("partitioner=")));
+        assert!(Settings::parse(&config.set("partitioner", "consistent_random")).is_ok());
+        assert!(parse("delivery.timeout.ms", "5000").is_ok());
     }
 
     #[test]

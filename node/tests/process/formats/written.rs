@@ -119,10 +119,10 @@ impl Written {
         let consume =
             |flags: &str| sorted(&ask(broker, &format!("consume {} --exit-at-end {flags}", topics.join(" "))));
         let records = rows(&self.0["records"]);
-        assert_has(&consume("--from earliest"), &sorted(records));
+        assert_has(&consume("--read-uncommitted"), &sorted(records));
 
         let committed = records.iter().filter(|record| !rows(&self.0["aborted"]).contains(record));
-        assert_has(&consume("--read-committed"), &sorted(committed));
+        assert_has(&consume("--from earliest"), &sorted(committed));
 
         // The recorder's timestamps rise, so this looks one up in the middle of a partition.
         let is_order = |record: &&Value| record["topic"] == "orders" && record["partition"] == 0;

@@ -59,7 +59,7 @@ export class Search {
       exact_header: view.param("exactHeader"),
       fields: view.param("fields"),
       decoders: { key: view.param("keyDecoder") || null, value: view.param("valueDecoder") || null },
-      is_committed: Boolean(view.param("committed")),
+      is_uncommitted: Boolean(view.param("uncommitted")),
     };
   }
 
@@ -145,20 +145,20 @@ export class Search {
 
 /**
  * A record unshortened, and with its bytes.
- * @param {{topic: string, decoders?: object, is_committed?: boolean}} query
+ * @param {{topic: string, decoders?: object, is_uncommitted?: boolean}} query
  * @param {number} partition
  * @param {number} offset
  * @param {AbortSignal} [signal]
  * @returns {Promise<TopicRecord>}
  */
-export async function whole({ topic, decoders, is_committed }, partition, offset, signal) {
-  const body = { topic, decoders, is_committed, partition, from: { offset }, limit: 1, is_whole: true };
+export async function whole({ topic, decoders, is_uncommitted }, partition, offset, signal) {
+  const body = { topic, decoders, is_uncommitted, partition, from: { offset }, limit: 1, is_whole: true };
   let found;
   for await (const line of stream("search", body, signal)) {
     if (line.record?.offset === offset) found = line.record;
   }
   if (found) return found;
 
-  const reason = is_committed ? "deleted or aborted, or an open transaction hides it" : "deleted";
+  const reason = is_uncommitted ? "deleted" : "deleted or aborted, or an open transaction hides it";
   throw new Error(`Partition ${partition} has no record at offset ${offset}. It may have been ${reason}.`);
 }

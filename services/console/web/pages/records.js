@@ -72,7 +72,7 @@ export function recordsTab(view, name, topic) {
     const values = valuesOf(form);
     // In UTC, so that a shared address means the same time to everybody.
     const time = values.time ? new Date(parseTime(values.time)).toISOString() : "";
-    view.set({ offset: "", committed: "", ...values, time });
+    view.set({ offset: "", uncommitted: "", ...values, time });
     again();
   };
   view.onchange = () => search.from === "newest" && again();
@@ -162,7 +162,7 @@ function searchForm(view, { partitions }, restart) {
     ),
     field("Key decoder", select("keyDecoder", DECODERS, view.param("keyDecoder"), { onchange })),
     field("Value decoder", select("valueDecoder", DECODERS, view.param("valueDecoder"), { onchange })),
-    checkbox("Committed only", "committed", { checked: Boolean(view.param("committed")), onchange }),
+    checkbox("Uncommitted too", "uncommitted", { checked: Boolean(view.param("uncommitted")), onchange }),
     h(
       "div",
       { class: "fields" },

@@ -95,7 +95,7 @@ class Transfer {
   /** @param {TopicRecord} listed */
   async #read({ partition, offset, time }) {
     // A copy would turn a record of an aborted transaction into a committed one.
-    const query = { topic: this.source, is_committed: true, decoders: { key: "binary", value: "binary" } };
+    const query = { topic: this.source, is_uncommitted: false, decoders: { key: "binary", value: "binary" } };
     const record = await whole(query, partition, offset);
     if (record.time !== time) throw new Error("Another record is at this offset now. Search again.");
     return record;

@@ -71,7 +71,7 @@ impl Copier {
         }
         let commits = scene.stage > Stage::Chaos || scene.rng.chance(900);
         let Membership { member_id, generation, .. } = self.membership.clone();
-        let read = GroupOffsets { group: GROUP.to_owned(), member_id, generation, offsets };
+        let read = GroupOffsets { group: GROUP.to_owned(), member_id, generation, offsets, topic_ids: [].into() };
         operations.push(transact(if commits { TransactionStep::Commit(Some(read)) } else { TransactionStep::Abort }));
         self.next = Next::Ended { commits };
         operations

@@ -7,7 +7,7 @@ use highwater_client::{Admin, Consumer, Error, NewTopic, Producer};
 use crate::{Fixture, Result, mixed, next_number};
 
 pub async fn a_producer_outlasts_a_missing_broker(fixture: Fixture) -> Result {
-    let patient = Producer::new(&fixture.with("message.timeout.ms", 0)).await?;
+    let patient = Producer::new(&fixture.with("message.timeout.ms", 0).set("partitioner", "consistent_random")).await?;
     let waiting = patient.send(fixture.topic, &(), &0_i64).await?;
     let hasty = Producer::new(&fixture.config).await?;
     assert!(matches!(hasty.send(fixture.topic, &(), &1_i64).await?.await, Err(Error::Unavailable(_))));

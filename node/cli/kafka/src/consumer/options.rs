@@ -102,6 +102,7 @@ fn client_settings(arguments: &Arguments) -> Result<Settings> {
         settings.set("isolation.level", level);
     }
     settings.set_default("client.id", "console-consumer");
+    settings.set_default("isolation.level", "read_uncommitted");
     settings.set_default("partition.assignment.strategy", "range,cooperative-sticky");
     settings.set_default("auto.offset.reset", default_start(arguments));
 
