@@ -210,6 +210,50 @@ fn a_request_whose_caller_has_gone_takes_no_records() {
     assert_eq!(values(&consumer.take(1)), json!([1]));
 }
 
+/// The next request confirmed a response that its caller had abandoned, so the group skipped those records.
+#[test]
+fn the_records_of_a_response_that_was_not_read_come_again() {
+    let (_fixture, client) = start("1", "0\n1\n");
+    for (group, is_auto_commit, version) in [("closing", true, "1.0"), ("kept", true, "1.1"), ("manual", false, "1.1")]
+    {
+        let consumer = client.subscribe(group, is_auto_commit);
+        let mut stream = TcpStream::connect(&client.address).unwrap();
+        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        write!(stream, "GET {}/records?timeout=30000 HTTP/{version}\r\nHost: localhost\r\n\r\n", consumer.path)
+            .unwrap();
+        stream.read_exact(&mut [0; 12]).unwrap();
+        drop(stream);
+
+        consumer.ok("POST /offsets", Value::Null);
+        assert_eq!(consumer.committed(), 0, "{group}");
+        assert_eq!(values(&consumer.take(2)), json!([0, 1]), "{group}");
+        assert_eq!(consumer.get("/records?timeout=0"), json!([]), "{group}: what was read comes once");
+    }
+}
+
+/// The response fits into the broker's socket buffer, so every write succeeds.
+#[test]
+fn the_records_of_a_response_that_is_stuck_come_again() {
+    let (_fixture, client) = start("1", &format!("\"{}\"\n", "x".repeat(500_000)));
+    let consumer = client.subscribe("g", true);
+    let stuck = consumer.client.open(&format!("GET {}/records?timeout=30000", consumer.path), &Value::Null);
+    assert_eq!(stuck.status, 200);
+    assert_eq!(column(&consumer.take(1), "offset"), json!([0]));
+}
+
+#[test]
+fn only_committed_records_are_read_by_default() {
+    let (fixture, client) = start("1", "");
+    let runtime = crate::transactions::runtime();
+    let _open = runtime.block_on(crate::transactions::write_one_of_each(&fixture));
+
+    until(|| values(&client.read("").1) == json!(["committed"]));
+    assert_eq!(values(&client.read("isolation=read_uncommitted").1), json!(["aborted", "committed", "open"]));
+    assert_eq!(client.read("offset=5"), (200, json!([])), "it is behind the open transaction");
+    assert_eq!(client.read("offset=6").0, 416);
+    assert_eq!(values(&client.subscribe("g", true).take(1)), json!(["committed"]));
+}
+
 #[test]
 fn a_head_request_takes_no_records() {
     let (_fixture, client) = start("1", "1\n");

@@ -10,6 +10,7 @@ mod cluster;
 mod consumers;
 mod feed;
 mod fetcher;
+mod handover;
 mod instance;
 mod instances;
 mod page;

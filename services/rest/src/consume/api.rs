@@ -127,7 +127,7 @@ pub(crate) const ROUTES: &[Route<Operation>] = &[
         Parameter::new("end_offset", ParameterType::Long, "Stops before this offset."),
         Parameter::new("count", ParameterType::Long, "The most records; by default 100, unless following."),
         Parameter::new("format", ParameterType::Text, "auto, binary, string, json, avro, jsonschema or protobuf."),
-        Parameter::new("isolation", ParameterType::Text, "read_uncommitted or read_committed."),
+        Parameter::new("isolation", ParameterType::Text, "read_committed, the default, or read_uncommitted."),
         Parameter::new("follow", ParameterType::Boolean, "Sends server-sent events, and waits for new records."),
     ])
     .replies(&[

@@ -74,6 +74,8 @@ struct Partition {
     topic_id: Option<TopicId>,
     /// The offset after what has been fetched; unknown until the first fetch of a group's member.
     fetched_end: Option<Offset>,
+    /// The position before the last page, if that has records of the partition and no seek has followed.
+    page_start: Option<Offset>,
     /// The offset below which the caller has processed everything.
     acknowledged: Option<Offset>,
     /// Whether `acknowledged` has yet to be committed.
@@ -165,6 +167,7 @@ impl Feed {
         self.drop_records(partition);
         let Some(state) = self.partitions.get_mut(partition).filter(|_| self.phase != Phase::Revoked) else { return };
         state.fetched_end = Some(offset);
+        state.page_start = None;
         state.is_stopped = false;
         state.failure = None;
         self.fetcher.submit([Operation::Assign { partition: partition.clone(), from: Position::Offset(offset) }]);
@@ -185,6 +188,27 @@ impl Feed {
             .map(|(partition, _)| partition.clone())
     }
 
+    /// The id of the topic that a partition's records are from, if it is known.
+    pub(super) fn topic_id(&self, partition: &TopicPartition) -> Option<TopicId> {
+        self.partitions.get(partition)?.topic_id
+    }
+
+    /// Notes that the records that are taken from now on belong to a new page.
+    pub(super) fn begin_page(&mut self) {
+        for state in self.partitions.values_mut() {
+            state.page_start = None;
+        }
+    }
+
+    /// Returns to the positions before the last page, which its caller has not received.
+    pub(super) fn take_back_page(&mut self) {
+        for partition in self.partitions() {
+            if let Some(start) = self.partitions[&partition].page_start {
+                self.seek(&partition, start);
+            }
+        }
+    }
+
     /// A cursor at a partition's position. Reading from it moves nothing before [`advance`](Self::advance).
     pub(super) fn cursor(&self, partition: &TopicPartition) -> Option<Backlog> {
         self.partitions.get(partition)?.records.front().cloned()
@@ -194,6 +218,7 @@ impl Feed {
     pub(super) fn advance(&mut self, start: Offset, cursor: Backlog) -> bool {
         let Some(state) = self.partitions.get_mut(cursor.partition()) else { return false };
         let Some(former) = state.records.pop_front_if(|front| front.position() == start) else { return false };
+        state.page_start.get_or_insert(start);
         self.buffered_bytes = self.buffered_bytes + cursor.bytes() - former.bytes();
         if !cursor.is_empty() {
             state.records.push_front(cursor);
@@ -388,6 +413,9 @@ impl Feed {
         if state.topic_id.replace(current).is_some_and(|former| former != current) {
             self.buffered_bytes -= state.records.drain(..).map(|backlog| backlog.bytes()).sum::<usize>();
             state.fetched_end = client.position(partition);
+            state.page_start = None;
+            state.acknowledged = None;
+            state.is_commit_due = false;
         }
     }
 

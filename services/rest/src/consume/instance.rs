@@ -1,7 +1,8 @@
 //! The task of one consumer instance. It serves requests one at a time, and stays in its group between them.
 //!
 //! With automatic commits, records are acknowledged by the first request for records, or the deletion, that arrives
-//! after they were handed out. A rebalance, a new subscription and expiry commit only what is acknowledged.
+//! after they were handed out. A rebalance, a new subscription and expiry commit only what is acknowledged. The
+//! records of a response that was lost are handed out again, and no commit of the positions includes them.
 //!
 //! Requests queue in the *inbox*. The *feed* is the Kafka consumer with its buffered records; other work is awaited
 //! through `Feed::during`, so that heartbeats and fetches continue. A *page* is the response to a request for records.
@@ -22,6 +23,7 @@ use serde_json::{Value, json};
 use super::backlog::Backlog;
 use super::cluster::{Boundary, Cluster, Commits, Partitions};
 use super::feed::{Feed, Phase, payload_bytes};
+use super::handover::Handover;
 use super::instances::{Inbox, Job, Responder};
 use super::page::{Page, Row};
 use super::settings::Settings;
@@ -70,6 +72,7 @@ pub(super) struct Instance {
     settings: Settings,
     inbox: Inbox,
     feed: Feed,
+    handover: Handover,
     decoder: Decoder,
     /// The subscription, or the topics that match its pattern.
     topics: BTreeSet<String>,
@@ -94,6 +97,7 @@ impl Instance {
     pub(super) fn new(cluster: Cluster, group: String, settings: Settings, inbox: Inbox) -> Self {
         Self {
             feed: Feed::new(&cluster, &settings),
+            handover: Handover::default(),
             decoder: Decoder::new(&cluster.caller),
             cluster,
             group,
@@ -117,6 +121,11 @@ impl Instance {
 
             let is_last = matches!(action, Action::Delete);
 
+            let uses_positions = matches!(action, Action::Delete | Action::Records { .. } | Action::Commit(_));
+            if uses_positions && self.feed.during(self.handover.take_loss(&*self.cluster.proxy.host)).await {
+                self.feed.take_back_page();
+            }
+
             // An early request arrived before the latest records were handed out, so it cannot acknowledge them.
             if !is_early && matches!(action, Action::Delete | Action::Records { .. }) {
                 self.feed.acknowledge();
@@ -135,7 +144,8 @@ impl Instance {
         match action {
             Action::Records { timeout, bytes_max } => {
                 let page = self.records(timeout, bytes_max, responder).await?;
-                return Ok(Response::new(200, media_type, page.into_body()));
+                let receipt = (!page.is_empty()).then(|| self.handover.begin());
+                return Ok(Response { receipt, ..Response::new(200, media_type, page.into_body()) });
             }
             Action::ShowSubscription => return ok(json!({ "topics": self.topics })),
             Action::ShowAssignment => return ok(partitions_json(&self.feed.partitions())),
@@ -272,11 +282,15 @@ impl Instance {
             return;
         }
 
-        // A deleted topic would fail the whole commit.
+        // A deleted topic would fail the whole commit, and one that is created again must not get its offsets.
         let due = self.feed.due_commits();
         let mut commits = due.clone();
         let image = self.cluster.proxy.host.image();
-        commits.retain(|partition, _| image.topic(&partition.topic).is_some());
+        commits.retain(|partition, _| {
+            image
+                .topic(&partition.topic)
+                .is_some_and(|topic| self.feed.topic_id(partition).is_none_or(|id| id == topic.id))
+        });
 
         let outcome = self.send_commit(&commits).await;
         self.commit_at = self.now() + COMMIT_INTERVAL;
@@ -357,16 +371,13 @@ impl Instance {
     /// record that cannot be decoded, and fails if that is the first.
     async fn take_records(&mut self, bytes_max: usize, responder: &Responder) -> Result<Page, Failure> {
         let mut page = Page::default();
-        let mut starts = BTreeMap::new();
+        self.feed.begin_page();
         'partitions: while let Some(partition) = self.feed.next_with_records(self.last_served.as_ref()) {
             if page.is_empty() {
                 self.last_served = Some(partition.clone());
             }
             self.feed.switch_to(&partition);
             while let Some(cursor) = self.feed.cursor(&partition) {
-                if !starts.contains_key(&partition) {
-                    starts.insert(partition.clone(), cursor.position());
-                }
                 match self.take_record(&partition, cursor, &mut page, bytes_max, responder).await {
                     Ok(true) => {}
                     Err(failure) if page.is_empty() => return Err(failure),
@@ -378,9 +389,7 @@ impl Instance {
 
         // The next request would confirm records that nobody has received.
         if responder.is_abandoned() && !page.is_empty() {
-            for (partition, start) in starts {
-                self.feed.seek(&partition, start);
-            }
+            self.feed.take_back_page();
             return Ok(Page::default());
         }
         Ok(page)

@@ -168,7 +168,7 @@ impl Query {
         let is_following = call.arguments.flag("follow") || call.media_type == EVENT_STREAM;
         let formats = "auto, binary, string, json, avro, jsonschema or protobuf";
         let format = text("format").filter(|name| !name.eq_ignore_ascii_case("auto"));
-        let isolation = text("isolation").map_or(Some(Isolation::default()), parse_isolation);
+        let isolation = text("isolation").map_or(Some(Isolation::ReadCommitted), parse_isolation);
         Ok(Self {
             partition: TopicPartition::new(call.path("topic_name"), PartitionIndex(call.path_integer("partition_id"))),
             start: Start::parse(call, is_following)?,
@@ -184,9 +184,10 @@ impl Query {
     async fn resolve(&self, call: &Call) -> Result<(i64, i64), Failure> {
         let cluster = Cluster::new(&call.proxy, &call.request.caller);
         let partitions = Partitions::from([self.partition.clone()]);
-        let look_up = async |timestamp| {
-            cluster.list_offsets(&partitions, timestamp, self.isolation).await.map(|found| found[&self.partition].0)
+        let look_up_as = async |timestamp, isolation| {
+            cluster.list_offsets(&partitions, timestamp, isolation).await.map(|found| found[&self.partition].0)
         };
+        let look_up = async |timestamp| look_up_as(timestamp, self.isolation).await;
         let log_start = look_up(Boundary::Start.timestamp()).await?;
         let log_end = look_up(Boundary::End.timestamp()).await?;
 
@@ -198,8 +199,13 @@ impl Query {
             }
             Start::Offset(offset) if (log_start..=log_end).contains(&offset) => offset,
             Start::Offset(offset) => {
-                let range = format!("the partition starts at {log_start} and ends at {log_end}");
-                return Err(Failure::new(416, format_args!("Offset {offset} is out of range: {range}.")));
+                // An offset behind an open transaction exists, although it cannot be read yet.
+                let high_watermark = look_up_as(Boundary::End.timestamp(), Isolation::ReadUncommitted).await?;
+                if !(log_start..=high_watermark).contains(&offset) {
+                    let range = format!("the partition starts at {log_start} and ends at {high_watermark}");
+                    return Err(Failure::new(416, format_args!("Offset {offset} is out of range: {range}.")));
+                }
+                offset
             }
         };
 

@@ -68,7 +68,7 @@ impl Settings {
             is_auto_commit: is_auto_commit.unwrap_or(true),
             bytes_min: bytes_min.map_or(1, |bytes| bytes as usize),
             timeout: timeout_ms.map_or(TIMEOUT, |millis| Duration::from_millis(millis.into())),
-            isolation: isolation.unwrap_or_default(),
+            isolation: isolation.unwrap_or(Isolation::ReadCommitted),
         })
     }
 }
