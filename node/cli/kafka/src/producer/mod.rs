@@ -163,6 +163,7 @@ fn client_settings(arguments: &Arguments) -> Result<Settings> {
         settings.set("acks", "1");
     }
     settings.set_default("client.id", "console-producer");
+    settings.set_default("partitioner", "murmur2_random");
     // With this key the producer also waits for its first connection.
     settings.set_default("delivery.timeout.ms", "120000");
     Ok(settings)
