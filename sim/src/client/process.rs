@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use highwater_client_machine::{
-    Address, Client as Library, ClientConfig, Effect, Event, Input, Outbox, ProducerHandle,
+    Address, Client as Library, ClientConfig, ConsumerConfig, Effect, Event, Input, Isolation, Outbox, ProducerHandle,
 };
 use highwater_core::Now;
 use highwater_core::ids::ConnectionId;
@@ -37,6 +37,8 @@ impl Process {
             call_timeout: Duration::from_secs(20),
             metadata_age_max: Duration::from_secs(2),
             create_topics: false,
+            // The transactional clients cover `read_committed`.
+            consumer: ConsumerConfig { isolation: Isolation::ReadUncommitted, ..ConsumerConfig::default() },
             seed: rng.below(u64::MAX),
             ..ClientConfig::new((0..brokers).map(address).collect())
         }
