@@ -61,6 +61,15 @@ pub enum Command {
         /// As in zookeeper.connect.
         servers: String,
     },
+    /// Register the parent process's broker in ZooKeeper again whenever its entry is lost.
+    KeepRegistered {
+        /// As in zookeeper.connect.
+        servers: String,
+        /// The broker's id.
+        id: u32,
+        /// Its cluster's id.
+        cluster_id: String,
+    },
     /// Create the topics in KAFKA_CREATE_TOPICS once the broker serves.
     CreateTopics,
     /// Print a new cluster id.
@@ -76,6 +85,9 @@ impl Command {
             Self::Health => health::check(&variables),
             Self::Zookeeper => zookeeper::stand_in::run(&variables, &std::env::temp_dir()),
             Self::Brokers { servers } => zookeeper::bootstrap_servers(&servers).and_then(print),
+            Self::KeepRegistered { servers, id, cluster_id } => {
+                zookeeper::keep_registered(&variables, &servers, id, cluster_id)
+            }
             Self::CreateTopics => topics::create(&variables),
             Self::RandomId => random_id().and_then(print),
         };

@@ -157,7 +157,6 @@ def zookeeper_brokers_keep_their_cluster_in_new_containers(engine):
 
     assert "standing in" in serving(engine, "zookeeper").log()
     old = [broker(number, "zookeeper").wait_until_healthy() for number in "123"]
-    assert ["this one forms a new cluster" in container.log() for container in old] == [True, False, False]
     record = round_trip(engine, "zookeeper-1:9092")
     assert [container.stop() for container in old] == [0, 0, 0]
 

@@ -3,6 +3,9 @@
 //! One znode has the [`Roster`], which each broker updates by compare-and-set before it starts. So exactly one broker
 //! bootstraps the cluster, and one with the data of another cluster stops. No metadata is kept in ZooKeeper, and a
 //! running cluster does not use it.
+//!
+//! A ZooKeeper without a volume loses the roster. So a process beside each broker writes its entry again, and a broker
+//! without data waits for that before it takes a missing roster for a first start.
 
 mod protocol;
 mod roster;
@@ -10,7 +13,9 @@ mod session;
 pub(crate) mod stand_in;
 
 use std::io;
+use std::os::unix::process::parent_id;
 use std::path::Path;
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
@@ -30,6 +35,10 @@ const START_WAIT_MAX: Duration = Duration::from_secs(40);
 const NAME_WAIT_MAX: Duration = Duration::from_secs(5);
 /// How long a broker may take from its registration until it listens.
 const LISTEN_WAIT_MAX: Duration = Duration::from_secs(3);
+/// How often a running broker looks for its entry.
+const ENTRY_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// How long running brokers may take to write a lost roster again.
+const ROSTER_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// The name of the listener between nodes that is added.
 const LISTENER: &str = "NODES";
@@ -71,7 +80,7 @@ pub(crate) fn maybe_join(variables: &mut Variables) -> Result<(), Failure> {
     let seems_alone =
         variables.broker("OFFSETS_TOPIC_REPLICATION_FACTOR") == Some("1") && candidate.id.is_none_or(|id| id <= 1);
 
-    let placement = match register_patiently(&servers, &candidate) {
+    let placement = match register_patiently(&servers, &candidate, seems_alone) {
         Ok(placement) => placement,
         Err(JoinError::Unavailable(error)) if candidate.has_data || seems_alone => {
             warn(format_args!(
@@ -89,15 +98,44 @@ pub(crate) fn maybe_join(variables: &mut Variables) -> Result<(), Failure> {
         Err(error) => return Err(Failure::usage(error)),
     };
 
-    if placement.is_new_cluster && !candidate.has_data && !seems_alone {
-        warn(
-            "ZooKeeper knows no other broker, so this one forms a new cluster. If it should join an existing one, \
-             remove it with its volume, recreate ZooKeeper's container, and restart the brokers that have data first",
-        );
+    if !candidate.is_secured {
+        let mut keeper = variables.highwater();
+        keeper.args(["container", "keep-registered", "--", &servers, &placement.id.to_string(), &placement.cluster_id]);
+        keeper.stdin(Stdio::null()).stdout(Stdio::null()).spawn().map_err(Failure::failed)?;
     }
 
     note(format_args!("this is broker {} of the cluster {}", placement.id, placement.cluster_id));
     configure(variables, &placement, candidate.is_secured);
+    Ok(())
+}
+
+/// Registers the broker of the parent process again whenever ZooKeeper has lost it, until that process ends.
+pub(crate) fn keep_registered(
+    variables: &Variables,
+    servers: &str,
+    id: u32,
+    cluster_id: String,
+) -> Result<(), Failure> {
+    let broker = parent_id();
+    let candidate = Candidate { id: Some(id), cluster_id, has_data: true, ..candidate(variables)? };
+    while parent_id() == broker {
+        match watch_entry(servers, &candidate, || parent_id() == broker) {
+            Ok(()) | Err(JoinError::Unavailable(_)) => thread::sleep(RETRY_PAUSE),
+            Err(error) => return Err(Failure::failed(error)),
+        }
+    }
+    Ok(())
+}
+
+/// Uses one session for as long as it lasts, since ZooKeeper logs each.
+fn watch_entry(servers: &str, candidate: &Candidate, is_running: impl Fn() -> bool) -> Result<(), JoinError> {
+    let mut session = Session::open(servers)?;
+    while is_running() {
+        if !session.read_roster()?.is_some_and(|(roster, _)| roster.has(candidate)) {
+            register(servers, candidate)?;
+        }
+        thread::sleep(ENTRY_CHECK_INTERVAL);
+    }
     Ok(())
 }
 
@@ -162,14 +200,18 @@ fn restricts_anonymous(variables: &Variables) -> bool {
         && !super_users.any(|user| user.trim() == "User:ANONYMOUS")
 }
 
-fn register_patiently(servers: &str, candidate: &Candidate) -> Result<Placement, JoinError> {
+fn register_patiently(servers: &str, candidate: &Candidate, seems_alone: bool) -> Result<Placement, JoinError> {
     let start = Instant::now();
     let wait_max = |error: &io::Error| match error.kind() {
         io::ErrorKind::NotFound => NAME_WAIT_MAX,
         _ => START_WAIT_MAX,
     };
+    let mut may_have_peers = !candidate.has_data && !seems_alone;
     loop {
-        match register(servers, candidate) {
+        let awaited = if may_have_peers { await_roster(servers) } else { Ok(()) };
+        may_have_peers &= awaited.is_err();
+
+        match awaited.and_then(|()| register(servers, candidate)) {
             Err(JoinError::Unavailable(error)) if start.elapsed() < wait_max(&error) => {
                 // The first pauses are short, since a stand-in in this container is only milliseconds behind.
                 thread::sleep(start.elapsed().min(RETRY_PAUSE));
@@ -179,6 +221,15 @@ fn register_patiently(servers: &str, candidate: &Candidate) -> Result<Placement,
             outcome => return outcome,
         }
     }
+}
+
+fn await_roster(servers: &str) -> Result<(), JoinError> {
+    let mut session = Session::open(servers)?;
+    let deadline = Instant::now() + ROSTER_WAIT_MAX;
+    while session.read_roster()?.is_none() && Instant::now() < deadline {
+        thread::sleep(RETRY_PAUSE);
+    }
+    Ok(())
 }
 
 fn register(servers: &str, candidate: &Candidate) -> Result<Placement, JoinError> {
@@ -256,6 +307,25 @@ fn add_node_listener(variables: &mut Variables, placement: &Placement) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The stand-in was recreated without a volume, together with a new broker. That one formed a second cluster.
+    #[test]
+    fn a_new_broker_joins_the_running_ones_although_the_roster_was_lost() {
+        let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let servers = format!("127.0.0.1:{port}");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().to_owned();
+        thread::spawn(move || stand_in::run(&Variables::parse(&format!("ZOOKEEPER_CLIENT_PORT={port}")), &path));
+
+        let variables =
+            |id| Variables::parse(&format!("KAFKA_BROKER_ID={id} KAFKA_LOG_DIRS={}", directory.path().display()));
+        let running = variables(1);
+        let watched = servers.clone();
+        thread::spawn(move || keep_registered(&running, &watched, 1, "old".to_owned()));
+
+        let placement = register_patiently(&servers, &candidate(&variables(2)).unwrap(), false).unwrap();
+        assert_eq!((placement.cluster_id.as_str(), placement.others.len()), ("old", 1));
+    }
 
     #[test]
     fn a_broker_without_the_inter_broker_listener_registers_its_first() {

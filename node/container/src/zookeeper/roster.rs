@@ -108,6 +108,11 @@ impl Roster {
         Ok(placement)
     }
 
+    /// Whether a broker has an entry in the roster of its own cluster.
+    pub fn has(&self, broker: &Candidate) -> bool {
+        self.cluster_id == broker.cluster_id && self.members.iter().any(|member| Some(member.id) == broker.id)
+    }
+
     pub fn client_addresses(&self) -> Vec<Location> {
         self.members.iter().map(|member| Location::new(&member.host, member.client_port)).collect()
     }
