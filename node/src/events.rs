@@ -6,7 +6,7 @@ mod integrity;
 mod space;
 
 use highwater_core::controller::ControllerEvent;
-use highwater_core::controller::quorum::{Member, MessageError, QuorumEvent, Role};
+use highwater_core::controller::quorum::{Member, QuorumEvent, Role};
 use highwater_core::event::{AccessEvent, Event, PointEvent, TieringEvent};
 use highwater_core::group::GroupEvent;
 use highwater_wire::ErrorCode;
@@ -348,46 +348,9 @@ fn log_quorum(log: &Logger, event: &QuorumEvent) {
         QuorumEvent::SnapshotInstalled { index } => {
             info!(log, "installed a metadata snapshot"; "offset" => *index);
         }
-        QuorumEvent::MessageRefused { from, reason: MessageError::CommitBeyondLog } => {
-            error!(log, "this node lacks metadata that it has acknowledged, as after a start from a VM snapshot or an \
-                old copy, so it may lack records too. Stop it, and follow \"Restoring from a backup or snapshot\" in \
-                docs/recovery.md"; "leader_raft_id" => from.0);
-        }
         QuorumEvent::MessageRefused { from, reason } => {
             warn!(log, "rejected a message from a member of the metadata quorum"; "raft_id" => from.0,
                 "reason" => %reason);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::{Arc, Mutex};
-
-    use highwater_core::ids::RaftId;
-
-    use super::*;
-
-    struct LastMessage(Arc<Mutex<String>>);
-
-    impl slog::Drain for LastMessage {
-        type Ok = ();
-        type Err = slog::Never;
-
-        fn log(&self, record: &slog::Record<'_>, _: &slog::OwnedKVList) -> Result<(), slog::Never> {
-            *self.0.lock().unwrap() = record.msg().to_string();
-            Ok(())
-        }
-    }
-
-    #[test]
-    fn only_a_commit_beyond_the_log_is_reported_as_a_stale_data_directory() {
-        let message = Arc::new(Mutex::new(String::new()));
-        let logger = Logger::root(LastMessage(Arc::clone(&message)), slog::o!());
-
-        for (reason, expected) in [(MessageError::CommitBeyondLog, true), (MessageError::Term(0), false)] {
-            log_quorum(&logger, &QuorumEvent::MessageRefused { from: RaftId(1), reason });
-            assert_eq!(message.lock().unwrap().contains("VM snapshot"), expected);
         }
     }
 }

@@ -137,7 +137,7 @@ pub enum Directory {
 /// What an operator restores from an old copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Copied {
-    /// The whole disk. No broker can detect that, so the operator follows `docs/recovery.md`.
+    /// The whole disk. The brokers cannot always detect that, so the operator follows `docs/recovery.md`.
     Disk,
     /// The directory of one partition.
     Partition,

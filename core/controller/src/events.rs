@@ -157,6 +157,7 @@ fn of_record(image: &Image, record: &Record) -> Option<ControllerEvent> {
         Record::Cluster(_)
         | Record::Topic(_)
         | Record::KeysRetired(_)
+        | Record::Restore(_)
         | Record::Config(_)
         | Record::Bucket(_)
         | Record::RemoteLog(_)

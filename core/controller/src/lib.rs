@@ -20,7 +20,9 @@ pub mod quorum;
 mod tests;
 
 pub use api::{ControllerRequest, ControllerResponse};
-pub use decide::{Controller, Registration, Request, Soft, acl_filter, check_topic_name, reject_request, token_owner};
+pub use decide::{
+    Controller, Registration, Request, Soft, Starts, acl_filter, check_topic_name, reject_request, token_owner,
+};
 pub use error::ApiError;
 pub use events::{ControllerEvent, HostEvent};
 pub use host::{QuorumHost, stored_data_keys};

@@ -13,6 +13,7 @@ pub(crate) mod page_cache;
 mod recovery;
 mod shard;
 mod space;
+mod starts;
 #[cfg(test)]
 mod tests;
 

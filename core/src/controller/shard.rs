@@ -9,7 +9,7 @@
 //!   epochs in which the broker may have acknowledged data that it has lost.
 //! * No image is published before the previous incarnation's WALs are replayed and removed: the shards open their logs
 //!   with the first image.
-//! * Before the check of the other members' versions has ended, the node takes no part in the quorum, decides nothing,
+//! * Before its probes of the other members have ended, the node takes no part in the quorum, decides nothing,
 //!   and leaves the directory's format as it is.
 //! * At most one sync is in flight. Entries appended meanwhile share the next one.
 
@@ -27,8 +27,9 @@ use super::adoption::Adoption;
 use super::cluster::{Cluster, ForwardedResponse, Local};
 use super::identity::{Identity, IdentityError};
 use super::inventory::{Inventory, wal_events};
-use super::quorum::{Quorum, QuorumConfig};
+use super::quorum::{MessageError, Quorum, QuorumConfig, QuorumEvent};
 use super::space::SpaceMonitor;
+use super::starts::{ROLLED_BACK, Start};
 use super::{ControllerRequest, METADATA_LOG, clean_stop, page_cache};
 use super::{Registration, Request};
 use crate::config::BrokerConfig;
@@ -79,7 +80,7 @@ pub struct ControllerShard {
     /// How many data shards have stopped.
     stopped: usize,
     /// Whether this node must not contact others yet. The reset of the lost metadata log's recovery point must be
-    /// durable first, so that the new log is not mistaken for the lost one.
+    /// durable first, so that the new log is not mistaken for the lost one. So must the number of this start.
     is_silent: bool,
     /// The events from opening, to be reported with the first input.
     events: Vec<Event>,
@@ -92,7 +93,7 @@ pub struct ControllerShard {
     unconfirmed: UnconfirmedLeaders,
     /// The contents of the identity file.
     identity: Identity,
-    /// This incarnation's registration, while the start waits for the check of the other members' versions.
+    /// This incarnation's registration, while the start waits for the probes of the other members.
     unstarted: Option<Registration>,
 }
 
@@ -197,7 +198,8 @@ impl ControllerShard {
 
         let fresh_id = draw(&mut random);
         let failed = |error| Halt::Io { action: "cannot use", path: "page-cache".into(), error };
-        let page_cache_id = page_cache::resume(&mut disk, boot, fresh_id).map_err(failed)?;
+        let page_cache_id =
+            page_cache::resume(&mut disk, boot, config.directory_created_ns, fresh_id).map_err(failed)?;
         events.extend(wal_events(&wal, page_cache_id.is_some_and(|id| id != fresh_id)));
 
         // If the lost replicas cannot be listed, a new directory id makes the controller treat all of them as lost.
@@ -216,7 +218,11 @@ impl ControllerShard {
 
         let failed = |error| Halt::Io { action: "cannot read", path: "clean-stop".into(), error };
         let previous_epoch = clean_stop::read(&mut disk).map_err(failed)?;
+        let has_peers = host.quorum().members().iter().any(|member| member.broker() != config.node_id);
+        let registered = image.broker(config.node_id);
+        let start = Start { registered, directory_id: identity.directory_id, has_peers, random: incarnation.0 as u32 };
         let registration = Registration {
+            starts: start.number(&mut disk)?,
             previous_epoch,
             page_cache_id,
             lost: lost.unwrap_or_default(),
@@ -247,7 +253,7 @@ impl ControllerShard {
             sync: SyncState { is_due: true, in_flight: None, next_token: SyncToken(0) },
             stop: StopState::Serving,
             stopped: 0,
-            is_silent: has_lost_log,
+            is_silent: has_lost_log || has_peers,
             events,
             roster_reported: 0,
             is_image_stale: false,
@@ -257,7 +263,7 @@ impl ControllerShard {
             unstarted: None,
         };
 
-        if shard.cluster.must_check_versions(&shard.host) {
+        if has_peers {
             shard.unstarted = Some(registration);
         } else {
             shard.start(now, registration)?;
@@ -366,7 +372,9 @@ impl ControllerShard {
             return Ok(());
         }
 
-        if self.unstarted.is_some() && !self.cluster.check_versions(now, &self.host, out)? {
+        if let Some(registration) = &self.unstarted
+            && !self.cluster.check_start(now, &self.host, registration, out)?
+        {
             return Ok(());
         }
         if let Some(registration) = self.unstarted.take() {
@@ -657,7 +665,15 @@ impl ControllerShard {
     /// Publishes events, committed images and the responses that are ready.
     fn deliver(&mut self, now: Now, out: &mut Outbox) {
         out.events.append(&mut self.events);
-        out.events.extend(self.host.take_events().into_iter().map(Event::from));
+        for event in self.host.take_events().into_iter().map(Event::from) {
+            // A copy from within the last start has its number. But the leader knows what it has acknowledged.
+            if matches!(event, Event::Quorum(QuorumEvent::MessageRefused { reason: MessageError::CommitBeyondLog, .. }))
+            {
+                page_cache::distrust(&mut self.disk);
+                out.halt(Halt::Damaged(format!("this node cannot be part of the cluster: {ROLLED_BACK}")));
+            }
+            out.events.push(event);
+        }
 
         // This also happens before registration, which may need a connection that only the latest roster allows.
         let roster = self.host.view().roster();
@@ -765,7 +781,7 @@ impl Machine for ControllerShard {
             return Some((Instant::default(), "sync the metadata log"));
         }
         if self.unstarted.is_some() {
-            let check = self.cluster.version_check_due().map(|due| (due, "the versions of the other nodes"));
+            let check = self.cluster.start_check_due().map(|due| (due, "the probes of the other members"));
             return earliest(&[check, self.space.poll_timeout(&self.disk), self.disk.poll_timeout()]);
         }
 

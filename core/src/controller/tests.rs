@@ -1,5 +1,6 @@
 //! The controller's shard, driven by hand: what leaves when, and what a restart finds.
 
+mod rollbacks;
 mod upgrades;
 
 use std::sync::Arc;
@@ -387,6 +388,25 @@ fn a_first_node_without_its_disk_joins_the_member_that_contacts_it() {
         driver.shard.handle(later, Input::Timeout, &mut driver.out);
         assert_eq!(driver.shard.quorum().is_member(), !was_contacted, "it founds the cluster where nobody has it");
     }
+}
+
+/// The first node lost its disk while the others could not reach it, and acknowledged writes in a second cluster.
+#[test]
+fn a_node_that_cannot_ask_for_its_cluster_bootstraps_none() {
+    let mut config = BrokerConfig::from_pairs(NAMED.map(|(key, value)| (key, value, "the test"))).unwrap();
+    config.may_have_lost_cluster = config.cannot_ask_for_cluster();
+    let disk = Box::new(MemoryDisk::new());
+    let mut shard = ControllerShard::open(Arc::new(config), disk, [1; 32], None, Now::default(), SHARDS).unwrap();
+
+    let mut out = Outbox::default();
+    for seconds in [0, 3, 60] {
+        let now = Now { mono: Instant::default() + Duration::from_secs(seconds), ..Now::default() };
+        shard.handle(now, Input::Timeout, &mut out);
+    }
+    assert!(!shard.quorum().is_member());
+    assert!(
+        out.events.iter().any(|event| matches!(event, Event::Waiting { wait: crate::event::Wait::FirstStart, .. }))
+    );
 }
 
 /// The first node loses its disk and bootstraps its cluster a second time. It must stop, or it would acknowledge

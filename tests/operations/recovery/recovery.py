@@ -121,6 +121,10 @@ def outdated(operator, broker):
     operator.cluster.kill(broker)
     shutil.rmtree(directory)
     shutil.move(copy, directory)
+
+    unprepared = operator.cluster.command("start", "--detach", "--only", str(broker))
+    with open(f"{operator.cluster.dir}/{broker}/broker.log") as log:
+        assert unprepared.returncode != 0 and "is an old copy" in log.read(), unprepared
     assert operator.types(broker, "mv", "cluster-metadata", "recovery-points") == (0, "")
 
 

@@ -53,7 +53,7 @@ use self::draft::Draft;
 use self::liveness::Liveness;
 pub use self::liveness::Soft;
 pub(super) use self::liveness::suspect_deadline;
-pub use self::registration::Registration;
+pub use self::registration::{Registration, Starts};
 pub(super) use self::roster::{check_key, check_revoke, reject_revoke};
 pub use self::tokens::token_owner;
 pub use self::topics::check_topic_name;

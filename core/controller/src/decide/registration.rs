@@ -49,6 +49,24 @@ pub struct Registration {
     pub capability_level: CapabilityLevel,
     /// Its master keys, the preferred one first.
     pub master_keys: Vec<MasterKeyId>,
+    /// The starts that its data directory knows of.
+    pub starts: Starts,
+}
+
+/// The numbers of a data directory's last two starts. They grow by random steps, so those of two copies differ.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Starts {
+    /// The last one that the directory knows to be registered.
+    pub confirmed: i64,
+    /// The one with which it registers, until that is confirmed.
+    pub current: i64,
+}
+
+impl Starts {
+    /// Whether a registered start shows that the directory is an old copy.
+    pub fn have_missed(self, registered: i64) -> bool {
+        registered > self.confirmed && registered != self.current
+    }
 }
 
 impl Registration {
@@ -78,6 +96,7 @@ impl Registration {
             page_cache_id: None,
             capability_level: CapabilityLevel::OWN,
             master_keys: config.encryption.master_keys.iter().map(MasterKey::id).collect(),
+            starts: Starts::default(),
         }
     }
 
@@ -108,6 +127,7 @@ impl Registration {
             page_cache_id: Some(request.page_cache_id.0).filter(|id| *id != 0),
             capability_level: CapabilityLevel(request.capability_level),
             master_keys: request.master_keys.iter().map(|id| MasterKeyId(id.cast_unsigned())).collect(),
+            starts: Starts { confirmed: request.confirmed_start, current: request.start },
         })
     }
 
@@ -140,6 +160,8 @@ impl Registration {
             page_cache_id: Uuid(self.page_cache_id.unwrap_or(0)),
             capability_level: self.capability_level.0,
             master_keys: self.master_keys.iter().map(|id| id.0.cast_signed()).collect(),
+            start: self.starts.current,
+            confirmed_start: self.starts.confirmed,
             ..Default::default()
         }
     }
@@ -199,6 +221,9 @@ pub(super) fn decide_request(
         Ok(registration) if is_duplicate(draft.image(), liveness, now, &registration) => {
             reject_registration(ErrorCode::DuplicateBrokerRegistration)
         }
+        Ok(registration) if is_rolled_back(draft.image(), &registration) => {
+            reject_registration(ErrorCode::StaleBrokerEpoch)
+        }
         Ok(registration) => {
             let broker_epoch = decide_registration(draft, &registration);
             BrokerRegistrationResponse { broker_epoch, ..Default::default() }
@@ -217,6 +242,13 @@ fn is_duplicate(image: &Image, liveness: &Liveness, now: Instant, registration: 
     before.directory_id != registration.directory_id
         && (awaits_fence || liveness.is_alive(image, before.id, now))
         && !planted::is(Bug::RegistrationUnchecked)
+}
+
+/// Whether the directory has been registered in a start that it does not know of. Version 0.1.6 numbers no starts.
+fn is_rolled_back(image: &Image, registration: &Registration) -> bool {
+    let before = image.broker(registration.broker).filter(|before| before.directory_id == registration.directory_id);
+    registration.capability_level >= CapabilityLevel::OWN
+        && before.is_some_and(|before| registration.starts.have_missed(before.start))
 }
 
 /// Rejects a registration.
@@ -256,6 +288,7 @@ pub(super) fn decide_registration(draft: &mut Draft, registration: &Registration
         broker_id: id.0,
         incarnation: registration.incarnation.into(),
         directory_id: Id::new(registration.directory_id),
+        start: registration.starts.current,
         rack: registration.rack.clone(),
         endpoints: registration.endpoints.clone(),
         epoch: Some(epoch),

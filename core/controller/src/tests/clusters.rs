@@ -532,6 +532,7 @@ fn without(cluster: &mut Cluster, broker: i32, lost: &[&str]) -> Registration {
         page_cache_id: None,
         capability_level: CapabilityLevel::OWN,
         master_keys: Vec::new(),
+        starts: crate::Starts::default(),
     }
 }
 
@@ -839,4 +840,29 @@ fn rejected_brokers_are_reported() {
     assert_eq!(refused, ErrorCode::DuplicateBrokerRegistration);
     let reason = ErrorCode::DuplicateBrokerRegistration;
     assert_eq!(cluster.told, [ControllerEvent::RegistrationRefused { broker: BrokerId(1), reason }]);
+}
+
+/// The directory was copied during start 10, and put back after start 20.
+#[test]
+fn a_directory_that_has_missed_a_start_is_not_registered() {
+    let mut cluster = Cluster::new(1);
+    let mut register = |confirmed, current, directory_id| {
+        let starts = crate::Starts { confirmed, current };
+        let registration = Registration { starts, directory_id, ..without(&mut cluster, 7, &[]) };
+        let request = registration.to_request(cluster.controller.image().cluster_id());
+        cluster.pass(60_000);
+        let ControllerResponse::BrokerRegistration(response) =
+            cluster.ask(ControllerRequest::BrokerRegistration(request))
+        else {
+            panic!("a registration has its own response")
+        };
+        ErrorCode::try_from(response.error_code).unwrap()
+    };
+
+    assert_eq!(register(0, 10, 1), ErrorCode::None);
+    assert_eq!(register(10, 20, 1), ErrorCode::None);
+    assert_eq!(register(10, 20, 1), ErrorCode::None, "it was killed before it saw its registration");
+    assert_eq!(register(10, 15, 1), ErrorCode::StaleBrokerEpoch);
+    assert_eq!(register(10, 25, 1), ErrorCode::StaleBrokerEpoch);
+    assert_eq!(register(10, 15, 2), ErrorCode::None, "it has given up its replicas");
 }

@@ -253,6 +253,7 @@ impl World {
             page_cache_id: None,
             capability_level: CapabilityLevel::OWN,
             master_keys: Vec::new(),
+            starts: crate::Starts::default(),
         };
         if broker == OWN {
             self.decide(&Request::Register(registration));
@@ -407,6 +408,7 @@ impl World {
             page_cache_id: None,
             capability_level: CapabilityLevel::OWN,
             master_keys: Vec::new(),
+            starts: crate::Starts::default(),
         };
         assert_ne!(self.register(&registration), 0, "a living broker has no rival");
     }

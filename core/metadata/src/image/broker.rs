@@ -17,6 +17,8 @@ pub struct Broker {
     pub incarnation: Incarnation,
     /// Its data directory.
     pub directory_id: u128,
+    /// The number of this start of that directory; 0 if it has none.
+    pub start: i64,
     /// `broker.rack`.
     pub rack: Option<String>,
     /// Where it can be reached.
@@ -47,6 +49,7 @@ impl Broker {
             epoch: record.epoch.unwrap_or(offset.0),
             incarnation: record.incarnation.into(),
             directory_id: record.directory_id.bits(),
+            start: record.start,
             rack: record.rack.clone(),
             endpoints: record.endpoints.clone(),
             is_fenced: record.is_fenced,
@@ -84,6 +87,7 @@ impl Broker {
             broker_id: self.id.0,
             incarnation: self.incarnation.into(),
             directory_id: Id::new(self.directory_id),
+            start: self.start,
             rack: self.rack.clone(),
             endpoints: self.endpoints.clone(),
             epoch: Some(self.epoch),

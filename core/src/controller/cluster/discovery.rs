@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use highwater_client_machine::Address;
 use highwater_wire::probe_node::{NodeAddress, NodeState};
-use highwater_wire::{ProbeNodeRequest, ProbeNodeResponse};
+use highwater_wire::{ProbeNodeRequest, ProbeNodeResponse, Uuid};
 
 use super::addresses::{at_address, is_stored_at};
 use super::formation;
@@ -45,7 +45,8 @@ pub struct Discovery {
     /// The configured addresses of other nodes.
     servers: Vec<Address>,
     is_controller: bool,
-    only_joins: bool,
+    /// Why this node does not bootstrap a cluster, even if it is listed first.
+    restriction: Option<Wait>,
     /// The time without a leader after which a member starts to probe.
     election_timeout: Duration,
     is_searching: bool,
@@ -67,7 +68,7 @@ impl Discovery {
             listed: config.controller_quorum_nodes.clone(),
             servers: config.controller_quorum_bootstrap_servers.clone(),
             is_controller: config.is_controller,
-            only_joins: config.only_joins,
+            restriction: restriction(config),
             election_timeout,
             is_searching: false,
             has_seen_cluster: false,
@@ -113,7 +114,13 @@ impl Cluster {
         if self.is_of_own_cluster(&request.sender) {
             self.note_contact(host.quorum(), sender_of(&request.sender));
         }
-        self.probe_response(host)
+
+        let registered = host.view().broker(BrokerId(request.sender.node_id));
+        ProbeNodeResponse {
+            sender_directory_id: Uuid(registered.map_or(0, |broker| broker.directory_id)),
+            sender_start: registered.map_or(0, |broker| broker.start),
+            ..self.probe_response(host)
+        }
     }
 
     /// Takes over the cluster id of a member that has made contact, if there are no other nodes to ask for it.
@@ -275,6 +282,7 @@ impl Cluster {
             is_leader: quorum.leading_term().is_some(),
             listed: formation::list_of(&self.discovery.listed),
             voters: quorum.members().voters().map(|voter| to_wire(self.address_of(quorum, voter))).collect(),
+            ..Default::default()
         }
     }
 
@@ -308,10 +316,15 @@ impl Cluster {
     }
 
     fn decide_bootstrap(&self, host: &QuorumHost) -> Result<String, Wait> {
-        let Discovery { probes, listed, only_joins, .. } = &self.discovery;
+        let Discovery { probes, listed, restriction, .. } = &self.discovery;
         let cluster_id = formation::decide_bootstrap(&self.probe_response(host), listed, &probes.outcomes())?;
-        if *only_joins { Err(Wait::Authentication) } else { Ok(cluster_id) }
+        restriction.clone().map_or(Ok(cluster_id), Err)
     }
+}
+
+fn restriction(config: &BrokerConfig) -> Option<Wait> {
+    let first_start = config.may_have_lost_cluster.then_some(Wait::FirstStart);
+    config.only_joins.then_some(Wait::Authentication).or(first_start)
 }
 
 fn sender_of(node: &NodeState) -> Sender {

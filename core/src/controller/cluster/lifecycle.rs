@@ -10,6 +10,7 @@ use highwater_wire::{ErrorCode, Uuid};
 
 use super::lease::Lease;
 use crate::config::BrokerConfig;
+use crate::controller::starts::ROLLED_BACK;
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::ids::{BrokerId, Incarnation};
 use crate::metadata::Image;
@@ -174,6 +175,7 @@ impl Lifecycle {
                 ErrorCode::InconsistentClusterId => {
                     return Err("the controller belongs to another cluster; check cluster.id".into());
                 }
+                ErrorCode::StaleBrokerEpoch => return Err(ROLLED_BACK.into()),
                 // A duplicate may be this broker's previous incarnation, whose session has not expired yet.
                 code => self.last_rejection = Some(code),
             },

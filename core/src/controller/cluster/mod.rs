@@ -15,7 +15,7 @@ mod lifecycle;
 mod probes;
 mod racks;
 mod raft_transport;
-mod versions;
+mod start_check;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -14,7 +14,7 @@ const OLD_IDENTITY: &str =
     "format=2\ncluster.id=AAAAAAAAAAAAAAAAAAAAAQ\nnode.id=1\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAQ\n";
 
 /// Starts node 1, the only voter of a cluster that an earlier version has bootstrapped with these learners.
-fn start(learners: &[i32]) -> Driver {
+pub(super) fn start(learners: &[i32]) -> Driver {
     let now = Now::default();
     let mut disk = MemoryDisk::new();
     disk.put(&LogPath::root().join(META_FILE), OLD_IDENTITY.into());
@@ -60,13 +60,19 @@ fn dialed(driver: &mut Driver) -> ConnectionId {
     connection.expect("the shard connects to another member")
 }
 
-fn respond(driver: &mut Driver, connection: ConnectionId, response: AnyResponse, version: i16, correlation_id: i32) {
+pub(super) fn respond(
+    driver: &mut Driver,
+    connection: ConnectionId,
+    response: AnyResponse,
+    version: i16,
+    correlation_id: i32,
+) {
     let frame = response.encode_frame(version, correlation_id).unwrap().into_bytes().slice(4..);
     driver.input(Input::Peer(connection, PeerInput::Frame(frame)));
 }
 
 /// The other member accepts the connection, and serves all APIs but those that it `lacks`.
-fn accept(driver: &mut Driver, lacks: &[ApiKey]) -> ConnectionId {
+pub(super) fn accept(driver: &mut Driver, lacks: &[ApiKey]) -> ConnectionId {
     let connection = dialed(driver);
     driver.input(Input::Peer(connection, PeerInput::Connected));
 
@@ -81,7 +87,7 @@ fn accept(driver: &mut Driver, lacks: &[ApiKey]) -> ConnectionId {
     connection
 }
 
-fn refuse(driver: &mut Driver) {
+pub(super) fn refuse(driver: &mut Driver) {
     let connection = dialed(driver);
     driver.input(Input::Peer(connection, PeerInput::Disconnected("connection refused".into())));
 }

@@ -48,6 +48,12 @@ pub struct BrokerRegistrationRequest {
     /// The ids of the broker's master keys, the one that it prefers first.
     #[field(tag = 10_005, ignorable, own)]
     pub master_keys: Vec<i64>,
+    /// The number of this start of the data directory.
+    #[field(tag = 10_010, ignorable, own)]
+    pub start: i64,
+    /// The number of the last start that the directory knows to be registered.
+    #[field(tag = 10_011, ignorable, own)]
+    pub confirmed_start: i64,
 }
 
 /// Replicas of one topic's partitions.

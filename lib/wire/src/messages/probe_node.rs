@@ -1,7 +1,7 @@
 //! Asks which node is at an address, and what it knows of its cluster. Highwater's own: a node that has no cluster yet,
 //! or has lost contact with it, sends it to internal listeners.
 
-use crate::{Message, Part};
+use crate::{Message, Part, Uuid};
 
 /// A node's request for another node's identity and view of its cluster.
 #[derive(Message, Clone, Debug, PartialEq)]
@@ -25,6 +25,12 @@ pub struct ProbeNodeResponse {
     pub listed: Vec<String>,
     /// Where it believes the voters to be.
     pub voters: Vec<NodeAddress>,
+    /// The data directory with which the sender has last registered as a broker; zero if it has not.
+    #[field(tag = 0)]
+    pub sender_directory_id: Uuid,
+    /// The number of that start of the directory.
+    #[field(tag = 1)]
+    pub sender_start: i64,
 }
 
 /// What a node says of itself.

@@ -1,7 +1,8 @@
-//! Stops a node that was started among running nodes of a version before 0.1.6.
+//! A member probes the other members before it starts. It stops if one of them:
 //!
-//! Those nodes would accept it, and the metadata cannot tell: it has their old levels after a stop of all nodes too.
-//! So a member probes the other members before it starts, unless its cluster has the capability level of this version.
+//! * knows of a later [start](crate::controller::starts) of its data directory;
+//! * runs a version before 0.1.6, unless the cluster has the capability level of this version. Such nodes would accept
+//!   it, and the metadata cannot tell: it has their old levels after a stop of all nodes too.
 //!
 //! An older node that those probes miss gets no requests. It stops this node only if that depends on it, so that one
 //! stray node cannot stop a cluster that serves.
@@ -12,7 +13,8 @@ use highwater_client_machine::Address;
 use highwater_wire::ProbeNodeRequest;
 
 use super::Cluster;
-use crate::controller::QuorumHost;
+use crate::controller::starts::ROLLED_BACK;
+use crate::controller::{QuorumHost, Registration};
 use crate::event::Event;
 use crate::metadata::features::is_upgrade_complete;
 use crate::outbox::{Halt, Outbox};
@@ -20,16 +22,17 @@ use crate::peer::OlderNode;
 use crate::time::{Instant, Now};
 
 impl Cluster {
-    /// Whether this node may start only after [`check_versions`](Self::check_versions) has ended.
-    pub fn must_check_versions(&self, host: &QuorumHost) -> bool {
-        !is_upgrade_complete(host.view()) && !self.other_members(host).is_empty()
-    }
-
-    /// Advances the probes of the other members. Returns whether each has responded or is unreachable.
+    /// Advances the probes of the other members. Returns whether the node may start.
     ///
     /// # Errors
-    /// A member runs a version before 0.1.6.
-    pub fn check_versions(&mut self, now: Now, host: &QuorumHost, out: &mut Outbox) -> Result<bool, Halt> {
+    /// A member runs a version before 0.1.6, or knows of a start that this node's directory has missed.
+    pub fn check_start(
+        &mut self,
+        now: Now,
+        host: &QuorumHost,
+        registration: &Registration,
+        out: &mut Outbox,
+    ) -> Result<bool, Halt> {
         let targets = self.other_members(host);
         let request = ProbeNodeRequest { sender: self.state(host) };
 
@@ -39,14 +42,27 @@ impl Cluster {
         probes.maybe_send(now.mono, &request, out);
 
         // Not taken, so that no input that follows the halt can end the check.
-        match probes.older() {
-            Some(older) => Err(refusal(older)),
-            None => Ok(probes.are_all_probed()),
+        let is_upgraded = is_upgrade_complete(host.view());
+        if let Some(older) = probes.older().filter(|_| !is_upgraded) {
+            return Err(refusal(older));
         }
+
+        let outcomes = probes.outcomes();
+        let mut has_leader = false;
+        for response in outcomes.values().filter_map(|outcome| outcome.as_ref().ok()) {
+            let is_own = response.sender_directory_id.0 == registration.directory_id;
+            if is_own && registration.starts.have_missed(response.sender_start) {
+                return Err(Halt::Refused(ROLLED_BACK.into()));
+            }
+            has_leader |= response.is_leader;
+        }
+
+        // A running cluster does not wait for a member that is down.
+        Ok(is_upgraded && has_leader || probes.are_all_probed())
     }
 
-    /// When [`check_versions`](Self::check_versions) is due.
-    pub fn version_check_due(&self) -> Option<Instant> {
+    /// When [`check_start`](Self::check_start) is due.
+    pub fn start_check_due(&self) -> Option<Instant> {
         self.discovery.probes.poll_timeout()
     }
 
