@@ -43,6 +43,7 @@ use crate::config::{
     topic_key,
 };
 use crate::remote::{Bucket, LogId, RemoteLog};
+use crate::restore::Restore;
 
 /// Brokers, topics, partitions and configuration as of one offset of the metadata log.
 #[derive(Clone, Debug, PartialEq)]
@@ -50,6 +51,7 @@ pub struct Image {
     offset: Offset,
     cluster_id: Arc<str>,
     founder: Option<RaftId>,
+    last_restore: Arc<Restore>,
     /// Not a persistent map, whose iterators allocate: brokers are few, change rarely, and are listed at every input.
     brokers: Arc<BTreeMap<BrokerId, Arc<Broker>>>,
     topics: Map<TopicId, Arc<Topic>>,
@@ -106,6 +108,7 @@ impl Image {
             offset: Offset(-1),
             cluster_id: "".into(),
             founder: None,
+            last_restore: Arc::default(),
             brokers: Arc::default(),
             topics: Map::new_sync(),
             ids: Map::new_sync(),
@@ -141,6 +144,11 @@ impl Image {
     /// The Raft id of the cluster's first node, if known. It distinguishes clusters with the same cluster id.
     pub fn founder(&self) -> Option<RaftId> {
         self.founder
+    }
+
+    /// The cluster's last restore from a backup or a bucket.
+    pub fn last_restore(&self) -> &Restore {
+        &self.last_restore
     }
 
     /// The nodes' keys and the pending invitations.
@@ -343,6 +351,7 @@ impl Image {
             let next_producer_id = self.next_producer_id;
             records.push(Record::ProducerIds(ProducerIdsRecord { broker_id: -1, next_producer_id }));
         }
+        records.extend((self.last_restore.clock > 0).then(|| Record::Restore(self.last_restore().clone())));
         records.extend(self.remote_records());
         records.extend(self.access.to_records());
         records
@@ -387,6 +396,7 @@ impl Image {
             Record::Config(record) => self.apply_config(record),
             Record::DataKey(record) => self.apply_data_key(record),
             Record::KeysRetired(record) => self.keys_retired_at = Some(Offset(record.offset)),
+            Record::Restore(restore) => self.last_restore = Arc::new(restore.clone()),
             Record::Roster(roster) => self.roster = Arc::new(roster.clone()),
             Record::Bucket(bucket) => self.bucket = *bucket,
             Record::RemoteLog(log) => self.apply_remote_log(log),

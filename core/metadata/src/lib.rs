@@ -21,6 +21,7 @@ pub mod racks;
 pub mod record;
 pub mod remote;
 pub mod replicated;
+pub mod restore;
 mod roster;
 pub mod validation;
 

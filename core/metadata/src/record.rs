@@ -14,6 +14,7 @@ pub use self::access::{AclRecord, CredentialKeys, CredentialRecord, QuotaRecord,
 use super::{DataKeyRecord, KeysRetiredRecord, Roster};
 use crate::remote::{Bucket, RemoteLog, ReplicationGoal, RetiredLog};
 use crate::replicated::{LogRecord, RecordError};
+use crate::restore::Restore;
 
 /// One change of the cluster's metadata.
 #[derive(Clone, PartialEq, prost::Oneof)]
@@ -81,6 +82,9 @@ pub enum Record {
     /// A restored topic lacks replicas, or no longer does.
     #[prost(message, tag = "24")]
     ReplicationGoal(ReplicationGoal),
+    /// The cluster was restored. Only a snapshot has this record.
+    #[prost(message, tag = "25")]
+    Restore(Restore),
 }
 
 /// The bootstrap of the cluster.
@@ -137,6 +141,9 @@ pub struct BrokerRecord {
     /// Whether it rejects records for lack of disk space.
     #[prost(bool, tag = "13")]
     pub is_disk_full: bool,
+    /// The number of this start of its data directory; 0 if it has none.
+    #[prost(int64, tag = "17")]
+    pub start: i64,
 }
 
 /// A change to a registered broker. Absent fields are unchanged.
@@ -392,7 +399,7 @@ impl From<Id> for Incarnation {
 /// The protobuf message that wraps a record in the log.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Envelope {
-    #[prost(oneof = "Record", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 22, 23, 24")]
+    #[prost(oneof = "Record", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 22, 23, 24, 25")]
     record: Option<Record>,
 }
 

@@ -14,6 +14,7 @@ use crate::ids::{BrokerId, Offset, RaftId, ShardId};
 use crate::log::{Dirty, RecoveryPoints};
 use crate::metadata::record::{ProducerIdsRecord, Record};
 use crate::metadata::remote::{Bucket, RESTORE_EPOCH_STEP, RESTORE_PRODUCER_ID_STEP, Role};
+use crate::metadata::restore::{PRODUCER_IDS_PER_SECOND, Restore};
 use crate::metadata::{Image, METADATA_PARTITION};
 use crate::outbox::Halt;
 use crate::time::Now;
@@ -65,30 +66,30 @@ pub fn reset_quorum(disk: &mut dyn Disk) -> Result<Dirty, Halt> {
     Ok(dirty)
 }
 
-/// A backup's epochs jump by at most this fraction of those that are left, so that they never run out.
-const JUMP_DIVISOR: i32 = 16;
-
-/// Prepares a single node that was restored from a backup, whose metadata log must then be synced. As after a restore
-/// from a bucket, it uses no leader epoch or producer id of the lost node. It cannot know of earlier restores, so the
-/// length of its jump is `random`.
+/// Prepares a single node that was restored from a backup, whose metadata log must then be synced. It uses no offset,
+/// schema id, leader epoch or producer id of the lost node, or of an earlier [`Restore`].
 ///
 /// # Errors
 /// The metadata log is damaged, or cannot be written.
-pub fn revive_backup(disk: &mut dyn Disk, now: Now, random: u16, is_drill: bool) -> Result<(), Halt> {
+pub fn revive_backup(disk: &mut dyn Disk, now: Now, is_drill: bool) -> Result<(), Halt> {
+    // A backup's recovery points are the ends of its logs.
+    let ends = RecoveryPoints::read(disk)?;
     let to_records = |image: &Image| {
-        let highest = image.partitions().map(|(_, _, partition)| partition.leader_epoch.0).max().unwrap_or(0);
-        let steps_left = (i32::MAX / 2 - highest) / RESTORE_EPOCH_STEP;
-        let steps = 1 + i32::from(random) % (steps_left / JUMP_DIVISOR).max(1);
+        let restore = Restore::of(image, ends.iter().map(|(id, end)| (id.topic, *end)), now.wall);
+        let seconds = restore.clock - image.last_restore().clock;
 
         let mut records = without_generation(image, is_drill);
+        records.retain(|record| !matches!(record, Record::Restore(_)));
         for record in &mut records {
             if let Record::Partition(partition) = record {
-                partition.leader_epoch += steps * RESTORE_EPOCH_STEP;
+                partition.leader_epoch += RESTORE_EPOCH_STEP + seconds;
             }
         }
 
-        let next_producer_id = image.next_producer_id() + i64::from(steps) * RESTORE_PRODUCER_ID_STEP;
+        let skipped_ids = RESTORE_PRODUCER_ID_STEP + i64::from(seconds) * PRODUCER_IDS_PER_SECOND;
+        let next_producer_id = image.next_producer_id() + skipped_ids;
         records.push(Record::ProducerIds(ProducerIdsRecord { broker_id: -1, next_producer_id }));
+        records.push(Record::Restore(restore));
         records
     };
     open_host(disk, RaftId(1), now)?.force_single_voter(disk, now, to_records).map(drop)

@@ -40,7 +40,8 @@ impl Assignment {
                 topic.partition(id.index).filter(|partition| partition.replicas.contains(&config.broker))?;
             let direct = config.direct_io.filter(|_| topic.config.flush == Flush::Sync);
             let direct_bytes_min = direct.map(|direct| direct.bytes_min);
-            let log = LogConfig { direct_bytes_min, ..topic.config.log(producer_id_expiration_ms) };
+            let offset_floor = image.last_restore().offset_floor(&topic.name);
+            let log = LogConfig { direct_bytes_min, offset_floor, ..topic.config.log(producer_id_expiration_ms) };
             let keys = topic.keys.as_ref().map(|keys| keys.of_partition(id.index));
             Some((id, Self { state: state(image, config.broker, topic, id, partition), log, keys }))
         };

@@ -17,7 +17,9 @@ use crate::metadata::record::{
     TopicRecord,
 };
 use crate::metadata::remote::{Bucket, RESTORE_EPOCH_STEP, RESTORE_PRODUCER_ID_STEP, RemoteLog, ReplicationGoal};
+use crate::metadata::restore::{PRODUCER_IDS_PER_SECOND, Restore};
 use crate::metadata::{DataKeyRecord, Image, Topic};
+use crate::time::WallMs;
 
 /// With more generations in a bucket, leader epochs could overflow.
 const GENERATIONS_MAX: usize = 8192;
@@ -28,19 +30,22 @@ pub(super) struct Rebuild<'a> {
     overrides: &'a BTreeMap<String, Configs>,
     /// The number of generations in the bucket. Each restore adds one, so it gives each a range of epochs and ids.
     generations: usize,
+    restore: Restore,
     /// The new ids of the uncovered topics.
     new_ids: BTreeMap<Id, Id>,
     key_seed: Seed,
 }
 
 impl<'a> Rebuild<'a> {
-    pub(super) fn new(plan: &'a Plan, generations: usize, random: &mut ChaCha12Rng) -> Self {
+    pub(super) fn new(plan: &'a Plan, generations: usize, now: WallMs, random: &mut ChaCha12Rng) -> Self {
         let Plan { image: old, point, overrides, .. } = plan;
         let uncovered = old.topics().filter(|topic| !is_covered(point, topic));
         let new_ids = uncovered.map(|topic| (topic.id.into(), Id::new(draw_id(random)))).collect();
         let mut key_seed = Seed::default();
         random.fill_bytes(&mut key_seed.0);
-        Self { old, overrides, generations, new_ids, key_seed }
+        let ends = point.logs.iter().map(|log| (log.partition().topic, Offset(log.end)));
+        let restore = Restore::of(old, ends, now);
+        Self { old, overrides, generations, restore, new_ids, key_seed }
     }
 
     /// The image before the node's first registration, which elects it everywhere.
@@ -50,12 +55,14 @@ impl<'a> Rebuild<'a> {
         }
         let config = self.old.broker_config();
         let cluster_id = config.cluster_id.clone().unwrap_or_else(|| self.old.cluster_id().to_owned());
-        let next_producer_id = self.raised(self.old.next_producer_id(), RESTORE_PRODUCER_ID_STEP);
+        let next_producer_id =
+            self.raised(self.old.next_producer_id(), RESTORE_PRODUCER_ID_STEP, PRODUCER_IDS_PER_SECOND);
 
         let mut records = vec![
             Record::Cluster(ClusterRecord { cluster_id, founder: founder.0 }),
             Record::ProducerIds(ProducerIdsRecord { broker_id: -1, next_producer_id }),
             Record::Bucket(bucket),
+            Record::Restore(self.restore.clone()),
         ];
         records.extend(self.old.to_records().into_iter().filter_map(|record| self.convert(record, bucket.generation)));
         records.extend(self.old.topics().filter_map(|topic| self.goal(topic)).map(Record::ReplicationGoal));
@@ -92,6 +99,7 @@ impl<'a> Rebuild<'a> {
             | Record::RemoveBroker(_)
             | Record::RemoveTopic(_)
             | Record::KeysRetired(_)
+            | Record::Restore(_)
             | Record::Roster(_)
             | Record::RetiredLog(_) => None,
         }
@@ -99,7 +107,7 @@ impl<'a> Rebuild<'a> {
 
     fn partition(&self, old: &PartitionRecord) -> PartitionRecord {
         let node = self.old.broker_config().node_id.0;
-        let leader_epoch = self.raised(old.leader_epoch.into(), RESTORE_EPOCH_STEP.into());
+        let leader_epoch = self.raised(old.leader_epoch.into(), RESTORE_EPOCH_STEP.into(), 1);
         PartitionRecord {
             topic_id: self.id(old.topic_id),
             index: old.index,
@@ -149,8 +157,9 @@ impl<'a> Rebuild<'a> {
         self.new_ids.get(&old).copied().unwrap_or(old)
     }
 
-    /// A counter's value that is a step beyond the lost cluster's, and beyond that of every earlier restore.
-    fn raised(&self, old: i64, step: i64) -> i64 {
-        (old + step).max(2 * step * self.generations as i64)
+    /// A counter's value that is a step beyond the lost cluster's, and beyond that of every earlier restore. Those from
+    /// backups have advanced it by `per_second` of the clock.
+    fn raised(&self, old: i64, step: i64, per_second: i64) -> i64 {
+        (old + step).max(2 * step * self.generations as i64 + per_second * i64::from(self.restore.clock))
     }
 }

@@ -6,7 +6,7 @@
 //! Invariants:
 //! * A restore writes only its lease, its claim and its own generation.
 //! * Its lease is stored before the point is checked. A running original therefore deletes nothing of a complete point.
-//! * No leader epoch or producer id is used again: neither the lost cluster's, nor an earlier restore's.
+//! * No record offset, schema id, leader epoch or producer id is used again: neither the lost cluster's, nor an earlier restore's.
 //! * A topic keeps its id only together with its records. Whatever refers to an uncovered topic sees it as deleted.
 
 mod bucket;
@@ -184,7 +184,7 @@ pub fn restore(
     let mut state = new_bucket(store, &generations, point, founder, random.next_u64())?;
     state.had_clear_secrets = point.has_clear_secrets(&plan.image);
     let generation = state.generation;
-    let image = Rebuild::new(&plan, generations.claimed.len(), &mut random).run(raft_id, state)?;
+    let image = Rebuild::new(&plan, generations.claimed.len(), founder.now.wall, &mut random).run(raft_id, state)?;
 
     let store = &mut LeasedStore::new(store, founder.config.remote(), generation, point.id());
     store.set_lease(generations.leases.newcomer(Role::Drill))?;

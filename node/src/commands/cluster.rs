@@ -58,6 +58,9 @@ pub struct RestoreArgs {
     /// Restore although tiered records are missing from the bucket. Their readers get errors.
     #[arg(long)]
     allow_missing: bool,
+    /// Restore although the point does not cover some topics. They come back empty.
+    #[arg(long)]
+    allow_uncovered: bool,
     /// Set retention.ms=-1 on the covered topics, so that nothing of an old point expires.
     #[arg(long)]
     keep_expired: bool,
@@ -113,6 +116,14 @@ fn restore(args: &RestoreArgs) -> Result<Summary, Failure> {
             restore::check_complete(&mut store, &point)?;
         }
         return Ok(summary);
+    }
+
+    if !summary.uncovered.is_empty() && !args.allow_uncovered {
+        return Err(Failure::failed(format!(
+            "the restore point does not cover these topics, which would come back empty: {}. Accept that with \
+             --allow-uncovered",
+            summary.uncovered.join(", ")
+        )));
     }
 
     let data = PathBuf::from(&loaded.config.log_dir);

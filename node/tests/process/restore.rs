@@ -1,6 +1,8 @@
-//! A secure cluster loses all its disks, and is restored from a folder and its master key.
+//! Restores: of a secure cluster from a folder and its master key, and of a single node from a backup.
 
 use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -8,7 +10,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::broker::{Broker, free_port, highwater, serve};
-use crate::cli::{DAMAGED, Done, FAILED, NOT_FOUND, assert_fails, finish};
+use crate::cli::{DAMAGED, Done, FAILED, Fixture, NOT_FOUND, assert_fails, finish};
 
 const KEY: &str = "encryption.master.keys=AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
 const SECURE: [&str; 3] = ["--secure", "--set", KEY];
@@ -105,18 +107,22 @@ fn a_secure_cluster_is_restored_from_its_bucket_and_its_key() {
     let site = Site::new();
     assert_fails(&site.restore(&SECURE), NOT_FOUND, "no such restore point");
     let point = fill(&site);
-    assert_fails(&site.restore(&SECURE), FAILED, "is not empty");
+    let accepted = [&SECURE[..], &["--allow-uncovered"]].concat();
+    assert_fails(&site.restore(&accepted), FAILED, "is not empty");
     fs::remove_dir_all(site.path("disks")).unwrap();
     assert_fails(&site.restore(&["--secure"]), FAILED, "encrypted under the master key");
     assert_fails(&site.restore(&["--secure-nodes", "--set", KEY]), FAILED, "the cluster enforced ACLs");
 
+    assert_fails(&site.restore(&SECURE), FAILED, "would come back empty: plain, scratch");
+    assert!(!site.path("disks").exists(), "a refused restore writes nothing");
+
     let pieces = site.path(&format!("bucket/{}/points/data", point["from_generation"].as_str().unwrap()));
     fs::rename(&pieces, site.path("aside")).unwrap();
-    assert_fails(&site.restore(&SECURE), DAMAGED, "the object does not exist");
+    assert_fails(&site.restore(&accepted), DAMAGED, "the object does not exist");
     assert!(!site.path("disks/0").exists(), "a failed restore leaves nothing");
     fs::rename(site.path("aside"), &pieces).unwrap();
 
-    let done = site.restore(&SECURE);
+    let done = site.restore(&accepted);
     assert_eq!(parse(&done.stdout)["uncovered"], json!(["plain", "scratch"]), "{done:?}");
     let _brokers = site.start();
     site.ask("produce orders", "5\n");
@@ -130,4 +136,42 @@ fn a_secure_cluster_is_restored_from_its_bucket_and_its_key() {
     prune.args(["bucket", "prune", parse(&done.stdout)["generation"].as_str().unwrap(), "--yes", "--set", KEY]);
     prune.args(["--set=remote.storage.delete.delay.ms=0", "--config"]).arg(site.path("server.properties"));
     assert_fails(&finish(prune, ""), FAILED, "it is production");
+}
+
+/// The offsets of the records that the console finds in the topic `t`.
+fn search(broker: &Broker, from: &str) -> Vec<i64> {
+    let body = json!({"topic": "t", "from": from, "limit": 10}).to_string();
+    let mut stream = TcpStream::connect(broker.registry_url().replace("http://", "")).unwrap();
+    let head = "POST /console/api/search HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json";
+    write!(stream, "{head}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}", body.len()).unwrap();
+
+    let mut response = String::new();
+    stream.take(1 << 14).read_to_string(&mut response).unwrap();
+    let mut offsets: Vec<_> = response.lines().filter_map(|line| parse(line)["record"]["offset"].as_i64()).collect();
+    offsets.sort_unstable();
+    offsets
+}
+
+#[test]
+fn the_console_searches_across_the_gap_of_a_restore() {
+    let old = Fixture::over(tempfile::tempdir().unwrap(), &[]);
+    old.lines(&["topic", "create", "t", "-p", "1"]);
+    old.produce("a\nb\n", &["t"]);
+    let old_data = old.stop();
+
+    let backup = tempfile::tempdir().unwrap();
+    let data = tempfile::tempdir().unwrap();
+    for (subcommand, data) in [("backup", &old_data), ("restore", &data)] {
+        let mut command = highwater();
+        command.arg(subcommand).arg(backup.path()).arg("--data").arg(data.path());
+        assert_eq!(finish(command, "").code, 0);
+    }
+
+    let new = Fixture::over(data, &[]);
+    new.produce("c\n", &["t"]);
+    let offset = new.json(&["consume", "t", "--from", "earliest", "-e"])[2]["offset"].as_i64().unwrap();
+    assert!(offset > 1 << 32);
+    for from in ["oldest", "newest"] {
+        assert_eq!(search(&new.broker, from), [0, 1, offset], "from the {from}");
+    }
 }

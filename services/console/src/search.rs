@@ -13,6 +13,7 @@ mod condition;
 mod criteria;
 mod decoding;
 mod filter;
+mod gaps;
 mod row;
 mod scanner;
 mod text;
@@ -113,6 +114,7 @@ struct Window {
     offsets: Range<i64>,
     /// Where it began.
     start: i64,
+    has_records: bool,
     /// The newest hits of a backward search.
     kept: VecDeque<Hit>,
     hits: usize,
@@ -228,7 +230,7 @@ impl Search<'_> {
         let window = |left: &Range<i64>| {
             let count = size.min(left.end - left.start);
             let offsets = if is_backward { left.end - count..left.end } else { left.start..left.start + count };
-            Window { start: offsets.start, offsets, kept: VecDeque::new(), hits: 0, unsearched: 0 }
+            Window { start: offsets.start, offsets, has_records: false, kept: VecDeque::new(), hits: 0, unsearched: 0 }
         };
         let mut windows: BTreeMap<_, _> = self.left.iter().map(|(index, left)| (*index, window(left))).collect();
         let mut fetcher = self.fetcher(&windows);
@@ -300,6 +302,7 @@ impl Search<'_> {
             if !is_inside {
                 continue;
             }
+            window.has_records = true;
 
             let index = backlog.partition().index.0;
             let at_record = |failure: Failure| failure.at_record(backlog.partition(), record.offset);
@@ -378,6 +381,17 @@ impl Search<'_> {
             self.scanned -= left.end - window.start;
         } else {
             left.start = window.offsets.start;
+        }
+
+        if !window.has_records && !left.is_empty() {
+            let partition = TopicPartition::new(&self.query.topic, PartitionIndex(index));
+            let count = left.end - left.start;
+            if self.query.from == Start::Newest {
+                left.end = gaps::records_end(self.call, &partition, left.clone()).await?;
+            } else {
+                left.start = gaps::next_record(self.call, &partition, left.start).await?.min(left.end);
+            }
+            self.scanned += count - (left.end - left.start);
         }
         if left.is_empty() {
             self.left.remove(&index);

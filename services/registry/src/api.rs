@@ -52,6 +52,8 @@ pub struct Context<'a> {
     pub now: WallMs,
     /// The level where no configuration sets one.
     pub default_compatibility: Compatibility,
+    /// The lowest new schema id. A lost cluster may have assigned those below.
+    pub id_floor: i32,
 }
 
 /// The outcome of a call.

@@ -535,5 +535,11 @@ impl Registry {
 }
 
 fn context(image: &Image, default_compatibility: Compatibility, now: Now) -> Context<'_> {
-    Context { authorizer: image.authorizer(), cluster_id: image.cluster_id(), now: now.wall, default_compatibility }
+    Context {
+        authorizer: image.authorizer(),
+        cluster_id: image.cluster_id(),
+        now: now.wall,
+        default_compatibility,
+        id_floor: image.last_restore().clock,
+    }
 }

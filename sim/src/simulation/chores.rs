@@ -173,7 +173,7 @@ impl BucketOperator<'_> {
             broker.disk = original.disk.durable(Stream::new(self.seed, Concern::Tiers, 8));
             if is_backup {
                 let now = broker.now(SimTime(0));
-                revive_backup(&mut broker.disk, now, 0, false).ok()?;
+                revive_backup(&mut broker.disk, now, false).ok()?;
                 sync_all(&mut broker.disk, &LogPath::root()).ok()?;
             }
         }

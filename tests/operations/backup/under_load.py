@@ -100,6 +100,13 @@ def check_copier_continues(node: Node, records: Records, acknowledged: int) -> N
     assert check_copies(node, records | read_committed(node, COPIES)) == total
 
 
+def check_gap(node: Node, restored_end: int) -> None:
+    """A position that the lost node has handed out skips no new record."""
+    with closing(node.consumer("check", auto_offset_reset="error")) as consumer:
+        consumer.assign([TopicPartition("plain", 0, restored_end + 1000)])
+        assert consumer.poll(TIMEOUT).value() == b"after the restore"
+
+
 def check_restored(node: Node, acknowledged: dict[str, int], password: str) -> None:
     records = read_committed(node, PARTITIONS)
     check_prefixes(records, acknowledged)
@@ -117,6 +124,7 @@ def check_restored(node: Node, acknowledged: dict[str, int], password: str) -> N
     alice = node.producer(sasl_username="alice", sasl_password=password)
     send(alice, "plain", value="after the restore")
     assert list(alice.list_topics(timeout=TIMEOUT).topics) == ["plain"]
+    check_gap(node, len(records["plain", 0]))
     assert "torn tail" not in node.log_since_start()
 
 

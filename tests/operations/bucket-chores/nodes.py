@@ -79,6 +79,10 @@ class Node(Broker):
     def write(self, topic, numbers):
         produce(self.bootstrap, topic, [(str(number), f"{number:0500}") for number in numbers])
 
+    def offset_of(self, topic, number):
+        """A restore leaves a gap, so a record's number is not its offset."""
+        return next(message.offset() for message in consume(self.bootstrap, topic) if int(message.value()) == number)
+
     def assert_has(self, topic, numbers):
         found = sorted(int(message.value()) for message in consume(self.bootstrap, topic))
         assert found == list(numbers), f"{topic} has {len(found)} records from {found[:1]} instead of {numbers}"

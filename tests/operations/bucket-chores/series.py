@@ -41,7 +41,8 @@ class Series:
         for topic in ("events", "accounts"):
             self.live.write(topic, added)
         self.events = range(max(0, added.start - STEP_RECORDS), added.stop)
-        self.live.cli(f"topic delete-records events --partition 0 --before {self.events.start}")
+        first_kept = self.live.offset_of("events", self.events.start)
+        self.live.cli(f"topic delete-records events --partition 0 --before {first_kept}")
         self.live.await_point()
 
     def work_past_deletions(self):

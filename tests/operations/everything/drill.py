@@ -18,7 +18,7 @@ def run_drill(deployment: Deployment, applications: Applications) -> list[str]:
 
     broker = TlsBroker(*deployment.settings, "remote.storage.drill=true", folder=deployment.work / "drill")
     broker.poll_seconds = 1
-    deployment.run("cluster", "restore", "--drill", *broker.flags, *broker.configuration())
+    deployment.run("cluster", "restore", "--drill", "--allow-uncovered", *broker.flags, *broker.configuration())
     with broker:
         endpoint = Endpoint(broker.bootstrap, broker.ca_file)
         complaints = [*applications.transfers.judge_restored(endpoint, transfer_count),

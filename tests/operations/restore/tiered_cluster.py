@@ -59,7 +59,7 @@ class TieredCluster(Cluster):
 
     def restore(self) -> str:
         """Returns the command's report once the new cluster is healthy."""
-        report = self.run("cluster", "restore", *self[1].configuration()).stdout
+        report = self.run("cluster", "restore", "--allow-uncovered", *self[1].configuration()).stdout
         for broker in self:
             broker.start()
         self.await_health()

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use highwater_base::ids::{BrokerId, KeyVersion, PartitionIndex};
+use highwater_base::ids::{BrokerId, KeyVersion, Offset, PartitionIndex};
 use highwater_keys::{Key, Reader, Refusal, Value, known};
 use highwater_storage::log::{CompressionPolicy, LogConfig};
 use highwater_wire::records::{Compression, TimestampType};
@@ -223,6 +223,7 @@ impl TopicConfig {
         let fixed = |codec, level| CompressionPolicy::Fixed { codec, level };
         LogConfig {
             direct_bytes_min: None,
+            offset_floor: Offset(0),
             segment_bytes: self.segment_bytes.min(self.tier.map_or(u32::MAX, |_| TIERED_SEGMENT_BYTES_MAX)),
             segment_ms: millis(self.segment_ms),
             index_interval_bytes: self.index_interval_bytes,

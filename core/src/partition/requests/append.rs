@@ -63,7 +63,7 @@ impl Appender {
         admit(now, leader, header.as_ref().filter(|_| acks != Acks::None))?;
 
         let codecs = &mut self.codecs;
-        let end = leader.replica.log.end_offset();
+        let next = leader.replica.log.next_offset();
         let accepted = match replicas.full_peers.iter().find(|peer| leader.state().isr.contains(peer)) {
             Some(peer) => Err(AppendRejection::ReplicaFull(*peer)),
             None => replicas
@@ -73,7 +73,7 @@ impl Appender {
 
         // A retried batch is accepted without being appended again, so only the growth of the log counts as traffic.
         let traffic = traffic.entry(id.topic).or_default();
-        match leader.replica.log.end_offset().0 - end.0 {
+        match leader.replica.log.next_offset().0 - next.0 {
             0 => traffic.refused += u64::from(accepted.is_err()),
             records => {
                 traffic.records_in += records.unsigned_abs();

@@ -390,7 +390,9 @@ impl Replica {
         // A follower's log begins with a whole batch.
         let is_follower = target.replica.is_some();
         let start = if is_follower { self.log.start_batch_offset() } else { self.start_offset() };
-        if refuses("Fetch offset out of range", target.offset < start || target.offset > self.log.end_offset()) {
+        // A consumer may have its position from a lost cluster. It waits for the records after the gap.
+        let end = if is_follower { self.log.end_offset() } else { self.log.next_offset() };
+        if refuses("Fetch offset out of range", target.offset < start || target.offset > end) {
             return Err(InvalidPosition::OUT_OF_RANGE);
         }
         Ok(())

@@ -108,26 +108,35 @@ impl Tiered {
         }
     }
 
+    /// After a restore, the records get offsets beyond its gap instead of these.
     fn produce(&mut self, offsets: std::ops::Range<i64>) {
+        let floor = self.world.controller.image().last_restore().offset_floor("t").0;
         for offset in offsets {
             let mut builder = BatchBuilder::new(Compression::None);
             builder.push(&Record { timestamp: FIRST_MS + offset, ..Record::default() });
             let response = ask!(self.world, Produce, produce(-1, "t", 0, builder.build()), 12);
-            assert_eq!(response.responses[0].partition_responses[0].base_offset, offset);
+            let base_offset = response.responses[0].partition_responses[0].base_offset;
+            assert!(
+                if floor > 0 { base_offset >= floor } else { base_offset == offset },
+                "{offset} is at {base_offset}"
+            );
         }
     }
 
     /// The offsets from `offset` to the end, as their records' timestamps give them.
-    fn consume(&mut self, offset: i64) -> Result<Vec<i64>, i16> {
+    fn consume(&mut self, mut offset: i64) -> Result<Vec<i64>, i16> {
         let mut offsets = Vec::new();
         loop {
-            self.world.send(fetch(&[(0, offsets.last().map_or(offset, |last| last + 1))], 500), 12);
+            self.world.send(fetch(&[(0, offset)], 500), 12);
             self.wait_s(1);
             let row = self.world.fetched().responses.remove(0).partitions.remove(0);
             match row.records {
                 _ if row.error_code != 0 => return Err(row.error_code),
                 Records::Inline(bytes) if !bytes.is_empty() => {
-                    offsets.extend(Batches(bytes).map(|batch| batch.unwrap().0.max_timestamp - FIRST_MS));
+                    for (header, _) in Batches(bytes).map(Result::unwrap) {
+                        offsets.extend((!header.is_control()).then_some(header.max_timestamp - FIRST_MS));
+                        offset = header.next_offset();
+                    }
                 }
                 _ => return Ok(offsets),
             }

@@ -42,7 +42,9 @@ impl Queue {
         while let Some((first, run)) = self.next_unscanned()
             && let Some(chunk) = self.chunks.at(first)
         {
-            let (offsets, batch) = chunk.front_of(first..run.end);
+            // Missing offsets take no capacity, and a restore leaves billions of them.
+            let is_new_gap = Some(first) == self.end && chunk.front_of(first..run.end).1.is_none();
+            let (offsets, batch) = chunk.front_of(first..if is_new_gap { i64::MAX } else { run.end });
             self.end = self.end.max(Some(offsets.end));
             let Some(batch) = batch else {
                 self.skip_missing(now.mono, offsets);

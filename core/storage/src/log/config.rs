@@ -1,5 +1,6 @@
 //! The topic configuration that applies to a log.
 
+use highwater_base::ids::Offset;
 use highwater_base::limits;
 use highwater_wire::records::{Compression, TimestampType};
 
@@ -44,6 +45,8 @@ pub struct LogConfig {
     pub producer_id_expiration_ms: i64,
     /// The average of unsynced bytes from which appends bypass the page cache (`log.direct.io.min.bytes`), if they may.
     pub direct_bytes_min: Option<u64>,
+    /// The lowest offset of a new record. A lost cluster may have used those between the log end offset and this one.
+    pub offset_floor: Offset,
 }
 
 /// Which codec batches are stored with.
@@ -83,6 +86,7 @@ impl Default for LogConfig {
             timestamp_after_max_ms: 60 * 60 * 1000,
             producer_id_expiration_ms: DAY_MS,
             direct_bytes_min: None,
+            offset_floor: Offset(0),
         }
     }
 }

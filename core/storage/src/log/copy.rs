@@ -362,10 +362,11 @@ impl Transfer<'_> {
 }
 
 impl Extent {
-    /// A base offset lies outside its batch's checksum. Compaction leaves gaps, but none larger than a segment.
+    /// A base offset lies outside its batch's checksum. Only a restore leaves a gap that is larger than a segment.
     fn is_followed_by(&self, header: &BatchHeader) -> bool {
         let gap = header.base_offset.saturating_sub(self.next.0);
-        (0..=i64::from(i32::MAX)).contains(&gap) && header.last_offset_delta >= 0
+        let gap_max = if super::gap::is_marker(header) { i64::MAX } else { i32::MAX.into() };
+        (0..=gap_max).contains(&gap) && header.last_offset_delta >= 0
     }
 
     /// The position of the batch at `offset`, which is among the latest.

@@ -38,6 +38,7 @@ mod end_file;
 mod export;
 #[cfg(test)]
 mod fixtures;
+mod gap;
 mod history;
 mod index;
 pub mod inspect;

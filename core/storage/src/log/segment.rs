@@ -176,11 +176,11 @@ impl Segment {
         self.first_timestamp.get_or_insert(header.max_timestamp);
         self.undated_since = None;
 
+        // The marker after a gap may be too far from the base. It is the first batch, where every search can begin.
+        let relative_offset = self.relative(Offset(header.base_offset)).or(self.is_empty().then_some(0));
         self.index.note(
             IndexEntry {
-                relative_offset: self
-                    .relative(Offset(header.base_offset))
-                    .expect("the log rolls before offsets overflow"),
+                relative_offset: relative_offset.expect("the log rolls before offsets overflow"),
                 position: u32::try_from(self.size).expect("the log rolls before positions overflow"),
                 max_timestamp: self.max_timestamp,
             },
@@ -313,7 +313,6 @@ impl Segment {
     pub fn check(&self) {
         assert!(self.base <= self.next, "a segment does not end before it begins");
         assert!(!self.is_empty() || self.base == self.next, "an empty segment covers no offsets");
-        assert!(self.relative(self.next).is_some(), "offsets fit the index");
         self.index.check(self.size);
     }
 }

@@ -20,9 +20,7 @@ use super::{DEFAULT_DATA, Failure};
 const NOTES: &str = "\
 Before you start the node:
 * Retention will delete any records that have expired since the backup. To keep them, start the node with a large
-  log.retention.check.interval.ms, and raise retention.ms.
-* Offsets and schema ids after the backup will be assigned again. Restart the clients that use this node, and reset
-  the positions that they store elsewhere.";
+  log.retention.check.interval.ms, and raise retention.ms.";
 
 /// The arguments of `restore`.
 #[derive(Debug, Args)]
@@ -88,8 +86,7 @@ fn restore(args: &RestoreArgs) -> Result<Manifest, Failure> {
         file.sync_all().map_err(at("sync", &path))?;
     }
 
-    let random = u16::from_le_bytes(highwater_os::seed()?);
-    revive_backup(&mut PlainDisk::writable(data), Clock::start().now(), random, args.drill)?;
+    revive_backup(&mut PlainDisk::writable(data), Clock::start().now(), args.drill)?;
     sync_tree(&data.join(METADATA_LOG))?;
 
     for directory in manifest.entries.iter().filter(|entry| entry.contents.is_none()) {

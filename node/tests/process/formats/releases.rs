@@ -48,22 +48,24 @@ fn a_tiered_node_of_each_release_reads_its_evicted_records_from_its_bucket() {
 
 #[test]
 fn a_restore_point_of_each_release_is_restored_whole() {
-    for stored in Stored::of_each_release("tiered") {
+    for mut stored in Stored::of_each_release("tiered") {
         fs::remove_dir_all(stored.path("data")).unwrap();
         let bucket = stored.bucket_flag();
         let flags = [&bucket, "--set", KEY];
 
         let node = stored.node_flags(&flags);
         let serve = serve(&stored.path("data"), &as_strs(&node));
-        succeed(highwater().args(["cluster", "restore"]).args(serve.get_args().skip(1)));
+        succeed(highwater().args(["cluster", "restore", "--allow-uncovered"]).args(serve.get_args().skip(1)));
+        stored.written.note_restore();
         stored.check_node(&flags);
     }
 }
 
 #[test]
 fn a_backup_of_each_release_is_restored_whole() {
-    for stored in Stored::of_each_release("backup") {
+    for mut stored in Stored::of_each_release("backup") {
         succeed(highwater().arg("restore").arg(stored.path("backup")).arg("--data").arg(stored.path("data")));
+        stored.written.note_restore();
         let bucket = stored.bucket_flag();
         stored.check_node(&[&bucket, "--set", KEY]);
     }

@@ -29,6 +29,11 @@ impl Written {
         Self(serde_json::from_slice(&fs::read(path).unwrap()).unwrap())
     }
 
+    /// Expects new records and schemas beyond the gaps that a restore leaves.
+    pub fn note_restore(&mut self) {
+        self.0["is_restored"] = json!(true);
+    }
+
     /// The client properties of a secure node's administrator.
     pub fn administrator(&self) -> &str {
         self.0["administrator"].as_str().unwrap()
@@ -51,9 +56,15 @@ impl Written {
     pub fn append(&mut self, broker: &Broker) {
         run(&broker.address().to_string(), &["produce", "orders", "--partition", "0"], "appended\n");
 
+        let is_restored = self.0["is_restored"] == true;
         let topics = self.0["topics"].as_array_mut().unwrap();
         let orders = topics.iter_mut().find(|topic| topic["topic"] == "orders").unwrap();
         let end = &mut orders["partitions"][0]["end_offset"];
+        if is_restored {
+            let offset = ask(broker, "topic describe orders")[0]["partitions"][0]["end_offset"].as_i64().unwrap() - 1;
+            assert!(offset > end.as_i64().unwrap() + (1 << 32), "the record has the offset {offset}");
+            *end = json!(offset);
+        }
         let record = json!({ "topic": "orders", "partition": 0, "offset": end, "value": "appended" });
         *end = json!(end.as_i64().unwrap() + 1);
         self.0["records"].as_array_mut().unwrap().push(record);
@@ -104,7 +115,11 @@ impl Written {
 
         if let Some(registry) = self.0.get("registry") {
             let (_, registered) = http(broker, "POST /subjects/new/versions", "", &schema_of("float"));
-            assert_eq!(registered["id"], registry["next_id"], "{registered}");
+            if self.0["is_restored"] == true {
+                assert!(registered["id"].as_i64() > Some(1_000_000), "{registered}");
+            } else {
+                assert_eq!(registered["id"], registry["next_id"], "{registered}");
+            }
         }
     }
 

@@ -315,7 +315,7 @@ impl<'a> Handler<'a> {
 
     fn next_id(self, subject: &Subject) -> Result<SchemaId, Failure> {
         let context = &subject.context;
-        let id = self.state.id_max(context).0.checked_add(1).map(SchemaId);
+        let id = self.state.id_max(context).0.checked_add(1).map(|id| SchemaId(id.max(self.context.id_floor)));
         id.ok_or_else(|| Failure::not_permitted(format_args!("The ids of the context '{context}' are used up")))
     }
 

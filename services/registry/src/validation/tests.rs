@@ -17,8 +17,13 @@ fn state() -> State {
     let mut state = State::default();
     let mut call = |method, target: &str, body: serde_json::Value| {
         let call = Call::parse(Request::new(method, target).with_body("application/json", body.to_string())).unwrap();
-        let context =
-            Context { authorizer: None, cluster_id: "", now: WallMs(0), default_compatibility: Compatibility::None };
+        let context = Context {
+            authorizer: None,
+            cluster_id: "",
+            now: WallMs(0),
+            default_compatibility: Compatibility::None,
+            id_floor: 0,
+        };
         let decision = call.decide(&state, &mut Cache::default(), &context);
         assert!(decision.response.is_success(), "{:?}", decision.response);
         for (key, value) in &decision.records {

@@ -554,11 +554,54 @@ fn a_recovered_quorum_and_a_restored_backup_give_up_their_generation() {
 
     let mut backup = recovered.clone();
     recover_quorum(&mut recovered, Now::default()).unwrap();
-    revive_backup(&mut backup, Now::default(), 1, false).unwrap();
+    revive_backup(&mut backup, Now::default(), false).unwrap();
     assert_eq!((generation(&recovered), generation(&backup)), (0, 0));
 
     // Sinks notice a restore by the epoch.
     let epoch =
         |disk: &MemoryDisk| stored_image(disk, Arc::default()).partition_named(("t", 0)).unwrap().1.leader_epoch.0;
-    assert_eq!(epoch(&backup), epoch(&recovered) + 2 * RESTORE_EPOCH_STEP);
+    assert!(epoch(&backup) >= epoch(&recovered) + RESTORE_EPOCH_STEP);
+}
+
+/// A new consumer was given a position from the lost cluster, and skipped the new records below it.
+#[test]
+fn a_position_from_the_lost_cluster_skips_no_new_record() {
+    let mut old = Tiered::with_points(&[], TIERED);
+    old.produce(0..20);
+    old.wait_s(8);
+    let point = old.point().unwrap();
+    old.produce(20..25);
+
+    let mut new = old.restored_from(&point, &[]);
+    assert_eq!(new.offset_at(-1), 20, "an idle partition has no gap, so its groups have no lag");
+    assert_eq!(new.consume(25), Ok(Vec::new()));
+    new.produce(100..110);
+    assert_eq!(new.consume(25), Ok((100..110).collect()));
+
+    new.wait_s(8);
+    assert!(new.offset_at(EARLIEST_LOCAL) > 25, "the gap is only in the bucket");
+    assert_eq!(new.consume(25), Ok((100..110).collect()));
+    assert_eq!(new.consume(0), Ok((0..20).chain(100..110).collect()));
+}
+
+#[test]
+fn each_restore_of_a_backup_goes_beyond_the_earlier_ones() {
+    let mut old = Tiered::with_points(&[], TIERED);
+    old.wait_s(4);
+    let (backup, _) = old.restore_to_disk().unwrap();
+
+    let restore_at = |minute: i64| {
+        let mut disk = backup.clone();
+        let wall = crate::time::WallMs(1_800_000_000_000 + minute * 60_000);
+        revive_backup(&mut disk, Now { wall, ..Now::default() }, false).unwrap();
+        let image = stored_image(&disk, Arc::default());
+        let epoch = image.partition_named(("t", 0)).unwrap().1.leader_epoch.0;
+        let restore = image.last_restore();
+        [epoch.into(), restore.clock.into(), restore.offset_floor("t").0, image.next_producer_id()]
+    };
+
+    let first = restore_at(0);
+    let second = restore_at(1);
+    let distances: Vec<i64> = first.iter().zip(second).map(|(first, second)| second - first).collect();
+    assert_eq!(distances, [60, 60, 60 << 14, 60 << 20]);
 }

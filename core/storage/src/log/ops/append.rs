@@ -1,5 +1,6 @@
 //! Appending to a log: a producer's batch, an internal batch, or batches replicated from the leader.
 
+use std::collections::BTreeSet;
 use std::io;
 
 use bytes::Bytes;
@@ -14,7 +15,7 @@ use crate::log::history::History;
 use crate::log::segment::Segment;
 use crate::log::transactions::TransactionEnd;
 use crate::log::validate::{Accepted, AppendError, Origin, validate};
-use crate::log::{Log, names, recovery};
+use crate::log::{Log, gap, names, recovery};
 
 /// The result of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,6 +69,11 @@ impl Log {
     /// epoch would be attributed to it.
     pub fn end_epoch(&mut self) {
         self.epochs.truncate_end(self.end_offset());
+    }
+
+    /// The offset that the next record gets: the log end offset, unless a restore has left a gap after that.
+    pub fn next_offset(&self) -> Offset {
+        self.end_offset().max(self.config.offset_floor)
     }
 
     /// Whether a client's batch must be retried, because it may have overtaken the first one of its producer.
@@ -147,6 +153,12 @@ impl Log {
         origin: Origin,
     ) -> Result<Appended, AppendError> {
         assert!(self.latest_epoch().is_none_or(|latest| latest <= epoch), "only the newest leader appends");
+        // A marker may have a lost record's offset: no reader would miss it.
+        if self.end_offset() < self.config.offset_floor && BatchHeader::parse(records).is_ok_and(|it| !it.is_control())
+        {
+            self.append_gap(disk, epoch, now)?;
+        }
+
         let accepted = validate(codecs, &self.config, records, origin, epoch, self.end_offset(), now)?;
         let Accepted { header, body, log_append_time } = accepted;
 
@@ -172,6 +184,19 @@ impl Log {
             log_start_offset: self.start.offset(),
             rolled,
         })
+    }
+
+    /// Moves the log end offset to the floor. After a failure, the next append begins again.
+    #[cold]
+    fn append_gap(&mut self, disk: &mut dyn Disk, epoch: LeaderEpoch, now: Now) -> Result<(), AppendError> {
+        let marker = gap::marker(now.wall);
+        let header = BatchHeader::parse(&marker).expect("it was just built");
+        for offset in BTreeSet::from([self.end_offset(), self.config.offset_floor.advanced(-1)]) {
+            let header = BatchHeader { base_offset: offset.0, partition_leader_epoch: epoch.0, ..header };
+            self.append_replicated_batch(disk, &header, &marker[BatchHeader::LEN..])?;
+            self.producers.note(&header, &marker);
+        }
+        Ok(())
     }
 
     fn duplicate_at(&self, base_offset: Offset, last_offset: Offset) -> Appended {

@@ -18,6 +18,7 @@ use crate::log::compaction::Compactor;
 use crate::log::config::LogConfig;
 use crate::log::durability::Durability;
 use crate::log::end_file::{VerifiedEnd, verified_end};
+use crate::log::gap;
 use crate::log::index::Index;
 use crate::log::leader_epochs::LeaderEpochs;
 use crate::log::names::{self, Generation, Kind};
@@ -484,7 +485,9 @@ impl Opening {
             return Some(format!("the batch at offset {base} has the stale leader epoch {epoch}"));
         }
 
-        let fits = segment.relative(Offset(header.next_offset())).is_some() && u32::try_from(segment.size).is_ok();
+        let ends_gap = segment.is_empty() && gap::is_marker(header);
+        let is_near = ends_gap || segment.relative(Offset(header.next_offset())).is_some();
+        let fits = is_near && u32::try_from(segment.size).is_ok();
         (!fits).then(|| format!("a batch at offset {base} is too far from its segment's start"))
     }
 

@@ -5,6 +5,7 @@ mod copy;
 mod cut;
 mod damage;
 mod encryption;
+mod gap;
 mod history;
 mod produce;
 mod recovery;

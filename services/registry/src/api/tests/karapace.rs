@@ -130,8 +130,13 @@ fn a_second_search_parses_no_version_again() {
     let Registry { state, mut cache, .. } = taken_over("AVRO", &[&large]);
     let request = Request::new(Method::Post, "/subjects/s").with_body("application/json", r#"{"schema":"\"long\""}"#);
     let call = Call::parse(request).unwrap();
-    let context =
-        Context { authorizer: None, cluster_id: "", now: WallMs(0), default_compatibility: Compatibility::None };
+    let context = Context {
+        authorizer: None,
+        cluster_id: "",
+        now: WallMs(0),
+        default_compatibility: Compatibility::None,
+        id_floor: 0,
+    };
 
     let is_little = |bytes| bytes < large.len();
     assert_eq!(call.try_decide(&state, &mut cache, &context, &is_little), None);

@@ -26,6 +26,7 @@ struct Registry {
     acls: AclSet,
     /// The caller. Without one, there is no authorizer.
     user: Option<Principal>,
+    id_floor: i32,
 }
 
 impl Registry {
@@ -47,6 +48,7 @@ impl Registry {
             cluster_id: "cluster",
             now: WallMs(7),
             default_compatibility: Compatibility::Backward,
+            id_floor: self.id_floor,
         };
         let decision = call.decide(&self.state, &mut self.cache, &context);
         assert_eq!(decision, call.decide(&self.state, &mut Cache::default(), &context), "the cache changes nothing");
@@ -91,4 +93,20 @@ fn check_file(path: &Path, expected: &str, variable: &str) {
     let difference = found.lines().zip(expected.lines()).find(|(found, expected)| found != expected);
     let advice = format!("`{variable}=1 cargo test -p highwater-registry` writes it");
     assert!(found == expected, "{} is out of date; {advice}. First difference: {difference:#?}", path.display());
+}
+
+#[test]
+fn a_restored_registry_assigns_no_id_of_the_lost_one() {
+    let mut registry = Registry::default();
+    let mut register = |id_floor, subject: &str, kind: &str| {
+        registry.id_floor = id_floor;
+        let body = serde_json::json!({"schema": format!("\"{kind}\"")});
+        registry.json("POST", &format!("/subjects/{subject}/versions"), &body).1["id"].clone()
+    };
+
+    assert_eq!(register(0, "a", "int"), 1);
+    assert_eq!(register(5000, "b", "int"), 1);
+    assert_eq!(register(5000, "c", "long"), 5000);
+    assert_eq!(register(5000, "d", "string"), 5001);
+    assert_eq!(register(5000, ":.new:a", "int"), 5000);
 }
