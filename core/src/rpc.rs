@@ -31,6 +31,8 @@ pub enum RpcPurpose {
     ShareState(GroupId, Vec<QueueId>),
     /// A leader writes the dead letters of a share partition, or has this broker create their topic.
     DeadLetters(QueueId),
+    /// A leader asks coordinators how far their share groups have got, for its retention.
+    ShareProgress,
     /// The gateway asks a leader for the backlog of share groups.
     Backlog(Ticket),
     /// The coordinator of restore points asks a leader for a step.

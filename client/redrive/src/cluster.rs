@@ -9,11 +9,12 @@ use highwater_client_machine::admin::coordinators::{self, FindError};
 use highwater_client_machine::admin::{error_of, offsets, share_groups, topics};
 use highwater_client_machine::{Isolation, Target};
 use highwater_client_session::{Attempts, Retry};
+use highwater_wire::describe_share_group_offsets::DescribeShareGroupOffsetsResponseGroup;
 use highwater_wire::metadata::MetadataResponseTopic;
 use highwater_wire::redrive_records::RedriveOutcome;
 use highwater_wire::{ErrorCode, RedriveRecordsRequest};
 
-use crate::{Cause, Driver, TOPIC_KEY};
+use crate::{Cause, Driver, RedriveError, TOPIC_KEY};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -39,15 +40,31 @@ impl Backoff {
     }
 }
 
+/// Repeats an attempt until it succeeds, fails for good, or the timeout has passed.
+pub(crate) async fn retry<D: Driver, T>(
+    driver: &mut D,
+    timeout: Duration,
+    action: String,
+    attempt: impl AsyncFn(&mut D) -> Result<T, Cause>,
+) -> Result<T, RedriveError> {
+    let mut backoff = Backoff::new(timeout);
+    loop {
+        match attempt(driver).await {
+            Ok(value) => return Ok(value),
+            Err(cause) => backoff.wait(driver, cause).await.map_err(|cause| cause.during(action.clone()))?,
+        }
+    }
+}
+
 /// Fails unless the group is a share group.
 pub(crate) async fn require_group(driver: &mut impl Driver, group: &str) -> Result<(), Cause> {
     let target = coordinator(driver, group).await?;
     check(only(driver.call(target, share_groups::describe([group])).await?.groups)?.error_code)
 }
 
-pub(crate) async fn dead_letter_topic(driver: &mut impl Driver, group: &str) -> Result<String, Cause> {
+pub(crate) async fn dead_letter_topic(driver: &mut impl Driver, group: &str) -> Result<Option<String>, Cause> {
     let name = config(driver, Resource::Group(group), TOPIC_KEY).await?;
-    name.filter(|name| !name.is_empty()).ok_or_else(|| Cause::Other(format!("{TOPIC_KEY} is not set")))
+    Ok(name.filter(|name| !name.is_empty()))
 }
 
 pub(crate) async fn is_compacted(driver: &mut impl Driver, topic: &str) -> Result<bool, Cause> {
@@ -61,11 +78,17 @@ async fn config(driver: &mut impl Driver, resource: Resource<'_>, key: &str) -> 
     Ok(result.configs.into_iter().find(|config| config.name == key).and_then(|config| config.value))
 }
 
-pub(crate) async fn start_offsets(driver: &mut impl Driver, group: &str) -> Result<Offsets, Cause> {
+pub(crate) async fn describe_offsets(
+    driver: &mut impl Driver,
+    group: &str,
+) -> Result<DescribeShareGroupOffsetsResponseGroup, Cause> {
     let target = coordinator(driver, group).await?;
     let described = only(driver.call(target, share_groups::describe_offsets([group])).await?.groups)?;
-    check(described.error_code)?;
-    Ok(share_groups::start_offsets(&described))
+    check(described.error_code).map(|()| described)
+}
+
+pub(crate) async fn start_offsets(driver: &mut impl Driver, group: &str) -> Result<Offsets, Cause> {
+    Ok(share_groups::start_offsets(&describe_offsets(driver, group).await?))
 }
 
 pub(crate) async fn alter_offsets(driver: &mut impl Driver, group: &str, offsets: &Offsets) -> Result<(), Cause> {
@@ -110,7 +133,13 @@ pub(crate) async fn redrive(
     offsets: Vec<i64>,
 ) -> Result<Vec<RedriveOutcome>, Cause> {
     let count = offsets.len();
-    let request = RedriveRecordsRequest { group_id: group.into(), topic_id: topic.topic_id, partition_index, offsets };
+    let request = RedriveRecordsRequest {
+        group_id: group.into(),
+        topic_id: topic.topic_id,
+        partition_index,
+        offsets,
+        ..Default::default()
+    };
     let response = driver.call(leader(topic, partition_index)?, request).await?;
     check(response.error_code)?;
 

@@ -1,7 +1,8 @@
 //! Redrive: makes the records that a share group's dead letters name available to that group again.
 //!
 //! The position in the dead-letter topic is stored as the start offsets of another share group, `GROUP.redrive`. Unlike
-//! committed offsets, those do not expire.
+//! committed offsets, those do not expire. A group without such a topic needs no position: a redrive consumes the letters
+//! that the brokers keep for it.
 //!
 //! Invariants:
 //! * The stored position never passes a letter whose record has no outcome.
@@ -15,6 +16,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod cluster;
+mod kept;
 mod letters;
 mod log;
 mod run;

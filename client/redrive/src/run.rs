@@ -14,12 +14,13 @@ use highwater_wire::{ErrorCode, Uuid};
 use crate::cluster::{self, Backoff, Offsets};
 use crate::letters::{Letter, Origin, Scan};
 use crate::log::Log;
-use crate::{Cause, Driver, Options, RedriveError, Report};
+use crate::{Cause, Driver, Options, RedriveError, Report, kept};
 
 /// A second letter for a record is recognized if it follows within at least so many letters.
 const RECENT_RECORDS_MAX: usize = 20_000;
 
-/// Redrives the letters from the stored position to the current end of the group's dead-letter topic.
+/// Redrives the letters from the stored position to the current end of the group's dead-letter topic, or those that the
+/// brokers keep if it has none.
 ///
 /// # Errors
 /// A request fails for good, or there is no progress within the timeout. `report` then has what was done, and the next
@@ -36,7 +37,8 @@ pub async fn run(driver: &mut impl Driver, options: Options<'_>, report: &mut Re
         missing: BTreeMap::new(),
         recent: RecentRecords::default(),
     };
-    for (partition, unread) in run.begin().await? {
+    let Some(topic) = run.find_dead_letter_topic().await? else { return kept::run(driver, options, report).await };
+    for (partition, unread) in run.begin(topic).await? {
         run.redrive_partition(&partition, unread).await?;
     }
     Ok(())
@@ -76,14 +78,16 @@ struct RecentRecords {
 }
 
 impl<D: Driver> Run<'_, D> {
-    async fn begin(&mut self) -> Result<Plan, RedriveError> {
+    async fn find_dead_letter_topic(&mut self) -> Result<Option<String>, RedriveError> {
         let group = self.options.group;
         let action = format!("find share group {group}");
         self.retry(action, async |driver| cluster::require_group(driver, group).await).await?;
 
         let action = format!("find the dead-letter topic of group {group}");
-        let topic = self.retry(action, async |driver| cluster::dead_letter_topic(driver, group).await).await?;
+        self.retry(action, async |driver| cluster::dead_letter_topic(driver, group).await).await
+    }
 
+    async fn begin(&mut self, topic: String) -> Result<Plan, RedriveError> {
         let stored = if self.options.from_beginning {
             Offsets::new()
         } else {
@@ -93,7 +97,7 @@ impl<D: Driver> Run<'_, D> {
         let plan = self.retry(action, async |driver| plan(driver, &topic, &stored).await).await?;
 
         // After the ends are fixed, so that it has the partition of every letter before them.
-        self.started = self.start_offsets(group).await?;
+        self.started = self.start_offsets(self.options.group).await?;
 
         // A caller who may not store the position must fail before anything is redriven.
         self.store(plan.iter().map(|(partition, unread)| (key(partition), unread.start)).collect()).await?;
@@ -322,13 +326,7 @@ impl<D: Driver> Run<'_, D> {
         action: String,
         attempt: impl AsyncFn(&mut D) -> Result<T, Cause>,
     ) -> Result<T, RedriveError> {
-        let mut backoff = Backoff::new(self.options.timeout);
-        loop {
-            match attempt(self.driver).await {
-                Ok(value) => return Ok(value),
-                Err(cause) => backoff.wait(self.driver, cause).await.map_err(|cause| cause.during(action.clone()))?,
-            }
-        }
+        cluster::retry(self.driver, self.options.timeout, action, attempt).await
     }
 }
 

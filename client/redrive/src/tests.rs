@@ -18,6 +18,8 @@ const TOPIC_ID: Uuid = Uuid(7);
 #[derive(Default)]
 struct Cluster {
     letters: Vec<Record>,
+    /// The offsets of the kept letters, if the group has no dead-letter topic. Record 0 has been deleted.
+    kept: Option<Vec<i64>>,
     position: i64,
     denies_position: bool,
     keeps_deleted: bool,
@@ -66,7 +68,7 @@ impl Cluster {
             AnyRequest::DescribeConfigs(_) => encode(|response: &mut wire::DescribeConfigsResponse| {
                 let config = add(&mut add(&mut response.results).configs);
                 config.name = TOPIC_KEY.into();
-                config.value = Some("dlq".into());
+                config.value = Some(if self.kept.is_some() { "" } else { "dlq" }.into());
                 let config = add(&mut response.results[0].configs);
                 config.name = "cleanup.policy".into();
                 config.value = self.compacted.map(|_| "compact".into());
@@ -93,6 +95,8 @@ impl Cluster {
                     topic.topic_name = if request.groups[0].group_id == "g" { "jobs" } else { "dlq" }.into();
                     add(&mut topic.partitions).start_offset = self.position;
                     add(&mut topic.partitions).partition_index = 1;
+                    topic.partitions[0].pending_dead_letters = self.kept.as_ref().map_or(0, |kept| kept.len() as i64);
+                    topic.partitions[1].lag = 0;
                 })
             }
             AnyRequest::AlterShareGroupOffsets(request) => {
@@ -139,6 +143,16 @@ impl Cluster {
         if self.is_churning {
             self.capacity += 1;
             self.leader += 1;
+        }
+        if let Some(kept) = &mut self.kept {
+            // One letter for each request.
+            let Some(&offset) = kept.iter().find(|offset| **offset >= request.kept_from) else { return };
+            response.kept_next = offset + 1;
+            response.kept_deleted = i64::from(offset == 0);
+            response.kept_redriven = i64::from(offset > 0);
+            if offset > 0 || request.skips_deleted {
+                kept.retain(|other| *other != offset);
+            }
         }
         for offset in request.offsets {
             if self.redriven.len() < self.capacity {
@@ -278,4 +292,15 @@ fn a_run_stops_at_the_letter_of_a_compacted_record() {
     cluster.keeps_deleted = false;
     assert_eq!(cluster.run(), (Report { redriven: 1, deleted: 1, ..Report::default() }, None));
     assert_eq!(cluster.redriven, [(0, 0), (0, 2)]);
+}
+
+#[test]
+fn kept_letters_are_redriven_past_those_of_deleted_records() {
+    let mut cluster = Cluster { kept: Some(vec![0, 3, 4]), keeps_deleted: true, ..Cluster::new([]) };
+    let no_copy = Cause::NoCopy("the letter has no copy");
+    assert_eq!(cluster.run(), (Report { redriven: 2, deleted: 1, ..Report::default() }, Some(no_copy)));
+
+    cluster.keeps_deleted = false;
+    assert_eq!(cluster.run(), (Report { deleted: 1, ..Report::default() }, None));
+    assert_eq!(cluster.kept, Some(Vec::new()));
 }

@@ -26,11 +26,13 @@ pub enum ShareWarning {
     LockExpired(i64),
     /// A record has used up its deliveries, and the group has no dead-letter topic.
     #[error(
-        "offset {0} reached share.delivery.count.limit and is archived; set errors.deadletterqueue.topic.name to keep such records"
+        "offset {0} reached share.delivery.count.limit; unless the group discards such records, `highwater group redrive` delivers it again"
     )]
     Exhausted(i64),
     /// Retention or DeleteRecords has overtaken the group.
-    #[error("unfinished records below offset {0} were deleted from the topic, and are skipped; check its retention")]
+    #[error(
+        "unfinished records below offset {0} were deleted from the topic before the group had processed them; check its retention"
+    )]
     Deleted(i64),
     /// Compaction has removed a record that was delayed, released or redriven.
     #[error("compaction, or the abort of its transaction, has removed offset {0} while it waited for its delivery")]
@@ -43,7 +45,7 @@ pub enum ShareWarning {
     FutureTimestamp(i64),
     /// The group tracks as many records as it may.
     #[error(
-        "later records are not delivered, because {0} wait for their key, their time or their dead letter; see share.partition.max.unfinished.records"
+        "later records are not delivered, because {0} wait for their key, their time, their dead letter or a redrive; see share.partition.max.unfinished.records"
     )]
     Full(i64),
     /// The group tracks its share of all that the shard can.
@@ -51,11 +53,6 @@ pub enum ShareWarning {
         "later records are not delivered, because {0} wait for their key, their time or their dead letter, and the partition has used its share of the shard's memory for share groups; add brokers or raise num.shards"
     )]
     ShardFull(i64),
-    /// The group was reset, or its dead-letter topic unset, while records waited for their letters.
-    #[error(
-        "{0} records that waited for their dead letters get none, because the group was reset or errors.deadletterqueue.topic.name was removed"
-    )]
-    DeadLettersDiscarded(i64),
     /// Dead letters cannot be written.
     #[error("records are kept until their dead letters can be written to {topic}: {reason}")]
     DeadLettersBlocked {

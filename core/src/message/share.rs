@@ -1,10 +1,9 @@
 //! What a gateway asks the owner of some partitions on behalf of a share group.
 
 use bytes::Bytes;
-use highwater_wire::ErrorCode;
 use highwater_wire::describe_backlog::Backlog;
-use highwater_wire::redrive_records::RedriveOutcome;
 use highwater_wire::share_fetch::{AcknowledgementBatch, AcquiredRecords};
+use highwater_wire::{ErrorCode, RedriveRecordsRequest, RedriveRecordsResponse};
 
 use super::PartitionRequest;
 use crate::group::{GroupId, MemberId};
@@ -38,8 +37,8 @@ pub enum ShareRequest {
     /// Release the member's locks: at its request, or because the given session has lost its connection and the member
     /// has not fetched in another since. Not answered.
     Release(ShareMember, Option<ShareSessionId>),
-    /// Make the finished records at these offsets available again.
-    Redrive(GroupId, PartitionId, Vec<i64>),
+    /// Make finished or dead records of this partition available again.
+    Redrive(PartitionId, RedriveRecordsRequest),
     /// Describe the records from these offsets on.
     DescribeBacklog(Vec<(PartitionId, Offset)>),
 }
@@ -105,8 +104,8 @@ pub enum ShareResponse {
     Fetch(Vec<(PartitionId, Result<Acquired, ErrorCode>)>),
     /// The result for each partition.
     Acknowledge(Vec<(PartitionId, ErrorCode)>),
-    /// The result for each offset.
-    Redrive(Result<Vec<RedriveOutcome>, ErrorCode>),
+    /// What has been redriven.
+    Redrive(Result<RedriveRecordsResponse, ErrorCode>),
     /// The result for each partition, in order.
     DescribeBacklog(Vec<Backlog>),
 }

@@ -87,6 +87,9 @@ pub(crate) trait LocalReplicas {
     /// Moves the local start of a tiered replica over committed records.
     fn evict(&mut self, id: PartitionId, eviction: Eviction, out: &mut Outbox);
 
+    /// Lets a retention that waits for share groups delete a leader's records below an offset.
+    fn set_processed_end(&mut self, id: PartitionId, end: Offset);
+
     /// Handles a failed read for a client, and returns the client's error. A scrub decides whether the log is damaged.
     fn handle_read_error(&mut self, id: PartitionId, error: io::Error, out: &mut Outbox) -> ErrorCode;
 
@@ -201,6 +204,12 @@ impl LocalReplicas for Partitions {
         let (replica, disk) = self.replicas.on_disk(id).expect("only open logs are evicted from");
         if let Err(error) = disk.for_purpose(eviction.purpose, |disk| eviction.apply(replica, disk)) {
             self.replicas.handle_io_error(id, "cannot delete uploaded segments of", error, out);
+        }
+    }
+
+    fn set_processed_end(&mut self, id: PartitionId, end: Offset) {
+        if let Some(leader) = self.replicas.leaders.get_mut(&id) {
+            leader.replica.processed_end = end;
         }
     }
 

@@ -16,9 +16,9 @@ use super::tier::Tier;
 use crate::disk::Disk;
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionEpoch};
 use crate::log::{Log, RemovedSegment};
-use crate::metadata::Checked;
+use crate::metadata::{Checked, Image};
 use crate::planted::{self, Bug};
-use crate::time::Now;
+use crate::time::{Now, WallMs};
 
 /// When a replica's bytes count towards the high watermark.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -88,6 +88,8 @@ pub(crate) struct Replica {
     pub(super) watchers: Watchers,
     /// The end of what consumers may see.
     pub(crate) high_watermark: Offset,
+    /// No share group needs the records below this offset, as far as the leader has found out.
+    pub(crate) processed_end: Offset,
     /// Bytes appended since the last checkpoint.
     pub(super) bytes_since_checkpoint: u64,
     /// The corruption that was found; read it through [`Self::damage`].
@@ -110,6 +112,7 @@ impl Replica {
             state,
             watchers: Watchers::default(),
             high_watermark,
+            processed_end: Offset(0),
             bytes_since_checkpoint: 0,
             damage: None,
         }
@@ -163,12 +166,28 @@ impl Replica {
         self.log.checkpoint(disk, now)
     }
 
+    /// The end of the local records that retention may delete once they have expired.
+    pub(crate) fn expirable_end(&self, image: Option<&Image>, now: WallMs) -> Offset {
+        match image.and_then(|image| image.retention_for_jobs(&self.state.topic)) {
+            Some(limit) => {
+                self.log.aged_end(limit, now, self.high_watermark).max(self.processed_end).min(self.high_watermark)
+            }
+            None => self.high_watermark,
+        }
+    }
+
     /// Deletes the segments beyond the retention limits or below the log start offset.
     ///
     /// # Errors
     /// An I/O error.
-    pub(super) fn apply_retention(&mut self, disk: &mut dyn Disk, now: Now) -> io::Result<Vec<RemovedSegment>> {
-        self.log.apply_retention(disk, now, self.high_watermark)
+    pub(super) fn apply_retention(
+        &mut self,
+        disk: &mut dyn Disk,
+        now: Now,
+        image: Option<&Image>,
+    ) -> io::Result<Vec<RemovedSegment>> {
+        let end = self.expirable_end(image, now.wall);
+        self.log.apply_retention(disk, now, end)
     }
 
     /// Deletes the segments below the log start offset.

@@ -105,6 +105,7 @@ impl DataPlane {
             partitions.poll_timeout(),
             subsystems.coordinators.poll_timeout().filter(|_| !partitions.is_stopping()),
             subsystems.shares.poll_timeout(),
+            subsystems.share_progress.poll_timeout().filter(|_| !partitions.is_stopping()),
             subsystems.tiering.poll_timeout(partitions.cache()).filter(|_| partitions.is_ready()),
             subsystems.restore_points.poll_timeout(),
         ])
@@ -218,6 +219,9 @@ impl DataPlane {
         self.run_coordinators(now, out);
         if is_due(self.subsystems.shares.poll_timeout()) {
             self.subsystems.with_shares(now, &mut self.partitions, out, SharePartitions::handle_timeout);
+        }
+        if is_due(self.subsystems.share_progress.poll_timeout()) && !self.partitions.is_stopping() {
+            self.subsystems.share_progress.handle_timeout(now, self.subsystems.image.as_deref(), &mut self.partitions);
         }
 
         self.partitions.compact_and_scrub(now, out);

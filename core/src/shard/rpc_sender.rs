@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 
 use highwater_wire::{
-    AddPartitionsToTxnRequest, AnyResponse, DescribeBacklogRequest, InitProducerIdRequest, MetadataRequest,
-    ProduceRequest, TakeRestorePointRequest, UpdateShareStateRequest, WriteTxnMarkersRequest,
+    AddPartitionsToTxnRequest, AnyResponse, DescribeBacklogRequest, InitProducerIdRequest, ListShareProgressRequest,
+    MetadataRequest, ProduceRequest, TakeRestorePointRequest, UpdateShareStateRequest, WriteTxnMarkersRequest,
 };
 
 use crate::gateway::Gateway;
@@ -69,6 +69,7 @@ impl RpcSender {
             RpcPurpose::Verification(_) => 0,
             RpcPurpose::Markers(_) => 1,
             RpcPurpose::ShareState(..)
+            | RpcPurpose::ShareProgress
             | RpcPurpose::Backlog(_)
             | RpcPurpose::RestorePoint(_)
             | RpcPurpose::LeaderSurvey(_)
@@ -124,6 +125,7 @@ impl RpcSender {
                     RpcPurpose::Verification(_) => answer.decode::<AddPartitionsToTxnRequest>().map(Into::into),
                     RpcPurpose::Markers(_) => answer.decode::<WriteTxnMarkersRequest>().map(Into::into),
                     RpcPurpose::ShareState(..) => answer.decode::<UpdateShareStateRequest>().map(Into::into),
+                    RpcPurpose::ShareProgress => answer.decode::<ListShareProgressRequest>().map(Into::into),
                     RpcPurpose::DeadLetters(_) => answer.decode::<ProduceRequest>().map(Into::into),
                     RpcPurpose::RestorePoint(_) => answer.decode::<TakeRestorePointRequest>().map(Into::into),
                     RpcPurpose::Backlog(_) => answer.decode::<DescribeBacklogRequest>().map(Into::into),

@@ -2,7 +2,9 @@
 //!
 //! A record is stored as dead, then its letter is produced with `acks=all`, and then it is stored as finished. So no
 //! letter is lost, whatever is wrong with the topic, and a failure between the last two steps writes one twice.
+//! Without a topic, the record stays dead until a redrive, or until the group gets a topic.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -26,14 +28,20 @@ use crate::time::Instant;
 const LETTERS_MAX: usize = 500;
 const BATCH_BYTES_MAX: usize = 256 << 10;
 
+/// A longer range of removed records gets one letter. Its length has no bound, and its letters have no contents.
+const REMOVED_LETTERS_MAX: i64 = 100_000;
+
 const PRODUCE_TIMEOUT_MS: i32 = 5000;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Why the letter of a record that the log has lost has no copy.
+const DELETED: &str = "The record was deleted from its topic.";
 
 /// A queue's progress with its dead letters.
 #[derive(Default)]
 pub(super) struct Letters {
-    /// The offsets of the request in flight.
-    sent: Option<Vec<i64>>,
+    /// The offsets of each letter of the request in flight.
+    sent: Option<Vec<Range<i64>>>,
     pub retry_at: Option<Instant>,
     /// The record that must be read before its letter can be written.
     pub missing_record: Option<i64>,
@@ -54,7 +62,7 @@ impl Letters {
 impl SharePartitions {
     /// The groups whose letters cannot be written, and why.
     pub fn blocked_letters(&self) -> Vec<(String, String)> {
-        let waiting = self.queues.values().filter(|hosted| hosted.queue.dead_runs().next().is_some());
+        let waiting = self.queues.values().filter(|hosted| hosted.queue.has_letters_to_write());
         waiting.filter_map(|hosted| Some((hosted.group.to_string(), hosted.letters.obstacle.clone()?))).collect()
     }
 
@@ -63,18 +71,11 @@ impl SharePartitions {
         let letters = &mut hosted.letters;
         letters.missing_record = None;
         letters.retry_at.take_if(|at| *at <= host.now.mono);
-        if letters.sent.is_some() || letters.retry_at.is_some() || hosted.queue.dead_runs().next().is_none() {
+        if letters.sent.is_some() || letters.retry_at.is_some() || hosted.queue.runs.counts().dead == 0 {
             return;
         }
 
-        let Some(name) = hosted.queue.config.dead_letter_topic.clone() else {
-            // The operator has turned dead letters off.
-            hosted.queue.warn_of_discarded_letters(host.now.mono);
-            for (first, run) in hosted.queue.dead_runs().collect::<Vec<_>>() {
-                hosted.queue.archive(first..run.end);
-            }
-            return;
-        };
+        let Some(name) = hosted.queue.config.dead_letter_topic.clone() else { return };
         match hosted.next_request(host, id, &name) {
             Ok(Some((to, request))) => self.rpcs.push(BrokerRpc { to, request, purpose: RpcPurpose::DeadLetters(id) }),
             Ok(None) => {}
@@ -90,14 +91,14 @@ impl SharePartitions {
         }
 
         let hosted = self.touch(id);
-        let offsets = hosted.letters.sent.take().expect("a request gets one response");
+        let sent = hosted.letters.sent.take().expect("a request gets one response");
         match response.and_then(error_of).unwrap_or(ErrorCode::NetworkException) {
             code if code == ErrorCode::None || planted::is(Bug::ShareLetterDropped) => {
                 hosted.letters.refusals = 0;
                 hosted.letters.obstacle = None;
-                hosted.queue.counters.dead_letters += offsets.len() as i64;
-                for offset in offsets {
-                    hosted.queue.archive(offset..offset + 1);
+                hosted.queue.counters.dead_letters += sent.len() as i64;
+                for offsets in sent {
+                    hosted.queue.archive(offsets);
                 }
             }
             ErrorCode::TopicAlreadyExists => hosted.letters.postpone(now),
@@ -112,6 +113,11 @@ impl SharePartitions {
 }
 
 impl Hosted {
+    /// Whether the dead records stay as they are, so that a redrive may take them.
+    pub(super) fn keeps_letters(&self) -> bool {
+        self.queue.config.dead_letter_topic.is_none() && self.letters.sent.is_none()
+    }
+
     /// The request that writes the next letters or creates their topic; `None` while a record is being read.
     ///
     /// # Errors
@@ -140,7 +146,7 @@ impl Hosted {
     fn next_batch(&mut self, host: &Host<'_>, id: QueueId, topic: &Topic) -> Option<Bytes> {
         let letters_max = if self.letters.refusals > 0 { 1 } else { LETTERS_MAX };
         let bytes_max = BATCH_BYTES_MAX.min(topic.config.max_message_bytes as usize);
-        let dead = self.queue.dead_runs().flat_map(|(first, run)| (first..run.end).map(move |offset| (offset, run)));
+        let dead = self.queue.dead_runs_from(0).flat_map(split_into_letters);
 
         let mut batch = BatchBuilder::new(Compression::None);
         let mut offsets = Vec::new();
@@ -153,14 +159,14 @@ impl Hosted {
                 break;
             }
             batch.push(&letter);
-            offsets.push(offset);
+            offsets.push(offset..run.end);
         }
 
         self.letters.sent = Some(offsets).filter(|offsets| !offsets.is_empty());
         self.letters.sent.is_some().then(|| batch.build())
     }
 
-    /// The letter for a record; `None` if the record must be read first.
+    /// The letter for the records from `offset` to the end of `run`; `None` if the record must be read first.
     fn letter(&mut self, host: &Host<'_>, id: QueueId, topic: &Topic, offset: i64, run: &Run) -> Option<Record> {
         let now_ms = host.now.wall.0;
         let mut letter = Record { timestamp: now_ms, ..Record::default() };
@@ -173,9 +179,14 @@ impl Hosted {
             ("message", message_of(run).to_owned()),
             ("topic.id", Uuid(id.0.topic.0).to_string()),
         ];
+        if run.end > offset + 1 {
+            context.push(("offset.last", (run.end - 1).to_string()));
+        }
 
         if self.queue.config.copies_dead_records {
-            match self.copy(host, id, topic, offset)? {
+            let is_removed = run.state == State::Dead(Cause::Removed);
+            let copy = if is_removed { Err(DELETED) } else { self.copy(host, id, topic, offset)? };
+            match copy {
                 Ok(record) if admits_timestamp(&topic.config, now_ms, record.timestamp) => letter = record,
                 Ok(record) => {
                     context.push(("timestamp", record.timestamp.to_string()));
@@ -198,7 +209,6 @@ impl Hosted {
         topic: &Topic,
         offset: i64,
     ) -> Option<Result<Record, &'static str>> {
-        const DELETED: &str = "The record was deleted from its topic.";
         let replica = &host.replicas.expect_leader(id.0).replica;
         if replica.log.keys().is_some() && topic.keys.is_none() {
             return Some(Err("The record is encrypted, and the dead-letter topic is not."));
@@ -279,10 +289,19 @@ fn error_of(response: &AnyResponse) -> Option<ErrorCode> {
     ErrorCode::try_from(code).ok()
 }
 
-/// Kafka's text, on which the readers of letters may depend.
+/// Divides a dead run into one run for each letter.
+fn split_into_letters((first, run): (i64, Run)) -> impl Iterator<Item = (i64, Run)> {
+    let is_one_letter = run.state == State::Dead(Cause::Removed) && run.end - first > REMOVED_LETTERS_MAX;
+    let starts = if is_one_letter { first..first + 1 } else { first..run.end };
+    starts.map(move |offset| (offset, if is_one_letter { run } else { Run { end: offset + 1, ..run } }))
+}
+
+/// Kafka's text where it has one, since the readers of letters may depend on it.
 fn message_of(run: &Run) -> &'static str {
     if run.state == State::Dead(Cause::Rejected) {
         "Offset rejected by client."
+    } else if run.state == State::Dead(Cause::Removed) {
+        "Offset removed from the log before it was processed."
     } else {
         "Offset delivery count exceeded the threshold."
     }

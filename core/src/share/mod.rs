@@ -13,6 +13,7 @@
 //! | `writer` | requests to the coordinators |
 //! | `reader` | jobs that read the log, and the memory of their chunks |
 //! | `letters` | dead letters |
+//! | `retention` | which expired records no share group needs |
 //!
 //! Invariants, asserted by [`SharePartitions::check`]:
 //! * Only partitions that are led here have queues.
@@ -26,6 +27,7 @@ mod letters;
 mod pace;
 mod queue;
 mod reader;
+mod retention;
 mod runs;
 mod stagger;
 mod suspicion;
@@ -44,6 +46,7 @@ use self::journal::{Entry, Mark};
 use self::letters::Letters;
 use self::queue::Queue;
 use self::reader::Reads;
+pub(crate) use self::retention::ProgressSurvey;
 use self::suspicion::Rivals;
 use self::updates::Update;
 use self::writer::Writer;
@@ -157,7 +160,7 @@ impl SharePartitions {
             }
             ShareRequest::Acknowledge(request) => self.acknowledge(host, caller, &request),
             ShareRequest::Release(member, session) => self.release(host, &member, session),
-            ShareRequest::Redrive(group, partition, offsets) => self.redrive(host, caller, &group, partition, &offsets),
+            ShareRequest::Redrive(partition, request) => self.redrive(host, caller, partition, &request),
             ShareRequest::DescribeBacklog(starts) => {
                 let backlogs = starts.into_iter().map(|(id, start)| backlog::describe(host, id, start)).collect();
                 respond(caller, ShareResponse::DescribeBacklog(backlogs), host.out);
@@ -334,7 +337,7 @@ impl SharePartitions {
         hosted.queue.runs_max = runs_max;
         hosted.queue.rivals = rivals;
         hosted.queue.handle_timeout(host.now);
-        hosted.queue.skip_deleted(host.now.mono, host.replicas.expect_leader(id.0).replica.start_offset().0);
+        hosted.queue.give_up_deleted(host.now.mono, host.replicas.expect_leader(id.0).replica.start_offset().0);
 
         // What a write has made available goes out before a scan can hold it back again.
         self.complete_updates(host, id);
@@ -419,7 +422,7 @@ impl Hosted {
             self.queue.chunks.truncate(0);
         }
         if self.is_stalled(host.replicas, id) {
-            let unfinished = self.queue.runs.counts().all;
+            let unfinished = self.queue.runs.tracked();
             let is_own_limit = unfinished >= self.queue.config.unfinished_max;
             let warning =
                 if is_own_limit { ShareWarning::Full(unfinished) } else { ShareWarning::ShardFull(unfinished) };
@@ -429,7 +432,7 @@ impl Hosted {
         self.silent_members = self.queue.silent_members(now);
         self.queue.journal.push(Entry::Probe);
         let has_members = self.queue.expire_members(now) || !self.waiting.is_empty();
-        let has_work = self.queue.runs.counts().storing > 0 || self.queue.dead_runs().next().is_some();
+        let has_work = self.queue.runs.counts().storing > 0 || self.queue.has_letters_to_write();
         has_members || has_work || now.since(self.used_at) < QUEUE_IDLE_MAX
     }
 

@@ -42,7 +42,7 @@ pub(super) enum State {
     Locked(Owner),
     /// Waits for the coordinator to store its next state.
     Storing,
-    /// Waits for its dead letter.
+    /// Waits for its dead letter, or for a redrive.
     Dead(Cause),
 }
 
@@ -51,6 +51,8 @@ pub(super) enum State {
 pub(super) enum Cause {
     Rejected,
     Exhausted,
+    /// The log has lost it while it was unfinished.
+    Removed,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +73,7 @@ pub(super) struct Counts {
     pub locked: i64,
     pub storing: i64,
     pub blocked: i64,
+    pub dead: i64,
 }
 
 /// The unfinished records of a share partition, as runs of consecutive offsets in the same state.
@@ -82,6 +85,7 @@ pub(super) struct Runs {
     by_due: BTreeSet<(Instant, i64)>,
     by_key: BTreeSet<(KeyHash, i64)>,
     counts: Counts,
+    dead_len: usize,
 }
 
 impl Run {
@@ -123,6 +127,16 @@ impl Runs {
         self.by_offset.len()
     }
 
+    /// The number of dead runs.
+    pub fn dead_len(&self) -> usize {
+        self.dead_len
+    }
+
+    /// What counts towards the group's limit: records, but each dead run only once. A deletion can make it any length.
+    pub fn tracked(&self) -> i64 {
+        self.counts.all - self.counts.dead + self.dead_len as i64
+    }
+
     pub fn first_offset(&self) -> Option<i64> {
         self.by_offset.first_key_value().map(|(first, _)| *first)
     }
@@ -144,6 +158,15 @@ impl Runs {
 
     pub fn first_in(&self, state: State) -> Option<(i64, Run)> {
         self.in_state(state).next()
+    }
+
+    /// The first run in a state that ends after an offset, clipped to begin there at the earliest.
+    pub fn next_in(&self, state: State, offset: i64) -> Option<(i64, Run)> {
+        if let Some(next) = self.within(offset..i64::MAX).next().filter(|(_, run)| run.state == state) {
+            return Some(next);
+        }
+        let (_, first) = self.by_state.range((state, offset)..=(state, i64::MAX)).next()?;
+        Some((*first, self.by_offset[first]))
     }
 
     /// Whether a record at `offsets` is available without waiting for a time.
@@ -256,6 +279,7 @@ impl Runs {
         assert!(unblocked.values().all(|count| *count == 1), "one record of each key is not blocked");
         assert_eq!((&rebuilt.by_state, &rebuilt.by_due), (&self.by_state, &self.by_due), "the indexes are current");
         assert_eq!((&rebuilt.by_key, rebuilt.counts), (&self.by_key, self.counts), "keys and counts are current");
+        assert_eq!(rebuilt.dead_len, self.dead_len, "the dead runs are counted");
     }
 
     /// Blocks a record that only waits for its delivery, for a redriven one. Returns whether it has.
@@ -284,6 +308,7 @@ impl Runs {
     fn insert(&mut self, first: i64, run: Run) {
         self.by_offset.insert(first, run);
         self.counts.add(run.state, run.end - first);
+        self.dead_len += usize::from(matches!(run.state, State::Dead(_)));
         if run.is_searched() {
             self.by_state.insert((run.state, first));
         }
@@ -295,6 +320,7 @@ impl Runs {
     fn remove(&mut self, first: i64) -> Run {
         let run = self.by_offset.remove(&first).expect("the indexes name only runs that exist");
         self.counts.add(run.state, first - run.end);
+        self.dead_len -= usize::from(matches!(run.state, State::Dead(_)));
         if run.is_searched() {
             self.by_state.remove(&(run.state, first));
         }
@@ -313,7 +339,8 @@ impl Counts {
             State::Locked(_) => self.locked += records,
             State::Storing => self.storing += records,
             State::Blocked => self.blocked += records,
-            State::Unscanned | State::Waiting | State::Dead(_) => {}
+            State::Dead(_) => self.dead += records,
+            State::Unscanned | State::Waiting => {}
         }
     }
 }

@@ -4,13 +4,11 @@
 
 use std::time::Duration;
 
-use highwater_wire::ErrorCode;
-use highwater_wire::redrive_records::RedriveOutcome;
 use highwater_wire::share_acknowledge::AcknowledgementBatch;
+use highwater_wire::{ErrorCode, RedriveRecordsRequest, RedriveRecordsResponse};
 
 use super::journal::{Entry, Mark};
 use super::{Host, QueueId, RequestId, SharePartitions, Timer, respond};
-use crate::group::GroupId;
 use crate::ids::PartitionId;
 use crate::message::{ShareAcknowledgements, ShareResponse};
 use crate::partition::Caller;
@@ -27,7 +25,7 @@ pub(super) struct Update {
     waiting: usize,
     deadline: Instant,
     /// Present for a redrive, which has one row.
-    outcomes: Option<Vec<RedriveOutcome>>,
+    redriven: Option<RedriveRecordsResponse>,
 }
 
 /// A partition of a request, and the mark that it waits for.
@@ -49,21 +47,30 @@ impl SharePartitions {
         &mut self,
         host: &mut Host<'_>,
         caller: Caller,
-        group: &GroupId,
         partition: PartitionId,
-        offsets: &[i64],
+        request: &RedriveRecordsRequest,
     ) {
-        let mut outcomes = Vec::new();
-        let awaited = self.open(host, group, partition).map(|id| {
+        let mut response = RedriveRecordsResponse::default();
+        let awaited = self.open(host, &request.group_id.as_str().into(), partition).map(|id| {
             let log_start = host.replicas.expect_leader(partition).replica.start_offset().0;
             let hosted = self.touch(id);
             hosted.has_demand |= !hosted.queue.is_started();
+            let keeps_letters = hosted.keeps_letters();
             let queue = &mut hosted.queue;
-            outcomes.extend(offsets.iter().map(|offset| queue.redrive(host.now, *offset, log_start)));
+
+            if request.kept_from >= 0 && keeps_letters {
+                response = queue.redrive_kept(host.now, request.kept_from, log_start, request.skips_deleted);
+            } else {
+                response.kept_next = request.kept_from;
+            }
+            for &offset in &request.offsets {
+                response.outcomes.push(queue.redrive(host.now, offset, log_start, keeps_letters) as i8);
+            }
+
             // Even if nothing has changed, the caller must learn whether the group exists.
             (id, queue.journal.push(Entry::Probe))
         });
-        self.begin_update(host, caller, vec![(partition, awaited)], Some(outcomes));
+        self.begin_update(host, caller, vec![(partition, awaited)], Some(response));
     }
 
     /// Completes the rows whose changes a queue has stored, and forgets those that have timed out.
@@ -86,11 +93,11 @@ impl SharePartitions {
     }
 
     pub(super) fn finish_update(&mut self, host: &mut Host<'_>, number: RequestId) {
-        let Update { caller, rows, deadline, outcomes, .. } = self.updates.remove(&number).expect("it ends once");
+        let Update { caller, rows, deadline, redriven, .. } = self.updates.remove(&number).expect("it ends once");
         self.timers.remove(&(deadline, Timer::Update(number)));
-        let response = match outcomes {
+        let response = match redriven {
             None => ShareResponse::Acknowledge(rows),
-            Some(outcomes) if rows[0].1 == ErrorCode::None => ShareResponse::Redrive(Ok(outcomes)),
+            Some(response) if rows[0].1 == ErrorCode::None => ShareResponse::Redrive(Ok(response)),
             Some(_) => ShareResponse::Redrive(Err(rows[0].1)),
         };
         respond(caller, response, host.out);
@@ -101,12 +108,12 @@ impl SharePartitions {
         host: &mut Host<'_>,
         caller: Caller,
         rows: Vec<Row>,
-        outcomes: Option<Vec<RedriveOutcome>>,
+        redriven: Option<RedriveRecordsResponse>,
     ) {
         let number = self.next_number();
         let deadline = host.now.mono + STORE_WAIT_MAX;
         let pending = rows.iter().map(|(partition, _)| (*partition, ErrorCode::RequestTimedOut)).collect();
-        self.updates.insert(number, Update { caller, rows: pending, waiting: rows.len(), deadline, outcomes });
+        self.updates.insert(number, Update { caller, rows: pending, waiting: rows.len(), deadline, redriven });
         self.timers.insert((deadline, Timer::Update(number)));
 
         for (row, (_, awaited)) in rows.into_iter().enumerate() {

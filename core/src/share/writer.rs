@@ -107,11 +107,7 @@ impl SharePartitions {
                     queue.handle_stored(host.now.mono);
                     queue.handle_removed(host.now, &results[row].removed_members);
                 }
-                ErrorCode::FencedStateEpoch => {
-                    self.hosted(id).queue.warn_of_discarded_letters(host.now.mono);
-                    self.account_for(host, id);
-                    self.close(host, id, None);
-                }
+                ErrorCode::FencedStateEpoch => self.close(host, id, None),
                 ErrorCode::FencedLeaderEpoch => self.close(host, id, Some(ErrorCode::NotLeaderOrFollower)),
                 ErrorCode::GroupIdNotFound | ErrorCode::UnknownTopicOrPartition => {
                     self.close(host, id, Some(ErrorCode::UnknownTopicOrPartition));

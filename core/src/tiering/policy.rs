@@ -29,6 +29,9 @@ pub(super) enum Pressure {
 /// Decides which of the oldest extents have expired.
 pub(super) struct Expiry {
     limit: AgeLimit,
+    /// If retention waits for share groups: the limit for the records from `processed_end` on.
+    limit_for_jobs: Option<AgeLimit>,
+    processed_end: i64,
     now: WallMs,
     start: i64,
     /// The size of both tiers, without what has expired so far.
@@ -69,13 +72,22 @@ impl Expiry {
         if failed_bytes > 0 && planted::is(Bug::TierFailedUploadCounted) {
             bytes += failed_bytes;
         }
-        Self { limit: retention(host, config), now: host.now.wall, start: pointer.start, bytes }
+        Self {
+            limit: retention(host, config),
+            limit_for_jobs: host.image.retention_for_jobs(&replica.state.topic),
+            processed_end: replica.processed_end.0,
+            now: host.now.wall,
+            start: pointer.start,
+            bytes,
+        }
     }
 
     /// Whether the oldest extent that is left has expired. If so, it no longer counts.
     pub fn take(&mut self, oldest: &Span) -> bool {
         let newer_bytes = self.bytes.saturating_sub(oldest.bytes);
-        let has_expired = oldest.end <= self.start || self.limit.is_reached(self.now, oldest.newest_ms, newer_bytes);
+        let is_reached = |limit: AgeLimit| limit.is_reached(self.now, oldest.newest_ms, newer_bytes);
+        let is_needed = oldest.end > self.processed_end && !self.limit_for_jobs.is_none_or(is_reached);
+        let has_expired = oldest.end <= self.start || is_reached(self.limit) && !is_needed;
         if has_expired {
             self.bytes = newer_bytes;
         }

@@ -222,7 +222,8 @@ impl Tiering {
         }
         if !pointer.has_records() {
             let limit = policy::retention(host, &tier.config);
-            self.raise_start(id, replica.log.aged_end(limit, host.now.wall, replica.high_watermark));
+            let end = replica.expirable_end(Some(host.image), host.now.wall);
+            self.raise_start(id, replica.log.aged_end(limit, host.now.wall, end));
         }
         if let Some((producer, first)) = blocking {
             let reason = format!("the transaction of producer {producer} is open since offset {first}");

@@ -114,6 +114,7 @@ macro_rules! with_apis {
             AlterRemoteStorage = 10016, alter_remote_storage, AlterRemoteStorageRequest, AlterRemoteStorageResponse, Brokers -> Controller;
             TakeRestorePoint = 10017, take_restore_point, TakeRestorePointRequest, TakeRestorePointResponse, Brokers -> Broker;
             IdentifyBroker = 10018, identify_broker, IdentifyBrokerRequest, IdentifyBrokerResponse, Clients -> Broker;
+            ListShareProgress = 10019, list_share_progress, ListShareProgressRequest, ListShareProgressResponse, Brokers -> Broker;
         }
     };
 }

@@ -517,15 +517,15 @@ pub const METRICS: &[Metric] = &[
     gauge(
         "highwater_share_pending_dead_letters",
         GROUP_AND_TOPIC,
-        "Unfinished records whose dead letters have not been written yet.",
+        "Unfinished records that wait for their dead letters, or for a redrive if the group has no dead-letter topic.",
         |scrape, out| scrape.share_backlogs(out, |backlog| backlog.pending_dead_letters),
     )
     .alerts(
         "DeadLettersBlocked",
         "$ > 0 unless on (job, group, topic) rate(highwater_share_dead_letters_total[5m]) > 0",
         "5m",
-        "Share group {{ $labels.group }} cannot write {{ $value }} dead letters for topic {{ $labels.topic }}. \
-         Check its dead-letter topic, the brokers' logs, and that one of its consumers runs.",
+        "Share group {{ $labels.group }} has {{ $value }} pending dead letters of topic {{ $labels.topic }}. \
+         Redrive them, or check its dead-letter topic, the brokers' logs, and that one of its consumers runs.",
     ),
     gauge(
         "highwater_share_locked_records",

@@ -184,6 +184,21 @@ fn each_dead_letter_is_redriven_once_unless_the_run_starts_over() {
 }
 
 #[test]
+fn letters_without_a_topic_block_a_reset_until_they_are_redriven() {
+    let queue = Queue::new();
+    queue.json("topic delete dlq.jobs");
+    queue.work(&[Reject, Accept, Reject, Accept]);
+    queue.json("group alter workers --delete-config errors.deadletterqueue.topic.name");
+    queue.fails("group reset-offsets workers -t jobs --to latest", FAILED, "pending dead letters");
+
+    queue.json("topic delete-records jobs --before 1");
+    queue.fails("group redrive workers", FAILED, "--skip-deleted");
+    assert_eq!(queue.work(&[Accept]), [2]);
+    assert_eq!(queue.redrive("--skip-deleted"), [0, 0, 1, 0]);
+    assert_eq!(queue.partition()["lag"], 0);
+}
+
+#[test]
 fn the_letters_of_a_recreated_topic_are_redriven_only_from_their_copies() {
     let queue = Queue::new();
     queue.json("group alter workers -c errors.deadletterqueue.copy.record.enable=true");

@@ -79,7 +79,7 @@ pub(crate) async fn reset(call: &Call, id: &str, start_offsets: &Offsets) -> Out
     match share_groups::alter_error(&response) {
         None => ok(&()),
         Some(ErrorCode::NonEmptyGroup) => Err(offsets::has_members()),
-        Some(code) => Err(Failure::of_kafka(code, None)),
+        Some(code) => Err(Failure::of_kafka(code, response.error_message.as_deref())),
     }
 }
 

@@ -5,6 +5,8 @@ from collections import Counter
 from queues import PARTITIONS, Queue, check_key_order, drain, numbered_keys, successive
 
 SCRIPTS = ["a", "a", "ra", "x", "rrx", "a", "r"]
+# The letters that the group keeps for each round of these scripts.
+KEPT = PARTITIONS
 # As in Members.java and tests/support/go/share.
 RECORD_LIMIT = 7
 
@@ -19,13 +21,13 @@ def implicit(queue: Queue, client: str) -> None:
 def acknowledgements(queue: Queue, client: str) -> None:
     """Only released records return, each time with the next count, up to the limit."""
     queue.create()
-    drain(queue, queue.produce(SCRIPTS * 10, numbered_keys(5)), client, count=2)
+    drain(queue, queue.produce(SCRIPTS * 10, numbered_keys(5)), client, count=2, kept=10 * KEPT)
 
 
 def record_limit(queue: Queue, client: str) -> None:
     """A fetch acquires only a part of a batch."""
     queue.create()
-    deliveries = drain(queue, queue.produce(SCRIPTS * 4), client, "record_limit", count=2)
+    deliveries = drain(queue, queue.produce(SCRIPTS * 4), client, "record_limit", count=2, kept=4 * KEPT)
     polls = Counter((delivery.member, delivery.received_us) for delivery in deliveries)
     assert max(polls.values()) == RECORD_LIMIT, polls
 
@@ -43,7 +45,7 @@ def backoff(queue: Queue, client: str) -> None:
     first_ms = 700
     max_ms = 1500
     queue.create({"share.retry.backoff.ms": first_ms, "share.retry.backoff.max.ms": max_ms})
-    deliveries = drain(queue, queue.produce(SCRIPTS * 2), client, count=2)
+    deliveries = drain(queue, queue.produce(SCRIPTS * 2), client, count=2, kept=2 * KEPT)
 
     waits_ms = []
     for earlier, later in successive(deliveries, "offset"):
@@ -60,6 +62,6 @@ def order_by_key(queue: Queue, client: str) -> None:
     """Members share a partition, and a key's next record waits for the retries of the previous one."""
     queue.create({"share.ordering": "key", "share.retry.backoff.ms": 100})
     records = queue.produce(SCRIPTS * 10, numbered_keys(10))
-    deliveries = drain(queue, records, client, count=2 * PARTITIONS)
+    deliveries = drain(queue, records, client, count=2 * PARTITIONS, kept=10 * KEPT)
     check_key_order(deliveries)
     assert any(earlier.member != later.member for earlier, later in successive(deliveries, "key")), "no key was shared"

@@ -68,7 +68,8 @@ class Queue:
 
     def create(self, group: Config | None = None, topic: Config | None = None, partitions: int = PARTITIONS) -> None:
         # The group comes first, so that a broker that knows the topic also has the group's configuration.
-        configure_group(self.admin, self.name, {"share.auto.offset.reset": "earliest", **(group or {})})
+        common = {"share.auto.offset.reset": "earliest", "share.retry.backoff.ms": 0}
+        configure_group(self.admin, self.name, {**common, **(group or {})})
         self.create_topic(self.name, partitions, topic or {})
         self.partitions = partitions
 
@@ -195,11 +196,14 @@ def numbered_keys(count: int) -> list[str]:
 
 
 def drain(
-    queue: Queue, records: list[Record], client: str = "python", mode: str = "explicit", count: int = 1
+    queue: Queue, records: list[Record], client: str = "python", mode: str = "explicit", count: int = 1, kept: int = 0
 ) -> list[Delivery]:
-    """Runs members until the queue is empty, and checks that they have received exactly these records."""
+    """Runs members until only `kept` letters are left, and checks that they have received exactly these records."""
     with Members(queue, client, mode, count) as members:
-        members.finish(records)
+        members.finish(records, lag=kept)
+        # A record counts towards the lag both before its last delivery and as a kept letter.
+        expected = sum(record.delivery_count for record in records)
+        wait_for("the last deliveries", lambda: len(members.deliveries) >= expected, FINISH_S)
     check_deliveries(members.deliveries, records)
     return members.deliveries
 

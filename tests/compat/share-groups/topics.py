@@ -46,8 +46,8 @@ def delay(queue: Queue) -> None:
 
 
 def read_committed(queue: Queue, group: Config) -> None:
-    """An open transaction holds back all later records, and an aborted one is never delivered."""
-    queue.create({"share.isolation.level": "read_committed", **group})
+    """By default, an open transaction holds back all later records, and an aborted one is never delivered."""
+    queue.create(group)
     keys = numbered_keys(3)
     producer = queue.producer({"transactional.id": queue.name})
     producer.init_transactions(READY_S)
@@ -121,7 +121,10 @@ def deleted_records(queue: Queue, group: Config) -> None:
     positions = [TopicPartition(queue.name, partition, start) for partition in range(PARTITIONS)]
     for deletion in queue.admin.delete_records(positions).values():
         deletion.result()
-    drain(queue, [record for record in unread if record.offset >= start])
+    drain(queue, [record for record in unread if record.offset >= start], kept=(start - 5) * PARTITIONS)
+
+    queue.cluster.run("group", "redrive", queue.name, "--skip-deleted")
+    assert queue.lag() == 0, "the letters of deleted records were not given up"
 
 
 def deleted_topic(queue: Queue) -> None:

@@ -28,7 +28,7 @@ pub struct Backlog {
     pub lag: i64,
     /// Those of which a delivery has failed. Kafka reports 0.
     pub retrying: i64,
-    /// Those that wait for their dead letters to be written. Kafka reports 0.
+    /// Those that wait for their dead letters to be written, or for a redrive. Kafka reports 0.
     pub pending_dead_letters: i64,
     /// The age of the oldest, by the first timestamp in its batch. `None` if there is none, and from Kafka.
     pub age_ms: Option<i64>,

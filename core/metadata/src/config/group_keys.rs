@@ -35,7 +35,8 @@ pub const GROUP_KEYS: &[Key] = &[
         "errors.deadletterqueue.topic.name",
         KeyType::String,
         "The topic that gets a dead letter for each record that a share group rejects or gives up on. If it is \
-         empty, such records are archived without a letter.",
+         not set, the group keeps the records that it gives up on for a redrive. If it is set to the empty string, \
+         they are discarded.",
     )
     .default("")
     .check(Check::With(check_dead_letter_topic)),
@@ -79,7 +80,7 @@ pub const GROUP_KEYS: &[Key] = &[
         KeyType::Choice(&["read_uncommitted", "read_committed"]),
         "Whether a share group gets the records of open and aborted transactions.",
     )
-    .default("read_uncommitted"),
+    .default("read_committed"),
     Key::new(
         "share.ordering",
         KeyType::Choice(&["none", "key"]),
@@ -98,8 +99,8 @@ pub const GROUP_KEYS: &[Key] = &[
         "share.partition.max.unfinished.records",
         KeyType::Integer(1, 500_000),
         "The number of unfinished records that a share group tracks in one partition: those that are locked, or \
-         wait for a time, their key or their dead letter. Later records are not delivered until some of these \
-         finish. Highwater's own key.",
+         wait for a time, their key or their dead letter. Consecutive dead records count as one. Later records are \
+         not delivered until some of these finish. Highwater's own key.",
     )
     .default("120000"),
     Key::new(
@@ -127,7 +128,7 @@ pub const GROUP_KEYS: &[Key] = &[
         "The time in milliseconds between a record's first failed delivery to a share group and the second. It \
          doubles with each further failure. Highwater's own key.",
     )
-    .default("0"),
+    .default("1000"),
     Key::new(
         "share.session.timeout.ms",
         KeyType::Integer(1, INT_MAX),

@@ -53,6 +53,8 @@ pub struct ShareGroupConfig {
     pub orders_by_key: bool,
     /// `errors.deadletterqueue.topic.name`, unless it is empty.
     pub dead_letter_topic: Option<String>,
+    /// Whether that key is set to the empty string. The group then keeps no letters of its own either.
+    pub discards_dead_records: bool,
     /// `errors.deadletterqueue.copy.record.enable`.
     pub copies_dead_records: bool,
 }
@@ -99,7 +101,12 @@ impl ShareGroupConfig {
             }
         });
         let millis = |name| Duration::from_millis(read.integer(name));
-        let backoff = millis("share.retry.backoff.ms");
+        let backoff_max = millis("share.retry.backoff.max.ms");
+        let mut backoff = millis("share.retry.backoff.ms");
+        if !group.contains_key("share.retry.backoff.ms") {
+            backoff = backoff.min(backoff_max);
+        }
+        let dead_letter_topic = Some(read.text(DEAD_LETTER_TOPIC)).filter(|name| !name.is_empty());
         let is_read_committed = read.text("share.isolation.level") == "read_committed";
 
         Self {
@@ -115,10 +122,11 @@ impl ShareGroupConfig {
             locks_max: read.integer("share.partition.max.record.locks"),
             unfinished_max: read.integer("share.partition.max.unfinished.records"),
             backoff,
-            backoff_max: millis("share.retry.backoff.max.ms").max(backoff),
+            backoff_max: backoff_max.max(backoff),
             delay: millis("share.delivery.delay.ms"),
             orders_by_key: read.text("share.ordering") == "key",
-            dead_letter_topic: Some(read.text(DEAD_LETTER_TOPIC)).filter(|name| !name.is_empty()),
+            discards_dead_records: dead_letter_topic.is_none() && group.contains_key(DEAD_LETTER_TOPIC),
+            dead_letter_topic,
             copies_dead_records: read.boolean(DEAD_LETTER_COPY),
         }
     }
@@ -207,11 +215,28 @@ mod tests {
     }
 
     #[test]
+    fn a_group_reads_only_committed_records_unless_it_says_otherwise() {
+        let none = Configs::new();
+        let broker = Layers { dynamic: &none, dynamic_default: &none, fixed: &none };
+        assert_eq!(ShareGroupConfig::resolve(&none, &broker).isolation, Isolation::ReadCommitted);
+
+        let group = [("share.isolation.level".to_owned(), "read_uncommitted".to_owned())].into();
+        assert_eq!(ShareGroupConfig::resolve(&group, &broker).isolation, Isolation::ReadUncommitted);
+    }
+
+    #[test]
     fn the_backoff_doubles_up_to_its_maximum() {
         let none = Configs::new();
-        let group = [("share.retry.backoff.ms".to_owned(), "1000".to_owned())].into();
-        let config =
-            ShareGroupConfig::resolve(&group, &Layers { dynamic: &none, dynamic_default: &none, fixed: &none });
-        assert_eq!([1, 2, 3, 11, 999].map(|failures| config.backoff_after(failures).as_secs()), [1, 2, 4, 900, 900]);
+        let cases = [
+            (None, [1000, 2000, 4000, 900_000, 900_000]),
+            (Some(("share.retry.backoff.ms", "0")), [0; 5]),
+            (Some(("share.retry.backoff.max.ms", "300")), [300; 5]),
+        ];
+        for (setting, expected) in cases {
+            let group = setting.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+            let config =
+                ShareGroupConfig::resolve(&group, &Layers { dynamic: &none, dynamic_default: &none, fixed: &none });
+            assert_eq!([1, 2, 3, 11, 999].map(|failures| config.backoff_after(failures).as_millis()), expected);
+        }
     }
 }

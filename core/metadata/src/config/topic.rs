@@ -128,6 +128,8 @@ pub struct TopicConfig {
     pub retention_bytes: Option<u64>,
     /// `retention.ms`.
     pub retention_ms: Option<u64>,
+    /// Whether the topic or the broker sets that, instead of leaving it at its built-in default.
+    pub is_retention_set: bool,
     /// `confluent.value.schema.validation` and its siblings, if any validation is on.
     pub schema_validation: Option<SchemaValidation>,
     /// `internal.segment.bytes`, else `segment.bytes`.
@@ -144,6 +146,7 @@ pub struct TopicConfig {
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicDefaults {
     values: BTreeMap<&'static str, Option<Value>>,
+    is_retention_set: bool,
     config: Arc<TopicConfig>,
 }
 
@@ -153,8 +156,9 @@ impl TopicDefaults {
         let none = Configs::new();
         let value = |key: &'static Key| (key.name, effective(key, &broker.topic_settings(&none, key)));
         let values: BTreeMap<_, _> = TOPIC_KEYS.iter().map(value).collect();
-        let config = Arc::new(TopicConfig::read(|key| values[key.name].clone()));
-        Self { values, config }
+        let is_retention_set = broker.set_for_topic(&none, known(topic_key("retention.ms"), "retention.ms")).is_some();
+        let config = Arc::new(TopicConfig::read(is_retention_set, |key| values[key.name].clone()));
+        Self { values, is_retention_set, config }
     }
 
     /// The effective configuration of a topic without overrides.
@@ -167,7 +171,7 @@ impl TopicDefaults {
         if topic.is_empty() {
             return Arc::clone(&self.config);
         }
-        Arc::new(TopicConfig::read(|key| {
+        Arc::new(TopicConfig::read(self.is_retention_set || topic.contains_key("retention.ms"), |key| {
             let own = topic.get(key.name).and_then(|value| key.parse(value).ok());
             own.or_else(|| self.values[key.name].clone())
         }))
@@ -175,7 +179,7 @@ impl TopicDefaults {
 }
 
 impl TopicConfig {
-    fn read(value: impl Fn(&'static Key) -> Option<Value>) -> Self {
+    fn read(is_retention_set: bool, value: impl Fn(&'static Key) -> Option<Value>) -> Self {
         let read = Reader(|name: &str| value(known(topic_key(name), name)));
         let cleanup_policy = read.list("cleanup.policy");
         Self {
@@ -206,6 +210,7 @@ impl TopicConfig {
             min_compaction_lag_ms: read.integer("min.compaction.lag.ms"),
             retention_bytes: read.limit("retention.bytes"),
             retention_ms: read.limit("retention.ms"),
+            is_retention_set,
             schema_validation: SchemaValidation::read(&read),
             segment_bytes: match read.maybe_integer("internal.segment.bytes") {
                 Some(bytes) => u32::try_from(bytes).expect("internal.segment.bytes passed its check"),

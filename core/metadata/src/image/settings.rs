@@ -2,8 +2,11 @@
 
 use std::sync::Arc;
 
+use highwater_storage::log::AgeLimit;
+
 use super::Image;
 use crate::config::{CleanerConfig, Layers, RemoteConfig, ShareSettings};
+use crate::{OFFSETS_TOPIC, features};
 
 /// Their effective values on this broker.
 #[derive(Clone, Debug, PartialEq)]
@@ -48,6 +51,16 @@ impl Image {
     /// This broker's settings for all share groups.
     pub fn share_settings(&self) -> &ShareSettings {
         &self.settings.share
+    }
+
+    /// How long a topic keeps the records that a share group has not processed. `None` unless its retention waits for
+    /// share groups: one that a user has set does not, since it may be a legal duty.
+    pub fn retention_for_jobs(&self, topic: &str) -> Option<AgeLimit> {
+        const JOB_AGE_MS_MAX: u64 = 28 * 24 * 3600 * 1000;
+        let config = &self.topic(topic)?.config;
+        let can_survey = self.topic(OFFSETS_TOPIC).is_some() && features::is_upgrade_complete(self);
+        let waits = config.cleanup_policy.delete && !config.is_retention_set && can_survey;
+        waits.then_some(AgeLimit { ms: Some(JOB_AGE_MS_MAX), bytes: config.retention_bytes })
     }
 
     /// The log cleaner settings for each of this broker's `shards`.

@@ -94,10 +94,15 @@ pub(super) fn delete_share_offsets(
 pub(super) fn redrive(request: &RedriveRecordsRequest, response: &RedriveRecordsResponse, changes: &mut Changes<'_>) {
     let is_redriven =
         |index: &usize| response.outcomes.get(*index).is_none_or(|code| *code == RedriveOutcome::Redriven as i8);
-    let records = (0..request.offsets.len()).filter(is_redriven).count();
-    if records > 0 {
+    let records = (0..request.offsets.len()).filter(is_redriven).count() as i64 + response.kept_redriven;
+    let dropped = if request.skips_deleted { response.kept_deleted } else { 0 };
+    let has_failed_for_kept = request.kept_from >= 0 && response.error_code != 0;
+    if records > 0 || dropped > 0 || has_failed_for_kept {
         let name = changes.topic_name("", request.topic_id);
-        let detail = format!("{records} records of {name}-{}", request.partition_index);
+        let mut detail = format!("{records} records of {name}-{}", request.partition_index);
+        if dropped > 0 {
+            detail += &format!(", and {dropped} letters of deleted records dropped");
+        }
         changes.add(GROUP, &request.group_id, response.error_code, detail);
     }
 }

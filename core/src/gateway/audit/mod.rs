@@ -139,7 +139,7 @@ impl Audit {
             // Between nodes. The request in an envelope is reported by the broker that has forwarded it.
             Envelope ActAs AlterPartition BrokerRegistration BrokerHeartbeat AllocateProducerIds RaftMessages
             AlterRemoteStorage
-            JoinQuorum ProbeNode UpdateShareState DescribeBacklog TakeRestorePoint IdentifyBroker
+            JoinQuorum ProbeNode UpdateShareState DescribeBacklog ListShareProgress TakeRestorePoint IdentifyBroker
         }
     }
 

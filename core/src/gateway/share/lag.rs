@@ -10,7 +10,7 @@ use highwater_wire::describe_share_group_offsets::{
     DescribeShareGroupOffsetsResponseGroup as GroupRow, DescribeShareGroupOffsetsResponsePartition as PartitionRow,
     DescribeShareGroupOffsetsResponseTopic as TopicRow,
 };
-use highwater_wire::update_share_state::Status;
+use highwater_wire::update_share_state::{StateRange, Status};
 use highwater_wire::{
     AnyResponse, DescribeBacklogRequest, DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse,
     ErrorCode, Uuid,
@@ -32,8 +32,8 @@ pub(in crate::gateway) struct LagCall {
     requested: Vec<RequestedGroup>,
     replies: Gather<CoordinatorReply>,
     groups: Vec<GroupRow>,
-    /// The positions that each leader has been asked about.
-    pending: BTreeMap<Ticket, BTreeMap<LagKey, SharePosition>>,
+    /// The rows that each leader has been asked about, with their positions.
+    pending: BTreeMap<Ticket, BTreeMap<LagKey, (PartitionRow, SharePosition)>>,
     /// The rows whose lag is known.
     measured: BTreeMap<LagKey, PartitionRow>,
 }
@@ -61,9 +61,9 @@ impl LagCall {
     pub fn handle_backlogs(&mut self, ticket: Ticket, response: Option<&AnyResponse>) {
         let positions = self.pending.remove(&ticket).expect("a request gets one response");
         let Some(AnyResponse::DescribeBacklog(response)) = response else { return };
-        for ((key, position), backlog) in positions.into_iter().zip(&response.partitions) {
+        for ((key, (row, position)), backlog) in positions.into_iter().zip(&response.partitions) {
             if backlog.error_code == ErrorCode::None.code() {
-                self.measured.insert(key, measure(key.1, &position, backlog));
+                self.measured.insert(key, measure(row, &position, backlog));
             }
         }
     }
@@ -91,7 +91,7 @@ impl LagCall {
         if !self.replies.is_complete() {
             return;
         }
-        let mut by_leader = BTreeMap::<BrokerId, BTreeMap<LagKey, SharePosition>>::new();
+        let mut by_leader = BTreeMap::<BrokerId, BTreeMap<_, _>>::new();
         for (number, requested) in self.requested.drain(..).enumerate() {
             let (positions, error) = match self.replies.outcome(number) {
                 Ok(ShareReply::Positions(positions)) => (positions, ErrorCode::None),
@@ -99,19 +99,19 @@ impl LagCall {
                 Err(error) => (&Positions::new(), *error),
             };
             let group = describe_group(context, requested, positions, error);
-            for id in started_partitions(&group) {
+            for (id, row) in started_partitions(&group) {
                 if let Some(leader) = context.image.partition(id).and_then(|partition| partition.leader) {
-                    by_leader.entry(leader).or_default().insert((number, id), positions[&id].clone());
+                    by_leader.entry(leader).or_default().insert((number, id), (row.clone(), positions[&id].clone()));
                 }
             }
             self.groups.push(group);
         }
 
         for (leader, positions) in by_leader {
-            let starts = positions.iter().map(|((_, id), position)| BacklogStart {
+            let starts = positions.iter().map(|((_, id), (row, _))| BacklogStart {
                 topic_id: Uuid(id.topic.0),
                 partition_index: id.index.0,
-                start_offset: position.start_offset(),
+                start_offset: row.active_offset,
             });
             let ticket = context.ask_backlog(leader, DescribeBacklogRequest { partitions: starts.collect() });
             self.pending.insert(ticket, positions);
@@ -127,7 +127,8 @@ fn describe_group(
 ) -> GroupRow {
     let topics =
         requested.topics.filter(|_| error == ErrorCode::None).unwrap_or_else(|| visible_topics(context, positions));
-    let topics = topics.into_iter().map(|topic| describe_topic(context, topic, positions)).collect();
+    let keeps_letters = context.image.share_config(&requested.group_id).dead_letter_topic.is_none();
+    let topics = topics.into_iter().map(|topic| describe_topic(context, topic, positions, keeps_letters)).collect();
     let (error_code, error_message) = error_fields(error);
     GroupRow { group_id: requested.group_id, topics, error_code, error_message }
 }
@@ -144,17 +145,24 @@ fn visible_topics(context: &Context<'_>, positions: &Positions) -> Vec<Requested
     ids.chunk_by(|left, right| left.topic == right.topic).filter_map(visible).collect()
 }
 
-fn describe_topic(context: &mut Context<'_>, topic: RequestedTopic, positions: &Positions) -> TopicRow {
+fn describe_topic(
+    context: &mut Context<'_>,
+    topic: RequestedTopic,
+    positions: &Positions,
+    keeps_letters: bool,
+) -> TopicRow {
     let denial = context.require(Operation::Describe, Resource::topic(&topic.topic_name)).err();
     let found = context.image.topic(&topic.topic_name).filter(|_| denial.is_none());
     let topic_id = found.map_or(Uuid::ZERO, |topic| Uuid(topic.id.0));
 
+    let active_offset = if keeps_letters { SharePosition::processed_end } else { SharePosition::start_offset };
     let describe = |partition_index| {
         let position = positions.get(&partition_id(topic_id, partition_index));
         let (error_code, error_message) = error_fields(denial.unwrap_or(ErrorCode::None));
         PartitionRow {
             partition_index,
             start_offset: position.map_or(-1, SharePosition::start_offset),
+            active_offset: position.map_or(-1, active_offset),
             leader_epoch: position.map_or(0, |position| position.leader_epoch),
             error_code,
             error_message,
@@ -168,34 +176,24 @@ fn describe_topic(context: &mut Context<'_>, topic: RequestedTopic, positions: &
     }
 }
 
-fn started_partitions(group: &GroupRow) -> impl Iterator<Item = PartitionId> {
+fn started_partitions(group: &GroupRow) -> impl Iterator<Item = (PartitionId, &PartitionRow)> {
     group.topics.iter().flat_map(|topic| {
         let started = topic.partitions.iter().filter(|row| row.start_offset >= 0);
-        started.map(|row| partition_id(topic.topic_id, row.partition_index))
+        started.map(|row| (partition_id(topic.topic_id, row.partition_index), row))
     })
 }
 
-/// Counts the unfinished records. Those that the log no longer has do not count, unless they wait for a letter.
-fn measure(id: PartitionId, position: &SharePosition, backlog: &Backlog) -> PartitionRow {
-    let mut row = PartitionRow {
-        partition_index: id.index.0,
-        start_offset: position.start_offset(),
-        leader_epoch: position.leader_epoch,
-        lag: backlog.end_offset.saturating_sub(position.end_offset.max(backlog.log_start_offset)).max(0),
-        oldest_timestamp_ms: backlog.oldest_timestamp_ms,
-        ..Default::default()
-    };
+/// Counts the unfinished records. Those that the log no longer has are dead, even if no leader has stored that yet.
+fn measure(row: PartitionRow, position: &SharePosition, backlog: &Backlog) -> PartitionRow {
+    let mut row = PartitionRow { lag: 0, oldest_timestamp_ms: backlog.oldest_timestamp_ms, ..row };
 
-    for range in position.unfinished() {
-        if range.status == Status::Available as i8 {
-            let retained = (range.end - range.first.max(backlog.log_start_offset)).max(0);
-            row.lag += retained;
-            row.retrying += if range.delivery_count > 0 { retained } else { 0 };
-        } else {
-            row.pending_dead_letters += range.end - range.first;
-        }
+    let unread = StateRange::new(position.end_offset..backlog.end_offset.max(position.end_offset), Status::Available);
+    for range in position.unfinished().chain([&unread]) {
+        let is_available = range.status == Status::Available as i8;
+        let deliverable = if is_available { (range.end - range.first.max(backlog.log_start_offset)).max(0) } else { 0 };
+        row.lag += range.end - range.first;
+        row.pending_dead_letters += range.end - range.first - deliverable;
+        row.retrying += if range.delivery_count > 0 { deliverable } else { 0 };
     }
-
-    row.lag += row.pending_dead_letters;
     row
 }

@@ -2,7 +2,7 @@
 
 use highwater_security::acl::Operation;
 use highwater_wire::describe_backlog::Backlog;
-use highwater_wire::redrive_records::{OFFSETS_MAX, RedriveOutcome};
+use highwater_wire::redrive_records::OFFSETS_MAX;
 use highwater_wire::{
     AnyResponse, DescribeBacklogRequest, DescribeBacklogResponse, ErrorCode, RedriveRecordsRequest,
     RedriveRecordsResponse,
@@ -17,7 +17,7 @@ use crate::message::{ShareRequest, ShareResponse};
 
 /// A request in progress.
 pub(in crate::gateway) enum LedCall {
-    Redrive(Option<Result<Vec<RedriveOutcome>, ErrorCode>>),
+    Redrive(Option<Result<RedriveRecordsResponse, ErrorCode>>),
     Backlog(Gather<Backlog>),
 }
 
@@ -33,7 +33,7 @@ impl LedCall {
                 Some(Err(ErrorCode::InvalidRequest))
             }
             Ok(id) => {
-                let redrive = ShareRequest::Redrive(request.group_id.into(), id, request.offsets);
+                let redrive = ShareRequest::Redrive(id, request);
                 context.ask(ShardId::owner_of(id, context.shards), redrive.into());
                 None
             }
@@ -54,7 +54,7 @@ impl LedCall {
 
     pub fn place(&mut self, ticket: Ticket, response: ShareResponse) {
         match (self, response) {
-            (Self::Redrive(result), ShareResponse::Redrive(outcomes)) => *result = Some(outcomes),
+            (Self::Redrive(result), ShareResponse::Redrive(response)) => *result = Some(response),
             (Self::Backlog(backlogs), ShareResponse::DescribeBacklog(rows)) => backlogs.place(ticket, rows),
             (_, response) => unreachable!("not an answer to what was asked: {response:?}"),
         }
@@ -73,10 +73,7 @@ impl LedCall {
             Self::Redrive(Some(Err(error))) => {
                 RedriveRecordsResponse { error_code: error.code(), ..Default::default() }.into()
             }
-            Self::Redrive(Some(Ok(outcomes))) => {
-                let outcomes = outcomes.into_iter().map(|outcome| outcome as i8).collect();
-                RedriveRecordsResponse { outcomes, ..Default::default() }.into()
-            }
+            Self::Redrive(Some(Ok(response))) => response.into(),
             Self::Backlog(backlogs) => DescribeBacklogResponse { partitions: backlogs.finish() }.into(),
         }
     }

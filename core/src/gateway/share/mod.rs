@@ -9,6 +9,7 @@ mod lag;
 mod led;
 pub(super) mod letters;
 mod parse;
+mod progress;
 mod sessions;
 
 use highwater_security::acl::{Operation, Resource};
@@ -39,6 +40,7 @@ macro_rules! any_share_request {
             | AnyRequest::DeleteShareGroupOffsets(_)
             | AnyRequest::UpdateShareState(_)
             | AnyRequest::DescribeBacklog(_)
+            | AnyRequest::ListShareProgress(_)
             | AnyRequest::RedriveRecords(_)
     };
 }
@@ -50,6 +52,7 @@ pub(super) enum ShareWork {
     Coordinated(Box<CoordinatedCall>),
     Lag(Box<LagCall>),
     Led(LedCall),
+    Progress(Gather<CoordinatorReply>),
 }
 
 /// A response that such a request has waited for.
@@ -76,6 +79,7 @@ impl ShareWork {
             }
             AnyRequest::DescribeShareGroupOffsets(request) => Self::Lag(LagCall::begin(context, request).into()),
             AnyRequest::DescribeBacklog(request) => Self::Led(LedCall::describe_backlog(context, &request)),
+            AnyRequest::ListShareProgress(request) => Self::Progress(progress::begin(context, request)),
             AnyRequest::RedriveRecords(request) => Self::Led(LedCall::redrive(context, request)),
             request => Self::Coordinated(CoordinatedCall::begin(context, request).into()),
         }
@@ -91,6 +95,7 @@ impl ShareWork {
             (Self::Lag(call), ShareInput::Coordinator(reply)) => call.handle_positions(context, ticket, reply),
             (Self::Lag(call), ShareInput::Broker(response)) => call.handle_backlogs(ticket, response.as_deref()),
             (Self::Led(call), ShareInput::Partitions(response)) => call.place(ticket, response),
+            (Self::Progress(replies), ShareInput::Coordinator(reply)) => replies.place(ticket, vec![reply]),
             (_, input) => unreachable!("not an answer to what was asked: {input:?}"),
         }
     }
@@ -101,6 +106,7 @@ impl ShareWork {
             Self::Coordinated(call) => call.replies.is_complete(),
             Self::Lag(call) => call.is_complete(),
             Self::Led(call) => call.is_complete(),
+            Self::Progress(replies) => replies.is_complete(),
         }
     }
 
@@ -110,6 +116,7 @@ impl ShareWork {
             Self::Coordinated(call) => call.end(context).into(),
             Self::Lag(call) => call.end().into(),
             Self::Led(call) => call.end().into(),
+            Self::Progress(replies) => progress::end(replies).into(),
         }
     }
 
@@ -136,8 +143,9 @@ fn ask_coordinators(
     let mut replies = Gather::new(calls.len());
     for (index, call) in calls.into_iter().enumerate() {
         let asked = call.and_then(|call| {
-            admit(context, operation, call.group())?;
-            let partition = coordinator_of(context, operation, call.group())?;
+            let group = call.group().expect("only the survey of progress concerns all groups");
+            admit(context, operation, group)?;
+            let partition = coordinator_of(context, operation, group)?;
             Ok(context.ask_group(ShardId::owner_of(partition, context.shards), partition, GroupCall::Share(call)))
         });
         match asked {
@@ -159,6 +167,9 @@ fn error_fields(error: ErrorCode) -> (i16, Option<String>) {
         ErrorCode::UnsupportedVersion => "share groups need the feature share.version",
         ErrorCode::GroupIdNotFound => "there is no share group with this id; a consumer group may be using it",
         ErrorCode::InvalidRecordState => "the member has no lock on the record, or may not renew it",
+        ErrorCode::PolicyViolation => {
+            "the reset would drop pending dead letters; redrive them first, or delete the group's offsets"
+        }
         error => error.description(),
     };
     (error.code(), Some(message.to_owned()))

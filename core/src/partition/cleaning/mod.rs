@@ -95,7 +95,7 @@ impl Cleaning {
 
         let replaced_before = disk.unsynced_replacements();
         let removed = disk.for_purpose(Purpose::Cleanup, |disk| {
-            if decides { replica.apply_retention(disk, now) } else { replica.remove_deleted(disk) }
+            if decides { replica.apply_retention(disk, now, image) } else { replica.remove_deleted(disk) }
         });
 
         // On a full disk, retention may stop halfway and continue after a sync.

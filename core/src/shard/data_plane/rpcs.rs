@@ -13,6 +13,7 @@ impl DataPlane {
     /// [`RpcResponse`](super::DataInput::RpcResponse).
     pub(crate) fn poll_rpcs(&mut self, now: Now, out: &mut Outbox) -> Vec<BrokerRpc> {
         let mut rpcs = self.subsystems.shares.take_rpcs();
+        self.subsystems.share_progress.poll_rpcs(&mut rpcs);
         self.subsystems.restore_points.poll_rpcs(&mut rpcs);
         if !self.partitions.is_stopping() {
             self.deliver_markers(now, &mut rpcs, out);
@@ -52,6 +53,7 @@ impl DataPlane {
             (RpcPurpose::DeadLetters(id), response) => {
                 subsystems.shares.handle_letters_response(now.mono, id, response.as_ref())
             }
+            (RpcPurpose::ShareProgress, response) => subsystems.share_progress.handle_response(response, partitions),
             (RpcPurpose::RestorePoint(id), response) => {
                 self.with_restore_points(now, out, |points, host| points.handle_response(host, id, response));
             }

@@ -15,7 +15,7 @@ use crate::partition::{Assignment, Hooks, LocalReplicas, PartitionsConfig};
 use crate::replicated::Origin;
 use crate::restore_points::RestorePoints;
 use crate::secret::Secret;
-use crate::share::SharePartitions;
+use crate::share::{ProgressSurvey, SharePartitions};
 use crate::tiering::Tiering;
 use crate::time::{Instant, Now};
 
@@ -26,6 +26,7 @@ pub(super) struct Subsystems {
     pub(super) image: Option<Arc<Image>>,
     pub(super) coordinators: HostedCoordinators,
     pub(super) shares: SharePartitions,
+    pub(super) share_progress: ProgressSurvey,
     pub(super) tiering: Tiering,
     pub(super) restore_points: RestorePoints,
 }
@@ -36,6 +37,7 @@ impl Subsystems {
             image: None,
             coordinators: HostedCoordinators::new(Arc::clone(&config.groups), config.transactions, seed),
             shares: SharePartitions::default(),
+            share_progress: ProgressSurvey::new(config.retention_check_interval, now),
             tiering: Tiering::new(&config, Secret::ObjectNames.stream(seed), now),
             restore_points: RestorePoints::new(Secret::RestorePoints.stream(seed)),
             config,

@@ -114,11 +114,7 @@ impl Queue {
         if self.config.dead_letter_topic.is_none() {
             self.warnings.raise(now.mono, ShareWarning::Exhausted(first));
         }
-        self.give_up(first, run, Status::Exhausted);
-    }
-
-    fn give_up(&mut self, first: i64, run: Run, status: Status) {
-        let status = if self.config.dead_letter_topic.is_some() { status } else { Status::Finished };
+        let status = if self.config.discards_dead_records { Status::Finished } else { Status::Exhausted };
         self.store(first, run, status, 0);
     }
 
@@ -187,7 +183,8 @@ impl Queue {
             }
             AcknowledgeType::Reject => {
                 self.counters.rejected += records;
-                self.give_up(first, run, Status::Rejected);
+                let status = if self.config.dead_letter_topic.is_some() { Status::Rejected } else { Status::Finished };
+                self.store(first, run, status, 0);
             }
             AcknowledgeType::Renew if planted::is(Bug::ShareRenewalIgnored) => self.runs.put(first, run),
             AcknowledgeType::Renew => self.runs.put(first, Run { due: now.mono + self.lock_duration(now.mono), ..run }),

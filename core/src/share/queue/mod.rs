@@ -12,6 +12,7 @@
 
 mod acknowledge;
 mod acquire;
+mod dead;
 mod scan;
 
 use std::collections::BTreeMap;
@@ -19,7 +20,6 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_wire::redrive_records::RedriveOutcome;
 use highwater_wire::update_share_state::{StateRange, Status};
 
 use super::chunks::Chunks;
@@ -211,72 +211,6 @@ impl Queue {
         }
     }
 
-    /// Skips the available records that the log no longer has. Locked ones may still be acknowledged, and dead ones
-    /// still get their letters.
-    pub fn skip_deleted(&mut self, now: Instant, log_start: i64) {
-        let Some(end) = self.end.filter(|_| self.skipped_below < log_start) else { return };
-        let available = self.runs.within(self.skipped_below..log_start).filter(|(_, run)| run.is_available());
-        let mut deleted: Vec<_> = available.map(|(first, run)| first..run.end).collect();
-        deleted.extend((end < log_start).then_some(end..log_start));
-
-        self.skipped_below = log_start;
-        self.end = Some(end.max(log_start));
-        for offsets in deleted {
-            self.counters.deleted += offsets.end - offsets.start;
-            self.warnings.raise(now, ShareWarning::Deleted(log_start));
-            self.skip(now, offsets);
-        }
-    }
-
-    /// Makes a finished record available again.
-    pub fn redrive(&mut self, now: Now, offset: i64, log_start: i64) -> RedriveOutcome {
-        let Some(end) = self.end else { return RedriveOutcome::Busy };
-        if offset < log_start {
-            return RedriveOutcome::Deleted;
-        }
-        if offset >= end {
-            return RedriveOutcome::Unfinished;
-        }
-
-        let tracked = self.runs.within(offset..offset + 1).next();
-        match tracked {
-            Some((_, Run { state: State::Storing | State::Dead(_), .. })) => RedriveOutcome::Busy,
-            Some(_) => RedriveOutcome::Unfinished,
-            None if self.free_capacity() == 0 => RedriveOutcome::Busy,
-            None => {
-                self.counters.redriven += 1;
-                self.store(offset, Run { due: now.mono, ..Run::unscanned(offset + 1) }, Status::Available, now.wall.0);
-                RedriveOutcome::Redriven
-            }
-        }
-    }
-
-    /// The records that wait for their dead letters, in order.
-    pub fn dead_runs(&self) -> impl Iterator<Item = (i64, Run)> {
-        let mut exhausted = self.runs.in_state(State::Dead(Cause::Exhausted)).peekable();
-        let mut rejected = self.runs.in_state(State::Dead(Cause::Rejected)).peekable();
-        std::iter::from_fn(move || {
-            let next_rejected = rejected.peek().map_or(i64::MAX, |(first, _)| *first);
-            exhausted.next_if(|(first, _)| *first < next_rejected).or_else(|| rejected.next())
-        })
-    }
-
-    /// Reports that the dead records, if there are any, get no letters.
-    pub fn warn_of_discarded_letters(&mut self, now: Instant) {
-        let records = self.dead_runs().map(|(first, run)| run.end - first).sum();
-        if records > 0 {
-            self.warnings.raise(now, ShareWarning::DeadLettersDiscarded(records));
-        }
-    }
-
-    /// Finishes dead records.
-    pub fn archive(&mut self, offsets: Range<i64>) {
-        for (first, run) in self.runs.take(offsets) {
-            assert!(matches!(run.state, State::Dead(_)), "a record stays dead until it is archived");
-            self.store(first, run, Status::Finished, 0);
-        }
-    }
-
     /// Asserts the module's invariants.
     pub fn check(&self) {
         self.runs.check();
@@ -291,6 +225,7 @@ impl Queue {
         let cause = match Status::from_code(status) {
             Some(Status::Finished) => return self.runs.free_key(now, first, &mut run),
             Some(Status::Rejected) => Cause::Rejected,
+            Some(Status::Exhausted) if run.deliveries == 0 => Cause::Removed,
             Some(Status::Exhausted) => Cause::Exhausted,
             Some(Status::Available | Status::Restart) | None => return self.make_available(now, first, run),
         };
@@ -316,24 +251,37 @@ impl Queue {
 
     /// Finishes offsets that are available or new, and have no record to deliver.
     fn skip(&mut self, now: Instant, offsets: Range<i64>) {
+        self.forget(now, offsets.clone());
+        self.journal.push(Entry::Applied(StateRange::new(offsets, Status::Finished)));
+        self.hold_keys();
+    }
+
+    /// Removes available runs, and frees their keys.
+    fn forget(&mut self, now: Instant, offsets: Range<i64>) {
         // One at a time, since freeing a key changes the run of its next record.
         loop {
             let Some((first, mut run)) = self.runs.within(offsets.clone()).next() else { break };
             self.runs.take(first..run.end);
             self.runs.free_key(now, first, &mut run);
         }
+    }
 
-        // The next leader's replica may still have a record here, and would deliver it after later ones of its key.
-        let mark = self.journal.push(Entry::Applied(StateRange::new(offsets, Status::Finished)));
+    /// With order by key, pauses deliveries until the journal is stored. The next leader's replica may still have a
+    /// record that this one has passed, and would deliver it after later ones of its key.
+    fn hold_keys(&mut self) {
         if self.config.orders_by_key {
-            self.held_until = mark;
+            self.held_until = self.journal.end();
         }
     }
 
     /// How many more records may be tracked.
     fn free_capacity(&self) -> i64 {
-        let records = (self.config.unfinished_max - self.runs.counts().all).max(0);
-        let runs = i64::try_from(self.runs_max.saturating_sub(self.runs.len())).unwrap_or(i64::MAX);
+        self.capacity_beside(self.runs.tracked(), self.runs.len())
+    }
+
+    fn capacity_beside(&self, records: i64, runs: usize) -> i64 {
+        let records = (self.config.unfinished_max - records).max(0);
+        let runs = i64::try_from(self.runs_max.saturating_sub(runs)).unwrap_or(i64::MAX);
         // Records that are not scanned one by one share a run.
         if runs == 0 || self.scans_records() { records.min(runs) } else { records }
     }

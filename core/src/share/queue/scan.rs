@@ -83,7 +83,7 @@ impl Queue {
 
     /// Whether a job must index the batches that it reads.
     pub fn needs_index(&self) -> bool {
-        self.scans_records() || self.splits_batches || self.dead_runs().next().is_some()
+        self.scans_records() || self.splits_batches || self.has_letters_to_write()
     }
 
     /// The first offset that a fetch could get.
@@ -97,15 +97,22 @@ impl Queue {
         has_more && self.free_capacity() == 0 && self.runs.counts().ready == 0
     }
 
-    /// Finishes offsets for which a chunk has no records: markers, aborted records, and gaps that compaction has left.
+    /// Passes offsets for which a chunk has no records: markers, aborted records, and gaps that compaction has left.
+    /// Those that were delivered, delayed or redriven before become dead.
     pub(super) fn skip_missing(&mut self, now: Instant, offsets: Range<i64>) {
-        for (first, run) in
-            self.runs.within(offsets.clone()).filter(|(_, run)| run.deliveries > 0 || run.due != Run::NO_DUE)
-        {
-            self.counters.deleted += run.end - first;
+        let known = self.runs.within(offsets.clone()).filter(|(_, run)| run.deliveries > 0 || run.due != Run::NO_DUE);
+        let mut next = offsets.start;
+        for (first, run) in known.collect::<Vec<_>>() {
+            if next < first {
+                self.skip(now, next..first);
+            }
             self.warnings.raise(now, ShareWarning::Compacted(first));
+            self.give_up_removed(now, first..run.end);
+            next = run.end;
         }
-        self.skip(now, offsets);
+        if next < offsets.end {
+            self.skip(now, next..offsets.end);
+        }
     }
 
     pub(super) fn scans_records(&self) -> bool {

@@ -82,13 +82,16 @@ pub struct DescribeShareGroupOffsetsResponsePartition {
     /// The error message.
     #[field(text)]
     pub error_message: Option<String>,
-    /// The first timestamp in the batch of the oldest unfinished record; -1 if there is none, or it is unknown.
+    /// The first timestamp in the batch of the record at `active_offset`; -1 if there is none, or it is unknown.
     #[field(versions = 0.., tag = 10_000, default = -1, ignorable, own)]
     pub oldest_timestamp_ms: i64,
     /// The unfinished records of which a delivery has failed.
     #[field(versions = 0.., tag = 10_001, ignorable, own)]
     pub retrying: i64,
-    /// The unfinished records that wait for their dead letters to be written.
+    /// The unfinished records that wait for their dead letters to be written, or for a redrive.
     #[field(versions = 0.., tag = 10_002, ignorable, own)]
     pub pending_dead_letters: i64,
+    /// As the start offset, but past the records that only wait for a redrive; -1 if it is unknown.
+    #[field(versions = 0.., tag = 10_003, default = -1, ignorable, own)]
+    pub active_offset: i64,
 }

@@ -77,6 +77,7 @@ pub mod list_config_resources;
 pub mod list_groups;
 pub mod list_offsets;
 pub mod list_partition_reassignments;
+pub mod list_share_progress;
 pub mod list_transactions;
 pub mod metadata;
 pub mod offset_commit;
@@ -169,6 +170,7 @@ pub use list_config_resources::{ListConfigResourcesRequest, ListConfigResourcesR
 pub use list_groups::{ListGroupsRequest, ListGroupsResponse};
 pub use list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 pub use list_partition_reassignments::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
+pub use list_share_progress::{ListShareProgressRequest, ListShareProgressResponse};
 pub use list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
 pub use metadata::{MetadataRequest, MetadataResponse};
 pub use offset_commit::{OffsetCommitRequest, OffsetCommitResponse};

@@ -1,5 +1,5 @@
-//! Makes finished records available again to one share group, with a new delivery count. The partition's leader serves
-//! it, and the group may have members. Highwater's own.
+//! Makes finished or dead records available again to one share group, with a new delivery count. The partition's leader
+//! serves it, and the group may have members. Highwater's own.
 
 use crate::{Message, Uuid};
 
@@ -18,6 +18,12 @@ pub struct RedriveRecordsRequest {
     pub partition_index: i32,
     /// The records' offsets.
     pub offsets: Vec<i64>,
+    /// Unless it is -1, the letters that a group without a dead-letter topic keeps are redriven from this offset on.
+    #[field(tag = 0, default = -1)]
+    pub kept_from: i64,
+    /// Whether those of them are dropped whose records have been deleted.
+    #[field(tag = 1)]
+    pub skips_deleted: bool,
 }
 
 /// The response to [`RedriveRecordsRequest`].
@@ -30,6 +36,15 @@ pub struct RedriveRecordsResponse {
     pub error_code: i16,
     /// A [`RedriveOutcome`] for each offset of the request; empty after an error.
     pub outcomes: Vec<i8>,
+    /// The `kept_from` of the next request; -1 if no kept letter follows.
+    #[field(tag = 0, default = -1)]
+    pub kept_next: i64,
+    /// The number of kept letters that were redriven.
+    #[field(tag = 1)]
+    pub kept_redriven: i64,
+    /// The number of kept letters that were passed because their records have been deleted.
+    #[field(tag = 2)]
+    pub kept_deleted: i64,
 }
 
 /// The result for one record.

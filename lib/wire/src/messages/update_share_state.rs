@@ -97,7 +97,8 @@ pub enum Status {
     Available = 0,
     /// A member has rejected it, and its dead letter is not written yet.
     Rejected = 1,
-    /// It has reached the delivery limit, and its dead letter is not written yet.
+    /// It has reached the delivery limit, and its dead letter is not written yet. With a delivery count of 0, it was
+    /// removed from the log instead.
     Exhausted = 2,
     /// It needs nothing more. Only a change has this status.
     Finished = 3,

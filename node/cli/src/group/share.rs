@@ -87,6 +87,9 @@ pub async fn reset(
     match share_groups::alter_error(&response) {
         None => Ok(()),
         Some(ErrorCode::GroupIdNotFound) => Err(CliError::Failed(format!("cannot {action}: it is not a share group"))),
+        Some(ErrorCode::PolicyViolation) => {
+            Err(CliError::Failed(format!("cannot {action}: {}", response.error_message.unwrap_or_default())))
+        }
         Some(code) => Err(rejected(&action, code)),
     }
 }

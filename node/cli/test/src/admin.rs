@@ -114,12 +114,15 @@ impl Admin {
         found.ok_or_else(|| Undecided(format!("{topic}-{index} has no leader.")))
     }
 
-    /// The offsets below which a group has finished all records.
+    /// The offsets below which a group has finished all records, or given up on them.
     pub async fn positions(&mut self, group: &str, is_share: bool, metadata: &MetadataResponse) -> Result<Offsets> {
         let coordinator = self.coordinator(FindCoordinatorRequest::GROUPS, group).await?;
         if is_share {
             let response = self.0.call(coordinator, share_groups::describe_offsets([group])).await?;
-            return Ok(response.groups.iter().flat_map(share_groups::start_offsets).collect());
+            let started = response.groups.iter().flat_map(share_groups::rows).filter(|(_, row)| row.active_offset >= 0);
+            return Ok(started
+                .map(|(topic, row)| ((topic.to_owned(), row.partition_index), row.active_offset))
+                .collect());
         }
 
         let names = topics::names_by_id(&metadata.topics);

@@ -51,8 +51,10 @@ export function queueCards(view, name, { offsets, operations }, configs) {
         "Dead letters",
         topic
           ? h("p", { class: "note" }, "Rejected records and those at the delivery limit go to ", link("topics", topic))
-          : empty("No dead-letter topic", `Records that fail for good are dropped unless ${DEAD_LETTER_TOPIC} is set.`),
-        Boolean(topic) && view.may("Read", operations) && button("Redrive", () => redriveDialog(view, name)),
+          : empty("No dead-letter topic", "Records at the delivery limit wait for a redrive as pending dead letters."),
+        (Boolean(topic) || offsets.some((it) => it.pending_dead_letters)) &&
+          view.may("Read", operations) &&
+          button("Redrive", () => redriveDialog(view, name)),
       ),
     card(
       "Queue settings",
@@ -118,11 +120,7 @@ function redriveDialog(view, group) {
     content: (values) => {
       const shown = shownFor(values);
       return [
-        h(
-          "p",
-          {},
-          "The original records are delivered again, to this group only. The dead letters stay in their topic.",
-        ),
+        h("p", {}, "The original records are delivered again, to this group only. Letters in a topic stay there."),
         checkbox("Include letters that were redriven before", "all"),
         shown && reportFacts(shown.report, shown.isPreview),
         shown?.is_complete &&

@@ -242,6 +242,7 @@ impl Draw<'_> {
             | ApiKey::DeleteShareGroupOffsets
             | ApiKey::UpdateShareState
             | ApiKey::DescribeBacklog
+            | ApiKey::ListShareProgress
             | ApiKey::RedriveRecords
             | ApiKey::UpdateFeatures
             | ApiKey::AddRaftVoter

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_base::ids::{PartitionId, TopicId};
 use highwater_metadata::Topic;
 use highwater_wire::group_records::{ShareGroupMetadataKey, SharePageKey, SharePartitionValue, TopicInfo};
-use highwater_wire::update_share_state::StateRange;
+use highwater_wire::update_share_state::{StateRange, Status};
 use highwater_wire::{ErrorCode, GroupRecord};
 
 use super::{GroupDraft, Pages, find, new_state_ids, position_record};
@@ -39,6 +39,18 @@ impl SharePosition {
     pub fn unfinished(&self) -> impl Iterator<Item = &StateRange> {
         self.pages.ranges()
     }
+
+    /// The first offset that is neither finished nor dead; -1 before the first fetch.
+    pub fn processed_end(&self) -> i64 {
+        let available = self.unfinished().find(|range| range.status == Status::Available as i8);
+        available.map_or(self.end_offset, |range| range.first)
+    }
+
+    /// Whether a reset to an offset would drop the letter of a record that has failed, and not deliver that again.
+    fn has_letters_below(&self, offset: i64) -> bool {
+        let mut skipped = self.unfinished().take_while(|range| offset < 0 || range.first < offset);
+        skipped.any(|range| range.status != Status::Available as i8 && range.delivery_count > 0)
+    }
 }
 
 pub(super) fn positions(known: &KnownGroups, id: &str) -> BTreeMap<PartitionId, SharePosition> {
@@ -52,6 +64,11 @@ pub(super) fn positions(known: &KnownGroups, id: &str) -> BTreeMap<PartitionId, 
     topics.flat_map(Topic::partition_ids).filter_map(position).collect()
 }
 
+pub(super) fn progress(known: &KnownGroups) -> Vec<(PartitionId, i64)> {
+    let all = known.groups.keys().flat_map(|id| positions(known, id));
+    all.map(|(partition, position)| (partition, position.processed_end())).filter(|(_, end)| *end >= 0).collect()
+}
+
 pub(super) fn decide_reset(
     draft: &mut Draft<'_>,
     entropy: u128,
@@ -59,8 +76,15 @@ pub(super) fn decide_reset(
     offsets: &BTreeMap<PartitionId, i64>,
 ) -> Result<(), ErrorCode> {
     let image = draft.coordinator.image();
+    let current = positions(draft.coordinator.known(), id);
     let mut share = GroupDraft::existing_or_new(draft, id)?;
     share.require_empty()?;
+
+    for (partition, &offset) in offsets {
+        if current.get(partition).is_some_and(|position| position.has_letters_below(offset)) {
+            return Err(ErrorCode::PolicyViolation);
+        }
+    }
 
     // The gateway may have learned of a topic first.
     let ids: BTreeSet<TopicId> = offsets.keys().map(|partition| partition.topic).collect();

@@ -13,7 +13,7 @@ use super::{SharePosition, admin, membership, state};
 use crate::group::draft::Draft;
 use crate::group::{Client, KnownGroups};
 
-/// A request that concerns one share group.
+/// A request that concerns share groups.
 #[derive(Clone, Debug)]
 pub enum ShareCall {
     /// Joins or leaves the group, or renews a member's session.
@@ -24,6 +24,8 @@ pub enum ShareCall {
     Describe(String),
     /// Returns the group's position in each partition of its topics.
     Positions(String),
+    /// Returns how far all share groups of the coordinator have got.
+    Progress,
     /// Sets the start offsets of an empty group, which is created if it does not exist.
     Reset(String, BTreeMap<PartitionId, i64>),
     /// Deletes an empty group's state for these topics.
@@ -41,6 +43,8 @@ pub enum ShareReply {
     Describe(DescribedGroup),
     /// The positions; none if the group does not exist.
     Positions(BTreeMap<PartitionId, SharePosition>),
+    /// For each group and partition, the offset below which no record waits for a delivery or an acknowledgement.
+    Progress(Vec<(PartitionId, i64)>),
     /// The offsets are set.
     Reset,
     /// The topics for which the group had state.
@@ -48,12 +52,13 @@ pub enum ShareReply {
 }
 
 impl ShareCall {
-    /// The group's id.
-    pub fn group(&self) -> &str {
+    /// The group's id, if the call concerns only one.
+    pub fn group(&self) -> Option<&str> {
         match self {
-            Self::Heartbeat(request) => &request.group_id,
-            Self::UpdateState(request) => &request.group_id,
-            Self::Describe(id) | Self::Positions(id) | Self::Reset(id, _) | Self::DeleteTopics(id, _) => id,
+            Self::Heartbeat(request) => Some(&request.group_id),
+            Self::UpdateState(request) => Some(&request.group_id),
+            Self::Describe(id) | Self::Positions(id) | Self::Reset(id, _) | Self::DeleteTopics(id, _) => Some(id),
+            Self::Progress => None,
         }
     }
 }
@@ -63,6 +68,7 @@ pub(in crate::group) fn read(known: &KnownGroups, call: &ShareCall) -> Option<Re
     match call {
         ShareCall::Describe(id) => Some(membership::describe(known, id).map(ShareReply::Describe)),
         ShareCall::Positions(id) => Some(Ok(ShareReply::Positions(admin::positions(known, id)))),
+        ShareCall::Progress => Some(Ok(ShareReply::Progress(admin::progress(known)))),
         ShareCall::Heartbeat(_) | ShareCall::UpdateState(_) | ShareCall::Reset(..) | ShareCall::DeleteTopics(..) => {
             None
         }
@@ -83,7 +89,9 @@ pub(in crate::group) fn decide(
         ShareCall::UpdateState(request) => state::decide_update(draft, entropy, request).map(ShareReply::UpdateState),
         ShareCall::Reset(id, offsets) => admin::decide_reset(draft, entropy, id, offsets).map(|()| ShareReply::Reset),
         ShareCall::DeleteTopics(id, topics) => admin::decide_delete(draft, id, topics).map(ShareReply::DeleteTopics),
-        ShareCall::Describe(_) | ShareCall::Positions(_) => unreachable!("reads need no decision"),
+        ShareCall::Describe(_) | ShareCall::Positions(_) | ShareCall::Progress => {
+            unreachable!("reads need no decision")
+        }
     };
     decided.inspect_err(|_| draft.discard())
 }

@@ -1,10 +1,5 @@
 //! Locks, acknowledgements, sessions and offsets.
 
-use highwater_wire::AlterShareGroupOffsetsRequest;
-use highwater_wire::alter_share_group_offsets::{
-    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
-};
-
 use super::*;
 
 #[test]
@@ -69,7 +64,7 @@ fn a_session_rejects_stale_epochs_and_releases_its_locks_when_it_ends() {
 }
 
 #[test]
-fn the_last_delivery_of_a_record_has_no_other_and_then_it_is_archived() {
+fn the_last_delivery_of_a_record_has_no_other_and_then_it_is_dead() {
     let mut group = Group::new(&["share.delivery.count.limit=3"]);
     group.produce("--");
     for count in [1, 2] {
@@ -79,7 +74,7 @@ fn the_last_delivery_of_a_record_has_no_other_and_then_it_is_archived() {
 
     assert_eq!(group.fetch("a", 9), [(0, 3)]);
     group.acknowledge("a", &[(0, 0, Release)]);
-    assert_eq!(group.position(), (1, 1));
+    assert_eq!(group.position(), (0, 2));
     assert_eq!(group.warnings(), [ShareWarning::Exhausted(0)]);
 }
 
@@ -100,13 +95,10 @@ fn the_first_member_after_a_reset_gets_nothing_from_the_old_position() {
     let mut group = Group::new(&[]);
     group.produce("----");
     group.fetch("a", 1);
-    let partitions = vec![AlterShareGroupOffsetsRequestPartition { partition_index: 0, start_offset: 3 }];
-    let topics = vec![AlterShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions }];
-    let reset = AlterShareGroupOffsetsRequest { group_id: "g".into(), topics };
-    assert_eq!(ask!(group.world, AlterShareGroupOffsets, reset.clone(), 0).error_code, ErrorCode::NonEmptyGroup.code());
+    assert_eq!(group.reset(3), ErrorCode::NonEmptyGroup);
 
     group.heartbeat(-1);
-    assert_eq!(ask!(group.world, AlterShareGroupOffsets, reset, 0).error_code, 0);
+    assert_eq!(group.reset(3), ErrorCode::None);
     assert_eq!([group.fetch("b", 9), group.fetch("b", 9)].concat(), [(3, 1)]);
 }
 

@@ -8,28 +8,6 @@ use super::*;
 const SETTINGS: [&str; 2] =
     ["errors.deadletterqueue.topic.name=dlq.t", "errors.deadletterqueue.copy.record.enable=true"];
 
-impl Group {
-    fn create_letter_topic(&mut self) {
-        let configs = [("errors.deadletterqueue.group.enable", "true"), ("max.message.bytes", "1000")];
-        self.world.create_configured_topic("dlq.t", 1, &configs);
-    }
-
-    fn letters(&mut self) -> Vec<Record> {
-        let mut request = fetch(&[(0, 0)], 0);
-        request.topics[0].topic = "dlq.t".into();
-        let response = ask!(self.world, Fetch, request, 12);
-        let Records::Inline(batches) = response.responses[0].partitions[0].records.clone() else {
-            panic!("no records")
-        };
-        Batches(batches).flat_map(|batch| records(&batch.unwrap().1, 1 << 20).unwrap()).map(Result::unwrap).collect()
-    }
-}
-
-fn header<'a>(letter: &'a Record, name: &str) -> Option<&'a str> {
-    let (_, value) = letter.headers.iter().find(|(key, _)| key.strip_prefix("__dlq.errors.") == Some(name))?;
-    str::from_utf8(value.as_ref()?).ok()
-}
-
 #[test]
 fn a_rejected_record_is_kept_across_a_crash_until_its_topic_exists() {
     let mut group = Group::new(&SETTINGS);
@@ -84,6 +62,7 @@ fn a_redriven_record_is_delivered_again_with_a_new_count_also_after_a_crash() {
         topic_id: group.topic_id(),
         partition_index: 0,
         offsets: vec![0, 1, 3],
+        ..Default::default()
     };
     let expected = [RedriveOutcome::Deleted, RedriveOutcome::Redriven, RedriveOutcome::Unfinished];
     assert_eq!(ask!(group.world, RedriveRecords, request, 0).outcomes, expected.map(|outcome| outcome as i8));
@@ -123,6 +102,7 @@ fn a_redriven_record_precedes_the_waiting_records_of_its_key() {
         topic_id: group.topic_id(),
         partition_index: 0,
         offsets: vec![0],
+        ..Default::default()
     };
     ask!(group.world, RedriveRecords, request, 0);
     assert_eq!(group.fetch("a", 9), [(0, 1)]);

@@ -1,24 +1,32 @@
 //! Share groups on one broker, through Kafka's requests. The group `g` reads partition 0 of `t`.
 
 mod delivery;
+mod kept;
 mod letters;
+mod retention;
 mod waiting;
 mod workers;
 
+use highwater_wire::alter_share_group_offsets::{
+    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
 use highwater_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
-use highwater_wire::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
+use highwater_wire::describe_share_group_offsets::{
+    DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsResponsePartition,
+};
 use highwater_wire::incremental_alter_configs::{AlterConfigsResource, AlterableConfig};
 use highwater_wire::share_acknowledge::AcknowledgeType::{self, Accept, Reject, Release, Renew};
 use highwater_wire::share_fetch::{self, AcknowledgementBatch};
 use highwater_wire::{
-    DeleteRecordsRequest, DescribeShareGroupOffsetsRequest, IncrementalAlterConfigsRequest, ShareFetchRequest,
-    ShareGroupHeartbeatRequest, Uuid,
+    AlterShareGroupOffsetsRequest, DeleteRecordsRequest, DescribeShareGroupOffsetsRequest,
+    IncrementalAlterConfigsRequest, ShareFetchRequest, ShareGroupHeartbeatRequest, Uuid,
 };
 
 use super::*;
 use crate::event::ShareWarning;
 
 const NOTHING: [(i64, i16); 0] = [];
+const TOPIC_RESOURCE: i8 = 2;
 const BROKER_RESOURCE: i8 = 4;
 const GROUP_RESOURCE: i8 = 32;
 
@@ -30,14 +38,22 @@ struct Group {
 }
 
 impl Group {
-    /// A group with the member `a`, which starts at the earliest offset.
+    /// A group with the member `a`, which starts at the earliest offset and has no backoff.
     fn new(settings: &[&str]) -> Self {
         Self::join(groups::world(), "g", settings)
     }
 
+    /// A group without any setting, which has begun to read.
+    fn with_defaults() -> Self {
+        let mut group = Self { world: groups::world(), name: "g", epochs: BTreeMap::new() };
+        group.heartbeat(0);
+        group.fetch("a", 1);
+        group
+    }
+
     fn join(world: World, name: &'static str, settings: &[&str]) -> Self {
         let mut group = Self { world, name, epochs: BTreeMap::new() };
-        group.configure(&["share.auto.offset.reset=earliest"]);
+        group.configure(&["share.auto.offset.reset=earliest", "share.retry.backoff.ms=0"]);
         group.configure(settings);
         group.heartbeat(0);
         group
@@ -168,12 +184,38 @@ impl Group {
         response.responses.remove(0).partitions.remove(0)
     }
 
+    fn create_letter_topic(&mut self) {
+        let configs = [("errors.deadletterqueue.group.enable", "true"), ("max.message.bytes", "1000")];
+        self.world.create_configured_topic("dlq.t", 1, &configs);
+    }
+
+    fn letters(&mut self) -> Vec<Record> {
+        let mut request = fetch(&[(0, 0)], 0);
+        request.topics[0].topic = "dlq.t".into();
+        let response = ask!(self.world, Fetch, request, 12);
+        let Records::Inline(batches) = response.responses[0].partitions[0].records.clone() else {
+            panic!("no records")
+        };
+        Batches(batches).flat_map(|batch| records(&batch.unwrap().1, 1 << 20).unwrap()).map(Result::unwrap).collect()
+    }
+
+    fn reset(&mut self, start_offset: i64) -> ErrorCode {
+        let partitions = vec![AlterShareGroupOffsetsRequestPartition { partition_index: 0, start_offset }];
+        let topics = vec![AlterShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions }];
+        let request = AlterShareGroupOffsetsRequest { group_id: self.name.into(), topics };
+        ask!(self.world, AlterShareGroupOffsets, request, 0).error_code.try_into().unwrap()
+    }
+
     /// The start offset and the lag.
     fn position(&mut self) -> (i64, i64) {
+        let row = self.offsets();
+        (row.start_offset, row.lag)
+    }
+
+    fn offsets(&mut self) -> DescribeShareGroupOffsetsResponsePartition {
         let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: self.name.into(), topics: None }];
         let response = ask!(self.world, DescribeShareGroupOffsets, DescribeShareGroupOffsetsRequest { groups }, 1);
-        let row = &response.groups[0].topics[0].partitions[0];
-        (row.start_offset, row.lag)
+        response.groups[0].topics[0].partitions[0].clone()
     }
 
     fn wait(&mut self, millis: u32) {
@@ -193,4 +235,9 @@ impl Group {
         let warning = |event: &Event| if let Event::Share(event) = event { Some(event.warning.clone()) } else { None };
         self.world.events.iter().filter_map(warning).collect()
     }
+}
+
+fn header<'a>(letter: &'a Record, name: &str) -> Option<&'a str> {
+    let (_, value) = letter.headers.iter().find(|(key, _)| key.strip_prefix("__dlq.errors.") == Some(name))?;
+    str::from_utf8(value.as_ref()?).ok()
 }

@@ -129,7 +129,7 @@ fn a_fetch_waits_only_briefly_for_a_key_that_its_own_member_has_locked() {
 /// A change of the delay gave each key's later records to another worker.
 #[test]
 fn a_locked_record_holds_back_its_key_across_a_change_of_settings() {
-    for change in ["share.delivery.delay.ms=1", "share.isolation.level=read_committed"] {
+    for change in ["share.delivery.delay.ms=1", "share.isolation.level=read_uncommitted"] {
         let mut group = Group::new(&["share.ordering=key"]);
         group.produce("xxy");
         assert_eq!(group.fetch("a", 1), [(0, 1)]);

@@ -40,7 +40,7 @@ fn a_record_that_makes_its_workers_close_is_given_up_alone_also_across_crashes()
         group.close("a", &[]);
         group = group.restart();
     }
-    assert_eq!(group.position(), (1, 99));
+    assert_eq!(group.offsets().pending_dead_letters, 1);
     assert_eq!(group.fetch_patiently("a"), [(1, 1)]);
 }
 

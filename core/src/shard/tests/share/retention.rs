@@ -1,0 +1,103 @@
+//! Retention and compaction of records that a group has not finished.
+
+use highwater_wire::ListOffsetsRequest;
+use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
+
+use super::*;
+use crate::metadata::features::{CapabilityLevel, METADATA_FEATURE};
+use crate::metadata::record::{FeatureRecord, Record as MetadataRecord};
+
+const DAY_MS: u32 = 24 * 3_600_000;
+
+impl Group {
+    /// A group that has begun to read, and whose one job has since waited for a member.
+    fn with_waiting_job(topic_settings: &[&str]) -> Self {
+        let mut world = groups::world();
+        let upgraded = FeatureRecord { name: METADATA_FEATURE.into(), level: CapabilityLevel::OWN.0.into() };
+        world.controller.apply(Offset(world.next_offset), &MetadataRecord::Feature(upgraded));
+        world.next_offset += 1;
+
+        let mut group = Self::join(world, "g", &["share.delivery.count.limit=2"]);
+        group.alter_configs(TOPIC_RESOURCE, "t", topic_settings);
+        group.fetch("a", 1);
+        group.produce("-");
+        group.restart()
+    }
+
+    /// Waits for so many days and then for some retention checks. Returns the log start offset.
+    fn log_start_after(&mut self, days: u32) -> i64 {
+        for _ in 0..days {
+            self.wait(DAY_MS);
+        }
+        for _ in 0..4 {
+            self.wait(600_000);
+        }
+
+        let partitions = vec![ListOffsetsPartition { timestamp: -2, ..Default::default() }];
+        let topics = vec![ListOffsetsTopic { name: "t".into(), partitions }];
+        let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
+        ask!(self.world, ListOffsets, request, 7).topics[0].partitions[0].offset
+    }
+}
+
+#[test]
+fn the_default_retention_waits_until_a_job_is_finished_or_dead() {
+    for kind in [Accept, Release] {
+        let mut group = Group::with_waiting_job(&[]);
+        assert_eq!(group.log_start_after(10), 0);
+
+        group.heartbeat(0);
+        assert_eq!(group.fetch("a", 1), [(0, 1)]);
+        group.acknowledge("a", &[(0, 0, Release)]);
+        assert_eq!(group.fetch("a", 1), [(0, 2)]);
+        group.acknowledge("a", &[(0, 0, kind)]);
+        assert_eq!(group.log_start_after(0), 1);
+    }
+}
+
+#[test]
+fn a_job_becomes_a_letter_after_28_days_or_a_retention_that_is_set() {
+    for (settings, days) in [(&[][..], 28), (&["retention.ms=604800000"], 7)] {
+        let mut group = Group::with_waiting_job(settings);
+        assert_eq!(group.log_start_after(days - 1), 0);
+        assert_eq!(group.log_start_after(2), 1);
+        assert_eq!(group.offsets().pending_dead_letters, 1);
+
+        group.create_letter_topic();
+        group.configure(&["errors.deadletterqueue.topic.name=dlq.t"]);
+        assert_eq!(group.fetch("a", 1), NOTHING);
+        let [letter] = &group.letters()[..] else { panic!("not one letter") };
+        assert_eq!(header(letter, "message"), Some("Offset removed from the log before it was processed."));
+        assert_eq!(group.position(), (1, 0));
+    }
+}
+
+#[test]
+fn a_job_that_compaction_removes_during_its_backoff_becomes_a_letter() {
+    let mut group = Group::new(&["share.retry.backoff.ms=600000"]);
+    group.alter_configs(TOPIC_RESOURCE, "t", &["cleanup.policy=compact", "max.compaction.lag.ms=1000"]);
+    group.produce("xx");
+    group.fetch("a", 9);
+    group.acknowledge("a", &[(0, 0, Release), (1, 1, Accept)]);
+    group.wait_with_heartbeats(16);
+
+    let mut group = group.restart();
+    assert_eq!(group.fetch("a", 9), NOTHING);
+    assert_eq!(group.warnings(), [ShareWarning::Compacted(0)]);
+    assert_eq!(group.redrive_kept(false), (0, 1));
+}
+
+#[test]
+fn a_long_range_of_deleted_jobs_gets_one_letter() {
+    let mut group = Group::new(&["errors.deadletterqueue.topic.name=dlq.t"]);
+    group.create_letter_topic();
+    group.fetch("a", 1);
+    for _ in 0..11 {
+        group.produce(&"-".repeat(10_000));
+    }
+    group.delete_records_below(110_000);
+    assert_eq!(group.fetch("a", 1), NOTHING);
+
+    let [letter] = &group.letters()[..] else { panic!("not one letter") };
+    assert_eq!(["offset", "offset.last"].map(|name| header(letter, name)), ["0", "109999"].map(Some));
+}
