@@ -15,6 +15,7 @@ const PER_MILLE: u32 = 170;
 
 /// Beyond the streams of the clients.
 const ADMINISTRATION_STREAM: u64 = 1_000;
+const DEFAULTS_STREAM: u64 = 1_001;
 
 /// The share groups of a run, their topic and their clients.
 #[derive(Clone, Debug)]
@@ -79,10 +80,12 @@ pub struct ShareGroupOptions {
     pub orders_by_key: bool,
     /// Whether `share.isolation.level` is `read_committed`.
     pub reads_committed: bool,
-    /// Whether it has a dead-letter topic.
+    /// Whether it has a dead-letter topic from the start. The other groups get one after the heal.
     pub has_letters: bool,
     /// `errors.deadletterqueue.copy.record.enable`.
     pub copies_records: bool,
+    /// Whether it sets only its start and its lock duration, so that the fields above are the broker's defaults.
+    pub has_defaults: bool,
     /// Its consumers.
     pub workers: Vec<WorkerOptions>,
 }
@@ -188,6 +191,12 @@ impl Options {
             self.aim_faults_at_shares(rng);
         }
         self.draw_administration(&mut shares, is_aimed, &mut Stream::new(seed, Concern::Shares, ADMINISTRATION_STREAM));
+        let defaults = &mut Stream::new(seed, Concern::Shares, DEFAULTS_STREAM);
+        for group in &mut shares.groups {
+            if defaults.chance(250) {
+                group.use_defaults();
+            }
+        }
         self.shares = Some(shares);
         if is_aimed {
             self.faults.retain(|scheduled| variation.allows(scheduled.class()));
@@ -305,8 +314,23 @@ impl ShareGroupOptions {
             reads_committed: rng.chance(500),
             has_letters: rng.chance(600),
             copies_records: rng.chance(600),
+            has_defaults: false,
             workers,
         }
+    }
+
+    fn use_defaults(&mut self) {
+        self.has_defaults = true;
+        self.deliveries_max = 5;
+        self.locks_max = 2_000;
+        self.unfinished_max = 120_000;
+        self.backoff = Duration::from_secs(1);
+        self.backoff_max = Duration::from_secs(900);
+        self.delay = Duration::ZERO;
+        self.orders_by_key = false;
+        self.reads_committed = true;
+        self.has_letters = false;
+        self.copies_records = false;
     }
 }
 

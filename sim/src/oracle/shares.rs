@@ -4,8 +4,8 @@
 //! or at any later time if it fails, and a property is violated only if no such times explain the history.
 //!
 //! Properties:
-//! * **ShareFinished**: a record below a group's start offset was accepted, has a dead letter, or was removed from the
-//!   log. Without a dead-letter topic, it may also have been rejected or have used up its deliveries.
+//! * **ShareFinished**: a record below a group's start offset was accepted, has a dead letter, or was compacted away.
+//!   Without a dead-letter topic, it may also have been rejected. So neither the delivery limit nor retention drops it.
 //! * **ShareContents**: an acquired record is the produced one, and is committed if the group has `read_committed`.
 //! * **ShareKeyOrder**: with order by key, a record is delivered after the earlier ones of its key have ended, and never
 //!   after a later one. Redriven records are exempt.
@@ -96,6 +96,8 @@ struct Queue {
     /// The values of all delivered records, which are unique.
     delivered: BTreeSet<Bytes>,
     last_delivered: Option<Job>,
+    /// The group began at or below this offset.
+    lowest_delivered: Option<i64>,
 }
 
 /// A violated property, and the evidence.
@@ -167,6 +169,7 @@ impl ShareGroupOracle {
         self.histories.entry(job).or_default().deliveries.push(delivery);
         let queue = self.queue(job.group, job.partition);
         queue.last_delivered = Some(job);
+        queue.lowest_delivered = Some(queue.lowest_delivered.map_or(job.offset, |lowest| lowest.min(job.offset)));
         queue.delivered.extend(record.and_then(|record| record.value.clone()));
         if self.log(job).has_diverged() {
             return Ok(());
@@ -236,7 +239,7 @@ impl ShareGroupOracle {
             let job = Job { offset, ..start };
             // Sessions that were confirmed since the last delivery prove more locks to have been live.
             self.history(job).judge(&self.rules(job)).map_err(|failure| self.violation(job, failure))?;
-            if !self.may_be_skipped(job) && !self.history(job).may_be_finished(&self.rules(job)) {
+            if self.needs_outcome(job) && !self.history(job).may_be_finished(&self.rules(job)) {
                 let what = format!("nothing has finished it, but the start offset is {}", start.offset);
                 return Err(self.violation(job, ("ShareFinished", what)));
             }
@@ -287,6 +290,14 @@ impl ShareGroupOracle {
             })?;
         }
         Ok(())
+    }
+
+    /// Whether a record must be acknowledged or get a letter. A deleted one must, once the group has begun to read.
+    fn needs_outcome(&self, job: Job) -> bool {
+        let log = self.log(job);
+        let has_begun = self.queues[&(job.group, job.partition)].lowest_delivered.is_some_and(|at| at <= job.offset);
+        let is_deleted_job = job.offset < log.start && log.entries[&job.offset].fate == Fate::Committed;
+        !self.may_be_skipped(job) || has_begun && is_deleted_job && !log.is_compacted
     }
 
     /// Whether a group may pass a record without delivering it.

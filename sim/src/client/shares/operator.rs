@@ -1,5 +1,6 @@
 //! Configures the share groups and creates their topics. Then it changes settings, reassigns partitions, resets a
-//! group, redrives and deletes records, and watches the lag.
+//! group, redrives and deletes records, and watches the lag. After the heal it gives every group a dead-letter topic,
+//! which reveals the letters that the group has kept.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use super::{Stage, coordinator_of, leader_of, requests};
 use crate::client::links::Links;
 use crate::client::{Client, ClientEvent, Context};
 use crate::clock::SimTime;
-use crate::options::{Cleanup, ShareOptions};
+use crate::options::{Cleanup, ShareGroupOptions, ShareOptions};
 use crate::oracle::shares::{JOBS, Job, LETTERS, Outcome, RESET_GROUP};
 use crate::rng::Stream;
 
@@ -100,6 +101,9 @@ impl Operator {
     /// broker that knows their topic knows their settings.
     fn maybe_set_up(&mut self, image: &Image, context: &mut Context<'_>) -> bool {
         let broker = self.rng.index(self.brokers);
+        let is_healed = self.stage > Stage::Chaos;
+        let lacks_letter_topic =
+            |group: &&ShareGroupOptions| is_healed && image.share_config(&group.name).dead_letter_topic.is_none();
         if self.options.groups.iter().any(|group| image.group_configs(&group.name).is_empty()) {
             self.ask(broker, requests::configure(&self.options.groups), 1, About::Anything, context);
         } else if image.topic(JOBS).is_none() {
@@ -109,6 +113,8 @@ impl Operator {
             self.ask(broker, request, 3, About::Anything, context);
         } else if self.is_letter_topic_due(context.now) && image.topic(LETTERS).is_none() {
             self.ask(broker, requests::create_letters(&self.options, self.brokers), 7, About::Anything, context);
+        } else if let Some(group) = self.options.groups.iter().find(lacks_letter_topic) {
+            self.ask(broker, requests::set_letter_topic(group), 1, About::Anything, context);
         } else {
             return false;
         }
@@ -117,7 +123,7 @@ impl Operator {
 
     fn is_letter_topic_due(&mut self, now: SimTime) -> bool {
         let due = *self.letter_topic_at.get_or_insert(now + self.options.letter_topic_after);
-        (due <= now || self.stage > Stage::Chaos) && self.options.groups.iter().any(|group| group.has_letters)
+        self.stage > Stage::Chaos || due <= now && self.options.groups.iter().any(|group| group.has_letters)
     }
 
     fn change_setting(&mut self, context: &mut Context<'_>) {
@@ -175,6 +181,7 @@ impl Operator {
             topic_id: Uuid(topic.id.0),
             partition_index: partition,
             offsets: vec![job.offset],
+            ..Default::default()
         };
         self.ask(leader, request, 0, About::Redrive(job), context);
     }

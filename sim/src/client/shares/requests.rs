@@ -37,6 +37,12 @@ fn settings_of(group: &ShareGroupOptions) -> AlterConfigsResource {
     let mut configs = vec![
         ("share.auto.offset.reset", "earliest".to_owned()),
         ("share.record.lock.duration.ms", group.lock.as_millis().to_string()),
+    ];
+    if group.has_defaults {
+        return alteration(group, configs);
+    }
+
+    configs.extend([
         ("share.delivery.count.limit", group.deliveries_max.to_string()),
         ("share.partition.max.record.locks", group.locks_max.to_string()),
         ("share.partition.max.unfinished.records", group.unfinished_max.to_string()),
@@ -44,11 +50,16 @@ fn settings_of(group: &ShareGroupOptions) -> AlterConfigsResource {
         ("share.retry.backoff.max.ms", group.backoff_max.as_millis().to_string()),
         ("share.delivery.delay.ms", group.delay.as_millis().to_string()),
         ("errors.deadletterqueue.copy.record.enable", group.copies_records.to_string()),
-    ];
+    ]);
     configs.extend(group.orders_by_key.then(|| ("share.ordering", "key".to_owned())));
-    configs.extend(group.reads_committed.then(|| ("share.isolation.level", "read_committed".to_owned())));
+    configs.extend((!group.reads_committed).then(|| ("share.isolation.level", "read_uncommitted".to_owned())));
     configs.extend(group.has_letters.then(|| ("errors.deadletterqueue.topic.name", LETTERS.to_owned())));
     alteration(group, configs)
+}
+
+pub fn set_letter_topic(group: &ShareGroupOptions) -> IncrementalAlterConfigsRequest {
+    let setting = ("errors.deadletterqueue.topic.name", LETTERS.to_owned());
+    IncrementalAlterConfigsRequest { resources: vec![alteration(group, vec![setting])], validate_only: false }
 }
 
 /// Changes one setting, but never so that the group promises less than with its drawn settings.

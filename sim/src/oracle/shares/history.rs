@@ -116,10 +116,8 @@ impl History {
     pub fn may_be_finished(&self, rules: &Rules<'_>) -> bool {
         let confirmed = self.redrive.as_ref().filter(|redrive| redrive.end != SimTime::NEVER);
         let since = confirmed.map_or(SimTime(0), |redrive| redrive.start);
-        if !rules.group.has_letters {
-            return self.may_have_ended(rules, since);
-        }
-        self.may_have(&[Accept, Gap], since) || self.letters.iter().any(|at| *at >= since)
+        let is_discarded = !rules.group.has_letters && self.may_have(&[Reject], since);
+        is_discarded || self.may_have(&[Accept, Gap], since) || self.letters.iter().any(|at| *at >= since)
     }
 
     /// Whether the record's deliveries may have ended at or after a time.

@@ -1,8 +1,9 @@
 //! Checks each dead letter when it is committed.
 //!
 //! Property:
-//! * **ShareLetter**: a letter names a record that was rejected or has used up its deliveries, with Kafka's headers. It has
-//!   the record's key, value, headers and timestamp if the group copies records and the log still has this one.
+//! * **ShareLetter**: a letter names a record that was rejected, has used up its deliveries or was removed from the log,
+//!   with Kafka's headers. It has the record's key, value, headers and timestamp if the group copies records and the log
+//!   still has this one.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -51,12 +52,12 @@ impl ShareGroupOracle {
     fn subject_of(&self, headers: &Headers) -> Option<Job> {
         let name = headers.get("group")?;
         let job = Job {
-            group: self.groups.iter().position(|group| group.has_letters && group.name == *name)?,
+            group: self.groups.iter().position(|group| group.name == *name)?,
             partition: headers.get("partition")?.parse().ok()?,
             offset: headers.get("offset")?.parse().ok()?,
         };
         let log = self.logs.get(job.partition as usize)?;
-        let exists = log.entries.contains_key(&job.offset) || job.offset < log.unseen_below || log.has_diverged();
+        let exists = log.entries.contains_key(&job.offset) || job.offset < log.start || log.has_diverged();
         (exists && headers.get("topic")? == JOBS).then_some(job)
     }
 
@@ -64,6 +65,10 @@ impl ShareGroupOracle {
         let rules = self.rules(job);
         let history = self.history(job);
         let count = headers.get("delivery.count").and_then(|count| count.parse().ok()).unwrap_or(0);
+        if headers.get("message").is_some_and(|text| text == "Offset removed from the log before it was processed.") {
+            return count == 0 && self.may_be_skipped(job);
+        }
+
         let has_fewer = history.redrive.is_none() && history.deliveries.iter().any(|delivery| count < delivery.count);
         if has_fewer || !(1..=rules.group.deliveries_max).contains(&count) {
             return false;

@@ -27,7 +27,7 @@ pub(super) struct Log {
     unclean_epoch: Option<LeaderEpoch>,
     /// Below this offset, a second unclean election may have brought back records that the first one lost.
     pub revived_below: i64,
-    is_compacted: bool,
+    pub is_compacted: bool,
     by_key: BTreeMap<Bytes, Vec<i64>>,
     /// The offsets of each producer's open transaction.
     open: BTreeMap<i64, Vec<i64>>,
