@@ -9,7 +9,15 @@ import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor, wait
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, ShareConsumer, TopicPartition
+from confluent_kafka import (
+    AcknowledgeType,
+    Consumer,
+    KafkaError,
+    KafkaException,
+    Producer,
+    ShareConsumer,
+    TopicPartition,
+)
 from confluent_kafka.admin import AdminClient, NewTopic
 from harness import Cluster, wait_for
 from live import FINISH_S, READY_S
@@ -21,20 +29,30 @@ TOPICS = {"plain": {}, "encrypted": {"encryption": "on"}, "transactional": {"enc
 # Each stage lasts until every client has handled this many more records.
 STAGE_RECORDS = 100
 SHARE_GROUP = "queue"
+# Its worker runs during a rolling upgrade.
+LIVE_SHARE_GROUP = "workers"
+LIVE_SETTINGS = {
+    "share.auto.offset.reset": "earliest",
+    "share.isolation.level": "read_committed",
+    "share.retry.backoff.ms": 500,
+}
 
 
 class Load:
-    """Producers for each topic, and a consumer group that reads all of them."""
+    """Producers for each topic, and a consumer group that reads all of them. A share group may read them too."""
 
-    def __init__(self, bootstrap):
+    def __init__(self, bootstrap, has_worker):
         self.config = {"bootstrap.servers": bootstrap, "log_level": 0}
         self.stop_writing, self.stop_reading = threading.Event(), threading.Event()
         self.acknowledged = {topic: [] for topic in TOPICS}
         self.consumed = set()
-        pool = ThreadPoolExecutor(4)
+        self.accepted = set()
+        pool = ThreadPoolExecutor(5)
         self.writers = [pool.submit(self.produce, "plain"), pool.submit(self.produce, "encrypted"),
                         pool.submit(self.transact, "transactional")]
-        self.reader = pool.submit(self.consume)
+        self.readers = {pool.submit(self.consume): self.consumed}
+        if has_worker:
+            self.readers[pool.submit(self.work)] = self.accepted
 
     def __enter__(self):
         return self
@@ -43,7 +61,7 @@ class Load:
         self.stop_writing.set()
         self.stop_reading.set()
         # The clients must close while the brokers still run, or they keep the process from exiting.
-        wait([*self.writers, self.reader], FINISH_S)
+        wait([*self.writers, *self.readers], FINISH_S)
 
     def numbers(self):
         return itertools.takewhile(lambda _: not self.stop_writing.is_set(), itertools.count())
@@ -87,11 +105,31 @@ class Load:
             self.consumed.update((each.topic(), each.value()) for each in messages if not each.error())
         consumer.close()
 
+    def work(self):
+        """Releases every tenth job once, so that each broker stops with records in backoff."""
+        config = {"group.id": LIVE_SHARE_GROUP, "share.acknowledgement.mode": "explicit", "fetch.wait.max.ms": 50}
+        with ShareConsumer(self.config | config) as consumer:
+            consumer.subscribe(list(TOPICS))
+            while not self.stop_reading.is_set():
+                try:
+                    for record in consumer.poll(0.2):
+                        self.acknowledge(consumer, record)
+                except KafkaException as failure:
+                    # Leaders and coordinators move. The locks that this loses expire.
+                    assert not failure.args[0].fatal(), failure
+
+    def acknowledge(self, consumer, record):
+        if record.offset() % 10 == 0 and record.delivery_count() == 1:
+            consumer.acknowledge(record, AcknowledgeType.RELEASE)
+        else:
+            consumer.acknowledge(record, AcknowledgeType.ACCEPT)
+            self.accepted.add((record.topic(), record.value()))
+
     def counts(self):
-        for client in [*self.writers, self.reader]:
+        for client in [*self.writers, *self.readers]:
             if client.done():
                 client.result()
-        return [len(self.consumed), *map(len, self.acknowledged.values())]
+        return [*map(len, self.readers.values()), *map(len, self.acknowledged.values())]
 
     def wait_for_progress(self):
         before = self.counts()
@@ -104,8 +142,10 @@ class Load:
         for writer in self.writers:
             writer.result()
         expected = {(topic, value) for topic, values in self.acknowledged.items() for value in values}
-        wait_for("the group has read every record", lambda: self.consumed >= expected, FINISH_S)
-        assert self.consumed == expected, f"the group read aborted records: {sorted(self.consumed - expected)[:5]}"
+        wait_for("each group has every record", lambda: all(read >= expected for read in self.readers.values()),
+                 FINISH_S)
+        for read in self.readers.values():
+            assert read == expected, f"a group read aborted records: {sorted(read - expected)[:5]}"
 
 
 def read_committed(bootstrap, topic):
@@ -137,8 +177,7 @@ def check_records(cluster, load):
 
 
 def check_share_group(cluster: Cluster, admin: AdminClient, load: Load) -> None:
-    config = {"share.auto.offset.reset": "earliest", "share.isolation.level": "read_committed"}
-    configure_group(admin, SHARE_GROUP, config)
+    configure_group(admin, SHARE_GROUP, {"share.auto.offset.reset": "earliest"})
     delivered = set()
     with ShareConsumer({**load.config, "group.id": SHARE_GROUP}) as consumer:
         consumer.subscribe(list(TOPICS))
@@ -209,10 +248,17 @@ def main(part: str, old: str, new: str) -> None:
         for topic, config in TOPICS.items():
             create_topic(admin, topic, config)
 
-        with Load(cluster.bootstrap) as load:
+        # The release of the other part has no share groups.
+        has_worker = part == "rolling"
+        if has_worker:
+            configure_group(admin, LIVE_SHARE_GROUP, LIVE_SETTINGS)
+
+        with Load(cluster.bootstrap, has_worker) as load:
             load.wait_for_progress()
             PARTS[part](cluster, admin, load, os.path.abspath(new))
             load.finish()
+            if has_worker:
+                wait_for("the workers' lag is 0", lambda: total_lag(cluster.bootstrap, LIVE_SHARE_GROUP) == 0, FINISH_S)
         check_records(cluster, load)
         check_share_group(cluster, admin, load)
 
