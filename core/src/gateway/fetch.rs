@@ -39,6 +39,9 @@ use crate::limits;
 use crate::message::{FetchBudget, FetchTarget, PartitionRequest, ProbeOutcome, ReadOutcome, is_sync_report};
 use crate::time::Instant;
 
+/// The first version that knows KAFKA_STORAGE_ERROR (KIP-112).
+const STORAGE_ERROR_VERSION: i16 = 6;
+
 /// The first version that returns the current leader (KIP-595).
 const CURRENT_LEADER_VERSION: i16 = 12;
 
@@ -362,9 +365,14 @@ impl ResponseBuilder {
             ),
         };
 
+        let code = match outcome.code {
+            ErrorCode::KafkaStorageError if context.version < STORAGE_ERROR_VERSION => ErrorCode::NotLeaderOrFollower,
+            code => code,
+        };
+
         let mut data = PartitionData {
             partition_index,
-            error_code: outcome.code.code(),
+            error_code: code.code(),
             high_watermark: outcome.high_watermark.0,
             last_stable_offset: outcome.last_stable_offset.0,
             log_start_offset: outcome.log_start_offset.0,
