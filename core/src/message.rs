@@ -29,7 +29,7 @@ use crate::disk::space::{SpaceLevel, SpaceReport};
 use crate::disk::{FileSlice, Unreadable};
 use crate::group::{GroupClientRequest, GroupResponse};
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, ShardId, Ticket};
-use crate::log::{History, RecordError, TransactionEnd};
+use crate::log::{EarlierBatches, History, RecordError, TransactionEnd};
 use crate::metadata::Image;
 use crate::remote::point::step::{Report, StepRequest};
 use crate::replicated::Asker;
@@ -216,6 +216,8 @@ pub enum PartitionRequest {
         batches: Vec<(PartitionId, Bytes)>,
         /// The transaction that the client names.
         transaction: Option<InTransaction>,
+        /// What became of the batches that the client has sent before.
+        earlier: EarlierBatches,
     },
     /// Like `Produce` with [`Acks::All`], but each batch only if its log ends at the given offset.
     ProduceAt {

@@ -14,6 +14,7 @@ use highwater_wire::{ActAsResponse, AnyResponse, ApiKey, DescribeBacklogRequest,
 
 use super::authentication::Authenticator;
 use super::authorization::Denials;
+use super::connection::Connection;
 use super::controller_port::Fallbacks;
 use super::fetch_session::FetchSessions;
 use super::producer_ids::ProducerIds;
@@ -29,7 +30,7 @@ use crate::group::{Client, GroupCall, GroupClientRequest};
 use crate::ids::{BrokerId, ConnectionId, PartitionId, ShardId, Ticket};
 use crate::measure::ProduceLatency;
 use crate::message::{PartitionRequest, QuorumRequest, ShardMessage};
-use crate::metadata::{Image, coordinator_coverage};
+use crate::metadata::{Image, Memoized, coordinator_coverage};
 use crate::outbox::{CloseReason, Outbox, Part, Reply};
 use crate::replicated::Asker;
 use crate::rpc::{BrokerRpc, RpcPurpose};
@@ -247,6 +248,7 @@ pub(super) struct Context<'a> {
     pub(super) shards: u16,
     pub(super) config: &'a BrokerConfig,
     pub(super) image: &'a Image,
+    pub(super) connections: &'a mut Memoized<BTreeMap<ConnectionId, Connection>, usize>,
     pub(super) tickets: &'a mut Tickets,
     pub(super) sessions: &'a mut FetchSessions,
     pub(super) share_sessions: &'a mut ShareSessions,

@@ -44,6 +44,8 @@ pub(super) struct Connection {
     pub(super) is_unidentified: bool,
     pub(super) history: History,
     pub(super) locality: Locality,
+    /// Until when its batches may follow one that the gateway has rejected.
+    pub(super) follows_rejection_until: Instant,
     /// The slot number of the front of `queue`.
     first: u64,
     queue: VecDeque<Pending>,
@@ -87,6 +89,7 @@ impl Connection {
             accepted_at: None,
             history: History::default(),
             locality: Locality::default(),
+            follows_rejection_until: Instant::default(),
             first: 0,
             queue: VecDeque::new(),
             multiplexed_requests: 0,

@@ -594,6 +594,7 @@ impl Gateway {
             shards: self.shards,
             config: &self.config,
             image: &self.image,
+            connections: &mut self.connections,
             tickets: &mut self.tickets,
             sessions: &mut self.sessions,
             share_sessions: &mut self.share_sessions,

@@ -28,7 +28,7 @@ use super::topics::TopicRef;
 use super::validation;
 use crate::ids::{ConnectionId, Offset, PartitionId, ShardId, Ticket};
 use crate::limits;
-use crate::log::RecordError;
+use crate::log::{EarlierBatches, REJECTION_DOUBT, RecordError};
 use crate::measure::ProduceLatency;
 use crate::message::{Acks, InTransaction, PartitionRequest, ProduceOutcome, ProduceRejection, Produced};
 use crate::metadata::validation::{ProducedBatch, ValidationRequest, Verdict};
@@ -38,6 +38,12 @@ use crate::time::Instant;
 
 /// The first version that names topics by id (KIP-516).
 const TOPIC_ID_VERSION: i16 = 13;
+
+/// The first version that knows KAFKA_STORAGE_ERROR (KIP-112).
+const STORAGE_ERROR_VERSION: i16 = 4;
+
+/// The last version that kafkajs sends.
+const KAFKAJS_VERSION_MAX: i16 = 7;
 
 /// The first version that may carry batches compressed with zstd (KIP-110). An older client may have consumers that
 /// cannot decompress them.
@@ -209,6 +215,7 @@ impl ProduceCall {
         let acks = self.acks;
         let deadline = context.now.mono + timeout;
         assert!(pending_verdicts.is_none(), "no batch is written without its verdict");
+        let earlier = self.track_rejections(context, batches.len());
 
         let batches = batches.into_iter().map(|(index, partition, batch)| (index, partition, (partition, batch)));
         let owners = by_owner(batches, context.shards);
@@ -220,9 +227,37 @@ impl ProduceCall {
         for (shard, (indexes, batches)) in owners {
             let request = match is_conditional {
                 true => PartitionRequest::ProduceAt { deadline, batches: batches.into_iter().map(at_offset).collect() },
-                false => PartitionRequest::Produce { acks, deadline, batches, transaction: transaction.clone() },
+                false => {
+                    PartitionRequest::Produce { acks, deadline, batches, transaction: transaction.clone(), earlier }
+                }
             };
             self.gather.expect(context.ask(shard, request), indexes);
+        }
+    }
+
+    /// Notes in the connection whether the gateway has rejected any batch of this request, of which it has `accepted`
+    /// so many. Returns what the connection shows about the earlier requests.
+    fn track_rejections(&self, context: &mut Context<'_>, accepted: usize) -> EarlierBatches {
+        let total: usize = self.named.iter().map(|(_, partitions)| partitions.len()).sum();
+        let now = context.now.mono;
+        let Some(id) = context.caller.connection else { return EarlierBatches::Unknown };
+        let Some(connection) = context.connections.get(&id) else { return EarlierBatches::Rejected };
+
+        let follows_rejection = now < connection.follows_rejection_until;
+        if accepted < total
+            && let Some(connection) = context.connections.get_mut(&id)
+        {
+            connection.follows_rejection_until = now + REJECTION_DOUBT;
+        }
+
+        // After an error in one partition, kafkajs reuses the sequence numbers that it has written to the others, and
+        // loses records. It does not pipeline. librdkafka does, but with one batch in each request.
+        if context.version <= KAFKAJS_VERSION_MAX && total > 1 {
+            EarlierBatches::Answered
+        } else if follows_rejection {
+            EarlierBatches::Rejected
+        } else {
+            EarlierBatches::Unknown
         }
     }
 
@@ -387,6 +422,9 @@ fn partition_response(
     let mut response = outcome_to_wire(index, outcome);
     if response.error_code == ErrorCode::TransactionAbortable.code() && context.version < ABORTABLE_VERSION {
         response.error_code = ErrorCode::InvalidTxnState.code();
+    }
+    if response.error_code == ErrorCode::KafkaStorageError.code() && context.version < STORAGE_ERROR_VERSION {
+        response.error_code = ErrorCode::NotLeaderOrFollower.code();
     }
 
     // The hint saves the client a Metadata request after a failover.

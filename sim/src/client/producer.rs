@@ -6,6 +6,9 @@
 //! As librdkafka does, it concludes from an acknowledgement that the earlier batches are in the log too. It checks that by
 //! retrying them: each must be acknowledged as a duplicate.
 //!
+//! It pipelines across a change of leader, as Java does. Like librdkafka, it waits for the responses of a broker that did
+//! not lead before it turns to another, and with an old version of Produce it sends one partition in each request.
+//!
 //! During a burst it does not think: it keeps its connections as full as it may, until it has sent the whole burst.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -81,6 +84,8 @@ struct Batch {
     sent_at: SimTime,
     /// The broker that led then.
     leader: Option<usize>,
+    /// The broker to which it was sent.
+    sent_to: Option<usize>,
     /// Whether it is invalid and must be rejected.
     bad: bool,
     noted: Noted,
@@ -88,6 +93,9 @@ struct Batch {
 
 /// How many batches of one producer and partition may be on their way: a broker remembers as many (KIP-98).
 const IN_FLIGHT_MAX: usize = 5;
+
+/// The first version of Produce in which an idempotent producer pipelines requests for several partitions.
+const SEVERAL_PARTITIONS_VERSION: i16 = 8;
 
 /// How long something that was abandoned may stay under way.
 const ABANDONED_FOR: Duration = Duration::from_millis(300);
@@ -256,7 +264,18 @@ impl Producer {
             bytes = spoil(&bytes, &mut self.rng);
         }
         let noted = context.notes.sends(context.now, (self.links.name(), self.identity), place, &ids);
-        let batch = Batch { number, bytes, ids, era, sent: false, sent_at: context.now, leader: None, bad, noted };
+        let batch = Batch {
+            number,
+            bytes,
+            ids,
+            era,
+            sent: false,
+            sent_at: context.now,
+            leader: None,
+            sent_to: None,
+            bad,
+            noted,
+        };
         self.queues.get_mut(&place).expect("it was created above").batches.push_back(batch);
     }
 
@@ -266,11 +285,18 @@ impl Producer {
         let mut carried = Vec::new();
         let mut topics: BTreeMap<usize, Vec<PartitionProduceData>> = BTreeMap::new();
         for (place, queue) in self.queues.iter_mut().filter(|(place, _)| self.leaders.of(**place) == broker) {
+            if self.options.idempotent && queue.is_misdirected(broker) {
+                continue;
+            }
             let Some(batch) = queue.next_to_send(context.now, window) else { continue };
+            batch.sent_to = Some(broker);
             batch.leader = context.oracle.leader(*place);
             carried.push((*place, batch.number));
             let data = PartitionProduceData { index: place.partition, records: Records::from(batch.bytes.clone()) };
             topics.entry(place.topic).or_default().push(data);
+            if self.options.idempotent && self.options.version < SEVERAL_PARTITIONS_VERSION {
+                break;
+            }
         }
         if carried.is_empty() {
             return;
@@ -486,6 +512,11 @@ impl Client for Producer {
 }
 
 impl Queue {
+    /// Whether a batch is on its way to another broker than `leader`, which did not lead when it was sent.
+    fn is_misdirected(&self, leader: usize) -> bool {
+        self.batches.iter().any(|batch| batch.sent && batch.sent_to != Some(leader) && batch.sent_to != batch.leader)
+    }
+
     fn next_to_send(&mut self, now: SimTime, window: usize) -> Option<&mut Batch> {
         if self.in_flight == 0 {
             self.rewinds = false;

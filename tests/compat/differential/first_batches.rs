@@ -1,4 +1,4 @@
-//! Highwater makes a producer of which it has no state retry its first batch, unless the sequence number is 0.
+//! After a rejected batch, Highwater makes a producer of which it has no state retry, unless its sequence number is 0.
 //! Kafka decides at once, so its response is compared with that to the retry.
 
 use std::io;

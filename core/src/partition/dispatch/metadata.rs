@@ -383,6 +383,9 @@ impl Partitions {
         if let Err(damaged) = leader.replica.log.begin_epoch(leader_epoch) {
             out.halt(Halt::Damaged(damaged.to_string()));
         }
+        if self.requests.appender.may_have_rejected_before(now.mono, leader_epoch) {
+            leader.replica.log.doubt_first_batches(now.mono);
+        }
         if out.halt.is_none() {
             hooks.handle_epoch_ended(id, self, out);
             hooks.handle_epoch_begun(now, id, self, out);

@@ -6,7 +6,7 @@ use highwater_wire::records::{BatchHeader, verify_crc};
 
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionId, Producer};
 use crate::limits::TRANSACTION_WRITE_WAIT_MAX;
-use crate::log::TransactionEnd;
+use crate::log::{EarlierBatches, TransactionEnd};
 use crate::message::{
     Acks, FetchTarget, FetchingReplica, InTransaction, ListOffsetsTarget, PartitionRequest, PartitionResponse,
     ProduceOutcome,
@@ -32,8 +32,8 @@ impl Partitions {
         out: &mut Outbox,
     ) {
         match request {
-            PartitionRequest::Produce { acks, deadline, batches, transaction } => {
-                self.handle_produce(now, caller, (acks, deadline), (batches, transaction), hooks, out);
+            PartitionRequest::Produce { acks, deadline, batches, transaction, earlier } => {
+                self.handle_produce(now, caller, (acks, deadline, earlier), (batches, transaction), hooks, out);
             }
             PartitionRequest::ProduceAt { deadline, batches } => {
                 self.handle_produce_at(now, caller, deadline, &batches, hooks, out);
@@ -104,7 +104,7 @@ impl Partitions {
         &mut self,
         now: Now,
         caller: Caller,
-        (acks, deadline): (Acks, Instant),
+        (acks, deadline, earlier): (Acks, Instant, EarlierBatches),
         (batches, transaction): (Vec<(PartitionId, Bytes)>, Option<InTransaction>),
         hooks: &mut dyn Hooks,
         out: &mut Outbox,
@@ -118,12 +118,16 @@ impl Partitions {
             let header =
                 BatchHeader::parse(&bytes).ok().filter(|header| header.is_transactional() && header.has_producer_id());
             let outcome = match (header, &transaction) {
-                (None, _) => self.append(now, Batch { partition, bytes: &bytes, acks, waiter }, hooks, out),
-                (Some(_), None) if verify_crc(&bytes).is_err() => Some(Err(ErrorCode::CorruptMessage.into())),
+                (None, _) => self.append(now, Batch { partition, bytes: &bytes, acks, earlier, waiter }, hooks, out),
+                (Some(_), None) if verify_crc(&bytes).is_err() => {
+                    self.requests.appender.note_rejection(now.mono, partition, &mut self.replicas);
+                    Some(Err(ErrorCode::CorruptMessage.into()))
+                }
                 (Some(_), None) => Some(Err(ErrorCode::TransactionalIdAuthorizationFailed.into())),
                 (Some(header), Some(transaction)) => {
                     let producer = Producer::new(header.producer_id, header.producer_epoch);
-                    let write = TxnWrite::Batch(TxnBatch { bytes, sequence: header.base_sequence, acks, waiter });
+                    let sequence = header.base_sequence;
+                    let write = TxnWrite::Batch(TxnBatch { bytes, sequence, acks, earlier, waiter });
                     self.write_in_transaction(now, (partition, producer), transaction.clone(), write, hooks, out);
                     None
                 }
@@ -152,7 +156,9 @@ impl Partitions {
                     Some(Err(ErrorCode::OffsetOutOfRange.into()))
                 }
                 Ok(_) | Err(_) => {
-                    self.append(now, Batch { partition, bytes, acks: Acks::All, waiter: (produce, index) }, hooks, out)
+                    let earlier = EarlierBatches::Unknown;
+                    let batch = Batch { partition, bytes, acks: Acks::All, earlier, waiter: (produce, index) };
+                    self.append(now, batch, hooks, out)
                 }
             };
             if let Some(outcome) = outcome {

@@ -96,7 +96,7 @@ impl Partitions {
         hooks: &mut dyn Hooks,
         out: &mut Outbox,
     ) {
-        let TxnBatch { bytes, sequence, acks, waiter } = match write {
+        let TxnBatch { bytes, sequence, acks, earlier, waiter } = match write {
             TxnWrite::Batch(batch) => batch,
             TxnWrite::Offsets(origin, request) => {
                 return hooks.handle_verified_offsets(now, key.0, (origin, request), verdict, self, out);
@@ -106,8 +106,11 @@ impl Partitions {
         let is_unknown = Verifications::is_unknown(key, &self.replicas);
         let outcome = match self.requests.verifications.check_batch(key, sequence, verdict, is_unknown, &self.replicas)
         {
-            Ok(()) => self.append(now, Batch { partition: key.0, bytes: &bytes, acks, waiter }, hooks, out),
-            Err(rejection) => Some(Err(rejection)),
+            Ok(()) => self.append(now, Batch { partition: key.0, bytes: &bytes, acks, earlier, waiter }, hooks, out),
+            Err(rejection) => {
+                self.requests.appender.note_rejection(now.mono, key.0, &mut self.replicas);
+                Some(Err(rejection))
+            }
         };
 
         // The log itself holds back what follows a batch that it has deferred, with an error that librdkafka retries.

@@ -11,7 +11,7 @@ use super::ProduceId;
 use crate::disk::space::Purpose;
 use crate::event::Event;
 use crate::ids::{LeaderEpoch, Offset, PartitionId, ProducerId, TopicId};
-use crate::log::{AppendError, TransactionEnd};
+use crate::log::{AppendError, EarlierBatches, REJECTION_DOUBT, TransactionEnd};
 use crate::measure::Traffic;
 use crate::message::{Acks, ProduceRejection, Produced};
 use crate::outbox::Outbox;
@@ -19,7 +19,7 @@ use crate::partition::durability::Wal;
 use crate::partition::leader::{Acceptance, AppendRejection, Leader};
 use crate::partition::replicas::Replicas;
 use crate::planted::{self, Bug};
-use crate::time::Now;
+use crate::time::{Instant, Now};
 
 /// A producer's batch for one partition.
 #[derive(Clone, Copy)]
@@ -27,6 +27,7 @@ pub(in crate::partition) struct Batch<'a> {
     pub(in crate::partition) partition: PartitionId,
     pub(in crate::partition) bytes: &'a Bytes,
     pub(in crate::partition) acks: Acks,
+    pub(in crate::partition) earlier: EarlierBatches,
     /// The request, and the batch's index in it.
     pub(in crate::partition) waiter: (ProduceId, usize),
 }
@@ -35,6 +36,8 @@ pub(in crate::partition) struct Batch<'a> {
 #[derive(Default)]
 pub(in crate::partition) struct Appender {
     codecs: Codecs,
+    /// Until when the batches may arrive that follow one for a partition which this shard did not lead.
+    misdirected_until: Instant,
 }
 
 impl Appender {
@@ -51,8 +54,11 @@ impl Appender {
         traffic: &mut BTreeMap<TopicId, Traffic>,
         out: &mut Outbox,
     ) -> Result<Option<Produced>, ProduceRejection> {
-        let Batch { partition: id, bytes, acks, waiter } = batch;
-        let Some(leader) = replicas.leaders.get_mut(&id) else { return Err(replicas.error_for_absent(id).into()) };
+        let Batch { partition: id, bytes, acks, earlier, waiter } = batch;
+        let Some(leader) = replicas.leaders.get_mut(&id) else {
+            self.note_rejection(now.mono, id, replicas);
+            return Err(replicas.error_for_absent(id).into());
+        };
         if out.halt.is_some() {
             // After a failed write the log's tail is unknown, so nothing may be appended to it.
             return Err(ErrorCode::KafkaStorageError.into());
@@ -60,7 +66,7 @@ impl Appender {
 
         let header = BatchHeader::parse(bytes).ok();
         // A producer with `acks=0` never retries, so its batch is not deferred.
-        admit(now, leader, header.as_ref().filter(|_| acks != Acks::None))?;
+        admit(now, leader, header.as_ref().filter(|_| acks != Acks::None), earlier)?;
 
         let codecs = &mut self.codecs;
         let end = leader.replica.log.end_offset();
@@ -88,19 +94,43 @@ impl Appender {
             leader.last_retriable_error.review(now.mono, rejection);
         }
 
-        // The header of a corrupt batch says nothing about its producer.
-        let is_retried =
-            |rejection: &ProduceRejection| rejection.code.retriable() && rejection.code != ErrorCode::CorruptMessage;
-        if let Some(header) = header.filter(|_| !result.as_ref().is_err_and(is_retried)) {
+        // The log goes on waiting for a batch that will be retried. The header of a corrupt one may name any producer.
+        if result.as_ref().is_err_and(|error| error.code.retriable() && error.code != ErrorCode::CorruptMessage) {
+            return result;
+        }
+        if let Some(header) = header {
             leader.replica.log.settle_first_batch(ProducerId(header.producer_id));
         }
+
+        // A client may still send these records again, as Java does after it has split a batch that is too large.
+        if result.is_err() {
+            leader.replica.log.doubt_first_batches(now.mono);
+        }
         result
+    }
+
+    /// Notes that a batch was rejected before its log has seen it, so that the next one does not overtake it.
+    pub(in crate::partition) fn note_rejection(&mut self, now: Instant, id: PartitionId, replicas: &mut Replicas) {
+        match replicas.leaders.get_mut(&id) {
+            Some(leader) => leader.replica.log.doubt_first_batches(now),
+            None => self.misdirected_until = now + REJECTION_DOUBT,
+        }
+    }
+
+    /// Whether a batch may have been rejected just before a leader epoch: by an earlier leader, or by this shard.
+    pub(in crate::partition) fn may_have_rejected_before(&self, now: Instant, epoch: LeaderEpoch) -> bool {
+        epoch > LeaderEpoch(0) || now < self.misdirected_until
     }
 }
 
 /// Checks that a leader takes a client's batch now.
-fn admit(now: Now, leader: &mut Leader, header: Option<&BatchHeader>) -> Result<(), ProduceRejection> {
-    let is_deferred = header.is_some_and(|header| leader.replica.log.defers_batch(now.mono, header));
+fn admit(
+    now: Now,
+    leader: &mut Leader,
+    header: Option<&BatchHeader>,
+    earlier: EarlierBatches,
+) -> Result<(), ProduceRejection> {
+    let is_deferred = header.is_some_and(|header| leader.replica.log.defers_batch(now.mono, header, earlier));
     let (code, message) = if leader.is_unconfirmed {
         (ErrorCode::NotLeaderOrFollower, "the broker reaches neither the controller nor its in-sync followers")
     } else if leader.replica.is_offline() {

@@ -20,7 +20,7 @@ use super::ProduceId;
 use crate::group::GroupRequest;
 use crate::ids::{BrokerId, LeaderEpoch, PartitionId, Producer};
 use crate::limits::UNVERIFIED_WRITES_MAX;
-use crate::log::{ProducerTxnStatus, TransactionEnd};
+use crate::log::{EarlierBatches, ProducerTxnStatus, TransactionEnd};
 use crate::message::{Acks, InTransaction, ProduceRejection};
 use crate::metadata::{Image, TRANSACTIONS_TOPIC, coordinator_partition};
 use crate::partition::replicas::Replicas;
@@ -47,6 +47,7 @@ pub(in crate::partition) struct TxnBatch {
     /// The sequence number of its first record.
     pub(in crate::partition) sequence: i32,
     pub(in crate::partition) acks: Acks,
+    pub(in crate::partition) earlier: EarlierBatches,
     /// The request, and the batch's index in it.
     pub(in crate::partition) waiter: (ProduceId, usize),
 }

@@ -99,6 +99,7 @@ impl Reader {
             deadline: Instant(0),
             batches,
             transaction: None,
+            earlier: Default::default(),
         });
     }
 }

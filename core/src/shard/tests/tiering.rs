@@ -251,6 +251,23 @@ fn an_outage_is_reported_and_deletes_nothing() {
 }
 
 #[test]
+fn a_version_that_does_not_know_storage_errors_gets_one_that_it_retries() {
+    let mut tiered = Tiered::new();
+    tiered.is_down = true;
+    for (version, expected) in [(5, ErrorCode::NotLeaderOrFollower), (6, ErrorCode::KafkaStorageError)] {
+        tiered.world.send(fetch(&[(0, 0)], 500), version);
+        tiered.wait_s(1);
+        assert_eq!(tiered.world.fetched().responses[0].partitions[0].error_code, expected.code());
+    }
+
+    tiered.world.set_space_level(SpaceLevel::Full);
+    for (version, expected) in [(3, ErrorCode::NotLeaderOrFollower), (4, ErrorCode::KafkaStorageError)] {
+        let response = ask!(tiered.world, Produce, produce(-1, "t", 0, batch(&["a"])), version);
+        assert_eq!(response.responses[0].partition_responses[0].error_code, expected.code());
+    }
+}
+
+#[test]
 fn a_corrupt_extent_fails_only_its_own_reads() {
     let mut tiered = Tiered::new();
     let (name, extent) = tiered.objects.iter_mut().find(|(_, object)| object.starts_with(&[0; 8])).unwrap();

@@ -104,6 +104,7 @@ pub use tiering::{LogStart, uploaded_producers};
 use transactions::EndedTransactions;
 pub use transactions::{ProducerTxnStatus, TransactionEnd};
 use truncation::Truncation;
+pub use unknown_producers::{EarlierBatches, REJECTION_DOUBT};
 pub use validate::{AppendError, RecordError, Rejection};
 
 use crate::disk::{Disk, LogPath};

@@ -10,7 +10,7 @@ use highwater_wire::records::BatchHeader;
 
 use super::producers::{ProducerBatch, Producers};
 use super::transactions::{EndedTransactions, TransactionEnd};
-use super::unknown_producers::UnknownProducers;
+use super::unknown_producers::{EarlierBatches, UnknownProducers};
 use super::validate::AppendError;
 
 /// Follows a log's batches, and decides which batch of a producer may come next.
@@ -51,12 +51,16 @@ impl ProducerTracker {
     }
 
     /// Whether a client's batch must be retried, because it may have overtaken the first one of its producer.
-    pub fn defers(&mut self, now: Instant, header: &BatchHeader) -> bool {
+    pub fn defers(&mut self, now: Instant, header: &BatchHeader, earlier: EarlierBatches) -> bool {
         let is_sequenced = header.has_producer_id() && header.producer_epoch >= 0 && header.base_sequence >= 0;
         is_sequenced
             && !self.state.contains(ProducerId(header.producer_id))
-            && !self.unknown.admits(now, header)
+            && !self.unknown.admits(now, header, earlier)
             && !planted::is(Bug::FirstBatchOvertaken)
+    }
+
+    pub fn doubt_first_batches(&mut self, now: Instant) {
+        self.unknown.doubt(now);
     }
 
     pub fn settle_first_batch(&mut self, producer: ProducerId) {
@@ -104,9 +108,7 @@ impl ProducerTracker {
         self.idle_checked_at = Some(now.mono);
 
         let elapsed_ms = i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX);
-        for (producer, sequence) in self.state.expire(now.wall, elapsed_ms, after_ms) {
-            self.unknown.note_expired(producer, sequence);
-        }
+        self.state.expire(now.wall, elapsed_ms, after_ms);
         self.expired_below = self.state.first_offset().unwrap_or(end);
     }
 
@@ -201,7 +203,6 @@ mod tests {
             assert_eq!(tracker.expired_below(), Offset(expired_below));
             now.mono = now.mono + Duration::from_millis(500);
         }
-        assert!(!tracker.defers(now.mono, &header_at(7, &produced(1, 0, 2, 1))));
-        assert!(tracker.defers(now.mono, &header_at(7, &produced(2, 0, 2, 1))));
+        assert!(!tracker.defers(now.mono, &header_at(7, &produced(1, 0, 2, 1)), EarlierBatches::Unknown));
     }
 }

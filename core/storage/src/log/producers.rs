@@ -17,7 +17,7 @@ mod transactional;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::BufMut;
-use highwater_base::ids::{Offset, Producer, ProducerEpoch, ProducerId};
+use highwater_base::ids::{Offset, ProducerEpoch, ProducerId};
 use highwater_base::limits::PRODUCER_BATCHES_REMEMBERED;
 use highwater_base::planted::{self, Bug, refuses};
 use highwater_base::time::WallMs;
@@ -178,18 +178,17 @@ impl Producers {
     }
 
     /// Expires producers that have been idle for `after_ms`; `elapsed_ms` have passed since the last call. A producer
-    /// that wrote in between becomes idle now, so none expires early. Returns them with their next sequence numbers.
-    pub fn expire(&mut self, now: WallMs, elapsed_ms: i64, after_ms: i64) -> Vec<(Producer, i32)> {
-        let expired = self.states.extract_if(.., |_, state| {
+    /// that wrote in between becomes idle now, so none expires early.
+    pub fn expire(&mut self, now: WallMs, elapsed_ms: i64, after_ms: i64) {
+        self.states.retain(|_, state| {
             let idle_ms = state.idle_ms.map_or(0, |idle_ms| idle_ms.saturating_add(elapsed_ms));
             state.idle_ms = Some(idle_ms);
             let is_idle = match planted::is(Bug::ProducersExpireByTimestamp) {
                 true => state.batches.back().is_some_and(|last| now.0.saturating_sub(last.timestamp) >= after_ms),
                 false => idle_ms >= after_ms,
             };
-            is_idle && state.transaction_start.is_none()
+            !is_idle || state.transaction_start.is_some()
         });
-        expired.map(|(id, state)| (Producer { id, epoch: state.epoch }, state.next_sequence())).collect()
     }
 
     /// Keeps only the `count` producers with the newest batches, and treats their transactions as ended.

@@ -14,7 +14,7 @@ use crate::log::history::History;
 use crate::log::segment::Segment;
 use crate::log::transactions::TransactionEnd;
 use crate::log::validate::{Accepted, AppendError, Origin, validate};
-use crate::log::{Log, names, recovery};
+use crate::log::{EarlierBatches, Log, names, recovery};
 
 /// The result of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,8 +72,13 @@ impl Log {
 
     /// Whether a client's batch must be retried, because it may have overtaken the first one of its producer.
     /// The leader asks this before it has any other reason to reject the batch.
-    pub fn defers_batch(&mut self, now: Instant, header: &BatchHeader) -> bool {
-        self.producers.defers(now, header)
+    pub fn defers_batch(&mut self, now: Instant, header: &BatchHeader, earlier: EarlierBatches) -> bool {
+        self.producers.defers(now, header, earlier)
+    }
+
+    /// Notes that a batch may have been rejected which [`Self::defers_batch`] does not wait for.
+    pub fn doubt_first_batches(&mut self, now: Instant) {
+        self.producers.doubt_first_batches(now);
     }
 
     /// Stops waiting for a producer's first batch, which was appended or rejected for good.
