@@ -137,6 +137,9 @@ pub struct BrokerRecord {
     /// Whether it rejects records for lack of disk space.
     #[prost(bool, tag = "13")]
     pub is_disk_full: bool,
+    /// The number of its data shards; 0 if it is not known. It only guides placement, so a node may ignore it.
+    #[prost(uint32, tag = "14")]
+    pub shards: u32,
 }
 
 /// A change to a registered broker. Absent fields are unchanged.

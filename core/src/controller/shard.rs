@@ -219,6 +219,7 @@ impl ControllerShard {
         let registration = Registration {
             previous_epoch,
             page_cache_id,
+            shards,
             lost: lost.unwrap_or_default(),
             sole: inventory.sole(&image, config.node_id, identity.directory_id),
             ..Registration::new(&config, incarnation, identity.directory_id)

@@ -5,10 +5,13 @@
 //! * Within that spread, brokers that are fenced, shutting down, full or drained are used last.
 //! * A topic's leaders, and then its replicas, are spread evenly over the brokers. Any remainder is balanced across
 //!   topics.
+//! * The partitions of a topic that one broker leads have their followers on all the others, which inherit them.
+//! * A topic's leaders and replicas are spread evenly over the shards of each broker.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use highwater_base::ids::BrokerId;
+use highwater_base::ids::{BrokerId, PartitionId, PartitionIndex, ShardId};
 use highwater_metadata::config::Configs;
 use highwater_metadata::{Broker, Counts, Image};
 use highwater_wire::ErrorCode;
@@ -23,19 +26,28 @@ pub(super) const SAFE_REPLICATION_FACTOR: usize = 3;
 pub(super) struct Load {
     leaders: BTreeMap<BrokerId, usize>,
     replicas: BTreeMap<BrokerId, usize>,
+    /// How many of the added partitions have each pair of leader and follower.
+    pairs: BTreeMap<(BrokerId, BrokerId), usize>,
 }
 
 impl Load {
     /// Counts preferred leaders, not current ones.
     pub fn of(image: &Image) -> Self {
         let by_broker = |counts: &Counts<BrokerId>| counts.iter().map(|(broker, count)| (*broker, count)).collect();
-        Self { leaders: by_broker(image.preferred_leader_counts()), replicas: by_broker(image.replica_counts()) }
+        Self {
+            leaders: by_broker(image.preferred_leader_counts()),
+            replicas: by_broker(image.replica_counts()),
+            pairs: BTreeMap::new(),
+        }
     }
 
     /// Counts a partition with these replicas.
     pub fn add(&mut self, replicas: &[BrokerId]) {
-        if let Some(leader) = replicas.first() {
+        if let Some((leader, followers)) = replicas.split_first() {
             *self.leaders.entry(*leader).or_default() += 1;
+            for follower in followers {
+                *self.pairs.entry((*leader, *follower)).or_default() += 1;
+            }
         }
         for replica in replicas {
             *self.replicas.entry(*replica).or_default() += 1;
@@ -56,6 +68,10 @@ impl Load {
 
     fn replicas(&self, broker: BrokerId) -> usize {
         self.replicas.get(&broker).copied().unwrap_or(0)
+    }
+
+    fn pairs(&self, leader: BrokerId, follower: BrokerId) -> usize {
+        self.pairs.get(&(leader, follower)).copied().unwrap_or(0)
     }
 }
 
@@ -104,13 +120,58 @@ pub(super) fn place(
     let running_min = image.min_insync_replicas(topic_configs).unwrap_or(0).max(replication_factor.div_ceil(2));
     let everywhere = Load::of(image);
     let mut topic = Load::default();
-    let mut placed = Vec::new();
-    for _ in 0..partitions {
+    let mut placed = vec![Vec::new(); partitions];
+    for index in in_shard_order(image, partitions) {
         let replicas = place_one(image, &brokers, replication_factor, running_min, &topic, &everywhere);
         topic.add(&replicas);
-        placed.push(replicas);
+        placed[index] = replicas;
     }
+    even_out(image, &brokers, &mut placed, topic.replicas);
     Ok(placed)
+}
+
+/// Moves followers to brokers of the same rack that have at least two replicas fewer. The last partitions can leave such
+/// a difference, since no broker takes two replicas of one.
+fn even_out(image: &Image, brokers: &[&Broker], placed: &mut [Vec<BrokerId>], mut counts: BTreeMap<BrokerId, usize>) {
+    for replicas in placed.iter_mut().rev() {
+        for at in 1..replicas.len() {
+            let from = image.broker(replicas[at]).expect("replicas are placed on registered brokers");
+            let is_better = |to: &&&Broker| {
+                counts.get(&to.id).unwrap_or(&0) + 2 <= counts[&from.id]
+                    && to.rack == from.rack
+                    && placement_penalty(image, to) <= placement_penalty(image, from)
+                    && !replicas.contains(&to.id)
+            };
+            let Some(to) = brokers.iter().find(is_better) else { continue };
+
+            replicas[at] = to.id;
+            *counts.entry(from.id).or_default() -= 1;
+            *counts.entry(to.id).or_default() += 1;
+        }
+    }
+}
+
+/// The numbers of `partitions` consecutive partitions, those that share a shard next to each other.
+///
+/// Brokers take turns, so in this order each gets its part of every shard's partitions. Where brokers differ in their
+/// number of shards, the most common number is served best.
+fn in_shard_order(image: &Image, partitions: usize) -> Vec<usize> {
+    let mut brokers_by_shards = BTreeMap::<u16, usize>::new();
+    for broker in image.brokers().filter(|broker| broker.shards > 0 && !broker.is_drained) {
+        *brokers_by_shards.entry(broker.shards).or_default() += 1;
+    }
+    let mut shard_counts: Vec<_> = brokers_by_shards.keys().copied().collect();
+    shard_counts.sort_by_key(|shards| Reverse(brokers_by_shards[shards]));
+
+    // The topic's id and the first partition's number do not change which partitions share a shard.
+    let owners = |index: &usize| {
+        let index = PartitionIndex(i32::try_from(*index).expect("a request counts partitions in 32 bits"));
+        let partition = PartitionId { index, ..PartitionId::default() };
+        shard_counts.iter().map(|shards| ShardId::owner_of(partition, *shards)).collect::<Vec<_>>()
+    };
+    let mut order: Vec<_> = (0..partitions).collect();
+    order.sort_by_cached_key(owners);
+    order
 }
 
 /// For the first `running_min` replicas, a running broker takes precedence over the spread.
@@ -140,6 +201,7 @@ fn place_one(
                 in_rack(image, broker, &replicas),
                 leaders.0,
                 topic.replicas(id),
+                replicas.first().map(|leader| topic.pairs(*leader, id)),
                 leaders.1,
                 everywhere.replicas(id),
             )

@@ -49,6 +49,8 @@ pub struct Registration {
     pub capability_level: CapabilityLevel,
     /// Its master keys, the preferred one first.
     pub master_keys: Vec<MasterKeyId>,
+    /// The number of its data shards; 0 if it is not known.
+    pub shards: u16,
 }
 
 impl Registration {
@@ -78,6 +80,7 @@ impl Registration {
             page_cache_id: None,
             capability_level: CapabilityLevel::OWN,
             master_keys: config.encryption.master_keys.iter().map(MasterKey::id).collect(),
+            shards: config.num_shards,
         }
     }
 
@@ -108,6 +111,7 @@ impl Registration {
             page_cache_id: Some(request.page_cache_id.0).filter(|id| *id != 0),
             capability_level: CapabilityLevel(request.capability_level),
             master_keys: request.master_keys.iter().map(|id| MasterKeyId(id.cast_unsigned())).collect(),
+            shards: request.shards,
         })
     }
 
@@ -140,6 +144,7 @@ impl Registration {
             page_cache_id: Uuid(self.page_cache_id.unwrap_or(0)),
             capability_level: self.capability_level.0,
             master_keys: self.master_keys.iter().map(|id| id.0.cast_signed()).collect(),
+            shards: self.shards,
             ..Default::default()
         }
     }
@@ -266,6 +271,7 @@ pub(super) fn decide_registration(draft: &mut Draft, registration: &Registration
         page_cache_id: registration.page_cache_id.map(Id::new),
         capability_level: registration.capability_level.0.into(),
         master_keys: registration.master_keys.iter().map(|id| id.0).collect(),
+        shards: registration.shards.into(),
     }));
 
     let loss = Loss::of(registration, before.as_ref());

@@ -18,6 +18,7 @@
 //! only if the ISR then reaches the minimum.
 
 mod comparison;
+mod inherited;
 
 use std::cmp::Reverse;
 
@@ -26,6 +27,7 @@ use highwater_base::planted::{self, Bug};
 use highwater_metadata::record::{PartitionRecord, Record};
 use highwater_metadata::{Image, Partition, ReportedLog, Topic};
 
+use self::inherited::Inherited;
 use super::draft::Draft;
 use super::placement::{SAFE_REPLICATION_FACTOR, is_uneven};
 
@@ -58,6 +60,8 @@ pub(super) struct Transition<'a> {
     is_expansion: bool,
     /// Whether a planned change of leader waits for the leader's confirmation.
     may_wait: bool,
+    /// The inherited leaderships in the topic and in all topics, if many partitions change at once.
+    inherited: Option<[&'a Inherited; 2]>,
 }
 
 impl<'a> Transition<'a> {
@@ -74,6 +78,7 @@ impl<'a> Transition<'a> {
             needs_new_leader_epoch: false,
             is_expansion: false,
             may_wait: true,
+            inherited: None,
         }
     }
 
@@ -335,6 +340,7 @@ impl<'a> Transition<'a> {
             let is_preferred = self.election == Election::Preferred && self.after.replicas.first() == Some(broker);
             let is_leader = self.before.leader == Some(*broker);
             let place = self.after.replicas.iter().position(|replica| replica == broker);
+            let inherited = self.inherited.map(|scopes| scopes.map(|scope| scope.count(*broker)));
 
             // The most important criterion comes first. The lowest rank wins, so `Reverse` marks an advantage.
             (
@@ -344,6 +350,10 @@ impl<'a> Transition<'a> {
                 Reverse(is_undrained),
                 Reverse(is_preferred),
                 Reverse(is_leader),
+                self.after.removing.contains(broker),
+                Reverse(place == Some(0)),
+                Reverse(self.before.successor == Some(*broker)),
+                inherited,
                 place,
             )
         };
@@ -401,15 +411,20 @@ pub(super) fn transition_within(
         None => image.topics().collect(),
     };
 
-    let partitions = topics.into_iter().flat_map(|topic| topic.partitions().map(move |(at, row)| (topic, at, row)));
-    let records = partitions.filter(|(topic, _, partition)| concerned(topic, partition)).filter_map(
-        |(topic, index, partition)| {
-            let id = PartitionId { topic: topic.id, index };
-            let after = change(id, Transition::new(image, topic, partition)).finish()?;
-            Some(after.to_record(topic.id, index))
-        },
-    );
-    let records: Vec<_> = records.collect();
+    let mut everywhere = Inherited::of(&topics);
+    let mut records = Vec::new();
+    for topic in topics {
+        let mut in_topic = Inherited::of(&[topic]);
+        for (index, before) in topic.partitions().filter(|(_, partition)| concerned(topic, partition)) {
+            let transition =
+                Transition { inherited: Some([&in_topic, &everywhere]), ..Transition::new(image, topic, before) };
+            let Some(after) = change(PartitionId { topic: topic.id, index }, transition).finish() else { continue };
+
+            in_topic.update(before, &after);
+            everywhere.update(before, &after);
+            records.push(after.to_record(topic.id, index));
+        }
+    }
 
     let count = records.len();
     for record in records {

@@ -6,6 +6,7 @@ mod handovers;
 mod placement;
 mod racks;
 mod repairs;
+mod spread;
 mod upgrades;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,6 +46,8 @@ struct Cluster {
     running: BTreeMap<i32, i64>,
     /// The capability level of the brokers that register or send heartbeats from now on.
     capability_level: CapabilityLevel,
+    /// The data shards of the brokers that register from now on.
+    shards: u16,
     /// The reported events.
     told: Vec<ControllerEvent>,
 }
@@ -76,6 +79,7 @@ impl Cluster {
             incarnations: 0,
             running: BTreeMap::new(),
             capability_level: CapabilityLevel::OWN,
+            shards: 1,
             told: Vec::new(),
         };
         cluster.decide(&Request::Bootstrap { cluster_id: "cluster".into(), founder: None });
@@ -120,6 +124,7 @@ impl Cluster {
             previous_broker_epoch: if start == Start::Clean { epoch } else { -1 },
             page_cache_id: Uuid(if start == Start::Unclean { 1000 + self.incarnations } else { broker as u128 }),
             capability_level: self.capability_level.0,
+            shards: self.shards,
             ..Default::default()
         };
         match self.ask(ControllerRequest::BrokerRegistration(request)) {
@@ -532,6 +537,7 @@ fn without(cluster: &mut Cluster, broker: i32, lost: &[&str]) -> Registration {
         page_cache_id: None,
         capability_level: CapabilityLevel::OWN,
         master_keys: Vec::new(),
+        shards: 1,
     }
 }
 

@@ -253,6 +253,7 @@ impl World {
             page_cache_id: None,
             capability_level: CapabilityLevel::OWN,
             master_keys: Vec::new(),
+            shards: 1,
         };
         if broker == OWN {
             self.decide(&Request::Register(registration));
@@ -407,6 +408,7 @@ impl World {
             page_cache_id: None,
             capability_level: CapabilityLevel::OWN,
             master_keys: Vec::new(),
+            shards: 1,
         };
         assert_ne!(self.register(&registration), 0, "a living broker has no rival");
     }

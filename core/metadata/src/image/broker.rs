@@ -37,6 +37,8 @@ pub struct Broker {
     pub capability_level: i32,
     /// Its master keys, the preferred one first.
     pub master_keys: Vec<MasterKeyId>,
+    /// The number of its data shards; 0 if it is not known.
+    pub shards: u16,
 }
 
 impl Broker {
@@ -56,6 +58,7 @@ impl Broker {
             page_cache_id: record.page_cache_id.map(Id::bits),
             capability_level: record.capability_level,
             master_keys: record.master_keys.iter().copied().map(MasterKeyId).collect(),
+            shards: u16::try_from(record.shards).unwrap_or(0),
         }
     }
 
@@ -94,6 +97,7 @@ impl Broker {
             page_cache_id: self.page_cache_id.map(Id::new),
             capability_level: self.capability_level,
             master_keys: self.master_keys.iter().map(|key| key.0).collect(),
+            shards: self.shards.into(),
         })
     }
 }

@@ -48,6 +48,9 @@ pub struct BrokerRegistrationRequest {
     /// The ids of the broker's master keys, the one that it prefers first.
     #[field(tag = 10_005, ignorable, own)]
     pub master_keys: Vec<i64>,
+    /// The number of the broker's data shards; 0 if it is not known.
+    #[field(tag = 10_006, ignorable, own)]
+    pub shards: u16,
 }
 
 /// Replicas of one topic's partitions.

@@ -131,10 +131,10 @@ fn a_drained_broker_gets_rid_of_its_leaders_then_of_its_replicas() {
     cluster.drain(1, true);
     cluster.confirm("t");
     cluster.confirm("everywhere");
-    cluster.check("t", "on 4,2,3,1 adding 4 removing 1 isr 1,2,3 led by 2 in 1");
+    cluster.check("t", "on 4,2,3,1 adding 4 removing 1 isr 1,2,3 led by 3 in 1");
     cluster.check("everywhere", "on 1,2,3,4 isr 1,2,3,4 led by 2 in 1");
     assert_eq!(cluster.alter("t", &[1, 2, 3, 4]), ErrorCode::None);
-    cluster.check("t", "on 4,2,3 isr 2,3,4 led by 2 in 2");
+    cluster.check("t", "on 4,2,3 isr 2,3,4 led by 3 in 2");
     assert_eq!(cluster.create_topic(wanted("new", 9, 3)).0, 0);
     let new = cluster.controller.image().topic("new").unwrap();
     assert!(new.partitions().all(|(_, partition)| !partition.replicas.contains(&BrokerId(1))));
