@@ -153,7 +153,7 @@ fn a_transaction_goes_on_in_a_partition_that_has_lost_its_producer_state() {
     ask!(world, AddPartitionsToTxn, request, 3);
 
     // The leader is in doubt about earlier batches.
-    assert_eq!(world.try_append(-1, "t", "no batch".into()), ErrorCode::CorruptMessage);
+    assert_eq!(world.try_append(-1, "t", "no batch".into()), ErrorCode::InvalidRecord);
 
     for expected in [ErrorCode::NotEnoughReplicas, ErrorCode::None] {
         for sequence in [40, 41] {

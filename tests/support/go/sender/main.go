@@ -4,11 +4,13 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	. "highwater/clients/matrix"
@@ -27,16 +29,25 @@ func main() {
 		for _, index := range strings.Split(partitions, ",") {
 			partition, err := strconv.Atoi(index)
 			Must(err)
-			record := &kgo.Record{Partition: int32(partition), Value: []byte(name + "/" + index)}
-			client.Produce(context.Background(), record, report)
+			send(client, int32(partition), name+"/"+index)
 		}
 	}
 }
 
-func report(record *kgo.Record, err error) {
-	if err == nil {
-		fmt.Println("acknowledged", string(record.Value))
-	} else {
-		fmt.Println("failed", string(record.Value), err)
-	}
+func send(client *kgo.Client, partition int32, value string) {
+	record := &kgo.Record{Partition: partition, Value: []byte(value)}
+	client.Produce(context.Background(), record, func(_ *kgo.Record, err error) {
+		switch {
+		case err == nil:
+			fmt.Println("acknowledged", value)
+		case errors.Is(err, kerr.UnknownTopicID):
+			// franz-go keeps a topic's id until the application purges the topic.
+			go func() {
+				client.PurgeTopicsFromClient(record.Topic)
+				send(client, partition, value)
+			}()
+		default:
+			fmt.Println("failed", value, err)
+		}
+	})
 }
