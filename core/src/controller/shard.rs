@@ -225,6 +225,7 @@ impl ControllerShard {
             starts: start.number(&mut disk)?,
             previous_epoch,
             page_cache_id,
+            shards,
             lost: lost.unwrap_or_default(),
             sole: inventory.sole(&image, config.node_id, identity.directory_id),
             ..Registration::new(&config, incarnation, identity.directory_id)

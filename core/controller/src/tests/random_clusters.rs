@@ -253,6 +253,7 @@ impl World {
             page_cache_id: None,
             capability_level: CapabilityLevel::OWN,
             master_keys: Vec::new(),
+            shards: 1,
             starts: crate::Starts::default(),
         };
         if broker == OWN {
@@ -408,6 +409,7 @@ impl World {
             page_cache_id: None,
             capability_level: CapabilityLevel::OWN,
             master_keys: Vec::new(),
+            shards: 1,
             starts: crate::Starts::default(),
         };
         assert_ne!(self.register(&registration), 0, "a living broker has no rival");
