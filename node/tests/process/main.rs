@@ -33,4 +33,5 @@ mod share_groups;
 mod shell;
 mod tiered;
 mod tls;
+mod transactions;
 mod validation;

@@ -253,6 +253,8 @@ impl World {
             page_cache_id: None,
             capability_level: CapabilityLevel::OWN,
             master_keys: Vec::new(),
+            shards: 1,
+            starts: crate::Starts::default(),
         };
         if broker == OWN {
             self.decide(&Request::Register(registration));
@@ -407,6 +409,8 @@ impl World {
             page_cache_id: None,
             capability_level: CapabilityLevel::OWN,
             master_keys: Vec::new(),
+            shards: 1,
+            starts: crate::Starts::default(),
         };
         assert_ne!(self.register(&registration), 0, "a living broker has no rival");
     }
