@@ -41,7 +41,13 @@ impl Assignment {
             let direct = config.direct_io.filter(|_| topic.config.flush == Flush::Sync);
             let direct_bytes_min = direct.map(|direct| direct.bytes_min);
             let retention_bytes = topic.retention_bytes(id.index);
-            let log = LogConfig { direct_bytes_min, retention_bytes, ..topic.config.log(producer_id_expiration_ms) };
+            let offset_floor = image.last_restore().offset_floor(&topic.name);
+            let log = LogConfig {
+                direct_bytes_min,
+                offset_floor,
+                retention_bytes,
+                ..topic.config.log(producer_id_expiration_ms)
+            };
             let keys = topic.keys.as_ref().map(|keys| keys.of_partition(id.index));
             Some((id, Self { state: state(image, config.broker, topic, id, partition), log, keys }))
         };

@@ -95,23 +95,22 @@ fn check_and_diff_follow_the_compatibility_level() {
 }
 
 #[test]
-fn another_scale_of_a_decimal_is_compatible_with_a_warning() {
+fn another_scale_of_a_decimal_is_incompatible() {
     let fixture = Fixture::new();
     for scale in [2, 4] {
         let decimal = json!({ "type": "bytes", "logicalType": "decimal", "precision": 9, "scale": scale });
         fixture.write(&format!("{scale}.avsc"), decimal.to_string());
     }
     fixture.text("schema register s 2.avsc");
-    assert_eq!(fixture.run("schema check s 2.avsc", "").stderr, "");
 
-    for command in ["check", "diff", "register"] {
+    for command in ["check", "register"] {
         let done = fixture.run(&format!("schema {command} s 4.avsc"), "");
-        assert!(done.code == 0 && done.stderr.contains("scale 2 to decimal with scale 4"), "{command}: {done:?}");
+        assert!(done.code != 0 && format!("{done:?}").contains("LOGICAL_TYPE_MISMATCH"), "{command}: {done:?}");
     }
 }
 
 #[test]
-fn reading_an_id_with_different_schemas_in_two_contexts_is_logged() {
+fn reading_an_id_with_different_schemas_in_two_contexts_fails() {
     let fixture = Fixture::new();
     for (topic, context, file) in [("same", "us", "v1.avsc"), ("different", "eu", "v2.avsc")] {
         assert_eq!(fixture.json(&format!("schema register {topic}-value v1.avsc"))["id"], 1);
@@ -120,9 +119,11 @@ fn reading_an_id_with_different_schemas_in_two_contexts_is_logged() {
         // The framing of id 1, and an order.
         fixture.text(&format!("topic create {topic}"));
         assert_eq!(fixture.run(&format!("produce {topic}"), "\0\0\0\0\x01\x02\n").code, 0);
-        fixture.text(&format!("consume {topic} --decode --from earliest --exit-at-end"));
     }
-    assert_eq!(fixture.broker.wait_for_log("a schema id is ambiguous")["other_subject"], ":.eu:different-value");
+
+    fixture.text("consume same --decode --exit-at-end");
+    let done = fixture.run("consume different --decode --exit-at-end", "");
+    assert!(done.code != 0 && done.stderr.contains(":.eu:different-value"), "{done:?}");
 }
 
 #[test]
@@ -173,6 +174,21 @@ fn json_lines_are_encoded_and_decoded_in_every_language() {
         assert_fails(&done, FAILED, "record 1: the value does not fit its schema");
         assert_eq!(fixture.text(&format!("consume {topic} -e")), format!("{payload}\n"));
         assert_eq!(fixture.text(&format!("consume {topic} -e --decode")), "{\"id\":3}\n");
+    }
+}
+
+#[test]
+fn the_elements_of_a_json_array_are_records_unless_the_values_are_arrays() {
+    let fixture = Fixture::new();
+    fixture.write("list.avsc", r#"{"type": "array", "items": "long"}"#);
+    for (topic, schema, input, expected) in [
+        ("orders", "v1.avsc", "[\n  {\"id\": 1},\n  {\"id\": 2}\n]\n", "{\"id\":1}\n{\"id\":2}\n"),
+        ("compact", "v1.avsc", "[{\"id\": 1}]", "{\"id\":1}\n"),
+        ("lists", "list.avsc", "[1, 2]\r[3]\r", "[1,2]\n[3]\n"),
+    ] {
+        let done = fixture.run(&format!("produce {topic} --value-schema file:{schema}"), input);
+        assert_eq!(done.code, 0, "{done:?}");
+        assert_eq!(fixture.text(&format!("consume {topic} -e --decode")), expected);
     }
 }
 
