@@ -16,7 +16,7 @@ use rustix::io::{Errno, FdFlags};
 use rustix::net::{AddressFamily, SocketType};
 use rustix::process::{Pid, Resource, getrlimit};
 
-use crate::VectoredWrite;
+use crate::{DiskQuota, VectoredWrite};
 
 /// Bytes of a file that one call sends.
 const COPY_BYTES_MAX: usize = 64 * 1024;
@@ -25,6 +25,11 @@ const COPY_BYTES_MAX: usize = 64 * 1024;
 const OPEN_MAX: u64 = 10_240;
 
 const MARK_VARIABLE: &str = "STARTED_BY_HIGHWATER_TEST";
+
+/// Finds none.
+pub fn disk_quotas(_directory: &File) -> Vec<DiskQuota> {
+    Vec::new()
+}
 
 /// Opens the file for buffered writes.
 pub fn open_durable(path: &Path, _is_direct: bool) -> io::Result<File> {
@@ -66,6 +71,11 @@ pub fn send_file(socket: BorrowedFd<'_>, file: &File, position: u64, len: usize)
     let mut bytes = vec![0; len.min(COPY_BYTES_MAX)];
     let read = file.read_at(&mut bytes, position)?;
     send(socket, &[IoSlice::new(&bytes[..read])], false)
+}
+
+/// Takes whatever was written for acknowledged.
+pub fn unacknowledged_bytes(_socket: BorrowedFd<'_>) -> io::Result<usize> {
+    Ok(0)
 }
 
 /// The hard limit, or else what macOS allows.
