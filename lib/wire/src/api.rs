@@ -114,6 +114,7 @@ macro_rules! with_apis {
             AlterRemoteStorage = 10016, alter_remote_storage, AlterRemoteStorageRequest, AlterRemoteStorageResponse, Brokers -> Controller;
             TakeRestorePoint = 10017, take_restore_point, TakeRestorePointRequest, TakeRestorePointResponse, Brokers -> Broker;
             IdentifyBroker = 10018, identify_broker, IdentifyBrokerRequest, IdentifyBrokerResponse, Clients -> Broker;
+            ListShareProgress = 10019, list_share_progress, ListShareProgressRequest, ListShareProgressResponse, Brokers -> Broker;
         }
     };
 }
@@ -279,6 +280,20 @@ macro_rules! define_any {
             pub fn sample(api: ApiKey, source: &mut $crate::testing::Source) -> Self {
                 match api {
                     $(ApiKey::$name => Self::$name($crate::testing::Sample::sample(source)),)+
+                }
+            }
+
+            /// The message of an API that a plan chooses.
+            #[inline]
+            pub fn build(api: ApiKey, plan: &mut dyn $crate::testing::Plan) -> Self {
+                match api {
+                    $(
+                        ApiKey::$name => {
+                            let mut message = <$message>::default();
+                            $crate::testing::Build::build(&mut message, "", plan);
+                            Self::$name(message)
+                        }
+                    )+
                 }
             }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use highwater_base::Address;
 use highwater_base::ids::BrokerId;
+use highwater_base::limits::REQUEST_BYTES_MAX;
 use highwater_keys::{ConfigError, ConfigErrors, Key, Reader, Refusal, Value, invalid, known, nearest};
 use highwater_security::HIDDEN;
 use highwater_storage::disk::space::SpaceConfig;
@@ -81,6 +82,9 @@ pub struct BrokerConfig {
     /// Whether the node must not bootstrap a cluster, even if it turns out to be listed first. The driver sets it for
     /// a node whose listener between nodes is unauthenticated and exposed.
     pub only_joins: bool,
+    /// Whether the node must not bootstrap a cluster, since its own may exist on machines that it cannot ask. The driver
+    /// sets it.
+    pub may_have_lost_cluster: bool,
     /// Whether the node runs in place of a container of Kafka. Only the driver sets and reads it.
     pub is_drop_in: bool,
     /// When the data directory was created, in nanoseconds since 1970. The driver sets it, if the file system knows.
@@ -125,6 +129,9 @@ pub struct BrokerConfig {
     pub delete_topic_enable: bool,
     /// `socket.request.max.bytes`.
     pub socket_request_max_bytes: u32,
+    /// The largest [expanded size](highwater_wire::decoder) of a client's request. It grows with
+    /// `socket.request.max.bytes`, but does not shrink with it: a few MB can name 100,000 partitions.
+    pub request_expanded_bytes_max: usize,
     /// `max.connections`.
     pub max_connections: u32,
     /// `max.connections.per.ip`.
@@ -296,6 +303,7 @@ impl BrokerConfig {
             listeners,
             controller_quorum_nodes,
             only_joins: false,
+            may_have_lost_cluster: false,
             is_drop_in: false,
             directory_created_ns: None,
             controller_quorum_bootstrap_servers,
@@ -317,6 +325,7 @@ impl BrokerConfig {
             auto_create_topics_enable: read.boolean("auto.create.topics.enable"),
             delete_topic_enable: read.boolean("delete.topic.enable"),
             socket_request_max_bytes: read.integer("socket.request.max.bytes"),
+            request_expanded_bytes_max: REQUEST_BYTES_MAX.max(read.integer("socket.request.max.bytes")) as usize,
             max_connections: read.integer("max.connections"),
             max_connections_per_ip: read.integer("max.connections.per.ip"),
             controller_quorum_voter_count: read.integer("controller.quorum.voter.count"),
@@ -356,7 +365,7 @@ impl BrokerConfig {
                 timeout_ms_max: read.integer("transaction.max.timeout.ms"),
                 id_expiration_ms: read.integer("transactional.id.expiration.ms"),
             },
-            groups: Arc::new(groups(&read)),
+            groups: Arc::new(groups(&read, &settings)),
             replica_fetch_backoff: Duration::from_millis(read.integer("replica.fetch.backoff.ms")),
             replica_fetch_max_bytes: read.integer("replica.fetch.max.bytes"),
             replica_fetch_min_bytes: read.integer("replica.fetch.min.bytes"),
@@ -509,7 +518,7 @@ fn nearest_broker_key(name: &str) -> Option<String> {
     synonym.or_else(|| nearest(name, supported_keys().map(|key| key.name))).map(str::to_owned)
 }
 
-fn groups<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> GroupConfig {
+fn groups<F: Fn(&str) -> Option<Value>>(read: &Reader<F>, settings: &Configs) -> GroupConfig {
     let millis = |name| Duration::from_millis(read.integer(name));
     GroupConfig {
         min_session_timeout: millis("group.min.session.timeout.ms"),
@@ -519,6 +528,7 @@ fn groups<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> GroupConfig {
         offset_metadata_max_bytes: read.integer("offset.metadata.max.bytes"),
         offsets_commit_timeout: millis("offsets.commit.timeout.ms"),
         offsets_retention: Duration::from_secs(60 * read.integer::<u64>("offsets.retention.minutes")),
+        idle_groups_max: (!settings.contains_key("offsets.retention.minutes")).then_some(GroupConfig::IDLE_GROUPS_MAX),
         offsets_retention_check_interval: millis("offsets.retention.check.interval.ms"),
         consumer: ConsumerGroupConfig {
             times: MemberTimes {
@@ -582,6 +592,12 @@ mod tests {
     #[test]
     fn groups_use_their_defaults_if_nothing_is_set() {
         assert_eq!(*BrokerConfig::default().groups, GroupConfig::default());
+    }
+
+    #[test]
+    fn a_retention_of_offsets_that_is_set_holds_for_any_number_of_groups() {
+        let config = BrokerConfig::from_pairs([("offsets.retention.minutes", "525600", "--set")]).unwrap();
+        assert_eq!(*config.groups, GroupConfig { idle_groups_max: None, ..GroupConfig::default() });
     }
 
     #[test]

@@ -17,6 +17,8 @@ pub struct Broker {
     pub incarnation: Incarnation,
     /// Its data directory.
     pub directory_id: u128,
+    /// The number of this start of that directory; 0 if it has none.
+    pub start: i64,
     /// `broker.rack`.
     pub rack: Option<String>,
     /// Where it can be reached.
@@ -37,6 +39,8 @@ pub struct Broker {
     pub capability_level: i32,
     /// Its master keys, the preferred one first.
     pub master_keys: Vec<MasterKeyId>,
+    /// The number of its data shards; 0 if it is not known.
+    pub shards: u16,
 }
 
 impl Broker {
@@ -47,6 +51,7 @@ impl Broker {
             epoch: record.epoch.unwrap_or(offset.0),
             incarnation: record.incarnation.into(),
             directory_id: record.directory_id.bits(),
+            start: record.start,
             rack: record.rack.clone(),
             endpoints: record.endpoints.clone(),
             is_fenced: record.is_fenced,
@@ -56,6 +61,7 @@ impl Broker {
             page_cache_id: record.page_cache_id.map(Id::bits),
             capability_level: record.capability_level,
             master_keys: record.master_keys.iter().copied().map(MasterKeyId).collect(),
+            shards: u16::try_from(record.shards).unwrap_or(0),
         }
     }
 
@@ -84,6 +90,7 @@ impl Broker {
             broker_id: self.id.0,
             incarnation: self.incarnation.into(),
             directory_id: Id::new(self.directory_id),
+            start: self.start,
             rack: self.rack.clone(),
             endpoints: self.endpoints.clone(),
             epoch: Some(self.epoch),
@@ -94,6 +101,7 @@ impl Broker {
             page_cache_id: self.page_cache_id.map(Id::new),
             capability_level: self.capability_level,
             master_keys: self.master_keys.iter().map(|key| key.0).collect(),
+            shards: self.shards.into(),
         })
     }
 }

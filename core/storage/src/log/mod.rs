@@ -38,6 +38,7 @@ mod end_file;
 mod export;
 #[cfg(test)]
 mod fixtures;
+mod gap;
 mod history;
 mod index;
 pub mod inspect;
@@ -104,6 +105,7 @@ pub use tiering::{LogStart, uploaded_producers};
 use transactions::EndedTransactions;
 pub use transactions::{ProducerTxnStatus, TransactionEnd};
 use truncation::Truncation;
+pub use unknown_producers::{EarlierBatches, REJECTION_DOUBT};
 pub use validate::{AppendError, RecordError, Rejection};
 
 use crate::disk::{Disk, LogPath};

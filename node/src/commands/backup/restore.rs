@@ -17,12 +17,6 @@ use super::manifest::{Contents, Manifest, PERMISSIONS, damaged};
 use super::target::{Target, sync_tree};
 use super::{DEFAULT_DATA, Failure};
 
-/// What can lose records after a restore, unless the operator acts before the node starts.
-const NOTES: &str = "\
-Before you start the node:
-* Offsets and schema ids after the backup will be assigned again. Restart the clients that use this node, and reset
-  the positions that they store elsewhere.";
-
 /// The arguments of `restore`.
 #[derive(Debug, Args)]
 pub struct RestoreArgs {
@@ -46,13 +40,7 @@ pub struct RestoreArgs {
 pub fn run(args: &RestoreArgs) -> Result<(), CliError> {
     let manifest = if args.check { check(&args.backup) } else { restore(args) };
     let done = if args.check { "Verified the backup of" } else { "Restored" };
-    manifest.map_err(|Failure(error)| error)?.print(done, args.json)?;
-
-    if !args.check {
-        // A closed standard error must not fail a finished restore.
-        _ = writeln!(io::stderr(), "{NOTES}");
-    }
-    Ok(())
+    manifest.map_err(|Failure(error)| error)?.print(done, args.json)
 }
 
 fn check(backup: &Path) -> Result<Manifest, Failure> {
@@ -87,8 +75,7 @@ fn restore(args: &RestoreArgs) -> Result<Manifest, Failure> {
         file.sync_all().map_err(at("sync", &path))?;
     }
 
-    let random = u16::from_le_bytes(highwater_os::seed()?);
-    revive_backup(&mut PlainDisk::writable(data), Clock::start().now(), random, args.drill)?;
+    revive_backup(&mut PlainDisk::writable(data), Clock::start().now(), args.drill)?;
     sync_tree(&data.join(METADATA_LOG))?;
     note_backup_time(&mut PlainDisk::writable(data), WallMs(manifest.summary.timestamp))?;
     sync(&data.join(CLOCK_FILE))?;
