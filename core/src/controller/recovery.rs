@@ -75,7 +75,7 @@ pub fn revive_backup(disk: &mut dyn Disk, now: Now, is_drill: bool) -> Result<()
     // A backup's recovery points are the ends of its logs.
     let ends = RecoveryPoints::read(disk)?;
     let to_records = |image: &Image| {
-        let restore = Restore::of(image, ends.iter().map(|(id, end)| (id.topic, *end)), now.wall);
+        let restore = Restore::of(image, &ends, now.wall);
         let seconds = restore.clock - image.last_restore().clock;
 
         let mut records = without_generation(image, is_drill);

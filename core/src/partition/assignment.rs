@@ -72,6 +72,7 @@ fn state(image: &Image, broker: BrokerId, topic: &Topic, id: PartitionId, partit
         has_witness: partition.unverified.iter().any(|replica| !partition.elr.contains(replica)),
         is_cached: partition.is_cached,
         elects_outside_isr: !partition.elr.is_empty() || topic.config.unclean_leader_election_enable,
+        gaps: image.last_restore().gaps(&topic.name, id),
         has_successor: partition.successor.is_some(),
         counting: match topic.config.flush {
             Flush::Sync => Counting::Synced,

@@ -16,6 +16,7 @@ use super::tier::Tier;
 use crate::disk::Disk;
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionEpoch};
 use crate::log::{Log, RemovedSegment};
+use crate::metadata::restore::Gaps;
 use crate::metadata::{Checked, Image};
 use crate::planted::{self, Bug};
 use crate::time::{Now, WallMs};
@@ -58,6 +59,8 @@ pub struct PartitionState {
     pub elects_outside_isr: bool,
     /// Whether the controller waits for the leader to hand over.
     pub has_successor: bool,
+    /// The offsets that restores have skipped.
+    pub gaps: Gaps,
     /// When bytes count towards the high watermark.
     pub counting: Counting,
     /// The sides on which replication to out-of-sync replicas is throttled.

@@ -43,8 +43,8 @@ impl<'a> Rebuild<'a> {
         let new_ids = uncovered.map(|topic| (topic.id.into(), Id::new(draw_id(random)))).collect();
         let mut key_seed = Seed::default();
         random.fill_bytes(&mut key_seed.0);
-        let ends = point.logs.iter().map(|log| (log.partition().topic, Offset(log.end)));
-        let restore = Restore::of(old, ends, now);
+        let ends: BTreeMap<_, _> = point.logs.iter().map(|log| (log.partition(), Offset(log.end))).collect();
+        let restore = Restore::of(old, &ends, now);
         Self { old, overrides, generations, restore, new_ids, key_seed }
     }
 

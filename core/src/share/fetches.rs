@@ -141,7 +141,7 @@ impl SharePartitions {
             let state_of = |queue: &Queue| (queue.runs.counts(), queue.journal.end(), queue.poll_timeout());
             let before = state_of(&hosted.queue);
             hosted.queue.attach(host.now.mono, &member.id, *session, budget.is_strict);
-            hosted.queue.give_up_deleted(host.now.mono, leader.replica.start_offset().0);
+            hosted.queue.give_up_deleted(host.now.mono, leader.replica.start_offset().0, &leader.state().gaps);
 
             // Below `min.insync.replicas`, no leadership check succeeds.
             let may_acquire = has_enough && !leader.is_under_minimum();

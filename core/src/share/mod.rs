@@ -337,7 +337,8 @@ impl SharePartitions {
         hosted.queue.runs_max = runs_max;
         hosted.queue.rivals = rivals;
         hosted.queue.handle_timeout(host.now);
-        hosted.queue.give_up_deleted(host.now.mono, host.replicas.expect_leader(id.0).replica.start_offset().0);
+        let leader = host.replicas.expect_leader(id.0);
+        hosted.queue.give_up_deleted(host.now.mono, leader.replica.start_offset().0, &leader.state().gaps);
 
         // What a write has made available goes out before a scan can hold it back again.
         self.complete_updates(host, id);

@@ -153,10 +153,11 @@ fn search(broker: &Broker, from: &str) -> Vec<i64> {
 }
 
 #[test]
-fn the_console_searches_across_the_gap_of_a_restore() {
+fn lag_and_the_consoles_search_skip_the_gap_of_a_restore() {
     let old = Fixture::over(tempfile::tempdir().unwrap(), &[]);
     old.lines(&["topic", "create", "t", "-p", "1"]);
     old.produce("a\nb\n", &["t"]);
+    old.lines(&["consume", "t", "-g", "g", "--from", "earliest", "-e"]);
     let old_data = old.stop();
 
     let backup = tempfile::tempdir().unwrap();
@@ -171,6 +172,7 @@ fn the_console_searches_across_the_gap_of_a_restore() {
     new.produce("c\n", &["t"]);
     let offset = new.json(&["consume", "t", "--from", "earliest", "-e"])[2]["offset"].as_i64().unwrap();
     assert!(offset > 1 << 32);
+    assert_eq!(new.json(&["group", "describe", "g"])[0]["partitions"][0]["lag"], 1);
     for from in ["oldest", "newest"] {
         assert_eq!(search(&new.broker, from), [0, 1, offset], "from the {from}");
     }

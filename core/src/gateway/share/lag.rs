@@ -21,6 +21,7 @@ use crate::gateway::call::Context;
 use crate::gateway::gather::Gather;
 use crate::group::{ShareCall, SharePosition, ShareReply};
 use crate::ids::{BrokerId, PartitionId, Ticket};
+use crate::metadata::restore::Gaps;
 
 type Positions = BTreeMap<PartitionId, SharePosition>;
 
@@ -33,7 +34,7 @@ pub(in crate::gateway) struct LagCall {
     replies: Gather<CoordinatorReply>,
     groups: Vec<GroupRow>,
     /// The rows that each leader has been asked about, with their positions.
-    pending: BTreeMap<Ticket, BTreeMap<LagKey, (PartitionRow, SharePosition)>>,
+    pending: BTreeMap<Ticket, BTreeMap<LagKey, (PartitionRow, SharePosition, Gaps)>>,
     /// The rows whose lag is known.
     measured: BTreeMap<LagKey, PartitionRow>,
 }
@@ -61,9 +62,9 @@ impl LagCall {
     pub fn handle_backlogs(&mut self, ticket: Ticket, response: Option<&AnyResponse>) {
         let positions = self.pending.remove(&ticket).expect("a request gets one response");
         let Some(AnyResponse::DescribeBacklog(response)) = response else { return };
-        for ((key, (row, position)), backlog) in positions.into_iter().zip(&response.partitions) {
+        for ((key, (row, position, gaps)), backlog) in positions.into_iter().zip(&response.partitions) {
             if backlog.error_code == ErrorCode::None.code() {
-                self.measured.insert(key, measure(row, &position, backlog));
+                self.measured.insert(key, measure(row, &position, &gaps, backlog));
             }
         }
     }
@@ -100,15 +101,21 @@ impl LagCall {
             };
             let group = describe_group(context, requested, positions, error);
             for (id, row) in started_partitions(&group) {
-                if let Some(leader) = context.image.partition(id).and_then(|partition| partition.leader) {
-                    by_leader.entry(leader).or_default().insert((number, id), (row.clone(), positions[&id].clone()));
+                if let Some(leader) = context.image.partition(id).and_then(|partition| partition.leader)
+                    && let Some(topic) = context.image.topic_by_id(id.topic)
+                {
+                    let gaps = context.image.last_restore().gaps(&topic.name, id);
+                    by_leader
+                        .entry(leader)
+                        .or_default()
+                        .insert((number, id), (row.clone(), positions[&id].clone(), gaps));
                 }
             }
             self.groups.push(group);
         }
 
         for (leader, positions) in by_leader {
-            let starts = positions.iter().map(|((_, id), (row, _))| BacklogStart {
+            let starts = positions.iter().map(|((_, id), (row, ..))| BacklogStart {
                 topic_id: Uuid(id.topic.0),
                 partition_index: id.index.0,
                 start_offset: row.active_offset,
@@ -184,11 +191,12 @@ fn started_partitions(group: &GroupRow) -> impl Iterator<Item = (PartitionId, &P
 }
 
 /// Counts the unfinished records. Those that the log no longer has are dead, even if no leader has stored that yet.
-fn measure(row: PartitionRow, position: &SharePosition, backlog: &Backlog) -> PartitionRow {
+fn measure(row: PartitionRow, position: &SharePosition, gaps: &Gaps, backlog: &Backlog) -> PartitionRow {
     let mut row = PartitionRow { lag: 0, oldest_timestamp_ms: backlog.oldest_timestamp_ms, ..row };
 
-    let unread = StateRange::new(position.end_offset..backlog.end_offset.max(position.end_offset), Status::Available);
-    for range in position.unfinished().chain([&unread]) {
+    let parts = gaps.divide(position.end_offset..backlog.end_offset).into_iter().filter(|(_, is_gap)| !is_gap);
+    let unread: Vec<_> = parts.map(|(offsets, _)| StateRange::new(offsets, Status::Available)).collect();
+    for range in position.unfinished().chain(&unread) {
         let is_available = range.status == Status::Available as i8;
         let deliverable = if is_available { (range.end - range.first.max(backlog.log_start_offset)).max(0) } else { 0 };
         row.lag += range.end - range.first;

@@ -11,6 +11,7 @@ use highwater_wire::update_share_state::Status;
 
 use super::Queue;
 use crate::event::ShareWarning;
+use crate::metadata::restore::Gaps;
 use crate::share::runs::{Cause, Key, Run, State};
 use crate::time::{Instant, Now};
 
@@ -41,17 +42,21 @@ impl Queue {
     }
 
     /// Gives up on the available records that the log no longer has. Locked ones may still be acknowledged.
-    pub fn give_up_deleted(&mut self, now: Instant, log_start: i64) {
+    pub fn give_up_deleted(&mut self, now: Instant, log_start: i64, gaps: &Gaps) {
         let Some(end) = self.end.filter(|_| self.skipped_below < log_start) else { return };
         let available = self.runs.within(self.skipped_below..log_start).filter(|(_, run)| run.is_available());
-        let mut deleted: Vec<_> = available.map(|(first, run)| first..run.end).collect();
-        deleted.extend((end < log_start).then_some(end..log_start));
+        let mut deleted: Vec<_> = available.map(|(first, run)| (first..run.end, false)).collect();
+        deleted.extend(gaps.divide(end..log_start));
 
         self.skipped_below = log_start;
         self.end = Some(end.max(log_start));
-        for offsets in deleted {
-            self.warnings.raise(now, ShareWarning::Deleted(log_start));
-            self.give_up_removed(now, offsets);
+        for (offsets, is_gap) in deleted {
+            if is_gap {
+                self.skip(now, offsets);
+            } else {
+                self.warnings.raise(now, ShareWarning::Deleted(log_start));
+                self.give_up_removed(now, offsets);
+            }
         }
     }
 

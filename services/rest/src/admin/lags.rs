@@ -2,12 +2,13 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use highwater_client_machine::Target;
 use highwater_client_machine::admin::group_offsets;
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
 use highwater_client_machine::admin::topics::{self, name_of};
-use highwater_metadata::lag::{self, RECORDS_END};
+use highwater_metadata::lag::{self, GAP_END, GAP_START, RECORDS_END};
 use highwater_wire::metadata::MetadataResponseTopic;
 use serde_json::{Value, json};
 
@@ -31,6 +32,8 @@ struct Lag<'a> {
     log_end_offset: i64,
     /// The offset from which the partition has only transaction markers and aborted records. From there the lag is 0.
     records_end: Option<i64>,
+    /// The offsets that a restore has skipped.
+    gap: Option<Range<i64>>,
 }
 
 pub(super) async fn list(admin: &mut Admin) -> Outcome {
@@ -74,7 +77,8 @@ pub(super) async fn summarize(admin: &mut Admin) -> Outcome {
 
 impl Lag<'_> {
     fn records(&self) -> i64 {
-        lag::records(self.committed.unwrap_or(self.log_start_offset), self.log_end_offset, self.records_end)
+        let position = self.committed.unwrap_or(self.log_start_offset);
+        lag::records(position, self.log_end_offset, self.records_end, self.gap.clone())
     }
 
     fn describe(&self, group: &Resource) -> Value {
@@ -111,7 +115,14 @@ async fn read<'a>(
     }
     let starts = admin.offsets(partitions.clone(), EARLIEST).await?;
     let ends = admin.offsets(partitions.clone(), LATEST).await?;
-    let records_ends = admin.offsets(partitions, RECORDS_END).await?;
+    let records_ends = admin.offsets(partitions.clone(), RECORDS_END).await?;
+
+    partitions.retain(|(topic, partition)| {
+        let key = ((*topic).to_owned(), partition.partition_index);
+        starts.get(&key).zip(ends.get(&key)).is_some_and(|(start, end)| lag::may_include_gap(end - start))
+    });
+    let gap_starts = admin.offsets(partitions.clone(), GAP_START).await?;
+    let gap_ends = admin.offsets(partitions, GAP_END).await?;
 
     let owned = |consumer: &'a Consumer| consumer.assignment.iter().map(move |partition| (partition, consumer));
     let owners: BTreeMap<_, _> = group.consumers.iter().flat_map(owned).collect();
@@ -122,8 +133,9 @@ async fn read<'a>(
         let consumer = owners.get(&key).copied().unwrap_or(NO_CONSUMER);
         let committed = committed.get(&key).copied();
         let records_end = records_ends.get(&key).copied();
+        let gap = gap_starts.get(&key).zip(gap_ends.get(&key)).map(|(start, end)| *start..*end);
         let (topic, partition) = key;
-        lags.push(Lag { topic, partition, consumer, committed, log_start_offset, log_end_offset, records_end });
+        lags.push(Lag { topic, partition, consumer, committed, log_start_offset, log_end_offset, records_end, gap });
     }
     Ok(lags)
 }

@@ -151,25 +151,42 @@ fn a_fetch_that_can_read_nothing_waits_before_it_fails() {
     assert_eq!(group.last_row().error_code, ErrorCode::UnknownTopicId.code());
 }
 
+/// A group whose topic had two records at a restore, and has got two more. Also returns the offset of the third.
+fn restored_group(settings: &[&str]) -> (Group, i64) {
+    let mut group = Group::new(settings);
+    assert_eq!(group.fetch("a", 1), NOTHING);
+    group.produce("--");
+
+    let image = Arc::clone(group.world.controller.image());
+    let (id, _) = image.partition_named(("t", 0)).unwrap();
+    let restore = crate::metadata::restore::Restore::of(&image, &[(id, Offset(2))].into(), group.world.now.wall);
+    let floor = restore.offset_floor("t").0;
+    group.world.controller.apply(Offset(group.world.next_offset), &crate::metadata::record::Record::Restore(restore));
+    group.world.next_offset += 1;
+
+    let mut group = group.restart();
+    group.produce("--");
+    group.wait(10);
+    (group, floor)
+}
+
 #[test]
 fn a_queue_crosses_the_gap_of_a_restore_at_once() {
     for settings in [&[][..], &["share.delivery.delay.ms=1"]] {
-        let mut group = Group::new(settings);
-        group.produce("--");
-
-        let image = Arc::clone(group.world.controller.image());
-        let restore = crate::metadata::restore::Restore::of(&image, std::iter::empty(), group.world.now.wall);
-        let floor = restore.offset_floor("t").0;
-        let record = crate::metadata::record::Record::Restore(restore);
-        group.world.controller.apply(Offset(group.world.next_offset), &record);
-        group.world.next_offset += 1;
-        let mut group = group.restart();
-        group.produce("--");
-        group.wait(10);
+        let (mut group, floor) = restored_group(settings);
+        assert_eq!(group.position(), (0, 4));
 
         let delivered = [group.fetch("a", 10), group.fetch("a", 10)].concat();
         assert_eq!(delivered, [(0, 1), (1, 1), (floor, 1), (floor + 1, 1)]);
         assert_eq!(group.acknowledge("a", &[(0, 1, Accept), (floor, floor + 1, Accept)]), ErrorCode::None);
         assert_eq!(group.restart().position(), (floor + 2, 0));
     }
+}
+
+#[test]
+fn the_deleted_gap_of_a_restore_has_no_dead_records() {
+    let (mut group, floor) = restored_group(&[]);
+    group.delete_records_below(floor + 1);
+    assert_eq!(group.fetch("a", 10), [(floor + 1, 1)]);
+    assert_eq!(group.position().1, 4, "three dead records, and a locked one");
 }
