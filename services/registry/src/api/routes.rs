@@ -32,7 +32,7 @@ macro_rules! routes {
             Route::new($method, $path, Op::$name, $summary)
                 .parameters(&[$($parameter),*])
                 $(.body(request($body)))?
-                .replies(&[$reply, INCOMPATIBLE, REJECTED, FAILED])
+                .replies(&[$reply, CONFLICT, REJECTED, FAILED])
         ),*];
 
         impl Op {
@@ -141,7 +141,7 @@ const TEXT: Reply = Reply::ok(
     "The text: JSON for Avro and JSON Schema, plain text for Protobuf.",
     Content { media_types: &[V1, UNVERSIONED, "application/json", "text/plain"], schema: "Text" },
 );
-const INCOMPATIBLE: Reply = Reply::status(409, "A schema to register is incompatible with an earlier version.");
+const CONFLICT: Reply = Reply::status(409, "A schema to register is incompatible, or an id is ambiguous.");
 const REJECTED: Reply = Reply::status(422, "The request is invalid, exceeds a limit or is not permitted in this mode.");
 const FAILED: Reply = Reply::status(500, "The topic could not be read or written in time.");
 

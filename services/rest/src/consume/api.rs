@@ -136,6 +136,7 @@ pub(crate) const ROUTES: &[Route<Operation>] = &[
             Content { media_types: &[JSON, EVENT_STREAM], schema: "PartitionRecords" },
         ),
         Reply::status(404, "The topic (40401) or the partition (40402) does not exist."),
+        Reply::status(409, "The next record's schema id is ambiguous."),
         Reply::status(416, "The offset is out of range."),
         UNDECODABLE,
         BROKEN,
