@@ -86,6 +86,11 @@ pub enum Event {
     Isolated,
     /// Every leader on this broker has evidence again that it leads.
     IsolationEnded,
+    /// The clock of a single broker has leaped forward, which retention does not count as the age of records.
+    ClockLeaped {
+        /// How far.
+        by: Duration,
+    },
     /// A leader stops with records of `acks=1` or `acks=0` that a replica which may be elected next lacks.
     StopsUnreplicated {
         /// The partition.
@@ -422,6 +427,20 @@ pub enum AccessEvent {
     },
     /// The cluster has ACLs or users, and this node does not enforce them.
     Unenforced,
+    /// A request that may change something is in progress. Only a node with an audit topic reports this.
+    ChangeBegan {
+        /// Names the request within its shard.
+        call: u64,
+        /// The caller.
+        requester: Requester,
+        /// What to record if the node crashes before the request ends.
+        changes: Vec<Change>,
+    },
+    /// Such a request has ended, and its outcome has been reported.
+    ChangeEnded {
+        /// Names the request within its shard.
+        call: u64,
+    },
     /// A request has changed something, or has tried to.
     Changed {
         /// The caller.

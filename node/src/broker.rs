@@ -29,8 +29,8 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 use crate::acceptor::{Acceptor, Bound};
-use crate::connection::ConnectionCounts;
-use crate::disk::{DiskWaits, Storage};
+use crate::connection::{ConnectionCounts, ResponseBudget};
+use crate::disk::{Descriptors, DiskWaits, Storage};
 use crate::disk_watch::DiskWatch;
 use crate::exit::Exit;
 use crate::host::{self, OpenSockets, Signals, Store};
@@ -53,7 +53,7 @@ const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_millis(500);
 pub struct Setup {
     /// Its configuration, with the ports that are bound.
     pub config: Arc<BrokerConfig>,
-    /// The data directory, for log messages.
+    /// The data directory.
     pub root: PathBuf,
     /// How many shards own partitions.
     pub data_shards: u16,
@@ -82,7 +82,7 @@ impl<M, D, F: FnOnce(D) -> Result<M, Halt> + Send + 'static> Open<M, D> for F {}
 /// duplicate of the first.
 ///
 /// # Errors
-/// A signal handler or a thread cannot be set up.
+/// A signal handler or a thread cannot be set up, or the stored audit records cannot be read.
 pub async fn run<T: Storage, C: Machine + 'static, S: Machine + 'static, O: Open<S, T::Disk>>(
     mut setup: Setup,
     storage: T,
@@ -91,7 +91,12 @@ pub async fn run<T: Storage, C: Machine + 'static, S: Machine + 'static, O: Open
 ) -> io::Result<Exit> {
     let mut signals = Signals::listen()?;
     let (validations, validation_requests) = mpsc::channel(VALIDATION_REQUESTS_MAX);
-    let (mut broker, inboxes) = Broker::new(&setup, validations);
+    // Under madsim there are no services, and so nothing writes to the topic.
+    let journal = match cfg!(not(madsim)) && setup.config.has_audit_topic() {
+        true => crate::audit::open_journal(&setup.root, &setup.log)?,
+        false => Journal::new(setup.log.clone(), false),
+    };
+    let (mut broker, inboxes) = Broker::new(&setup, journal, validations);
     #[cfg(madsim)]
     drop(validation_requests);
     #[cfg(not(madsim))]
@@ -144,6 +149,7 @@ struct Broker {
     acceptor: Rc<Acceptor>,
     accepting: Vec<AbortHandle>,
     connection_counts: ConnectionCounts,
+    response_budget: ResponseBudget,
     disk_waits: Arc<DiskWaits>,
     /// Whether it accepts clients, and was not asked to stop.
     is_serving: Arc<AtomicBool>,
@@ -180,11 +186,16 @@ impl Failure {
 }
 
 impl Broker {
-    fn new(setup: &Setup, validations: mpsc::Sender<(ShardId, ValidationRequest)>) -> (Self, Vec<Inbox>) {
+    fn new(
+        setup: &Setup,
+        journal: Journal,
+        validations: mpsc::Sender<(ShardId, ValidationRequest)>,
+    ) -> (Self, Vec<Inbox>) {
         let (senders, receivers): (Vec<InboxSender>, Vec<Inbox>) = (0..=setup.data_shards).map(|_| inbox()).unzip();
         let (reporter, reports) = mpsc::unbounded_channel();
         let limits = ConnectionLimits::new(setup.config.max_connections, setup.config.max_connections_per_ip);
-        let (sockets, disk_waits) = (OpenSockets::default(), Arc::new(DiskWaits::default()));
+        let sockets = OpenSockets::new(Descriptors::of_broker(&setup.config, setup.data_shards));
+        let disk_waits = Arc::new(DiskWaits::default());
         let replication = setup.config.replication_listener.as_ref().map(|listener| &listener.name);
         let replication = setup.config.listeners.iter().position(|listener| Some(&listener.name) == replication);
         let acceptor = Acceptor::new(senders[1..].to_vec(), limits, sockets.clone(), replication, setup.log.clone());
@@ -202,12 +213,11 @@ impl Broker {
         let dialer = Dialer::new(setup.tls.clone(), setup.log.clone());
         let dialer = if setup.config.identifies_itself() { dialer.with_routes(images.subscribe()) } else { dialer };
 
-        // Under madsim there are no services, and so nothing writes to the topic.
-        let has_audit_topic = cfg!(not(madsim)) && setup.config.has_audit_topic();
         let broker = Self {
-            audit: SharedJournal::new(Journal::new(setup.log.clone(), has_audit_topic)),
+            audit: SharedJournal::new(journal),
             acceptor,
             connection_counts: ConnectionCounts::new(senders.len()),
+            response_budget: ResponseBudget::default(),
             inboxes: senders,
             reports,
             reporter,
@@ -277,6 +287,7 @@ impl Broker {
                 disk_waits: Arc::clone(&self.disk_waits),
                 backlog_percent: setup.config.fetch_backlog_disk_percent,
                 counts: self.connection_counts.clone(),
+                responses: self.response_budget.clone(),
                 audit: self.audit.clone(),
             },
             log: setup.log.new(slog::o!("shard" => id.0)),

@@ -18,7 +18,9 @@ mod allocation;
 mod block_buffer;
 mod cache;
 mod chunk;
+mod concurrency;
 mod descriptor;
+mod descriptor_limit;
 mod device;
 mod direct;
 mod moves;
@@ -31,9 +33,11 @@ mod pool;
 mod preallocator;
 mod removal;
 mod replacements;
+mod space;
 mod storage;
 mod syncer;
 mod usage;
+mod verification;
 mod waits;
 mod wal_ring;
 mod window;
@@ -47,17 +51,19 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use highwater_core::Disk;
-use highwater_core::disk::{Block, DirEntry, Inodes, LogPath, OpenMode, Pin, Space};
+use highwater_core::disk::{Block, DirEntry, LogPath, OpenMode, Pin, Space};
 use highwater_core::ids::FileId;
 use rustix::io::Errno;
 
 use self::allocation::{Allocation, Headroom};
 pub use self::cache::{is_cached, prefetch, read_ahead_range, read_if_cached};
 pub use self::chunk::{CHUNK_BYTES, Chunk, ChunkId, LoadedChunk};
-pub use self::descriptor::Descriptors;
+use self::concurrency::Helpers;
 use self::descriptor::{Descriptor, with_descriptor};
+pub use self::descriptor_limit::Descriptors;
 pub use self::device::has_fast_commit;
 use self::direct::{DirectTail, SlabPool, Stager};
 pub(crate) use self::moves::complete_all as complete_moves;
@@ -67,9 +73,11 @@ pub use self::open_file::{OpenFile, Source};
 pub use self::overwriter::Overwriter;
 use self::preallocator::Preallocator;
 use self::replacements::Replacements;
+pub(crate) use self::space::space_of;
 pub use self::storage::{DataDirectory, MakeDurable, OverwriteDurably, ShardStorage, Storage};
 pub use self::syncer::Syncer;
 use self::usage::Usage;
+pub use self::verification::{are_intact, is_trusted, is_verifiable, verify};
 pub use self::waits::{BEAT, DiskWaits, Thread, Waited, Waiter};
 pub use self::wal_ring::{RingOutcome, WalRing};
 
@@ -79,7 +87,7 @@ pub(crate) const SCRATCH_DIRECTORY: &str = ".scratch";
 /// Parts of one vectored write: the kernel takes at most 1024 (`IOV_MAX`).
 const PARTS_PER_WRITE: usize = 1024;
 
-/// Counts `EDQUOT`, since the free space that `statvfs` reports ignores the quotas of users and groups.
+/// Counts `EDQUOT`, which is the only sign of a quota that the kernel does not report.
 static QUOTA_ERRORS: AtomicU64 = AtomicU64::new(0);
 
 /// The files below one data directory, as one shard sees them.
@@ -154,13 +162,21 @@ impl DirectoryDisk {
         Self { stager: slabs.map(Stager::new), ..self }
     }
 
+    fn with_descriptors(self, descriptors: Descriptors) -> Self {
+        Self { descriptors, ..self }
+    }
+
     fn with_usage(self, usage: Usage) -> Self {
         Self { usage, ..self }
     }
 
     /// A syncer for the files written through this disk.
     pub fn syncer(&self) -> Syncer {
-        Syncer::new(self.root.clone(), self.replacements.clone())
+        self.syncer_with(Helpers::ALL)
+    }
+
+    fn syncer_with(&self, helpers: Helpers) -> Syncer {
+        Syncer::new(self.root.clone(), self.replacements.clone(), helpers)
     }
 
     fn absolute(&self, path: &LogPath) -> PathBuf {
@@ -301,6 +317,7 @@ impl DirectoryDisk {
         let gone = self.names.within(path).into_iter().filter(|(name, _)| name == path);
         for (_, inode) in gone {
             self.set_path(inode, None);
+            self.nodes[&inode].bytes.descriptor.removed_at.get_or_init(Instant::now);
         }
         self.forget_unpinned();
     }
@@ -524,15 +541,6 @@ impl Disk for DirectoryDisk {
 /// A panic ends the process, so no lock is ever found poisoned.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-pub(crate) fn space_of(directory: &Path) -> io::Result<Space> {
-    let stat = rustix::fs::statvfs(directory)?;
-    Ok(Space {
-        total: stat.f_blocks.saturating_mul(stat.f_frsize),
-        usable: stat.f_bavail.saturating_mul(stat.f_frsize),
-        inodes: (stat.f_files > 0).then_some(Inodes { total: stat.f_files, usable: stat.f_favail }),
-    })
 }
 
 /// How many writes of this process have failed because a disk quota was exceeded.

@@ -21,6 +21,7 @@ use slog::{Logger, debug, info, warn};
 use crate::administrator;
 use crate::args::ServeArgs;
 use crate::broker::{self, Setup};
+use crate::capacity;
 use crate::commands::cluster::journal;
 use crate::config::Loaded;
 use crate::data_dir::{DataDir, DataDirError};
@@ -146,6 +147,7 @@ pub(crate) fn prepare(
     let is_secure = args.secure || token.as_ref().is_some_and(|token| token.is_secure);
     let http = services::bind(&config, &directory, is_secure, log)?;
     directory.prepare()?;
+    check_file_system(&directory, log)?;
     let tls = open_tls(&config, &directory, token, log)?;
     let authority = Files::of(directory.path()).authority_certificate()?;
     let https = services::advertised(&config, &http);
@@ -154,10 +156,7 @@ pub(crate) fn prepare(
     protections.record(directory.path(), log);
     raise_descriptor_limit(log);
     warn_of_unreachable(config.listeners.clone(), log.clone());
-    let data_shards = match config.num_shards {
-        0 => thread::available_parallelism().map_or(1, |cores| u16::try_from(cores.get()).unwrap_or(u16::MAX)),
-        shards => shards,
-    };
+    let data_shards = capacity::fit(&mut config, log);
     let setup = Setup {
         config: Arc::new(config),
         root: directory.path().to_owned(),
@@ -171,6 +170,22 @@ pub(crate) fn prepare(
         log: log.clone(),
     };
     Ok((setup, directory))
+}
+
+/// Keeps a new node off a file system that can lose acknowledged records. An existing node must still start.
+fn check_file_system(directory: &DataDir, log: &Logger) -> Result<(), String> {
+    const PROBLEM: &str =
+        "the data directory is on ext4 with fast_commit, which can lose synced writes in a power failure";
+    const REMEDY: &str = "unmount it and run tune2fs -O ^fast_commit DEVICE";
+
+    if !disk::has_fast_commit(directory.path()) {
+        return Ok(());
+    }
+    if directory.owner().is_none() {
+        return Err(format!("{PROBLEM}; {REMEDY}, or choose another directory with --data"));
+    }
+    warn!(log, "{}", PROBLEM; "remedy" => REMEDY);
+    Ok(())
 }
 
 /// Runs after every other check that can fail the start, because it consumes the join token.
@@ -221,12 +236,7 @@ fn start(setup: Setup) -> Exit {
 /// Sets up the data directory's storage, and logs what the system lacks.
 fn open_storage(setup: &Setup) -> DataDirectory {
     let log = &setup.log;
-    if disk::has_fast_commit(&setup.root) {
-        warn!(log, "the data directory is on ext4 with fast_commit, which can lose synced writes in a power failure";
-            "remedy" => "unmount it and run tune2fs -O ^fast_commit DEVICE");
-    }
-
-    let mut storage = DataDirectory::new(setup.root.clone());
+    let mut storage = DataDirectory::new(setup.root.clone(), &setup.config, setup.data_shards);
     let Some(direct) = setup.config.direct_io else { return storage };
     if let Err(reason) = storage.enable_direct_io(direct.cache_bytes, setup.data_shards) {
         slog::info!(log, "direct I/O is unavailable, so all appends use the page cache"; "reason" => reason);

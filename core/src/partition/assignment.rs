@@ -40,8 +40,14 @@ impl Assignment {
                 topic.partition(id.index).filter(|partition| partition.replicas.contains(&config.broker))?;
             let direct = config.direct_io.filter(|_| topic.config.flush == Flush::Sync);
             let direct_bytes_min = direct.map(|direct| direct.bytes_min);
+            let retention_bytes = topic.retention_bytes(id.index);
             let offset_floor = image.last_restore().offset_floor(&topic.name);
-            let log = LogConfig { direct_bytes_min, offset_floor, ..topic.config.log(producer_id_expiration_ms) };
+            let log = LogConfig {
+                direct_bytes_min,
+                offset_floor,
+                retention_bytes,
+                ..topic.config.log(producer_id_expiration_ms)
+            };
             let keys = topic.keys.as_ref().map(|keys| keys.of_partition(id.index));
             Some((id, Self { state: state(image, config.broker, topic, id, partition), log, keys }))
         };
@@ -63,6 +69,7 @@ fn state(image: &Image, broker: BrokerId, topic: &Topic, id: PartitionId, partit
         isr: partition.isr.iter().copied().collect(),
         isr_min: partition.isr_min,
         is_recovering: partition.is_recovering,
+        has_witness: partition.unverified.iter().any(|replica| !partition.elr.contains(replica)),
         is_cached: partition.is_cached,
         elects_outside_isr: !partition.elr.is_empty() || topic.config.unclean_leader_election_enable,
         has_successor: partition.successor.is_some(),

@@ -25,7 +25,7 @@ use super::frames::FrameQueue;
 use super::inbox::{Accepted, InboxSender, Message};
 use crate::connection::{
     self, Backlog, Closing, Connection, ConnectionCounts, Departure, Ended, Established, FrameBudgets, HandshakeError,
-    HandshakeOutcome, Link, Scratch, SocketTimes, Stream,
+    HandshakeOutcome, Link, ResponseBudget, Scratch, SocketTimes, Stream,
 };
 use crate::disk::DiskWaits;
 use crate::host::{SendError, Socket};
@@ -56,12 +56,16 @@ pub struct ConnectionConfig {
     pub audit: SharedJournal,
     /// The connections of all shards.
     pub counts: ConnectionCounts,
+    /// The memory for the unsent responses of all shards.
+    pub responses: ResponseBudget,
 }
 
 /// How often idle and slow connections are looked for.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a large request may take to arrive while others wait for the memory that it holds.
 const LARGE_REQUEST_TIME_MAX: Duration = Duration::from_secs(30);
+/// How long a response may keep the disk space of a deleted segment. Its client then reconnects and fetches again.
+const DELETED_FILE_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// The first bytes of a TLS handshake, in the position of a frame's length.
 const HANDSHAKE_MARK: [u8; 2] = [0x16, 0x03];
@@ -178,7 +182,8 @@ impl Connections {
         debug!(arrival.log, "connection moved to the shard of its partitions");
 
         let is_authenticated = true;
-        let link = Link::new(is_authenticated, revocation, Rc::clone(&self.backlog), departure.placement);
+        let responses = self.config.responses.clone();
+        let link = Link::new(is_authenticated, revocation, Rc::clone(&self.backlog), responses, departure.placement);
         // A connection that keeps moving could miss the sweeps of both shards.
         link.close_if_revoked();
         self.frames.push(arrival.id, ConnectionInput::Adopt(departure.state));
@@ -192,7 +197,9 @@ impl Connections {
     fn serve(&self, arrival: Arrival, Established { stream, first, certificate, revocation }: Established) {
         let Arrival { id, listener, peer, .. } = arrival;
         let placement = self.config.counts.place(self.shard);
-        let link = Link::new(!self.config.has_sasl[listener], revocation, Rc::clone(&self.backlog), placement);
+        let responses = self.config.responses.clone();
+        let link =
+            Link::new(!self.config.has_sasl[listener], revocation, Rc::clone(&self.backlog), responses, placement);
         if self.config.is_internal[listener] {
             link.flow(Flow::FromNode);
         }
@@ -244,7 +251,9 @@ impl Connections {
     fn report_end(&self, log: &Logger, ended: Ended) {
         match ended {
             Ended::BadFrame(error) => info!(log, "connection closed"; "reason" => explain(error)),
-            Ended::Here(Closing::Revoked) => info!(log, "connection closed"; "reason" => %ended),
+            Ended::Here(Closing::Revoked | Closing::Unread | Closing::HoldsDeletedFile) => {
+                info!(log, "connection closed"; "reason" => %ended)
+            }
             Ended::Send(SendError::File(error)) => drop(self.open.failure.borrow_mut().get_or_insert(error)),
             Ended::ByClient | Ended::Here(_) | Ended::Io(_) | Ended::Send(SendError::Socket(_)) => {
                 debug!(log, "connection ended"; "reason" => %ended);
@@ -330,14 +339,17 @@ fn explain(error: FrameError) -> String {
     }
 }
 
-/// Closes idle, slow and revoked connections, for as long as the table exists.
+/// Closes idle, slow, stalled and revoked connections, for as long as the table exists.
 async fn sweep(table: Weak<Table>, idle_max: Option<Duration>) {
     loop {
         tokio::time::sleep(SWEEP_INTERVAL).await;
         let Some(table) = table.upgrade() else { return };
         let now = Instant::now();
         let links = table.links.borrow();
-        links.values().for_each(|link| link.close_if_revoked());
+        for link in links.values() {
+            link.close_if_revoked();
+            link.close_if_holding_file_removed_for(DELETED_FILE_TIME_MAX);
+        }
         if let Some(limit) = idle_max.and_then(|idle_max| now.checked_sub(idle_max)) {
             links.values().for_each(|link| link.close_if_idle_since(limit));
         }

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod access;
+mod audit;
 mod bad_input;
 mod bearer;
 mod bootstrap;
@@ -20,6 +21,8 @@ mod metrics;
 mod own_certificates;
 mod pki;
 mod registry;
+#[cfg(target_os = "linux")]
+mod resources;
 mod rest_admin;
 mod rest_consume;
 mod rest_produce;

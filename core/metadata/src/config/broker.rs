@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use highwater_base::Address;
 use highwater_base::ids::BrokerId;
+use highwater_base::limits::REQUEST_BYTES_MAX;
 use highwater_keys::{ConfigError, ConfigErrors, Key, Reader, Refusal, Value, invalid, known, nearest};
 use highwater_security::HIDDEN;
 use highwater_storage::disk::space::SpaceConfig;
@@ -128,6 +129,9 @@ pub struct BrokerConfig {
     pub delete_topic_enable: bool,
     /// `socket.request.max.bytes`.
     pub socket_request_max_bytes: u32,
+    /// The largest [expanded size](highwater_wire::decoder) of a client's request. It grows with
+    /// `socket.request.max.bytes`, but does not shrink with it: a few MB can name 100,000 partitions.
+    pub request_expanded_bytes_max: usize,
     /// `max.connections`.
     pub max_connections: u32,
     /// `max.connections.per.ip`.
@@ -144,6 +148,8 @@ pub struct BrokerConfig {
     pub queued_max_unsynced_bytes: u64,
     /// `log.retention.check.interval.ms`.
     pub log_retention_check_interval: Duration,
+    /// `log.retention.clock.leaps.ignore`.
+    pub log_retention_ignores_clock_leaps: bool,
     /// `log.write.ahead.bytes`.
     pub log_write_ahead_bytes: u64,
     /// `log.write.ahead.bulk.bytes.per.second`.
@@ -319,6 +325,7 @@ impl BrokerConfig {
             auto_create_topics_enable: read.boolean("auto.create.topics.enable"),
             delete_topic_enable: read.boolean("delete.topic.enable"),
             socket_request_max_bytes: read.integer("socket.request.max.bytes"),
+            request_expanded_bytes_max: REQUEST_BYTES_MAX.max(read.integer("socket.request.max.bytes")) as usize,
             max_connections: read.integer("max.connections"),
             max_connections_per_ip: read.integer("max.connections.per.ip"),
             controller_quorum_voter_count: read.integer("controller.quorum.voter.count"),
@@ -337,6 +344,7 @@ impl BrokerConfig {
             max_incremental_fetch_session_cache_slots: read.integer("max.incremental.fetch.session.cache.slots"),
             queued_max_unsynced_bytes: read.integer("queued.max.unsynced.bytes"),
             log_retention_check_interval: Duration::from_millis(read.integer("log.retention.check.interval.ms")),
+            log_retention_ignores_clock_leaps: read.boolean("log.retention.clock.leaps.ignore"),
             log_write_ahead_bytes: read.integer("log.write.ahead.bytes"),
             log_write_ahead_bulk_bytes_per_s: read.integer("log.write.ahead.bulk.bytes.per.second"),
             log_write_ahead_is_adaptive: !settings.contains_key("log.write.ahead.bulk.bytes.per.second"),
@@ -357,7 +365,7 @@ impl BrokerConfig {
                 timeout_ms_max: read.integer("transaction.max.timeout.ms"),
                 id_expiration_ms: read.integer("transactional.id.expiration.ms"),
             },
-            groups: Arc::new(groups(&read)),
+            groups: Arc::new(groups(&read, &settings)),
             replica_fetch_backoff: Duration::from_millis(read.integer("replica.fetch.backoff.ms")),
             replica_fetch_max_bytes: read.integer("replica.fetch.max.bytes"),
             replica_fetch_min_bytes: read.integer("replica.fetch.min.bytes"),
@@ -510,7 +518,7 @@ fn nearest_broker_key(name: &str) -> Option<String> {
     synonym.or_else(|| nearest(name, supported_keys().map(|key| key.name))).map(str::to_owned)
 }
 
-fn groups<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> GroupConfig {
+fn groups<F: Fn(&str) -> Option<Value>>(read: &Reader<F>, settings: &Configs) -> GroupConfig {
     let millis = |name| Duration::from_millis(read.integer(name));
     GroupConfig {
         min_session_timeout: millis("group.min.session.timeout.ms"),
@@ -520,6 +528,7 @@ fn groups<F: Fn(&str) -> Option<Value>>(read: &Reader<F>) -> GroupConfig {
         offset_metadata_max_bytes: read.integer("offset.metadata.max.bytes"),
         offsets_commit_timeout: millis("offsets.commit.timeout.ms"),
         offsets_retention: Duration::from_secs(60 * read.integer::<u64>("offsets.retention.minutes")),
+        idle_groups_max: (!settings.contains_key("offsets.retention.minutes")).then_some(GroupConfig::IDLE_GROUPS_MAX),
         offsets_retention_check_interval: millis("offsets.retention.check.interval.ms"),
         consumer: ConsumerGroupConfig {
             times: MemberTimes {
@@ -583,6 +592,12 @@ mod tests {
     #[test]
     fn groups_use_their_defaults_if_nothing_is_set() {
         assert_eq!(*BrokerConfig::default().groups, GroupConfig::default());
+    }
+
+    #[test]
+    fn a_retention_of_offsets_that_is_set_holds_for_any_number_of_groups() {
+        let config = BrokerConfig::from_pairs([("offsets.retention.minutes", "525600", "--set")]).unwrap();
+        assert_eq!(*config.groups, GroupConfig { idle_groups_max: None, ..GroupConfig::default() });
     }
 
     #[test]

@@ -211,6 +211,13 @@ pub const LOG_KEYS: &[Key] = &[
     .default("300000")
     .read_only(),
     Key::new(
+        "log.retention.clock.leaps.ignore",
+        KeyType::Boolean,
+        "Whether a single broker leaves leaps of its clock out of the age of records: a stop of over an hour, the time \
+         since a restored backup, or a clock that is set ahead. With false, earlier leaps count too. Highwater's own key.",
+    )
+    .default("true"),
+    Key::new(
         "log.retention.hours",
         KeyType::Integer(-1, INT_MAX),
         "The default for the topic key retention.ms, in hours. It applies if neither log.retention.ms nor \
@@ -296,7 +303,8 @@ pub const LOG_KEYS: &[Key] = &[
         KeyType::Long(16 * 1024, limits::WAL_BYTES_MAX.cast_signed()),
         "The size in bytes of each shard's write-ahead log (WAL). One WAL write makes small appends to any number of \
          partitions durable (group commit), instead of one fsync per partition. 0 disables the WAL, so that the \
-         segment of every partition is fsynced separately. Highwater's own key.",
+         segment of every partition is fsynced separately. If it is not set, more than 32 shards divide 1 GiB. \
+         Highwater's own key.",
     )
     .default("33554432")
     .check(Check::Or(0))

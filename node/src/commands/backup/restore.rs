@@ -9,18 +9,13 @@ use clap::Args;
 use highwater_cli::error::CliError;
 use highwater_cli::progress::Progress;
 use highwater_client::Clock;
-use highwater_core::controller::{METADATA_LOG, revive_backup};
+use highwater_core::controller::{CLOCK_FILE, METADATA_LOG, note_backup_time, revive_backup};
+use highwater_core::time::WallMs;
 
 use super::files::{PlainDisk, at, create_directory, create_file, sync};
 use super::manifest::{Contents, Manifest, PERMISSIONS, damaged};
 use super::target::{Target, sync_tree};
 use super::{DEFAULT_DATA, Failure};
-
-/// What can lose records after a restore, unless the operator acts before the node starts.
-const NOTES: &str = "\
-Before you start the node:
-* Retention will delete any records that have expired since the backup. To keep them, start the node with a large
-  log.retention.check.interval.ms, and raise retention.ms.";
 
 /// The arguments of `restore`.
 #[derive(Debug, Args)]
@@ -45,13 +40,7 @@ pub struct RestoreArgs {
 pub fn run(args: &RestoreArgs) -> Result<(), CliError> {
     let manifest = if args.check { check(&args.backup) } else { restore(args) };
     let done = if args.check { "Verified the backup of" } else { "Restored" };
-    manifest.map_err(|Failure(error)| error)?.print(done, args.json)?;
-
-    if !args.check {
-        // A closed standard error must not fail a finished restore.
-        _ = writeln!(io::stderr(), "{NOTES}");
-    }
-    Ok(())
+    manifest.map_err(|Failure(error)| error)?.print(done, args.json)
 }
 
 fn check(backup: &Path) -> Result<Manifest, Failure> {
@@ -88,6 +77,8 @@ fn restore(args: &RestoreArgs) -> Result<Manifest, Failure> {
 
     revive_backup(&mut PlainDisk::writable(data), Clock::start().now(), args.drill)?;
     sync_tree(&data.join(METADATA_LOG))?;
+    note_backup_time(&mut PlainDisk::writable(data), WallMs(manifest.summary.timestamp))?;
+    sync(&data.join(CLOCK_FILE))?;
 
     for directory in manifest.entries.iter().filter(|entry| entry.contents.is_none()) {
         let path = data.join(&directory.path);
