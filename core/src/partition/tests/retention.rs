@@ -73,6 +73,7 @@ fn a_time_from_the_controllers_shard_starts_retention_by_time() {
 fn a_record_keeps_the_time_that_it_had_left_before_a_leap() {
     let mut cluster = unreplicated(1);
     assert!(!expires_after(&mut cluster, DAY_MS / 2));
+    cluster.pass(crate::limits::CHECKPOINT_INTERVAL);
     cluster.kill(1, false);
 
     let stopped_at = cluster.now.wall;

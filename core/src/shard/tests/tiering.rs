@@ -323,6 +323,10 @@ fn retention_by_size_and_then_by_time_empties_the_bucket() {
 
     tiered.configure("retention.ms", 1000);
     tiered.wait_s(5);
+    assert_eq!(tiered.offset_at(EARLIEST), 14, "the timestamps are old, but the appends are not");
+
+    tiered.world.now.wall.0 += 1001;
+    tiered.wait_s(5);
     assert_eq!((tiered.offset_at(EARLIEST), tiered.log_objects()), (20, 0));
 }
 

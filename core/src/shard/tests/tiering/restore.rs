@@ -392,10 +392,11 @@ fn an_idle_cluster_is_current_without_requests_or_garbage() {
 }
 
 #[test]
-fn records_with_old_timestamps_are_uploaded_together() {
+fn records_that_are_beyond_local_retention_at_once_are_uploaded_together() {
     let mut broker = Tiered::with_points(LARGE_EXTENTS, &[NOT_YET_UPLOADED[0], ("local.retention.ms", "20000")]);
     for offset in 0..10 {
         broker.produce(offset..offset + 1);
+        broker.world.now.wall.0 += 20_001;
         broker.wait_s(1);
     }
     broker.wait_s(15);

@@ -111,6 +111,7 @@ fn only_closed_stable_durable_and_old_enough_segments_are_compacted() {
     let config = LogConfig { min_compaction_lag_ms: 500, max_compaction_lag_ms: 900, ..compacted() };
     let mut log = Log::create(&mut disk, dir(), config).unwrap();
     (0..40).for_each(|_| put(&mut log, &mut disk, &[("a", Some("1"))]));
+    log.note_time(WallMs(1000));
     let end = log.end_offset();
     assert!(log.cleanable(now(2000), end).is_none(), "no checkpoint names the segments");
     assert!(log.awaits_checkpoint());

@@ -99,6 +99,7 @@ fn a_crash_at_any_step_of_a_removal_leaves_a_log_that_opens() {
             assert_eq!(again.start_offset(), Offset(if start_survives { 30 } else { 0 }));
             assert_eq!(again.end_offset(), Offset(51));
             assert_eq!(again.producers.state(), log.producers.state(), "what producers did outlives their records");
+            again.note_time(WallMs(1000));
             retain(&mut again, &mut crashed, DAY + 3001, 50);
             sync(&mut again, &crashed);
             retain(&mut again, &mut crashed, DAY + 3001, 50);
