@@ -21,6 +21,9 @@ use crate::ids::{BrokerId, TopicId};
 use crate::limits::CREATED_PARTITIONS_MAX;
 use crate::metadata::Topic;
 
+/// Resources in one change of configurations. The controller decides nothing else while it validates them.
+const ALTERED_RESOURCES_MAX: usize = 10_000;
+
 /// A request that waits for the controller.
 pub(super) struct ControllerCall {
     answer: Option<ControllerResponse>,
@@ -130,6 +133,7 @@ fn screen(
         Asked::CreatePartitions(request) => return Ok(screen_growth(context, request, quota)),
         Asked::DeleteTopics(request) => return Ok(screen_deletion(context, request, quota)),
         Asked::AlterConfigs(request) => {
+            check_altered_count(request.resources.len())?;
             return Ok(withhold(
                 &mut request.resources,
                 |resource| {
@@ -144,6 +148,7 @@ fn screen(
             ));
         }
         Asked::IncrementalAlterConfigs(request) => {
+            check_altered_count(request.resources.len())?;
             return Ok(withhold(
                 &mut request.resources,
                 |resource| {
@@ -189,6 +194,14 @@ fn screen(
 
     context.require(operation, Resource::CLUSTER)?;
     Ok(Vec::new())
+}
+
+fn check_altered_count(resources: usize) -> Result<(), ApiError> {
+    if resources > ALTERED_RESOURCES_MAX {
+        let message = format!("a request may alter at most {ALTERED_RESOURCES_MAX} resources");
+        return Err(ApiError::new(ErrorCode::PolicyViolation, message));
+    }
+    Ok(())
 }
 
 /// Removes the rows that `check` rejects, and builds a separate response for each.

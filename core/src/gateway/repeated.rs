@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_wire::{AnyRequest, OffsetFetchRequest};
 
 /// Repeated groups or resources in one request. As in Kafka, each gets its response again, which may have megabytes.
-const REPEATED_RESOURCES_MAX: usize = 8;
+const REPEATED_RESOURCES_MAX: usize = 16;
 
 /// Repeated partitions in one OffsetFetch. Each gets the metadata of its offset again.
 const REPEATED_OFFSETS_MAX: usize = 100;

@@ -3,8 +3,8 @@
 //! The responses need not be good: that they can be encoded in the version asked for, come in order and come at all is
 //! what this shows. Names and ids are often those of a topic that exists.
 
-use highwater_wire::Uuid;
 use highwater_wire::testing::Source;
+use highwater_wire::{AlterConfigsRequest, Uuid};
 
 use super::*;
 
@@ -71,4 +71,13 @@ fn metadata_by_id_is_refused_where_the_response_must_have_names() {
         let [topic] = &response.topics[..] else { panic!("one row") };
         assert_eq!((topic.error_code, topic.name.as_deref()), (expected.code(), name), "version {version}");
     }
+}
+
+#[test]
+fn a_change_of_too_many_configurations_does_not_reach_the_controller() {
+    let mut world = World::new();
+    world.lacks_controller = true;
+    let request = AlterConfigsRequest { resources: vec![Default::default(); 10_001], ..Default::default() };
+    let response = ask!(world, AlterConfigs, request, 2);
+    assert_eq!(response.responses[0].error_code, ErrorCode::PolicyViolation.code());
 }
