@@ -8,9 +8,10 @@ use bytes::Bytes;
 use highwater_core::config::BrokerConfig;
 use highwater_core::controller::{Controller, Registration, Request};
 use highwater_core::disk::memory::MemoryDisk;
+use highwater_core::event::Event;
 use highwater_core::ids::{ConnectionId, Incarnation, Offset, ShardId};
 use highwater_core::message::ShardMessage;
-use highwater_core::outbox::{CloseReason, ConnectionInput, Flow, Machine, Part, Reply};
+use highwater_core::outbox::{CloseReason, ConnectionInput, Machine, Part, Reply};
 use highwater_core::replicated::{Origin, StateMachine};
 use highwater_core::shard::Shard;
 use highwater_core::time::{Instant, WallMs};
@@ -41,6 +42,7 @@ pub struct Broker {
     now: Now,
     next_offset: Offset,
     out: Outbox,
+    refusal: Option<CloseReason>,
 }
 
 impl Broker {
@@ -64,6 +66,7 @@ impl Broker {
             now,
             next_offset: Offset(0),
             out: Outbox::default(),
+            refusal: None,
         };
 
         broker.decide(&Request::Bootstrap { cluster_id: "test".to_owned(), founder: None }, false);
@@ -91,7 +94,7 @@ impl Broker {
             self.handle(Input::Timeout);
         }
 
-        self.out.flow.drain(..).find_map(|(_, flow)| if let Flow::Close(reason) = flow { Some(reason) } else { None })
+        self.refusal.take()
     }
 
     fn create_topics(&mut self) {
@@ -153,7 +156,11 @@ impl Broker {
             self.shard.handle(self.now, Input::Timeout, &mut self.out);
         }
         assert!(self.out.halt.is_none(), "{:?}", self.out.halt);
-        self.out.events.clear();
+        for event in self.out.events.drain(..) {
+            if let Event::ConnectionClosed { reason, .. } = event {
+                self.refusal = Some(reason);
+            }
+        }
 
         for (job, work) in std::mem::take(&mut self.out.jobs) {
             self.handle(Input::JobDone { job, output: work.run().into() });

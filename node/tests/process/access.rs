@@ -8,6 +8,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use highwater_core::config::AUTHORIZER;
+use highwater_tests::client::Client;
+use highwater_wire::SaslHandshakeRequest;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_json::json;
 use tempfile::TempDir;
@@ -15,6 +17,7 @@ use tempfile::TempDir;
 use crate::broker::{Broker, free_port, highwater, refused, serve};
 use crate::cli::{Done, finish};
 use crate::formats::copy_of;
+use crate::pipelining::ask_twice_at_once;
 use crate::registry::{http, schema_of};
 
 /// A broker with SASL and an authorizer, and a directory of client properties files.
@@ -231,6 +234,19 @@ fn a_client_logs_in_again_while_a_quota_holds_it_back() {
     fixture.ok("admin", "quota delete --user <default>");
     assert_eq!(fixture.ok("admin", "quota list --json"), "");
     assert_eq!(fixture.ok("admin", "consume t --from earliest --exit-at-end").lines().count(), 50);
+}
+
+#[test]
+fn requests_are_served_behind_a_sasl_message_without_a_header() {
+    let fixture = Secured::start(&["sasl.enabled.mechanisms=SCRAM-SHA-512,SCRAM-SHA-256,PLAIN"]);
+    let password = fixture.ok("admin", "user create alice");
+    let mut client = Client::connect(fixture.broker.address()).unwrap();
+    assert_eq!(client.ask(&SaslHandshakeRequest { mechanism: "PLAIN".to_owned() }, 0).unwrap().error_code, 0);
+
+    let message = format!("\0alice\0{}", password.trim());
+    client.send(&[&(message.len() as u32).to_be_bytes(), message.as_bytes()].concat()).unwrap();
+    assert!(client.receive().unwrap().is_empty());
+    ask_twice_at_once(&mut client);
 }
 
 #[test]

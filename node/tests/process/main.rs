@@ -19,6 +19,7 @@ mod environment;
 mod formats;
 mod metrics;
 mod own_certificates;
+mod pipelining;
 mod pki;
 mod registry;
 #[cfg(target_os = "linux")]
