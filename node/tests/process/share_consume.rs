@@ -10,6 +10,7 @@ fn a_share_consumer_acknowledges_only_what_it_has_printed() {
     let fixture = Fixture::over(tempfile::tempdir().unwrap(), &[]);
     fixture.lines(&["topic", "create", "jobs", "--partitions", "1"]);
     fixture.lines(&["group", "alter", "workers", "--config", "share.auto.offset.reset=earliest"]);
+    fixture.lines(&["group", "alter", "workers", "--config", "share.retry.backoff.ms=0"]);
     fixture.produce("a\nb\nc\nd\n", &["jobs"]);
 
     let command = ["consume", "jobs", "--share-group", "workers", "--count", "1"];

@@ -194,7 +194,9 @@ fn started_partitions(group: &GroupRow) -> impl Iterator<Item = (PartitionId, &P
 fn measure(row: PartitionRow, position: &SharePosition, gaps: &Gaps, backlog: &Backlog) -> PartitionRow {
     let mut row = PartitionRow { lag: 0, oldest_timestamp_ms: backlog.oldest_timestamp_ms, ..row };
 
-    let parts = gaps.divide(position.end_offset..backlog.end_offset).into_iter().filter(|(_, is_gap)| !is_gap);
+    // A log without records reports the end 0.
+    let end = backlog.end_offset.max(backlog.log_start_offset);
+    let parts = gaps.divide(position.end_offset..end).into_iter().filter(|(_, is_gap)| !is_gap);
     let unread: Vec<_> = parts.map(|(offsets, _)| StateRange::new(offsets, Status::Available)).collect();
     for range in position.unfinished().chain(&unread) {
         let is_available = range.status == Status::Available as i8;

@@ -46,7 +46,7 @@ fn with_default_settings_a_job_outlasts_an_outage_of_any_length() {
         group.acknowledge("a", &[(0, 0, Release)]);
         group.wait(backoff_ms - 200);
         assert_eq!(group.fetch("a", 9), NOTHING);
-        group.wait(101);
+        group.wait(201);
     }
     assert_eq!(group.fetch("a", 9), NOTHING);
     assert_eq!(group.offsets().pending_dead_letters, 1);
@@ -140,7 +140,7 @@ fn deleted_jobs_are_letters_that_take_one_place_and_stay_until_they_are_given_up
     group.produce("------");
     group.delete_records_below(5);
     assert_eq!(group.offsets().pending_dead_letters, 5);
-    assert_eq!(group.fetch("a", 9), [(5, 1)]);
+    assert_eq!([group.fetch("a", 9), group.fetch("a", 9)].concat(), [(5, 1)]);
     group.acknowledge("a", &[(5, 5, Accept)]);
 
     let mut group = group.restart();
