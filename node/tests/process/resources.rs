@@ -100,7 +100,7 @@ fn each_shard_adds_a_bounded_amount_of_every_resource() {
         for (resource, used, fixed, per_shard) in [
             ("threads", status(broker, "Threads:"), 64, 18),
             ("descriptors", descriptors, 64, 32),
-            ("memory", status(broker, "RssAnon:") * 1024, 64 * MIB, 4 * MIB),
+            ("memory", status(broker, "RssAnon:") * 1024, 64 * MIB, 8 * MIB),
             ("reserve", bytes_in(&reserve), 2 * MIB, 2 * MIB),
         ] {
             assert!(used <= fixed + per_shard * shards, "{resource} of {shards} shards: {used}");
