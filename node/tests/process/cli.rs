@@ -472,19 +472,21 @@ fn bench_writes_the_value_of_a_file_that_fits_a_record() {
 }
 
 #[test]
-fn a_restore_warns_of_retention() {
+fn a_restore_stores_the_time_of_its_backup_as_that_of_the_last_run() {
     let data = Fixture::new().stop();
     let work = tempfile::tempdir().unwrap();
-    let stderr_of = |args: &[&str]| {
+    let stdout_of = |args: &[&str]| {
         let mut command = highwater();
         command.args(args).current_dir(work.path());
         let done = finish(command, "");
         assert_eq!(done.code, OK, "{args:?}: {done:?}");
-        done.stderr
+        done.stdout
     };
-    stderr_of(&["backup", "monday", "--data", data.path().to_str().unwrap()]);
-    assert_eq!(stderr_of(&["restore", "monday", "--check"]), "");
+    stdout_of(&["backup", "monday", "--data", data.path().to_str().unwrap()]);
+    stdout_of(&["restore", "monday", "--check"]);
 
-    let notes = stderr_of(&["restore", "monday", "--data", "restored"]);
-    assert!(notes.contains("log.retention.check.interval.ms"), "{notes}");
+    let restored = stdout_of(&["restore", "monday", "--data", "restored", "--json"]);
+    let restored: serde_json::Value = serde_json::from_str(&restored).unwrap();
+    let clock = std::fs::read_to_string(work.path().join("restored/clock")).unwrap();
+    assert_eq!(clock, format!("{}\n", restored["timestamp"]));
 }
