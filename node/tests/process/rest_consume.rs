@@ -231,6 +231,31 @@ fn the_records_of_a_response_that_was_not_read_come_again() {
     }
 }
 
+#[test]
+fn resets_in_a_row_are_reported_and_lose_nothing_unless_they_are_declared_harmless() {
+    let (_fixture, client) = start("1", "0\n");
+    let reset = |consumer: &Consumer| {
+        let mut stream = TcpStream::connect(&client.address).unwrap();
+        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        write!(stream, "GET {}/records?timeout=30000 HTTP/1.1\r\nHost: localhost\r\n\r\n", consumer.path).unwrap();
+        stream.read_exact(&mut [0; 12]).unwrap();
+    };
+
+    let consumer = client.subscribe("g", true);
+    for _ in 0..3 {
+        reset(&consumer);
+    }
+    assert_eq!(consumer.error_code("GET /records", Value::Null), 40904);
+    assert_eq!(values(&consumer.take(1)), json!([0]));
+
+    let settings = json!({"auto.offset.reset": "earliest", "ignore.connection.resets": true});
+    let consumer = client.create("resetting", settings);
+    consumer.ok("POST /subscription", json!({"topics": ["t"]}));
+    reset(&consumer);
+    assert_eq!(consumer.get("/records?timeout=0"), json!([]));
+    until(|| consumer.committed() == 1);
+}
+
 /// The response fits into the broker's socket buffer, so every write succeeds.
 #[test]
 fn the_records_of_a_response_that_is_stuck_come_again() {
@@ -458,7 +483,8 @@ fn a_follower_gets_new_records_resumes_after_its_last_and_learns_of_a_failure() 
     let (fixture, client) = start("1", "0\n");
     let mut follower = client.with("Accept: text/event-stream").follow("format=json");
     assert!(follower.head.contains("text/event-stream"), "{}", follower.head);
-    produce(&fixture, "[1,\r2]\n3\n");
+    let records = ["[1,\r2]", "3"].map(|value| json!({"value": STANDARD.encode(value)}));
+    assert_eq!(client.send("POST /topics/t", json!({ "records": records })).0, 200);
     let (id, record) = follower.event();
     assert_eq!((id.as_str(), &record["value"]), ("id: 1", &json!([1, 2])));
     assert_eq!(follower.event().0, "id: 2");

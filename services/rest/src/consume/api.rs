@@ -152,6 +152,7 @@ pub(crate) const SCHEMAS: &[NamedSchema] = &[
             "key.format": {"enum": ["binary", "string", "json", "avro", "jsonschema", "protobuf", null]},
             "auto.offset.reset": {"enum": ["earliest", "latest", "smallest", "largest", null]},
             "auto.commit.enable": {"enum": [true, false, "true", "false", null]},
+            "ignore.connection.resets": {"enum": [true, false, "true", "false", null]},
             "fetch.min.bytes": {"$ref": "#/components/schemas/ConsumerNumber"},
             "consumer.request.timeout.ms": {"$ref": "#/components/schemas/ConsumerNumber"},
             "isolation.level": {"enum": ["read_uncommitted", "read_committed", null]}}}"##,

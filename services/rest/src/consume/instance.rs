@@ -97,7 +97,7 @@ impl Instance {
     pub(super) fn new(cluster: Cluster, group: String, settings: Settings, inbox: Inbox) -> Self {
         Self {
             feed: Feed::new(&cluster, &settings),
-            handover: Handover::default(),
+            handover: Handover::new(settings.ignores_resets),
             decoder: Decoder::new(&cluster.caller),
             cluster,
             group,
@@ -317,6 +317,7 @@ impl Instance {
         responder: &Responder,
     ) -> Result<Page, Failure> {
         let deadline = self.now() + timeout.unwrap_or(self.settings.timeout).min(TIMEOUT_MAX);
+        self.handover.report_resets()?;
         self.feed.report_failure()?;
         self.recover().await?;
         self.feed.resume();

@@ -39,6 +39,8 @@ pub(super) struct Settings {
     /// How long a request for records waits, unless it has its own timeout.
     pub(super) timeout: Duration,
     pub(super) isolation: Isolation,
+    /// Whether a response counts as received although the caller has reset its connection afterwards.
+    pub(super) ignores_resets: bool,
 }
 
 impl Settings {
@@ -56,6 +58,7 @@ impl Settings {
         let reset = setting(body, "auto.offset.reset", "earliest or latest", parse_reset)?;
         let boolean = |text: &str| text.to_ascii_lowercase().parse().ok();
         let is_auto_commit = setting(body, "auto.commit.enable", "true or false", boolean)?;
+        let ignores_resets = setting(body, "ignore.connection.resets", "true or false", boolean)?;
         let bytes_min = number_setting(body, "fetch.min.bytes")?;
         let timeout_ms = number_setting(body, "consumer.request.timeout.ms")?;
         let isolation = setting(body, "isolation.level", "read_uncommitted or read_committed", parse_isolation)?;
@@ -69,6 +72,7 @@ impl Settings {
             bytes_min: bytes_min.map_or(1, |bytes| bytes as usize),
             timeout: timeout_ms.map_or(TIMEOUT, |millis| Duration::from_millis(millis.into())),
             isolation: isolation.unwrap_or(Isolation::ReadCommitted),
+            ignores_resets: ignores_resets.unwrap_or(false),
         })
     }
 }
