@@ -52,7 +52,7 @@ mod typed;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use highwater_base::ids::{CommandId, ConnectionId, LeaderEpoch, Offset};
+use highwater_base::ids::{CommandId, ConnectionId, LeaderEpoch, Offset, TopicId};
 use highwater_client_machine::Event as ClientEvent;
 use highwater_client_machine::{
     Address, Answer, CallError, Client, ClientConfig, Effect, Input, Operation, Outbox, ProducerHandle, Target,
@@ -213,6 +213,11 @@ impl Session {
     /// See [`Client::lag`]. Records in events that were not taken yet do not count.
     pub fn lag(&self, partition: &TopicPartition) -> Option<u64> {
         self.client.lag(partition)
+    }
+
+    /// See [`Client::position_topic_id`].
+    pub fn position_topic_id(&self, partition: &TopicPartition) -> Option<TopicId> {
+        self.client.position_topic_id(partition)
     }
 
     /// See [`Client::position_epoch`].

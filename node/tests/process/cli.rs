@@ -351,6 +351,25 @@ fn a_member_commits_while_it_waits_and_fails_when_its_topic_is_deleted() {
     assert_eq!(member.wait().unwrap().code(), Some(NOT_FOUND));
 }
 
+/// Its commits named the topic, so offsets of the old one could reach the new one.
+#[test]
+fn a_member_commits_nothing_to_a_topic_that_was_created_again() {
+    let fixture = Fixture::new();
+    fixture.produce(&format!("{}\n", "x".repeat(500_000)), &["orders"]);
+    let mut command = fixture.command(&["consume", "orders", "-g", "billing", "--count", "1"]);
+    let mut member = command.stdout(Stdio::piped()).spawn().unwrap();
+
+    // The full pipe holds the member back before its commit.
+    let mut output = BufReader::new(member.stdout.take().unwrap());
+    output.fill_buf().unwrap();
+    fixture.lines(&["topic", "delete", "orders"]);
+    fixture.produce("new\n", &["orders"]);
+    output.read_line(&mut String::new()).unwrap();
+
+    assert_eq!(member.wait().unwrap().code(), Some(NOT_FOUND));
+    assert_eq!(fixture.lines(&["consume", "orders", "-g", "billing", "--exit-at-end"]), ["new"]);
+}
+
 /// A partition without a commit began at its end again after each rebalance, which skipped the records since the start.
 #[test]
 fn a_member_that_starts_at_the_end_commits_that_offset() {

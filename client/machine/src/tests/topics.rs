@@ -115,7 +115,9 @@ fn a_producer_adopts_the_fewer_partitions_of_a_recreated_topic() {
 #[test]
 fn a_key_is_not_written_by_the_partition_count_of_a_deleted_topic() {
     let mut script = Script::with_topic(&config(), 1);
-    script.produce_record(1, OutgoingRecord { topic: "t".into(), key: Some("k".into()), ..Default::default() });
+    let record =
+        OutgoingRecord { topic: "t".into(), key: Some("k".into()), value: Some("a".into()), ..Default::default() };
+    script.produce_record(1, record);
     script.answer(0, producer_id(7));
     script.advance(200);
     assert_eq!(script.answer(0, produced(0, Err(ErrorCode::UnknownTopicId))), ["send 0 Metadata v13"]);

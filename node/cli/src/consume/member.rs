@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use highwater_base::ids::Offset;
+use highwater_base::ids::{Offset, TopicId};
 use highwater_client::{Clock, Session};
 use highwater_client_machine::{AutoCommit, Event, GroupConfig, Operation, Position, TopicPartition, Topics};
 use tokio::time::Instant;
@@ -20,6 +20,8 @@ pub(super) struct Member {
     unresolved: BTreeSet<TopicPartition>,
     /// What `from` has become. It stands in for the commit of that offset, which an outage may prevent.
     starts: BTreeMap<TopicPartition, Offset>,
+    /// The id with which each topic was first read, so that no commit reaches another topic of the same name.
+    topic_ids: BTreeMap<String, TopicId>,
     auto_commit: AutoCommit,
     clock: Clock,
 }
@@ -37,6 +39,7 @@ impl Member {
             from,
             unresolved: BTreeSet::new(),
             starts: BTreeMap::new(),
+            topic_ids: BTreeMap::new(),
             auto_commit: AutoCommit::default(),
             clock: Clock::start(),
         }
@@ -74,9 +77,13 @@ impl Member {
                 }
             }
             Event::Fetched { partition, records, .. } if let Some(first) = records.first() => {
+                self.note_topic(session, partition);
                 self.note_start(partition, Offset(first.offset));
             }
-            Event::ReachedEnd { partition, offset } => self.note_start(partition, *offset),
+            Event::ReachedEnd { partition, offset } => {
+                self.note_topic(session, partition);
+                self.note_start(partition, *offset);
+            }
             _ => {}
         }
         self.drive(session);
@@ -106,6 +113,12 @@ impl Member {
         self.starts.get(partition).map_or(self.from, |start| Position::Offset(*start))
     }
 
+    fn note_topic(&mut self, session: &Session, partition: &TopicPartition) {
+        if let Some(id) = session.position_topic_id(partition) {
+            self.topic_ids.entry(partition.topic.clone()).or_insert(id);
+        }
+    }
+
     /// Commits where reading has begun. Otherwise the next assignment would begin at a later end, and skip records.
     fn note_start(&mut self, partition: &TopicPartition, start: Offset) {
         if self.unresolved.remove(partition) {
@@ -132,8 +145,12 @@ impl Member {
     }
 
     fn drive(&mut self, session: &mut Session) {
-        if let Some(operation) = self.auto_commit.poll_operation(self.clock.mono()) {
-            session.operate([operation]);
+        match self.auto_commit.poll_operation(self.clock.mono()) {
+            Some(Operation::CommitOffsets { id, offsets }) => {
+                session.operate([Operation::CommitOffsetsById { id, offsets, topic_ids: self.topic_ids.clone() }]);
+            }
+            Some(operation) => session.operate([operation]),
+            None => {}
         }
     }
 }
