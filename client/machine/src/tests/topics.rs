@@ -127,7 +127,8 @@ fn a_key_is_not_written_by_the_partition_count_of_a_deleted_topic() {
     let failure =
         "fail 1 not acknowledged in time; last error: the topic was created again with another number of partitions";
     assert_eq!(script.answer(0, larger), [failure]);
-    assert_eq!(script.produce(2, Some(0), "b"), ["send 0 Produce v13 0:b#1/0"]);
+    assert_eq!(script.produce(2, Some(0), "b"), [""; 0], "the partition backs off");
+    assert_eq!(script.advance(200), ["send 0 Produce v13 0:b#1/0"]);
 }
 
 #[test]
