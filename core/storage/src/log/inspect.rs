@@ -149,7 +149,8 @@ impl SegmentReader {
             return Ok(Found::Bad(self.finding(position, reason)));
         }
         // As in recovery: an index could not name it, and base offsets are outside the checksum.
-        if header.next_offset().saturating_sub(self.base.0) > i64::from(u32::MAX) {
+        let ends_gap = position == 0 && super::gap::is_marker(&header);
+        if header.next_offset().saturating_sub(self.base.0) > i64::from(u32::MAX) && !ends_gap {
             let reason = format!("a batch at offset {} is too far from its segment's start", header.base_offset);
             return Ok(Found::Bad(self.finding(position, reason)));
         }
