@@ -77,11 +77,6 @@ pub fn narrow(config: &mut BrokerConfig, log: &Logger) {
     config.only_joins = !is_loopback(&config.listeners[at].host) && !listed::may_be_listed(config);
 }
 
-/// Whether nodes on other machines can reach the inter-node listener.
-pub fn is_joinable(config: &BrokerConfig) -> bool {
-    config.internal_listener().is_some_and(|listener| !is_loopback(&listener.host))
-}
-
 /// Keeps the plaintext controller listener that `--kafka-env` allows from bypassing the security of clients. It is
 /// restricted to loopback on a single broker, and gets a warning where it serves records.
 pub fn guard_clients(config: &mut BrokerConfig, log: &Logger) {

@@ -132,10 +132,6 @@ pub(crate) fn prepare(
     config.allows_unauthenticated_nodes |= allows_plaintext_nodes && !Files::of(directory.path()).has_node();
     config.only_joins &= !config.allows_unauthenticated_nodes;
     config.is_drop_in = args.drop_in;
-    // Kafka's variables give a single broker such a configuration too.
-    let has_kafka_variables = args.drop_in || allows_plaintext_nodes;
-    config.may_have_lost_cluster =
-        !has_kafka_variables && exposure::is_joinable(&config) && config.cannot_ask_for_cluster();
     config.directory_created_ns = directory.created_ns();
     let bound = listeners::bind(&mut config.listeners)?;
     exposure::check(&config, &directory, &bound, log)?;

@@ -111,9 +111,7 @@ class NetCluster:
         self.scratch.cleanup()
 
     def configure(self, node):
-        joins = [f'controller.quorum.bootstrap.servers = "{self.net.address("i", 1)}:9093"']
-        if node == 1:
-            joins = ["controller.quorum.founding.delay.ms = 2000"]
+        joins = [f'controller.quorum.bootstrap.servers = "{self.net.address("i", 1)}:9093"'] if node > 1 else []
         lines = [f"node.id = {node}", f'cluster.id = "{CLUSTER_ID}"', f'log.dirs = "{self.dir}/{node}"',
                  f'listeners = "PLAINTEXT://0.0.0.0:9092,INTERNAL://{self.net.address("i", node)}:9093"',
                  f'advertised.listeners = "PLAINTEXT://{self.net.address("o", node)}:9092"', *joins,

@@ -402,25 +402,6 @@ fn a_first_node_without_its_disk_joins_the_member_that_contacts_it() {
     }
 }
 
-/// The first node lost its disk while the others could not reach it, and acknowledged writes in a second cluster.
-#[test]
-fn a_node_that_cannot_ask_for_its_cluster_bootstraps_none() {
-    let mut config = BrokerConfig::from_pairs(NAMED.map(|(key, value)| (key, value, "the test"))).unwrap();
-    config.may_have_lost_cluster = config.cannot_ask_for_cluster();
-    let disk = Box::new(MemoryDisk::new());
-    let mut shard = ControllerShard::open(Arc::new(config), disk, [1; 32], None, Now::default(), SHARDS).unwrap();
-
-    let mut out = Outbox::default();
-    for seconds in [0, 3, 60] {
-        let now = Now { mono: Instant::default() + Duration::from_secs(seconds), ..Now::default() };
-        shard.handle(now, Input::Timeout, &mut out);
-    }
-    assert!(!shard.quorum().is_member());
-    assert!(
-        out.events.iter().any(|event| matches!(event, Event::Waiting { wait: crate::event::Wait::FirstStart, .. }))
-    );
-}
-
 /// The first node loses its disk and bootstraps its cluster a second time. It must stop, or it would acknowledge
 /// records that the others never see.
 #[test]

@@ -36,8 +36,6 @@ pub enum Wait {
     SharedName(Address),
     /// This node would bootstrap the cluster, but its listener between nodes is unauthenticated and exposed.
     Authentication,
-    /// This node may have lost its disk, and lists no other node that it could ask for its cluster.
-    FirstStart,
     /// This node knows that a cluster has existed, and no member of it responds.
     LostCluster(BrokerId),
     /// The quorum has no leader. The addresses that do not respond come with the error.

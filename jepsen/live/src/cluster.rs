@@ -84,7 +84,7 @@ impl Cluster {
         let others = (0..self.len()).filter(|other| !bootstraps && *other != broker);
         let others: Vec<_> = others.map(|other| self.network.address(other, Side::Inside).to_string()).collect();
         let joins = match others.is_empty() {
-            true => "controller.quorum.founding.delay.ms = 2000\n".to_owned(),
+            true => String::new(),
             false => format!("controller.quorum.bootstrap.servers = \"{}\"\n", others.join(",")),
         };
         let data = self.data(broker);

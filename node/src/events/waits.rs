@@ -46,11 +46,6 @@ pub(super) fn warning(wait: &Wait) -> String {
              that reaches it could act as a node. Secure it; on a trusted network, set \
              unsafe.allow.unauthenticated.nodes=true"
             .to_owned(),
-        Wait::FirstStart => format!(
-            "waiting for a member of the cluster: the data directory is empty, and no other node is listed. If this \
-             node has lost its disk, set {LIST} to the other nodes. If the cluster is new, start it once with --set \
-             controller.quorum.founding.delay.ms=0"
-        ),
         Wait::LostCluster(node) => format!(
             "waiting for a member of the existing cluster: node {node} knows of one, so no new cluster is formed, but \
              no member responds. Start the other nodes, or set {LIST} to their addresses. To begin anew, restart all \

@@ -82,9 +82,6 @@ pub struct BrokerConfig {
     /// Whether the node must not bootstrap a cluster, even if it turns out to be listed first. The driver sets it for
     /// a node whose listener between nodes is unauthenticated and exposed.
     pub only_joins: bool,
-    /// Whether the node must not bootstrap a cluster, since its own may exist on machines that it cannot ask. The driver
-    /// sets it.
-    pub may_have_lost_cluster: bool,
     /// Whether the node runs in place of a container of Kafka. Only the driver sets and reads it.
     pub is_drop_in: bool,
     /// When the data directory was created, in nanoseconds since 1970. The driver sets it, if the file system knows.
@@ -303,7 +300,6 @@ impl BrokerConfig {
             listeners,
             controller_quorum_nodes,
             only_joins: false,
-            may_have_lost_cluster: false,
             is_drop_in: false,
             directory_created_ns: None,
             controller_quorum_bootstrap_servers,

@@ -50,15 +50,6 @@ impl BrokerConfig {
         self.find_own_entries();
     }
 
-    /// Whether `cluster.id` names a cluster that others may hold, no other node is listed, and no setting says that this
-    /// node is the first.
-    pub fn cannot_ask_for_cluster(&self) -> bool {
-        self.cluster_id.is_some()
-            && self.controller_quorum_bootstrap_servers.is_empty()
-            && self.controller_quorum_founding_delay > Duration::ZERO
-            && !self.settings.contains_key(FOUNDING_DELAY)
-    }
-
     /// Applies the settings that depend on the listed nodes, and checks the roles.
     pub(super) fn complete_quorum(&mut self) -> Result<(), Refusal> {
         let voters = self.controller_quorum_nodes.iter().filter(|node| node.id.is_some()).count();

@@ -45,8 +45,7 @@ pub struct Discovery {
     /// The configured addresses of other nodes.
     servers: Vec<Address>,
     is_controller: bool,
-    /// Why this node does not bootstrap a cluster, even if it is listed first.
-    restriction: Option<Wait>,
+    only_joins: bool,
     /// The time without a leader after which a member starts to probe.
     election_timeout: Duration,
     is_searching: bool,
@@ -68,7 +67,7 @@ impl Discovery {
             listed: config.controller_quorum_nodes.clone(),
             servers: config.controller_quorum_bootstrap_servers.clone(),
             is_controller: config.is_controller,
-            restriction: restriction(config),
+            only_joins: config.only_joins,
             election_timeout,
             is_searching: false,
             has_seen_cluster: false,
@@ -316,15 +315,10 @@ impl Cluster {
     }
 
     fn decide_bootstrap(&self, host: &QuorumHost) -> Result<String, Wait> {
-        let Discovery { probes, listed, restriction, .. } = &self.discovery;
+        let Discovery { probes, listed, only_joins, .. } = &self.discovery;
         let cluster_id = formation::decide_bootstrap(&self.probe_response(host), listed, &probes.outcomes())?;
-        restriction.clone().map_or(Ok(cluster_id), Err)
+        if *only_joins { Err(Wait::Authentication) } else { Ok(cluster_id) }
     }
-}
-
-fn restriction(config: &BrokerConfig) -> Option<Wait> {
-    let first_start = config.may_have_lost_cluster.then_some(Wait::FirstStart);
-    config.only_joins.then_some(Wait::Authentication).or(first_start)
 }
 
 fn sender_of(node: &NodeState) -> Sender {

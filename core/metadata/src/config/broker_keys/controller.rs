@@ -53,8 +53,7 @@ pub(super) const KEYS: &[Key] = &[
          if it has an inter-broker listener and either a cluster.id or a list of nodes. If the node has lost its disk \
          and the cluster still exists, the other nodes contact it during this time and it rejoins them instead. \
          The default is 0 for a node that is the only entry of controller.quorum.voters and has \
-         offsets.topic.replication.factor=1. Unless the key is set, a node with a cluster.id that lists no other \
-         node, and that other machines can join, bootstraps no cluster. Highwater's own key.",
+         offsets.topic.replication.factor=1. Highwater's own key.",
     )
     .default("2000")
     .read_only(),
