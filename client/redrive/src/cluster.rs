@@ -12,9 +12,9 @@ use highwater_client_session::{Attempts, Retry};
 use highwater_wire::describe_share_group_offsets::DescribeShareGroupOffsetsResponseGroup;
 use highwater_wire::metadata::MetadataResponseTopic;
 use highwater_wire::redrive_records::RedriveOutcome;
-use highwater_wire::{ErrorCode, RedriveRecordsRequest};
+use highwater_wire::{ErrorCode, RedriveRecordsRequest, RedriveRecordsResponse};
 
-use crate::{Cause, Driver, RedriveError, TOPIC_KEY};
+use crate::{Cause, Driver, Options, RedriveError, TOPIC_KEY};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -145,6 +145,26 @@ pub(crate) async fn redrive(
 
     let outcomes: Option<Vec<_>> = response.outcomes.into_iter().map(RedriveOutcome::from_code).collect();
     outcomes.filter(|outcomes| outcomes.len() == count).ok_or_else(incomplete)
+}
+
+/// Redrives some of one partition's kept letters, from an offset on.
+pub(crate) async fn redrive_kept(
+    driver: &mut impl Driver,
+    options: Options<'_>,
+    topic: &MetadataResponseTopic,
+    partition_index: i32,
+    kept_from: i64,
+) -> Result<RedriveRecordsResponse, Cause> {
+    let request = RedriveRecordsRequest {
+        group_id: options.group.to_owned(),
+        topic_id: topic.topic_id,
+        partition_index,
+        offsets: Vec::new(),
+        kept_from,
+        skips_deleted: options.skips_deleted,
+    };
+    let response = driver.call(leader(topic, partition_index)?, request).await?;
+    check(response.error_code).map(|()| response)
 }
 
 async fn coordinator(driver: &mut impl Driver, group: &str) -> Result<Target, Cause> {

@@ -1,7 +1,7 @@
 //! Redrives the letters of a group without a dead-letter topic, which the brokers keep with the group's state.
 
 use highwater_client_machine::admin::share_groups;
-use highwater_wire::{ErrorCode, RedriveRecordsRequest, RedriveRecordsResponse};
+use highwater_wire::{ErrorCode, RedriveRecordsResponse};
 
 use crate::cluster::{self, Backoff};
 use crate::{Cause, Driver, Options, RedriveError, Report};
@@ -71,14 +71,5 @@ async fn attempt(
     kept_from: i64,
 ) -> Result<RedriveRecordsResponse, Cause> {
     let topic = cluster::topic(driver, topic).await?.ok_or(Cause::Rejected(ErrorCode::UnknownTopicOrPartition))?;
-    let request = RedriveRecordsRequest {
-        group_id: options.group.to_owned(),
-        topic_id: topic.topic_id,
-        partition_index,
-        offsets: Vec::new(),
-        kept_from,
-        skips_deleted: options.skips_deleted,
-    };
-    let response = driver.call(cluster::leader(&topic, partition_index)?, request).await?;
-    cluster::check(response.error_code).map(|()| response)
+    cluster::redrive_kept(driver, options, &topic, partition_index, kept_from).await
 }
