@@ -11,7 +11,7 @@ use highwater_wire::group_records::{ShareGroupMetadataKey, SharePageKey, SharePa
 use highwater_wire::update_share_state::{StateRange, Status};
 use highwater_wire::{ErrorCode, GroupRecord};
 
-use super::{GroupDraft, Pages, find, new_state_ids, position_record};
+use super::{GroupDraft, Pages, find, new_state_ids, position_record, unstored_position};
 use crate::group::KnownGroups;
 use crate::group::draft::{Draft, Soft};
 use crate::group::timers::TimerKey;
@@ -56,12 +56,14 @@ impl SharePosition {
 pub(super) fn positions(known: &KnownGroups, id: &str) -> BTreeMap<PartitionId, SharePosition> {
     let Ok(group) = find(known, id) else { return BTreeMap::new() };
     let position = |partition| {
-        let SharePartitionValue { state_id, leader_epoch, end_offset, .. } = group.position(partition)?;
+        // Only a successor has none.
+        let value = group.position(partition).unwrap_or_else(|| unstored_position(0));
+        let SharePartitionValue { state_id, leader_epoch, end_offset, .. } = value;
         let pages = known.share_pages.get(&state_id).cloned().unwrap_or_default();
-        Some((partition, SharePosition { leader_epoch, end_offset, pages }))
+        (partition, SharePosition { leader_epoch, end_offset, pages })
     };
     let topics = group.topics.keys().filter_map(|topic| known.image.topic_by_id(*topic));
-    topics.flat_map(Topic::partition_ids).filter_map(position).collect()
+    topics.chain(group.successors(&known.image)).flat_map(Topic::partition_ids).map(position).collect()
 }
 
 pub(super) fn progress(known: &KnownGroups) -> Vec<(PartitionId, i64)> {
@@ -106,8 +108,17 @@ pub(super) fn decide_delete(
     id: &str,
     topics: &BTreeSet<TopicId>,
 ) -> Result<BTreeSet<TopicId>, ErrorCode> {
+    let image = draft.coordinator.image();
     let mut share = GroupDraft::existing(draft, id)?;
     share.require_empty()?;
+
+    // A successor first takes the place of its predecessor, whose name would otherwise bring it back.
+    let mut successors = share.group.successors(image);
+    successors.retain(|topic| topics.contains(&topic.id));
+    if !successors.is_empty() {
+        share.remove_topics(|topic| image.topic_by_id(topic).is_none());
+        share.add_topics(successors);
+    }
     Ok(share.remove_topics(|topic| topics.contains(&topic)))
 }
 

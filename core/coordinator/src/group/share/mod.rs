@@ -17,11 +17,11 @@ mod pages;
 mod request;
 mod state;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use highwater_base::ids::{PartitionId, PartitionIndex, TopicId};
-use highwater_metadata::Topic;
+use highwater_metadata::{Image, Topic};
 use highwater_wire::group_records::{
     ShareGroupCurrentMemberAssignmentValue, ShareGroupMemberMetadataValue, ShareGroupMetadataKey,
     ShareGroupMetadataValue, ShareGroupStatePartitionMetadataKey, ShareGroupStatePartitionMetadataValue,
@@ -122,14 +122,26 @@ impl ShareGroup {
 
         // All records of a partition that was added later are new to the group, whatever `share.auto.offset.reset` says.
         let was_added = self.topics.get(&id.topic)?.partitions.last() < Some(&id.index.0);
-        Some(SharePartitionValue { end_offset: if was_added { 0 } else { -1 }, end_epoch: -1, ..Default::default() })
+        Some(unstored_position(if was_added { 0 } else { -1 }))
+    }
+
+    /// The names of the topics that the group reads, or has read until they were deleted.
+    fn topic_names(&self) -> impl Iterator<Item = &String> {
+        let listed = self.topics.values().map(|listed| &listed.topic_name);
+        listed.chain(self.deleted_topics.iter().map(|deleted| &deleted.topic_name))
+    }
+
+    /// The topics that were created again and are not listed yet. The group owes all their records.
+    fn successors<'i>(&self, image: &'i Image) -> Vec<&'i Topic> {
+        let names: BTreeSet<&String> = self.topic_names().collect();
+        let topics = names.into_iter().filter_map(|name| image.topic(name));
+        topics.filter(|topic| !self.topics.contains_key(&topic.id)).collect()
     }
 
     /// Whether the group has waited for a topic that it does not list, or has read an earlier one of its name.
     fn expects(&self, topic: &Topic) -> bool {
-        let listed = self.topics.values().map(|listed| &listed.topic_name);
-        let mut known = listed.chain(self.deleted_topics.iter().map(|deleted| &deleted.topic_name));
-        known.any(|name| **name == *topic.name) || self.members.values().any(|member| member.subscribes_to(topic))
+        self.topic_names().any(|name| **name == *topic.name)
+            || self.members.values().any(|member| member.subscribes_to(topic))
     }
 
     fn member_entry(&mut self, id: &str) -> &mut Member {
@@ -215,6 +227,10 @@ fn find<'k>(known: &'k KnownGroups, id: &str) -> Result<&'k ShareGroup, ErrorCod
 
 fn partition_id(topic: Uuid, index: i32) -> PartitionId {
     PartitionId { topic: TopicId(topic.0), index: PartitionIndex(index) }
+}
+
+fn unstored_position(end_offset: i64) -> SharePartitionValue {
+    SharePartitionValue { end_offset, end_epoch: -1, ..Default::default() }
 }
 
 fn position_record(group: &str, id: PartitionId, position: Option<SharePartitionValue>) -> GroupRecord {

@@ -10,7 +10,7 @@ use highwater_wire::group_records::{SharePageKey, SharePageValue, SharePartition
 use highwater_wire::update_share_state::{StateRange, StateResult, StateUpdate, Status};
 use highwater_wire::{ErrorCode, GroupRecord, UpdateShareStateRequest, UpdateShareStateResponse};
 
-use super::{Pages, ShareGroup, find, new_state_ids, partition_id, position_record};
+use super::{GroupDraft, Pages, ShareGroup, new_state_ids, partition_id, position_record};
 use crate::group::draft::Draft;
 
 /// Once a response has so many ranges, its further loads must be retried.
@@ -21,7 +21,17 @@ pub(super) fn decide_update(
     entropy: u128,
     request: &UpdateShareStateRequest,
 ) -> Result<UpdateShareStateResponse, ErrorCode> {
-    let group = find(draft.coordinator.known(), &request.group_id)?;
+    let image = draft.coordinator.image();
+    let mut share = GroupDraft::existing(draft, &request.group_id)?;
+
+    // A redrive may load a topic that was created again before any member has returned.
+    let mut ids = request.partitions.iter().map(|update| partition_id(update.topic_id, update.partition_index));
+    if ids.any(|id| !share.group.topics.contains_key(&id.topic)) {
+        let successors = share.group.successors(image);
+        share.add_topics(successors);
+    }
+
+    let group = share.group;
     let mut seen = BTreeSet::new();
     let mut loaded_ranges = 0;
     let mut partitions = Vec::with_capacity(request.partitions.len());
@@ -32,7 +42,7 @@ pub(super) fn decide_update(
             return Err(ErrorCode::InvalidRequest);
         }
 
-        let result = admit(group, update, request.sequence).and_then(|mut position| {
+        let result = admit(&group, update, request.sequence).and_then(|mut position| {
             let result = match update.state_id {
                 0 if loaded_ranges > LOADED_RANGES_MAX => return Err(ErrorCode::CoordinatorLoadInProgress),
                 0 => load(draft, &mut position, new_state_id),

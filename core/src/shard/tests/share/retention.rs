@@ -1,7 +1,8 @@
 //! Retention and compaction of records that a group has not finished.
 
-use highwater_wire::ListOffsetsRequest;
+use highwater_wire::delete_share_group_offsets::DeleteShareGroupOffsetsRequestTopic;
 use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
+use highwater_wire::{DeleteShareGroupOffsetsRequest, DeleteTopicsRequest, ListOffsetsRequest};
 
 use super::*;
 use crate::metadata::features::{CapabilityLevel, METADATA_FEATURE};
@@ -22,6 +23,19 @@ impl Group {
         group.fetch("a", 1);
         group.produce("-");
         group.restart()
+    }
+
+    /// A group without members, whose topic was created again and has two jobs.
+    fn with_recreated_topic() -> Self {
+        let mut group = Self::with_waiting_job(&[]);
+        group.heartbeat(0);
+        group.heartbeat(-1);
+
+        let request = DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 1000, ..Default::default() };
+        ask!(group.world, DeleteTopics, request, 5);
+        group.world.create_topic("t", 1);
+        group.produce("--");
+        group
     }
 
     /// Waits for so many days and then for some retention checks. Returns the log start offset.
@@ -53,6 +67,26 @@ fn the_default_retention_waits_until_a_job_is_finished_or_dead() {
         group.acknowledge("a", &[(0, 0, kind)]);
         assert_eq!(group.log_start_after(0), 1);
     }
+}
+
+#[test]
+fn the_jobs_of_a_recreated_topic_wait_for_absent_members_until_the_offsets_are_deleted() {
+    let mut group = Group::with_recreated_topic();
+    assert_eq!(group.position(), (0, 2));
+    assert_eq!(group.log_start_after(10), 0);
+
+    let topics = vec![DeleteShareGroupOffsetsRequestTopic { topic_name: "t".into() }];
+    let request = DeleteShareGroupOffsetsRequest { group_id: group.name.into(), topics };
+    assert_eq!(ask!(group.world, DeleteShareGroupOffsets, request, 0).error_code, 0);
+    assert_eq!(group.log_start_after(0), 2);
+}
+
+#[test]
+fn the_deleted_jobs_of_a_recreated_topic_can_be_given_up_without_members() {
+    let mut group = Group::with_recreated_topic();
+    group.delete_records_below(1);
+    assert_eq!(group.redrive_kept(true), (0, 1));
+    assert_eq!(group.position(), (1, 1));
 }
 
 #[test]
