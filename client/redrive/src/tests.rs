@@ -1,6 +1,7 @@
 //! Runs against a model of a cluster with the topics `jobs` and `dlq`.
 
 use std::cell::Cell;
+use std::ops::Range;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
@@ -23,6 +24,9 @@ struct Cluster {
     position: i64,
     denies_position: bool,
     keeps_deleted: bool,
+    is_dry_run: bool,
+    /// The offsets that `jobs` has, if not all.
+    retained: Option<Range<i64>>,
     /// The offset of `jobs` that compaction has removed.
     compacted: Option<i64>,
     redriven: Vec<(i32, i64)>,
@@ -45,7 +49,7 @@ impl Cluster {
     fn run(&mut self) -> (Report, Option<Cause>) {
         let options = Options {
             group: "g",
-            is_dry_run: false,
+            is_dry_run: self.is_dry_run,
             from_beginning: false,
             copies_at: None,
             skips_deleted: !self.keeps_deleted,
@@ -80,7 +84,8 @@ impl Cluster {
                 let row = add(&mut add(&mut response.topics).partitions);
                 let is_latest = request.topics[0].partitions[0].timestamp == LATEST;
                 let end = if request.topics[0].name == "dlq" { self.letters.len() as i64 } else { i64::MAX };
-                row.offset = if is_latest { end } else { 0 };
+                let offsets = self.retained.clone().unwrap_or(0..end);
+                row.offset = if is_latest { offsets.end } else { offsets.start };
             }),
             AnyRequest::Fetch(request) => encode(|response: &mut wire::FetchResponse| {
                 let wanted = request.topics[0].partitions[0].fetch_offset;
@@ -292,6 +297,16 @@ fn a_run_stops_at_the_letter_of_a_compacted_record() {
     cluster.keeps_deleted = false;
     assert_eq!(cluster.run(), (Report { redriven: 1, deleted: 1, ..Report::default() }, None));
     assert_eq!(cluster.redriven, [(0, 0), (0, 2)]);
+}
+
+#[test]
+fn a_dry_run_counts_the_kept_letters_of_deleted_records_apart() {
+    for (retained, redriven, deleted) in [(0..5, 3, 0), (1..5, 2, 1), (4..5, 1, 2), (5..5, 0, 3)] {
+        let mut cluster = Cluster { kept: Some(vec![0, 3, 4]), keeps_deleted: true, ..Cluster::new([]) };
+        cluster.is_dry_run = true;
+        cluster.retained = Some(retained);
+        assert_eq!(cluster.run(), (Report { redriven, deleted, ..Report::default() }, None));
+    }
 }
 
 #[test]
