@@ -87,15 +87,12 @@ impl<'a> Handler<'a> {
         let namesakes = elsewhere().filter(|(at, _)| at.subject.name == hint.name);
         let in_context = self.state.with_id_from(id, &hint.context.scope());
         let in_context = in_context.take_while(|(at, _)| at.subject.context == hint.context);
-        let found @ (chosen, registration) = self.first_visible(own.chain(namesakes).chain(in_context), id)?;
+        let found @ (chosen, _) = self.first_visible(own.chain(namesakes).chain(in_context), id)?;
 
-        // If no subject of the given name has the id, it may be that of any subject that is named after a record.
+        // If no subject of the given name has the id, the record may be a copy from any topic, such as a dead letter.
         let is_under_name = chosen.subject.name == hint.name;
-        let fits =
-            |subject: &Subject| if is_under_name { subject.name == hint.name } else { subject.topic().is_none() };
-        let rival = elsewhere().find(|(at, other)| {
-            fits(&at.subject) && other.schema.text != registration.schema.text && self.may_see(&at.subject)
-        });
+        let mut candidates = elsewhere().filter(|(at, _)| !is_under_name || at.subject.name == hint.name);
+        let rival = candidates.find(|&other| self.may_see(&other.0.subject) && !self.reads_alike(found, other));
         match rival {
             Some((other, _)) => Err(Failure::ambiguous_id(id, &chosen.subject, &other.subject)),
             None => Ok(found),
@@ -121,6 +118,32 @@ impl<'a> Handler<'a> {
     fn may_be_elsewhere(self, hint: &Subject) -> bool {
         let is_qualified = self.call.arguments.text("subject").is_some_and(|subject| subject.starts_with(":."));
         !hint.name.is_empty() && !is_qualified && !self.call.has_context
+    }
+
+    /// Whether two versions have the same text, and so have all that their references resolve to.
+    fn reads_alike(self, one: Found<'a>, other: Found<'a>) -> bool {
+        let targets = |(at, registration): Found<'a>| -> BTreeMap<&'a str, Option<Found<'a>>> {
+            let references = registration.schema.references.iter();
+            references.map(|to| (to.name.as_str(), self.state.version(&to.target(&at.subject)))).collect()
+        };
+
+        let mut seen = BTreeSet::new();
+        let mut pending = vec![(one, other)];
+        while let Some((one, other)) = pending.pop() {
+            if one.0 == other.0 || !seen.insert((one.0, other.0)) {
+                continue;
+            }
+            let ours = targets(one);
+            let theirs = targets(other);
+            if one.1.schema.text != other.1.schema.text || !ours.keys().eq(theirs.keys()) {
+                return false;
+            }
+            for pair in ours.into_values().zip(theirs.into_values()) {
+                let (Some(one), Some(other)) = pair else { return false };
+                pending.push((one, other));
+            }
+        }
+        true
     }
 
     fn first_visible(self, found: impl Iterator<Item = Found<'a>>, name: impl Display) -> Result<Found<'a>, Failure> {

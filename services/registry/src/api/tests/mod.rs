@@ -110,3 +110,22 @@ fn a_restored_registry_assigns_no_id_of_the_lost_one() {
     assert_eq!(register(5000, "d", "string"), 5001);
     assert_eq!(register(5000, ":.new:a", "int"), 5000);
 }
+
+#[test]
+fn an_id_is_ambiguous_if_its_references_resolve_to_different_schemas() {
+    use serde_json::json;
+
+    let record = |name: &str, field: &str, kind: &str| {
+        json!({"type": "record", "name": name, "fields": [{"name": field, "type": kind}]}).to_string()
+    };
+    let mut registry = Registry::default();
+    for (context, unit, status) in [("a", "cents", 200), ("b", "cents", 200), ("c", "euros", 409)] {
+        let money = json!({"schema": record("Money", unit, "long")});
+        let references = json!([{"name": "Money", "subject": "money", "version": 1}]);
+        let pay = json!({"schema": record("Pay", "amount", "Money"), "references": references});
+        for (name, body) in [("money", money), ("pay-value", pay)] {
+            assert_eq!(registry.json("POST", &format!("/subjects/:.{context}:{name}/versions"), &body).0, 200);
+        }
+        assert_eq!(registry.call("GET", "/schemas/ids/2?subject=pay-value", "").0.response.status, status);
+    }
+}
