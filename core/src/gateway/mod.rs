@@ -34,6 +34,7 @@ mod fair_queue;
 mod fetch;
 mod fetch_session;
 mod find_coordinator;
+mod foreign_text;
 mod forwarding;
 mod gather;
 mod groups;

@@ -48,14 +48,15 @@ pub type MemberId = Arc<str>;
 /// The maximum length of the client id or instance id within a member id, which must fit a wire string.
 const MEMBER_NAME_BYTES_MAX: usize = 1024;
 
-/// A new id for a member of this name.
+/// A new id for a member of this name. It is UTF-8, because the group's leader reads it too.
 fn member_id(name: &str, entropy: u128) -> MemberId {
+    let name = text::to_lossy(name);
     let end = name.floor_char_boundary(MEMBER_NAME_BYTES_MAX);
     let id = Uuid(entropy).0;
     let part = |shift: u32, digits: u32| id >> shift & ((1 << (4 * digits)) - 1);
     let uuid =
         format!("{:08x}-{:04x}-{:04x}-{:04x}-{:012x}", part(96, 8), part(80, 4), part(64, 4), part(48, 4), part(0, 12));
-    format!("{}-{uuid}", name[..end].trim_end_matches(text::ESCAPE)).into()
+    format!("{}-{uuid}", &name[..end]).into()
 }
 
 /// Converts a timeout from a request. A negative one becomes zero.

@@ -12,6 +12,7 @@ use highwater_wire::{
 
 use super::{Assemble, GroupsCall, coordinator_of};
 use crate::gateway::call::Context;
+use crate::gateway::foreign_text::make_utf8;
 use crate::group::{GroupCall, GroupResponse};
 use crate::ids::PartitionId;
 use crate::metadata::OFFSETS_TOPIC;
@@ -118,6 +119,11 @@ pub(super) fn described(context: &Context<'_>, order: &Order, answers: Vec<Group
     let mut groups: Vec<DescribedGroup> = order.restore(parts.collect());
     for group in &mut groups {
         group.authorized_operations = order.operations_of(context, &group.group_id, group.error_code);
+        make_utf8([&mut group.protocol_type, &mut group.protocol_data]);
+        for member in &mut group.members {
+            make_utf8([&mut member.member_id, &mut member.client_id]);
+            make_utf8(&mut member.group_instance_id);
+        }
     }
     DescribeGroupsResponse { groups, ..Default::default() }.into()
 }
@@ -150,6 +156,15 @@ pub(super) fn consumers_described(
         }
 
         group.authorized_operations = order.operations_of(context, &group.group_id, group.error_code);
+        for member in &mut group.members {
+            make_utf8([&mut member.member_id, &mut member.client_id]);
+            make_utf8(
+                [&mut member.instance_id, &mut member.rack_id, &mut member.subscribed_topic_regex]
+                    .into_iter()
+                    .flatten(),
+            );
+            make_utf8(&mut member.subscribed_topic_names);
+        }
     }
 
     ConsumerGroupDescribeResponse { groups, ..Default::default() }.into()
@@ -179,6 +194,10 @@ pub(super) fn listed(context: &Context<'_>, coverage: Option<Coverage>, answers:
     }
     if !context.may(Operation::Describe, Resource::CLUSTER) {
         response.groups.retain(|group| context.may(Operation::Describe, Resource::group(&group.group_id)));
+    }
+    // Only Highwater's clients ask for the coverage. They need the exact ids, for example to mirror the offsets.
+    if response.coverage.is_none() {
+        make_utf8(response.groups.iter_mut().flat_map(|group| [&mut group.group_id, &mut group.protocol_type]));
     }
     response.into()
 }

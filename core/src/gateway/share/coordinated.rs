@@ -18,6 +18,7 @@ use highwater_wire::{
 
 use super::{CoordinatorReply, admit, ask_coordinators, error_fields};
 use crate::gateway::call::Context;
+use crate::gateway::foreign_text::make_utf8;
 use crate::gateway::gather::Gather;
 use crate::gateway::topics::TopicRef;
 use crate::group::{ShareCall, ShareReply};
@@ -159,6 +160,11 @@ fn described(context: &mut Context<'_>, id: &str, reply: CoordinatorReply, with_
         let ShareReply::Describe(mut group) = reply else { unreachable!("not an answer to what was asked: {reply:?}") };
         for topic in group.members.iter().flat_map(|member| &member.assignment.topic_partitions) {
             context.require(Operation::Describe, Resource::topic(&topic.topic_name))?;
+        }
+        for member in &mut group.members {
+            make_utf8([&mut member.member_id, &mut member.client_id]);
+            make_utf8(&mut member.rack_id);
+            make_utf8(&mut member.subscribed_topic_names);
         }
         if with_operations {
             group.authorized_operations = context.operations(Resource::group(id));

@@ -12,6 +12,7 @@ use highwater_wire::{
 
 use super::{Asked, TransactionsCall, ask};
 use crate::gateway::call::Context;
+use crate::gateway::foreign_text::make_utf8;
 use crate::gateway::gather::Gather;
 use crate::metadata::TRANSACTIONS_TOPIC;
 use crate::pattern::Pattern;
@@ -125,10 +126,15 @@ fn select(
         transaction_state: state.status.name().to_owned(),
     });
 
-    match request.transactional_id_pattern.as_deref() {
-        None | Some("") => Ok(rows.collect()),
-        Some(pattern) => Pattern::new(pattern)?.select(rows, |row| &row.transactional_id),
+    let mut rows: Vec<_> = match request.transactional_id_pattern.as_deref() {
+        None | Some("") => rows.collect(),
+        Some(pattern) => Pattern::new(pattern)?.select(rows, |row| &row.transactional_id)?,
+    };
+    // Only Highwater's clients ask for the coverage. They need the exact ids to describe the transactions.
+    if !request.wants_coverage {
+        make_utf8(rows.iter_mut().map(|row| &mut row.transactional_id));
     }
+    Ok(rows)
 }
 
 /// A caller who may not describe the cluster always gets true, and so learns nothing about the producers of others.

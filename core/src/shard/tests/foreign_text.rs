@@ -1,5 +1,7 @@
 //! Strings whose bytes are not UTF-8.
 
+use highwater_wire::describe_groups::DescribeGroupsRequest;
+use highwater_wire::list_groups::ListGroupsRequest;
 use highwater_wire::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use highwater_wire::{ActAsRequest, FindCoordinatorRequest, OffsetCommitRequest, OffsetFetchRequest, text};
 
@@ -36,6 +38,21 @@ fn groups_and_metadata_keep_their_bytes_across_a_restart() {
     for (group, byte) in groups.iter().zip(0xf0..) {
         assert_eq!(committed_metadata(&mut world, group), [byte; 4096]);
     }
+}
+
+#[test]
+fn only_a_client_that_names_a_group_or_is_ours_gets_its_bytes() {
+    let mut world = World::new();
+    ask!(world, FindCoordinator, FindCoordinatorRequest::default(), 3);
+    commit(&mut world, b"b\xfcro", b"");
+    let exact = text::from_bytes(b"b\xfcro");
+
+    for (wants_coverage, expected) in [(false, "b\u{fffd}ro"), (true, exact.as_str())] {
+        let request = ListGroupsRequest { wants_coverage, ..Default::default() };
+        assert_eq!(ask!(world, ListGroups, request, 4).groups[0].group_id, expected);
+    }
+    let request = DescribeGroupsRequest { groups: vec![exact.clone()], ..Default::default() };
+    assert_eq!(ask!(world, DescribeGroups, request, 5).groups[0].group_id, exact);
 }
 
 #[test]

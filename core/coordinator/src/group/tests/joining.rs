@@ -224,6 +224,7 @@ fn a_waiting_member_gets_a_response_when_it_is_removed() {
 #[test]
 fn a_name_of_32_kb_makes_an_id_that_fits() {
     let mut world = World::new(GroupConfig::default());
+    assert!(member_id("b\u{fdd0}üro", 7).starts_with("b\u{fffd}ro-"));
     let id = member_id(&"ä".repeat(16_000), 7);
     assert!(id.len() < 1100 && id.ends_with("-00000000-0000-0000-0000-000000000007"), "{id}");
     world.wait(Duration::from_secs(1));
