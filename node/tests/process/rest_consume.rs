@@ -256,6 +256,21 @@ fn resets_in_a_row_are_reported_and_lose_nothing_unless_they_are_declared_harmle
     until(|| consumer.committed() == 1);
 }
 
+#[test]
+fn the_records_of_a_last_response_that_is_dropped_late_come_again() {
+    let (_fixture, client) = start("1", "0\n");
+    let consumer = client.subscribe("g", true);
+    let mut stream = TcpStream::connect(&client.address).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    let headers = "Host: localhost\r\nConnection: close\r\n";
+    write!(stream, "GET {}/records?timeout=30000 HTTP/1.1\r\n{headers}\r\n", consumer.path).unwrap();
+    stream.read_exact(&mut [0; 12]).unwrap();
+
+    std::thread::sleep(Duration::from_secs(2));
+    drop(stream);
+    assert_eq!(values(&consumer.take(1)), json!([0]));
+}
+
 /// The response fits into the broker's socket buffer, so every write succeeds.
 #[test]
 fn the_records_of_a_response_that_is_stuck_come_again() {

@@ -40,10 +40,17 @@ pub(crate) async fn serve<S: Service>(server: Rc<Server<S>>, stream: TcpStream, 
     }
 
     let (socket, hangup) = Socket::new(stream);
-    let send_timeout = server.config.send_timeout;
-    // The slot stays taken while the socket lingers.
-    serve_requests(server, socket.clone(), hangup, address, Arc::clone(&slot)).await;
-    socket.linger(send_timeout).await;
+    serve_requests(Rc::clone(&server), socket.clone(), hangup, address, Arc::clone(&slot)).await;
+
+    // The slot stays taken while the socket lingers, so an eviction cuts that short.
+    let evicted = async {
+        slot.evicted().await;
+        slot.overdue(&server.config).await;
+    };
+    tokio::select! {
+        _ = timeout(server.config.send_timeout, socket.linger()) => {}
+        () = evicted => {}
+    }
 }
 
 async fn serve_requests<S: Service>(

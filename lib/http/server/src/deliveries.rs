@@ -123,6 +123,6 @@ impl Drop for Body {
 }
 
 /// Where a sandbox lacks the system call, only resets and failed writes show a loss.
-pub(crate) fn unacknowledged_bytes(stream: &TcpStream) -> usize {
+fn unacknowledged_bytes(stream: &TcpStream) -> usize {
     highwater_os::unacknowledged_bytes(stream.as_fd()).unwrap_or(0)
 }

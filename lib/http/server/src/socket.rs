@@ -1,5 +1,6 @@
 //! A client's socket, which hyper reads and writes while requests watch for its end.
 
+use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -10,18 +11,16 @@ use bytes::Bytes;
 use highwater_http::{Delivery, Receipt};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, Interest, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
-use crate::deliveries::{Deliveries, unacknowledged_bytes};
+use crate::deliveries::Deliveries;
 
 /// How long a request runs before the end of its client's input cancels it. Only a write could tell a client that has
 /// gone from one that has just shut down its sending side, as `nc` does, and still expects the response.
 const HALF_CLOSE_GRACE: Duration = Duration::from_millis(500);
 /// How often the socket is checked after that. Pipelined input keeps it readable, so its end cannot be awaited.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// How long a socket with an acknowledged response waits for its client to close or to reset it.
-const LINGER: Duration = Duration::from_secs(1);
-/// How often a lingering socket is checked. The kernel reports no acknowledgement by itself.
+/// How often a lingering socket is checked while it stays readable. The kernel reports no acknowledgement by itself.
 const LINGER_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A client's TCP socket. Dropping its last clone closes the connection.
@@ -44,20 +43,19 @@ impl Socket {
         (Self(shared), hangup)
     }
 
-    /// Closes the socket once the client has shown what has become of the responses with a receipt, or after `limit`.
-    pub(crate) async fn linger(mut self, limit: Duration) {
+    /// Closes the socket once the client has shown what has become of the responses with a receipt.
+    pub(crate) async fn linger(mut self) {
         if !self.lock().awaits_client() || self.shutdown().await.is_err() {
             return;
         }
 
-        let start = Instant::now();
-        while start.elapsed() < limit {
-            sleep(LINGER_INTERVAL).await;
-            let mut shared = self.lock();
-            shared.discard_input();
-            if !shared.awaits_client() || start.elapsed() >= LINGER && unacknowledged_bytes(&shared.stream) == 0 {
+        // Both an orderly close and a reset make the socket readable.
+        while poll_fn(|context| self.lock().stream.poll_read_ready(context)).await.is_ok() {
+            self.lock().discard_input();
+            if !self.lock().awaits_client() {
                 return;
             }
+            sleep(LINGER_INTERVAL).await;
         }
     }
 
