@@ -307,6 +307,21 @@ fn utf16_without_a_byte_order_mark_needs_the_key() {
     }
 }
 
+/// Such a file was taken for a header without rows, and a spool directory deleted it.
+#[test]
+fn utf16_is_not_applied_to_another_encoding_or_byte_order() {
+    let keys = [("format", "csv"), ("encoding", "UTF-16LE")];
+    for content in [b"id\n1\n".to_vec(), utf16("id\n1\n", u16::to_be_bytes)] {
+        check(&keys, content, "!FILE: line 1: the text is not valid UTF-16LE");
+    }
+    check(&keys, utf16("上\n1\n", u16::to_le_bytes), "{上:1}");
+}
+
+#[test]
+fn utf8_that_is_declared_may_have_nuls() {
+    check(&[("encoding", "UTF-8")], "1\0alice\n", "1\0alice");
+}
+
 #[test]
 fn a_last_row_that_ends_within_a_character_waits_for_the_rest() {
     with_and_without_crashes(&[("format", "csv")], |scene| {

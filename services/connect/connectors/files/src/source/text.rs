@@ -19,6 +19,8 @@ pub(crate) struct Charset {
     encoding: &'static Encoding,
     /// The key that sets the encoding. `None` after a byte order mark, which takes precedence.
     key: Option<&'static str>,
+    /// Whether the key or a byte order mark names the encoding.
+    is_declared: bool,
 }
 
 /// The end of a line or row, in bytes from its start.
@@ -38,24 +40,42 @@ impl Charset {
             .map_or(Some(UTF_8), |label| Encoding::for_label(label.as_bytes()))
             .filter(|found| found.is_ascii_compatible() || [UTF_16LE, UTF_16BE].contains(found))
             .ok_or_else(|| Problem::new(key, "must be an encoding such as UTF-8, UTF-16LE or windows-1252"))?;
-        Ok(Self { encoding, key: Some(key) })
+        Ok(Self { encoding, key: Some(key), is_declared: label.is_some() })
     }
 
     /// The encoding of a file that starts with `head`, and the length of its byte order mark. Without one it is the
     /// configured encoding. `None` if `head` is too short to tell.
     pub(crate) fn for_file(self, head: &[u8]) -> Result<Option<(Self, usize)>> {
         if let Some((encoding, length)) = Encoding::for_bom(head) {
-            return Ok(Some((Self { encoding, key: None }, length)));
+            return Ok(Some((Self { encoding, key: None, is_declared: true }, length)));
         }
         if BYTE_ORDER_MARKS.iter().any(|mark| mark.starts_with(head)) {
             return Ok(None);
         }
 
-        // ASCII in UTF-16 is well-formed in the other encodings too, with a NUL beside each character.
-        if self.width() == 1 && matches!(head, [1..=0x7f, 0, ..] | [0, 1..=0x7f, ..]) {
-            return Err(self.malformed("UTF-16LE or UTF-16BE").about("line 1"));
-        }
+        self.check_width(head).map_err(|error| error.about("line 1"))?;
         Ok(Some((self, 0)))
+    }
+
+    /// Rejects a mix-up with UTF-16, which no decoder notices: ASCII in UTF-16 is well-formed in the other encodings,
+    /// and nearly all bytes are well-formed in UTF-16.
+    fn check_width(self, head: &[u8]) -> Result<()> {
+        if self.width() == 1 {
+            let may_have_nuls = self.is_declared && self.encoding == UTF_8;
+            if !may_have_nuls && matches!(head, [1..=0x7f, 0, ..] | [0, 1..=0x7f, ..]) {
+                return Err(self.malformed("UTF-16LE, UTF-16BE, or UTF-8 for text with NULs"));
+            }
+            return Ok(());
+        }
+
+        // The whole file would be one line, which is no record at all if it is taken for the header.
+        let whole_units = &head[..head.len() - head.len() % 2];
+        let has_foreign_break = whole_units.iter().any(|byte| matches!(byte, b'\r' | b'\n'));
+        let starts_with_ascii = self.unit(head, 0).is_some_and(|unit| unit.is_ascii());
+        if has_foreign_break && !starts_with_ascii && self.line_end(head).is_none() {
+            return Err(self.malformed("UTF-8, or UTF-16 in the other byte order"));
+        }
+        Ok(())
     }
 
     /// The bytes of a code unit.
