@@ -121,9 +121,9 @@ fn is_in_word(character: char) -> bool {
     character.is_alphanumeric() || character == '_'
 }
 
-/// The first line, with its line feed.
+/// The first line, with its LF or CR.
 fn first_line(text: &str) -> &str {
-    text.split_inclusive('\n').next().unwrap_or_default()
+    text.split_inclusive(['\n', '\r']).next().unwrap_or_default()
 }
 
 /// The length from the `open` that `text` starts with to the end of the next `close`.
@@ -162,6 +162,7 @@ mod tests {
             (Comments::Slashes, "/* é\n\"é */ a = \"\\\"// ü\"; // é"),
             (Comments::Sql, "/* é' */ SELECT DATE'\\', $1 -- é\n'it''s -- ü' -- é"),
             (Comments::Sql, "SELECT `-- ü` -- é"),
+            (Comments::Sql, "-- é\rSELECT 'ü' -- é\r\n"),
             (Comments::Sql, "SELECT E'\\' -- ü' -- é"),
             (Comments::Sql, "SELECT $a$ $$ -- ü $a$ -- é"),
         ] {
