@@ -93,9 +93,7 @@ impl Link {
 
     /// Queues a response.
     pub fn reply(&self, reply: Reply) {
-        if let Some(answered) = &reply.answered {
-            self.pipeline.borrow_mut().handle_response(answered.api);
-        }
+        self.pipeline.borrow_mut().handle_response(reply.answered.map(|answered| answered.api));
         // No client's responses may cost a follower its connection.
         if !self.is_from_node.get() {
             self.unsent.borrow_mut().push(&reply, self.task.borrow().as_ref().unwrap_or(Waker::noop()));

@@ -58,8 +58,9 @@ impl Pipeline {
         self.frames.pop_front()
     }
 
-    pub(super) fn handle_response(&mut self, api: ApiKey) {
-        self.is_awaiting &= PIPELINED_APIS.contains(&api);
+    /// Ends the wait, unless the response is known to be that of a pipelined request.
+    pub(super) fn handle_response(&mut self, api: Option<ApiKey>) {
+        self.is_awaiting &= api.is_some_and(|api| PIPELINED_APIS.contains(&api));
     }
 }
 
@@ -84,10 +85,10 @@ mod tests {
         }
         assert_eq!(passed(&mut pipeline, false), 3);
 
-        pipeline.handle_response(ApiKey::Produce);
+        pipeline.handle_response(Some(ApiKey::Produce));
         assert_eq!(passed(&mut pipeline, false), 0);
 
-        pipeline.handle_response(ApiKey::Fetch);
+        pipeline.handle_response(Some(ApiKey::Fetch));
         assert_eq!(passed(&mut pipeline, true), 0);
         assert_eq!(passed(&mut pipeline, false), 2);
     }
