@@ -327,6 +327,7 @@ fn is_kept(image: &Image, record: &Record) -> bool {
         | Record::DataKey(_)
         | Record::ReplicationGoal(_)
         | Record::ProducerIds(_)
+        | Record::Restore(_)
         | Record::Credential(_)
         | Record::Acl(_)
         | Record::Token(_)
@@ -338,7 +339,6 @@ fn is_kept(image: &Image, record: &Record) -> bool {
         | Record::RemoveBroker(_)
         | Record::RemoveTopic(_)
         | Record::KeysRetired(_)
-        | Record::Restore(_)
         | Record::Roster(_)
         | Record::Bucket(_)
         | Record::RetiredLog(_) => false,
@@ -348,10 +348,25 @@ fn is_kept(image: &Image, record: &Record) -> bool {
 #[cfg(test)]
 mod tests {
     use highwater_base::ids::{KeyVersion, TopicId};
+    use highwater_base::time::WallMs;
     use highwater_metadata::DataKeyRecord;
     use highwater_metadata::record::TopicRecord;
+    use highwater_metadata::restore::Restore;
 
     use super::*;
+
+    /// Otherwise the next restore could give an uncovered topic offsets that it has had before.
+    #[test]
+    fn a_point_keeps_the_last_restore() {
+        let mut records = vec![Record::Topic(TopicRecord { topic_id: TopicId(7).into(), name: "t".to_owned() })];
+        let lost = Image::from_snapshot(Arc::default(), Offset(1), &records);
+        let restore = Restore::of(&lost, &BTreeMap::new(), WallMs(1_800_000_000_000));
+        records.push(Record::Restore(restore.clone()));
+
+        let cluster = ClusterState::of(&Image::from_snapshot(Arc::default(), Offset(2), &records)).unwrap();
+        let point = RestorePoint { cluster, ..RestorePoint::default() };
+        assert_eq!(point.image(Arc::default()).unwrap().last_restore(), &restore);
+    }
 
     /// A point from between the first and the last restart of a rotation could not be restored without the old key.
     #[test]
