@@ -103,6 +103,11 @@ impl Gaps {
         self.bounds.iter().step_by(2).zip(self.bounds.iter().skip(1).step_by(2)).map(|(start, end)| *start..*end)
     }
 
+    /// The start or end of a gap that has `rank` bounds above it.
+    pub fn bound(&self, rank: usize) -> Option<Offset> {
+        self.bounds.iter().nth_back(rank).copied().map(Offset)
+    }
+
     /// Divides offsets at the bounds of the gaps. Each part comes with whether it is in a gap.
     pub fn divide(&self, offsets: Range<i64>) -> Vec<(Range<i64>, bool)> {
         let mut parts = Vec::new();

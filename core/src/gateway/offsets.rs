@@ -23,7 +23,7 @@ use super::topics::TopicRef;
 use crate::ids::{LeaderEpoch, Offset, PartitionId, Ticket};
 use crate::limits;
 use crate::message::{EpochEndTarget, ListOffsetsTarget, ListedOffset, PartitionRequest, PartitionResponse};
-use crate::metadata::lag::{GAP_END, GAP_START, RECORDS_END};
+use crate::metadata::lag::{RECORDS_END, gap_bound_rank};
 
 /// Partitions as a request names them, with one outcome for each.
 struct Asked<T> {
@@ -42,8 +42,7 @@ enum Kind {
 
 /// The first version of ListOffsets that answers each special timestamp: max (KIP-734), local (KIP-405), tiered
 /// (KIP-1005), pending upload (KIP-1023), and Highwater's own.
-const SPECIAL_TIMESTAMPS: [(i64, i16); 7] =
-    [(-3, 7), (-4, 8), (-5, 9), (-6, 11), (RECORDS_END, 1), (GAP_START, 1), (GAP_END, 1)];
+const SPECIAL_TIMESTAMPS: [(i64, i16); 5] = [(-3, 7), (-4, 8), (-5, 9), (-6, 11), (RECORDS_END, 1)];
 
 /// The lowest of the timestamps that every version knows; the latest is the other one below 0.
 const EARLIEST_TIMESTAMP: i64 = -2;
@@ -251,6 +250,9 @@ impl<T> Asked<T> {
 
 /// Whether a timestamp means something in a version.
 fn is_known_timestamp(timestamp: i64, version: i16) -> bool {
+    if gap_bound_rank(timestamp).is_some() {
+        return true;
+    }
     let since = SPECIAL_TIMESTAMPS.iter().find(|(special, _)| *special == timestamp).map(|(_, since)| *since);
     since.map_or(timestamp >= EARLIEST_TIMESTAMP, |since| version >= since)
 }

@@ -15,13 +15,14 @@ mod samples;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
 use highwater_core::ids::{Offset, PartitionId, TopicId};
 use highwater_core::measure::Measures;
 use highwater_core::metadata::Image;
-use highwater_core::metadata::lag::{self, GAP_END, GAP_START, RECORDS_END};
+use highwater_core::metadata::lag::{self, GapSearch, RECORDS_END};
 use tokio::time::Instant;
 
 pub(super) use self::leaders::{Leaders, call_own_broker};
@@ -68,13 +69,13 @@ struct Position<'a> {
 }
 
 /// Where a partition ends.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 struct End {
     high_watermark: Offset,
     /// `None` if it was not needed, or the leader has not reported it.
     records_end: Option<Offset>,
-    /// The bounds of a restore's gap, likewise.
-    gap: Option<(Offset, Offset)>,
+    /// The gaps of restores, as far as they were needed and reported.
+    gaps: Vec<Range<i64>>,
 }
 
 impl Lag {
@@ -181,24 +182,30 @@ impl LagMeter {
         let mut distant = BTreeSet::new();
         for &Position { partition, offset, .. } in positions {
             let Some(&high_watermark) = high_watermarks.get(&partition) else { continue };
-            let previous = self.previous_ends.borrow().get(&partition).copied();
+            let previous = self.previous_ends.borrow().get(&partition).cloned();
             let idle = previous.filter(|end| end.high_watermark == high_watermark);
-            let end = idle.unwrap_or(End { high_watermark, records_end: None, gap: None });
-            ends.insert(partition, end);
+            let is_idle = idle.is_some();
+            let end = idle.unwrap_or(End { high_watermark, records_end: None, gaps: Vec::new() });
 
             let distance = high_watermark.0.saturating_sub(offset.0);
-            if end.records_end.is_none() && distance > 0 && (idle.is_some() || distance <= MARKER_LAG_MAX) {
+            if end.records_end.is_none() && distance > 0 && (is_idle || distance <= MARKER_LAG_MAX) {
                 wanted.insert(partition);
             }
             if lag::may_include_gap(distance) {
                 distant.insert(partition);
             }
+            ends.insert(partition, end);
         }
 
-        let gap_starts = BTreeMap::from_iter(self.leaders.list(image, distant.clone(), GAP_START).await);
-        for (partition, gap_end) in self.leaders.list(image, distant, GAP_END).await {
-            if let Some(end) = ends.get_mut(&partition) {
-                end.gap = gap_starts.get(&partition).map(|gap_start| (*gap_start, gap_end));
+        let mut search = GapSearch::new(distant.clone());
+        while let Some(timestamp) = search.next_timestamp() {
+            let found = self.leaders.list(image, distant.clone(), timestamp).await;
+            search.add(found.into_iter().map(|(partition, offset)| (partition, offset.0)));
+        }
+        for (partition, end) in &mut ends {
+            let gaps = search.gaps(partition);
+            if gaps.len() > end.gaps.len() {
+                end.gaps = gaps;
             }
         }
 
@@ -230,9 +237,8 @@ impl LagMeter {
 }
 
 impl End {
-    fn lag(self, position: Offset) -> u64 {
-        let gap = self.gap.map(|(start, end)| start.0..end.0);
-        lag::records(position.0, self.high_watermark.0, self.records_end.map(|end| end.0), gap).unsigned_abs()
+    fn lag(&self, position: Offset) -> u64 {
+        lag::records(position.0, self.high_watermark.0, self.records_end.map(|end| end.0), &self.gaps).unsigned_abs()
     }
 }
 

@@ -7,7 +7,7 @@ use highwater_client_machine::admin::topics::name_of;
 use highwater_client_machine::admin::{self, coordinators, group_offsets, groups};
 use highwater_client_machine::{Isolation, Target};
 use highwater_metadata::OFFSETS_TOPIC;
-use highwater_metadata::lag::{self, GAP_END, GAP_START, RECORDS_END};
+use highwater_metadata::lag::{self, GapSearch, RECORDS_END};
 use highwater_rest::Failure;
 use highwater_security::acl::ResourceType;
 use highwater_wire::describe_groups::{self, LastRebalance};
@@ -122,11 +122,9 @@ async fn positions(call: &Call, id: &str, members: &[Member]) -> Result<Value, F
     let ends = at(LATEST).await?;
     let records_ends = at(RECORDS_END).await?;
 
-    let mut gap_starts = Offsets::new();
-    let mut gap_ends = Offsets::new();
-    if ends.values().any(|end| lag::may_include_gap(*end)) {
-        gap_starts = at(GAP_START).await?;
-        gap_ends = at(GAP_END).await?;
+    let mut search = GapSearch::new(ends.keys().filter(|key| lag::may_include_gap(ends[*key])).cloned());
+    while let Some(timestamp) = search.next_timestamp() {
+        search.add(at(timestamp).await?);
     }
 
     let mut keys = BTreeSet::new();
@@ -137,8 +135,8 @@ async fn positions(call: &Call, id: &str, members: &[Member]) -> Result<Value, F
         let (topic, partition) = key;
         let offset = committed.get(key);
         let bounds = offset.or(starts.get(key)).zip(ends.get(key));
-        let gap = gap_starts.get(key).zip(gap_ends.get(key)).map(|(start, end)| *start..*end);
-        let lag = bounds.map(|(position, end)| lag::records(*position, *end, records_ends.get(key).copied(), gap));
+        let gaps = search.gaps(key);
+        let lag = bounds.map(|(position, end)| lag::records(*position, *end, records_ends.get(key).copied(), &gaps));
         json!({"topic": topic, "partition": partition, "committed": offset, "end": ends.get(key), "lag": lag})
     };
     Ok(keys.iter().map(row).collect())

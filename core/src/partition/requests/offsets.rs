@@ -18,7 +18,7 @@ use crate::disk::Disk;
 use crate::ids::{JobId, LeaderEpoch, Offset, PartitionId};
 use crate::log::{TimestampAndOffset, TimestampAnswer, TimestampSearch};
 use crate::message::{EpochEndTarget, ListOffsetsTarget, ListedOffset, PartitionResponse};
-use crate::metadata::lag::{GAP_END, GAP_START, RECORDS_END};
+use crate::metadata::lag::{RECORDS_END, gap_bound_rank};
 use crate::outbox::{Job, Outbox};
 use crate::partition::JobIds;
 use crate::partition::leader::Leader;
@@ -90,12 +90,14 @@ impl Leader {
             let found = offset.map(|offset| listed(offset, self.replica.epoch_at(offset)));
             Ok(Lookup::Done(Ok(found.unwrap_or(ListedOffset::NONE))))
         };
+        if let Some(rank) = gap_bound_rank(target.timestamp) {
+            return at(self.state().gaps.bound(rank));
+        }
+
         let uploaded = self.replica.pointer().filter(|pointer| pointer.manifest.total.end > 0);
         let timestamp = match target.timestamp {
             special::LATEST => return Ok(Lookup::Done(self.latest_offset(target))),
             RECORDS_END => return self.records_end(disk).map(Lookup::Done),
-            GAP_START => return at(self.state().gaps.iter().last().map(|gap| Offset(gap.start))),
-            GAP_END => return at(self.state().gaps.iter().last().map(|gap| Offset(gap.end))),
             special::EARLIEST => return at(Some(self.replica.start_offset())),
             special::EARLIEST_LOCAL => return at(Some(self.replica.log.start_offset())),
             special::LATEST_TIERED => return at(uploaded.map(|pointer| Offset(pointer.manifest.total.end - 1))),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use highwater_client::{Session, SessionError};
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
 use highwater_client_machine::{CallError, Target, admin};
-use highwater_metadata::lag::{self, GAP_END, GAP_START, RECORDS_END};
+use highwater_metadata::lag::{self, GapSearch, RECORDS_END};
 use highwater_program::terminal::table::{Table, counted, print_line};
 use highwater_wire::consumer_group_describe::Member;
 use highwater_wire::describe_groups::{DescribedGroupMember, LastRebalance};
@@ -233,11 +233,10 @@ async fn lag(
         let ends = offsets(session, &topic, &partitions, LATEST).await?;
         let records_ends = offsets(session, &topic, &partitions, RECORDS_END).await?;
 
-        let mut gap_starts = BTreeMap::new();
-        let mut gap_ends = BTreeMap::new();
-        if ends.values().any(|end| lag::may_include_gap(*end)) {
-            gap_starts = offsets(session, &topic, &partitions, GAP_START).await?;
-            gap_ends = offsets(session, &topic, &partitions, GAP_END).await?;
+        let distant = ends.iter().filter(|(_, end)| lag::may_include_gap(**end));
+        let mut search = GapSearch::new(distant.map(|(partition, _)| *partition));
+        while let Some(timestamp) = search.next_timestamp() {
+            search.add(offsets(session, &topic, &partitions, timestamp).await?);
         }
 
         for partition in partitions.iter().map(|partition| partition.partition_index).collect::<BTreeSet<_>>() {
@@ -246,9 +245,9 @@ async fn lag(
             let position = committed_offset.or(starts.get(&partition).copied());
             let end_offset = ends.get(&partition).copied();
             let records_end = records_ends.get(&partition).copied();
-            let gap = gap_starts.get(&partition).zip(gap_ends.get(&partition)).map(|(start, end)| *start..*end);
+            let gaps = search.gaps(&partition);
 
-            let lag = position.zip(end_offset).map(|(position, end)| lag::records(position, end, records_end, gap));
+            let lag = position.zip(end_offset).map(|(position, end)| lag::records(position, end, records_end, &gaps));
             let member = owners.get(&key).cloned();
             rows.push(PartitionRow { topic: key.0, partition, committed_offset, end_offset, lag, member });
         }

@@ -8,7 +8,7 @@ use highwater_client_machine::Target;
 use highwater_client_machine::admin::group_offsets;
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
 use highwater_client_machine::admin::topics::{self, name_of};
-use highwater_metadata::lag::{self, GAP_END, GAP_START, RECORDS_END};
+use highwater_metadata::lag::{self, GapSearch, RECORDS_END};
 use highwater_wire::metadata::MetadataResponseTopic;
 use serde_json::{Value, json};
 
@@ -32,8 +32,8 @@ struct Lag<'a> {
     log_end_offset: i64,
     /// The offset from which the partition has only transaction markers and aborted records. From there the lag is 0.
     records_end: Option<i64>,
-    /// The offsets that a restore has skipped.
-    gap: Option<Range<i64>>,
+    /// The offsets that restores have skipped.
+    gaps: Vec<Range<i64>>,
 }
 
 pub(super) async fn list(admin: &mut Admin) -> Outcome {
@@ -78,7 +78,7 @@ pub(super) async fn summarize(admin: &mut Admin) -> Outcome {
 impl Lag<'_> {
     fn records(&self) -> i64 {
         let position = self.committed.unwrap_or(self.log_start_offset);
-        lag::records(position, self.log_end_offset, self.records_end, self.gap.clone())
+        lag::records(position, self.log_end_offset, self.records_end, &self.gaps)
     }
 
     fn describe(&self, group: &Resource) -> Value {
@@ -121,8 +121,10 @@ async fn read<'a>(
         let key = ((*topic).to_owned(), partition.partition_index);
         starts.get(&key).zip(ends.get(&key)).is_some_and(|(start, end)| lag::may_include_gap(end - start))
     });
-    let gap_starts = admin.offsets(partitions.clone(), GAP_START).await?;
-    let gap_ends = admin.offsets(partitions, GAP_END).await?;
+    let mut search = GapSearch::new(ends.keys().cloned());
+    while let Some(timestamp) = search.next_timestamp() {
+        search.add(admin.offsets(partitions.clone(), timestamp).await?);
+    }
 
     let owned = |consumer: &'a Consumer| consumer.assignment.iter().map(move |partition| (partition, consumer));
     let owners: BTreeMap<_, _> = group.consumers.iter().flat_map(owned).collect();
@@ -133,9 +135,9 @@ async fn read<'a>(
         let consumer = owners.get(&key).copied().unwrap_or(NO_CONSUMER);
         let committed = committed.get(&key).copied();
         let records_end = records_ends.get(&key).copied();
-        let gap = gap_starts.get(&key).zip(gap_ends.get(&key)).map(|(start, end)| *start..*end);
+        let gaps = search.gaps(&key);
         let (topic, partition) = key;
-        lags.push(Lag { topic, partition, consumer, committed, log_start_offset, log_end_offset, records_end, gap });
+        lags.push(Lag { topic, partition, consumer, committed, log_start_offset, log_end_offset, records_end, gaps });
     }
     Ok(lags)
 }
