@@ -316,7 +316,10 @@ impl HostedCoordinators {
             let (trigger, request) = match update {
                 Some(request) => (Trigger::Image, request),
                 None if hosting.should_defer(now.mono) => continue,
-                None => (Trigger::Own, M::TIMEOUT),
+                None => {
+                    hosting.hosted.machine_mut().note_leaps(replicas.leaps());
+                    (Trigger::Own, M::TIMEOUT)
+                }
             };
             self.decide::<M>(now, id, trigger, request, replicas, out);
         }

@@ -15,6 +15,7 @@ pub mod features;
 mod image;
 mod keys;
 pub mod lag;
+pub mod leaps;
 mod memoized;
 pub mod quota;
 pub mod racks;

@@ -1,7 +1,7 @@
 //! Detects the [`Leaps`] of a single broker's wall clock, also those between two starts.
 //!
-//! The file has the last reading of the clock on its first line, and then the leaps. A broker of a cluster keeps no
-//! leaps: it compares its clock with those of other nodes.
+//! The file has the last reading of the clock on its first line, and then the leaps. A broker of a cluster records no
+//! new leaps, since it compares its clock with those of other nodes. It keeps those from the time when it was alone.
 
 use std::io;
 use std::sync::Arc;
@@ -61,7 +61,7 @@ impl ClockWatch {
         disk: &mut dyn Disk,
         events: &mut Vec<Event>,
     ) -> io::Result<bool> {
-        let ignores_leaps = image.brokers().nth(1).is_none() && image.broker_config().log_retention_ignores_clock_leaps;
+        let ignores_leaps = image.broker_config().log_retention_ignores_clock_leaps;
         if ignores_leaps == self.ignores_leaps && self.due.is_some_and(|due| now.mono < due) {
             return Ok(false);
         }
@@ -73,6 +73,8 @@ impl ClockWatch {
         self.last = now;
         if !ignores_leaps {
             self.leaps = Arc::default();
+        } else if image.brokers().nth(1).is_some() {
+            Arc::make_mut(&mut self.leaps).take_back_after(now.wall);
         } else if let Some(leap_ms) = Arc::make_mut(&mut self.leaps).observe(expected, now.wall) {
             events.push(Event::ClockLeaped { by: Duration::from_millis(leap_ms) });
         }

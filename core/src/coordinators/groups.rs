@@ -12,6 +12,7 @@ use crate::disk::FileSlice;
 use crate::event::Event;
 use crate::group::{GroupCall, GroupClientRequest, GroupCoordinator, GroupRequest, GroupResponse, KnownGroups};
 use crate::ids::{Offset, PartitionId, Ticket};
+use crate::leaps::Leaps;
 use crate::log::TransactionEnd;
 use crate::message::ShardMessage;
 use crate::metadata::{Image, OFFSETS_TOPIC};
@@ -96,6 +97,10 @@ impl Coordinator for GroupCoordinator {
 
     fn image(image: Arc<Image>) -> Option<GroupRequest> {
         Some(GroupRequest::Image(image))
+    }
+
+    fn note_leaps(&mut self, leaps: &Leaps) {
+        self.set_leaps(leaps);
     }
 
     fn hosted(all: &HostedCoordinators) -> &Coordinators<Self> {

@@ -10,6 +10,7 @@ use super::{Coordinators, HostedCoordinators};
 use crate::disk::FileSlice;
 use crate::event::Event;
 use crate::ids::{PartitionId, Ticket};
+use crate::leaps::Leaps;
 use crate::message::ShardMessage;
 use crate::metadata::Image;
 use crate::outbox::Job;
@@ -31,6 +32,9 @@ pub(crate) trait Coordinator: StateMachine + Sized {
 
     /// The request for a new metadata image. `None` if this kind does not use metadata.
     fn image(image: Arc<Image>) -> Option<Self::Request>;
+
+    /// Called before each timeout, with the leaps of this broker's clock.
+    fn note_leaps(&mut self, _: &Leaps) {}
 
     /// Called when the partition's committed offset may have advanced.
     fn note_commit(_: &mut HostedCoordinators, _: PartitionId) {}

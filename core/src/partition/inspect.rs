@@ -7,6 +7,7 @@ use super::leader::Leader;
 use super::replica::{PartitionState, Replica};
 use super::{Partitions, Scope};
 use crate::ids::{BrokerId, Offset, PartitionId};
+use crate::leaps::Leaps;
 use crate::log::Log;
 use crate::measure::{Gauge, LogMeasures, Measures};
 use crate::metadata::Image;
@@ -86,6 +87,11 @@ impl Partitions {
             (Gauge::UnderReplicated, led().filter(|state| state.isr.len() < state.replicas.len()).count()),
             (Gauge::UnderMinIsr, led().filter(|state| state.isr.len() < state.isr_min).count()),
         ]
+    }
+
+    /// Whether leaps of this broker's clock may delay retention.
+    pub fn has_leaps(&self) -> bool {
+        *self.cleaning.leaps() != Leaps::default()
     }
 
     /// The open replicas, for inspection by a driver.

@@ -15,6 +15,7 @@ use super::requests::WatchId;
 use super::tier::Tier;
 use crate::disk::Disk;
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionEpoch};
+use crate::leaps::Leaps;
 use crate::log::{Log, RemovedSegment};
 use crate::metadata::restore::Gaps;
 use crate::metadata::{Checked, Image};
@@ -173,9 +174,10 @@ impl Replica {
     }
 
     /// The end of the local records that retention may delete once they have expired.
-    pub(crate) fn expirable_end(&self, image: Option<&Image>, now: WallMs) -> Offset {
+    pub(crate) fn expirable_end(&self, image: Option<&Image>, leaps: &Leaps, now: WallMs) -> Offset {
         match image.and_then(|image| image.retention_for_jobs(&self.state.topic)) {
             Some(limit) => {
+                let limit = leaps.extended(now, limit);
                 self.log.aged_end(limit, now, self.high_watermark).max(self.processed_end).min(self.high_watermark)
             }
             None => self.high_watermark,
@@ -191,9 +193,11 @@ impl Replica {
         disk: &mut dyn Disk,
         now: Now,
         image: Option<&Image>,
+        leaps: &Leaps,
     ) -> io::Result<Vec<RemovedSegment>> {
-        let end = self.expirable_end(image, now.wall);
-        self.log.apply_retention(disk, now, end)
+        let end = self.expirable_end(image, leaps, now.wall);
+        let delayed = self.log.config().retention_ms.map_or(now, |retention_ms| leaps.delayed(now, retention_ms));
+        self.log.apply_retention(disk, delayed, end)
     }
 
     /// Deletes the segments below the log start offset.

@@ -86,7 +86,7 @@ impl ProgressSurvey {
 fn expired_ends(now: Now, image: &Image, replicas: &dyn LocalReplicas) -> BTreeMap<PartitionId, Offset> {
     let mut ends = BTreeMap::new();
     for topic in image.topics().filter(|topic| image.retention_for_jobs(&topic.name).is_some()) {
-        let retention = AgeLimit { ms: topic.config.retention_ms, bytes: None };
+        let retention = replicas.leaps().extended(now.wall, AgeLimit { ms: topic.config.retention_ms, bytes: None });
         for id in topic.partition_ids() {
             let Some(replica) = replicas.leader(id).map(|leader| &leader.replica) else { continue };
 

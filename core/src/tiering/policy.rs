@@ -72,9 +72,10 @@ impl Expiry {
         if failed_bytes > 0 && planted::is(Bug::TierFailedUploadCounted) {
             bytes += failed_bytes;
         }
+        let limit_for_jobs = host.image.retention_for_jobs(&replica.state.topic);
         Self {
             limit: retention(host, config),
-            limit_for_jobs: host.image.retention_for_jobs(&replica.state.topic),
+            limit_for_jobs: limit_for_jobs.map(|limit| host.replicas.leaps().extended(host.now.wall, limit)),
             processed_end: replica.processed_end.0,
             now: host.now.wall,
             start: pointer.start,
@@ -97,8 +98,8 @@ impl Expiry {
 
 /// The limits of both tiers together. That of age does not apply until the brokers have compared their clocks.
 pub(super) fn retention(host: &Host<'_>, config: &TierConfig) -> AgeLimit {
-    let delayed = |ms: u64| ms.saturating_add(host.replicas.leaps().delay_ms(host.now.wall, ms));
-    AgeLimit { ms: config.retention.ms.filter(|_| host.is_time_known).map(delayed), ..config.retention }
+    let limit = AgeLimit { ms: config.retention.ms.filter(|_| host.is_time_known), ..config.retention };
+    host.replicas.leaps().extended(host.now.wall, limit)
 }
 
 /// The offsets that the topic's settings allow to be uploaded, including those of open transactions.

@@ -222,7 +222,7 @@ impl Tiering {
         }
         if !pointer.has_records() {
             let limit = policy::retention(host, &tier.config);
-            let end = replica.expirable_end(Some(host.image), host.now.wall);
+            let end = replica.expirable_end(Some(host.image), host.replicas.leaps(), host.now.wall);
             self.raise_start(id, replica.log.aged_end(limit, host.now.wall, end));
         }
         if let Some((producer, first)) = blocking {

@@ -8,6 +8,7 @@ use highwater_base::planted::{self, Bug};
 use highwater_base::time::{Instant, Now, Reason, WallMs};
 use highwater_metadata::Image;
 use highwater_metadata::config::{GroupConfig, MemberTimes};
+use highwater_metadata::leaps::Leaps;
 use highwater_metadata::replicated::{Decision, Origin, Refusal, StateMachine};
 use highwater_wire::GroupRecord;
 use highwater_wire::describe_groups::LastRebalance;
@@ -31,6 +32,7 @@ pub struct GroupCoordinator {
     config: Arc<GroupConfig>,
     known: KnownGroups,
     timers: Timers,
+    leaps: Leaps,
     /// The group at which a sweep in progress resumes.
     swept_up_to: BTreeMap<Sweep, GroupId>,
     /// Whether loading has finished. Replayed records cause no events, since they were reported when they were written.
@@ -136,6 +138,7 @@ impl GroupCoordinator {
             config,
             known: KnownGroups::new(image),
             timers: Timers::default(),
+            leaps: Leaps::default(),
             swept_up_to: BTreeMap::new(),
             is_loaded: false,
             events: Vec::new(),
@@ -155,6 +158,15 @@ impl GroupCoordinator {
             }
         }
         events
+    }
+
+    /// Leaves these leaps of the clock out of the time for which an offset has been unused.
+    pub fn set_leaps(&mut self, leaps: &Leaps) {
+        self.leaps.clone_from(leaps);
+    }
+
+    pub(super) fn leaps(&self) -> &Leaps {
+        &self.leaps
     }
 
     pub(super) fn config(&self) -> &GroupConfig {

@@ -1,6 +1,8 @@
 //! The leaps of a single broker's clock between two starts.
 
 use super::*;
+use crate::controller::clock::ClockWatch;
+use crate::metadata::record::{BrokerRecord, Id, Record};
 use crate::time::WallMs;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
@@ -24,6 +26,26 @@ fn a_leap_at_a_start_outlasts_restarts_until_the_clock_is_corrected() {
     assert_eq!(start_on(&mut disk, 200, &[]), (190, true));
     assert_eq!(start_on(&mut disk, 200, &[]), (190, false));
     assert_eq!(start_on(&mut disk, 10, &[]), (0, false));
+}
+
+#[test]
+fn a_broker_that_is_joined_keeps_its_leaps_and_records_no_more() {
+    let mut disk = MemoryDisk::new();
+    note_backup_time(&mut disk, WallMs(10 * DAY_MS)).unwrap();
+
+    let mut image = Image::new(Arc::new(BrokerConfig::default()));
+    for (broker_id, day) in [(1_i32, 40), (2, 42)] {
+        let id = u128::from(broker_id.unsigned_abs());
+        let incarnation = Incarnation(id).into();
+        let broker = BrokerRecord { broker_id, incarnation, directory_id: Id::new(id), ..BrokerRecord::default() };
+        image.apply(image.offset().advanced(1), &Record::Broker(broker));
+
+        let now = Now { wall: WallMs(day * DAY_MS), ..Now::default() };
+        let mut watch = ClockWatch::open(&mut disk, now).unwrap();
+        watch.review(now, &image, &mut disk, &mut Vec::new()).unwrap();
+        let leaps = watch.take_changed().unwrap_or_default();
+        assert_eq!(leaps.delay_ms(now.wall, 7 * DAY_MS as u64), 30 * DAY_MS as u64, "day {day}");
+    }
 }
 
 #[test]

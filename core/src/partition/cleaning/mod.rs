@@ -103,7 +103,7 @@ impl Cleaning {
 
         let replaced_before = disk.unsynced_replacements();
         let removed = disk.for_purpose(Purpose::Cleanup, |disk| {
-            if decides { replica.apply_retention(disk, now, image) } else { replica.remove_deleted(disk) }
+            if decides { replica.apply_retention(disk, now, image, &self.leaps) } else { replica.remove_deleted(disk) }
         });
 
         // On a full disk, retention may stop halfway and continue after a sync.
@@ -131,9 +131,7 @@ impl Cleaning {
             return Now { wall: WallMs(i64::MIN), ..now };
         }
         log.note_time(self.clocks.latest(now));
-
-        let agreed = self.clocks.agreed(now);
-        log.config().retention_ms.map_or(agreed, |retention_ms| self.leaps.delayed(agreed, retention_ms))
+        self.clocks.agreed(now)
     }
 
     /// Borrows the logs in order to advance compaction.

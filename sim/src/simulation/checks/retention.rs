@@ -17,19 +17,20 @@ const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(10);
 /// Describes a leader whose oldest segment is beyond the size limit, or too old by every clock.
 pub(in crate::simulation) fn overdue_retention(env: &Environment) -> Option<String> {
     let earliest = WallMs(env.oracle.earliest_ms(env.queue.now()));
-    // A single broker does not count the leaps of its clock as age.
+    // A single broker does not count the leaps of its clock as age, also after others have joined it.
     let has_other_clocks = env.oracle.newest_image()?.brokers().nth(1).is_some();
 
-    let is_overdue = |view: &ReplicaView<'_>| {
+    let is_overdue = |view: &ReplicaView<'_>, has_leaps: bool| {
         let config = view.log.config();
-        let ms = config.retention_ms.map(i64::unsigned_abs).filter(|_| has_other_clocks);
+        let ms = config.retention_ms.map(i64::unsigned_abs).filter(|_| has_other_clocks && !has_leaps);
         let limit = AgeLimit { ms, bytes: config.retention_bytes };
         let applies = view.leads && config.delete && !config.compact && view.state.tier.is_none();
         applies && view.log.aged_end(limit, earliest, view.high_watermark) > view.log.start_offset()
     };
 
     let prompt = env.brokers.iter().filter(|broker| broker.config.log_retention_check_interval <= CHECK_INTERVAL_MAX);
-    let shards = prompt.flat_map(|broker| &broker.process).flat_map(|process| process.partitions());
-    let overdue = shards.flat_map(|partitions| partitions.copies()).find(is_overdue)?;
+    let mut shards = prompt.flat_map(|broker| &broker.process).flat_map(|process| process.partitions());
+    let overdue =
+        shards.find_map(|partitions| partitions.copies().find(|view| is_overdue(view, partitions.has_leaps())))?;
     Some(format!("the leader of {} keeps a segment that has expired", overdue.partition))
 }

@@ -3,7 +3,7 @@
 //! A sweep visits all groups, with bounded work per decision. Offsets of a deleted topic are removed soon after the
 //! topic. Everything else is checked every `offsets.retention.check.interval.ms`, as in Kafka. An offset expires when
 //! it has been unused for the retention time. That time counts from when the group became empty; for groups that never
-//! have members and for unsubscribed topics, it counts from the commit.
+//! have members and for unsubscribed topics, it counts from the commit. [`Leaps`] of the clock do not count.
 //!
 //! A group that has lost an offset skips records, and even an offset at the end of its log is needed for the records to
 //! come. So the default retention is long, and the number of [idle](IDLE_AFTER) groups is limited instead.
@@ -17,6 +17,7 @@ use highwater_base::limits::{SWEPT_BYTES_MAX, SWEPT_OFFSETS_MAX};
 use highwater_base::planted::{self, Bug};
 use highwater_base::time::WallMs;
 use highwater_metadata::Image;
+use highwater_metadata::leaps::Leaps;
 
 use super::{Committed, remove};
 use crate::group::classic::{ClassicGroup, State};
@@ -96,11 +97,15 @@ fn surplus_groups(coordinator: &GroupCoordinator, now: WallMs) -> Vec<(&GroupId,
         return Vec::new();
     };
 
+    let leaps = coordinator.leaps();
     let is_idle = |(id, group): &(&GroupId, &Group)| {
         !group.offsets.is_empty()
             && !group.has_members()
             && coordinator.known().pending.of_group(id).next().is_none()
-            && group.offsets.iter().all(|(topic, _, committed)| has_expired(IDLE_AFTER, group, topic, committed, now))
+            && group
+                .offsets
+                .iter()
+                .all(|(topic, _, committed)| has_expired(IDLE_AFTER, group, topic, committed, leaps, now))
     };
     let last_commit = |group: &Group| group.offsets.iter().map(|(.., committed)| committed.committed_at).max();
 
@@ -124,6 +129,7 @@ fn sweep_group(
     }
 
     let image = draft.coordinator.image();
+    let leaps = draft.coordinator.leaps();
     let now = draft.now.wall;
     // A tombstone would supersede a pending transactional commit.
     let pending = &draft.coordinator.known().pending;
@@ -133,7 +139,8 @@ fn sweep_group(
     let mut left = 0;
     for (topic, partition, committed) in group.offsets.iter() {
         work.offsets = work.offsets.saturating_sub(1);
-        let has_expired = retention.is_some_and(|retention| has_expired(retention, group, topic, committed, now));
+        let has_expired =
+            retention.is_some_and(|retention| has_expired(retention, group, topic, committed, leaps, now));
         if committed.is_current(topic, image) && !has_expired || pending.contains(id, topic, partition) {
             if expires {
                 draft.event(super::committed(id, topic, partition, committed.offset));
@@ -155,18 +162,25 @@ fn sweep_group(
     work.offsets > 0
 }
 
-fn has_expired(retention: Duration, group: &Group, topic: &str, committed: &Committed, WallMs(now): WallMs) -> bool {
+fn has_expired(
+    retention: Duration,
+    group: &Group,
+    topic: &str,
+    committed: &Committed,
+    leaps: &Leaps,
+    now: WallMs,
+) -> bool {
     let Some(WallMs(unused_since)) = unused_since(group, committed) else { return false };
     if group.is_subscribed_to(topic) && !planted::is(Bug::ExpiresWhileUsed) {
         return false;
     }
-    match committed.expires_at {
-        Some(WallMs(expires_at)) => now >= expires_at,
-        None => {
-            let retention = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
-            now.saturating_sub(unused_since) >= retention
-        }
-    }
+
+    let (since_ms, retention_ms) = match committed.expires_at {
+        Some(WallMs(expires_at)) => (committed.committed_at.0, expires_at.saturating_sub(committed.committed_at.0)),
+        None => (unused_since, i64::try_from(retention.as_millis()).unwrap_or(i64::MAX)),
+    };
+    let delay_ms = leaps.delay_ms(now, retention_ms.unsigned_abs());
+    now.0.saturating_sub_unsigned(delay_ms).saturating_sub(since_ms) >= retention_ms
 }
 
 /// Since when an offset may have been unused; `None` if unknown.

@@ -1,6 +1,7 @@
 //! Committing, fetching, deleting and expiring offsets.
 
 use highwater_metadata::config::GroupConfig;
+use highwater_metadata::leaps::Leaps;
 
 use super::*;
 
@@ -401,6 +402,34 @@ fn of_too_many_idle_groups_those_with_the_oldest_commits_expire() {
         nobody list: a(,Empty,classic) d(,Empty,classic)
         ",
     );
+}
+
+#[test]
+fn an_offset_keeps_the_time_that_it_had_left_before_a_leap() {
+    const DAY: Duration = Duration::from_secs(86_400);
+    for (case, config) in [
+        ("retention", GroupConfig { offsets_retention: 7 * DAY, ..GroupConfig::default() }),
+        ("too many idle groups", GroupConfig { idle_groups_max: Some(0), ..GroupConfig::default() }),
+    ] {
+        let mut world = World::new(config);
+        world.create_topic("orders", 4);
+        let mut runner =
+            script::Runner { world, clients: BTreeMap::new(), asked: BTreeMap::new(), names: BTreeMap::new() };
+        runner.run("commit admin orders-0=5");
+        let mut world = runner.world;
+        world.wait(3 * DAY);
+
+        let stopped_at = world.now.wall;
+        world.now.wall.0 += 400 * 86_400_000;
+        let mut leaps = Leaps::default();
+        leaps.observe(stopped_at, world.now.wall);
+        world.coordinator.set_leaps(&leaps);
+
+        world.wait(3 * DAY);
+        assert_eq!(world.coordinator.groups().size(), 1, "{case}");
+        world.wait(2 * DAY);
+        assert_eq!(world.coordinator.groups().size(), 0, "{case}");
+    }
 }
 
 #[test]

@@ -5,6 +5,7 @@ use highwater_wire::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
 use highwater_wire::{DeleteShareGroupOffsetsRequest, DeleteTopicsRequest, ListOffsetsRequest};
 
 use super::*;
+use crate::leaps::Leaps;
 use crate::metadata::features::{CapabilityLevel, METADATA_FEATURE};
 use crate::metadata::record::{FeatureRecord, Record as MetadataRecord};
 
@@ -104,6 +105,21 @@ fn a_job_becomes_a_letter_after_28_days_or_a_retention_that_is_set() {
         assert_eq!(header(letter, "message"), Some("Offset removed from the log before it was processed."));
         assert_eq!(group.position(), (1, 0));
     }
+}
+
+#[test]
+fn a_leap_of_the_clock_does_not_count_towards_the_28_days() {
+    let mut group = Group::with_waiting_job(&[]);
+    assert_eq!(group.log_start_after(1), 0);
+
+    let stopped_at = group.world.now.wall;
+    group.world.now.wall.0 += 30 * i64::from(DAY_MS);
+    let mut leaps = Leaps::default();
+    leaps.observe(stopped_at, group.world.now.wall);
+    group.world.handle(Input::Shard(ShardId::CONTROLLER, ShardMessage::Leaps(leaps.into())));
+
+    assert_eq!(group.log_start_after(26), 0);
+    assert_eq!(group.log_start_after(2), 1);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The leaps of a single broker's wall clock, which retention and compaction do not count as the age of records.
+//! The leaps of a single broker's wall clock, which do not count as the age of records and committed offsets.
 //!
 //! A single broker cannot tell a clock that is far ahead from a long stop, or from the restore of an old backup. After
 //! any of them, each record keeps the retention time that it had left. Retention goes on at its usual pace, so a leap
@@ -7,8 +7,9 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::limits::CLOCK_STEP_MAX;
-use crate::time::{Now, WallMs};
+use highwater_base::limits::CLOCK_STEP_MAX;
+use highwater_base::time::{Now, WallMs};
+use highwater_storage::log::AgeLimit;
 
 /// The most leaps that are kept apart. Older ones count as one.
 const LEAPS_MAX: usize = 64;
@@ -26,12 +27,8 @@ struct Leap {
 impl Leaps {
     /// Records that the clock shows `now` instead of `expected`. Returns the length of the leap in milliseconds, if
     /// that is one.
-    pub(crate) fn observe(&mut self, expected: WallMs, now: WallMs) -> Option<u64> {
-        // A clock that was corrected takes back its leaps.
-        for leap in &mut self.0 {
-            leap.to_ms = leap.to_ms.min(now.0);
-        }
-        self.0.retain(|leap| leap.from_ms < leap.to_ms);
+    pub fn observe(&mut self, expected: WallMs, now: WallMs) -> Option<u64> {
+        self.take_back_after(now);
 
         let leap = Leap { from_ms: expected.0, to_ms: now.0 };
         if now <= expected || u128::from(leap.len_ms()) <= CLOCK_STEP_MAX.as_millis() {
@@ -46,15 +43,28 @@ impl Leaps {
         Some(leap.len_ms())
     }
 
+    /// Takes back what lies after `now`, since the clock was corrected.
+    pub fn take_back_after(&mut self, now: WallMs) {
+        for leap in &mut self.0 {
+            leap.to_ms = leap.to_ms.min(now.0);
+        }
+        self.0.retain(|leap| leap.from_ms < leap.to_ms);
+    }
+
+    /// The limit that applies at `now` instead of `limit`.
+    pub fn extended(&self, now: WallMs, limit: AgeLimit) -> AgeLimit {
+        AgeLimit { ms: limit.ms.map(|ms| ms.saturating_add(self.delay_ms(now, ms))), ..limit }
+    }
+
     /// The time by which something expires that is kept for `retention_ms`.
-    pub(crate) fn delayed(&self, now: Now, retention_ms: i64) -> Now {
+    pub fn delayed(&self, now: Now, retention_ms: i64) -> Now {
         let delay_ms = self.delay_ms(now.wall, retention_ms.unsigned_abs());
         Now { wall: WallMs(now.wall.0.saturating_sub_unsigned(delay_ms)), ..now }
     }
 
     /// The length of the leaps since the broker has last run for `retention_ms`: so much older must a record be at
     /// `now` to expire.
-    pub(crate) fn delay_ms(&self, now: WallMs, retention_ms: u64) -> u64 {
+    pub fn delay_ms(&self, now: WallMs, retention_ms: u64) -> u64 {
         let cutoff_ms = now.0.saturating_sub_unsigned(retention_ms);
         let mut delay_ms = 0_u64;
         // A time before the end of a leap does not include it.
