@@ -80,11 +80,11 @@ class LocalCluster:
     def signal(self, broker, number):
         os.kill(self.pid(broker), number)
 
-    def kill(self, *brokers):
-        """kill -9, of all of them at once. Returns when nothing of them is left, not even a port that they listened on."""
+    def kill(self, *brokers, is_clean=False):
+        """kill -9, or SIGTERM, of all at once. Returns when nothing of them is left, not even a port that they listened on."""
         pids = [self.pid(broker) for broker in brokers]
         for pid in pids:
-            os.kill(pid, signal.SIGKILL)
+            os.kill(pid, signal.SIGTERM if is_clean else signal.SIGKILL)
         while not all(has_ended(pid) for pid in pids):
             time.sleep(0.005)
 

@@ -135,7 +135,8 @@ def main(binary, manual):
         operator.write()
         operator.await_whole()
         for broker, strike in enumerate((damaged, metadata_lost, outdated), 1):
-            cluster.kill(broker)
+            # After a kill, damage above the recovery point is a torn write, which the next start repairs from the WAL.
+            cluster.kill(broker, is_clean=strike is damaged)
             strike(operator, broker)
             begin = time.monotonic()
             cluster.start_only(broker)
