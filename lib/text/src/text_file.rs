@@ -95,14 +95,18 @@ impl Decoded {
         &self.text
     }
 
-    /// The text, in which only comments can have had malformed bytes.
+    /// The text, in which only comments of UTF-8 can have had malformed bytes.
     ///
     /// # Errors
-    /// It is malformed elsewhere. In a text with malformed bytes, a U+FFFD of the file itself counts as malformed too.
+    /// It is malformed elsewhere, or has a NUL. In a text with malformed bytes, a U+FFFD of the file itself counts as
+    /// malformed too.
     pub fn check(self, comments: Comments) -> Result<String, TextError> {
-        if self.is_malformed
-            && let Some(position) = comments.find_outside(&self.text, char::REPLACEMENT_CHARACTER)
-        {
+        // What is malformed in UTF-16 is text in another encoding, whose line breaks would end no comment.
+        let comments = if self.encoding == UTF_8 { comments } else { Comments::None };
+        let malformed = self.is_malformed.then(|| comments.find_outside(&self.text, char::REPLACEMENT_CHARACTER));
+
+        // Without its byte order mark, ASCII in UTF-16 is well-formed UTF-8 with NULs.
+        if let Some(position) = malformed.flatten().or_else(|| self.text.find('\0')) {
             let line = self.text[..position].matches('\n').count() + 1;
             return Err(TextError::Malformed { line, encoding: self.encoding.name() });
         }
@@ -148,6 +152,13 @@ mod tests {
     fn verbatim_text_keeps_its_line_ends() {
         let text = Decoded::verbatim(b"\xEF\xBB\xBF'a\r\nb\rc'").check(Comments::Sql);
         assert_eq!(text.unwrap(), "'a\r\nb\rc'");
+    }
+
+    /// A client's `security.protocol` was lost in such files, and it connected in plaintext.
+    #[test]
+    fn a_mix_up_with_utf16_hides_no_setting() {
+        assert!(decode(b"#\0\xF6\0\n\0a\0=\0b\0", Comments::Properties).starts_with("line 1 is not UTF-8"));
+        assert!(decode(b"\xFF\xFE#\0a=1", Comments::Properties).starts_with("line 1 is not UTF-16LE"));
     }
 
     #[test]

@@ -34,8 +34,6 @@ pub(crate) struct ConnectorFile {
 enum FileError {
     #[error(transparent)]
     Unreadable(#[from] text_file::TextError),
-    #[error("the file is not text, or is UTF-16 without a byte-order mark: save it as UTF-8")]
-    NotText,
     #[error("the file has no keys")]
     NoKeys,
     #[error("invalid JSON: {}", without_value(.0))]
@@ -71,10 +69,6 @@ pub(crate) fn read_connector(path: &Path) -> Result<ConnectorFile, Failure> {
 }
 
 fn parse(text: &str, default_name: &str) -> Result<Contents, FileError> {
-    if text.contains('\0') {
-        return Err(FileError::NotText);
-    }
-
     let mut file = if text.trim_start().starts_with(['{', '[']) {
         parse_json(text)?
     } else {

@@ -375,13 +375,8 @@ fn file_keys(file: Option<&Path>) -> Result<Properties, Failure> {
 }
 
 pub(crate) fn read(path: &Path, comments: Comments) -> Result<String, Failure> {
-    let failed = |why: &dyn std::fmt::Display| Failure::usage(format_args!("{}: {why}", path.display()));
-    match text_file::read(path, FILE_BYTES_MAX, comments).map_err(|error| failed(&error))? {
-        text if text.contains('\0') => {
-            Err(failed(&"the file is not text, or is UTF-16 without a byte-order mark: save it as UTF-8"))
-        }
-        text => Ok(text),
-    }
+    text_file::read(path, FILE_BYTES_MAX, comments)
+        .map_err(|error| Failure::usage(format_args!("{}: {error}", path.display())))
 }
 
 #[cfg(test)]
