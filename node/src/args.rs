@@ -149,7 +149,10 @@ pub fn run() -> ExitCode {
         Some(Command::Metrics(command)) => cli::report(metrics::run(&command)),
         Some(Command::Connect(_)) => cli::report(hand_over::run("highwater-connect")),
         Some(Command::Sql(_)) => cli::report(hand_over::run("highwater-sql")),
-        Some(Command::Container(command)) => command.run(|name| name == "help" || Command::has_subcommand(name)),
+        Some(Command::Container(command)) => command.run(highwater_container::Program {
+            is_subcommand: |name| name == "help" || Command::has_subcommand(name),
+            log_dirs_in: crate::config::log_dirs_in,
+        }),
         Some(Command::Usage(command)) => cli::report(command.run::<Args>().map_err(Into::into)),
     };
     exit.into()

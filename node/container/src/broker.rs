@@ -8,7 +8,7 @@ use highwater_program::failure::Failure;
 use crate::net::Location;
 use crate::role::Role;
 use crate::variables::Variables;
-use crate::{bitnami, exec, topics, volume, warn, zookeeper};
+use crate::{Program, bitnami, exec, topics, volume, warn, zookeeper};
 
 /// Where Apache's and Bitnami's images look for a mounted configuration.
 const MOUNTED_FILES: [&str; 3] = [
@@ -31,7 +31,7 @@ const BUILT_IN_FILES: [&str; 7] = [
 /// The folder whose scripts Bitnami's image runs at its first start.
 const INIT_SCRIPTS: &str = "/docker-entrypoint-initdb.d";
 
-pub(crate) fn run(mut variables: Variables) -> Result<(), Failure> {
+pub(crate) fn run(mut variables: Variables, program: Program) -> Result<(), Failure> {
     let file = configuration_file(&variables);
     if file.is_none() {
         bitnami::warn_if_open(&variables);
@@ -41,7 +41,7 @@ pub(crate) fn run(mut variables: Variables) -> Result<(), Failure> {
     }
 
     translate(&mut variables)?;
-    volume::apply(&mut variables, file);
+    volume::apply(&mut variables, file.and_then(program.log_dirs_in));
 
     // Joining decides by the variables whether the broker is secured, which a file could contradict.
     if file.is_none() {

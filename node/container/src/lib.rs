@@ -29,6 +29,7 @@ use std::ffi::OsString;
 use std::fmt::Display;
 use std::io::{self, Write as _};
 use std::os::unix::process::CommandExt as _;
+use std::path::Path;
 use std::process;
 
 use highwater_program::exit::Exit;
@@ -76,12 +77,21 @@ pub enum Command {
     RandomId,
 }
 
+/// What the entry point must know of `highwater`.
+#[derive(Clone, Copy, Debug)]
+pub struct Program {
+    /// Recognizes its subcommands.
+    pub is_subcommand: fn(&str) -> bool,
+    /// The `log.dirs` of a configuration file. `None` also for a file that the broker will reject.
+    pub log_dirs_in: fn(&Path) -> Option<String>,
+}
+
 impl Command {
-    /// Runs the command. `is_subcommand` recognizes the subcommands of `highwater`.
-    pub fn run(self, is_subcommand: fn(&str) -> bool) -> Exit {
+    /// Runs the command.
+    pub fn run(self, program: Program) -> Exit {
         let variables = Variables::of_process();
         let outcome = match self {
-            Self::Run { arguments } => run_arguments(&arguments, variables, is_subcommand),
+            Self::Run { arguments } => run_arguments(&arguments, variables, program),
             Self::Health => health::check(&variables),
             Self::Zookeeper => zookeeper::stand_in::run(&variables, &std::env::temp_dir()),
             Self::Brokers { servers } => zookeeper::bootstrap_servers(&servers).and_then(print),
@@ -95,27 +105,21 @@ impl Command {
     }
 }
 
-fn run_arguments(
-    arguments: &[OsString],
-    mut variables: Variables,
-    is_subcommand: fn(&str) -> bool,
-) -> Result<(), Failure> {
-    let Some(first) = arguments.first() else { return take_role(variables) };
+fn run_arguments(arguments: &[OsString], mut variables: Variables, program: Program) -> Result<(), Failure> {
+    let Some(first) = arguments.first() else { return take_role(variables, program) };
     match &*first.to_string_lossy() {
         // The default command of Debezium's images.
-        "start" => take_role(variables),
+        "start" => take_role(variables, program),
         word if word == "serve" || word.starts_with('-') => {
             let file = arguments.iter().skip_while(|argument| *argument != "--config").nth(1);
             // The users' variable would override the credentials in a file.
-            if !arguments.iter().any(|argument| argument.to_string_lossy().starts_with("--config"))
-                && let Err(failure) = bitnami::translate_users(&mut variables)
-            {
-                warn(failure.message);
+            if !arguments.iter().any(|argument| argument.to_string_lossy().starts_with("--config")) {
+                bitnami::translate_users(&mut variables)?;
             }
-            volume::apply(&mut variables, file.map(AsRef::as_ref));
+            volume::apply(&mut variables, file.map(Path::new).and_then(program.log_dirs_in));
             exec(variables.highwater().args(arguments))
         }
-        word if is_subcommand(word) => exec(variables.highwater().args(arguments)),
+        word if (program.is_subcommand)(word) => exec(variables.highwater().args(arguments)),
         // The image of ksqlDB's shell takes a server's URL.
         word if word.starts_with("http://") || word.starts_with("https://") => {
             exec(process::Command::new("ksql").args(arguments))
@@ -131,9 +135,9 @@ fn run_arguments(
     }
 }
 
-fn take_role(variables: Variables) -> Result<(), Failure> {
+fn take_role(variables: Variables, program: Program) -> Result<(), Failure> {
     match Role::of(&variables)?.unwrap_or_else(Role::by_host_name) {
-        Role::Broker => broker::run(variables),
+        Role::Broker => broker::run(variables, program),
         Role::Front(front) => front.run(&variables),
         Role::Service(service) => service.run(&variables),
         Role::SqlShell => exec(&mut process::Command::new("sh")),

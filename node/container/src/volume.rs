@@ -5,9 +5,7 @@
 use std::fs;
 use std::path::Path;
 
-use highwater_text::{Comments, properties, text_file};
-
-use crate::variables::{Variables, unquoted};
+use crate::variables::Variables;
 
 /// The image's own volume, and its value of `KAFKA_LOG_DIRS`.
 pub(crate) const DEFAULT: &str = "/var/lib/kafka/data";
@@ -15,7 +13,6 @@ pub(crate) const DEFAULT: &str = "/var/lib/kafka/data";
 /// The file that identifies a data directory.
 pub(crate) const META_FILE: &str = "highwater.meta";
 
-const FILE_BYTES_MAX: u64 = 1 << 20;
 const PARENT: &str = "/var/lib/kafka";
 const BITNAMI: &str = "/bitnami/kafka/data";
 
@@ -50,8 +47,9 @@ struct Mount {
     is_anonymous: bool,
 }
 
-/// Sets the data directory, unless Highwater's own variables name one. `file` is the broker's configuration file.
-pub(crate) fn apply(variables: &mut Variables, file: Option<&Path>) {
+/// Sets the data directory, unless Highwater's own variables name one. `in_file` is the `log.dirs` of the
+/// broker's configuration file.
+pub(crate) fn apply(variables: &mut Variables, in_file: Option<String>) {
     if variables.first_of(&["HIGHWATER_LOG_DIRS", "HIGHWATER_LOG_DIR"]).is_some() {
         return;
     }
@@ -59,7 +57,7 @@ pub(crate) fn apply(variables: &mut Variables, file: Option<&Path>) {
     let has_data = |directory: &str| Path::new(directory).join(META_FILE).exists();
 
     // The image's own value of the variable would hide the other ways to name a directory.
-    let hidden = variables.broker("LOG_DIR").map(str::to_owned).or_else(|| directory_in(file?));
+    let hidden = variables.broker("LOG_DIR").map(str::to_owned).or(in_file.filter(|path| path.starts_with('/')));
     let hidden = hidden.filter(|_| configured == DEFAULT && !has_data(DEFAULT));
     let configured = hidden.unwrap_or_else(|| configured.to_owned());
 
@@ -88,16 +86,6 @@ pub(crate) fn of_zookeeper() -> &'static Path {
 
 fn own_mounts() -> Vec<Mount> {
     parse_mounts(&fs::read_to_string("/proc/self/mountinfo").unwrap_or_default())
-}
-
-/// The broker reports a file that it cannot read.
-fn directory_in(file: &Path) -> Option<String> {
-    let pairs = properties::parse(&text_file::read(file, FILE_BYTES_MAX, Comments::Properties).ok()?);
-    pairs
-        .iter()
-        .rfind(|(key, _)| key == "log.dirs")
-        .map(|(_, value)| unquoted(value).to_owned())
-        .filter(|path| path.starts_with('/'))
 }
 
 /// The directory, with a warning if it is not where the user expects the data.

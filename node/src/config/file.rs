@@ -5,6 +5,7 @@
 use std::fs::File;
 use std::path::Path;
 
+use highwater_container::variables::unquoted;
 use highwater_text::text_file::Decoded;
 use highwater_text::{Comments, properties};
 
@@ -35,6 +36,12 @@ pub(super) fn pairs(path: &Path) -> Result<Vec<Pair>, LoadError> {
     let mut pairs = Vec::new();
     flatten(path, "", table, &mut pairs)?;
     Ok(pairs)
+}
+
+/// The `log.dirs` of a valid file.
+pub fn log_dirs_in(path: &Path) -> Option<String> {
+    let pair = pairs(path).ok()?.into_iter().rfind(|pair| pair.key == "log.dirs")?;
+    Some(unquoted(&pair.value).to_owned())
 }
 
 /// Whether a line of a properties file is meant as a setting. Any text is a key in that format, even a password or a
@@ -146,6 +153,21 @@ mod tests {
         std::fs::write(&path, text).unwrap();
         let pairs = pairs(&path).map_err(|error| error.to_string())?;
         Ok(pairs.into_iter().map(|pair| (pair.key, pair.value)).collect())
+    }
+
+    /// The image's entry point read such files as properties, and started the broker on an empty directory.
+    #[test]
+    fn the_data_directory_of_a_file_is_the_one_that_the_broker_reads() {
+        let directory = tempfile::tempdir().unwrap();
+        for (name, text) in [
+            ("a.toml", &b"log.dirs = '/data' # K\xF6ln"[..]),
+            ("a.toml", b"[log]\ndirs = \"/data\""),
+            ("a.properties", b"log.dirs=/old\nlog.dirs=\"/data\""),
+        ] {
+            let path = directory.path().join(name);
+            std::fs::write(&path, text).unwrap();
+            assert_eq!(log_dirs_in(&path).as_deref(), Some("/data"), "{}", text.escape_ascii());
+        }
     }
 
     #[test]

@@ -17,6 +17,7 @@ use highwater_core::config::{BrokerConfig, ConfigErrors};
 use highwater_keys::{RemovedKey, reject_removed};
 use highwater_text::text_file::TextError;
 
+pub use self::file::log_dirs_in;
 use self::kafka::Foreign;
 use self::kafka::variables::{self, Variables};
 pub use self::kafka::{KAFKA_KEYS, KafkaKeys};
