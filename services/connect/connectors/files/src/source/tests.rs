@@ -319,7 +319,7 @@ fn utf16_is_not_applied_to_another_encoding_or_byte_order() {
 
 #[test]
 fn utf8_that_is_declared_may_have_nuls() {
-    check(&[("encoding", "UTF-8")], "1\0alice\n", "1\0alice");
+    check(&[("encoding", "UTF-8")], "1\0alice\n", r"1\u0000alice");
 }
 
 #[test]
