@@ -2,7 +2,7 @@
 //!
 //! A connection is one task on its shard's thread. It makes no decisions about requests. It only stops reading when the
 //! core pauses it, when the client does not read its responses, when the shard's frame queue is full, or when its
-//! frame has to wait for memory or for an earlier response.
+//! frame has to wait for memory, or when too much waits for an earlier response.
 //!
 //! Invariants:
 //! * A connection between frames holds no buffer: all connections of a shard share one. With TLS, rustls keeps 4 KiB.
@@ -132,6 +132,7 @@ impl Connection {
             Err(error) => Err(error.into()),
         };
         if outcome.is_err() {
+            self.end_pipeline();
             self.frames.push(self.id, ConnectionInput::Closed);
         }
         outcome
@@ -143,6 +144,11 @@ impl Connection {
             self.permit = None;
         }
         let outcome = ready!(self.poll_serve(cx));
+        if matches!(outcome, Err(Ended::Send(SendError::Socket(_)))) && self.link.closing.borrow().is_none() {
+            // The client has left, but its last writes may still be in the socket.
+            self.end_pipeline();
+            let _ = self.poll_read_turn(cx);
+        }
         if outcome.is_err() {
             self.stream.send_close_notify(cx);
         }
@@ -165,10 +171,17 @@ impl Connection {
         if let Some(departure) = ready!(self.poll_handover(sent.is_ready())) {
             return Poll::Ready(Ok(departure));
         }
+        self.poll_read_turn(cx).map(Err)
+    }
 
+    /// Reads for one turn of the task. It is ready when the connection has ended.
+    fn poll_read_turn(&mut self, cx: &mut Context<'_>) -> Poll<Ended> {
         let mut read = 0;
         while self.may_read(cx) {
-            read += ready!(self.poll_read(cx))?;
+            match ready!(self.poll_read(cx)) {
+                Ok(len) => read += len,
+                Err(ended) => return Poll::Ready(ended),
+            }
             self.link.active_at.set(Instant::now());
             if read >= BYTES_PER_TURN {
                 cx.waker().wake_by_ref();
@@ -216,7 +229,8 @@ impl Connection {
     }
 
     fn is_paused(&self) -> bool {
-        self.link.paused.get() || self.is_backlogged() || !self.link.pipeline.borrow().is_empty()
+        let has_capacity = self.link.pipeline.borrow().has_capacity_for(self.reader.frame_len());
+        self.link.paused.get() || self.is_backlogged() || !has_capacity
     }
 
     fn is_backlogged(&self) -> bool {
@@ -245,9 +259,10 @@ impl Connection {
     /// The most that the next read may take. While memory is scarce, it ends with the head of the next frame.
     fn read_bytes_max(&self) -> usize {
         let missing = self.reader.missing();
+        let is_held_up = self.is_paused() || !self.link.pipeline.borrow().is_empty();
         if missing > 0 && is_produce(self.reader.received()).is_none() {
             HEAD_BYTES
-        } else if self.is_paused() || self.budgets.produce.is_scarce() && !self.link.is_from_node.get() {
+        } else if is_held_up || self.budgets.produce.is_scarce() && !self.link.is_from_node.get() {
             (missing + HEAD_BYTES).min(SCRATCH_BYTES)
         } else if missing == 0 && self.last_frame_len >= SCRATCH_BYTES {
             (self.last_frame_len / COPIED_ONE_IN).min(SCRATCH_BYTES)
@@ -299,12 +314,18 @@ impl Connection {
         self.link.reservation.take();
     }
 
+    /// Gives the machine the writes that wait for a response which will not be sent.
+    fn end_pipeline(&self) {
+        self.link.pipeline.borrow_mut().end();
+        self.pass_on_due();
+    }
+
     /// Gives the machine the frames that need not wait for a response.
     fn pass_on_due(&self) {
         let mut pipeline = self.link.pipeline.borrow_mut();
         let is_from_node = self.link.is_from_node.get();
         while let Some((frame, since)) =
-            if is_from_node { pipeline.pop_for_node() } else { pipeline.pop_for_client(self.is_backlogged()) }
+            if is_from_node { pipeline.pop() } else { pipeline.pop_for_client(self.is_backlogged()) }
         {
             if is_produce(&frame) == Some(true) {
                 self.budgets.produce.add_queued(frame.len());
