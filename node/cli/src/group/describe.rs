@@ -263,14 +263,13 @@ fn print_text(row: &GroupRow) -> Result<(), CliError> {
         Partitions::Committed(rows) => rows.iter().map(|partition| partition.lag).collect(),
         Partitions::Share(rows) => rows.iter().map(|partition| partition.lag).collect(),
     };
-    let lag: i64 = lags.iter().flatten().sum();
-    let qualifier = if lags.contains(&None) { " or more" } else { "" };
     print_line(&format!(
-        "Group {} ({}, {}{assignor}{epoch}, {}, lag {lag}{qualifier})",
+        "Group {} ({}, {}{assignor}{epoch}, {}, lag {})",
         row.group,
         described.kind,
         described.state,
-        counted(described.members.len(), "member")
+        counted(described.members.len(), "member"),
+        format_total_lag(&lags)
     ))?;
     configs::print(&row.config)?;
     if let Some(RebalanceRow { began, reason }) = &described.last_rebalance {
@@ -295,6 +294,15 @@ fn print_text(row: &GroupRow) -> Result<(), CliError> {
     }
 }
 
+/// A group without partitions may still lag: the broker omits the topics that the user may not describe.
+fn format_total_lag(lags: &[Option<i64>]) -> String {
+    match lags.iter().flatten().copied().reduce(|sum, lag| sum + lag) {
+        None => "unknown".to_owned(),
+        Some(sum) if lags.contains(&None) => format!("{sum} or more"),
+        Some(sum) => sum.to_string(),
+    }
+}
+
 fn print_partitions(rows: &[PartitionRow]) -> Result<(), CliError> {
     if !rows.is_empty() {
         let mut table = Table::new(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER"]);
@@ -312,4 +320,17 @@ fn print_partitions(rows: &[PartitionRow]) -> Result<(), CliError> {
         table.print("  ")?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lag_is_unknown_unless_a_partition_has_one() {
+        assert_eq!(format_total_lag(&[]), "unknown");
+        assert_eq!(format_total_lag(&[None]), "unknown");
+        assert_eq!(format_total_lag(&[Some(0)]), "0");
+        assert_eq!(format_total_lag(&[Some(1), None, Some(2)]), "3 or more");
+    }
 }
