@@ -12,7 +12,8 @@ use libfuzzer_sys::fuzz_target;
 fuzz_target!(|script: &str| {
     let (mut state, mut cache) = (State::default(), Cache::default());
     let default_compatibility = Compatibility::FullTransitive;
-    let context = Context { authorizer: None, cluster_id: "cluster", now: WallMs(0), default_compatibility, id_floor: 0 };
+    let context =
+        Context { authorizer: None, cluster_id: "cluster", now: WallMs(0), default_compatibility, id_floor: 0 };
     for line in script.lines() {
         let mut words = line.splitn(3, ' ');
         let [method, target, body] = [(); 3].map(|()| words.next().unwrap_or_default());
