@@ -1,7 +1,8 @@
 """Idempotent producers go on in partitions that have forgotten them: `forget.py WORK`.
 
 Each client's sender takes `BOOTSTRAP TOPIC`, and reads lines of concurrent sends, such as `a:0,1 b:0`. That line writes
-`a/0` and `b/0` to partition 0, and `a/1` to partition 1. The sender prints `acknowledged VALUE` or `failed VALUE` for each.
+`a/0` and `b/0` to partition 0, and `a/1` to partition 1. For each, the sender prints `acknowledged VALUE` or
+`failed VALUE`.
 """
 
 import os
