@@ -115,8 +115,6 @@ impl Queue {
 
     /// Continues from the stored state below `end`.
     pub fn load(&mut self, now: Now, end: i64, unfinished: &[StateRange]) {
-        // The bound limits the effect of a wrong clock on the previous leader.
-        let wait_max = self.config.backoff_max.max(self.config.delay);
         for range in unfinished.iter().take_while(|range| range.first < end) {
             let mut run = Run {
                 deliveries: range.delivery_count,
@@ -124,6 +122,8 @@ impl Queue {
                 ..Run::unscanned(range.end.min(end))
             };
             if range.due_ms != 0 && !planted::is(Bug::ShareBackoffForgotten) {
+                // The bound limits the effect of a wrong clock, here or on the previous leader.
+                let wait_max = self.config.backoff_after(run.deliveries).max(self.config.delay);
                 run.due = instant_of(now, range.due_ms).min(now.mono + wait_max);
             }
 

@@ -17,6 +17,21 @@ fn the_backoff_doubles_and_survives_a_crash() {
     }
 }
 
+/// Seed 7301208: a leader whose clock was hours late let a first retry wait for the longest backoff, 15 minutes.
+#[test]
+fn a_wrong_clock_delays_a_retry_by_at_most_its_own_backoff() {
+    let mut group = Group::new(&["share.retry.backoff.ms=1000"]);
+    group.produce("-");
+    group.fetch("a", 1);
+    group.world.now.wall.0 += 3_600_000;
+    group.acknowledge("a", &[(0, 0, Release)]);
+
+    let mut group = group.restart();
+    assert_eq!(group.fetch("a", 1), NOTHING);
+    group.wait(1001);
+    assert_eq!(group.fetch("a", 1), [(0, 2)]);
+}
+
 #[test]
 fn a_waiting_record_takes_one_place_however_many_follow_it() {
     let mut group = Group::new(&["share.retry.backoff.ms=60000", "share.partition.max.unfinished.records=2"]);
