@@ -49,7 +49,8 @@ mod tests {
 
     #[test]
     fn a_record_is_as_old_as_the_notes_around_it_say() {
-        let (start, mut samples) = (Instant::now(), Samples::default());
+        let start = Instant::now();
+        let mut samples = Samples::default();
         for (second, end) in [(0, 100), (10, 200), (20, 200), (30, 200), (40, 201)] {
             samples.add(start + Duration::from_secs(second), Offset(end));
         }
@@ -59,9 +60,11 @@ mod tests {
 
     #[test]
     fn a_group_that_has_stood_still_for_days_is_known_to_have() {
-        let (start, mut samples) = (Instant::now(), Samples::default());
-        (0..100_000)
-            .for_each(|second| samples.add(start + Duration::from_secs(second), Offset(10 * second.cast_signed())));
+        let start = Instant::now();
+        let mut samples = Samples::default();
+        for second in 0..100_000 {
+            samples.add(start + Duration::from_secs(second), Offset(10 * second.cast_signed()));
+        }
         assert!(samples.0.len() <= SAMPLES_MAX);
         assert_eq!(samples.passed(Offset(5_004)).map(|passed| (passed - start).as_secs()), Some(500));
     }

@@ -283,7 +283,8 @@ impl Committed {
 
     /// Compares a batch with the one that was there, or remembers it.
     fn compare(&mut self, header: &BatchHeader, bytes: &Bytes) -> Result<(), Failure> {
-        let (batch, base) = (Batch::of(header, bytes, &self.appends), Offset(header.base_offset));
+        let batch = Batch::of(header, bytes, &self.appends);
+        let base = Offset(header.base_offset);
         let next = header.next_offset();
         let is_inside = base < self.end && self.batches.first_key_value().is_some_and(|(first, _)| *first <= base.0);
         let was_seen = !self.unseen.iter().any(|range| range.contains(&base));
