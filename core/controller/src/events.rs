@@ -158,6 +158,7 @@ fn of_record(image: &Image, record: &Record) -> Option<ControllerEvent> {
         | Record::Topic(_)
         | Record::KeysRetired(_)
         | Record::Restore(_)
+        | Record::Leaps(_)
         | Record::Config(_)
         | Record::Bucket(_)
         | Record::RemoteLog(_)

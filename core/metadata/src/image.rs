@@ -42,6 +42,7 @@ use crate::config::{
     BrokerConfig, Configs, Layers, MemberTimes, ShareGroupConfig, TopicConfig, TopicDefaults, Value, resolve_group,
     topic_key,
 };
+use crate::leaps::Leaps;
 use crate::remote::{Bucket, LogId, RemoteLog};
 use crate::restore::Restore;
 
@@ -52,6 +53,7 @@ pub struct Image {
     cluster_id: Arc<str>,
     founder: Option<RaftId>,
     last_restore: Arc<Restore>,
+    leaps: Arc<Leaps>,
     /// Not a persistent map, whose iterators allocate: brokers are few, change rarely, and are listed at every input.
     brokers: Arc<BTreeMap<BrokerId, Arc<Broker>>>,
     topics: Map<TopicId, Arc<Topic>>,
@@ -109,6 +111,7 @@ impl Image {
             cluster_id: "".into(),
             founder: None,
             last_restore: Arc::default(),
+            leaps: Arc::default(),
             brokers: Arc::default(),
             topics: Map::new_sync(),
             ids: Map::new_sync(),
@@ -149,6 +152,11 @@ impl Image {
     /// The cluster's last restore from a backup or a bucket.
     pub fn last_restore(&self) -> &Restore {
         &self.last_restore
+    }
+
+    /// The leaps of the clock from the time when the cluster had a single broker.
+    pub fn leaps(&self) -> &Arc<Leaps> {
+        &self.leaps
     }
 
     /// The nodes' keys and the pending invitations.
@@ -352,6 +360,7 @@ impl Image {
             records.push(Record::ProducerIds(ProducerIdsRecord { broker_id: -1, next_producer_id }));
         }
         records.extend((self.last_restore.clock > 0).then(|| Record::Restore(self.last_restore().clone())));
+        records.extend((!self.leaps.is_empty()).then(|| Record::Leaps(Leaps::clone(&self.leaps))));
         records.extend(self.remote_records());
         records.extend(self.access.to_records());
         records
@@ -397,6 +406,7 @@ impl Image {
             Record::DataKey(record) => self.apply_data_key(record),
             Record::KeysRetired(record) => self.keys_retired_at = Some(Offset(record.offset)),
             Record::Restore(restore) => self.last_restore = Arc::new(restore.clone()),
+            Record::Leaps(leaps) => self.leaps = Arc::new(leaps.clone()),
             Record::Roster(roster) => self.roster = Arc::new(roster.clone()),
             Record::Bucket(bucket) => self.bucket = *bucket,
             Record::RemoteLog(log) => self.apply_remote_log(log),

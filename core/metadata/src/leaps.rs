@@ -15,16 +15,23 @@ use highwater_storage::log::AgeLimit;
 const LEAPS_MAX: usize = 64;
 
 /// The periods that a broker's wall clock has skipped, oldest first.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Leaps(Vec<Leap>);
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Leaps(#[prost(message, repeated, tag = "1")] Vec<Leap>);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 struct Leap {
+    #[prost(int64, tag = "1")]
     from_ms: i64,
+    #[prost(int64, tag = "2")]
     to_ms: i64,
 }
 
 impl Leaps {
+    /// Whether there are none.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Records that the clock shows `now` instead of `expected`. Returns the length of the leap in milliseconds, if
     /// that is one.
     pub fn observe(&mut self, expected: WallMs, now: WallMs) -> Option<u64> {
@@ -44,7 +51,7 @@ impl Leaps {
     }
 
     /// Takes back what lies after `now`, since the clock was corrected.
-    pub fn take_back_after(&mut self, now: WallMs) {
+    fn take_back_after(&mut self, now: WallMs) {
         for leap in &mut self.0 {
             leap.to_ms = leap.to_ms.min(now.0);
         }
@@ -67,8 +74,7 @@ impl Leaps {
     pub fn delay_ms(&self, now: WallMs, retention_ms: u64) -> u64 {
         let cutoff_ms = now.0.saturating_sub_unsigned(retention_ms);
         let mut delay_ms = 0_u64;
-        // A time before the end of a leap does not include it.
-        for leap in self.0.iter().rev().skip_while(|leap| now.0 < leap.to_ms) {
+        for leap in self.0.iter().rev().skip_while(|leap| !leap.is_included_in(now)) {
             if cutoff_ms.saturating_sub_unsigned(delay_ms) >= leap.to_ms {
                 break;
             }
@@ -102,6 +108,11 @@ impl Leap {
     fn len_ms(self) -> u64 {
         self.to_ms.abs_diff(self.from_ms)
     }
+
+    /// A time well before its end does not include it. One just before may be that of another broker's clock.
+    fn is_included_in(self, now: WallMs) -> bool {
+        now.0 >= self.to_ms || u128::from(self.to_ms.abs_diff(now.0)) <= CLOCK_STEP_MAX.as_millis()
+    }
 }
 
 #[cfg(test)]
@@ -134,6 +145,12 @@ mod tests {
             let delay_ms = leaps_of(days).delay_ms(WallMs(today * DAY_MS), 7 * DAY_MS as u64);
             assert_eq!(delay_ms, expected_days * DAY_MS as u64, "{case}");
         }
+    }
+
+    #[test]
+    fn a_leap_applies_by_a_clock_that_is_a_minute_behind() {
+        let delay_ms = leaps_of(&[(10, 40)]).delay_ms(WallMs(40 * DAY_MS - 60_000), 7 * DAY_MS as u64);
+        assert_eq!(delay_ms, 30 * DAY_MS as u64);
     }
 
     #[test]

@@ -12,6 +12,7 @@ use prost::Message;
 
 pub use self::access::{AclRecord, CredentialKeys, CredentialRecord, QuotaRecord, Token, TokenRecord};
 use super::{DataKeyRecord, KeysRetiredRecord, Roster};
+use crate::leaps::Leaps;
 use crate::remote::{Bucket, RemoteLog, ReplicationGoal, RetiredLog};
 use crate::replicated::{LogRecord, RecordError};
 use crate::restore::Restore;
@@ -85,6 +86,9 @@ pub enum Record {
     /// The cluster was restored. Only a snapshot has this record.
     #[prost(message, tag = "25")]
     Restore(Restore),
+    /// All leaps of the clock of the only broker.
+    #[prost(message, tag = "26")]
+    Leaps(Leaps),
 }
 
 /// The bootstrap of the cluster.
@@ -402,7 +406,10 @@ impl From<Id> for Incarnation {
 /// The protobuf message that wraps a record in the log.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Envelope {
-    #[prost(oneof = "Record", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 22, 23, 24, 25")]
+    #[prost(
+        oneof = "Record",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 20, 21, 22, 23, 24, 25, 26"
+    )]
     record: Option<Record>,
 }
 

@@ -339,6 +339,7 @@ fn is_kept(image: &Image, record: &Record) -> bool {
         | Record::RemoveBroker(_)
         | Record::RemoveTopic(_)
         | Record::KeysRetired(_)
+        | Record::Leaps(_)
         | Record::Roster(_)
         | Record::Bucket(_)
         | Record::RetiredLog(_) => false,

@@ -1,16 +1,20 @@
 //! Detects the [`Leaps`] of a single broker's wall clock, also those between two starts.
 //!
-//! The file has the last reading of the clock on its first line, and then the leaps. A broker of a cluster records no
-//! new leaps, since it compares its clock with those of other nodes. It keeps those from the time when it was alone.
+//! The file has the last reading of the clock on its first line, and then the leaps. A single broker also appends them
+//! to the metadata log, where they precede the registration of a second one. From then on, every broker applies those
+//! of the image and changes none, since it compares its clock with those of other nodes.
 
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::{QuorumHost, Request};
 use crate::disk::{Disk, LogPath, is_resource_exhausted, read_file};
 use crate::event::Event;
 use crate::leaps::Leaps;
 use crate::metadata::Image;
+use crate::metadata::features::is_upgrade_complete;
+use crate::outbox::Halt;
 use crate::time::{Instant, Now, WallMs};
 
 /// The name of the file with the clock's last reading and its leaps.
@@ -53,7 +57,8 @@ impl ClockWatch {
         self.due
     }
 
-    /// Reads and stores the clock, if that is due. Returns whether the data directory needs a sync.
+    /// Adopts a cluster's leaps, and reads and stores the clock if that is due. Returns whether the data directory
+    /// needs a sync.
     pub fn review(
         &mut self,
         now: Now,
@@ -62,6 +67,11 @@ impl ClockWatch {
         events: &mut Vec<Event>,
     ) -> io::Result<bool> {
         let ignores_leaps = image.broker_config().log_retention_ignores_clock_leaps;
+        let is_alone = image.brokers().nth(1).is_none();
+        if ignores_leaps && !is_alone && !image.leaps().is_empty() {
+            self.leaps = Arc::clone(image.leaps());
+        }
+
         if ignores_leaps == self.ignores_leaps && self.due.is_some_and(|due| now.mono < due) {
             return Ok(false);
         }
@@ -73,9 +83,7 @@ impl ClockWatch {
         self.last = now;
         if !ignores_leaps {
             self.leaps = Arc::default();
-        } else if image.brokers().nth(1).is_some() {
-            Arc::make_mut(&mut self.leaps).take_back_after(now.wall);
-        } else if let Some(leap_ms) = Arc::make_mut(&mut self.leaps).observe(expected, now.wall) {
+        } else if is_alone && let Some(leap_ms) = Arc::make_mut(&mut self.leaps).observe(expected, now.wall) {
             events.push(Event::ClockLeaped { by: Duration::from_millis(leap_ms) });
         }
 
@@ -84,6 +92,18 @@ impl ClockWatch {
             Err(error) if is_resource_exhausted(&error) => Ok(false),
             written => written.map(|()| true),
         }
+    }
+
+    /// Appends the leaps to the metadata log if it has others, and this is the only broker and the active controller.
+    /// If the log refuses them, the next call tries again.
+    pub fn share(&self, now: Now, host: &mut QuorumHost, disk: &mut dyn Disk) -> Result<(), Halt> {
+        let image = host.machine().image();
+        if *image.leaps() == self.leaps || !host.is_active_controller() || !is_upgrade_complete(image) {
+            return Ok(());
+        }
+
+        let is_only_broker = image.brokers().map(|broker| broker.id).eq([image.broker_config().node_id]);
+        if is_only_broker { host.handle(disk, now, Request::ShareLeaps(Leaps::clone(&self.leaps))) } else { Ok(()) }
     }
 
     /// The leaps, if they have changed since the last call.

@@ -636,7 +636,7 @@ impl ControllerShard {
             self.directories.push(LogPath::root());
             self.sync.is_due = true;
         }
-        Ok(())
+        self.clock.share(now, &mut self.host, &mut self.disk)
     }
 
     /// Takes the next step towards stopping, once the last one is durable.

@@ -100,6 +100,7 @@ impl<'a> Rebuild<'a> {
             | Record::RemoveTopic(_)
             | Record::KeysRetired(_)
             | Record::Restore(_)
+            | Record::Leaps(_)
             | Record::Roster(_)
             | Record::RetiredLog(_) => None,
         }

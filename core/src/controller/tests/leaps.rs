@@ -49,6 +49,27 @@ fn a_broker_that_is_joined_keeps_its_leaps_and_records_no_more() {
 }
 
 #[test]
+fn a_broker_that_joins_applies_the_leaps_of_the_first() {
+    let mut disk = MemoryDisk::new();
+    note_backup_time(&mut disk, WallMs(10 * DAY_MS)).unwrap();
+    let now = Now { wall: WallMs(40 * DAY_MS), ..Now::default() };
+    let mut first = Driver::open_at(&disk, 1, &[], now).unwrap();
+    first.settle();
+
+    let committed = first.shard.image().unwrap();
+    let config = BrokerConfig::from_pairs([("node.id", "2", "the test")]).unwrap();
+    let mut image = Image::from_snapshot(Arc::new(config), committed.offset(), &committed.to_records());
+    let second = BrokerRecord { broker_id: 2, ..BrokerRecord::default() };
+    image.apply(committed.offset().advanced(1), &Record::Broker(second));
+
+    let mut empty_disk = MemoryDisk::new();
+    let mut watch = ClockWatch::open(&mut empty_disk, now).unwrap();
+    watch.review(now, &image, &mut empty_disk, &mut Vec::new()).unwrap();
+    let leaps = watch.take_changed().unwrap_or_default();
+    assert_eq!(leaps.delay_ms(now.wall, 7 * DAY_MS as u64), 30 * DAY_MS as u64);
+}
+
+#[test]
 fn the_time_since_a_backup_is_a_leap_until_the_operator_accepts_it() {
     let mut disk = MemoryDisk::new();
     note_backup_time(&mut disk, WallMs(10 * DAY_MS)).unwrap();
