@@ -39,8 +39,8 @@ pub enum ShareRequest {
     Release(ShareMember, Option<ShareSessionId>),
     /// Make finished or dead records of this partition available again.
     Redrive(PartitionId, RedriveRecordsRequest),
-    /// Describe the records from these offsets on.
-    DescribeBacklog(Vec<(PartitionId, Offset)>),
+    /// Describe the records from these offsets on, or from these timestamps on where they are positive.
+    DescribeBacklog(Vec<(PartitionId, Offset, i64)>),
 }
 
 /// The acknowledgements of one request.

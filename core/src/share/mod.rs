@@ -113,6 +113,8 @@ struct Hosted {
     queue: Checked<Queue>,
     /// 0 until the state is loaded.
     state_id: i64,
+    /// When the group began to read the partition, if it has no position yet; 0 if that is unknown.
+    began_ms: i64,
     /// The fetches that wait for records.
     waiting: BTreeSet<RequestId>,
     /// The fetches that have records of this queue, and wait for a leadership check.
@@ -162,7 +164,8 @@ impl SharePartitions {
             ShareRequest::Release(member, session) => self.release(host, &member, session),
             ShareRequest::Redrive(partition, request) => self.redrive(host, caller, partition, &request),
             ShareRequest::DescribeBacklog(starts) => {
-                let backlogs = starts.into_iter().map(|(id, start)| backlog::describe(host, id, start)).collect();
+                let describe = |(id, start, timestamp)| backlog::describe(host, id, start, timestamp);
+                let backlogs = starts.into_iter().map(describe).collect();
                 respond(caller, ShareResponse::DescribeBacklog(backlogs), host.out);
             }
         }
@@ -398,6 +401,7 @@ impl Hosted {
             group: group.clone(),
             queue: Checked::new(Queue::new(Arc::clone(host.image.share_config(group)), partition)),
             state_id: 0,
+            began_ms: 0,
             waiting: BTreeSet::new(),
             unconfirmed: BTreeSet::new(),
             updates: VecDeque::new(),

@@ -7,7 +7,6 @@ use std::ops::Range;
 use highwater_wire::{ErrorCode, Isolation};
 
 use super::{Host, Hosted, QueueId, SharePartitions};
-use crate::config::OffsetReset;
 use crate::disk::CacheMiss;
 use crate::ids::{JobId, Offset};
 use crate::job::{CHUNK_BYTES, ChunkRead, Job, ShareJob, ShareJobOutput};
@@ -221,24 +220,21 @@ impl Hosted {
         })
     }
 
-    /// Applies `share.auto.offset.reset`, or returns the job that is needed for it.
+    /// Applies `share.auto.offset.reset` as of the time when the group began, or returns the job that is needed for it.
     fn plan_start(&mut self, host: &mut Host<'_>, id: QueueId) -> Result<Option<ShareJob>, ErrorCode> {
         let leader = host.replicas.expect_leader(id.0);
         let end = leader.replica.visible_end(self.queue.config.isolation);
-        let start = match self.queue.config.offset_reset {
-            OffsetReset::Earliest => leader.replica.start_offset(),
-            OffsetReset::Latest | OffsetReset::ByDuration(_) if !leader.is_caught_up() => return Ok(None),
-            OffsetReset::Latest => end,
-            OffsetReset::ByDuration(age_ms) => {
-                let timestamp = host.now.wall.0.saturating_sub(age_ms).max(0);
-                match host.replicas.find_timestamp(host.now.mono, id.0, timestamp) {
-                    Ok(Ok(TimestampAnswer::Search(search))) => return Ok(Some(ShareJob::FindStart(search, end))),
-                    Ok(Ok(TimestampAnswer::NotFound)) => end,
-                    Ok(Err(Miss::Pending)) => return Ok(None),
-                    Ok(Err(Miss::Failed)) => return Err(ErrorCode::KafkaStorageError),
-                    Err(error) => return Err(host.replicas.handle_read_error(id.0, error, host.out)),
-                }
-            }
+        let start = match self.queue.config.offset_reset.start_timestamp(self.began_ms, host.now.wall.0) {
+            None => leader.replica.start_offset(),
+            Some(_) if !leader.is_caught_up() => return Ok(None),
+            Some(i64::MAX) => end,
+            Some(timestamp) => match host.replicas.find_timestamp(host.now.mono, id.0, timestamp) {
+                Ok(Ok(TimestampAnswer::Search(search))) => return Ok(Some(ShareJob::FindStart(search, end))),
+                Ok(Ok(TimestampAnswer::NotFound)) => end,
+                Ok(Err(Miss::Pending)) => return Ok(None),
+                Ok(Err(Miss::Failed)) => return Err(ErrorCode::KafkaStorageError),
+                Err(error) => return Err(host.replicas.handle_read_error(id.0, error, host.out)),
+            },
         };
 
         self.queue.restart_at(start.0);

@@ -167,6 +167,7 @@ impl SharePartitions {
         self.sequence = self.sequence.max(state.sequence);
         let hosted = self.touch(id);
         hosted.state_id = state.state_id;
+        hosted.began_ms = state.began_ms;
         if state.end_offset < 0 {
             return;
         }

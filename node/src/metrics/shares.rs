@@ -90,8 +90,6 @@ impl ShareLags {
                 let partition = PartitionId { topic: TopicId(topic.topic_id.0), index };
                 match Backlog::of(row, now_ms) {
                     Some(backlog) => self.known.push(ShareLag { group: group.group_id.clone(), partition, backlog }),
-                    // The group has not started this partition.
-                    None if row.error_code == 0 && row.start_offset < 0 => {}
                     None => self.unknown.push(Lag::unknown(&group.group_id, partition)),
                 }
             }

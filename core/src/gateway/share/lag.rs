@@ -100,7 +100,7 @@ impl LagCall {
                 Err(error) => (&Positions::new(), *error),
             };
             let group = describe_group(context, requested, positions, error);
-            for (id, row) in started_partitions(&group) {
+            for (id, row) in subscribed_partitions(&group, positions) {
                 if let Some(leader) = context.image.partition(id).and_then(|partition| partition.leader)
                     && let Some(topic) = context.image.topic_by_id(id.topic)
                 {
@@ -115,12 +115,14 @@ impl LagCall {
         }
 
         for (leader, positions) in by_leader {
-            let starts = positions.iter().map(|((_, id), (row, ..))| BacklogStart {
+            let starts = positions.iter().map(|((number, id), (row, position, _))| BacklogStart {
                 topic_id: Uuid(id.topic.0),
                 partition_index: id.index.0,
-                start_offset: row.active_offset,
+                start_offset: row.active_offset.max(0),
+                start_timestamp_ms: start_timestamp(context, &self.groups[*number].group_id, position).unwrap_or(0),
             });
-            let ticket = context.ask_backlog(leader, DescribeBacklogRequest { partitions: starts.collect() });
+            let request = DescribeBacklogRequest { partitions: starts.collect() };
+            let ticket = context.ask_backlog(leader, request);
             self.pending.insert(ticket, positions);
         }
     }
@@ -183,11 +185,18 @@ fn describe_topic(
     }
 }
 
-fn started_partitions(group: &GroupRow) -> impl Iterator<Item = (PartitionId, &PartitionRow)> {
-    group.topics.iter().flat_map(|topic| {
-        let started = topic.partitions.iter().filter(|row| row.start_offset >= 0);
-        started.map(|row| (partition_id(topic.topic_id, row.partition_index), row))
-    })
+fn subscribed_partitions<'g>(group: &'g GroupRow, positions: &Positions) -> Vec<(PartitionId, &'g PartitionRow)> {
+    let rows = group
+        .topics
+        .iter()
+        .flat_map(|topic| topic.partitions.iter().map(|row| (partition_id(topic.topic_id, row.partition_index), row)));
+    rows.filter(|(id, _)| positions.contains_key(id)).collect()
+}
+
+/// The timestamp at which the first fetch would start, if there has been none.
+fn start_timestamp(context: &Context<'_>, group: &str, position: &SharePosition) -> Option<i64> {
+    let reset = context.image.share_config(group).offset_reset;
+    reset.start_timestamp(position.began_ms, context.now.wall.0).filter(|_| position.end_offset < 0)
 }
 
 /// Counts the unfinished records. Those that the log no longer has are dead, even if no leader has stored that yet.
@@ -196,7 +205,8 @@ fn measure(row: PartitionRow, position: &SharePosition, gaps: &Gaps, backlog: &B
 
     // A log without records reports the end 0.
     let end = backlog.end_offset.max(backlog.log_start_offset);
-    let parts = gaps.divide(position.end_offset..end).into_iter().filter(|(_, is_gap)| !is_gap);
+    let first_unread = if position.end_offset < 0 { backlog.log_start_offset } else { position.end_offset };
+    let parts = gaps.divide(first_unread..end).into_iter().filter(|(_, is_gap)| !is_gap);
     let unread: Vec<_> = parts.map(|(offsets, _)| StateRange::new(offsets, Status::Available)).collect();
     for range in position.unfinished().chain(&unread) {
         let is_available = range.status == Status::Available as i8;

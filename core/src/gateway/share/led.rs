@@ -43,7 +43,7 @@ impl LedCall {
     pub fn describe_backlog(context: &mut Context<'_>, request: &DescribeBacklogRequest) -> Self {
         let starts = request.partitions.iter().enumerate().map(|(index, row)| {
             let id = partition_id(row.topic_id, row.partition_index);
-            (index, id, (id, Offset(row.start_offset)))
+            (index, id, (id, Offset(row.start_offset), row.start_timestamp_ms))
         });
         let mut backlogs = Gather::new(request.partitions.len());
         for (shard, (indexes, starts)) in by_owner(starts, context.shards) {

@@ -88,6 +88,9 @@ pub struct StateResult {
     /// Those of the silent members that are no longer in the group.
     #[field(tag = 0)]
     pub removed_members: Vec<String>,
+    /// The time as of which the leader chooses where the group starts; 0 for the present.
+    #[field(tag = 1)]
+    pub began_ms: i64,
 }
 
 /// The durable status of a record. Locks are not durable.

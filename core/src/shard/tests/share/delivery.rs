@@ -81,9 +81,11 @@ fn the_last_delivery_of_a_record_has_no_other_and_then_it_is_dead() {
 #[test]
 fn a_new_group_keeps_its_first_position_across_a_crash() {
     for reset in ["share.auto.offset.reset=latest", "share.auto.offset.reset=by_duration:PT1S"] {
-        let mut group = Group::new(&[reset]);
+        let mut group = Group { world: groups::world(), name: "g", epochs: BTreeMap::new() };
+        group.configure(&[reset]);
         group.produce("--");
         group.wait(2000);
+        group.heartbeat(0);
         assert_eq!(group.fetch("a", 9), NOTHING);
         group.produce("-");
         assert_eq!(group.restart().fetch("a", 9), [(2, 1)]);

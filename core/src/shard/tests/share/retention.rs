@@ -6,20 +6,27 @@ use highwater_wire::{DeleteShareGroupOffsetsRequest, DeleteTopicsRequest, ListOf
 
 use super::*;
 use crate::leaps::Leaps;
-use crate::metadata::features::{CapabilityLevel, METADATA_FEATURE};
-use crate::metadata::record::{FeatureRecord, Record as MetadataRecord};
 
 const DAY_MS: u32 = 24 * 3_600_000;
 
 impl Group {
+    /// A group whose member has left without a fetch. One job is older than the group, and two are newer.
+    fn without_fetch(reset: &str) -> Self {
+        let mut group = Self { world: groups::world(), name: "g", epochs: BTreeMap::new() };
+        group.configure(&[&format!("share.auto.offset.reset={reset}")]);
+        group.produce("-");
+        group.wait(2000);
+        group.heartbeat(0);
+        group.heartbeat(-1);
+
+        group.produce("--");
+        group.wait(2000);
+        group.restart()
+    }
+
     /// A group that has begun to read, and whose one job has since waited for a member.
     fn with_waiting_job(topic_settings: &[&str]) -> Self {
-        let mut world = groups::world();
-        let upgraded = FeatureRecord { name: METADATA_FEATURE.into(), level: CapabilityLevel::OWN.0.into() };
-        world.controller.apply(Offset(world.next_offset), &MetadataRecord::Feature(upgraded));
-        world.next_offset += 1;
-
-        let mut group = Self::join(world, "g", &["share.delivery.count.limit=2"]);
+        let mut group = Self::join(groups::world(), "g", &["share.delivery.count.limit=2"]);
         group.alter_configs(TOPIC_RESOURCE, "t", topic_settings);
         group.fetch("a", 1);
         group.produce("-");
@@ -68,6 +75,28 @@ fn the_default_retention_waits_until_a_job_is_finished_or_dead() {
         group.acknowledge("a", &[(0, 0, kind)]);
         assert_eq!(group.log_start_after(0), 1);
     }
+}
+
+#[test]
+fn jobs_from_before_the_first_fetch_are_counted_kept_and_delivered() {
+    for (reset, first) in [("latest", 1), ("by_duration:PT1S", 1), ("earliest", 0)] {
+        let mut group = Group::without_fetch(reset);
+        assert_eq!(group.position(), (-1, 3 - first), "{reset}");
+        assert_eq!(group.log_start_after(10), 0, "{reset}");
+
+        group.heartbeat(0);
+        assert_eq!(group.fetch("a", 1), [(first, 1)], "{reset}");
+    }
+}
+
+#[test]
+fn a_reset_without_an_offset_starts_at_its_own_time() {
+    let mut group = Group::without_fetch("latest");
+    assert_eq!(group.reset(-1), ErrorCode::None);
+    group.produce("-");
+
+    group.heartbeat(0);
+    assert_eq!(group.fetch("a", 9), [(3, 1)]);
 }
 
 #[test]
