@@ -128,6 +128,43 @@ pub enum Asker {
     Brokers,
 }
 
+impl ApiKey {
+    /// Whether its requests are of no use without their responses, so that a broker may drop those of a client that
+    /// has left. An API that is not listed is served all the same.
+    pub const fn is_read_only(self) -> bool {
+        matches!(
+            self,
+            Self::Fetch
+                | Self::ListOffsets
+                | Self::Metadata
+                | Self::OffsetFetch
+                | Self::FindCoordinator
+                | Self::DescribeGroups
+                | Self::ListGroups
+                | Self::DescribeAcls
+                | Self::DescribeConfigs
+                | Self::DescribeLogDirs
+                | Self::DescribeDelegationToken
+                | Self::ListPartitionReassignments
+                | Self::DescribeClientQuotas
+                | Self::DescribeUserScramCredentials
+                | Self::DescribeQuorum
+                | Self::DescribeCluster
+                | Self::DescribeProducers
+                | Self::DescribeTransactions
+                | Self::ListTransactions
+                | Self::ConsumerGroupDescribe
+                | Self::ListConfigResources
+                | Self::DescribeTopicPartitions
+                | Self::ShareGroupDescribe
+                | Self::DescribeShareGroupOffsets
+                | Self::DescribeActivity
+                | Self::DescribeBacklog
+                | Self::ListShareProgress
+        )
+    }
+}
+
 macro_rules! define_apis {
     ($($name:ident = $key:literal, $module:ident, $request:ident, $response:ident, $asker:ident -> $asked:ident;)+) => {
         /// An API of the protocol. Its messages lie in the module of its name.

@@ -45,7 +45,7 @@ pub(super) struct Pipeline {
 
 impl Pipeline {
     pub(super) fn push(&mut self, frame: Frame) {
-        if !(self.is_ending && is_read_only(&frame.0)) {
+        if !(self.is_ending && api_of(&frame.0).is_some_and(ApiKey::is_read_only)) {
             self.bytes += frame.0.len();
             self.frames.push_back(frame);
         }
@@ -94,18 +94,11 @@ impl Pipeline {
 }
 
 fn is_pipelined(frame: &[u8]) -> bool {
-    let key = frame.first_chunk().map(|key| i16::from_be_bytes(*key));
-    PIPELINED_APIS.iter().any(|api| Some(*api as i16) == key)
+    api_of(frame).is_some_and(|api| PIPELINED_APIS.contains(&api))
 }
 
-/// Whether a request is of no use without its response.
-fn is_read_only(frame: &[u8]) -> bool {
-    let api = frame.first_chunk().and_then(|key| ApiKey::try_from(i16::from_be_bytes(*key)).ok());
-    api.is_some_and(|api| {
-        matches!(api, ApiKey::Fetch | ApiKey::Metadata | ApiKey::OffsetFetch | ApiKey::FindCoordinator)
-            || api.name().starts_with("List")
-            || api.name().contains("Describe")
-    })
+fn api_of(frame: &[u8]) -> Option<ApiKey> {
+    ApiKey::try_from(i16::from_be_bytes(*frame.first_chunk()?)).ok()
 }
 
 #[cfg(test)]
