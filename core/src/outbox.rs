@@ -282,6 +282,9 @@ pub enum CloseReason {
     /// Its request would have to wait for a quota, and too many do so already.
     #[error("the client exceeded its quota, and too many throttled requests are waiting")]
     Throttled,
+    /// Its request has waited longest among the large ones, and these exceed their budget.
+    #[error("a large {0} request was still waiting, and newer requests need its memory")]
+    Evicted(ApiKey),
     /// Other brokers have taken over, and this one cannot name them.
     #[error("the disk does not respond, and other brokers have taken over")]
     DiskHung,

@@ -1,5 +1,6 @@
 //! Connection admission: accepts, throttles and closes connections, and decodes their frames into requests.
 
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,13 +16,13 @@ use super::authorization::Denials;
 use super::backpressure::Queued;
 use super::call::{Caller, Completion, Outcome};
 use super::connection::Connection;
-use super::{Gateway, Sender, api_versions, authentication, repeated};
+use super::{Gateway, Sender, api_versions, authentication, repeated, waiting};
 use crate::event::{AccessEvent, AuthenticationFailure, Event};
 use crate::ids::{ConnectionId, JobId, Ticket};
 use crate::message::QuotaUse;
 use crate::metadata::Access;
 use crate::metadata::features::is_upgrade_complete;
-use crate::outbox::{CloseReason, Outbox};
+use crate::outbox::{CloseReason, Flow, Outbox};
 use crate::peer::MULTIPLEXED_SUFFIX;
 use crate::time::{Instant, Now};
 
@@ -120,8 +121,12 @@ impl Gateway {
         let identity = connection.identity.clone().unwrap_or_else(|| self.authenticator.identity(id));
 
         // After version 0 of SaslHandshake, the SASL messages come without Kafka's header.
-        let decoded =
-            if self.authenticator.expects_bare(id) { Ok(bare(frame)) } else { self.decode(frame, &identity.principal) };
+        let mut input = Decoder::new(frame);
+        let decoded = if self.authenticator.expects_bare(id) {
+            Ok(bare(frame))
+        } else {
+            self.decode(&mut input, &identity.principal)
+        };
         let admitted = decoded.and_then(|(header, request)| {
             check_name(&identity.principal)?;
             self.authenticator.admit(now.mono, id, header.api).map_err(CloseReason::Login)?;
@@ -134,9 +139,11 @@ impl Gateway {
 
         // With a stale image, disconnecting makes the client refresh its metadata from another broker.
         if matches!(&request, Decoded::Request(request) if self.must_redirect(listener, version, request)) {
-            return self.disconnect(now, &[id].into(), out);
+            return self.disconnect(now, &[id].into(), &CloseReason::DiskHung, out);
         }
 
+        // A follower's long poll over many partitions must not pause the other requests of its connection.
+        let expanded_bytes = if identity.principal == Principal::Node { 0 } else { input.expanded_bytes() };
         let connection = &self.connections[&id];
         let caller = Caller {
             api,
@@ -144,6 +151,7 @@ impl Gateway {
             version: if matches!(request, Decoded::Request(_)) { version } else { 0 },
             correlation_id,
             request_bytes: frame.len(),
+            memory_bytes: waiting::memory_bytes(frame.len(), expanded_bytes),
             admitted_bytes: 0,
             connection: Some(id),
             listener,
@@ -158,9 +166,8 @@ impl Gateway {
         self.serve_or_defer(now, id, caller, request, out);
     }
 
-    fn decode(&self, frame: &Bytes, principal: &Principal) -> Result<(RequestHeader, Decoded), CloseReason> {
+    fn decode(&self, input: &mut Decoder<'_>, principal: &Principal) -> Result<(RequestHeader, Decoded), CloseReason> {
         let asker = if *principal == Principal::Node { Asker::Brokers } else { Asker::Clients };
-        let mut input = Decoder::new(frame);
         input.limit_expanded_bytes(match asker {
             Asker::Clients => self.config.request_expanded_bytes_max,
             Asker::Brokers => self.config.request_expanded_bytes_max * NODE_REQUEST_FACTOR,
@@ -177,8 +184,8 @@ impl Gateway {
     pub(super) fn take_slot(&mut self, id: ConnectionId, caller: &Caller, out: &mut Outbox) -> Sender {
         let connection = self.connections.get_mut(&id).expect(CONNECTION_EXISTS);
         let begin = if is_multiplexed(caller) { Connection::begin_multiplexed } else { Connection::begin };
-        let sender = Sender::Connection(id, begin(connection, caller.request_bytes, out));
-        self.bytes_in_progress += caller.request_bytes;
+        let sender = Sender::Connection(id, begin(connection, caller.memory_bytes, out));
+        self.bytes_in_progress += caller.memory_bytes;
 
         // Requests other than Produce may wait for each other, as in a rebalance, so each connection keeps one.
         let other_bytes = self.bytes_in_progress - self.backpressure.bytes();
@@ -277,6 +284,12 @@ impl Gateway {
         self.connections.get_mut(&id).expect(CONNECTION_EXISTS).close(reason, out);
     }
 
+    /// Closes connections without waiting for their pending responses.
+    pub(super) fn disconnect(&mut self, now: Now, ids: &BTreeSet<ConnectionId>, reason: &CloseReason, out: &mut Outbox) {
+        out.flow.extend(ids.iter().map(|id| (*id, Flow::Close(reason.clone()))));
+        self.handle_closed(now, ids, out);
+    }
+
     pub(super) fn authentication_failed(&self, connection: &Connection, reason: AuthenticationFailure) -> Event {
         Event::Access(AccessEvent::AuthenticationFailed {
             listener: self.config.listeners[connection.listener].name.clone(),
@@ -309,9 +322,9 @@ fn check_name(principal: &Principal) -> Result<(), CloseReason> {
     Ok(())
 }
 
-fn decode(mut input: Decoder<'_>, asker: Asker) -> Result<(RequestHeader, Decoded), CloseReason> {
+fn decode(input: &mut Decoder<'_>, asker: Asker) -> Result<(RequestHeader, Decoded), CloseReason> {
     let malformed = |error: DecodeError| CloseReason::Malformed(error.to_string());
-    let header = RequestHeader::decode(&mut input).map_err(|error| match error {
+    let header = RequestHeader::decode(input).map_err(|error| match error {
         HeaderError::UnknownApi { key, version } => CloseReason::Unsupported { key, version },
         HeaderError::Malformed(error) => malformed(error),
     })?;

@@ -118,7 +118,7 @@ impl Backpressure {
     }
 
     fn push(&mut self, id: ConnectionId, request: Queued) {
-        let bytes = request.caller.request_bytes;
+        let bytes = request.caller.memory_bytes;
         self.queued_bytes += bytes;
         let queue = self.queues.entry(id).or_insert_with(|| ConnectionQueue {
             position: self.turns.push(bytes, id),
@@ -131,7 +131,7 @@ impl Backpressure {
 
 impl ConnectionQueue {
     fn bytes(&self) -> usize {
-        self.requests.iter().map(|queued| queued.caller.request_bytes).sum()
+        self.requests.iter().map(|queued| queued.caller.memory_bytes).sum()
     }
 }
 
@@ -165,13 +165,13 @@ impl Gateway {
         let mut queue = self.backpressure.queues.remove(&id).expect("a turn belongs to a queue");
         let unlimited = queue.requests.iter().skip(1).take_while(|request| !is_limited(request)).count();
         for request in queue.requests.drain(..=unlimited) {
-            self.backpressure.queued_bytes -= request.caller.request_bytes;
+            self.backpressure.queued_bytes -= request.caller.memory_bytes;
             self.requests.admission_waits.note(now.mono - request.caller.began);
             self.admit(now, request, out);
         }
 
         if let Some(next) = queue.requests.front() {
-            queue.position = self.backpressure.turns.push(next.caller.request_bytes, id);
+            queue.position = self.backpressure.turns.push(next.caller.memory_bytes, id);
             self.backpressure.queues.insert(id, queue);
         } else if queue.is_closed {
             self.handle_closed(now, &[id].into(), out);
@@ -182,7 +182,7 @@ impl Gateway {
 
     fn admit(&mut self, now: Now, mut queued: Queued, out: &mut Outbox) {
         if is_limited(&queued) {
-            queued.caller.admitted_bytes = queued.caller.request_bytes;
+            queued.caller.admitted_bytes = queued.caller.memory_bytes;
             self.backpressure.admitted_bytes += queued.caller.admitted_bytes;
         }
         self.begin(now, queued.sender, queued.caller, *queued.request, out);

@@ -49,7 +49,10 @@ pub(super) struct Caller {
     /// The version of the request.
     pub(super) version: i16,
     pub(super) correlation_id: i32,
+    /// The length of the frame.
     pub(super) request_bytes: usize,
+    /// The memory that the request holds while it waits, as all limits on requests in progress count it.
+    pub(super) memory_bytes: usize,
     /// The bytes that count towards `queued.max.unsynced.bytes`.
     pub(super) admitted_bytes: usize,
     /// None for the gateway's own shard.
@@ -80,6 +83,7 @@ impl Caller {
             version: *api.versions().end(),
             correlation_id: 0,
             request_bytes: 0,
+            memory_bytes: 0,
             admitted_bytes: 0,
             connection: None,
             listener: 0,

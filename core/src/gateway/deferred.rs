@@ -105,5 +105,5 @@ fn is_full_fetch(request: &Decoded) -> bool {
 }
 
 fn size_of_request(caller: &Caller) -> usize {
-    caller.request_bytes + OVERHEAD_BYTES
+    caller.memory_bytes + OVERHEAD_BYTES
 }

@@ -75,7 +75,7 @@ fn open(envelope: &EnvelopeRequest) -> Option<(RequestHeader, ControllerRequest)
     if !super::served(header.api)?.contains(&header.version) {
         return None;
     }
-    let request = AnyRequest::decode(header.api, header.version, input).ok()?;
+    let request = AnyRequest::decode(header.api, header.version, &mut input).ok()?;
     Some((header, request.try_into().ok()?))
 }
 

@@ -187,6 +187,11 @@ impl FetchCall {
         self.maybe_read(context);
     }
 
+    /// The [expanded size](highwater_wire::decoder) of its rows.
+    pub(super) fn expanded_bytes(&self) -> usize {
+        self.rows.iter().map(|row| row.key.0.row_bytes()).sum()
+    }
+
     /// When the long poll ends; `None` once it has.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.deadline.filter(|_| matches!(self.phase, Phase::Probing { .. }))

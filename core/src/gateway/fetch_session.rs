@@ -8,6 +8,7 @@
 //!
 //! Invariants, asserted by [`FetchSessions::check`]:
 //! * Consumers have at most as many sessions as there are slots, and so have followers.
+//! * The sessions of consumers fit their memory together.
 //! * Each partition of a session is either idle or has one place in its order.
 //!
 //! Source: KIP-227, KIP-516 (topic ids in sessions).
@@ -20,6 +21,7 @@ use highwater_wire::ErrorCode;
 use super::call::CallId;
 use super::idle_partitions::IdlePartitions;
 use super::topics::TopicRef;
+use super::waiting::ROW_COPIES;
 use crate::ids::{BrokerId, Offset, PartitionId, ShardId};
 use crate::limits::FETCH_PARTITIONS_MAX;
 use crate::message::{FetchTarget, IdleTarget, ReadOutcome, SessionUpdate};
@@ -75,6 +77,8 @@ struct Session {
     /// Partitions in the order in which they are served: those that got records move to the end.
     order: BTreeMap<u64, PartitionKey>,
     next_place: u64,
+    /// The memory of its partitions.
+    bytes: usize,
 }
 
 #[derive(Debug)]
@@ -94,6 +98,8 @@ pub(super) struct FetchSessions {
     shard: ShardId,
     shards: u16,
     slots: usize,
+    /// The memory for all sessions of consumers.
+    bytes_max: usize,
     sessions: BTreeMap<i32, Session>,
     next_id: i32,
     /// For the owners of idle partitions.
@@ -146,9 +152,9 @@ const QUIET_FETCHES_MIN: u8 = 2;
 const EVICTION_AGE_MIN: Duration = Duration::from_secs(120);
 
 impl FetchSessions {
-    /// An empty cache with `slots` slots.
-    pub(super) fn new(shard: ShardId, shards: u16, slots: usize) -> Self {
-        Self { shard, shards, slots, sessions: BTreeMap::new(), next_id: 0, updates: Vec::new() }
+    /// An empty cache with `slots` slots, and `bytes_max` of memory for consumers.
+    pub(super) fn new(shard: ShardId, shards: u16, slots: usize, bytes_max: usize) -> Self {
+        Self { shard, shards, slots, bytes_max, sessions: BTreeMap::new(), next_id: 0, updates: Vec::new() }
     }
 
     /// Applies a request to its session; returns the partitions that are not idle, in the order in which they are
@@ -198,6 +204,7 @@ impl FetchSessions {
         if std::mem::take(&mut session.is_resume_due) {
             session.resume_all();
         }
+        let bytes_before = session.bytes;
         for (key, wanted) in &request.wanted {
             session.want(key.clone(), *wanted);
         }
@@ -218,11 +225,19 @@ impl FetchSessions {
             session.idle.note_follower_fetch(request.clock);
         }
         let in_order = session.order.values().map(|key| (key.clone(), session.partitions[key].wanted)).collect();
+
+        // The reader then sends a full fetch, which needs no session.
+        if session.bytes > bytes_before && !session.is_follower && !self.make_memory(now, 0) {
+            self.close(id);
+            return Err(ErrorCode::FetchSessionIdNotFound);
+        }
         Ok((SessionUse::Incremental { id }, in_order))
     }
 
     fn open(&mut self, request: &SessionRequest, now: Instant) -> i32 {
-        if !self.make_space(now, request.is_follower) {
+        let bytes = request.wanted.iter().map(|(key, _)| entry_bytes(key)).sum();
+        let has_memory = request.is_follower || self.make_memory(now, bytes);
+        if !has_memory || !self.make_space(now, request.is_follower) {
             return 0;
         }
 
@@ -237,6 +252,7 @@ impl FetchSessions {
             partitions: BTreeMap::new(),
             order: BTreeMap::new(),
             next_place: 0,
+            bytes: 0,
         };
         for (key, wanted) in &request.wanted {
             session.want(key.clone(), *wanted);
@@ -272,9 +288,26 @@ impl FetchSessions {
     /// Followers have their own slots. Without a session their partitions are served in a fixed order, and under load
     /// the last ones would never be replicated.
     fn make_space(&mut self, now: Instant, is_follower: bool) -> bool {
-        if self.sessions.len() < self.slots || self.of_kind(is_follower).count() < self.slots {
-            return true;
+        self.sessions.len() < self.slots
+            || self.of_kind(is_follower).count() < self.slots
+            || self.maybe_evict_oldest(now, is_follower)
+    }
+
+    /// Whether the sessions of consumers have `bytes` to spare, if need be after unused ones are evicted.
+    fn make_memory(&mut self, now: Instant, bytes: usize) -> bool {
+        while self.consumer_bytes() + bytes > self.bytes_max {
+            if !self.maybe_evict_oldest(now, false) {
+                return false;
+            }
         }
+        true
+    }
+
+    fn consumer_bytes(&self) -> usize {
+        self.of_kind(false).map(|(_, session)| session.bytes).sum()
+    }
+
+    fn maybe_evict_oldest(&mut self, now: Instant, is_follower: bool) -> bool {
         let oldest = self.of_kind(is_follower).min_by_key(|(_, session)| session.last_used);
         let Some((&id, session)) = oldest else { return false };
         if now.since(session.last_used) < EVICTION_AGE_MIN {
@@ -367,6 +400,7 @@ impl FetchSessions {
         for is_follower in [false, true] {
             assert!(self.of_kind(is_follower).count() <= self.slots, "sessions are evicted before new ones are made");
         }
+        assert!(self.consumer_bytes() <= self.bytes_max, "the sessions of consumers fit their memory");
         for session in self.sessions.values() {
             let listed = session.order.len() + session.idle.len();
             assert_eq!(listed, session.partitions.len(), "each partition is idle or has one place");
@@ -386,12 +420,14 @@ impl Session {
         }
         let place = self.next_place;
         self.next_place += 1;
+        self.bytes += entry_bytes(&key);
         self.order.insert(place, key.clone());
         self.partitions.insert(key, Entry { place, wanted, last_sent: None, quiet_fetches: 0, idle_as: None });
     }
 
     fn forget(&mut self, key: &PartitionKey) {
         let Some(entry) = self.partitions.remove(key) else { return };
+        self.bytes -= entry_bytes(key);
         match entry.idle_as {
             Some(id) => self.idle.remove(id),
             None => self.order.remove(&entry.place),
@@ -421,6 +457,10 @@ impl Session {
         self.order.insert(self.next_place, key);
         self.next_place += 1;
     }
+}
+
+fn entry_bytes((topic, _): &PartitionKey) -> usize {
+    ROW_COPIES * topic.row_bytes()
 }
 
 #[cfg(test)]
@@ -487,7 +527,7 @@ mod tests {
 
     #[test]
     fn an_incremental_request_keeps_what_it_does_not_name() {
-        let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 10, usize::MAX);
         let id = opened(&mut sessions);
         let (used, all) = sessions.begin(request(id, 1, vec![(key(0), wanted(5))]), NOW).unwrap();
         assert_eq!(used, SessionUse::Incremental { id });
@@ -497,7 +537,7 @@ mod tests {
 
     #[test]
     fn only_news_is_told() {
-        let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 10, usize::MAX);
         let id = opened(&mut sessions);
         let used = SessionUse::Incremental { id };
         assert!(sessions.note_outcome(used, &key(0), &outcome(3)), "the first answer is news");
@@ -514,7 +554,7 @@ mod tests {
     /// A reader whose log has diverged gets the divergence in every response.
     #[test]
     fn a_divergence_is_told_for_as_long_as_it_lasts() {
-        let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 10, usize::MAX);
         let used = SessionUse::Incremental { id: opened(&mut sessions) };
         sessions.note_outcome(used, &key(0), &outcome(3));
         let diverging = ReadOutcome { diverging_epoch: Some((LeaderEpoch(0), Offset(2))), ..outcome(3) };
@@ -528,7 +568,7 @@ mod tests {
     /// invalid one.
     #[test]
     fn a_session_that_was_closed_meanwhile_tells_nothing() {
-        let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 10, usize::MAX);
         let id = opened(&mut sessions);
         let (used, _) = sessions.begin(request(id, 1, Vec::new()), NOW).unwrap();
         sessions.begin(request(id, FINAL_EPOCH, Vec::new()), NOW).unwrap();
@@ -543,7 +583,7 @@ mod tests {
     /// asking, was answered at once since there was news for it, and never told.
     #[test]
     fn a_replica_is_told_the_high_watermark_until_it_knows_it() {
-        let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 10, usize::MAX);
         let id = opened(&mut sessions);
         let used = SessionUse::Incremental { id };
         let knows = |high_watermark| Wanted { high_watermark: Offset(high_watermark), ..wanted(3) };
@@ -558,7 +598,7 @@ mod tests {
 
     #[test]
     fn a_request_that_forgets_all_of_its_session_is_answered_without_one() {
-        let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 10, usize::MAX);
         let id = opened(&mut sessions);
         let wanted = vec![(key(0), wanted(5))];
         let forgets = SessionRequest { forgotten: vec![key(0), key(1)], ..request(id, 1, wanted.clone()) };
@@ -567,7 +607,7 @@ mod tests {
 
     #[test]
     fn a_partition_that_got_records_is_served_last_next_time() {
-        let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 10, usize::MAX);
         let id = opened(&mut sessions);
         sessions.note_outcome(SessionUse::Incremental { id }, &key(0), &with_records(3));
         let (_, order) = sessions.begin(request(id, 1, Vec::new()), NOW).unwrap();
@@ -577,7 +617,7 @@ mod tests {
     /// The response that opens a session keeps the requested order.
     #[test]
     fn a_partition_that_got_records_when_its_session_was_opened_keeps_its_place() {
-        let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 10, usize::MAX);
         let id = opened(&mut sessions);
         sessions.note_outcome(SessionUse::Full { id }, &key(0), &with_records(3));
         let (_, order) = sessions.begin(request(id, 1, Vec::new()), NOW).unwrap();
@@ -586,7 +626,7 @@ mod tests {
 
     #[test]
     fn wrong_ids_and_epochs_are_refused() {
-        let mut sessions = FetchSessions::new(ShardId(1), 1, 10);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 10, usize::MAX);
         let id = opened(&mut sessions);
         let mut rejection = |id, epoch| sessions.begin(request(id, epoch, Vec::new()), NOW).unwrap_err();
         assert_eq!(rejection(id + 1, 1), ErrorCode::FetchSessionIdNotFound);
@@ -597,7 +637,7 @@ mod tests {
 
     #[test]
     fn followers_have_slots_of_their_own() {
-        let mut sessions = FetchSessions::new(ShardId(1), 1, 1);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 1, usize::MAX);
         opened(&mut sessions);
         let of_follower = || SessionRequest { is_follower: true, ..request(0, 0, vec![(key(0), wanted(0))]) };
         assert_ne!(sessions.begin(of_follower(), NOW).unwrap().0, SessionUse::Full { id: 0 });
@@ -607,7 +647,7 @@ mod tests {
 
     #[test]
     fn a_session_that_is_in_use_is_not_evicted() {
-        let mut sessions = FetchSessions::new(ShardId(1), 1, 1);
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 1, usize::MAX);
         let first = opened(&mut sessions);
         assert_ne!(first, 0);
         assert_eq!(opened(&mut sessions), 0, "no slot is free");
@@ -615,5 +655,24 @@ mod tests {
         let (used, _) = sessions.begin(request(0, 0, vec![(key(0), wanted(0))]), later).unwrap();
         assert!(matches!(used, SessionUse::Full { id } if id != 0 && id != first));
         sessions.check();
+    }
+
+    #[test]
+    fn consumers_fetch_without_a_session_once_sessions_fill_their_memory() {
+        let mut sessions = FetchSessions::new(ShardId(1), 1, 10, 3 * entry_bytes(&key(0)));
+        let mut fetch_at = |now: Instant, id: i32, epoch: i32, indexes: &[i32]| {
+            let partitions = indexes.iter().map(|index| (key(*index), wanted(0))).collect();
+            let begun = sessions.begin(request(id, epoch, partitions), now);
+            sessions.check();
+            begun.map(|(used, _)| used.id())
+        };
+
+        let first = fetch_at(NOW, 0, 0, &[0, 1]).unwrap();
+        assert_eq!(fetch_at(NOW, 0, 0, &[0, 1]), Ok(0));
+        assert_eq!(fetch_at(NOW, first, 1, &[2]), Ok(first));
+        assert_eq!(fetch_at(NOW, first, 2, &[3]), Err(ErrorCode::FetchSessionIdNotFound));
+
+        assert_ne!(fetch_at(NOW, 0, 0, &[0, 1]), Ok(0));
+        assert_ne!(fetch_at(NOW + EVICTION_AGE_MIN, 0, 0, &[0, 1]), Ok(0), "an unused session gives way");
     }
 }

@@ -6,6 +6,7 @@
 //! 2. `deferred` and `backpressure` may delay it, for a quota or under overload.
 //! 3. `work` dispatches it to the handler of its API, such as `produce`.
 //! 4. The handler sends requests to other shards, each with a *ticket* that leads the response back to the call.
+//!    Meanwhile `waiting` counts the call's memory.
 //! 5. Once the handler is complete, `Gateway::finish` charges the quotas, and `connection` sends the response.
 //!
 //! Invariants, asserted by [`Gateway::check`]:
@@ -57,6 +58,7 @@ mod timing;
 mod topics;
 mod transactions;
 mod validation;
+mod waiting;
 mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -82,6 +84,7 @@ use share::ShareSessions;
 use suspected_brokers::SuspectedBrokers;
 use throttle::Throttle;
 use validation::Validation;
+use waiting::WaitingCalls;
 use work::Work;
 
 use crate::config::BrokerConfig;
@@ -138,6 +141,7 @@ pub struct Gateway {
     /// Bytes of the calls whose sender is gone.
     orphan_bytes: usize,
     backpressure: Backpressure,
+    waiting: WaitingCalls,
     /// Responses to the shard itself that it has not taken yet.
     own_answers: Vec<(Ticket, AnyResponse)>,
     stopping: bool,
@@ -167,6 +171,7 @@ impl Gateway {
     /// derived from `seed`.
     pub fn new(shard: ShardId, shards: u16, config: Arc<BrokerConfig>, seed: &[u8]) -> Self {
         let slots = (config.max_incremental_fetch_session_cache_slots as usize).div_ceil(usize::from(shards));
+        let sessions = FetchSessions::new(shard, shards, slots, config.waiting_request_bytes_max / 2);
         Self {
             shard,
             shards,
@@ -174,13 +179,14 @@ impl Gateway {
             is_adopted: false,
             is_image_stale: false,
             backpressure: Backpressure::new(config.queued_max_unsynced_bytes),
+            waiting: WaitingCalls::new(config.waiting_request_bytes_max),
             config,
             connections: Memoized::default(),
             calls: Memoized::default(),
             next_call: CallId::default(),
             tickets: Tickets::default(),
             deadlines: Checked::default(),
-            sessions: Checked::new(FetchSessions::new(shard, shards, slots)),
+            sessions: Checked::new(sessions),
             share_sessions: ShareSessions::new(shard),
             rpcs: Vec::new(),
             producer_ids: ProducerIds::default(),
@@ -256,7 +262,8 @@ impl Gateway {
             }
             ConnectionInput::OpenedInProcess => self.handle_opened_in_process(now, id, out),
             ConnectionInput::Frame(frame, since) => {
-                self.handle_frame(now, id, &frame, now.mono - since.unwrap_or(now.mono), out)
+                self.handle_frame(now, id, &frame, now.mono - since.unwrap_or(now.mono), out);
+                self.evict_waiting(now, out);
             }
             ConnectionInput::Release => out.released.push((id, self.release_connection(id))),
             ConnectionInput::Adopt(released) => self.adopt_connection(released, out),
@@ -371,6 +378,7 @@ impl Gateway {
     pub fn handle_timeout(&mut self, now: Now, out: &mut Outbox) {
         self.handle_alarms(now, out);
         self.admit_queued(now, out);
+        self.evict_waiting(now, out);
 
         while let Some(&(deadline, call)) = self.deadlines.first() {
             if deadline > now.mono {
@@ -430,6 +438,7 @@ impl Gateway {
     }
 
     fn check_calls(&self) {
+        self.waiting.check(&self.calls);
         for (id, call) in self.calls.iter() {
             if let Sender::Connection(connection, _) = call.sender {
                 assert!(self.connections.contains_key(&connection), "a call belongs to a live connection");
@@ -454,6 +463,7 @@ impl Gateway {
                     audit.announce(id, &caller, out);
                 }
                 let call = Box::new(Call { sender, caller, work, audit, deadline: None });
+                self.waiting.maybe_insert(id, &call);
                 self.finish_or_park(now, id, call, denials, out);
             }
             // Not necessarily a failure: the request had nothing to wait for.
@@ -485,6 +495,7 @@ impl Gateway {
             .collect::<Vec<_>>();
         for (call_id, call) in calls {
             self.backpressure.release(&call.caller);
+            self.waiting.remove(call_id);
             // Its records are written whether or not the client waits for the response.
             self.throttle.charge_request(now.mono, self.image.access(), &call.caller, 0);
             self.orphan_or_cancel(now, call_id, call, out);
@@ -528,6 +539,7 @@ impl Gateway {
             return;
         }
 
+        self.waiting.remove(id);
         let Call { sender, caller, work, audit, deadline } = *call;
         assert!(deadline.is_none(), "a complete call waits for nothing");
         let mut context = Context { denials, ..self.context(now, id, &caller, out) };

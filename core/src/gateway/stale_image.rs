@@ -15,7 +15,7 @@ use super::work::Work;
 use super::{Gateway, Sender, produce};
 use crate::event::Event;
 use crate::ids::{ConnectionId, PartitionId};
-use crate::outbox::{CloseReason, Flow, Outbox};
+use crate::outbox::{CloseReason, Outbox};
 use crate::time::Now;
 
 impl Gateway {
@@ -40,7 +40,7 @@ impl Gateway {
             clients.map(|connection| connection.id).filter(|id| stays.get(id) != Some(&true)).collect();
         let closed = |id: &ConnectionId| Event::ConnectionClosed { connection: *id, reason: CloseReason::DiskHung };
         out.events.extend(ids.iter().map(closed));
-        self.disconnect(now, &ids, out);
+        self.disconnect(now, &ids, &CloseReason::DiskHung, out);
     }
 
     /// Whether a request that arrived on `listener` must be sent to another broker.
@@ -59,12 +59,6 @@ impl Gateway {
             | AnyRequest::DescribeLogDirs(_) => false,
             _ => true,
         }
-    }
-
-    /// Closes connections without waiting for their pending responses.
-    pub(super) fn disconnect(&mut self, now: Now, ids: &BTreeSet<ConnectionId>, out: &mut Outbox) {
-        out.flow.extend(ids.iter().map(|id| (*id, Flow::Close(CloseReason::DiskHung))));
-        self.handle_closed(now, ids, out);
     }
 
     fn are_unreplicated(&self, mut partitions: impl Iterator<Item = PartitionId>) -> bool {

@@ -1,6 +1,7 @@
 //! Resolves the topics that requests name against the metadata.
 
 use highwater_security::acl::{Operation, Resource};
+use highwater_wire::decoder::ROW_BYTES;
 use highwater_wire::{ErrorCode, Uuid};
 
 use super::call::Context;
@@ -20,6 +21,14 @@ impl TopicRef {
     /// Takes the name or the id, whichever the request's version uses.
     pub(super) fn new(by_id: bool, name: String, id: Uuid) -> Self {
         if by_id { Self::Id(TopicId(id.0)) } else { Self::Name(name) }
+    }
+
+    /// The [expanded size](highwater_wire::decoder) of a row for one of its partitions.
+    pub(super) fn row_bytes(&self) -> usize {
+        match self {
+            Self::Name(name) => ROW_BYTES + name.len(),
+            Self::Id(_) => ROW_BYTES,
+        }
     }
 
     /// The two fields of the response, one of which is empty.

@@ -60,6 +60,7 @@ mod tiering;
 mod tokens;
 mod transactions;
 mod validation;
+mod waiting;
 mod wal;
 
 const CLIENT: ConnectionId = ConnectionId(1);

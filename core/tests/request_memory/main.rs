@@ -92,20 +92,9 @@ fn largest_count(flood: &Flood, bytes_max: usize) -> usize {
     count.min(bytes_max / further_len.max(1)).min(elements_max - 10)
 }
 
-/// The lowest limit under which a frame decodes.
 fn expanded_bytes(frame: &Bytes) -> usize {
-    let mut refused = 0;
-    let mut accepted = 1 << 24;
-    while accepted - refused > 1 {
-        let limit = usize::midpoint(refused, accepted);
-        let mut input = Decoder::new(frame);
-        input.limit_expanded_bytes(limit);
-        let header = RequestHeader::decode(&mut input);
-        if header.is_ok_and(|header| AnyRequest::decode(header.api, header.version, input).is_ok()) {
-            accepted = limit;
-        } else {
-            refused = limit;
-        }
-    }
-    accepted
+    let mut input = Decoder::new(frame);
+    let header = RequestHeader::decode(&mut input).unwrap();
+    AnyRequest::decode(header.api, header.version, &mut input).unwrap();
+    input.expanded_bytes()
 }

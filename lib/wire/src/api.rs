@@ -265,9 +265,9 @@ macro_rules! define_apis {
             ///
             /// # Errors
             /// There is no such version, or the bytes do not begin with such a request.
-            pub fn decode(api: ApiKey, version: i16, mut input: Decoder<'_>) -> Result<Self, DecodeError> {
+            pub fn decode(api: ApiKey, version: i16, input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
                 match api {
-                    $(ApiKey::$name => Message::decode_front(&mut input, version).map(Self::$name),)+
+                    $(ApiKey::$name => Message::decode_front(input, version).map(Self::$name),)+
                 }
             }
         }

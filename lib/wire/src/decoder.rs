@@ -87,7 +87,8 @@ pub struct Decoder<'a> {
     at: usize,
     limit: usize,
     elements_left: usize,
-    expanded_bytes_left: usize,
+    expanded_bytes: usize,
+    expanded_bytes_max: usize,
     /// Bytes of the strings that were read so far in the enclosing structs.
     enclosing_string_bytes: usize,
     requires_utf8: bool,
@@ -103,7 +104,8 @@ impl<'a> Decoder<'a> {
             at: 0,
             limit: frame.len(),
             elements_left: ELEMENTS_MAX,
-            expanded_bytes_left: usize::MAX,
+            expanded_bytes: 0,
+            expanded_bytes_max: usize::MAX,
             enclosing_string_bytes: 0,
             requires_utf8: false,
             version: 0,
@@ -111,9 +113,14 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Limits the expanded size of what follows.
+    /// Limits the expanded size of the frame.
     pub fn limit_expanded_bytes(&mut self, bytes_max: usize) {
-        self.expanded_bytes_left = bytes_max;
+        self.expanded_bytes_max = bytes_max;
+    }
+
+    /// The expanded size of what has been read.
+    pub fn expanded_bytes(&self) -> usize {
+        self.expanded_bytes
     }
 
     /// Rejects strings that are not UTF-8, instead of [keeping their bytes](text).
@@ -226,8 +233,10 @@ impl<'a> Decoder<'a> {
     }
 
     fn expand(&mut self, bytes: usize) -> Result<(), DecodeError> {
-        let left = self.expanded_bytes_left.checked_sub(bytes);
-        self.expanded_bytes_left = left.ok_or_else(|| self.error(DecodeErrorKind::TooLarge))?;
+        self.expanded_bytes = self.expanded_bytes.saturating_add(bytes);
+        if self.expanded_bytes > self.expanded_bytes_max {
+            return Err(self.error(DecodeErrorKind::TooLarge));
+        }
         Ok(())
     }
 
@@ -418,6 +427,7 @@ mod tests {
             let mut input = decoder(&bytes, true);
             input.limit_expanded_bytes(bytes_max);
             assert_eq!(Vec::<TopicRequest>::decode(&mut input).err().map(|error| error.kind), expected);
+            assert_eq!(input.expanded_bytes(), expanded_bytes);
         }
     }
 

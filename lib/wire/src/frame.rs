@@ -83,7 +83,7 @@ impl RequestHeader {
 pub fn decode_request(frame: &Bytes) -> Result<(RequestHeader, AnyRequest), HeaderError> {
     let mut input = Decoder::new(frame);
     let header = RequestHeader::decode(&mut input)?;
-    let request = AnyRequest::decode(header.api, header.version, input)?;
+    let request = AnyRequest::decode(header.api, header.version, &mut input)?;
     Ok((header, request))
 }
 

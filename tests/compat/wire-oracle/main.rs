@@ -187,9 +187,9 @@ fn check() -> Result<ExitCode, Failure> {
 /// Decodes and encodes.
 fn again(api: ApiKey, version: i16, direction: &str, bytes: &Bytes) -> Result<Bytes, Failure> {
     let mut out = Encoder::new();
-    let input = Decoder::new(bytes);
+    let mut input = Decoder::new(bytes);
     match direction {
-        "request" => AnyRequest::decode(api, version, input)?.encode_body(&mut out, version)?,
+        "request" => AnyRequest::decode(api, version, &mut input)?.encode_body(&mut out, version)?,
         _ => AnyResponse::decode(api, version, input)?.encode_body(&mut out, version)?,
     }
     Ok(Encoded::into_bytes(out.finish()))

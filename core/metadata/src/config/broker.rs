@@ -129,6 +129,9 @@ pub struct BrokerConfig {
     /// The largest [expanded size](highwater_wire::decoder) of a client's request. It grows with
     /// `socket.request.max.bytes`, but does not shrink with it: a few MB can name 100,000 partitions.
     pub request_expanded_bytes_max: usize,
+    /// The memory of a shard for clients' large requests that wait, other than produce requests. Consumers' fetch
+    /// sessions get half as much again. The node fits this and the expanded size to the machine's memory.
+    pub waiting_request_bytes_max: usize,
     /// `max.connections`.
     pub max_connections: u32,
     /// `max.connections.per.ip`.
@@ -322,6 +325,7 @@ impl BrokerConfig {
             delete_topic_enable: read.boolean("delete.topic.enable"),
             socket_request_max_bytes: read.integer("socket.request.max.bytes"),
             request_expanded_bytes_max: REQUEST_BYTES_MAX.max(read.integer("socket.request.max.bytes")) as usize,
+            waiting_request_bytes_max: 128 << 20,
             max_connections: read.integer("max.connections"),
             max_connections_per_ip: read.integer("max.connections.per.ip"),
             controller_quorum_voter_count: read.integer("controller.quorum.voter.count"),

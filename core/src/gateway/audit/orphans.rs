@@ -51,5 +51,5 @@ impl Gateway {
 }
 
 fn bytes_of(caller: &Caller) -> usize {
-    caller.request_bytes + OVERHEAD_BYTES
+    caller.memory_bytes + OVERHEAD_BYTES
 }
