@@ -285,7 +285,13 @@ impl Gateway {
     }
 
     /// Closes connections without waiting for their pending responses.
-    pub(super) fn disconnect(&mut self, now: Now, ids: &BTreeSet<ConnectionId>, reason: &CloseReason, out: &mut Outbox) {
+    pub(super) fn disconnect(
+        &mut self,
+        now: Now,
+        ids: &BTreeSet<ConnectionId>,
+        reason: &CloseReason,
+        out: &mut Outbox,
+    ) {
         out.flow.extend(ids.iter().map(|id| (*id, Flow::Close(reason.clone()))));
         self.handle_closed(now, ids, out);
     }

@@ -78,7 +78,9 @@ impl Gateway {
     pub(super) fn evict_waiting(&mut self, now: Now, out: &mut Outbox) {
         while let Some(id) = self.waiting.next_to_evict() {
             let call = &self.calls[&id];
-            let Sender::Connection(connection, _) = call.sender else { unreachable!("only clients' calls are counted") };
+            let Sender::Connection(connection, _) = call.sender else {
+                unreachable!("only clients' calls are counted")
+            };
             let reason = CloseReason::Evicted(call.caller.api);
 
             out.events.push(Event::ConnectionClosed { connection, reason: reason.clone() });

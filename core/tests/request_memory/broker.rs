@@ -17,26 +17,16 @@ use highwater_core::shard::Shard;
 use highwater_core::time::{Instant, WallMs};
 use highwater_core::{Input, Now, Outbox};
 use highwater_wire::api::Asker;
-use highwater_wire::create_topics::CreatableTopic;
-use highwater_wire::join_group::JoinGroupRequestProtocol;
-use highwater_wire::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use highwater_wire::{
-    CreateTopicsRequest, FindCoordinatorRequest, JoinGroupRequest, OffsetCommitRequest, RequestMessage,
-    SyncGroupRequest, Uuid, decode_response, encode_request,
-};
+use highwater_wire::{RequestMessage, Uuid, decode_response, encode_request};
 
-/// A topic with [`PARTITIONS`].
-pub const TOPIC: &str = "t";
-/// A group with a member and offsets, all with long metadata.
-pub const GROUP: &str = "g";
+use crate::state::{Ask, SETTINGS};
 
-const PARTITIONS: i32 = 30;
-const METADATA_BYTES: usize = 4000;
 const SHARD: ShardId = ShardId(1);
 const CLIENT: ConnectionId = ConnectionId(1);
 const NODE: ConnectionId = ConnectionId(2);
 
 pub struct Broker {
+    pub topic_id: Uuid,
     shard: Shard,
     controller: Controller,
     now: Now,
@@ -46,21 +36,14 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// A broker with [`TOPIC`] and [`GROUP`].
+    /// A broker with the [state](crate::state).
     pub fn with_state(request_expanded_bytes_max: usize) -> Self {
-        let pairs = [
-            ("log.write.ahead.bytes", "0"),
-            ("log.disk.min.free.bytes", "0"),
-            // Topics that are created are the broker's state, and not the memory of a request.
-            ("auto.create.topics.enable", "false"),
-            ("offsets.topic.num.partitions", "16"),
-            ("group.initial.rebalance.delay.ms", "0"),
-            ("transaction.state.log.num.partitions", "1"),
-        ];
+        let pairs = [("log.write.ahead.bytes", "0")].into_iter().chain(SETTINGS);
         let config = BrokerConfig::from_pairs(pairs.map(|(key, value)| (key, value, "the test"))).unwrap();
         let config = Arc::new(BrokerConfig { request_expanded_bytes_max, ..config });
         let now = Now { mono: Instant(1), wall: WallMs(1_000_000) };
         let mut broker = Self {
+            topic_id: Uuid::ZERO,
             shard: Shard::open(SHARD, 1, Arc::clone(&config), Box::new(MemoryDisk::new()), [7; 32], now).unwrap(),
             controller: Controller::new(Arc::clone(&config)),
             now,
@@ -75,14 +58,10 @@ impl Broker {
         broker.handle(Input::Connection(CLIENT, opened));
         broker.handle(Input::Connection(NODE, ConnectionInput::OpenedInProcess));
 
-        broker.create_topics();
-        broker.commit_offsets();
+        broker.topic_id = broker.create_topics();
+        assert_eq!(broker.commit_offsets(), 0);
         broker.join_group();
         broker
-    }
-
-    pub fn topic_id(&self) -> Uuid {
-        Uuid(self.controller.image().topic(TOPIC).unwrap().id.0)
     }
 
     /// Serves a request until it has a response. Returns the reason if its connection is closed.
@@ -95,58 +74,6 @@ impl Broker {
         }
 
         self.refusal.take()
-    }
-
-    fn create_topics(&mut self) {
-        let name = TOPIC.to_owned();
-        let topic = CreatableTopic { name, num_partitions: PARTITIONS, replication_factor: 1, ..Default::default() };
-        self.ask(&CreateTopicsRequest { topics: vec![topic], ..Default::default() }, 7);
-
-        for key_type in [FindCoordinatorRequest::GROUPS, FindCoordinatorRequest::TRANSACTIONS] {
-            self.ask(&FindCoordinatorRequest { key: GROUP.to_owned(), key_type, ..Default::default() }, 3);
-        }
-    }
-
-    fn commit_offsets(&mut self) {
-        let partitions = (0..PARTITIONS).map(|partition_index| OffsetCommitRequestPartition {
-            partition_index,
-            committed_metadata: Some("x".repeat(METADATA_BYTES)),
-            ..Default::default()
-        });
-        let partitions = partitions.collect();
-        let topics = vec![OffsetCommitRequestTopic { name: TOPIC.to_owned(), partitions, ..Default::default() }];
-        let response = self.ask(&OffsetCommitRequest { group_id: GROUP.to_owned(), topics, ..Default::default() }, 8);
-        assert_eq!(response.topics[0].partitions[0].error_code, 0);
-    }
-
-    fn join_group(&mut self) {
-        let protocol = JoinGroupRequestProtocol { name: "p".to_owned(), metadata: vec![0; METADATA_BYTES].into() };
-        let join = JoinGroupRequest {
-            group_id: GROUP.to_owned(),
-            session_timeout_ms: 600_000,
-            rebalance_timeout_ms: 10_000,
-            protocol_type: "test".to_owned(),
-            protocols: vec![protocol],
-            ..Default::default()
-        };
-        let joined = self.ask(&join, 3);
-
-        let sync = SyncGroupRequest {
-            group_id: GROUP.to_owned(),
-            generation_id: joined.generation_id,
-            member_id: joined.member_id,
-            ..Default::default()
-        };
-        assert_eq!(self.ask(&sync, 3).error_code, 0);
-    }
-
-    fn ask<R: RequestMessage>(&mut self, request: &R, version: i16) -> R::Response {
-        let frame = encode_request(request, version, 0, None).unwrap().into_bytes();
-        assert_eq!(self.serve(Asker::Clients, frame.slice(size_of::<i32>()..)), None);
-
-        let (_, Reply { parts, .. }) = self.out.replies.pop().unwrap();
-        let [Part::Bytes(frame)] = &parts[..] else { panic!("{} has records", R::NAME) };
-        decode_response::<R>(&frame.slice(size_of::<i32>()..), version).unwrap().1
     }
 
     /// Handles an input, and everything that follows from it.
@@ -192,5 +119,16 @@ impl Broker {
             let response = ShardMessage::ControllerResponse { asker, response: Box::new(response), unadopted: None };
             self.handle(Input::Shard(ShardId::CONTROLLER, response));
         }
+    }
+}
+
+impl Ask for Broker {
+    fn ask<R: RequestMessage>(&mut self, request: &R, version: i16) -> R::Response {
+        let frame = encode_request(request, version, 0, None).unwrap().into_bytes();
+        assert_eq!(self.serve(Asker::Clients, frame.slice(size_of::<i32>()..)), None);
+
+        let (_, Reply { parts, .. }) = self.out.replies.pop().unwrap();
+        let [Part::Bytes(frame)] = &parts[..] else { panic!("{} has records", R::NAME) };
+        decode_response::<R>(&frame.slice(size_of::<i32>()..), version).unwrap().1
     }
 }

@@ -1,14 +1,22 @@
-//! Requests in which one array has many entries.
+//! Requests in which one array has many entries. The suite `request-memory` sends them too.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
 use bytes::Bytes;
+use highwater_wire::api::Asker;
+use highwater_wire::decoder::ELEMENTS_MAX;
 use highwater_wire::records::{BatchBuilder, Compression, Record};
 use highwater_wire::testing::Plan;
-use highwater_wire::{AnyRequest, ApiKey, Uuid};
+use highwater_wire::{AnyRequest, ApiKey, Decoder, RequestHeader, Uuid};
 
-use crate::broker::{GROUP, TOPIC};
+use crate::state::{GROUP, TOPIC};
+
+/// The memory for one request beside its frame, as a multiple of its largest expanded size. docs/sizing.md states it.
+pub const MEMORY_FACTOR: f64 = 8.0;
+
+/// The expanded size of a node's request, as a multiple of a client's.
+const NODE_REQUEST_FACTOR: usize = 4;
 
 const BROKER_RESOURCE: i64 = 4;
 const GROUP_RESOURCE: i64 = 32;
@@ -87,8 +95,29 @@ impl Flood {
         request.encode_frame(self.version, 0, Some(&client_id)).unwrap().into_bytes().slice(size_of::<i32>()..)
     }
 
+    /// The largest expanded size that its sender is allowed.
+    pub fn expanded_bytes_max(&self, client_bytes_max: usize) -> usize {
+        match self.api.asker() {
+            Asker::Clients => client_bytes_max,
+            Asker::Brokers => client_bytes_max * NODE_REQUEST_FACTOR,
+        }
+    }
+
+    /// The most entries that a broker with these limits accepts.
+    pub fn largest_count(&self, expanded_bytes_max: usize, frame_len_max: usize) -> usize {
+        let [one, two] = [1, 2].map(|count| self.frame(count));
+        let most = |max: usize, of_one: usize, of_two: usize| {
+            (max - of_one).checked_div(of_two - of_one).map_or(1, |more| 1 + more)
+        };
+        let by_expanded_size = most(expanded_bytes_max, expanded_bytes(&one), expanded_bytes(&two));
+
+        // Records and other bytes count only towards the length of the frame. The count itself grows by a few bytes.
+        let by_len = most(frame_len_max - size_of::<u32>(), one.len(), two.len());
+        by_expanded_size.min(by_len).min(ELEMENTS_MAX / self.elements_per_entry() - 10)
+    }
+
     /// The array elements in one entry, including itself.
-    pub fn elements_per_entry(&self) -> usize {
+    fn elements_per_entry(&self) -> usize {
         (self.build(2).1.elements - self.build(1).1.elements).max(1)
     }
 
@@ -179,6 +208,13 @@ impl Plan for Builder<'_> {
         }
         self.entry = None;
     }
+}
+
+fn expanded_bytes(frame: &Bytes) -> usize {
+    let mut input = Decoder::new(frame);
+    let header = RequestHeader::decode(&mut input).unwrap();
+    AnyRequest::decode(header.api, header.version, &mut input).unwrap();
+    input.expanded_bytes()
 }
 
 fn name_of(field: &str) -> &str {

@@ -8,26 +8,19 @@
 
 mod broker;
 mod flood;
+mod state;
 
 use std::time::Instant;
 
-use bytes::Bytes;
 use highwater_core::outbox::CloseReason;
-use highwater_wire::api::Asker;
-use highwater_wire::{AnyRequest, ApiKey, Decoder, RequestHeader};
+use highwater_wire::ApiKey;
 use peak_alloc::PeakAlloc;
 
 use self::broker::Broker;
-use self::flood::{Flood, Shape};
+use self::flood::{Flood, MEMORY_FACTOR, Shape};
 
 #[global_allocator]
 static HEAP: PeakAlloc = PeakAlloc;
-
-/// The memory for one request beside its frame, as a multiple of its largest expanded size. docs/sizing.md states it.
-const MEMORY_FACTOR: f64 = 8.0;
-
-/// The expanded size of a node's request, as a multiple of a client's.
-const NODE_REQUEST_FACTOR: usize = 4;
 
 /// What a request has cost.
 struct Case {
@@ -54,14 +47,11 @@ fn the_largest_request_of_every_api_takes_bounded_memory() {
 /// Sends the largest request of a kind.
 fn measure(mut flood: Flood, client_bytes_max: usize) -> Case {
     let asker = flood.api.asker();
-    let bytes_max = match asker {
-        Asker::Clients => client_bytes_max,
-        Asker::Brokers => client_bytes_max * NODE_REQUEST_FACTOR,
-    };
+    let bytes_max = flood.expanded_bytes_max(client_bytes_max);
     let mut broker = Broker::with_state(client_bytes_max);
-    flood.topic_id = broker.topic_id();
+    flood.topic_id = broker.topic_id;
     flood.bytes_len = client_bytes_max / 4;
-    let count = largest_count(&flood, bytes_max);
+    let count = flood.largest_count(bytes_max, bytes_max);
 
     let frame = flood.frame(count);
     let before = HEAP.current_usage();
@@ -79,22 +69,4 @@ fn measure(mut flood: Flood, client_bytes_max: usize) -> Case {
         assert!(matches!(refusal, Some(CloseReason::Malformed(_))), "a larger one is accepted: {report}");
     }
     Case { factor, is_handled: !matches!(refusal, Some(CloseReason::Repetitive(_))), report }
-}
-
-fn largest_count(flood: &Flood, bytes_max: usize) -> usize {
-    let first = expanded_bytes(&flood.frame(1));
-    let further = expanded_bytes(&flood.frame(2)) - first;
-    let count = (bytes_max - first).checked_div(further).map_or(1, |more| 1 + more);
-
-    // Records and other bytes count only towards the length of the frame.
-    let further_len = flood.frame(2).len() - flood.frame(1).len();
-    let elements_max = highwater_wire::decoder::ELEMENTS_MAX / flood.elements_per_entry();
-    count.min(bytes_max / further_len.max(1)).min(elements_max - 10)
-}
-
-fn expanded_bytes(frame: &Bytes) -> usize {
-    let mut input = Decoder::new(frame);
-    let header = RequestHeader::decode(&mut input).unwrap();
-    AnyRequest::decode(header.api, header.version, &mut input).unwrap();
-    input.expanded_bytes()
 }

@@ -140,7 +140,8 @@ fn a_version_that_does_not_exist_is_refused() {
     let frame = Bytes::from_static(&[0; 64]);
     for &api in ApiKey::ALL {
         for version in [api.versions().start() - 1, api.versions().end() + 1, i16::MAX, i16::MIN] {
-            let error = AnyRequest::decode(api, version, &mut Decoder::new(&frame)).expect_err("there is no such version");
+            let error =
+                AnyRequest::decode(api, version, &mut Decoder::new(&frame)).expect_err("there is no such version");
             assert_eq!(error.kind, DecodeErrorKind::Version(version), "{api}");
         }
     }
@@ -150,7 +151,8 @@ fn a_version_that_does_not_exist_is_refused() {
 fn a_count_that_the_frame_cannot_hold_is_refused_before_anything_is_allocated() {
     // ListOffsets version 1: replica id, then the count of topics of at least six bytes each.
     let frame = Bytes::from_static(&[0, 0, 0, 0, 0, 0x0f, 0, 0, 0, 0, 0]);
-    let error = AnyRequest::decode(ApiKey::ListOffsets, 1, &mut Decoder::new(&frame)).expect_err("a topic has six bytes");
+    let error =
+        AnyRequest::decode(ApiKey::ListOffsets, 1, &mut Decoder::new(&frame)).expect_err("a topic has six bytes");
     assert_eq!(error.kind, DecodeErrorKind::Truncated { needed: 6 * 0x0f_0000, remaining: 3 });
     assert_eq!((error.field, error.at), ("ListOffsetsRequest.topics", 8));
 }
