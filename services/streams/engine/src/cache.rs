@@ -11,12 +11,10 @@
 use std::any::Any;
 use std::time::Duration;
 
-use bytes::Bytes;
 use hashbrown::HashMap;
 use highwater_serdes::{Data, Form};
 
 use crate::context::{Context, catching};
-use crate::settings::Policy;
 use crate::state::Blob;
 use crate::topology::{Graph, NodeId};
 use crate::{Record, Result};
@@ -138,7 +136,7 @@ impl Caches {
     pub fn writer<K: Send + 'static, V: Cached<K>>(
         &mut self,
         node: NodeId,
-        on_failure: &Policy,
+        may_skip: bool,
     ) -> CacheWriter<'_, K, V> {
         let place = self.place_of(node).unwrap_or_else(|place| {
             self.caches.insert(place, (node, Box::new(Cache::<K, V>::new())));
@@ -149,7 +147,7 @@ impl Caches {
         CacheWriter {
             cache: cache.downcast_mut().expect("an operator has one type of cache"),
             node,
-            journal: (!matches!(on_failure, Policy::Fail)).then_some(&mut self.journal),
+            journal: may_skip.then_some(&mut self.journal),
             entries_max: self.entries_max,
             is_flush_due: &mut self.is_flush_due,
         }
@@ -301,10 +299,15 @@ impl Context<'_> {
         start: Duration,
     ) -> Result<bool> {
         let settings = self.shared.settings;
-        let letter = matches!(settings.on_failure, Policy::DeadLetter(_))
-            .then(|| (letter_part(Some(&record.key)), letter_part(row(&record.value))));
+        let letter = self.letter_of(&record.key, row(&record.value));
         let mut is_forwarded = false;
-        self.isolate(node, |cx| cx.forward(node, record).inspect(|()| is_forwarded = true), || letter)?;
+        let forward = |cx: &mut Self| -> Result<()> {
+            cx.forward(node, record)?;
+            cx.shared.graph.tally.take_failure()?;
+            is_forwarded = true;
+            Ok(())
+        };
+        self.isolate(node, forward, || letter)?;
         self.state.caches.clear_journal();
 
         // The entries may close any number of windows. Beyond the limits of a slice, later steps emit those.
@@ -345,13 +348,6 @@ pub(crate) fn encoded_len<T: Data>(value: Option<&T>, scratch: &mut Vec<u8>) -> 
     let start = scratch.len();
     value.encode_in_form(Form::Internal, scratch)?;
     Ok(scratch.drain(start..).len())
-}
-
-/// The bytes of a key or a value for a dead letter. They are empty if it has none.
-fn letter_part<T: Data>(data: Option<&T>) -> Bytes {
-    let mut bytes = Vec::new();
-    let is_encoded = data.is_some_and(|data| !data.is_null() && data.encode(&mut bytes).is_ok());
-    if is_encoded { bytes.into() } else { Bytes::new() }
 }
 
 #[cfg(test)]

@@ -228,7 +228,12 @@ impl Context<'_> {
         Record { key, value, timestamp }: Record<Option<&[u8]>, Option<&[u8]>>,
     ) -> Result<()> {
         let parts = RecordParts { key, value, headers: &self.headers };
-        self.check_size(parts_bytes(parts), topic)?;
+        if let Err(error) = self.check_size(parts_bytes(parts), topic) {
+            if self.shared.settings.skips_unwritable {
+                self.failure = DropReason::Rejected;
+            }
+            return Err(error);
+        }
         let record =
             PackedRecord { topic, partition: partition.map(PartitionIndex), timestamp: Some(WallMs(timestamp)), parts };
 

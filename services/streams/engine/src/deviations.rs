@@ -5,13 +5,14 @@
 #![expect(clippy::disallowed_types, reason = "the functions of a topology must be `Sync`")]
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
-use crate::DropReason;
 use crate::checkpoint::Checkpoint;
+use crate::{DropReason, Error, Result};
 
 /// The records that some tasks have dropped or altered since the application's first start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,11 +23,14 @@ pub struct Deviations {
     pub altered: BTreeMap<String, u64>,
 }
 
-/// For SQL, whose functions have no context: takes their counts to the task that runs them. Each thread needs its own.
+/// For SQL, whose functions have no context: takes their counts and failures to the task that runs them. Each thread
+/// needs its own.
 #[derive(Default)]
 pub struct Tally {
     /// Saves the lock after each record.
     is_used: AtomicBool,
+    /// Whether a failure is pending.
+    has_failed: AtomicBool,
     pending: Mutex<Pending>,
 }
 
@@ -35,6 +39,8 @@ struct Pending {
     counts: Deviations,
     /// Why the current record is altered.
     reasons: BTreeSet<&'static str>,
+    /// The first failure of the current record.
+    failure: Option<Error>,
 }
 
 impl Deviations {
@@ -92,6 +98,33 @@ impl Tally {
     pub fn count_dropped(&self, operator: &str, reason: DropReason) {
         self.pending().counts.count_dropped(operator, reason);
         self.is_used.store(true, Relaxed);
+    }
+
+    /// Lets the current record fail once its operators have returned.
+    pub fn fail(&self, error: &dyn Display) {
+        self.pending().failure.get_or_insert_with(|| Error::record(error));
+        self.has_failed.store(true, Relaxed);
+    }
+
+    /// Returns the first failure since the last call.
+    #[inline]
+    pub(crate) fn take_failure(&self) -> Result<()> {
+        if !self.has_failed.load(Relaxed) {
+            return Ok(());
+        }
+        self.has_failed.store(false, Relaxed);
+        self.pending().failure.take().map_or(Ok(()), Err)
+    }
+
+    /// Calls a function whose failures do not count.
+    #[inline]
+    pub(crate) fn ignoring_failures<T>(&self, compute: impl FnOnce() -> T) -> T {
+        let had_failed = self.has_failed.load(Relaxed);
+        let result = compute();
+        if !had_failed {
+            _ = self.take_failure();
+        }
+        result
     }
 
     /// Counts the current record as altered, once for each reason.

@@ -1,5 +1,6 @@
 //! What can go wrong.
 
+mod culprit;
 mod fault;
 
 use std::fmt;
@@ -7,6 +8,7 @@ use std::fmt;
 use highwater_serdes::SerdeError;
 use serde::{Deserialize, Serialize};
 
+pub use self::culprit::{Culprit, RecordPlace};
 pub use self::fault::{Fault, Remedy};
 
 /// A result with an [`Error`].
@@ -31,6 +33,8 @@ pub struct Error {
     message: Box<str>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     diagnosis: Option<Box<Diagnosis>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    culprit: Option<Box<Culprit>>,
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,7 +71,7 @@ impl Error {
 
     /// An error of any kind. With [`ErrorKind::Unavailable`], the record is processed again after a pause.
     pub fn new(kind: ErrorKind, message: impl fmt::Display) -> Self {
-        Self { kind, message: message.to_string().into(), diagnosis: None }
+        Self { kind, message: message.to_string().into(), diagnosis: None, culprit: None }
     }
 
     /// What it is about.
@@ -88,6 +92,16 @@ impl Error {
     /// The message without the advice of its [`remedy`](Self::remedy).
     pub fn problem(&self) -> &str {
         &self.message
+    }
+
+    /// For SQL: the record or the result that has stopped the application, if that is the cause.
+    #[doc(hidden)]
+    pub fn culprit(&self) -> Option<&Culprit> {
+        self.culprit.as_deref()
+    }
+
+    pub(crate) fn caused_by(self, culprit: Culprit) -> Self {
+        Self { culprit: Some(Box::new(culprit)), ..self }
     }
 
     pub(crate) fn diagnosed(fault: Fault, remedy: Remedy, problem: impl fmt::Display) -> Self {

@@ -45,6 +45,8 @@ pub use self::dsl::{
 #[doc(hidden)]
 pub use self::dsl::{Calendar, CollectionId, ElementAggregate, Elements, Group, GroupOperator, RowChange};
 pub use self::dsl::{Call, CallOutcome, Executor, RunningCall};
+#[doc(hidden)]
+pub use self::error::{Culprit, RecordPlace};
 pub use self::error::{Error, ErrorKind, Fault, Remedy, Result};
 pub use self::heartbeats::{Heartbeats, Membership};
 pub use self::machine::{Driver, Input, Level, Machine, Outbox, SLICE_TIME, Untimed};

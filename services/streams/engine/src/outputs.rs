@@ -12,10 +12,8 @@ impl Topology {
         let mut names: Vec<_> =
             sinks.filter(|topic| topic.role == TopicRole::External).map(|topic| topic.name.clone()).collect();
 
-        for policy in [&settings.on_unreadable, &settings.on_failure] {
-            if let Policy::DeadLetter(topic) = policy {
-                names.push(topic.to_string());
-            }
+        if [settings.on_unreadable, settings.on_failure].contains(&Policy::DeadLetter) {
+            names.extend(settings.dead_letter_topic.as_deref().map(str::to_owned));
         }
         names
     }

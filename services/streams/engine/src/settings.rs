@@ -11,10 +11,12 @@ use highwater_serdes::Form;
 use serde::{Deserialize, Serialize};
 
 use crate::error::fail;
-use crate::{Bug, Driver, Error, ErrorKind, Neighbours, Result, Untimed};
+use crate::{Bug, Driver, Error, ErrorKind, Neighbours, RecordPlace, Result, Untimed};
 
 const DAY_MS: i64 = 86_400_000;
 const MIB: i64 = 1 << 20;
+
+const DEAD_LETTER_TOPIC: &str = "errors.dead.letter.queue.topic.name";
 
 const TEXT: KeyType = KeyType::String;
 const POSITIVE: KeyType = Integer(1, INT_MAX);
@@ -126,7 +128,7 @@ const KEYS: &[Key] = &[
         "For an operator's error or panic, or a rejected result: the same.",
     )
     .default("fail"),
-    Key::new("errors.dead.letter.queue.topic.name", TEXT, "The topic for `dead-letter`."),
+    Key::new(DEAD_LETTER_TOPIC, TEXT, "The topic for `dead-letter`."),
     Key::new(
         "replication.factor",
         Integer(-1, SHORT_MAX),
@@ -184,6 +186,13 @@ pub struct Settings {
     pub record_bytes_max: usize,
     pub on_unreadable: Policy,
     pub on_failure: Policy,
+    pub dead_letter_topic: Option<Arc<str>>,
+    /// For SQL: whether a record is skipped if its result is too large or rejected, although `on_failure` is to fail.
+    pub skips_unwritable: bool,
+    /// For SQL: the records that are skipped if they fail, although their policy is to fail.
+    pub skipped_records: Vec<RecordPlace>,
+    /// For SQL: whether a member commits the work before a record that fails, and only then stops.
+    pub commits_before_failure: bool,
     pub replication_factor: i16,
     pub topic_configs: BTreeMap<String, String>,
     pub server: String,
@@ -206,11 +215,11 @@ pub struct StartOffsets {
 }
 
 /// What happens to a record that fails.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Policy {
     Fail,
     Skip,
-    DeadLetter(Arc<str>),
+    DeadLetter,
 }
 
 impl Settings {
@@ -263,6 +272,10 @@ impl Settings {
             record_bytes_max: keys.integer("max.record.bytes"),
             on_unreadable: policy(keys, "deserialization.exception.handler")?,
             on_failure: policy(keys, "processing.exception.handler")?,
+            dead_letter_topic: dead_letter_topic(keys)?,
+            skips_unwritable: false,
+            skipped_records: Vec::new(),
+            commits_before_failure: false,
             replication_factor: keys.integer("replication.factor"),
             topic_configs,
             server: text("application.server"),
@@ -279,12 +292,10 @@ impl Settings {
         retention.unwrap_or(DAY_MS) / 2
     }
 
-    /// The topic for dead letters, if a handler writes any.
-    pub(crate) fn dead_letter_topic(&self) -> Option<&str> {
-        [&self.on_unreadable, &self.on_failure].into_iter().find_map(|policy| match policy {
-            Policy::DeadLetter(topic) => Some(&**topic),
-            Policy::Fail | Policy::Skip => None,
-        })
+    /// Whether an operator's work on a record may have to be undone.
+    #[inline]
+    pub(crate) fn may_skip(&self) -> bool {
+        self.on_failure != Policy::Fail || self.skips_unwritable || !self.skipped_records.is_empty()
     }
 
     /// The highest timestamp that advances stream time.
@@ -324,15 +335,20 @@ fn application_id(keys: &Config) -> Result<&str> {
 }
 
 fn policy(keys: &Config, key: &str) -> Result<Policy> {
-    const TOPIC: &str = "errors.dead.letter.queue.topic.name";
-    let topic = keys.optional(TOPIC).unwrap_or_default();
     Ok(match keys.string(key) {
         "fail" => Policy::Fail,
         "skip" => Policy::Skip,
-        _ if topic.is_empty() => fail!(Config, "{key}=dead-letter needs {TOPIC}"),
-        _ if !is_topic_name(topic) => fail!(Config, "{TOPIC} is no valid name for a topic"),
-        _ => Policy::DeadLetter(topic.into()),
+        _ if dead_letter_topic(keys)?.is_none() => fail!(Config, "{key}=dead-letter needs {DEAD_LETTER_TOPIC}"),
+        _ => Policy::DeadLetter,
     })
+}
+
+fn dead_letter_topic(keys: &Config) -> Result<Option<Arc<str>>> {
+    let Some(topic) = keys.optional(DEAD_LETTER_TOPIC).filter(|topic| !topic.is_empty()) else { return Ok(None) };
+    if !is_topic_name(topic) {
+        fail!(Config, "{DEAD_LETTER_TOPIC} is no valid name for a topic");
+    }
+    Ok(Some(topic.into()))
 }
 
 /// Whether Kafka allows this name for a topic.

@@ -40,7 +40,7 @@ use crate::layout::TaskId;
 use crate::progress::{Candidate, Merge};
 use crate::state::State;
 use crate::topology::{Decoded, Graph, NodeId, TopicId};
-use crate::{Bug, Deviations, DropReason, Result, Schedule};
+use crate::{Bug, Culprit, Deviations, DropReason, Error, Result, Schedule};
 
 pub(crate) struct Task {
     pub id: TaskId,
@@ -134,6 +134,8 @@ impl Task {
 
         let first_output = out.records.len();
         let has_stepped = self.take_step(shared, state, out, now)?;
+        // A failure outside of any record or result, which nothing can skip.
+        shared.graph.tally.take_failure()?;
         state.caches.clear_journal();
         self.event_time.note_records(first_output, shared, out, now);
         if !out.calls.is_empty() {
@@ -150,6 +152,7 @@ impl Task {
     pub fn flush(&mut self, shared: Shared<'_>, state: &mut State, out: &mut Output, now: Now) -> Result<()> {
         let first_output = out.records.len();
         self.flush_caches(&mut self.context(shared, state, out))?;
+        shared.graph.tally.take_failure()?;
         self.event_time.note_records(first_output, shared, out, now);
         out.end_step(shared.graph, &mut self.deviations);
         Ok(())
@@ -280,6 +283,7 @@ impl Task {
         }
         match self.choose(cx.shared, cx.state, now)? {
             Choice::Record(chosen) if self.would_overtake_calls(chosen, cx.shared.graph) => return Ok(false),
+            Choice::Record(chosen) if self.stops_before(chosen, cx) => return Ok(false),
             Choice::Tick if !self.calls.is_empty() => return Ok(false),
             // Cached records would be late if time passed them.
             Choice::Tick if !cx.state.caches.is_empty() => self.flush_caches(cx)?,
@@ -313,6 +317,18 @@ impl Task {
         cx.flush_caches()?;
         self.has_backlog = cx.has_backlog;
         Ok(())
+    }
+
+    /// Whether a record has failed in an earlier attempt. If so, the member is asked to stop.
+    #[inline]
+    fn stops_before(&self, chosen: Candidate, cx: &mut Context<'_>) -> bool {
+        let topic = &self.inputs[chosen.input].partition.topic;
+        let is_about_record = |error: &&Error| {
+            matches!(error.culprit(), Some(Culprit::Record(place)) if place.is_at(topic, self.id.partition, chosen.offset))
+        };
+        let Some(error) = cx.out.failures.iter().find(is_about_record).cloned() else { return false };
+        cx.out.reached_failure.get_or_insert(error);
+        true
     }
 
     /// Whether a record, or a punctuation that it causes, could reach an operator before an earlier record's result.

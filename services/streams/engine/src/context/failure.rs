@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_client_machine::OutgoingRecord;
-use highwater_serdes::{Json, Topic};
+use highwater_serdes::{Data, Json, Topic};
 use highwater_wire::records::Record as Fetched;
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +17,7 @@ use super::{Context, Headers, Record};
 use crate::error::fail;
 use crate::settings::Policy;
 use crate::topology::{NodeId, TopicId};
-use crate::{Bug, Error, ErrorKind, Result};
+use crate::{Bug, Culprit, Error, ErrorKind, RecordPlace, Result};
 
 /// How much of a key, a value or a message is kept in a report or a truncated dead letter.
 const EXCERPT_BYTES: usize = 1024;
@@ -97,14 +97,14 @@ impl Context<'_> {
     /// Does all that a record causes. If that fails and may be skipped, it leaves no state and no output.
     #[inline]
     pub fn attempt(&mut self, work: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
-        let may_skip = !matches!(self.shared.settings.on_failure, Policy::Fail);
+        let may_skip = self.shared.settings.may_skip();
         let extent = self.out.extent();
         let cached = self.state.caches.mark();
         if may_skip {
             self.state.mark();
         }
 
-        let outcome = catching(|| work(self));
+        let outcome = self.checked(work);
         if outcome.is_err() && may_skip {
             self.state.undo();
             self.state.caches.undo_to(cached);
@@ -118,6 +118,16 @@ impl Context<'_> {
         self.handle_failure(Subject { node, topic: self.origin.map(|(topic, _)| topic), record }, error)
     }
 
+    /// Passes the error of one of the current record's results to the handler, and keeps what the record has done.
+    pub fn skip_result(&mut self, node: NodeId, error: Error) -> Result<()> {
+        let (topic, record) = self.origin.unzip();
+        let unknown = Fetched { offset: -1, ..Fetched::default() };
+        let headers = self.headers.clone();
+        self.handle_failure(Subject { node, topic, record: record.unwrap_or(&unknown) }, error)?;
+        self.headers = headers;
+        Ok(())
+    }
+
     /// Emits a result that time has caused. If it fails, only it goes to the handler, with the key and the value from
     /// `bytes`.
     pub fn isolate(
@@ -127,28 +137,43 @@ impl Context<'_> {
         bytes: impl FnOnce() -> Option<(Bytes, Bytes)>,
     ) -> Result<()> {
         let settings = self.shared.settings;
-        if settings.on_failure == Policy::Fail || settings.has(Bug::SkipSwallows) && self.origin.is_some() {
+        if settings.has(Bug::SkipSwallows) && self.origin.is_some() {
             return emit(self);
         }
+        // What has failed so far is not this result's fault.
+        self.shared.graph.tally.take_failure()?;
         self.shared.graph.tally.end_record();
-        let extent = self.out.extent();
-        let headers = self.headers.clone();
-        let savepoint = self.state.savepoint();
-        let cached = self.state.caches.mark();
 
-        let Err(error) = catching(|| emit(self)) else {
-            self.state.release(savepoint);
-            return Ok(());
-        };
-        self.state.undo_to(savepoint);
-        self.state.caches.undo_to(cached);
-        self.out.truncate(extent);
+        let headers = if settings.may_skip() { self.headers.clone() } else { Headers::new() };
+        let outcome = if settings.may_skip() { self.undone_on_error(emit) } else { self.checked(emit) };
+        let Err(error) = outcome else { return Ok(()) };
 
         let (key, value) = bytes().unzip();
         let record = Fetched { offset: -1, key, value, ..Fetched::default() };
         self.handle_failure(Subject { node, topic: None, record: &record }, error)?;
         self.headers = headers;
         Ok(())
+    }
+
+    /// The key and the value for [`isolate`](Self::isolate), if a result that fails becomes a dead letter.
+    pub fn letter_of<K: Data, V: Data>(&self, key: &K, value: Option<&V>) -> Option<(Bytes, Bytes)> {
+        (self.shared.settings.on_failure == Policy::DeadLetter).then(|| (letter_part(Some(key)), letter_part(value)))
+    }
+
+    /// Computes what a table's old row has become, to take that back. A failure that SQL reports meanwhile is ignored:
+    /// an earlier version has accepted the row, and its key could never be updated again.
+    #[inline]
+    pub fn of_old_row<T>(&self, compute: impl FnOnce() -> T) -> T {
+        self.shared.graph.tally.ignoring_failures(compute)
+    }
+
+    /// Writes the current record to the dead-letter topic, if there is one, and counts it as dropped.
+    pub fn dead_letter(&mut self, node: NodeId, reason: DropReason, message: &str) -> Result<()> {
+        let (topic, record) = self.origin.unzip();
+        let unknown = Fetched { offset: -1, ..Fetched::default() };
+        let subject = Subject { node, topic, record: record.unwrap_or(&unknown) };
+        self.keep_as_dead_letter(subject, &format!("{}: {message}", self.describe(subject)))?;
+        self.report(subject, reason)
     }
 
     /// Counts the current record as dropped, and reports it if the topology asks for that.
@@ -158,25 +183,87 @@ impl Context<'_> {
         self.report(Subject { node, topic, record: record.unwrap_or(&unknown) }, reason)
     }
 
+    /// Does some work. It fails also if it panics, or if a function of SQL has reported a failure.
+    #[inline]
+    fn checked(&mut self, work: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
+        let outcome = catching(|| work(self));
+        let reported = self.shared.graph.tally.take_failure();
+        match outcome {
+            Err(error) if error.kind() != ErrorKind::Record => Err(error),
+            // A later error may be due to the value that has replaced the failed one.
+            _ if reported.is_err() => {
+                self.failure = DropReason::Failed;
+                reported
+            }
+            outcome => outcome,
+        }
+    }
+
+    fn undone_on_error(&mut self, work: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
+        let extent = self.out.extent();
+        let savepoint = self.state.savepoint();
+        let cached = self.state.caches.mark();
+
+        let outcome = self.checked(work);
+        if outcome.is_ok() {
+            self.state.release(savepoint);
+        } else {
+            self.state.undo_to(savepoint);
+            self.state.caches.undo_to(cached);
+            self.out.truncate(extent);
+        }
+        outcome
+    }
+
     fn handle_failure(&mut self, subject: Subject<'_>, error: Error) -> Result<()> {
-        let settings = self.shared.settings;
+        // A result has failed by itself. Skipping the record that has caused it would not help.
+        if error.culprit().is_some() {
+            return Err(error);
+        }
         let reason = std::mem::replace(&mut self.failure, DropReason::Failed);
-        let policy = if reason == DropReason::Unreadable { &settings.on_unreadable } else { &settings.on_failure };
         let error = error.about(self.describe(subject));
-        if error.kind() != ErrorKind::Record || *policy == Policy::Fail {
+        if error.kind() != ErrorKind::Record {
             return Err(error);
         }
 
         let message = error.to_string();
-        if let Policy::DeadLetter(topic) = policy
-            && let Err(why) = self.write_dead_letter(topic, subject, &message)
-        {
-            fail!(Topic, "{message}; its dead letter cannot be written to topic {topic}: {why}");
+        match self.policy(subject, reason) {
+            Policy::Fail => return Err(error.caused_by(self.culprit(subject))),
+            Policy::Skip => {}
+            Policy::DeadLetter => self.keep_as_dead_letter(subject, &message)?,
         }
         self.out.skipped = Some(message);
 
         self.headers.clear();
         self.report(subject, reason)
+    }
+
+    fn policy(&self, Subject { topic, record, .. }: Subject<'_>, reason: DropReason) -> Policy {
+        let settings = self.shared.settings;
+        let policy = if reason == DropReason::Unreadable { settings.on_unreadable } else { settings.on_failure };
+
+        let is_listed = topic.is_some_and(|topic| {
+            let name = &self.shared.layout.names[topic];
+            settings.skipped_records.iter().any(|place| place.is_at(name, self.partition, record.offset))
+        });
+        let is_excepted = is_listed || reason == DropReason::Rejected && settings.skips_unwritable;
+        if policy == Policy::Fail && is_excepted { Policy::Skip } else { policy }
+    }
+
+    fn culprit(&self, Subject { topic, record, .. }: Subject<'_>) -> Culprit {
+        let Some(topic) = topic else { return Culprit::Result };
+        let topic = self.shared.layout.names[topic].to_string();
+        Culprit::Record(RecordPlace { topic, partition: self.partition, offset: record.offset })
+    }
+
+    fn keep_as_dead_letter(&mut self, subject: Subject<'_>, message: &str) -> Result<()> {
+        let settings = self.shared.settings;
+        if let Some(topic) = &settings.dead_letter_topic
+            && let Err(why) = self.write_dead_letter(topic, subject, message)
+        {
+            fail!(Topic, "{message}; its dead letter cannot be written to topic {topic}: {why}");
+        }
+        Ok(())
     }
 
     fn describe(&self, Subject { node, topic, record }: Subject<'_>) -> String {
@@ -255,6 +342,13 @@ pub(crate) fn catching<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
         let message = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
         fail!(Record, "an operator has panicked: {}", message.unwrap_or_default())
     })
+}
+
+/// The bytes of a key or a value for a dead letter. They are empty if it has none.
+fn letter_part<T: Data>(data: Option<&T>) -> Bytes {
+    let mut bytes = Vec::new();
+    let is_encoded = data.is_some_and(|data| !data.is_null() && data.encode(&mut bytes).is_ok());
+    if is_encoded { bytes.into() } else { Bytes::new() }
 }
 
 fn error_header(name: &str, value: &(impl ToString + ?Sized)) -> (String, Option<Bytes>) {

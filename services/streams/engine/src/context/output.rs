@@ -16,7 +16,7 @@ use crate::progress::Authors;
 use crate::rejections::Rejections;
 use crate::state::Blob;
 use crate::topology::{Graph, NodeId};
-use crate::{Deviations, DropReason};
+use crate::{Deviations, DropReason, Error};
 
 /// Numbers of dropped records, by operator and reason.
 pub(crate) type Drops = BTreeMap<(NodeId, DropReason), u64>;
@@ -39,6 +39,10 @@ pub(crate) struct Output {
     pub dropped: Drops,
     /// The error of the last record that was skipped.
     pub skipped: Option<String>,
+    /// The errors of the records before which the member is to stop, once it has repeated the work before them.
+    pub failures: Vec<Error>,
+    /// The one of them that a task has reached.
+    pub reached_failure: Option<Error>,
     /// The timestamp of the last record that was ahead of the wall clock, if that matters to an operator.
     pub ahead: Option<i64>,
     /// What the current step has dropped.

@@ -72,7 +72,7 @@ fn coalesce<K: Data, V: Data>(cx: &mut Context<'_>, node: NodeId, record: Record
     let scratch = &mut cx.out.scratch;
     let new_bytes = encoded_len(change.new.as_ref(), scratch)?;
 
-    let mut cache = cx.state.caches.writer::<K, Update<V>>(node, &cx.shared.settings.on_failure);
+    let mut cache = cx.state.caches.writer::<K, Update<V>>(node, cx.shared.settings.may_skip());
     if let Some((place, _)) = cache.find(&id) {
         cache.update(place, timestamp, |update| {
             update.change.new = change.new;

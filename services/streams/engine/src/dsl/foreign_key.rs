@@ -147,7 +147,7 @@ impl<F: Data, S> Subscriber<F, S> {
 
         let select = |row: &V| (self.foreign_key)(&key, row).filter(|foreign_key| !foreign_key.is_null());
         let new = change.new.as_ref().and_then(select);
-        let old = change.old.as_ref().and_then(select);
+        let old = cx.of_old_row(|| change.old.as_ref().and_then(select));
         let has_moved = old.is_some() && (new.is_none() || cx.bytes(&new)? != cx.bytes(&old)?);
 
         let hash = match &change.new {

@@ -330,7 +330,8 @@ fn forward_each<K: Data, V: Data>(
     time: i64,
 ) -> Result<()> {
     for RowChange { key, old, new } in results {
-        cx.isolate(node, |cx| cx.forward(node, Record::new(key, Change::new(new, old), time)), || None)?;
+        let letter = cx.letter_of(&key, new.as_ref());
+        cx.isolate(node, |cx| cx.forward(node, Record::new(key, Change::new(new, old), time)), || letter)?;
     }
     Ok(())
 }

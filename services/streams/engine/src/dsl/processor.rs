@@ -173,7 +173,7 @@ impl<K: Clone + 'static, V: Clone + 'static> ProcessorContext<'_, '_, K, V> {
     /// The handler does not skip it.
     #[doc(hidden)]
     pub fn skip_result(&mut self, error: crate::Error) -> Result<()> {
-        self.cx.isolate(self.node, |_| Err(error), || None)
+        self.cx.skip_result(self.node, error)
     }
 }
 

@@ -190,7 +190,8 @@ impl<K: Data, V: Data> Table<K, V> {
 
         let changes = self.changes.then(name, &[], move |cx, node, Record { key, value: change, timestamp }| {
             let new = change.new.and_then(|row| map(&key, row));
-            let old = change.old.filter(|_| own_old_values.are_wanted()).and_then(|row| map(&key, row));
+            let old = change.old.filter(|_| own_old_values.are_wanted());
+            let old = cx.of_old_row(|| old.and_then(|row| map(&key, row)));
             if empty_changes == EmptyChanges::Dropped && new.is_none() && old.is_none() {
                 return Ok(());
             }

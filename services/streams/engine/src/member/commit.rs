@@ -187,6 +187,7 @@ impl Member {
         self.stats.aborts += 1;
         self.output.discard();
         self.topology.0.tally.drain_into(&mut Deviations::default());
+        _ = self.topology.0.tally.take_failure();
 
         for replica in self.replicas.values_mut().filter(|replica| matches!(replica.role, Role::Running(_))) {
             if self.settings.has(Bug::KeepAborted) {

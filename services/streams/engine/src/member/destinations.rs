@@ -33,7 +33,7 @@ const CREATE_TIMEOUT_MS: i32 = 10_000;
 pub(super) struct Destinations {
     /// The client's `allow.auto.create.topics`.
     may_auto_create: bool,
-    dead_letter_topic: Option<String>,
+    dead_letter_topic: Option<Arc<str>>,
     ask_at: Option<Instant>,
     describing: Option<CommandId>,
     creating: Option<CommandId>,
@@ -44,8 +44,7 @@ pub(super) struct Destinations {
 
 impl Destinations {
     pub fn new(may_auto_create: bool, settings: &Settings) -> Self {
-        let dead_letter_topic = settings.dead_letter_topic().map(str::to_owned);
-        Self { may_auto_create, dead_letter_topic, ..Self::default() }
+        Self { may_auto_create, dead_letter_topic: settings.dead_letter_topic.clone(), ..Self::default() }
     }
 
     pub fn waits_for(&self, id: CommandId) -> bool {

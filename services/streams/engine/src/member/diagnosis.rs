@@ -251,7 +251,7 @@ fn decide_rule(shared: Shared<'_>, culprit: &OutgoingRecord, code: ErrorCode, wh
     // Only the records for computed and dead-letter topics lack a partition.
     let is_destination = culprit.partition.is_none();
     if is_about_topic(code) {
-        if is_destination && shared.settings.dead_letter_topic() != Some(&culprit.topic) {
+        if is_destination && shared.settings.dead_letter_topic.as_deref() != Some(&*culprit.topic) {
             return Ok(Some(Rule::Unwritable));
         }
     } else if is_destination || role == Some(TopicRole::External) {

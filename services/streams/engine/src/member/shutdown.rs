@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use highwater_base::time::Instant;
 
-use crate::Result;
+use crate::{Error, Result};
 
 /// How long a member that stops waits for its last commit and its group.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -14,6 +14,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 pub(super) struct Shutdown {
     /// Once it has begun: its deadline, and why the member stops.
     begun: Option<(Instant, Result<()>)>,
+    /// What an orderly shutdown ends with, if its cause is a record that fails.
+    orderly_outcome: Option<Result<()>>,
     is_complete: bool,
 }
 
@@ -37,7 +39,13 @@ impl Shutdown {
 
     /// Why the member has stopped. `None` until the shutdown is complete.
     pub fn outcome(&self) -> Option<&Result<()>> {
-        self.begun.as_ref().filter(|_| self.is_complete).map(|(_, outcome)| outcome)
+        let (_, outcome) = self.begun.as_ref().filter(|_| self.is_complete)?;
+        self.orderly_outcome.as_ref().filter(|_| outcome.is_ok()).or(Some(outcome))
+    }
+
+    /// Lets the shutdown commit as usual, and then report an error.
+    pub fn end_with(&mut self, error: Error) {
+        self.orderly_outcome = Some(Err(error));
     }
 
     /// Begins the shutdown, or replaces its outcome and deadline.

@@ -10,11 +10,13 @@ use super::prefetch::limit_prefetch;
 use super::slice::Budget;
 use super::{Member, Outbox, RETRY_PAUSE, shared_of};
 use crate::context::Shared;
-use crate::{ErrorKind, Neighbours, Result};
+use crate::{Culprit, Error, ErrorKind, Neighbours, Result};
 
 /// A slow member works this many times as long as its last commit took, up to [`COMMIT_DEFERRAL_MAX`].
 const WORK_PER_COMMIT: u32 = 4;
 const COMMIT_DEFERRAL_MAX: Duration = Duration::from_secs(2);
+/// The most records that fail while a member repeats the work before the first. Each costs a transaction.
+const FAILURES_MAX: usize = 8;
 
 impl Member {
     /// Whether a step has blocked the thread lately.
@@ -58,7 +60,13 @@ impl Member {
         });
 
         self.writer.steps += steps - budget.steps;
-        self.finish_slice(now, budget.start, outcome, out).map(drop)
+        self.finish_slice(now, budget.start, outcome, out)?;
+
+        if let Some(error) = self.output.reached_failure.take() {
+            self.stop(now, Ok(()));
+            self.shutdown.end_with(error);
+        }
+        Ok(())
     }
 
     /// Flushes the caches of all tasks for a commit. Returns false if it had to roll back instead.
@@ -146,7 +154,21 @@ impl Member {
                 self.pause_until(now.mono + RETRY_PAUSE);
                 Ok(false)
             }
+            Err(error) if self.may_commit_before(&error) => {
+                self.output.failures.push(error);
+                self.roll_back(now);
+                Ok(false)
+            }
             outcome => outcome.map(|()| true),
         }
+    }
+
+    /// Whether the work before a failed record is repeated and committed. The record has left its changes in it.
+    fn may_commit_before(&self, error: &Error) -> bool {
+        let failures = &self.output.failures;
+        self.settings.commits_before_failure
+            && matches!(error.culprit(), Some(Culprit::Record(_)))
+            && failures.len() < FAILURES_MAX
+            && failures.iter().all(|earlier| earlier.culprit() != error.culprit())
     }
 }

@@ -85,7 +85,7 @@ impl<K: Data, V: 'static, A: Data> Combiner<K, V, A> {
         id.extend_from_slice(&pane.start.to_be_bytes());
         key.encode_in_form(cx.shared.settings.key_form(), id)?;
 
-        let mut cache = cx.state.caches.writer::<K, Accumulator<A>>(node, &cx.shared.settings.on_failure);
+        let mut cache = cx.state.caches.writer::<K, Accumulator<A>>(node, cx.shared.settings.may_skip());
         let time = cache.time().max(timestamp);
         // A pane that has ended gets few more records, and its windows may be due.
         if self.is_final && (0..pane.start).contains(&cache.time()) {

@@ -70,7 +70,7 @@ impl<K: Data, V: Data> GroupedTable<K, V> {
 
             let regroup = |row| Some(select(&key, row)).filter(|(group, value)| !group.is_null() && !value.is_null());
             let new = change.new.and_then(regroup);
-            let old = change.old.and_then(regroup);
+            let old = cx.of_old_row(|| change.old.and_then(regroup));
             forward_updates(cx, node, new, old, timestamp)
         }))
     }

@@ -117,7 +117,7 @@ impl<K: Data, V: Data> Table<K, V> {
                 return Ok(());
             }
 
-            let old = if old_values.are_wanted() { join(change.old, partner.clone()) } else { None };
+            let old = if old_values.are_wanted() { cx.of_old_row(|| join(change.old, partner.clone())) } else { None };
             let new = join(change.new, partner);
             let timestamp = timestamp.max(partner_time.unwrap_or(0));
             cx.forward(node, Record::new(key, Change::new(new, old), timestamp))
