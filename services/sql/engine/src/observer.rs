@@ -171,22 +171,20 @@ impl StepObserver {
         self.observer.report(self.step, stage, error);
     }
 
-    /// The result of a computation. An error is reported.
+    /// The result of a computation. With an error, the current record [fails](Self::fail).
     #[inline]
     pub fn ok<T>(&self, outcome: crate::Result<T>) -> Option<T> {
-        self.ok_or_altered(outcome, Alteration::FailedExpression)
+        if let Err(error) = &outcome {
+            self.fail(error);
+        }
+        outcome.ok()
     }
 
-    /// The same, with the reason for which an error alters the result.
-    #[inline]
-    pub fn ok_or_altered<T>(&self, outcome: crate::Result<T>, reason: Alteration) -> Option<T> {
-        outcome.inspect_err(|error| self.report_altered(reason, error)).ok()
-    }
-
+    /// Lets the current record fail. The caller goes on with any value, since nothing of the record is committed.
     #[cold]
-    pub fn report_altered(&self, reason: Alteration, error: &dyn Display) {
+    pub fn fail(&self, error: &dyn Display) {
         self.report(Stage::Processing, error);
-        self.observer.tally.mark_altered(reason.name());
+        self.observer.tally.fail(&format_args!("{:.MESSAGE_CHARS_MAX$}", error.to_string()));
     }
 
     /// Passes a record's value on. A record without one counts as dropped.

@@ -133,11 +133,7 @@ impl Caches {
 
     /// The cache of an operator, which is created if it is missing.
     #[inline]
-    pub fn writer<K: Send + 'static, V: Cached<K>>(
-        &mut self,
-        node: NodeId,
-        may_skip: bool,
-    ) -> CacheWriter<'_, K, V> {
+    pub fn writer<K: Send + 'static, V: Cached<K>>(&mut self, node: NodeId, may_skip: bool) -> CacheWriter<'_, K, V> {
         let place = self.place_of(node).unwrap_or_else(|place| {
             self.caches.insert(place, (node, Box::new(Cache::<K, V>::new())));
             place

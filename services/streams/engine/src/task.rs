@@ -323,9 +323,7 @@ impl Task {
     #[inline]
     fn stops_before(&self, chosen: Candidate, cx: &mut Context<'_>) -> bool {
         let topic = &self.inputs[chosen.input].partition.topic;
-        let is_about_record = |error: &&Error| {
-            matches!(error.culprit(), Some(Culprit::Record(place)) if place.is_at(topic, self.id.partition, chosen.offset))
-        };
+        let is_about_record = |error: &&Error| matches!(error.culprit(), Some(Culprit::Record(place)) if place.is_at(topic, self.id.partition, chosen.offset));
         let Some(error) = cx.out.failures.iter().find(is_about_record).cloned() else { return false };
         cx.out.reached_failure.get_or_insert(error);
         true

@@ -14,7 +14,7 @@ use smallvec::SmallVec;
 
 use super::collection::{Collection, Entries};
 use super::{Row, extreme};
-use crate::observer::{Alteration, StepObserver};
+use crate::observer::StepObserver;
 use crate::plan::Call;
 
 /// The largest inline state of a call that need not read its elements for each row.
@@ -25,7 +25,7 @@ const EMITTED_INLINE_BYTES_MAX: usize = 128 << 10;
 /// The calls of an aggregation. A group has a state for each.
 pub(crate) struct Accumulators(Vec<Accumulator>);
 
-/// The calls of a streaming aggregation. A failing call is logged, and large states have an entry for each element.
+/// The calls of a streaming aggregation. A failing call fails its record, and large states have an entry for each element.
 pub(super) struct StoredAccumulators {
     pub calls: Accumulators,
     pub observer: StepObserver,
@@ -125,8 +125,8 @@ impl StoredAccumulators {
     pub fn update_inline(&self, mut states: Row, row: Option<Row>, sign: i64) -> Row {
         let Some(row) = row else { return states };
         for (call, state) in self.calls.0.iter().zip(&mut states.0) {
-            if let Some(args) = self.observer.ok(call.arguments(&row.0)) {
-                self.observer.ok_or_altered(call.update(state, &args, sign), Alteration::Overflow);
+            if let Some(args) = self.arguments(call, &row.0, sign) {
+                self.observer.ok(call.update(state, &args, sign));
             }
         }
         states
@@ -135,14 +135,25 @@ impl StoredAccumulators {
     /// For calls that cannot grow.
     pub fn merge_inline(&self, mut states: Row, later: Row) -> Row {
         for ((call, state), later) in self.calls.0.iter().zip(&mut states.0).zip(later.0) {
-            self.observer.ok_or_altered(call.aggregate.merge(state, later, &call.call.ty), Alteration::Overflow);
+            self.observer.ok(call.aggregate.merge(state, later, &call.call.ty));
         }
         states
     }
 
+    /// A row that is taken out never fails: if its arguments do, it was not added.
+    fn arguments<'a>(
+        &self,
+        call: &'a Accumulator,
+        row: &'a [Value],
+        sign: i64,
+    ) -> Option<SmallVec<[Cow<'a, Value>; 2]>> {
+        let args = call.arguments(row);
+        if sign < 0 { args.ok() } else { self.observer.ok(args) }
+    }
+
     fn apply(&self, states: &mut Row, row: &Row, sign: i64, store: &mut dyn Elements) -> streams::Result<()> {
         for (call, state) in self.calls.0.iter().zip(&mut states.0).filter(|(call, _)| !call.call.keeps_values) {
-            let Some(args) = self.observer.ok(call.arguments(&row.0)) else { continue };
+            let Some(args) = self.arguments(call, &row.0, sign) else { continue };
             if call.aggregate.ignores(&args) {
                 continue;
             }
@@ -154,7 +165,7 @@ impl StoredAccumulators {
                 if sign > 0 && args.first().is_some_and(|value| call.aggregate.omits(state, value)) {
                     self.report_full(call);
                 }
-                self.observer.ok_or_altered(call.update(state, &args, sign), Alteration::Overflow);
+                self.observer.ok(call.update(state, &args, sign));
                 self.maybe_move_out(call, state, store)?;
             }
         }
@@ -175,8 +186,7 @@ impl StoredAccumulators {
     }
 
     fn report_full(&self, call: &Accumulator) {
-        self.observer
-            .report_altered(Alteration::FullCollection, &format_args!("{} is full, and lacks a value", call.call));
+        self.observer.fail(&format_args!("{} is full, and lacks a value", call.call));
     }
 
     /// Updates `MIN` and `MAX` over a table. The new row comes first, so that a search for the next result ends at it.
@@ -189,7 +199,7 @@ impl StoredAccumulators {
     ) -> streams::Result<()> {
         for (call, state) in self.calls.0.iter().zip(&mut states.0).filter(|(call, _)| call.call.keeps_values) {
             for (row, sign) in [(new, 1), (old, -1)] {
-                let args = row.and_then(|row| self.observer.ok(call.arguments(&row.0))).unwrap_or_default();
+                let args = row.and_then(|row| self.arguments(call, &row.0, sign)).unwrap_or_default();
                 if let Some(value) = args.first().filter(|value| !is_null(value)) {
                     extreme::update(state, value, sign, call.call.name == "MAX", store)?;
                 }
@@ -223,7 +233,7 @@ impl StoredAccumulators {
     ) -> streams::Result<Value> {
         let lengths = [&earlier, &later].map(|state| call.collection(state).map(|collection| collection.len));
         if lengths == [None, None] && !call.may_exceed_limit(&earlier, &later) {
-            self.observer.ok_or_altered(call.aggregate.merge(&mut earlier, later, &call.call.ty), Alteration::Overflow);
+            self.observer.ok(call.aggregate.merge(&mut earlier, later, &call.call.ty));
             self.maybe_move_out(call, &mut earlier, store)?;
             return Ok(earlier);
         }

@@ -1,4 +1,4 @@
-//! The expressions of one step of a streaming query. One that fails is NULL, and is logged.
+//! The expressions of one step of a streaming query. If one fails, so does the record.
 
 use std::borrow::Cow;
 use std::sync::Arc;

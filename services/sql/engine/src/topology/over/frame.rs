@@ -17,7 +17,6 @@ use highwater_sql_syntax::fail;
 use highwater_streams_engine::{Error, ErrorKind, Group, Result};
 
 use super::entry_key;
-use crate::observer::Alteration;
 use crate::plan::Call;
 use crate::topology::{Evaluator, Row};
 
@@ -64,7 +63,7 @@ impl FramedAggregate {
 
             let whole = self.merged(front, queue.back.clone());
             if whole.is_none() {
-                self.args.observer.report_altered(Alteration::Overflow, &format_args!("{} is out of range", self.call));
+                self.args.observer.fail(&format_args!("{} is out of range", self.call));
             }
             let result = whole.map_or(Value::Null, |state| self.aggregate.finish(&state, &self.call.args));
             for row in rows {
