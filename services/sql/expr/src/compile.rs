@@ -18,6 +18,23 @@ use crate::{Expr, Op, TimePattern, Value};
 /// The bytes of all intermediate results of one evaluation. It bounds the time of nested lambdas too.
 pub(crate) const WORK_BYTES_MAX: usize = 64 << 20;
 
+/// The functions that test for NULL. Within their arguments, a conversion that fails is NULL.
+const NULL_TESTS: [&str; 3] = ["COALESCE", "IFNULL", "IS NULL"];
+/// The functions that fail for a value that does not have the expected form.
+const CONVERSIONS: [&str; 11] = [
+    "CAST",
+    "PARSE_DATE",
+    "PARSE_TIME",
+    "PARSE_TIMESTAMP",
+    "STRINGTODATE",
+    "STRINGTOTIMESTAMP",
+    "TO_BYTES",
+    "INT_FROM_BYTES",
+    "BIGINT_FROM_BYTES",
+    "DOUBLE_FROM_BYTES",
+    "URL_DECODE_PARAM",
+];
+
 /// What functions know beyond their arguments.
 pub trait Environment: Send + Sync {
     /// Milliseconds since the Unix epoch.
@@ -92,16 +109,21 @@ impl Compiled {
     /// # Errors
     /// This version has no such function, or a constant pattern is invalid.
     pub fn new(expr: &Expr, context: &Context) -> Result<Self> {
+        Self::compile(expr, context, false)
+    }
+
+    /// With `is_tested`, the expression is within one of the [`NULL_TESTS`].
+    fn compile(expr: &Expr, context: &Context, is_tested: bool) -> Result<Self> {
         let malformed = || Error::new("an expression of the plan is malformed");
         Ok(Self(match &expr.op {
             Op::Column(position, _) => Node::Column(*position),
             Op::Literal(_) => Node::Constant(expr.value().ok_or_else(malformed)?),
             Op::Subquery(index) => Node::Constant(context.subqueries.get(*index).ok_or_else(malformed)?.clone()),
-            Op::Lambda => return Self::new(expr.args.first().ok_or_else(malformed)?, context),
+            Op::Lambda => return Self::compile(expr.args.first().ok_or_else(malformed)?, context, is_tested),
             Op::Variable(index) => Node::Variable(*index),
             Op::Call(name) => {
                 let Some(function) = Function::named(name) else { fail!("this version has no function {name}") };
-                compile_call(function, expr, context)?
+                compile_call(function, expr, context, is_tested)?
             }
         }))
     }
@@ -184,12 +206,15 @@ impl Compiled {
     }
 }
 
-fn compile_call(function: &'static Function, expr: &Expr, context: &Context) -> Result<Node> {
-    let mut args = Compiled::all(&expr.args, context)?;
+fn compile_call(function: &'static Function, expr: &Expr, context: &Context, is_tested: bool) -> Result<Node> {
+    let are_tested = is_tested || NULL_TESTS.contains(&function.name);
+    let args = expr.args.iter().map(|arg| Compiled::compile(arg, context, are_tested));
+    let mut args = args.collect::<Result<Vec<_>>>()?;
+
     let arg_types = expr.args.iter().map(|arg| arg.ty.clone()).collect();
     let about =
         About { name: function.name, ty: expr.ty.clone(), arg_types, environment: Arc::clone(&context.environment) };
-    let evaluate: Evaluate = match function.body {
+    let mut evaluate: Evaluate = match function.body {
         Body::Lazy(evaluate) => return Ok(Node::Lazy(evaluate, args)),
         Body::Strict(evaluate) | Body::Lenient(evaluate) => Box::new(evaluate),
         Body::Regex(inputs, prepare, evaluate) => prepared(expr, &about, inputs, prepare, evaluate)?,
@@ -201,6 +226,11 @@ fn compile_call(function: &'static Function, expr: &Expr, context: &Context) -> 
             prepared(expr, &about, &[1, 2], prepare, evaluate)?
         }
     };
+    if is_tested && CONVERSIONS.contains(&function.name) {
+        let convert = evaluate;
+        evaluate = Box::new(move |args| Ok(convert(args).unwrap_or(Value::Null)));
+    }
+
     let is_strict = !matches!(function.body, Body::Lenient(_));
     let shortcut = Shortcut::of(function.name, expr, &mut args);
     Ok(Node::Eager(Call { about, args, is_strict, evaluate, shortcut }.into()))
