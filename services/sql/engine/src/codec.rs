@@ -34,6 +34,9 @@ use crate::{Columns, Source};
 
 type Result<T> = std::result::Result<T, SerdeError>;
 
+/// The key of a table's row for NULL, in the format KAFKA and inside a query. It is neither UTF-8 nor as long as a
+/// number. A compacted topic takes no record without a key.
+pub(crate) const NULL_KEY: &[u8] = b"\xffNULL";
 /// The magic byte and the id before a payload with a registered schema.
 const FRAME_BYTES: usize = 5;
 /// The first capacity for an encoded column, so that few records need more.
@@ -184,6 +187,33 @@ impl Codec {
         Ok(Some(out))
     }
 
+    /// The bytes of a table's key that has a NULL. It fails if they would be read as another key.
+    pub fn encode_key_with_null(&self, parts: Vec<Value>) -> Result<Vec<u8>> {
+        let bytes = match (self.encode(parts.clone())?, self.encoding) {
+            (Some(bytes), _) => bytes,
+            (None, Encoding::Json) => b"null".to_vec(),
+            (None, Encoding::Avro | Encoding::JsonSr) => self.schemas.encode_null()?,
+            (None, _) => NULL_KEY.to_vec(),
+        };
+
+        let has_same_nulls = self.decode(&bytes)?.iter().map(is_null).eq(parts.iter().map(is_null));
+        if !has_same_nulls {
+            return Err(SerdeError::new(format!(
+                "{} cannot express NULL in this key; use KEY_FORMAT='JSON', or COALESCE in GROUP BY",
+                self.encoding.name()
+            )));
+        }
+        Ok(bytes)
+    }
+
+    /// Whether a key whose columns are all NULL says so. JSON may also have only fields of other names.
+    pub fn spells_null(&self, bytes: &[u8]) -> bool {
+        let Some(writer) = &self.object_writer else { return true };
+        let mut expected = Vec::new();
+        writer.write(&vec![Value::Null; self.width], &mut expected);
+        bytes.eq_ignore_ascii_case(&expected)
+    }
+
     /// Registers the schema that it writes, if it has one.
     pub fn register(&self) -> Result<()> {
         if self.encoding.language().is_some() && self.width > 0 { self.schemas.register() } else { Ok(()) }
@@ -274,6 +304,7 @@ pub(crate) fn is_native(ty: &Type) -> bool {
 
 pub(crate) fn read_native(bytes: &[u8], ty: &Type) -> Result<Value> {
     match ty {
+        _ if bytes == NULL_KEY && *ty != Type::Bytes => Ok(Value::Null),
         Type::Int => i32::decode(bytes).map(Value::Int32),
         Type::BigInt => i64::decode(bytes).map(Value::Int64),
         Type::Double => f64::decode(bytes).map(Value::Float64),

@@ -163,7 +163,8 @@ impl fmt::Display for Join {
 impl fmt::Display for Call {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let args = if self.args.is_empty() { "*".to_owned() } else { list(&self.args) };
-        write!(f, "{}({}{args})", self.name, if self.is_distinct { "DISTINCT " } else { "" })
+        let limit = self.limit.map(|limit| format!(" LIMIT {limit}")).unwrap_or_default();
+        write!(f, "{}({}{args}{limit})", self.name, if self.is_distinct { "DISTINCT " } else { "" })
     }
 }
 

@@ -65,7 +65,9 @@ impl Partitioning {
         let mut candidates = ALL;
         for edge in [Edge::Oldest, Edge::Newest] {
             for (partition, record) in sample(platform, &source.topic, partitions, edge)? {
-                candidates &= record.key.map_or(ALL, |key| partitioners_of(&key, partition, partitions));
+                // A stream's records without a key are one group, and can be in any partition.
+                let without_key = if source.kind == SourceKind::Stream && partition != 0 { 0 } else { ALL };
+                candidates &= record.key.map_or(without_key, |key| partitioners_of(&key, partition, partitions));
             }
         }
 

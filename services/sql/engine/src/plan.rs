@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 
 use highwater_sql_expr::{Aggregate, Expr};
 use highwater_sql_syntax::Type;
-use highwater_sql_syntax::ast::{JoinKind, Window, Within};
+use highwater_sql_syntax::ast::{JoinKind, SourceKind, Window, Within};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::over::{Expiry, Ordering, Over, OverFunction, PRECEDING_ROWS_MAX, RANKS_MAX, SortKey, TopN};
@@ -20,7 +20,7 @@ use crate::{Columns, Source};
 
 /// The version of the plans that this program writes. A server ignores fields that it does not know, so a field that
 /// a query's state depends on needs a new version.
-pub(crate) const PLAN_VERSION: u32 = 3;
+pub(crate) const PLAN_VERSION: u32 = 4;
 /// The versions of the plans that this program reads.
 pub(crate) const PLAN_VERSIONS: RangeInclusive<u32> = 1..=PLAN_VERSION;
 
@@ -51,6 +51,11 @@ pub(crate) struct Layout {
     pub partitionings: BTreeMap<String, Partitioning>,
     #[serde(default)]
     pub column_rules: ColumnRules,
+    /// Whether the `SUM` of `INT` in a `GROUP BY` is a `BIGINT`.
+    #[serde(default)]
+    pub widens_sums: bool,
+    #[serde(default)]
+    pub null_groups: NullGroups,
     /// Whether the rows for final results are combined where they can be. A repartition then has partial aggregates.
     #[serde(default)]
     pub combines_rows: bool,
@@ -66,6 +71,18 @@ pub(crate) struct Layout {
     /// The topics of the tables that have a `TIMESTAMP` column, and keys in several partitions.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub scattered_tables: BTreeSet<String>,
+}
+
+/// Which of a query's groups may have NULL in their key. A row of any other such group fails.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum NullGroups {
+    /// For the plans before version 4, whose state lacks the rows of those groups.
+    #[default]
+    Never,
+    /// For a queries file. It may have such a state, and would take rows out of it that were never added.
+    OfStreams,
+    Always,
 }
 
 /// How computed columns get their types and names.
@@ -109,7 +126,8 @@ pub(crate) enum Operation {
         arrays: Vec<Expr>,
         kept: Vec<usize>,
     },
-    /// Gives a stream a new key. It is null if a part is, unless the stream is only partitioned by it.
+    /// Gives a stream a new key. It is null if a part is, unless the stream is only partitioned by it. An aggregation
+    /// gives those rows the keys of their groups.
     Rekey {
         key: Vec<Expr>,
         keeps_nulls: bool,
@@ -170,6 +188,9 @@ pub(crate) struct Call {
     /// Whether it is `MIN` or `MAX` over a table, which keeps all values in their order.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_values: bool,
+    /// The most values of `COLLECT_LIST` or `COLLECT_SET`, if the user has set a limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit: Option<u32>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -223,6 +244,12 @@ impl Operation {
     /// Whether it removes old windows from its state, and leaves their rows in the result.
     pub fn forgets_windows(&self) -> bool {
         matches!(self, Self::WindowRows(_) | Self::TopN(TopN { expiry: Some(Expiry::Window { .. }), .. }))
+    }
+}
+
+impl NullGroups {
+    pub fn include(self, input: SourceKind) -> bool {
+        self == Self::Always || self == Self::OfStreams && input == SourceKind::Stream
     }
 }
 

@@ -27,7 +27,7 @@ use highwater_sql_syntax::{Result, Span, Type, fail};
 pub(crate) use self::binder::Binder;
 pub(crate) use self::placement::Evidence;
 use self::relation::{Column, Placement, Relation};
-use crate::plan::{ColumnRules, DISORDER_MS, Layout, Operation, Plan, Step};
+use crate::plan::{ColumnRules, DISORDER_MS, Layout, NullGroups, Operation, Plan, Step};
 use crate::source::KeyWindow;
 use crate::topology::KeyEncoding;
 use crate::{Catalog, Columns, Parameter, Platform, inference, information_schema};
@@ -67,6 +67,14 @@ pub(crate) struct Planner<'a> {
     shared_topics: BTreeSet<String>,
     /// The session's time to live for state.
     ttl_ms: Option<i64>,
+    collection_limits: CollectionLimits,
+}
+
+/// The session's limits on the values of `COLLECT_LIST` and `COLLECT_SET`.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct CollectionLimits {
+    pub list: Option<u32>,
+    pub set: Option<u32>,
 }
 
 /// What a subquery in an expression yields.
@@ -113,6 +121,8 @@ impl<'a> Planner<'a> {
             layout: Layout {
                 key_encoding: KeyEncoding::Canonical,
                 column_rules: ColumnRules::Revised,
+                widens_sums: true,
+                null_groups: NullGroups::Always,
                 disorder_ms: DISORDER_MS,
                 reads_exactly: true,
                 ..Layout::default()
@@ -122,6 +132,7 @@ impl<'a> Planner<'a> {
             upper_bounds: over::UpperBounds::new(),
             shared_topics: BTreeSet::new(),
             ttl_ms: None,
+            collection_limits: CollectionLimits::default(),
         }
     }
 
@@ -134,8 +145,13 @@ impl<'a> Planner<'a> {
         Self { ttl_ms, ..self }
     }
 
+    pub fn with_collection_limits(self, collection_limits: CollectionLimits) -> Self {
+        Self { collection_limits, ..self }
+    }
+
     pub fn with_column_rules(mut self, rules: ColumnRules) -> Self {
         self.layout.column_rules = rules;
+        self.layout.widens_sums &= rules != ColumnRules::Original;
         self
     }
 

@@ -9,7 +9,7 @@ use highwater_serdes::SerdeError;
 use highwater_sql_expr::json::Cell;
 use highwater_sql_expr::value::{self, is_null};
 use highwater_sql_expr::{TimePattern, Value};
-use highwater_sql_syntax::ast::Role;
+use highwater_sql_syntax::ast::{Role, SourceKind};
 use highwater_sql_syntax::{Error, fail};
 use highwater_streams_engine::RawRecord;
 
@@ -70,6 +70,7 @@ pub(crate) struct Decoded {
 
 /// Writes all columns.
 pub(crate) struct Writer {
+    is_table: bool,
     key: Codec,
     key_width: usize,
     window: Option<KeyWindow>,
@@ -206,13 +207,21 @@ impl Reader {
         self.key_width > 0 || self.window.is_some()
     }
 
-    /// The key of a table's record. Scans ignore a NULL key, so this fails for Debezium's truncation, which has one.
-    pub fn table_key(&self, record: &RawRecord) -> Result<Vec<Value>> {
+    /// The key of a table's record, if it has one. This fails for Debezium's truncation, which has none.
+    pub fn table_key(&self, record: &RawRecord) -> Result<Option<Vec<Value>>> {
         let key = self.key(record.key.as_deref())?;
-        if self.debezium_width.is_some() && key.iter().all(value::is_null) {
+        if !key.iter().all(is_null) || self.has_null_group(record) {
+            return Ok(Some(key));
+        }
+        if self.debezium_width.is_some() {
             self.values(record)?;
         }
-        Ok(key)
+        Ok(None)
+    }
+
+    /// For a table's record whose key's columns are all NULL: whether it is the row for NULL, or just lacks a key.
+    pub fn has_null_group(&self, record: &RawRecord) -> bool {
+        self.debezium_width.is_none() && record.key.as_ref().is_some_and(|bytes| self.key.spells_null(bytes))
     }
 
     /// The key's columns, and the bounds of its window.
@@ -261,7 +270,8 @@ impl Writer {
 
         let key = Codec::new(source, Part::Key, None, registry)?;
         let value = Codec::new(source, Part::Value, None, registry)?;
-        Ok(Self { key, key_width: source.columns_in(&Role::Key).len(), window: source.window, value, time })
+        let is_table = source.kind == SourceKind::Table;
+        Ok(Self { is_table, key, key_width: source.columns_in(&Role::Key).len(), window: source.window, value, time })
     }
 
     pub fn register(&self) -> crate::Result<()> {
@@ -308,7 +318,8 @@ impl Writer {
 
     fn key(&self, mut key: Vec<Value>) -> Result<Option<Vec<u8>>, SerdeError> {
         let bounds = key.split_off(self.key_width.min(key.len()));
-        if key.iter().all(is_null) {
+        let is_of_group = self.is_table || !bounds.iter().all(is_null);
+        if key.is_empty() || !is_of_group && key.iter().all(is_null) {
             return Ok(None);
         }
         // Both zeros are one key, so they belong in one partition.
@@ -316,7 +327,11 @@ impl Writer {
             *number += 0.0;
         }
 
-        let Some(mut bytes) = self.key.encode(key)? else { return Ok(None) };
+        let mut bytes = if is_of_group && key.iter().any(is_null) {
+            self.key.encode_key_with_null(key)?
+        } else {
+            self.key.encode(key)?.unwrap_or_default()
+        };
         // A session's key ends in its end and then its start. Other windows have only their start.
         for bound in bounds.iter().take(self.window_bytes() / 8).rev() {
             bytes.extend(value::integer(bound).unwrap_or(0).to_be_bytes());

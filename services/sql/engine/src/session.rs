@@ -41,7 +41,7 @@ use crate::push::{self, Extent};
 use crate::{Columns, Entity, Output, Platform};
 
 /// The properties that a session may set. Streams gets them for the persistent queries that it creates.
-pub const PROPERTIES: [&str; 10] = [
+pub const PROPERTIES: [&str; 12] = [
     "auto.offset.reset",
     "commit.interval.ms",
     "max.task.idle.ms",
@@ -49,12 +49,17 @@ pub const PROPERTIES: [&str; 10] = [
     "partition.idle.ms",
     IDLE_PROPERTY,
     REPARTITION_PROPERTY,
+    LIST_LIMIT_PROPERTY,
+    SET_LIMIT_PROPERTY,
     COMBINE_PROPERTY,
     COALESCE_PROPERTY,
     TTL_PROPERTY,
 ];
 /// For how much event time a new query keeps the idle partitions of `OVER`, and the windows that it reads.
 const TTL_PROPERTY: &str = "highwater.state.ttl.ms";
+/// After how many values `COLLECT_LIST` and `COLLECT_SET` ignore further ones, as in ksqlDB.
+const LIST_LIMIT_PROPERTY: &str = "ksql.functions.collect_list.limit";
+const SET_LIMIT_PROPERTY: &str = "ksql.functions.collect_set.limit";
 /// Whether a new query combines the rows for its final results.
 const COMBINE_PROPERTY: &str = "highwater.combine.rows";
 /// Whether a query's aggregations emit only the last update of a key before each commit.
@@ -327,6 +332,9 @@ fn run_query<'a>(context: StatementContext<'a>, query: &'a Query, output: &mut d
 fn check_property(key: &str, value: &str) -> Result<()> {
     if key == IDLE_PROPERTY && value.parse::<u32>().is_err() {
         fail!("{key} must be a number of milliseconds");
+    }
+    if [LIST_LIMIT_PROPERTY, SET_LIMIT_PROPERTY].contains(&key) && value.parse::<i32>().is_err() {
+        fail!("{key} must be a number of values, or negative for no limit");
     }
     if key == TTL_PROPERTY && !value.parse::<i64>().is_ok_and(|ms| ms > 0) {
         fail!("{key} must be a positive number of milliseconds");

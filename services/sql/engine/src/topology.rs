@@ -9,6 +9,7 @@ mod collection;
 mod evaluator;
 mod extreme;
 mod flow;
+mod grouping;
 mod join;
 mod over;
 mod oversized;

@@ -1,7 +1,7 @@
 //! The table of aggregate functions.
 //!
-//! A state is a [`Value`] that starts as NULL, so stores can hold it. Its shape is part of the stored format. A sum that
-//! overflows has the result NULL. One of integers goes on as a decimal, and has a result again when it fits.
+//! A state is a [`Value`] that starts as NULL, so stores can hold it. Its shape is part of the stored format. A sum of
+//! integers that overflows goes on as a decimal, since the next change of a table's row may bring it back into range.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -13,8 +13,8 @@ use crate::functions::calculate;
 use crate::value::{self, compare, is_null};
 use crate::{Expr, Value, decimal, signature};
 
-/// The most elements that a function collects. Further ones are ignored, as in ksqlDB.
-const ELEMENTS_MAX: usize = 1000;
+/// The greatest number of values that a call such as `TOPK` can ask for.
+const COUNT_MAX: i64 = 1000;
 /// The type of a sum of integers while it overflows.
 const CARRIED: Type = Type::Decimal(DECIMAL_DIGITS_MAX, 0);
 const BY_OFFSET: &str = "T -> T | T, BOOLEAN -> T | T, INT, BOOLEAN? -> ARRAY<T>";
@@ -39,7 +39,7 @@ pub enum Growth {
     Counts,
     /// By each distinct value, in the order of arrival.
     Set,
-    /// By each value, until it is full.
+    /// By each value, until it has reached its limit.
     First,
     /// By each value, which then displaces the oldest.
     Last,
@@ -87,18 +87,13 @@ pub const AGGREGATES: &[Aggregate] = &[
         "The distinct values, exactly; also `COUNT(DISTINCT a)`.",
         Kind::CountDistinct,
     ),
-    new("SUM", "N -> N", "The sum.", Kind::Sum),
+    new("SUM", "N -> N", "The sum: a BIGINT for integers, and a decimal of 38 digits for decimals.", Kind::Sum),
     new("AVG", "DOUBLE -> DOUBLE", "The mean.", Kind::Average),
     new("MIN", "T -> T", "The least value.", Kind::Extreme(Ordering::Less)),
     new("MAX", "T -> T", "The greatest value.", Kind::Extreme(Ordering::Greater)),
-    new("COLLECT_LIST", "T -> ARRAY<T>", "The first 1,000 values, with NULL.", Kind::List),
-    new("COLLECT_SET", "T -> ARRAY<T>", "The first 1,000 distinct values, with NULL.", Kind::Set),
-    new(
-        "HISTOGRAM",
-        "STRING -> MAP<STRING, BIGINT>",
-        "The counts of the first 1,000 distinct values.",
-        Kind::Histogram,
-    ),
+    new("COLLECT_LIST", "T -> ARRAY<T>", "The values, with NULL.", Kind::List),
+    new("COLLECT_SET", "T -> ARRAY<T>", "The distinct values, with NULL.", Kind::Set),
+    new("HISTOGRAM", "STRING -> MAP<STRING, BIGINT>", "The count of each distinct value.", Kind::Histogram),
     new(
         "EARLIEST_BY_OFFSET",
         BY_OFFSET,
@@ -135,10 +130,10 @@ impl Aggregate {
         let args = args.into_iter().map(Some).collect();
         let (args, ty) = signature::resolve(self.name, self.signature, args, &mut |_, _| fail!("there is no lambda"))?;
 
-        let is_in_range = |count: i64| (1..=ELEMENTS_MAX as i64).contains(&count);
+        let is_in_range = |count: i64| (1..=COUNT_MAX).contains(&count);
         let is_valid = |arg: &Expr| arg.value().is_some_and(|literal| value::integer(&literal).is_none_or(is_in_range));
         if self.kind != Kind::Correlation && !args.iter().skip(1).all(is_valid) {
-            fail!("the further arguments of {} must be literals, and a count from 1 to {ELEMENTS_MAX}", self.name);
+            fail!("the further arguments of {} must be literals, and a count from 1 to {COUNT_MAX}", self.name);
         }
         Ok(match (self.kind, ty) {
             (Kind::Sum, Type::Decimal(_, scale)) => (args, Type::Decimal(DECIMAL_DIGITS_MAX, scale)),
@@ -201,12 +196,11 @@ impl Aggregate {
     /// How the state of a call grows, and the most elements that it gets. `None` if it has a fixed size.
     pub fn growth(&self, args: &[Expr]) -> Option<(Growth, i64)> {
         let limit = args.get(1).and_then(Expr::value).as_ref().and_then(value::integer);
-        let most = ELEMENTS_MAX as i64;
         match self.kind {
             Kind::CountDistinct => Some((Growth::Distinct, i64::MAX)),
-            Kind::Histogram => Some((Growth::Counts, most)),
-            Kind::Set => Some((Growth::Set, most)),
-            Kind::List => Some((Growth::First, most)),
+            Kind::Histogram => Some((Growth::Counts, i64::MAX)),
+            Kind::Set => Some((Growth::Set, i64::MAX)),
+            Kind::List => Some((Growth::First, i64::MAX)),
             Kind::Earliest => Some((Growth::First, limit?)),
             Kind::Latest => Some((Growth::Last, limit?)),
             Kind::Top { is_distinct } => Some((Growth::Greatest { is_distinct }, limit?)),
@@ -328,8 +322,12 @@ impl Aggregate {
             (Kind::Sum, [_, Value::Decimal(_)]) if matches!(args[0].ty, Type::Int | Type::BigInt) => Value::Null,
             (Kind::Sum, [_, sum]) => sum.clone(),
             (Kind::Average, [Value::Int64(count), sum]) => Value::Float64(double(sum) / *count as f64),
-            (Kind::Histogram, _) if is_null(state) => Value::Map(Vec::new()),
-            (Kind::Extreme(_) | Kind::Histogram, _) => state.clone(),
+            (Kind::Histogram, _) => {
+                let mut counts = if let Value::Map(counts) = state { counts.clone() } else { Vec::new() };
+                merge_counts(&mut counts);
+                Value::Map(counts)
+            }
+            (Kind::Extreme(_), _) => state.clone(),
             (Kind::Earliest | Kind::Latest, _) if args.get(1).is_none_or(|arg| arg.ty != Type::Int) => {
                 parts.first().cloned().unwrap_or(Value::Null)
             }
@@ -342,23 +340,26 @@ impl Aggregate {
         }
     }
 
-    /// Whether its limit on elements is not the query's own choice, so that a value beyond it is a loss.
-    pub fn has_fixed_limit(&self) -> bool {
-        matches!(self.kind, Kind::List | Kind::Set | Kind::Histogram)
+    /// Whether a state has a sum that its type cannot hold.
+    pub fn has_overflowed(&self, state: &Value, args: &[Expr]) -> bool {
+        self.kind == Kind::Sum && !is_null(state) && is_null(&self.finish(state, args))
     }
 
-    /// Whether a state has reached that limit, and would leave a value out.
-    pub fn omits(&self, state: &Value, value: &Value) -> bool {
-        match (self.kind, state) {
-            (Kind::List, Value::Array(values)) => values.len() == ELEMENTS_MAX,
-            (Kind::Set, Value::Array(values)) => {
-                values.len() == ELEMENTS_MAX && values.iter().all(|element| compare(element, value).is_ne())
-            }
-            (Kind::Histogram, Value::Map(counts)) => {
-                counts.len() == ELEMENTS_MAX && counts.binary_search_by(|(key, _)| compare(key, value)).is_err()
-            }
-            _ => false,
+    /// Adds a row to a state that is only passed to this function and to [`finish`](Self::finish). A histogram then
+    /// stays unsorted for a while, since a sorted insertion for each row takes quadratic time.
+    ///
+    /// # Errors
+    /// A sum overflows.
+    pub fn append(&self, state: &mut Value, args: &[Cow<'_, Value>], ty: &Type) -> Result<()> {
+        let (Kind::Histogram, Value::Map(counts), false) = (self.kind, &mut *state, self.ignores(args)) else {
+            return self.update(state, args, 1, ty);
+        };
+        if counts.len() == counts.capacity() {
+            merge_counts(counts);
+            counts.reserve_exact(counts.len());
         }
+        counts.push((args[0].clone().into_owned(), Value::Int64(1)));
+        Ok(())
     }
 
     /// Whether the state's array starts with the call's limit, which `merge` has no arguments to read from.
@@ -379,7 +380,7 @@ impl Aggregate {
         if self.has_limit() && values.is_empty() {
             values.push(Value::Int64(limit));
         }
-        let end = if self.has_limit() { 1 + limit as usize } else { ELEMENTS_MAX };
+        let end = if self.has_limit() { 1 + limit as usize } else { usize::MAX };
 
         let position = match self.kind {
             Kind::CountDistinct => values.binary_search_by(|element| compare(element, value)).err(),
@@ -400,9 +401,7 @@ impl Aggregate {
         if let Some(at) = position {
             values.insert(at, value.clone());
         }
-        if self.kind != Kind::CountDistinct {
-            values.truncate(end);
-        }
+        values.truncate(end);
     }
 }
 
@@ -452,10 +451,22 @@ fn add_to_histogram(state: &mut Value, key: &Value, count: i64) {
             ..=0 => _ = entries.remove(at),
             total => entries[at].1 = Value::Int64(total),
         },
-        Err(at) if count > 0 && entries.len() < ELEMENTS_MAX => entries.insert(at, (key.clone(), Value::Int64(count))),
+        Err(at) if count > 0 => entries.insert(at, (key.clone(), Value::Int64(count))),
         Err(_) => {}
     }
     *state = Value::Map(entries);
+}
+
+/// Sorts the entries of a histogram, and adds up those with equal keys.
+fn merge_counts(counts: &mut Vec<(Value, Value)>) {
+    counts.sort_by(|(one, _), (other, _)| compare(one, other));
+    counts.dedup_by(|(key, count), (kept_key, kept_count)| {
+        let is_equal = compare(key, kept_key).is_eq();
+        if is_equal {
+            *kept_count = Value::Int64([&*kept_count, &*count].into_iter().filter_map(value::integer).sum());
+        }
+        is_equal
+    });
 }
 
 fn moments(state: &Value) -> [f64; 6] {

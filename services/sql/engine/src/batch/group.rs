@@ -11,6 +11,9 @@ use super::{Executor, Flow, Held, MORE, ROW_BYTES, Row, Sink, each, evaluate, id
 use crate::plan::{Aggregation, Step};
 use crate::topology::Accumulators;
 
+/// The growth of a group's states below which they are not measured again.
+const UNMEASURED_BYTES_MIN: usize = 256;
+
 /// The groups of one aggregation, in the order of their first rows.
 struct Groups<'a> {
     calls: Accumulators,
@@ -25,9 +28,9 @@ struct Group {
     key: Row,
     bounds: Option<[i64; 2]>,
     states: Row,
-    /// The rows so far, and the memory of `states` when it was last measured.
-    rows: u64,
+    /// The memory of `states` when it was last measured, and that of the values since.
     bytes: usize,
+    unmeasured_bytes: usize,
 }
 
 /// A row that waits for the bounds of its session.
@@ -113,25 +116,31 @@ impl Groups<'_> {
         let mut grown = 0;
         let position = *self.positions.entry(id).or_insert_with_key(|id| {
             grown += 2 * ROW_BYTES + id.len() + weight_of(key);
-            self.groups.push(Group { key: key.clone(), bounds, states: self.calls.initial(), rows: 0, bytes: 0 });
+            self.groups.push(Group {
+                key: key.clone(),
+                bounds,
+                states: self.calls.initial(),
+                bytes: 0,
+                unmeasured_bytes: 0,
+            });
             self.groups.len() - 1
         });
 
         let group = &mut self.groups[position];
-        self.calls.update(&mut group.states, row, 1, |call, args| {
+        group.unmeasured_bytes += self.calls.append(&mut group.states, row, |call, args| {
             let args = identity(args.iter().map(AsRef::as_ref));
             let bytes = ROW_BYTES + args.len();
             let is_new = self.seen.insert((position, call, args));
             grown += usize::from(is_new) * bytes;
             is_new
         })?;
-        group.rows += 1;
 
         // Measuring a collected list for each row would take quadratic time.
-        if group.rows.is_power_of_two() || group.rows.is_multiple_of(64) {
+        if group.bytes == 0 || group.unmeasured_bytes > (group.bytes / 8).max(UNMEASURED_BYTES_MIN) {
             let bytes = weight_of(&group.states).max(group.bytes);
             grown += bytes - group.bytes;
             group.bytes = bytes;
+            group.unmeasured_bytes = 0;
         }
         self.held.add(grown)
     }

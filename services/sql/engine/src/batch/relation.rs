@@ -8,7 +8,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use highwater_sql_expr::Value;
 use highwater_sql_expr::json::Cell;
-use highwater_sql_expr::value::is_null;
 use highwater_sql_syntax::ast::{Name, SourceKind};
 use highwater_sql_syntax::{Result, Span, Type};
 use highwater_streams_engine::RawRecord;
@@ -218,11 +217,10 @@ impl Decoder<'_> {
         outcome.map(Some).or_else(|error| self.skip(partition, record, &error).and(Ok(None)))
     }
 
-    /// Bytes that are equal for equal keys. `None` if the key is NULL, unreadable or outside the restrictions.
+    /// Bytes that are equal for equal keys. `None` if the key is missing, unreadable or outside the restrictions.
     pub fn key(&self, partition: i32, record: &RawRecord) -> Result<Option<Vec<u8>>> {
         match self.reader.table_key(record) {
-            Ok(key) if key.iter().all(is_null) || !self.conditions.admit_key(&key) => Ok(None),
-            Ok(key) => Ok(Some(identity(&key))),
+            Ok(key) => Ok(key.filter(|key| self.conditions.admit_key(key)).map(|key| identity(&key))),
             Err(error) => self.skip(partition, record, &error).and(Ok(None)),
         }
     }

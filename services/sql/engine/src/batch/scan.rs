@@ -5,7 +5,6 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use highwater_sql_expr::Expr;
-use highwater_sql_expr::value::is_null;
 use highwater_sql_syntax::ast::SourceKind;
 use highwater_sql_syntax::{Error, Result};
 use highwater_streams_engine::{RawRecord, Stats};
@@ -54,8 +53,8 @@ impl Executor<'_> {
 
         let mut last = LastRecords { by_key: HashMap::new(), held: self.memory.hold() };
         _ = self.read(fetcher, &mut |partition, record| match reader.table_key(&record) {
-            Ok(key) if key.iter().all(is_null) || !conditions.admit_key(&key) => MORE,
-            Ok(key) => last.add(identity(&key), partition, record).and(MORE),
+            Ok(Some(key)) if conditions.admit_key(&key) => last.add(identity(&key), partition, record).and(MORE),
+            Ok(_) => MORE,
             Err(error) => self.observer.skip(step, &source.topic, partition, record.offset, &error).and(MORE),
         })?;
 

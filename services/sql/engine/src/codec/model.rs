@@ -20,6 +20,13 @@ pub(super) fn schema_of(ty: &Type, name: &str) -> Schema {
     builder.finish(Model { optional: false, ..root })
 }
 
+/// Like [`schema_of`], and the whole value is optional too.
+pub(super) fn nullable_schema_of(ty: &Type, name: &str) -> Schema {
+    let mut builder = SchemaBuilder::default();
+    let root = declare(ty, name, &mut builder);
+    builder.finish(root)
+}
+
 fn declare(ty: &Type, name: &str, builder: &mut SchemaBuilder) -> Model {
     Model::optional(match ty {
         Type::Boolean => Kind::Boolean,

@@ -56,6 +56,8 @@ pub(super) struct Schemas {
     subject: String,
     registry: Arc<dyn Registry>,
     writer: OnceLock<Writer>,
+    /// See [`encode_null`](Self::encode_null).
+    null: OnceLock<Vec<u8>>,
     readers: Cache<WrittenWith, Reader>,
     logical_types: Cache<SchemaRef, ConnectSchema>,
     has_missed_field: AtomicBool,
@@ -90,6 +92,7 @@ impl Schemas {
             subject,
             registry: Arc::clone(registry),
             writer: OnceLock::new(),
+            null: OnceLock::new(),
             readers: Cache::default(),
             logical_types: Cache::default(),
             has_missed_field: AtomicBool::new(false),
@@ -143,6 +146,19 @@ impl Schemas {
         encoding.encode(&values::write(value, &self.written, view, view.root())?, out).map_err(SerdeError::new)
     }
 
+    /// A bare NULL. Unless the schema is given, it gets a nullable one, and all other values keep their bytes.
+    pub fn encode_null(&self) -> Result<Vec<u8>> {
+        if let Some(known) = self.null.get() {
+            return Ok(known.clone());
+        }
+        let Writer { prefix: mut bytes, encoding, .. } = match self.format.schema_id {
+            Some(id) => self.writer_of_id(id)?,
+            None => self.writer_of_columns(model::nullable_schema_of)?,
+        };
+        encoding.encode(&Value::Null, &mut bytes).map_err(SerdeError::new)?;
+        Ok(self.null.get_or_init(|| bytes).clone())
+    }
+
     pub fn register(&self) -> Result<()> {
         self.writer().map(drop)
     }
@@ -157,7 +173,7 @@ impl Schemas {
         }
         let writer = match self.format.schema_id {
             Some(id) => self.writer_of_id(id)?,
-            None => self.writer_of_columns()?,
+            None => self.writer_of_columns(model::schema_of)?,
         };
         Ok(self.writer.get_or_init(|| writer))
     }
@@ -169,9 +185,9 @@ impl Schemas {
         Ok(Writer { prefix: self.prefix(id), view, encoding })
     }
 
-    fn writer_of_columns(&self) -> Result<Writer> {
+    fn writer_of_columns(&self, schema_of: fn(&Type, &str) -> Schema) -> Result<Writer> {
         let name = self.format.schema_name.as_deref().unwrap_or(DEFAULT_SCHEMA_NAME);
-        let view = Arc::new(model::schema_of(&self.written, name));
+        let view = Arc::new(schema_of(&self.written, name));
         let language = self.format.encoding.language();
         let encoding = connect::Encoding::derive(language.unwrap_or(SchemaType::Protobuf), &view, Options::default())
             .map_err(SerdeError::new)?;

@@ -226,22 +226,30 @@ impl<'p, 'a> Binder<'p, 'a> {
     fn resolve_aggregate(&self, name: &str, mut args: Vec<Expr>, is_distinct: bool) -> Result<Call> {
         // A store holds the distinct values with the aggregate's state, and a plain SELECT in a set of its own.
         let is_streaming = self.planner.is_streaming();
+        let limit = match name {
+            "COLLECT_LIST" => self.planner.collection_limits.list,
+            "COLLECT_SET" => self.planner.collection_limits.set,
+            _ => None,
+        };
         let (name, is_distinct) = match (name, is_distinct, is_streaming) {
             ("COUNT", true, true) => ("COUNT_DISTINCT", false),
             ("COUNT_DISTINCT", _, false) => ("COUNT", true),
+            ("COLLECT_SET", _, false) => ("COLLECT_LIST", true),
             (_, true, true) => fail!("only a plain SELECT without EMIT can have {name}(DISTINCT ...)"),
             _ => (name, is_distinct),
         };
 
         match (name, &mut args[..]) {
-            ("SUM", [arg]) if arg.ty == Type::Int && !is_streaming => *arg = arg.clone().cast(&Type::BigInt)?,
+            ("SUM", [arg]) if arg.ty == Type::Int && self.planner.layout.widens_sums => {
+                *arg = arg.clone().cast(&Type::BigInt)?;
+            }
             ("TOPK", _) => args = operators::pack_topk_columns(args)?,
             _ => {}
         }
 
         let (args, ty) = Aggregate::named(name).expect("it is in the table").resolve(args)?;
         check_size(&ty, 0, &mut 0)?;
-        Ok(Call { name: name.to_owned(), args, ty, is_distinct, keeps_values: false })
+        Ok(Call { name: name.to_owned(), args, ty, is_distinct, keeps_values: false, limit })
     }
 
     /// `compared` is the type of what its values are compared with.

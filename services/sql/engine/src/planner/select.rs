@@ -1,13 +1,13 @@
 //! The steps of one `SELECT`.
 
 use highwater_sql_expr::{Aggregate, Expr, Op, ZonedWindows};
-use highwater_sql_syntax::ast::{Item, Order, Select, Shape, SourceKind};
+use highwater_sql_syntax::ast::{Item, JoinKind, Order, Select, Shape, SourceKind};
 use highwater_sql_syntax::{Result, Type, fail};
 
 use super::clauses::Clauses;
 use super::{Binder, Placement, Planner, Relation, join, over};
 use crate::partitioning::Partitioning;
-use crate::plan::{Aggregation, Call, ColumnRules, Operation, Step};
+use crate::plan::{Aggregation, Call, ColumnRules, NullGroups, Operation, Step};
 use crate::source::{KeyWindow, WINDOW_BOUNDS};
 
 impl<'a> Planner<'a> {
@@ -137,6 +137,10 @@ impl<'a> Planner<'a> {
                 call.keeps_values = input.kind == SourceKind::Table && matches!(call.name.as_str(), "MIN" | "MAX");
             }
             check_streaming(select, &input, &calls)?;
+            if self.layout.null_groups == NullGroups::Always && has_outer_join(&input.step) {
+                // A row without a partner is not in the partition of the NULL that stands for the partner's key.
+                input.placement = Placement::Elsewhere;
+            }
             input = match input.kind {
                 SourceKind::Stream => self.place(input, &group, Partitioning::Consistent, None)?,
                 SourceKind::Table => Relation { placement: Placement::Repartitioned, ..input },
@@ -171,6 +175,10 @@ impl<'a> Planner<'a> {
 fn is_top_n(step: &Step) -> bool {
     matches!(step.operation, Operation::TopN(_))
         || matches!(step.operation, Operation::Filter(_) | Operation::Project(_)) && is_top_n(&step.inputs[0])
+}
+
+fn has_outer_join(step: &Step) -> bool {
+    step.steps().iter().any(|step| matches!(&step.operation, Operation::Join(join) if join.kind != JoinKind::Inner))
 }
 
 /// The key of an aggregation's rows, which is their first columns.

@@ -3,10 +3,10 @@
 use highwater_sql_syntax::ast::{Name, SourceKind};
 use highwater_sql_syntax::{Result, fail};
 
-use super::{Parameter, Session, TTL_PROPERTY};
+use super::{LIST_LIMIT_PROPERTY, Parameter, SET_LIMIT_PROPERTY, Session, TTL_PROPERTY};
 use crate::partitioning::{Partitioning, REPARTITION_PROPERTY};
-use crate::plan::{DISORDER_MS, Layout};
-use crate::planner::{Evidence, Mode, Planner};
+use crate::plan::{DISORDER_MS, Layout, NullGroups};
+use crate::planner::{CollectionLimits, Evidence, Mode, Planner};
 use crate::{Catalog, Plan, Platform, Source};
 
 /// The read-only inputs of one statement.
@@ -31,14 +31,20 @@ impl<'a> StatementContext<'a> {
 
     pub(super) fn planner(&self, mode: Mode) -> Planner<'a> {
         let ttl_ms = self.session.property(TTL_PROPERTY).and_then(|ms| ms.parse().ok()).filter(|ms| *ms > 0);
-        Planner::new(self.platform, self.catalog, self.parameters, mode).with_ttl(ttl_ms)
+        let limit = |key| self.session.property(key).and_then(|count| count.parse().ok());
+        let limits = CollectionLimits { list: limit(LIST_LIMIT_PROPERTY), set: limit(SET_LIMIT_PROPERTY) };
+        Planner::new(self.platform, self.catalog, self.parameters, mode).with_ttl(ttl_ms).with_collection_limits(limits)
     }
 
     /// The planner for a persistent query, which may replace an `old` one.
     pub(super) fn persistent_planner(&self, mode: Mode, old: Option<&Plan>) -> Planner<'a> {
         // A queries file is planned at every start and on every server, and must always find the same state.
         // Tolerating more disorder does not change that state.
-        let of_file = self.session.is_queries_file().then(|| Layout { disorder_ms: DISORDER_MS, ..Layout::default() });
+        let of_file = self.session.is_queries_file().then(|| Layout {
+            disorder_ms: DISORDER_MS,
+            null_groups: NullGroups::OfStreams,
+            ..Layout::default()
+        });
         let layout = old.map(|old| old.layout.clone()).or(of_file);
 
         let evidence = match self.session.flag(REPARTITION_PROPERTY) {

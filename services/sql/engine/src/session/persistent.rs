@@ -15,7 +15,7 @@ use super::context::StatementContext;
 use super::declare::SourceDefiner;
 use super::define::Definition;
 use super::insert::writable;
-use super::{COALESCE_PROPERTY, COMBINE_PROPERTY, PROPERTIES, Venue, replace, warnings};
+use super::{COALESCE_PROPERTY, COMBINE_PROPERTY, PROPERTIES, Venue, replace};
 use crate::codec::is_native;
 use crate::explain::list;
 use crate::partitioning::{Partitioning, REPARTITION_PROPERTY};
@@ -60,7 +60,6 @@ impl<'a> QueryDefiner<'a> {
             replace::check_sink(old, &sink.source)?;
         }
         let mut warnings = Vec::from_iter(plan.root.unrepeatable());
-        warnings.extend(warnings::of_empty_groups(self.context.catalog, &plan));
         if let Some(old) = &old_plan {
             replace::check_state(old, &plan).map_err(|error| error.at(name.span))?;
             warnings.extend(replace::check_old_rows(old, &plan).map_err(|error| error.at(name.span))?);

@@ -1,20 +1,18 @@
-//! Warnings about a new source or query, from its plan and from the records and schemas that its topics already have.
+//! Warnings about a new source or query, from the records and schemas that its topics already have.
 
 use std::collections::BTreeMap;
 
 use highwater_formats::registry_client::clear_text_warning;
 use highwater_sql_expr::value::is_null;
 use highwater_sql_syntax::Result;
-use highwater_sql_syntax::ast::SourceKind;
 use highwater_streams_engine::RawRecord;
 
 use crate::codec::debezium::PLACEHOLDER;
-use crate::plan::{Operation, Step};
 use crate::records::Reader;
 use crate::source::Part;
 use crate::topics::{self, Edge};
 use crate::topology::Row;
-use crate::{Catalog, Plan, Platform, Source};
+use crate::{Platform, Source};
 
 /// A warning for each schema of these sinks that has encryption rules. A registry that fails is not asked again.
 pub(super) fn of_encryption_rules<'a>(
@@ -87,56 +85,6 @@ fn has_placeholder(reader: &Reader, sample: &[(i32, RawRecord)]) -> bool {
     rows.any(|row| String::from_utf8_lossy(&Row(row).to_bytes()).contains(PLACEHOLDER))
 }
 
-/// A table's `GROUP BY` keeps a group that has lost all its rows, and a later step takes that group for a row.
-pub(super) fn of_empty_groups(catalog: &Catalog, plan: &Plan) -> Option<String> {
-    plan.root.steps().into_iter().filter(|step| is_changed_by_empty_groups(step)).find_map(|step| {
-        let input = before_projections(&step.inputs[0]);
-        let name = if let Operation::Scan(source, _) = &input.operation {
-            let upstream = catalog.creating_query(&source.name)?.plan().ok()?;
-            keeps_empty_groups(catalog, before_projections(&upstream.root)).then_some(source.name.as_str())?
-        } else {
-            keeps_empty_groups(catalog, input).then_some("a subquery")?
-        };
-
-        Some(format!(
-            "The GROUP BY of {name} keeps a group that has lost all its rows, and this query ranks or aggregates such \
-             groups too. To leave them out, add HAVING COUNT(*) > 0 to that GROUP BY"
-        ))
-    })
-}
-
-fn is_changed_by_empty_groups(step: &Step) -> bool {
-    match &step.operation {
-        // The counts and sums of an empty group add nothing to a sum.
-        Operation::Aggregate(aggregation) => aggregation.calls.iter().any(|call| call.name != "SUM"),
-        operation => matches!(operation, Operation::TopN(_)),
-    }
-}
-
-/// The step that decides which rows `step` has.
-fn before_projections(mut step: &Step) -> &Step {
-    while matches!(step.operation, Operation::Project(_) | Operation::Repartition) {
-        step = &step.inputs[0];
-    }
-    step
-}
-
-/// Whether a step groups the rows of a declared table. Computed tables are left out, since many never lose a row.
-fn keeps_empty_groups(catalog: &Catalog, step: &Step) -> bool {
-    let is_aggregation = |step: &Step| matches!(step.operation, Operation::Aggregate(_));
-    if !is_aggregation(step) {
-        return false;
-    }
-
-    let input = &step.inputs[0];
-    let is_declared_table = |source: &Source| {
-        source.kind == SourceKind::Table && source.window.is_none() && catalog.creating_query(&source.name).is_none()
-    };
-    input.kind() == SourceKind::Table
-        && !input.steps().into_iter().any(is_aggregation)
-        && input.sources().into_iter().any(is_declared_table)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -162,31 +110,6 @@ mod tests {
             let created =
                 fixture.run(&format!("CREATE TABLE t ({key}, v STRING) WITH (VALUE_FORMAT='DEBEZIUM_JSON');"));
             assert!(created["warnings"].to_string().contains(expected), "{key}: {created}");
-        }
-    }
-
-    #[test]
-    fn a_query_gets_a_warning_if_empty_groups_would_change_its_result() {
-        let count = "SELECT n, COUNT(*) AS total FROM $input GROUP BY n";
-        let top = "SELECT * FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY n ORDER BY g) r FROM $input) WHERE r <= 3";
-        for (groups, query, is_expected) in [
-            ("t GROUP BY g", count, true),
-            ("t GROUP BY g", top, true),
-            ("t GROUP BY g HAVING COUNT(*) > 0", count, false),
-            ("s GROUP BY g", count, false),
-            ("t GROUP BY g", "SELECT n, COUNT(*) AS total FROM $input WHERE n > 0 GROUP BY n", false),
-            ("t GROUP BY g", "SELECT g % 2 AS parity, SUM(n) AS total FROM $input GROUP BY g % 2", false),
-        ] {
-            let groups = format!("SELECT g, COUNT(*) AS n FROM {groups}");
-            for input in ["sizes".to_owned(), format!("({groups})")] {
-                let mut fixture = Fixture::default();
-                fixture.run("CREATE TABLE t (id INT PRIMARY KEY, g INT) WITH (FORMAT='JSON', PARTITIONS=1);");
-                fixture.run("CREATE STREAM s (g INT) WITH (FORMAT='JSON', PARTITIONS=1);");
-                fixture.run(&format!("CREATE TABLE sizes AS {groups};"));
-
-                let created = fixture.run(&format!("CREATE TABLE q AS {};", query.replace("$input", &input)));
-                assert_eq!(created["warnings"].to_string().contains("HAVING"), is_expected, "{groups}: {created}");
-            }
         }
     }
 }

@@ -3,12 +3,15 @@
 //! A *call* is one aggregate in a query, such as `SUM(x)`, and has a *state* in each group. A state starts *inline*, in
 //! the group's entry of the store. One that *grows* with its group, such as a collected list, *moves out* when it is
 //! too large: it becomes a *collection*, which has an entry for each *element*.
+//!
+//! A group of a table is deleted with its last row. Unless a call is `COUNT(*)`, the number of its rows follows the
+//! states. A group that an earlier release has stored lacks that number, and stays.
 
 use std::borrow::Cow;
 
 use highwater_sql_expr::value::{is_null, weight};
 use highwater_sql_expr::{Aggregate, Compiled, Context, Growth, Value};
-use highwater_sql_syntax::{Error, Result, fail};
+use highwater_sql_syntax::{Error, Result, Type, fail};
 use highwater_streams_engine::{self as streams, CollectionId, ElementAggregate, Elements};
 use smallvec::SmallVec;
 
@@ -31,6 +34,8 @@ pub(super) struct StoredAccumulators {
     pub observer: StepObserver,
     /// Whether each window is emitted only once.
     pub is_final: bool,
+    /// Whether rows are also taken out.
+    pub is_over_table: bool,
 }
 
 struct Accumulator {
@@ -39,21 +44,11 @@ struct Accumulator {
     call: Call,
     /// How the state grows, and its limit on elements. `None` if it has a fixed size.
     growth: Option<(Growth, i64)>,
-    /// Whether rows are also taken out.
-    is_over_table: bool,
 }
 
 impl Accumulators {
     pub fn new(calls: &[Call], context: &Context) -> Result<Self> {
         calls.iter().map(|call| Accumulator::new(call, context)).collect::<Result<_>>().map(Self)
-    }
-
-    /// Says whether rows are also taken out.
-    pub fn over_table(mut self, is_over_table: bool) -> Self {
-        for call in &mut self.0 {
-            call.is_over_table = is_over_table;
-        }
-        self
     }
 
     pub fn initial(&self) -> Vec<Value> {
@@ -77,24 +72,31 @@ impl Accumulators {
         row.to_bytes().len().max(largest * extremes.count())
     }
 
-    /// Adds a row to inline states, or with a `sign` of -1 takes it out. A call with DISTINCT asks `is_new` about its
-    /// index and arguments. Returns the last error of a call.
-    pub fn update(
+    /// Whether one is a sum that can overflow.
+    pub fn has_exact_sums(&self) -> bool {
+        self.0.iter().any(|call| call.call.name == "SUM" && call.call.ty != Type::Double)
+    }
+
+    /// Adds a row to the states of a plain SELECT, and returns by how many bytes they can have grown. A call with
+    /// DISTINCT asks `is_new` about its index and arguments.
+    pub fn append(
         &self,
         states: &mut [Value],
         row: &[Value],
-        sign: i64,
         mut is_new: impl FnMut(usize, &[Cow<'_, Value>]) -> bool,
-    ) -> Result<()> {
-        let mut outcome = Ok(());
+    ) -> Result<usize> {
+        let mut bytes = 0;
         for (index, (call, state)) in self.0.iter().zip(states).enumerate() {
-            let updated = match call.arguments(row) {
-                Ok(args) if call.call.is_distinct && !is_new(index, &args) => continue,
-                args => args.and_then(|args| call.update(state, &args, sign)),
-            };
-            outcome = updated.and(outcome);
+            let args = call.arguments(row)?;
+            if call.call.is_distinct && !is_new(index, &args) {
+                continue;
+            }
+
+            call.aggregate.append(state, &args, &call.call.ty).map_err(|error| call.about(&error))?;
+            call.apply_limit(state);
+            bytes += args.first().map_or(0, |value| weight(value));
         }
-        outcome
+        Ok(bytes)
     }
 
     /// Replaces each state that refers to a collection by one that [`finish`](Self::finish) takes.
@@ -121,23 +123,72 @@ impl Accumulators {
 }
 
 impl StoredAccumulators {
+    /// The states of a new group.
+    pub fn initial(&self) -> Row {
+        let mut states = self.calls.initial();
+        if self.is_over_table && self.row_count_position() == states.len() {
+            states.push(Value::Int64(0));
+        }
+        Row(states)
+    }
+
+    /// Fails the record if it leaves a table's sum out of range. That can also be so in the middle of an update.
+    pub fn check_sums(&self, states: &Row) {
+        for (call, state) in self.calls.0.iter().zip(&states.0) {
+            if call.aggregate.has_overflowed(state, &call.call.args) {
+                self.fail_as_overflow(call);
+            }
+        }
+    }
+
     /// For calls that cannot grow.
     pub fn update_inline(&self, mut states: Row, row: Option<Row>, sign: i64) -> Row {
         let Some(row) = row else { return states };
         for (call, state) in self.calls.0.iter().zip(&mut states.0) {
             if let Some(args) = self.arguments(call, &row.0, sign) {
-                self.observer.ok(call.update(state, &args, sign));
+                self.update_call(call, state, &args, sign);
             }
         }
+        self.count_row(&mut states, sign);
         states
     }
 
     /// For calls that cannot grow.
     pub fn merge_inline(&self, mut states: Row, later: Row) -> Row {
         for ((call, state), later) in self.calls.0.iter().zip(&mut states.0).zip(later.0) {
-            self.observer.ok(call.aggregate.merge(state, later, &call.call.ty));
+            self.merge_states(call, state, later);
         }
         states
+    }
+
+    fn update_call(&self, call: &Accumulator, state: &mut Value, args: &[Cow<'_, Value>], sign: i64) {
+        if call.aggregate.update(state, args, sign, &call.call.ty).is_err() && !self.is_over_table {
+            self.fail_as_overflow(call);
+        }
+        call.apply_limit(state);
+    }
+
+    fn merge_states(&self, call: &Accumulator, state: &mut Value, later: Value) {
+        if call.aggregate.merge(state, later, &call.call.ty).is_err() {
+            self.fail_as_overflow(call);
+        }
+        call.apply_limit(state);
+    }
+
+    fn fail_as_overflow(&self, call: &Accumulator) {
+        let Accumulator { call, .. } = call;
+        self.observer.fail(&format_args!("{call} is out of range for {}; cast its argument to a wider type", call.ty));
+    }
+
+    fn row_count_position(&self) -> usize {
+        let counts_rows = |call: &Accumulator| call.call.args.is_empty();
+        self.calls.0.iter().position(counts_rows).unwrap_or(self.calls.0.len())
+    }
+
+    fn count_row(&self, states: &mut Row, sign: i64) {
+        if let Some(Value::Int64(rows)) = states.0.get_mut(self.calls.0.len()) {
+            *rows += sign;
+        }
     }
 
     /// A row that is taken out never fails: if its arguments do, it was not added.
@@ -159,34 +210,15 @@ impl StoredAccumulators {
             }
 
             if let Some(mut collection) = call.collection(state) {
-                self.add_element(call, &mut collection, (&args[0], sign), store)?;
+                collection.add(&args[0], sign, store)?;
                 *state = collection.into_state();
             } else {
-                if sign > 0 && args.first().is_some_and(|value| call.aggregate.omits(state, value)) {
-                    self.report_full(call);
-                }
-                self.observer.ok(call.update(state, &args, sign));
+                self.update_call(call, state, &args, sign);
                 self.maybe_move_out(call, state, store)?;
             }
         }
+        self.count_row(states, sign);
         Ok(())
-    }
-
-    fn add_element(
-        &self,
-        call: &Accumulator,
-        collection: &mut Collection,
-        (element, count): (&Value, i64),
-        store: &mut dyn Elements,
-    ) -> streams::Result<()> {
-        if count > 0 && call.aggregate.has_fixed_limit() && collection.omits(element, store)? {
-            self.report_full(call);
-        }
-        collection.add(element, count, store)
-    }
-
-    fn report_full(&self, call: &Accumulator) {
-        self.observer.fail(&format_args!("{} is full, and lacks a value", call.call));
     }
 
     /// Updates `MIN` and `MAX` over a table. The new row comes first, so that a search for the next result ends at it.
@@ -213,7 +245,7 @@ impl StoredAccumulators {
         let bytes_max = match call.growth {
             None => return Ok(()),
             // The inline state has no counts, which taking a row out needs.
-            Some((Growth::Distinct, _)) if call.is_over_table => 0,
+            Some((Growth::Distinct, _)) if self.is_over_table => 0,
             Some((Growth::Distinct, _)) => INLINE_BYTES_MAX,
             Some(_) if self.is_final => INLINE_BYTES_MAX,
             Some(_) => EMITTED_INLINE_BYTES_MAX / self.calls.0.len(),
@@ -232,8 +264,8 @@ impl StoredAccumulators {
         store: &mut dyn Elements,
     ) -> streams::Result<Value> {
         let lengths = [&earlier, &later].map(|state| call.collection(state).map(|collection| collection.len));
-        if lengths == [None, None] && !call.may_exceed_limit(&earlier, &later) {
-            self.observer.ok(call.aggregate.merge(&mut earlier, later, &call.call.ty));
+        if lengths == [None, None] {
+            self.merge_states(call, &mut earlier, later);
             self.maybe_move_out(call, &mut earlier, store)?;
             return Ok(earlier);
         }
@@ -252,7 +284,7 @@ impl StoredAccumulators {
             store.release(collection.id)?;
         }
         for (element, count) in call.aggregate.elements_of(later) {
-            self.add_element(call, &mut merged, (&element, count), store)?;
+            merged.add(&element, count, store)?;
         }
         Ok(merged.into_state())
     }
@@ -268,7 +300,7 @@ impl ElementAggregate<Option<Row>, Row> for StoredAccumulators {
     ) -> streams::Result<Row> {
         let old = old.flatten().filter(|_| states.is_some());
         let new = new.flatten();
-        let mut states = states.unwrap_or_else(|| Row(self.calls.initial()));
+        let mut states = states.unwrap_or_else(|| self.initial());
 
         self.apply_extremes(&mut states, old.as_ref(), new.as_ref(), store)?;
         if let Some(row) = old {
@@ -295,6 +327,13 @@ impl ElementAggregate<Option<Row>, Row> for StoredAccumulators {
         Ok(states)
     }
 
+    /// The calls must agree with the number of rows, which a server of an earlier release does not update.
+    fn is_emptied(&self, states: &Row) -> bool {
+        self.is_over_table
+            && matches!(states.0.get(self.row_count_position()), Some(Value::Null | Value::Int64(0)))
+            && self.calls.0.iter().zip(&states.0).all(|(call, state)| call.is_empty(state))
+    }
+
     fn collections(&self, states: &Row) -> Vec<CollectionId> {
         self.calls.0.iter().zip(&states.0).filter_map(|(call, state)| Some(call.collection(state)?.id)).collect()
     }
@@ -306,26 +345,27 @@ impl Accumulator {
             fail!("this version has no aggregate {}", call.name)
         };
         let args = Compiled::all(&call.args, context)?;
-        Ok(Self { aggregate, args, call: call.clone(), growth: aggregate.growth(&call.args), is_over_table: false })
+        let growth = aggregate.growth(&call.args).map(|(growth, own)| (growth, call.limit.map_or(own, i64::from)));
+        Ok(Self { aggregate, args, call: call.clone(), growth })
     }
 
     fn arguments<'a>(&'a self, row: &'a [Value]) -> Result<SmallVec<[Cow<'a, Value>; 2]>> {
         self.args.iter().map(|arg| arg.eval(row)).collect::<Result<_>>().map_err(|error| self.about(&error))
     }
 
-    fn update(&self, state: &mut Value, args: &[Cow<'_, Value>], sign: i64) -> Result<()> {
-        self.aggregate.update(state, args, sign, &self.call.ty).map_err(|error| self.about(&error))
+    /// Cuts an inline list or set to the limit that the user has set.
+    fn apply_limit(&self, state: &mut Value) {
+        if let (Some(limit), Value::Array(values)) = (self.call.limit, state) {
+            values.truncate(limit as usize);
+        }
     }
 
-    /// Whether merging two inline states may leave values out, which is noticed only element by element.
-    fn may_exceed_limit(&self, earlier: &Value, later: &Value) -> bool {
-        let len = |state: &Value| match state {
-            Value::Array(values) => values.len(),
-            Value::Map(counts) => counts.len(),
-            _ => 0,
-        };
-        self.aggregate.has_fixed_limit()
-            && self.growth.is_some_and(|(_, limit)| (len(earlier) + len(later)) as i64 > limit)
+    /// Whether a state has the values of no row.
+    fn is_empty(&self, state: &Value) -> bool {
+        match self.collection(state) {
+            Some(collection) => collection.len == 0,
+            None => self.finish(state) == self.finish(&Value::Null),
+        }
     }
 
     fn finish(&self, state: &Value) -> Value {

@@ -8,11 +8,12 @@ use highwater_serdes::Data;
 use highwater_sql_expr::ZonedWindows;
 use highwater_sql_syntax::ast::{Shape, Window};
 use highwater_sql_syntax::{Result, Type};
-use highwater_streams_engine::{DropReason, Grouped, Sessions, Table, Windows};
+use highwater_streams_engine::{ElementAggregate as _, Grouped, Sessions, Table, Windows};
 
 use super::accumulators::{Accumulators, StoredAccumulators};
+use super::grouping::Grouping;
 use super::oversized::without_oversized;
-use super::{Assembly, DEFAULT_GRACE_MS, Evaluator, Flow, Key, Row, duration, parts_of, types_of};
+use super::{Assembly, DEFAULT_GRACE_MS, Flow, Key, Row, duration, parts_of, types_of};
 use crate::plan::{Aggregation, Step};
 
 /// Builds the operators of one aggregation. Only one with a call that can grow gets a store for elements.
@@ -30,7 +31,8 @@ impl Assembly<'_> {
     pub(super) fn aggregate(&self, step: &Step, aggregation: &Aggregation, input: &Step) -> Result<Flow> {
         let rows = self.stored(input)?;
         let stored = StoredAccumulators {
-            calls: Accumulators::new(&aggregation.calls, &self.context)?.over_table(matches!(rows, Flow::Table(_))),
+            calls: Accumulators::new(&aggregation.calls, &self.context)?,
+            is_over_table: matches!(rows, Flow::Table(_)),
             observer: self.observer_of(step),
             is_final: aggregation.is_final,
         };
@@ -47,39 +49,53 @@ impl Assembly<'_> {
             coalesces: self.plan.coalesces_updates && !aggregation.is_final,
         };
 
+        let grouping = self.grouping(step, &aggregation.group)?;
         Ok(match (rows, aggregation.window) {
-            (Flow::Table(table), None) => aggregator.over_table(table, self.evaluator(step, &aggregation.group)?),
-            (rows, None) => aggregator.over_stream(&rows.into_stream()?.group_by_key()),
+            (Flow::Table(table), None) => aggregator.over_table(table, grouping),
+            (rows, None) => aggregator.over_stream(&grouping.with_null_groups(&rows.into_stream()?).group_by_key()),
             (rows, Some(window)) => {
                 let observer = self.observer_of(step);
                 let rows = rows.into_stream()?.filter(move |_, row| observer.require_value(row.as_ref()).is_some());
-                aggregator.windowed(&rows.group_by_key(), window)
+                aggregator.windowed(&grouping.with_null_groups(&rows).group_by_key(), window)
             }
         })
     }
 }
 
 impl Aggregator {
-    fn over_table(self, mut table: Table<Key, Row>, group: Evaluator) -> Flow {
+    fn over_table(self, mut table: Table<Key, Row>, grouping: Grouping) -> Flow {
         if self.stored.calls.has_extremes() {
             let stored = Arc::clone(&self.stored);
             table = without_oversized(&table, stored.observer.clone(), move |row| stored.calls.ranked_bytes(row));
         }
 
-        // The function of `group_by` also gets old rows, so the dropped ones are counted on a branch.
-        let parts = group.clone();
-        _ = table.to_stream().peek(move |_, row| {
-            if row.as_ref().is_some_and(|row| parts.is_any_null(row)) {
-                parts.observer.count_dropped(DropReason::NullKey);
-            }
-        });
+        grouping.check(&table);
+        let grouped = table.group_by(move |_, row| (grouping.key(&row), Some(row)));
+        if self.stored.calls.can_grow() {
+            let states = grouped.aggregate_elements(&self.store, self.stored.clone());
+            return self.results_of_table(states);
+        }
 
-        let grouped = table.group_by(move |_, row| (group.key(&row, false), Some(row)));
-        let states = if self.stored.calls.can_grow() {
-            grouped.aggregate_elements(&self.store, self.stored.clone())
-        } else {
-            grouped.aggregate(&self.store, self.initial(), self.updater(1), self.updater(-1))
+        // A state of `None` deletes its group.
+        let updater = |sign| {
+            let stored = Arc::clone(&self.stored);
+            move |_: &Key, row: Option<Row>, states: Option<Row>| {
+                Some(stored.update_inline(states?, row, sign)).filter(|states| !stored.is_emptied(states))
+            }
         };
+        let states = grouped.aggregate(&self.store, Some(self.initial()), updater(1), updater(-1));
+        self.results_of_table(states.map_values(|_, states| states.unwrap_or_default()))
+    }
+
+    fn results_of_table(self, states: Table<Key, Row>) -> Flow {
+        if self.stored.calls.has_exact_sums() {
+            let stored = Arc::clone(&self.stored);
+            _ = states.to_stream().peek(move |_, states| {
+                if let Some(states) = states {
+                    stored.check_sums(states);
+                }
+            });
+        }
         Flow::Table(self.maybe_coalesced(states).map_values(move |key, states| self.finish(key, None, &states)))
     }
 
@@ -87,7 +103,7 @@ impl Aggregator {
         let states = if self.stored.calls.can_grow() {
             grouped.aggregate_elements(&self.store, self.stored.clone())
         } else {
-            grouped.aggregate(&self.store, self.initial(), self.updater(1))
+            grouped.aggregate(&self.store, self.initial(), self.adder())
         };
         Flow::Table(self.maybe_coalesced(states).map_values(move |key, states| self.finish(key, None, &states)))
     }
@@ -119,9 +135,9 @@ impl Aggregator {
         let states = if self.stored.calls.can_grow() {
             grouped.aggregate_elements(&self.store, self.stored.clone())
         } else if self.combines {
-            grouped.combined().aggregate(&self.store, self.initial(), self.updater(1), self.merger())
+            grouped.combined().aggregate(&self.store, self.initial(), self.adder(), self.merger())
         } else {
-            grouped.aggregate(&self.store, self.initial(), self.updater(1))
+            grouped.aggregate(&self.store, self.initial(), self.adder())
         };
 
         let zoned = self.zoned.clone();
@@ -141,9 +157,9 @@ impl Aggregator {
         let states = if self.stored.calls.can_grow() {
             grouped.aggregate_elements(&self.store, self.stored.clone())
         } else if self.combines {
-            grouped.combined().aggregate(&self.store, self.initial(), self.updater(1), self.merger())
+            grouped.combined().aggregate(&self.store, self.initial(), self.adder(), self.merger())
         } else {
-            grouped.aggregate(&self.store, self.initial(), self.updater(1), self.merger())
+            grouped.aggregate(&self.store, self.initial(), self.adder(), self.merger())
         };
         Flow::Sessions(self.maybe_coalesced(states).map_values(move |session, states| {
             let bounds = [session.start, session.end];
@@ -156,12 +172,12 @@ impl Aggregator {
     }
 
     fn initial(&self) -> Row {
-        Row(self.stored.calls.initial())
+        self.stored.initial()
     }
 
-    fn updater(&self, sign: i64) -> impl Fn(&Key, Option<Row>, Row) -> Row + use<> {
+    fn adder(&self) -> impl Fn(&Key, Option<Row>, Row) -> Row + use<> {
         let stored = Arc::clone(&self.stored);
-        move |_, row, states| stored.update_inline(states, row, sign)
+        move |_, row, states| stored.update_inline(states, row, 1)
     }
 
     fn merger(&self) -> impl Fn(Row, Row) -> Row + use<> {

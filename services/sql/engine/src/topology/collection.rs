@@ -15,11 +15,14 @@
 //! A key is canonical, so the value also has the element if that has other bytes, as -0.0 does.
 
 use highwater_serdes::Data as _;
-use highwater_sql_expr::value::{self, compare, is_null};
+use highwater_sql_expr::value::{self, compare, is_null, weight};
 use highwater_sql_expr::{Growth, Value};
 use highwater_streams_engine::{CollectionId, Elements, Error, ErrorKind, Result};
 
 use super::Row;
+
+/// The memory of a list, set or histogram that is loaded as a whole. Usually its sink's record is full long before.
+const COLLECTED_BYTES_MAX: i64 = 64 << 20;
 
 /// The keys and values of a collection's entries.
 pub(crate) type Entries = Vec<(Vec<u8>, Vec<u8>)>;
@@ -32,42 +35,53 @@ pub(super) struct Collection {
     changes: i64,
     /// For `Greatest`: NULL, or a bound that a value must exceed to have an effect.
     floor: Value,
+    /// For `First`, `Set` and `Counts`: the memory of its elements. It is stored in the place of `floor`.
+    bytes: i64,
     growth: Growth,
     limit: i64,
 }
 
 impl Collection {
     pub fn create((growth, limit): (Growth, i64), store: &mut dyn Elements) -> Result<Self> {
-        Ok(Self { id: store.create()?, len: 0, changes: 0, floor: Value::Null, growth, limit })
+        Ok(Self { id: store.create()?, len: 0, changes: 0, floor: Value::Null, bytes: 0, growth, limit })
     }
 
     /// `None` for an inline state.
     pub fn of_state(state: &Value, (growth, limit): (Growth, i64)) -> Option<Self> {
         let Value::Struct(fields) = state else { return None };
         let [Value::Int64(id), Value::Int64(len), Value::Int64(changes), floor] = &fields[..] else { return None };
-        Some(Self { id: CollectionId(*id), len: *len, changes: *changes, floor: floor.clone(), growth, limit })
+        let bytes = value::integer(floor).unwrap_or(0);
+        Some(Self { id: CollectionId(*id), len: *len, changes: *changes, floor: floor.clone(), bytes, growth, limit })
     }
 
     pub fn into_state(self) -> Value {
         self.check();
-        Value::Struct(vec![Value::Int64(self.id.0), Value::Int64(self.len), Value::Int64(self.changes), self.floor])
+        let last = if self.is_measured() { Value::Int64(self.bytes) } else { self.floor };
+        Value::Struct(vec![Value::Int64(self.id.0), Value::Int64(self.len), Value::Int64(self.changes), last])
     }
 
     /// Adds an element `count` times, or with -1 takes it out. Only `Distinct` and `Counts` take more than 1.
     pub fn add(&mut self, element: &Value, count: i64, store: &mut dyn Elements) -> Result<()> {
+        let len_before = self.len;
         match self.growth {
-            Growth::Distinct | Growth::Counts => self.add_to_count(element, count, store),
-            Growth::First if count < 0 => self.remove_last_equal(element, store),
-            Growth::First | Growth::Set if self.len == self.limit => Ok(()),
-            Growth::Set => self.add_if_new(element, store),
-            Growth::First | Growth::Last => self.append(element, store),
-            Growth::Greatest { is_distinct } => self.add_if_great(element, is_distinct, store),
+            Growth::Distinct | Growth::Counts => self.add_to_count(element, count, store)?,
+            Growth::First if count < 0 => self.remove_last_equal(element, store)?,
+            Growth::First | Growth::Set if self.len == self.limit => {}
+            Growth::Set => self.add_if_new(element, store)?,
+            Growth::First | Growth::Last => self.append(element, store)?,
+            Growth::Greatest { is_distinct } => self.add_if_great(element, is_distinct, store)?,
         }
-    }
+        if !self.is_measured() {
+            return Ok(());
+        }
 
-    /// For `First`, `Set` and `Counts`: whether it is full, and would leave an element out.
-    pub fn omits(&self, element: &Value, store: &dyn Elements) -> Result<bool> {
-        Ok(self.len == self.limit && (self.growth == Growth::First || self.number_of(element, store)?.is_none()))
+        // The elements that an earlier release has added were not measured.
+        self.bytes = (self.bytes + (self.len - len_before) * weight(element) as i64).max(0);
+        if self.bytes > COLLECTED_BYTES_MAX {
+            let limit = COLLECTED_BYTES_MAX >> 20;
+            return Err(Error::record(format!("a group has collected more than {limit} MiB; use smaller groups")));
+        }
+        Ok(())
     }
 
     pub fn entries(&self, store: &dyn Elements) -> Result<Entries> {
@@ -96,6 +110,10 @@ impl Collection {
         Ok(elements)
     }
 
+    fn is_measured(&self) -> bool {
+        matches!(self.growth, Growth::First | Growth::Set | Growth::Counts)
+    }
+
     fn check(&self) {
         assert!((0..=self.limit).contains(&self.len), "a collection stays within its limit");
         assert!(self.len <= self.changes, "each element has come by a change");
@@ -103,7 +121,7 @@ impl Collection {
 
     fn add_to_count(&mut self, element: &Value, count: i64, store: &mut dyn Elements) -> Result<()> {
         let before = self.number_of(element, store)?.unwrap_or(0);
-        if before == 0 && (count < 0 || self.len == self.limit) {
+        if before == 0 && count < 0 {
             return Ok(());
         }
 

@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use highwater_sql_expr::value::is_null;
 use highwater_sql_expr::{Compiled, Value};
 
 use super::{Key, KeyEncoding, Row};
@@ -40,11 +39,6 @@ impl Evaluator {
             [only] => self.key_encoding.key_of(std::slice::from_ref(&*self.evaluate(only, row)), keeps_nulls),
             _ => self.key_encoding.key_of(&self.values(row), keeps_nulls),
         }
-    }
-
-    /// Whether an expression is NULL or fails. This logs nothing.
-    pub fn is_any_null(&self, row: &Row) -> bool {
-        self.exprs.iter().any(|expr| !expr.eval(&row.0).is_ok_and(|value| !is_null(&value)))
     }
 
     #[inline]

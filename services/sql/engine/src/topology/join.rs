@@ -5,6 +5,7 @@ use highwater_sql_syntax::ast::{JoinKind, Within};
 use highwater_sql_syntax::{Result, fail};
 use highwater_streams_engine::{JoinWindow, Table};
 
+use super::rows::has_null_part;
 use super::{Assembly, Changes, DEFAULT_GRACE_MS, Evaluator, Flow, Key, Row, duration};
 use crate::plan::{Join, Step};
 
@@ -15,6 +16,8 @@ struct Joiner {
     kind: JoinKind,
     /// Only a left join has tests here. A row that fails them has no partner.
     tests: Evaluator,
+    /// The number of the key's parts.
+    key_width: usize,
     left_width: usize,
     width: usize,
 }
@@ -23,7 +26,8 @@ impl Assembly<'_> {
     pub(super) fn join(&self, step: &Step, join: &Join, left: &Step, right: &Step) -> Result<Flow> {
         let name = step.store_name(&self.plan.root);
         let tests = self.evaluator(step, &join.tests)?;
-        let joiner = Joiner { kind: join.kind, tests, left_width: left.width, width: step.width };
+        let key_width = join.keys[0].len();
+        let joiner = Joiner { kind: join.kind, tests, key_width, left_width: left.width, width: step.width };
 
         let left_rows = self.step(left)?;
         let right_rows = self.step(right)?;
@@ -55,14 +59,49 @@ impl Joiner {
 
     fn tables(self, left: &Rows, right: &Rows) -> Rows {
         match self.kind {
-            JoinKind::Inner => left.join(right, move |left, right| self.pair(Some(left), Some(right))),
-            JoinKind::Left => left.left_join(right, move |left, right| self.pair(Some(left), right)),
-            JoinKind::Right => right.left_join(left, move |right, left| self.pair(left, Some(right))),
-            JoinKind::Full => left.outer_join(right, move |left, right| self.pair(left, right)),
+            JoinKind::Inner => left.join(&self.matchable(right), move |left, right| self.pair(Some(left), Some(right))),
+            JoinKind::Left => left.left_join(&self.matchable(right), move |left, right| self.pair(Some(left), right)),
+            JoinKind::Right => right.left_join(&self.matchable(left), move |right, left| self.pair(left, Some(right))),
+            JoinKind::Full => self.full_join(left, right),
         }
     }
 
+    /// Rows with NULL in their key are no partners, and two of them would be two results with one key.
+    fn full_join(self, left: &Rows, right: &Rows) -> Rows {
+        let key_width = self.key_width;
+        let observer = self.tests.observer.clone();
+
+        // The last column says whether both sides have a row.
+        let marked = left.outer_join(right, move |left, right| {
+            let has_both = left.is_some() && right.is_some();
+            let mut row = self.pair(left, right);
+            row.0.push(Value::Boolean(has_both));
+            row
+        });
+        _ = marked.to_stream().peek(move |key, row| {
+            let has_both = row.as_ref().and_then(|row| row.0.last()) == Some(&Value::Boolean(true));
+            if has_both && has_null_part(key, key_width) {
+                observer.fail(
+                    &"both tables of a FULL JOIN have a row with NULL in its key, and the result can have only one; \
+                      filter it out of one table",
+                );
+            }
+        });
+        marked.map_values(|_, mut row| {
+            row.0.pop();
+            row
+        })
+    }
+
+    /// The rows that can have a partner, since NULL equals nothing.
+    fn matchable(&self, table: &Rows) -> Rows {
+        let key_width = self.key_width;
+        table.filter(move |key, _| !has_null_part(key, key_width))
+    }
+
     fn stream_with_table(self, name: &str, left: &Changes, right: &Rows) -> Changes {
+        // A stream's key of one part is null for NULL, and is not looked up.
+        let right = &if self.key_width > 1 { self.matchable(right) } else { right.clone() };
         if self.kind == JoinKind::Inner {
             left.join_table(name, right, move |left, right| Some(self.pair(left, Some(right))))
         } else {

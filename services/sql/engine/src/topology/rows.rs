@@ -1,7 +1,7 @@
 //! Rows and internal keys, and their bytes in stores and internal topics.
 //!
 //! An internal key is Java's bytes for a single number, string or bytes, so that a topic in the format KAFKA needs no
-//! repartition. Any other is the stored form of its parts.
+//! repartition. Any other is the stored form of its parts. A table's row whose parts are all NULL has [`NULL_KEY`].
 
 use highwater_serdes::{Data, SerdeError};
 use highwater_sql_expr::Value;
@@ -9,7 +9,7 @@ use highwater_sql_expr::value::{self, is_null};
 use highwater_sql_syntax::Type;
 use serde::{Deserialize, Serialize};
 
-use crate::codec::{is_native, read_native, write_native};
+use crate::codec::{NULL_KEY, is_native, read_native, write_native};
 
 pub(crate) type Key = Option<Vec<u8>>;
 
@@ -62,6 +62,8 @@ impl KeyEncoding {
                 let number = if number.is_nan() && self == Self::Canonical { f64::NAN } else { number + 0.0 };
                 write_native(&Value::Float64(number), &mut bytes);
             }
+            // Bytes can be anything, so those that could be taken for NULL get a further one.
+            [Value::Bytes(single)] if single.starts_with(NULL_KEY) => bytes = [&single[..], &[0]].concat(),
             [single @ (Value::Int32(_) | Value::Int64(_) | Value::String(_) | Value::Bytes(_))] => {
                 write_native(single, &mut bytes);
             }
@@ -77,15 +79,30 @@ impl KeyEncoding {
         }
         Some(bytes)
     }
+
+    /// The key of a group or of a table's row, in which NULL is a value like any other.
+    pub fn row_key_of(self, parts: &[Value]) -> Key {
+        self.key_of(parts, true).or_else(|| Some(NULL_KEY.to_vec()))
+    }
 }
 
 /// The parts of a key of these types. Those of a null key are NULL.
 pub(crate) fn parts_of(key: &Key, types: &[Type]) -> Vec<Value> {
     let parts = key.as_ref().and_then(|bytes| match types {
+        _ if bytes == NULL_KEY => None,
+        [Type::Bytes] if bytes.starts_with(NULL_KEY) => {
+            Some(vec![Value::Bytes(bytes[..bytes.len() - 1].to_vec().into())])
+        }
         [single] if is_native(single) => read_native(bytes, single).ok().map(|part| vec![part]),
         _ => value::decode_all(bytes).ok(),
     });
     parts.filter(|parts| parts.len() == types.len()).unwrap_or_else(|| vec![Value::Null; types.len()])
+}
+
+/// Whether a part of a key with `width` parts is NULL.
+pub(crate) fn has_null_part(key: &Key, width: usize) -> bool {
+    let Some(bytes) = key else { return true };
+    bytes == NULL_KEY || width > 1 && value::decode_all(bytes).is_ok_and(|parts| parts.iter().any(is_null))
 }
 
 /// The rows of `EXPLODE`: the `kept` columns with the first element of each array, then with the second, and so on.
@@ -122,6 +139,15 @@ mod tests {
         ];
         for (one, other) in pairs {
             assert_eq!(KeyEncoding::Canonical.key_of(&[one], true), KeyEncoding::Canonical.key_of(&[other], true));
+        }
+    }
+
+    #[test]
+    fn no_bytes_are_taken_for_null() {
+        let bytes = |suffix: &[u8]| Value::Bytes([NULL_KEY, suffix].concat().into());
+        for part in [Value::Null, bytes(b""), bytes(b"\0")] {
+            let key = KeyEncoding::Canonical.row_key_of(std::slice::from_ref(&part));
+            assert_eq!(parts_of(&key, &[Type::Bytes]), [part]);
         }
     }
 

@@ -30,6 +30,7 @@ pub(crate) struct Scanner {
     /// Whether its records name their schemas, which may change.
     has_schemas: bool,
     is_debezium: bool,
+    is_table: bool,
     topic: String,
     key_encoding: KeyEncoding,
     observer: StepObserver,
@@ -54,6 +55,7 @@ impl Scanner {
             rounding: None,
             has_schemas,
             is_debezium,
+            is_table: source.kind == SourceKind::Table,
             topic: source.topic.clone(),
             key_encoding,
             observer,
@@ -78,7 +80,10 @@ impl Scanner {
 
         // A key of several columns is null only if all of them are.
         let keeps_nulls = true;
-        let key = if decoded.key.is_empty() { None } else { self.key_encoding.key_of(&decoded.key, keeps_nulls) };
+        let mut key = self.key_encoding.key_of(&decoded.key, keeps_nulls);
+        if key.is_none() && self.is_table && self.reader.has_null_group(record) {
+            key = self.key_encoding.row_key_of(&decoded.key);
+        }
         Ok(Record::new(key, decoded.row.map(Row), decoded.timestamp))
     }
 

@@ -26,7 +26,8 @@ struct Encoder {
     values: Selection,
     topic: String,
     observer: StepObserver,
-    /// Whether a row that cannot be written is deleted from the sink, so that its update still takes effect on state.
+    /// Whether a row that cannot be written is deleted from the sink if the user skips it, so that its update still
+    /// takes effect on state.
     deletes_unwritable: bool,
 }
 
@@ -110,6 +111,8 @@ impl<const WINDOW: usize> Encoding<WINDOW> {
             SerdeError::from(error)
         })?;
 
+        // A record without a key is not the row for NULL.
+        let key = key.filter(|_| record.key.is_some());
         let sent = context.forward(Record::new(key.map(Written), value, timestamp));
         match &sent {
             Ok(()) => encoder.observer.count(),

@@ -52,11 +52,11 @@ fn steps_have_fixed_names_of_state() {
 }
 
 #[test]
-fn a_plan_is_written_in_version_3_and_read_in_versions_1_to_3() {
+fn a_plan_is_written_in_version_4_and_read_in_versions_1_to_4() {
     let query = fixture(LAG).query_of("W");
-    assert_eq!(query.plan_version, 3);
+    assert_eq!(query.plan_version, 4);
 
-    for (plan_version, is_readable) in [(0, false), (1, true), (2, true), (3, true), (4, false)] {
+    for (plan_version, is_readable) in [(0, false), (1, true), (2, true), (3, true), (4, true), (5, false)] {
         let stored = PersistentQuery { plan_version, ..query.clone() };
         assert_eq!(stored.plan().is_ok(), is_readable, "version {plan_version}");
     }

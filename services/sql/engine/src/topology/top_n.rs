@@ -14,8 +14,9 @@ use std::sync::Arc;
 
 use highwater_sql_expr::{Value, value};
 use highwater_sql_syntax::Type;
-use highwater_streams_engine::{DropReason, Group, GroupOperator, Result, RowChange, Table};
+use highwater_streams_engine::{Group, GroupOperator, Result, RowChange, Table};
 
+use super::grouping::Grouping;
 use super::oversized::without_oversized;
 use super::sorter::{Sorter, partition_key, partition_parts};
 use super::{Assembly, Evaluator, Flow, Key, Row, parts_of, types_of};
@@ -27,6 +28,8 @@ const FURTHER: u8 = 1;
 struct Ranking {
     top: TopN,
     partition: Evaluator,
+    /// For a partition with a single result.
+    grouping: Grouping,
     partition_types: Vec<Type>,
     sorter: Sorter,
     /// The types of the input's key, if it is a table.
@@ -40,6 +43,7 @@ impl Assembly<'_> {
         let ranking = Arc::new(Ranking {
             top: top.clone(),
             partition: self.evaluator(step, &top.ordering.partition)?,
+            grouping: self.grouping(step, &top.ordering.partition)?,
             partition_types: types_of(&top.ordering.partition),
             sorter: self.sorter(step, &[&top.ordering.order[..], &top.ordering.ties].concat())?,
             table_key: matches!(rows, Flow::Table(_)).then(|| input.key_types()),
@@ -59,13 +63,9 @@ impl Assembly<'_> {
 
 impl Ranking {
     fn over_table(self: Arc<Self>, name: &str, table: &Table<Key, Row>) -> Table<Key, Row> {
-        // The function of `group_by` also gets old rows, so the dropped ones are counted on a branch.
-        let counter = Arc::clone(&self);
-        _ = table.to_stream().peek(move |_, row| {
-            if row.as_ref().is_some_and(|row| counter.partition.is_any_null(row) && counter.group_of(row).is_none()) {
-                counter.partition.observer.count_dropped(DropReason::NullKey);
-            }
-        });
+        if !self.top.has_number_in_key() {
+            self.grouping.check(table);
+        }
 
         let sorter = Arc::clone(&self);
         let positioned = table.map_values(move |key, row| sorter.with_position(key, row));
@@ -86,8 +86,10 @@ impl Ranking {
     fn group_of(&self, row: &Row) -> Key {
         if self.top.has_number_in_key() {
             partition_key(self.partition.values(row))
+        } else if self.table_key.is_some() {
+            self.grouping.key(row)
         } else {
-            self.partition.key(row, true)
+            self.grouping.key_of_new(row)
         }
     }
 

@@ -42,6 +42,10 @@ pub trait ElementAggregate<V, A>: Send + Sync {
     fn merge(&self, earlier: A, later: A, elements: &mut dyn Elements) -> Result<A>;
     /// The state with all that later operators need of its collections.
     fn load(&self, state: A, elements: &dyn Elements) -> Result<A>;
+    /// Whether a table's group has lost its last row, and is to be deleted. Its collections must then be empty.
+    fn is_emptied(&self, _state: &A) -> bool {
+        false
+    }
     /// The collections that a state refers to.
     fn collections(&self, state: &A) -> Vec<CollectionId>;
 }
@@ -241,10 +245,11 @@ impl<V: Data, A: Data> WithElements<V, A> {
             let (state, updated_at) = cx.get::<A>(store, &bytes)?.unzip();
             let old = if wanted.are_wanted() { with.load(cx, state.clone())? } else { None };
             let new = with.aggregate.update(state, update.old, update.new, &mut with.open(cx))?;
+            let new = Some(new).filter(|state| !with.aggregate.is_emptied(state));
 
             let timestamp = timestamp.max(updated_at.unwrap_or(0));
-            cx.put(store, bytes, Some(&new), timestamp)?;
-            cx.forward(node, Record::new(key, Change::new(Some(new), old), timestamp))
+            cx.put(store, bytes, new.as_ref(), timestamp)?;
+            cx.forward(node, Record::new(key, Change::new(new, old), timestamp))
         });
         self.loaded(name, Table::of_store(changes, store, plain_lookup(store), old_values))
     }

@@ -132,7 +132,7 @@ fn a_record_writes_little_in_a_group_of_megabytes_and_a_closed_window_leaves_not
         let written = pipe(number, 0).into_values().flatten().flat_map(|record| [record.key, record.value]);
         assert!(written.flatten().map(|bytes| bytes.len()).sum::<usize>() < 6000, "record {number}");
     }
-    assert_eq!(pipe(0, 1000)["T"][0].value.as_deref().unwrap(), br#"{"A":2100,"B":1000}"#);
+    assert_eq!(pipe(0, 1000)["T"][0].value.as_deref().unwrap(), br#"{"A":2100,"B":2100}"#);
     assert!(driver.stats().state_bytes < 6000);
 }
 
@@ -145,11 +145,13 @@ fn a_large_inline_state_moves_out_with_its_next_record() {
         ty: Type::BigInt,
         is_distinct: false,
         keeps_values: false,
+        limit: None,
     };
     let stored = StoredAccumulators {
         calls: Accumulators::new(&[call], &Fixture::default().sandbox.services().context()).unwrap(),
         observer: Arc::new(Observer::new("Q", 1)).of_step(0),
         is_final: false,
+        is_over_table: false,
     };
 
     let mut store = InMemory::default();
