@@ -79,7 +79,14 @@ impl Decoded {
 
     fn verbatim(bytes: &[u8]) -> Self {
         let (text, encoding, is_malformed) = UTF_8.decode(bytes);
-        Self { text: text.into_owned(), encoding, is_malformed }
+        let mut text = text.into_owned();
+
+        // `echo >>` appends UTF-8 to a file of UTF-16. An even number of such bytes decodes, but to no line end.
+        let has_appended_line = bytes.ends_with(b"\n") && !text.ends_with('\n');
+        if has_appended_line {
+            text.push(char::REPLACEMENT_CHARACTER);
+        }
+        Self { text, encoding, is_malformed: is_malformed || has_appended_line }
     }
 
     /// Reads and decodes at most `bytes_max` bytes.
@@ -159,6 +166,8 @@ mod tests {
     fn a_mix_up_with_utf16_hides_no_setting() {
         assert!(decode(b"#\0\xF6\0\n\0a\0=\0b\0", Comments::Properties).starts_with("line 1 is not UTF-8"));
         assert!(decode(b"\xFF\xFE#\0a=1", Comments::Properties).starts_with("line 1 is not UTF-16LE"));
+        assert!(decode(b"\xFF\xFE#\0\n\0a=1\n", Comments::Properties).starts_with("line 2 is not UTF-16LE"));
+        assert!(decode(b"\xFE\xFF\0#\0\na=1\n", Comments::Properties).starts_with("line 2 is not UTF-16BE"));
     }
 
     #[test]
