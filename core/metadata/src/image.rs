@@ -159,6 +159,11 @@ impl Image {
         &self.leaps
     }
 
+    /// Whether these leaps of a broker's clock would replace those of the image. Only a single broker has any of its own.
+    pub fn takes_leaps(&self, leaps: &Leaps) -> bool {
+        *self.leaps != *leaps && self.brokers.len() == 1 && crate::features::is_upgrade_complete(self)
+    }
+
     /// The nodes' keys and the pending invitations.
     pub fn roster(&self) -> &Arc<Roster> {
         &self.roster

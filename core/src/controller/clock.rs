@@ -1,20 +1,17 @@
 //! Detects the [`Leaps`] of a single broker's wall clock, also those between two starts.
 //!
-//! The file has the last reading of the clock on its first line, and then the leaps. A single broker also appends them
-//! to the metadata log, where they precede the registration of a second one. From then on, every broker applies those
-//! of the image and changes none, since it compares its clock with those of other nodes.
+//! The file has the last reading of the clock on its first line, and then the leaps. A single broker's heartbeats
+//! take them to the metadata log. Once there is a second one, every broker applies those of the image and changes none,
+//! since it compares its clock with those of other nodes.
 
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{QuorumHost, Request};
 use crate::disk::{Disk, LogPath, is_resource_exhausted, read_file};
 use crate::event::Event;
 use crate::leaps::Leaps;
 use crate::metadata::Image;
-use crate::metadata::features::is_upgrade_complete;
-use crate::outbox::Halt;
 use crate::time::{Instant, Now, WallMs};
 
 /// The name of the file with the clock's last reading and its leaps.
@@ -92,18 +89,6 @@ impl ClockWatch {
             Err(error) if is_resource_exhausted(&error) => Ok(false),
             written => written.map(|()| true),
         }
-    }
-
-    /// Appends the leaps to the metadata log if it has others, and this is the only broker and the active controller.
-    /// If the log refuses them, the next call tries again.
-    pub fn share(&self, now: Now, host: &mut QuorumHost, disk: &mut dyn Disk) -> Result<(), Halt> {
-        let image = host.machine().image();
-        if *image.leaps() == self.leaps || !host.is_active_controller() || !is_upgrade_complete(image) {
-            return Ok(());
-        }
-
-        let is_only_broker = image.brokers().map(|broker| broker.id).eq([image.broker_config().node_id]);
-        if is_only_broker { host.handle(disk, now, Request::ShareLeaps(Leaps::clone(&self.leaps))) } else { Ok(()) }
     }
 
     /// The leaps, if they have changed since the last call.

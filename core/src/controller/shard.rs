@@ -636,7 +636,7 @@ impl ControllerShard {
             self.directories.push(LogPath::root());
             self.sync.is_due = true;
         }
-        self.clock.share(now, &mut self.host, &mut self.disk)
+        Ok(())
     }
 
     /// Takes the next step towards stopping, once the last one is durable.
@@ -763,6 +763,7 @@ impl ControllerShard {
     fn deliver_time(&mut self, out: &mut Outbox) {
         if let Some(leaps) = self.clock.take_changed() {
             out.shards.extend(self.adoption.shards().map(|shard| (shard, ShardMessage::Leaps(Arc::clone(&leaps)))));
+            self.cluster.note_leaps(leaps);
         }
         for (node, wall) in self.cluster.take_clocks() {
             out.shards.extend(self.adoption.shards().map(|shard| (shard, ShardMessage::Clock(node, wall))));

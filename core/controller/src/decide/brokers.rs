@@ -6,6 +6,7 @@ use highwater_base::ids::{BrokerId, Offset};
 use highwater_base::planted::{self, Bug};
 use highwater_base::time::Instant;
 use highwater_metadata::features::CapabilityLevel;
+use highwater_metadata::leaps::Leaps;
 use highwater_metadata::record::{BrokerChangeRecord, Record, RemoveBrokerRecord};
 use highwater_metadata::{Broker, Image};
 use highwater_wire::ErrorCode;
@@ -47,6 +48,7 @@ pub(super) fn decide_heartbeat(
         apply_change(draft, BrokerChangeRecord { broker_id: id.0, is_disk_full, ..Default::default() });
     }
     apply_requested_state(draft, &before, is_caught_up, request);
+    maybe_record_leaps(draft, request);
 
     // A broker whose disk has stalled applies no metadata, so it would never confirm a successor.
     if !request.offline_log_dirs.is_empty() {
@@ -91,6 +93,14 @@ fn apply_requested_state(draft: &mut Draft, broker: &Broker, is_caught_up: bool,
         _ => return,
     };
     apply_change(draft, changed);
+}
+
+/// Records the leaps of a single broker's clock, for the brokers that join it later.
+fn maybe_record_leaps(draft: &mut Draft, request: &BrokerHeartbeatRequest) {
+    let Some(Ok(leaps)) = request.clock_leaps.as_deref().map(str::parse::<Leaps>) else { return };
+    if draft.image().takes_leaps(&leaps) {
+        draft.push(Record::Leaps(leaps));
+    }
 }
 
 /// Fences the brokers whose sessions have expired. They are fenced together, since each one that was in sync until now

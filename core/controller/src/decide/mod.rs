@@ -43,8 +43,6 @@ use highwater_base::time::Now;
 use highwater_base::time::{Instant, Reason};
 use highwater_metadata::Image;
 use highwater_metadata::config::BrokerConfig;
-use highwater_metadata::leaps::Leaps;
-use highwater_metadata::record::Record;
 use highwater_metadata::replicated::{Decision, Origin, Refusal, StateMachine};
 use highwater_security::encryption::Seed;
 use highwater_wire::ErrorCode;
@@ -96,8 +94,6 @@ pub enum Request {
     },
     /// All nodes have the capability level of this version.
     CompleteUpgrade,
-    /// The leaps of the clock of the controller's own broker, which is the only one, have changed.
-    ShareLeaps(Leaps),
     /// UnregisterBroker has removed a member of the quorum that the metadata does not know. The response waits for the
     /// commit of that removal.
     ConfirmRemoval(Origin),
@@ -141,7 +137,7 @@ impl Controller {
 impl StateMachine for Controller {
     type Request = Request;
     type Response = ControllerResponse;
-    type Record = Record;
+    type Record = highwater_metadata::record::Record;
     type Soft = Soft;
     type View = Arc<Image>;
 
@@ -170,7 +166,6 @@ impl StateMachine for Controller {
                 soft.push(Soft::Suspected { broker: *broker, deadline: now });
             }
             Request::CompleteUpgrade => features::decide_own_level(&mut draft),
-            Request::ShareLeaps(leaps) => draft.push(Record::Leaps(leaps.clone())),
             Request::ConfirmRemoval(origin) => {
                 replies.push((*origin, ControllerResponse::UnregisterBroker(Default::default())));
             }
@@ -204,7 +199,6 @@ impl StateMachine for Controller {
             | Request::BeginTerm { .. }
             | Request::ConnectionLost { .. }
             | Request::CompleteUpgrade
-            | Request::ShareLeaps(_)
             | Request::Timeout => Vec::new(),
         }
     }

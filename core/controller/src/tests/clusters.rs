@@ -3,6 +3,7 @@
 mod comparisons;
 mod full_disks;
 mod handovers;
+mod leaps;
 mod placement;
 mod racks;
 mod repairs;

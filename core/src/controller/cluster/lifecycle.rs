@@ -2,6 +2,7 @@
 //!
 //! Source: KIP-631.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_wire::broker_heartbeat::BrokerHeartbeatRequest;
@@ -13,6 +14,7 @@ use crate::config::BrokerConfig;
 use crate::controller::starts::ROLLED_BACK;
 use crate::controller::{ControllerRequest, ControllerResponse};
 use crate::ids::{BrokerId, Incarnation};
+use crate::leaps::Leaps;
 use crate::metadata::Image;
 use crate::metadata::features::CapabilityLevel;
 use crate::planted::{self, Bug};
@@ -37,6 +39,7 @@ pub struct Lifecycle {
     /// Whether the controller has confirmed since then that all other brokers know the new leaders.
     is_replaced: bool,
     is_disk_full: bool,
+    leaps: Arc<Leaps>,
     /// The broker epoch of this incarnation, once it is registered.
     epoch: Option<i64>,
     /// The last epoch of this incarnation that the controller rejected as stale.
@@ -81,6 +84,7 @@ impl Lifecycle {
             is_metadata_blocked: false,
             is_replaced: false,
             is_disk_full: false,
+            leaps: Arc::default(),
             epoch: None,
             stale_epoch: None,
             last_rejection: None,
@@ -137,6 +141,7 @@ impl Lifecycle {
                 // The controller then waits for no confirmation of a successor.
                 offline_log_dirs: if self.is_stalled() { self.registration.log_dirs.clone() } else { Vec::new() },
                 is_disk_full: self.reports_full_disk(image),
+                clock_leaps: image.takes_leaps(&self.leaps).then(|| self.leaps.to_string()),
                 capability_level: CapabilityLevel::OWN.0,
                 ..Default::default()
             }),
@@ -246,6 +251,11 @@ impl Lifecycle {
         has_changed
     }
 
+    /// Records the leaps of this broker's clock.
+    pub fn note_leaps(&mut self, leaps: Arc<Leaps>) {
+        self.leaps = leaps;
+    }
+
     /// Whether the disk is hung.
     pub fn is_disk_hung(&self) -> bool {
         self.is_disk_hung
@@ -313,6 +323,7 @@ impl Lifecycle {
                     && !broker.is_fenced
                     && is_stopping == self.hands_over(image)
                     && broker.is_disk_full == self.reports_full_disk(image)
+                    && !image.takes_leaps(&self.leaps)
             })
         };
         let is_waited_for = || {

@@ -19,6 +19,7 @@ mod raft_transport;
 mod start_check;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_client_machine::Address;
@@ -47,6 +48,7 @@ use crate::disk::reserve::DiskWithReserve;
 use crate::disk::space::SpaceLevel;
 use crate::event::Event;
 use crate::ids::{BrokerId, ConnectionId, Offset, RaftId, ShardId};
+use crate::leaps::Leaps;
 use crate::limits::SPACE_CHECK_INTERVAL;
 use crate::metadata::Image;
 use crate::metadata::features::CapabilityLevel;
@@ -480,6 +482,11 @@ impl Cluster {
     /// Begins a controlled shutdown.
     pub fn leave(&mut self, now: Now, host: &QuorumHost) {
         self.lifecycle.leave(now.mono, host.view());
+    }
+
+    /// Records the leaps of this broker's clock, which its heartbeats report.
+    pub fn note_leaps(&mut self, leaps: Arc<Leaps>) {
+        self.lifecycle.note_leaps(leaps);
     }
 
     /// Records how long a disk operation has been pending, and hands over leadership if the disk is hung. The quorum's

@@ -31,6 +31,9 @@ pub struct BrokerHeartbeatRequest {
     /// Whether it rejects records for lack of disk space.
     #[field(tag = 10_001, ignorable, own)]
     pub is_disk_full: bool,
+    /// The leaps of a single broker's clock, a line each, if the metadata has others.
+    #[field(tag = 10_002, ignorable, own)]
+    pub clock_leaps: Option<String>,
 }
 
 /// The response to [`BrokerHeartbeatRequest`].
