@@ -126,6 +126,7 @@ impl Ask for Broker {
     fn ask<R: RequestMessage>(&mut self, request: &R, version: i16) -> R::Response {
         let frame = encode_request(request, version, 0, None).unwrap().into_bytes();
         assert_eq!(self.serve(Asker::Clients, frame.slice(size_of::<i32>()..)), None);
+        assert!(frame.is_unique(), "the broker's state keeps the frame of {}", R::NAME);
 
         let (_, Reply { parts, .. }) = self.out.replies.pop().unwrap();
         let [Part::Bytes(frame)] = &parts[..] else { panic!("{} has records", R::NAME) };

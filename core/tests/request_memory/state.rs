@@ -3,6 +3,7 @@
 use highwater_wire::create_topics::CreatableTopic;
 use highwater_wire::join_group::JoinGroupRequestProtocol;
 use highwater_wire::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use highwater_wire::sync_group::SyncGroupRequestAssignment;
 use highwater_wire::{
     CreateTopicsRequest, FindCoordinatorRequest, JoinGroupRequest, OffsetCommitRequest, RequestMessage,
     SyncGroupRequest, Uuid,
@@ -68,7 +69,9 @@ pub trait Ask {
         };
         let joined = self.ask(&join, 3);
 
+        let assignment = SyncGroupRequestAssignment { member_id: joined.member_id.clone(), assignment: vec![0].into() };
         let sync = SyncGroupRequest {
+            assignments: vec![assignment],
             group_id: GROUP.to_owned(),
             generation_id: joined.generation_id,
             member_id: joined.member_id,

@@ -85,7 +85,9 @@ impl Protocols {
     pub fn new(protocols: &[JoinGroupRequestProtocol]) -> Self {
         let mut seen = BTreeSet::new();
         let first = protocols.iter().filter(|protocol| seen.insert(&protocol.name));
-        Self(first.map(|protocol| (Arc::from(protocol.name.as_str()), protocol.metadata.clone())).collect())
+
+        // A slice would keep the request's whole frame for as long as the member stays.
+        first.map(|protocol| (Arc::from(protocol.name.as_str()), Bytes::copy_from_slice(&protocol.metadata))).collect()
     }
 
     pub fn is_empty(&self) -> bool {

@@ -54,7 +54,8 @@ impl Classic<'_, '_> {
             request.assignments.iter().map(|one| (one.member_id.as_str(), &one.assignment)).collect();
         let members: Vec<_> = self.group.members().cloned().collect();
         for member in &members {
-            let assignment = assignments.get(&*member.id).copied().cloned().unwrap_or_default();
+            // A slice would keep the request's whole frame.
+            let assignment = assignments.get(&*member.id).map_or_else(Bytes::new, |bytes| Bytes::copy_from_slice(bytes));
             self.group.update(&member.id, |member| {
                 member.assignment = assignment;
                 member.sync = None;
