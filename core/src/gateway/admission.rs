@@ -187,8 +187,9 @@ impl Gateway {
         let sender = Sender::Connection(id, begin(connection, caller.memory_bytes, out));
         self.bytes_in_progress += caller.memory_bytes;
 
-        // Requests other than Produce may wait for each other, as in a rebalance, so each connection keeps one.
-        let other_bytes = self.bytes_in_progress - self.backpressure.bytes();
+        // Requests other than Produce may wait for each other, as in a rebalance, so each connection keeps one. Large
+        // ones have their own budget: their long polls must not end the pipelining of other clients.
+        let other_bytes = (self.bytes_in_progress - self.backpressure.bytes()).saturating_sub(self.waiting.bytes());
         if other_bytes as u64 > self.config.queued_max_unsynced_bytes && !caller.is_node() {
             connection.pause_until_idle(out);
         }

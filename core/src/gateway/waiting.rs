@@ -38,6 +38,11 @@ impl WaitingCalls {
         Self { capacity, bytes: 0, by_call: BTreeMap::new() }
     }
 
+    /// The memory of the counted calls.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Counts a call that has begun, if the budget applies to it.
     pub(super) fn maybe_insert(&mut self, id: CallId, call: &Call) {
         if call.caller.is_node() || matches!(call.work, Work::Produce(_)) {

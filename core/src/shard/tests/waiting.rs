@@ -9,7 +9,8 @@ const PARTITIONS: i32 = 1000;
 fn small_world() -> World {
     let mut world = World::new();
     let config = BrokerConfig::clone(world.controller.image().broker_config());
-    let config = Arc::new(BrokerConfig { waiting_request_bytes_max: 1_200_000, ..config });
+    let config =
+        Arc::new(BrokerConfig { waiting_request_bytes_max: 1_200_000, queued_max_unsynced_bytes: 600_000, ..config });
     world.shard.gateway = Gateway::new(SHARD, 1, config, &[7; 32]);
     world.publish();
     world
@@ -54,6 +55,17 @@ fn the_oldest_large_request_gives_way_and_small_ones_stay() {
 
     world.handle(Input::Connection(ConnectionId(14), ConnectionInput::Closed));
     assert!(evicted_by(&mut world, 15, large_fetch(60_000)).is_empty(), "a client that leaves frees its share");
+}
+
+#[test]
+fn large_long_polls_pause_no_other_client() {
+    let mut world = small_world();
+    assert!(evicted_by(&mut world, 10, large_fetch(60_000)).is_empty());
+    assert!(evicted_by(&mut world, 11, large_fetch(60_000)).is_empty());
+    world.flow.clear();
+
+    send_from(&mut world, 12, produce(-1, "t", 0, batch(&["a"])));
+    assert_eq!(world.flow, []);
 }
 
 #[test]

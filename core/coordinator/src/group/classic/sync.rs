@@ -55,7 +55,8 @@ impl Classic<'_, '_> {
         let members: Vec<_> = self.group.members().cloned().collect();
         for member in &members {
             // A slice would keep the request's whole frame.
-            let assignment = assignments.get(&*member.id).map_or_else(Bytes::new, |bytes| Bytes::copy_from_slice(bytes));
+            let assignment =
+                assignments.get(&*member.id).map_or_else(Bytes::new, |bytes| Bytes::copy_from_slice(bytes));
             self.group.update(&member.id, |member| {
                 member.assignment = assignment;
                 member.sync = None;
