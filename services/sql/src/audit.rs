@@ -15,7 +15,9 @@ pub(crate) fn of_action(caller: &Identity, action: &Action, error: Option<&Error
         Some(error) => match error.kind {
             ErrorKind::Denied => (Outcome::Denied, Some(error.message.clone())),
             ErrorKind::Undecided => (Outcome::Unknown, None),
-            ErrorKind::Failed | ErrorKind::Unauthenticated | ErrorKind::OutputClosed => (Outcome::Failed, None),
+            ErrorKind::Failed | ErrorKind::Unreadable | ErrorKind::Unauthenticated | ErrorKind::OutputClosed => {
+                (Outcome::Failed, None)
+            }
         },
     };
 

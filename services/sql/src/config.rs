@@ -9,7 +9,9 @@ use highwater_keys::{Key, KeyType, Problem, Properties, list_items, reject_remov
 use highwater_platform::URL_KEY;
 use highwater_program::failure::{Failure, invalid};
 use highwater_service_join::Membership;
-use highwater_sql_engine::{PROPERTIES, Settings, Venue};
+use highwater_sql_engine::{
+    ERROR_KEYS, ErrorHandling, FAIL_ON_UNREADABLE, FAIL_ON_UNWRITABLE, ON_ERROR, PROPERTIES, Settings, Venue,
+};
 use highwater_sql_postgres::Limits;
 use highwater_sql_syntax::did_you_mean;
 use highwater_text::{Comments, properties, text_file};
@@ -90,6 +92,13 @@ pub(crate) const KEYS: &[Key] = &[
     )
     .default("6000"),
     Key::new("ksql.streams.*", TEXT, "Other keys of Streams. `replication.factor` also applies to the command topic."),
+    Key::new(
+        ON_ERROR,
+        TEXT,
+        "For a record that fails: `stop`, `skip` or `dead-letter`. If no key is set, a query stops.",
+    ),
+    Key::new(FAIL_ON_UNREADABLE, TEXT, "`false` skips unreadable records."),
+    Key::new(FAIL_ON_UNWRITABLE, TEXT, "`false` skips the records whose results are too large or rejected."),
     Key::new(
         "highwater.query.memory.bytes",
         BYTES,
@@ -216,6 +225,7 @@ impl Config {
             let default = key.default.unwrap_or_default();
             keys.entry(key.name.to_owned()).or_insert_with(|| default.to_owned());
         }
+        ErrorHandling::parse(&keys).map_err(invalid)?;
         let checked =
             highwater_keys::Config::new(keys, KEYS).map_err(|problems| invalid(Problem::joined(&problems)))?;
         let config = Self(checked);
@@ -266,7 +276,11 @@ impl Config {
     }
 
     pub fn streams_keys(&self) -> Properties {
-        with_prefix(self.0.properties(), STREAMS_PREFIX)
+        let mut keys = with_prefix(self.0.properties(), STREAMS_PREFIX);
+        for key in ERROR_KEYS.into_iter().filter(|key| !self.text(key).is_empty()) {
+            keys.insert(key.to_owned(), self.text(key).to_owned());
+        }
+        keys
     }
 
     pub fn client_keys(&self) -> Properties {

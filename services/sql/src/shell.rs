@@ -92,7 +92,11 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     };
     shell.script(&script, 0).map_err(|error| match error.kind {
         ErrorKind::OutputClosed => Failure { exit: Exit::Ok, message: error.message },
-        ErrorKind::Failed | ErrorKind::Denied | ErrorKind::Unauthenticated | ErrorKind::Undecided => {
+        ErrorKind::Failed
+        | ErrorKind::Unreadable
+        | ErrorKind::Denied
+        | ErrorKind::Unauthenticated
+        | ErrorKind::Undecided => {
             report(&error);
             Failure::failed("a statement has failed")
         }

@@ -80,7 +80,7 @@ pub enum Bug {
     PartialsOvertake,
     /// Streams: an outer join emits a record that is out of order without waiting for the grace period.
     UnmatchedAtOnce,
-    /// Streams: a task that starts counts its dropped and altered records from zero.
+    /// Streams: a task that starts counts its dropped records from zero.
     CountsNotRestored,
     /// Streams: a record that is ahead of the wall clock advances stream time.
     FollowsFastClock,
@@ -98,6 +98,8 @@ pub enum Bug {
     NoSortGrace,
     /// SQL: a query with `latest` starts where its topics end when its tasks first run.
     LatestAtFirstRun,
+    /// SQL: a query skips a record that fails, although nobody has asked for that.
+    SkipsUnasked,
 }
 
 const IN_WORKERS: &[(Bug, worker::Bug)] = &[
@@ -142,6 +144,7 @@ const IN_SQL: &[(Bug, sql::Bug)] = &[
     (Bug::TerminatedRunsOn, sql::Bug::TerminatedRunsOn),
     (Bug::NoSortGrace, sql::Bug::NoSortGrace),
     (Bug::LatestAtFirstRun, sql::Bug::LatestAtFirstRun),
+    (Bug::SkipsUnasked, sql::Bug::SkipsUnasked),
 ];
 
 impl Bug {

@@ -57,7 +57,7 @@ pub struct Config {
     pub service_id: String,
     /// The configuration of the service's own Kafka clients.
     pub client: ClientConfig,
-    /// The keys of Streams, other than `application.id`.
+    /// The keys of Streams, other than `application.id`, and those for the errors of records.
     pub streams: BTreeMap<String, String>,
     /// The memory limit of all queries on this thread together.
     pub memory_bytes: usize,

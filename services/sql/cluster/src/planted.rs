@@ -15,6 +15,8 @@ pub enum Bug {
     NoSortGrace,
     /// A query with `latest` starts where its topics end when its tasks first run.
     LatestAtFirstRun,
+    /// A query skips a record that fails, although nobody has asked for that.
+    SkipsUnasked,
 }
 
 impl Bug {

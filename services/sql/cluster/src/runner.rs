@@ -8,9 +8,13 @@ use std::time::Duration;
 
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::ClientConfig;
-use highwater_sql_engine::{IDLE_PROPERTY, LogEntry, Observer, Owner, PersistentQuery, QueryState, QueryStatus};
+use highwater_sql_engine::{
+    ErrorHandling, IDLE_PROPERTY, LogEntry, Observer, Owner, PersistentQuery, QueryState, QueryStatus,
+    dead_letter_topic,
+};
 use highwater_streams_engine::{
-    Driver, Error, Fault, Input, Level, Links, Machine as _, Member, Neighbours, Outbox, Settings, Stall, Topology,
+    Culprit, Driver, Error, Fault, Input, Level, Links, Machine as _, Member, Neighbours, Outbox, Policy, Settings,
+    Stall, Topology,
 };
 
 use crate::Config;
@@ -19,9 +23,8 @@ use crate::environment::QueryEnvironment;
 /// The pause after a failure doubles up to a minute, and starts over after a run of that length.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
-/// A record that fails goes to the processing log, and never stops a query.
-const FIXED_KEYS: [(&str, &str); 2] =
-    [("deserialization.exception.handler", "skip"), ("processing.exception.handler", "skip")];
+/// How long a stop is still reported after the next start, which may take a while to get the record's task.
+const STOP_HOLD: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
 pub(crate) struct Runner {
@@ -48,6 +51,8 @@ pub(crate) struct Runner {
 
 struct Failure {
     why: String,
+    /// What the query has stopped before.
+    culprit: Option<Culprit>,
     restart_at: Instant,
     pause: Duration,
     /// Until when it is reported even if a later member is healthy.
@@ -141,18 +146,20 @@ impl Runner {
         let mut entries = Vec::new();
         let failure = match self.running.take() {
             None => return entries,
-            Some(Err(why)) => Some(why),
+            Some(Err(why)) => Some((why, None)),
             Some(Ok(ended)) => {
                 ended.observer.summarize(&ended.member.stats());
                 entries = ended.observer.take_entries();
-                self.error.as_ref().map(|error| ended.query.explain_failure(error, &ended.application))
+                // The next version may take the record that has stopped this one.
+                let error = self.error.as_ref().filter(|error| error.culprit().is_none() || !ended.is_outdated);
+                error.map(|error| (ended.query.explain_failure(error, &ended.application), error.culprit().cloned()))
             }
         };
 
         self.due = self.wanted.as_ref().map(|_| now.mono);
-        if let Some(why) = failure {
+        if let Some((why, culprit)) = failure {
             entries.push(LogEntry::failure(id, &why));
-            self.note_failure(now.mono, why, out);
+            self.note_failure(now.mono, why, culprit, out);
         }
         self.with_user(entries)
     }
@@ -173,10 +180,11 @@ impl Runner {
 
     pub fn status(&self) -> QueryStatus {
         let stats = self.member().map(|(_, member)| member.stats()).unwrap_or_default();
-        let state = match &self.failure {
-            Some(failure) if !failure.is_over => QueryState::Failed(failure.why.clone()),
-            _ if self.wanted.is_some() => QueryState::Running,
-            _ => QueryState::Stopped,
+        let failure = self.failure.as_ref().filter(|failure| !failure.is_over);
+        let state = match failure {
+            Some(failure) => QueryState::Failed(failure.why.clone()),
+            None if self.wanted.is_some() => QueryState::Running,
+            None => QueryState::Stopped,
         };
         let counts = self.running().map(|running| running.observer.counts(&stats)).unwrap_or_default();
 
@@ -184,6 +192,7 @@ impl Runner {
         let stalled = stats.stalled.iter().min_by_key(|stall| stall.is_external).map(Stall::to_string);
         QueryStatus {
             state,
+            culprit: failure.and_then(|failure| failure.culprit.clone()),
             counts,
             tasks: stats.running,
             total_tasks: stats.tasks,
@@ -195,19 +204,27 @@ impl Runner {
     }
 
     /// Schedules the next start, after a pause that doubles while the query keeps failing.
-    fn note_failure(&mut self, now: Instant, why: String, out: &mut Outbox) {
+    ///
+    /// A query that has stopped before a record waits for a statement. It tries again all the same, but seldom, since
+    /// the cause may be a topic's limit or a schema, which change without one.
+    fn note_failure(&mut self, now: Instant, why: String, culprit: Option<Culprit>, out: &mut Outbox) {
         let recent = self.failure.take().filter(|last| now < last.restart_at + PAUSE_MAX);
         let pause = recent.map_or(PAUSE_MIN, |last| (2 * last.pause).min(PAUSE_MAX));
+        let pause = if culprit.is_some() { PAUSE_MAX } else { pause };
         let line = format!("the query has failed, and starts again in {} s: {why}", pause.as_secs());
         out.lines.push((Level::Warn, line));
 
         // A task with deleted input moves to another member and takes a while to fail there, so all would look healthy.
         let has_lost_input = self.error.as_ref().and_then(Error::fault) == Some(Fault::RecordsDeleted);
         let restart_at = now + pause;
-        let held_until = if has_lost_input { restart_at + PAUSE_MAX } else { now };
+        let held_until = match culprit {
+            Some(_) => restart_at + STOP_HOLD,
+            None if has_lost_input => restart_at + PAUSE_MAX,
+            None => now,
+        };
 
         self.due = self.due.map(|at| at + pause);
-        self.failure = Some(Failure { why, restart_at, pause, held_until, is_over: false });
+        self.failure = Some(Failure { why, culprit, restart_at, pause, held_until, is_over: false });
     }
 
     fn with_user(&self, entries: Vec<LogEntry>) -> Vec<LogEntry> {
@@ -223,10 +240,10 @@ impl Running {
     fn new(query: Arc<PersistentQuery>, runner: &Runner, config: &Config) -> Result<Self, String> {
         let plan = query.plan().map_err(|error| error.message)?;
         let application = crate::application(&config.service_id, &query.id);
-        let own = FIXED_KEYS
-            .into_iter()
-            .chain([("application.id", &*application)])
-            .map(|(key, value)| (key.to_owned(), value.to_owned()));
+        let own = [
+            ("application.id".to_owned(), application.clone()),
+            ("errors.dead.letter.queue.topic.name".to_owned(), dead_letter_topic(&application)),
+        ];
         let default = plan.partition_idle_ms().map(|ms| ("partition.idle.ms".to_owned(), ms.to_string()));
         let keys =
             default.into_iter().chain(config.streams.clone()).chain(query.properties.clone()).chain(own).collect();
@@ -237,8 +254,15 @@ impl Running {
             neighbours: runner.neighbours.clone(),
             slice: config.slice.unwrap_or(settings.slice),
             bug: crate::Bug::NoSortGrace.is(config.bug).then_some(highwater_streams_engine::Bug::NoSortGrace),
+            skipped_records: query.skipped_records.clone(),
+            commits_before_failure: true,
             ..settings
         };
+        ErrorHandling::parse(&keys).map_err(|error| error.message)?.apply(&mut settings);
+        if crate::Bug::SkipsUnasked.is(config.bug) {
+            settings.on_failure = Policy::Skip;
+            settings.on_unreadable = Policy::Skip;
+        }
         if !crate::Bug::LatestAtFirstRun.is(config.bug) {
             settings.start_offsets.clone_from(&query.start_offsets);
         }

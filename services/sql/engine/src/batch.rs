@@ -1,7 +1,7 @@
 //! A plain SELECT. Each step pushes its rows to the next, up to the ends that its topics had when their scans began.
 //!
 //! Sorts, groups, joins and tables hold rows, which count against one limit of memory. An expression that fails ends
-//! the statement.
+//! the statement, and so does an unreadable record unless the session skips those.
 
 mod conditions;
 mod group;
@@ -29,7 +29,7 @@ pub use self::relation::{Attribute, Decoder, Origin, Relation};
 use crate::plan::{Operation, Step};
 use crate::planner::{BatchPlan, Wanted};
 use crate::topology::explode;
-use crate::{Catalog, Counts, Observer, Output, Platform, Settings};
+use crate::{Catalog, Counts, Observer, Output, Platform, Session};
 
 /// What the processing log calls a plain SELECT.
 const QUERY_ID: &str = "transient";
@@ -62,17 +62,20 @@ pub(crate) fn run(
     plan: &BatchPlan,
     catalog: &Catalog,
     platform: &dyn Platform,
-    settings: &Settings,
+    session: &Session,
     output: &mut dyn Output,
 ) -> Result<Counts> {
+    let mut observer = Observer::new(QUERY_ID, plan.root.id + 1);
+    observer.skips_unreadable = session.error_handling()?.skips_unreadable();
+
     output.begin(&plan.columns, false)?;
     let mut executor = Executor {
         platform,
         catalog,
         context: platform.services().context(),
-        observer: Observer::new(QUERY_ID, plan.root.id + 1),
+        observer,
         output: RefCell::new(output),
-        memory: Memory::new(settings.memory_bytes, platform.reserve_memory()),
+        memory: Memory::new(session.memory_bytes(), platform.reserve_memory()),
         ticks: Cell::new(0),
         progress: Cell::new((0, 0)),
     };

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use highwater_sql_syntax::ast::{Name, Role};
 use highwater_sql_syntax::{DEPTH_MAX, Error, Result, Type, did_you_mean, fail, parse_type};
-use highwater_streams_engine::StartOffsets;
+use highwater_streams_engine::{RecordPlace, StartOffsets};
 use serde::{Deserialize, Serialize};
 
 use crate::observer::LOG_COLUMNS;
@@ -63,6 +63,9 @@ pub struct PersistentQuery {
     /// With `auto.offset.reset=latest`: where its streams ended when it was created, by topic.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub start_offsets: BTreeMap<String, StartOffsets>,
+    /// The records that it skips if they fail, oldest statement first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped_records: Vec<RecordPlace>,
     /// Whether the sink's topic has records that this plan has not written, such as those from before a replacement.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_older_results: bool,

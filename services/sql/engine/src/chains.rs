@@ -128,6 +128,7 @@ mod tests {
                 properties: BTreeMap::new(),
                 owner: None,
                 start_offsets: BTreeMap::new(),
+                skipped_records: Vec::new(),
                 plan_version: 0,
                 plan: serde_json::Value::Null,
             })]);

@@ -12,7 +12,6 @@ mod tests;
 mod values;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 use highwater_formats::avro::FieldAliases;
 use highwater_formats::delimited::DelimitedCodec;
@@ -42,15 +41,6 @@ const FRAME_BYTES: usize = 5;
 /// The first capacity for an encoded column, so that few records need more.
 const COLUMN_BYTES: usize = 48;
 
-/// How versions before 0.1.6 have read records. Their queries may rely on it.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Leniency {
-    /// A number loses the digits that its column does not have.
-    pub rounds: bool,
-    /// A Protobuf field's name takes precedence over its number.
-    pub prefers_names: bool,
-}
-
 /// Reads and writes the keys or the values of a source.
 pub(crate) struct Codec {
     encoding: Encoding,
@@ -59,7 +49,6 @@ pub(crate) struct Codec {
     /// The type to decode: `written` with only the columns in use, followed by those that differ from one of them only
     /// in case.
     read: Type,
-    leniency: Leniency,
     /// The number of columns in use.
     width: usize,
     is_wrapped: bool,
@@ -105,18 +94,7 @@ impl Codec {
             object_writer: is_json_object.then(|| ObjectWriter::new(&columns)),
             written,
             read,
-            leniency: Leniency::default(),
         })
-    }
-
-    pub fn with_leniency(self, leniency: Leniency) -> Self {
-        Self { leniency, ..self }
-    }
-
-    /// Whether a record since the last call has had a schema that has dropped or moved a column.
-    #[inline]
-    pub fn take_missed_field(&self) -> bool {
-        self.schemas.take_missed_field()
     }
 
     /// The columns in use. A source that uses none takes any bytes.
@@ -221,7 +199,7 @@ impl Codec {
 
     #[inline(never)]
     fn decode_value(&self, bytes: &[u8]) -> Result<Value> {
-        let typed = Typed { ty: &self.read, schema: None, is_exact: self.is_inferred, rounds: self.leniency.rounds };
+        let typed = Typed { ty: &self.read, schema: None, is_exact: self.is_inferred };
         match self.encoding {
             Encoding::None => Ok(Value::Null),
             Encoding::Kafka if self.is_inferred && self.read == Type::String => {
@@ -244,14 +222,12 @@ impl Codec {
                     reader: None,
                     former_names,
                     is_exact: false,
-                    leniency: self.leniency,
                     has_dropped_columns: false,
-                    has_missed_field: &AtomicBool::default(),
                 }
                 .read(value, &self.read)
             }
             Encoding::Avro | Encoding::Protobuf | Encoding::ProtobufNosr | Encoding::DebeziumAvro => {
-                self.schemas.decode(bytes, self.leniency)
+                self.schemas.decode(bytes)
             }
         }
     }

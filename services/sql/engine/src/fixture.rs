@@ -60,6 +60,11 @@ impl Fixture {
         self.sandbox.status(&self.query_of(sink).id)
     }
 
+    /// Whether the query of a sink has stopped before a record or a result.
+    pub fn has_stopped(&self, sink: &str) -> bool {
+        self.status_of(sink).culprit.is_some()
+    }
+
     pub fn produce(&self, topic: &str, partition: i32, key: Option<&str>, value: Option<&[u8]>) {
         let key = key.map(|key| key.to_owned().into());
         let value = value.map(|value| value.to_vec().into());

@@ -22,6 +22,7 @@ mod inference;
 mod information_schema;
 mod names;
 mod observer;
+mod on_error;
 mod partitioning;
 mod plan;
 mod planner;
@@ -47,6 +48,9 @@ pub use self::chains::Chain;
 pub use self::codec::Registry;
 pub use self::entity::Entity;
 pub use self::observer::{Counts, LogEntry, Observer};
+pub use self::on_error::{
+    ERROR_KEYS, ErrorHandling, FAIL_ON_UNREADABLE, FAIL_ON_UNWRITABLE, ON_ERROR, dead_letter_topic,
+};
 pub use self::plan::Plan;
 pub use self::platform::{
     Access, DEFAULT_RETENTION_MS, Feed, NewTopic, Output, Platform, Polled, QueryState, QueryStatus, ServerPlatform,

@@ -19,7 +19,7 @@ use highwater_base::time::Instant;
 use highwater_streams_engine::{DropReason, Stats, Tally};
 
 pub use self::counts::Counts;
-pub(crate) use self::counts::{Alteration, reason_name, step_name};
+pub(crate) use self::counts::{reason_name, step_name};
 pub use self::log::LogEntry;
 pub(crate) use self::log::{LOG_COLUMNS, Stage};
 use crate::partitioning::misplaced_message;
@@ -36,6 +36,8 @@ pub struct Observer {
     steps: Vec<StepCounters>,
     incidents: Mutex<Incidents>,
     pub(crate) tally: Arc<Tally>,
+    /// For a plain SELECT: whether it goes on without the records that it cannot read.
+    pub(crate) skips_unreadable: bool,
 }
 
 /// Reports for one step.
@@ -68,7 +70,13 @@ struct Incidents {
 impl Observer {
     pub(crate) fn new(query: &str, steps: usize) -> Self {
         let steps = (0..=steps).map(|_| StepCounters::default()).collect();
-        Self { query: query.to_owned(), steps, incidents: Mutex::default(), tally: Arc::default() }
+        Self {
+            query: query.to_owned(),
+            steps,
+            incidents: Mutex::default(),
+            tally: Arc::default(),
+            skips_unreadable: false,
+        }
     }
 
     /// The entries since the last call.
@@ -202,7 +210,6 @@ impl StepObserver {
 
     pub fn count_misplaced(&self, topic: &str) {
         *self.observer.incidents().misplaced.entry(topic.to_owned()).or_default() += 1;
-        self.observer.tally.mark_altered(Alteration::MisplacedKey.name());
     }
 }
 

@@ -62,9 +62,6 @@ pub(crate) struct Layout {
     /// Whether sums are combined too, which changes the result of one that overflows.
     #[serde(default)]
     pub combines_sums: bool,
-    /// Whether it reads without the `Leniency` that older queries may rely on.
-    #[serde(default)]
-    pub reads_exactly: bool,
     /// The disorder that an operator without a `GRACE PERIOD` tolerates. Plans before version 0.1.6 have 0.
     #[serde(default)]
     pub disorder_ms: u32,

@@ -124,7 +124,6 @@ impl<'a> Planner<'a> {
                 widens_sums: true,
                 null_groups: NullGroups::Always,
                 disorder_ms: DISORDER_MS,
-                reads_exactly: true,
                 ..Layout::default()
             },
             evidence: Evidence::Layout,

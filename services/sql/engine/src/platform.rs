@@ -6,7 +6,7 @@ use std::sync::Arc;
 use highwater_client_machine::Position;
 use highwater_sql_expr::{Context, Environment, Value};
 use highwater_sql_syntax::{Error, Result, Type};
-use highwater_streams_engine::{Deviations, Query, RawRecord, Rows};
+use highwater_streams_engine::{Culprit, Deviations, Query, RawRecord, Rows};
 
 use crate::{Action, Authority, Catalog, Change, Counts, LogEntry, Registry, Reservation};
 
@@ -183,6 +183,8 @@ pub trait Output {
 pub struct QueryStatus {
     /// Whether it runs.
     pub state: QueryState,
+    /// What it has stopped before, if that is why it has failed.
+    pub culprit: Option<Culprit>,
     /// Since it has started.
     pub counts: Counts,
     /// The tasks that this server runs.
@@ -216,6 +218,7 @@ impl QueryStatus {
     pub fn add(&mut self, other: Self) {
         if matches!(other.state, QueryState::Failed(_)) {
             self.state = other.state;
+            self.culprit = other.culprit;
         }
         self.counts.add(&other.counts);
         self.tasks.extend(other.tasks);

@@ -20,7 +20,7 @@ use highwater_serdes::Data;
 use highwater_sql_expr::Value;
 use highwater_sql_syntax::ast::SourceKind;
 use highwater_sql_syntax::{Error, Result, fail};
-use highwater_streams_engine::{RawRecord, Sequencer, Settings as StreamsSettings, TestDriver, Topology};
+use highwater_streams_engine::{Culprit, RawRecord, Sequencer, Settings as StreamsSettings, TestDriver, Topology};
 
 use self::merge::{Merge, Taken};
 use self::progress::Progress;
@@ -30,7 +30,7 @@ use crate::planner::StreamingPlan;
 use crate::source::KeyWindow;
 use crate::topics::{self, Subscription};
 use crate::topology::{RESULT_TOPIC, Row, Scanner, parts_of};
-use crate::{Counts, Observer, Output, Plan, Platform, Polled, Settings};
+use crate::{Counts, ErrorHandling, ON_ERROR, Observer, Output, Plan, Platform, Polled, Session};
 
 /// The records that are processed between two looks at the client and the memory.
 const SLICE_RECORDS: usize = 256;
@@ -56,6 +56,9 @@ struct PushQuery<'a> {
     observer: Arc<Observer>,
     /// The rows that the limit still allows.
     rows_left: u64,
+    skips_unreadable: bool,
+    /// The error of an unreadable record, with which it ends after the rows before that.
+    unreadable: Option<Error>,
 }
 
 /// Returns the query's counts, and whether it has reached its limit.
@@ -63,12 +66,12 @@ pub(crate) fn run(
     planned: &StreamingPlan,
     extent: Extent,
     platform: &dyn Platform,
-    settings: &Settings,
+    session: &Session,
     output: &mut dyn Output,
 ) -> Result<(Counts, bool)> {
-    let mut query = PushQuery::start(planned, extent, platform)?;
+    let mut query = PushQuery::start(planned, extent, platform, session.error_handling()?)?;
     output.begin(&planned.plan.columns, true)?;
-    let outcome = query.run(extent, settings.memory_bytes, output);
+    let outcome = query.run(extent, session.memory_bytes(), output);
 
     // Most push queries end with an error, when their client leaves.
     let stats = query.driver.stats();
@@ -77,21 +80,22 @@ pub(crate) fn run(
     outcome.map(|()| (query.observer.counts(&stats), query.rows_left == 0))
 }
 
-/// A driver that runs a topology in memory, and skips the records that fail.
-pub(crate) fn driver(topology: &Topology, partitions: impl Fn(&str) -> i32) -> Result<TestDriver> {
-    let keys = [
-        ("application.id", "in-memory"),
-        ("timestamp.after.max.ms", "9223372036854775807"),
-        ("deserialization.exception.handler", "skip"),
-        ("processing.exception.handler", "skip"),
-    ];
+/// A driver that runs a topology in memory.
+pub(crate) fn driver(topology: &Topology, application: &str, partitions: impl Fn(&str) -> i32) -> Result<TestDriver> {
+    let keys = [("application.id", application), ("timestamp.after.max.ms", "9223372036854775807")];
     let keys = keys.map(|(key, value)| (key.to_owned(), value.to_owned()));
-    let settings = StreamsSettings::parse(&keys.into()).map_err(Error::new)?;
+    let mut settings = StreamsSettings::parse(&keys.into()).map_err(Error::new)?;
+    settings.dead_letter_topic = None;
     TestDriver::with_partitions(topology, settings, partitions).map_err(Error::new)
 }
 
 impl<'a> PushQuery<'a> {
-    fn start(planned: &'a StreamingPlan, extent: Extent, platform: &'a dyn Platform) -> Result<Self> {
+    fn start(
+        planned: &'a StreamingPlan,
+        extent: Extent,
+        platform: &'a dyn Platform,
+        handling: ErrorHandling,
+    ) -> Result<Self> {
         let plan = &planned.plan;
         let (topology, observer) = plan.topology("transient", platform.services(), None)?;
 
@@ -118,9 +122,23 @@ impl<'a> PushQuery<'a> {
         let partitions = subscription.partitions.iter().map(|cursor| cursor.partition + 1).max();
         let tasks = partitions.filter(|_| depends_on_time(plan) && !has_repartition).unwrap_or(1);
 
-        let driver = driver(&topology, |_| tasks)?;
+        let mut driver = driver(&topology, "in-memory", |_| tasks)?;
+        handling.apply(driver.settings_mut());
+
         let rows_left = planned.limit.unwrap_or(u64::MAX);
-        Ok(Self { planned, platform, subscription, scanners, merge, progress, driver, observer, rows_left })
+        Ok(Self {
+            planned,
+            platform,
+            subscription,
+            scanners,
+            merge,
+            progress,
+            driver,
+            observer,
+            rows_left,
+            skips_unreadable: handling.skips_unreadable(),
+            unreadable: None,
+        })
     }
 
     fn run(&mut self, extent: Extent, memory_bytes: usize, output: &mut dyn Output) -> Result<()> {
@@ -129,6 +147,9 @@ impl<'a> PushQuery<'a> {
         while self.rows_left > 0 {
             self.review_progress(extent, memory_bytes, output)?;
             let has_processed = self.process_slice(output)?;
+            if let Some(error) = self.unreadable.take_if(|_| !has_processed) {
+                return Err(error);
+            }
             let is_complete = extent == Extent::UpToNow && self.merge.is_at_end() && self.progress.is_none();
             if !has_processed && (is_complete || !self.fetch(extent)?) {
                 break;
@@ -254,7 +275,7 @@ impl<'a> PushQuery<'a> {
     }
 
     /// The readable records of a partition, with internal keys, rows as values, and event times.
-    fn scan(&self, index: usize, records: &[RawRecord]) -> Result<Vec<RawRecord>> {
+    fn scan(&mut self, index: usize, records: &[RawRecord]) -> Result<Vec<RawRecord>> {
         let cursor = &self.subscription.partitions[index];
         let scanner = &self.scanners[cursor.topic];
 
@@ -268,8 +289,16 @@ impl<'a> PushQuery<'a> {
                     value: row.value.map(|row| row.to_bytes().into()),
                     headers: Vec::new(),
                 }),
-                Err(error) if error.is_skippable() => {}
-                Err(error) => fail!("offset {} of {}-{}: {error}", record.offset, cursor.topic, cursor.partition),
+                Err(error) if self.skips_unreadable && error.is_skippable() => {}
+                Err(error) => {
+                    let error = error.at(cursor.topic, cursor.partition, record.offset);
+                    // A window or a join could give a result that lacks the records from here on.
+                    if depends_on_time(&self.planned.plan) {
+                        return Err(error);
+                    }
+                    self.unreadable.get_or_insert(error);
+                    break;
+                }
             }
         }
         Ok(rows)
@@ -281,8 +310,9 @@ impl<'a> PushQuery<'a> {
             let Some(Taken { index, record, is_shown }) = self.merge.take() else { return Ok(count > 0) };
             self.review_pause(index);
 
+            let offset = record.offset;
             self.driver.append(self.subscription.partitions[index].topic, None, record).map_err(Error::new)?;
-            self.driver.run().map_err(Error::new)?;
+            self.driver.run().map_err(|error| self.explain_failure(&error, index, offset))?;
 
             let results = self.driver.read_all().remove(RESULT_TOPIC).filter(|_| is_shown);
             for result in results.unwrap_or_default() {
@@ -293,6 +323,20 @@ impl<'a> PushQuery<'a> {
             }
         }
         Ok(true)
+    }
+
+    /// The driver has partitions and offsets of its own, so its place of a record is replaced by the real one.
+    fn explain_failure(&self, error: &highwater_streams_engine::Error, index: usize, offset: i64) -> Error {
+        let problem = error.problem();
+        let cause = match error.culprit() {
+            Some(Culprit::Record(_)) => problem.split_once(": ").map_or(problem, |(_, cause)| cause),
+            Some(Culprit::Result) => problem,
+            None => return Error::new(error),
+        };
+
+        let cursor = &self.subscription.partitions[index];
+        let advice = format!("To leave such records out, run SET '{ON_ERROR}' = 'skip';");
+        Error::new(format_args!("offset {offset} of {}-{}: {cause}. {advice}", cursor.topic, cursor.partition))
     }
 
     fn show(&mut self, result: &RawRecord, output: &mut dyn Output) -> Result<()> {

@@ -13,7 +13,7 @@ use highwater_sql_syntax::ast::{Role, SourceKind};
 use highwater_sql_syntax::{Error, fail};
 use highwater_streams_engine::RawRecord;
 
-use crate::codec::{Codec, Leniency, debezium};
+use crate::codec::{Codec, debezium};
 use crate::selection::Selection;
 use crate::source::{KeyWindow, Part, Slot};
 use crate::{Registry, Source};
@@ -127,16 +127,6 @@ impl Reader {
         })
     }
 
-    pub fn with_leniency(self, leniency: Leniency) -> Self {
-        Self { key: self.key.with_leniency(leniency), value: self.value.with_leniency(leniency), ..self }
-    }
-
-    /// See [`Codec::take_missed_field`].
-    #[inline]
-    pub fn take_missed_field(&self) -> bool {
-        self.key.take_missed_field() | self.value.take_missed_field()
-    }
-
     #[inline]
     pub fn read(&self, partition: i32, record: &RawRecord) -> Result<Decoded> {
         if has_connector_config(record) {
@@ -200,7 +190,13 @@ impl Reader {
         let Some(bytes) = &record.value else { return Ok(None) };
         let values = decode(&self.value, Part::Value, bytes)?;
         let Some(width) = self.debezium_width else { return Ok(Some(values)) };
-        debezium::row_after(values, width).map_err(|cause| RecordError::new(Some(Part::Value), cause))
+        let row = debezium::row_after(values, width).map_err(|cause| RecordError::new(Some(Part::Value), cause))?;
+        if row.iter().flatten().any(debezium::is_placeholder) {
+            let remedy = "give the table REPLICA IDENTITY FULL in PostgreSQL, and take a new snapshot";
+            let cause = SerdeError::new(format_args!("a column is {}: {remedy}", debezium::PLACEHOLDER));
+            return Err(RecordError::new(Some(Part::Value), cause));
+        }
+        Ok(row)
     }
 
     fn has_key(&self) -> bool {
@@ -348,6 +344,14 @@ impl RecordError {
     /// Whether the record itself is at fault, so that a query may go on without it.
     pub fn is_skippable(&self) -> bool {
         !self.cause.is_transient() && !self.refutes_inference
+    }
+
+    /// As the error of a statement, with the place of the record.
+    pub fn at(&self, topic: &str, partition: i32, offset: i64) -> highwater_sql_syntax::Error {
+        use highwater_sql_syntax::{Error, ErrorKind};
+
+        let kind = if self.is_skippable() { ErrorKind::Unreadable } else { ErrorKind::Failed };
+        Error { kind, ..Error::new(format_args!("offset {offset} of {topic}-{partition}: {self}")) }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Topics, a registry and persistent queries in memory. A write returns when every query has processed it.
 
+mod running;
 mod services;
 
 use std::cell::RefCell;
@@ -8,12 +9,13 @@ use std::sync::Arc;
 
 use highwater_client_machine::{Position, partition_of_key};
 use highwater_sql_syntax::{Error, Result, fail};
-use highwater_streams_engine::{Query, RawRecord, Rows, TestDriver};
+use highwater_streams_engine::{Query, RawRecord, Rows};
 
+use self::running::Running;
 use self::services::Memory;
 use crate::{
-    Access, Catalog, Change, Feed, LogEntry, NewTopic, Observer, PersistentQuery, Platform, Polled, QueryState,
-    QueryStatus, Services, TopicInfo,
+    Access, Catalog, Change, Feed, LogEntry, NewTopic, Platform, Polled, QueryStatus, Services, TopicInfo,
+    dead_letter_topic,
 };
 
 const LOG_TOPIC: &str = "default_ksql_processing_log";
@@ -30,21 +32,20 @@ pub struct Sandbox {
 #[derive(Default)]
 struct State {
     catalog: Arc<Catalog>,
-    topics: BTreeMap<String, Vec<Vec<RawRecord>>>,
+    topics: Topics,
     /// The topic, partition and offset of every record, in the order of their writing.
-    written: Vec<(String, usize, usize)>,
+    written: Vec<Written>,
     queries: BTreeMap<String, Running>,
     /// The catalog changes of the last statement that had any.
     submitted: Vec<Change>,
+    /// The messages of the queries that have stopped, until they are taken.
+    stops: Vec<String>,
 }
 
-struct Running {
-    query: Arc<PersistentQuery>,
-    driver: TestDriver,
-    observer: Arc<Observer>,
-    /// The index in `State::written` of the next record to process.
-    position: usize,
-}
+/// The records of each partition, by topic.
+type Topics = BTreeMap<String, Vec<Vec<RawRecord>>>;
+/// The topic, partition and offset of a record.
+type Written = (String, usize, usize);
 
 struct Snapshot(std::vec::IntoIter<Polled>);
 
@@ -93,12 +94,22 @@ impl Sandbox {
         self.state.borrow().submitted.clone()
     }
 
+    /// The messages of the queries that have stopped since the last call.
+    pub fn take_stops(&self) -> Vec<String> {
+        std::mem::take(&mut self.state.borrow_mut().stops)
+    }
+
     fn follow(&self, catalog: Arc<Catalog>) -> Result<()> {
         let state = &mut *self.state.borrow_mut();
         state.queries.retain(|id, _| catalog.queries.contains_key(id));
         for (id, query) in &catalog.queries {
-            if state.queries.get(id).is_none_or(|running| running.query.plan != query.plan) {
-                state.queries.insert(id.clone(), self.start(state, query)?);
+            match state.queries.get_mut(id) {
+                Some(running) if running.query.plan == query.plan => running.adopt(query)?,
+                old => {
+                    let position = old.map_or(0, |old| old.position);
+                    let running = Running::start(query, &self.services, &state.topics, &state.written[..position])?;
+                    state.queries.insert(id.clone(), running);
+                }
             }
         }
         state.catalog = catalog;
@@ -110,20 +121,6 @@ impl Sandbox {
         let state = self.state.borrow();
         let places = state.written.iter().filter(|(name, ..)| name == topic);
         places.map(|(_, partition, offset)| state.topics[topic][*partition][*offset].clone()).collect()
-    }
-
-    /// A new version of a query starts over here, and what it writes again is dropped, since a driver cannot hand over
-    /// its stores.
-    fn start(&self, state: &State, query: &Arc<PersistentQuery>) -> Result<Running> {
-        let (topology, observer) = query.plan()?.topology(&query.id, &self.services, None)?;
-        let partitions = |topic: &str| state.topics.get(topic).map_or(1, |partitions| partitions.len() as i32);
-        let driver = crate::push::driver(&topology, partitions)?;
-
-        let mut running = Running { query: Arc::clone(query), driver, observer, position: 0 };
-        while running.position < state.queries.get(&query.id).map_or(0, |old| old.position) {
-            running.step(&state.topics, &state.written)?;
-        }
-        Ok(running)
     }
 }
 
@@ -149,37 +146,27 @@ impl State {
     /// Lets the queries process all records, in the order of their writing.
     fn run(&mut self) -> Result<()> {
         loop {
-            let active = self.queries.values_mut().filter(|running| !self.catalog.queries[&running.query.id].is_paused);
-            let slowest = active.min_by_key(|running| running.position);
+            let is_active =
+                |running: &&mut Running| running.stop.is_none() && !self.catalog.queries[&running.query.id].is_paused;
+            let slowest = self.queries.values_mut().filter(is_active).min_by_key(|running| running.position);
             let Some(running) = slowest.filter(|running| running.position < self.written.len()) else { return Ok(()) };
 
-            let topic = self.catalog.sources[&running.query.sink].topic.clone();
-            let results = running.step(&self.topics, &self.written)?.remove(topic.as_str()).unwrap_or_default();
-            running.observer.summarize(&running.driver.stats());
-            let entries = running.observer.take_entries();
+            let sink = self.catalog.sources[&running.query.sink].topic.clone();
+            let letters = dead_letter_topic(&running.query.id);
+            let (mut outputs, entries) = running.advance(&self.topics, &self.written)?;
+            if let Some((why, _)) = &running.stop {
+                self.stops.push(format!("{}: {why}", running.query.id));
+            }
 
-            for record in results {
-                self.append(&topic, None, record)?;
+            for record in outputs.remove(sink.as_str()).unwrap_or_default() {
+                self.append(&sink, None, record)?;
+            }
+            for record in outputs.remove(letters.as_str()).unwrap_or_default() {
+                self.topics.entry(letters.clone()).or_insert_with(|| vec![Vec::new()]);
+                self.append(&letters, None, record)?;
             }
             self.log(entries)?;
         }
-    }
-}
-
-impl Running {
-    fn step(
-        &mut self,
-        topics: &BTreeMap<String, Vec<Vec<RawRecord>>>,
-        written: &[(String, usize, usize)],
-    ) -> Result<BTreeMap<Arc<str>, Vec<RawRecord>>> {
-        let (topic, partition, offset) = &written[self.position];
-        self.position += 1;
-
-        if let Some(record) = topics.get(topic).and_then(|partitions| partitions.get(*partition)?.get(*offset)) {
-            self.driver.append(topic, Some(*partition as i32), record.clone()).map_err(Error::new)?;
-            self.driver.run().map_err(Error::new)?;
-        }
-        Ok(self.driver.read_all())
     }
 }
 
@@ -200,12 +187,7 @@ impl Platform for Sandbox {
     }
 
     fn status(&self, query: &str) -> QueryStatus {
-        let status = |running: &Running| QueryStatus {
-            state: QueryState::Running,
-            counts: running.observer.counts(&running.driver.stats()),
-            ..QueryStatus::default()
-        };
-        self.state.borrow().queries.get(query).map(status).unwrap_or_default()
+        self.state.borrow().queries.get(query).map(Running::status).unwrap_or_default()
     }
 
     fn look_up(&self, query: &str, lookup: &Query) -> Result<Rows> {

@@ -13,6 +13,7 @@ mod define;
 mod denial_tests;
 mod describe;
 mod explain;
+mod handling;
 mod insert;
 mod persistent;
 mod print;
@@ -26,7 +27,7 @@ use std::collections::BTreeMap;
 
 use highwater_sql_expr::Value;
 use highwater_sql_syntax::ast::{Explained, Query, Statement};
-use highwater_sql_syntax::{Error, Piece, Result, Type, fail, parse, substitute};
+use highwater_sql_syntax::{Error, ErrorKind, Piece, Result, Type, fail, parse, substitute};
 
 pub use self::audit::Action;
 use self::connectors::ConnectClient;
@@ -38,10 +39,10 @@ use crate::batch;
 use crate::partitioning::REPARTITION_PROPERTY;
 use crate::planner::{Mode, Planner};
 use crate::push::{self, Extent};
-use crate::{Columns, Entity, Output, Platform};
+use crate::{Columns, Entity, ErrorHandling, FAIL_ON_UNREADABLE, FAIL_ON_UNWRITABLE, ON_ERROR, Output, Platform};
 
 /// The properties that a session may set. Streams gets them for the persistent queries that it creates.
-pub const PROPERTIES: [&str; 12] = [
+pub const PROPERTIES: [&str; 15] = [
     "auto.offset.reset",
     "commit.interval.ms",
     "max.task.idle.ms",
@@ -54,6 +55,9 @@ pub const PROPERTIES: [&str; 12] = [
     COMBINE_PROPERTY,
     COALESCE_PROPERTY,
     TTL_PROPERTY,
+    ON_ERROR,
+    FAIL_ON_UNREADABLE,
+    FAIL_ON_UNWRITABLE,
 ];
 /// For how much event time a new query keeps the idle partitions of `OVER`, and the windows that it reads.
 const TTL_PROPERTY: &str = "highwater.state.ttl.ms";
@@ -203,7 +207,7 @@ impl Session {
             _ => {
                 let catalog = platform.catalog();
                 let context = StatementContext { session: self, platform, catalog: &catalog, text: &text, parameters };
-                dispatch(context, &statement, output)
+                dispatch(context, &statement, output).map_err(with_advice_to_skip)
             }
         };
 
@@ -252,6 +256,22 @@ impl Session {
         self.property(property)?.parse().ok()
     }
 
+    /// What its plain SELECTs and push queries do with a record that fails.
+    pub(crate) fn error_handling(&self) -> Result<ErrorHandling> {
+        self.error_handling_with(&self.properties)
+    }
+
+    /// The server's keys, with the properties of a session or a query in their place.
+    fn error_handling_with(&self, properties: &BTreeMap<String, String>) -> Result<ErrorHandling> {
+        let mut keys = self.settings.properties.clone();
+        keys.extend(properties.clone());
+        ErrorHandling::parse(&keys)
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.settings.memory_bytes
+    }
+
     fn is_queries_file(&self) -> bool {
         self.settings.venue == Venue::QueriesFile
     }
@@ -284,7 +304,7 @@ fn dispatch<'a>(context: StatementContext<'a>, statement: &'a Statement, output:
     let entity = match statement {
         Statement::Query(query) => return run_query(context, query, output),
         Statement::Print { topic, from_beginning, interval, limit } => {
-            return print::run(platform, topic, *from_beginning, *interval, *limit, output);
+            return print::run(context, topic, *from_beginning, *interval, *limit, output);
         }
         Statement::Show(listing) => describer.show(*listing),
         Statement::Describe(name) => describer.describe(name),
@@ -307,7 +327,6 @@ fn dispatch<'a>(context: StatementContext<'a>, statement: &'a Statement, output:
 }
 
 fn run_query<'a>(context: StatementContext<'a>, query: &'a Query, output: &mut dyn Output) -> Result<Outcome> {
-    let settings = &context.session.settings;
     if query.emit.is_none() {
         let plan = context.planner(Mode::Batch).batch(query)?;
         for source in plan.root.sources() {
@@ -315,7 +334,7 @@ fn run_query<'a>(context: StatementContext<'a>, query: &'a Query, output: &mut d
                 output.warn(&warning);
             }
         }
-        batch::run(&plan, context.catalog, context.platform, settings, output)?;
+        batch::run(&plan, context.catalog, context.platform, context.session, output)?;
         return Ok(Outcome::Rows(false));
     }
 
@@ -325,8 +344,16 @@ fn run_query<'a>(context: StatementContext<'a>, query: &'a Query, output: &mut d
         .is_some_and(|reset| reset.trim().eq_ignore_ascii_case("earliest"));
     let extent = if is_earliest { Extent::FromBeginning } else { Extent::FromNow };
     let planned = context.planner(Mode::Push).streaming(query)?;
-    let (_, is_at_limit) = push::run(&planned, extent, context.platform, settings, output)?;
+    let (_, is_at_limit) = push::run(&planned, extent, context.platform, context.session, output)?;
     Ok(Outcome::Rows(is_at_limit))
+}
+
+fn with_advice_to_skip(error: Error) -> Error {
+    if error.kind != ErrorKind::Unreadable {
+        return error;
+    }
+    let message = format!("{}. To leave such records out, run SET '{ON_ERROR}' = 'skip';", error.message);
+    Error { message, ..error }
 }
 
 fn check_property(key: &str, value: &str) -> Result<()> {
@@ -344,5 +371,7 @@ fn check_property(key: &str, value: &str) -> Result<()> {
     }
 
     let keys = [("application.id", "check"), (key, value)].map(|(key, value)| (key.to_owned(), value.to_owned()));
-    highwater_streams_engine::Settings::parse(&keys.into()).map(drop).map_err(Error::new)
+    let keys = BTreeMap::from(keys);
+    ErrorHandling::parse(&keys)?;
+    highwater_streams_engine::Settings::parse(&keys).map(drop).map_err(Error::new)
 }

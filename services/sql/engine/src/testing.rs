@@ -61,6 +61,7 @@ fn output_of(session: &mut Session, sandbox: &Sandbox, text: &str) -> Vec<String
         Ok(Outcome::Entity(_) | Outcome::Rows(_)) => {}
         Err(error) => output.lines.push(format!("error: {error}")),
     }
+    output.lines.extend(sandbox.take_stops());
     output.lines
 }
 

@@ -200,32 +200,6 @@ pub(crate) fn parse_number(text: &str, to: &Type) -> Result<Value> {
     converted.ok_or_else(|| Error::new(format_args!("{text:.60} is not a value of {to}")))
 }
 
-/// Like [`parse_number`], but a decimal is rounded, and an integer loses its fraction.
-pub(crate) fn parse_rounded(text: &str, to: &Type) -> Result<Value> {
-    match to {
-        Type::Int | Type::BigInt => parse(&whole_part(text).ok_or_else(decimal::overflow)?.to_string(), to),
-        Type::Decimal(..) => parse(text, to),
-        _ => parse_number(text, to),
-    }
-}
-
-/// A JSON number without its fraction, if that fits. A DOUBLE would lose digits of a large one.
-fn whole_part(number: &str) -> Option<i128> {
-    let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
-    let unsigned = mantissa.trim_start_matches('-');
-    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
-
-    // The cast saturates. With so many zeros appended, every number but 0 overflows.
-    let whole_digits = (whole.len() as f64 + exponent.parse::<f64>().ok()?) as usize;
-    let zeros = std::iter::repeat_n('0', i128::MAX.ilog10() as usize + 1);
-
-    let mut magnitude = 0_i128;
-    for digit in whole.chars().chain(fraction.chars()).chain(zeros).take(whole_digits) {
-        magnitude = magnitude.checked_mul(10)?.checked_add(digit.to_digit(10)?.into())?;
-    }
-    Some(if mantissa.starts_with('-') { -magnitude } else { magnitude })
-}
-
 /// Whether two numbers differ at most by the error of computing with doubles, as 0.30000000000000004 and 0.3 do.
 fn is_same_number(written: &str, rounded: &str) -> bool {
     let significant = |text: &str| {

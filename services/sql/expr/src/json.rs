@@ -39,8 +39,6 @@ pub struct Typed<'a> {
     /// Whether even a DOUBLE must keep an integer's digits, and two fields for one column are an error.
     /// For an inferred type.
     pub is_exact: bool,
-    /// Whether a number may lose the digits that its type does not have.
-    pub rounds: bool,
 }
 
 /// Writes many objects with the same fields, as topics have them.
@@ -57,7 +55,7 @@ struct FieldName<'a>(#[serde(borrow)] Cow<'a, str>);
 /// # Errors
 /// It is not JSON, or not of this type.
 pub fn read(bytes: &[u8], ty: &Type) -> Result<Value> {
-    Typed { ty, schema: None, is_exact: false, rounds: false }.read(bytes)
+    Typed { ty, schema: None, is_exact: false }.read(bytes)
 }
 
 /// Appends a value.
@@ -219,10 +217,8 @@ impl<'a> Typed<'a> {
             _ if self.is_exact && !is_exactly(json, self.ty) => {
                 Err(Error::new(format_args!("{json:.60} is not a value of {}", self.ty)))
             }
-            Some(b'-' | b'0'..=b'9') if self.rounds => cast::parse_rounded(json, self.ty),
             Some(b'-' | b'0'..=b'9') => cast::parse_number(json, self.ty),
             Some(b'"') if *self.ty == Type::Boolean => Err(Error::new("a string is not a BOOLEAN")),
-            _ if self.rounds => text_of(raw).and_then(|text| cast::parse(&text, self.ty)),
             _ => text_of(raw).and_then(|text| cast::parse_exactly(&text, self.ty)),
         }
     }

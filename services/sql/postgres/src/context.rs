@@ -45,7 +45,7 @@ pub struct Limits {
 impl Context {
     /// Whether a statement goes on without a record that it cannot decode.
     pub(crate) fn skips_unreadable_records(&self) -> bool {
-        self.settings.get("skip_unreadable_records").is_none_or(|value| value == "on")
+        self.settings.get("skip_unreadable_records").is_some_and(|value| value == "on")
     }
 
     /// The session's time zone: an IANA name, or an offset such as `+09:00`.

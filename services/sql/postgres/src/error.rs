@@ -112,6 +112,10 @@ impl Error {
 impl From<highwater_sql_syntax::Error> for Error {
     fn from(error: highwater_sql_syntax::Error) -> Self {
         let state = match error.kind {
+            ErrorKind::Unreadable => {
+                let advice = "To leave such records out, run SET skip_unreadable_records = on";
+                return SqlState::DATA_EXCEPTION.error(format_args!("{}. {advice}", error.message));
+            }
             ErrorKind::Denied => SqlState::INSUFFICIENT_PRIVILEGE,
             ErrorKind::Unauthenticated => SqlState::INVALID_AUTHORIZATION_SPECIFICATION,
             ErrorKind::OutputClosed => SqlState::CONNECTION_FAILURE,

@@ -163,12 +163,6 @@ impl Cursor {
             }
 
             let Poll::Ready(next) = worker.poll(PROGRESS_INTERVAL) else { continue };
-            if !self.context.skips_unreadable_records()
-                && let Some(warning) = self.readers.take_warning()
-            {
-                return Err(SqlState::DATA_EXCEPTION.error(format_args!("skip_unreadable_records is off: {warning}")));
-            }
-
             let Some(batch) = next.transpose()? else { return Ok(None) };
             self.has_returned_rows = true;
             self.worker = Some(worker);

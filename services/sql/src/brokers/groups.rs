@@ -51,7 +51,7 @@ pub(crate) fn check_renamed_inserts(brokers: &Brokers, catalog: &Catalog, servic
     Ok(())
 }
 
-/// How many records a query has dropped or altered.
+/// How many records a query has dropped.
 pub(super) fn deviations(brokers: &Brokers, group: &str) -> Option<Deviations> {
     let offsets = offsets(brokers, group)?;
     let rows = offsets.topics.iter().flat_map(|topic| &topic.partitions);

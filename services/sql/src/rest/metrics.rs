@@ -29,6 +29,11 @@ pub(crate) const METRICS: [Metric; 9] = [
         Samples::One(|status| matches!(status.state, QueryState::Failed(_)).into()),
     ),
     (
+        "stopped",
+        "1 if that failure is a record, before which it waits for a statement.",
+        Samples::One(|status| status.culprit.is_some().into()),
+    ),
+    (
         "stalled",
         "1 if a task on this server makes no progress.",
         Samples::One(|status| status.stalled.is_some().into()),
@@ -49,11 +54,6 @@ pub(crate) const METRICS: [Metric; 9] = [
         "dropped_records_total",
         "The records that they have ever dropped, by the label `reason`.",
         Samples::ByReason(Counts::dropped_by_reason),
-    ),
-    (
-        "altered_records_total",
-        "The records whose results they have ever altered, by `reason`.",
-        Samples::ByReason(Counts::altered_by_reason),
     ),
     (
         "errors_total",

@@ -48,6 +48,8 @@ pub enum Statement {
     },
     /// `TERMINATE`, `PAUSE` or `RESUME` of the named query, or of all with `None`.
     Control(Control, Option<Name>),
+    /// `ALTER QUERY ... ON ERROR` or `SKIP RECORD`.
+    Handle(Name, Handling),
     Show(Listing),
     Describe(Name),
     DescribeAll(SourceKind),
@@ -120,6 +122,20 @@ pub enum Control {
     Terminate,
     Pause,
     Resume,
+}
+
+/// What a persistent query is to do with records that fail.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Handling {
+    OnError(OnError),
+    SkipRecord { topic: String, partition: i32, offset: i64 },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnError {
+    Stop,
+    Skip,
+    DeadLetter,
 }
 
 /// What can have an owner.

@@ -33,6 +33,8 @@ pub struct Error {
 pub enum ErrorKind {
     /// The statement or the expression has failed.
     Failed,
+    /// A record cannot be read, and could be skipped.
+    Unreadable,
     /// A permission is missing. The message has only names, so it can go into the audit log.
     Denied,
     /// The brokers no longer accept the credentials.

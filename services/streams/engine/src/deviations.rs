@@ -4,7 +4,7 @@
 
 #![expect(clippy::disallowed_types, reason = "the functions of a topology must be `Sync`")]
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -37,8 +37,6 @@ pub struct Tally {
 #[derive(Default)]
 struct Pending {
     counts: Deviations,
-    /// Why the current record is altered.
-    reasons: BTreeSet<&'static str>,
     /// The first failure of the current record.
     failure: Option<Error>,
 }
@@ -127,29 +125,10 @@ impl Tally {
         result
     }
 
-    /// Counts the current record as altered, once for each reason.
-    pub fn mark_altered(&self, reason: &'static str) {
-        self.pending().reasons.insert(reason);
-        self.is_used.store(true, Relaxed);
-    }
-
-    /// Later marks are about another record.
-    #[inline]
-    pub(crate) fn end_record(&self) {
-        if !self.is_used.load(Relaxed) {
-            return;
-        }
-        let mut pending = self.pending();
-        while let Some(reason) = pending.reasons.pop_first() {
-            *pending.counts.altered.entry(reason.to_owned()).or_default() += 1;
-        }
-    }
-
     /// Moves its counts to those of a task.
     #[inline]
     pub(crate) fn drain_into(&self, totals: &mut Deviations) {
         if self.is_used.load(Relaxed) {
-            self.end_record();
             totals.add(&std::mem::take(&mut self.pending().counts));
             self.is_used.store(false, Relaxed);
         }

@@ -206,6 +206,12 @@ impl TestDriver {
         self.query(&Query::times(store, key, 0, i64::MAX)?)?.sessions()
     }
 
+    /// For SQL, which changes what happens to the records that fail.
+    #[doc(hidden)]
+    pub fn settings_mut(&mut self) -> &mut Settings {
+        &mut self.settings
+    }
+
     /// Like [`read`](Self::read) for all topics, with the bytes and the headers.
     #[doc(hidden)]
     pub fn read_all(&mut self) -> BTreeMap<Arc<str>, Vec<RawRecord>> {

@@ -56,6 +56,8 @@ pub use self::progress::{Links, Neighbours};
 #[doc(hidden)]
 pub use self::progress::{Sequencer, TopicEnds};
 pub use self::query::{Query, Rows, StoredKey};
+#[doc(hidden)]
+pub use self::settings::Policy;
 pub use self::settings::{Settings, StartOffsets, is_topic_name};
 pub use self::state::{Directory, File};
 pub use self::topology::Topology;

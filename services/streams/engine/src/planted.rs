@@ -45,7 +45,7 @@ pub enum Bug {
     NoSortGrace,
     /// An outer join emits a record that is out of order without waiting for the grace period.
     UnmatchedAtOnce,
-    /// A task that starts counts its dropped and altered records from zero.
+    /// A task that starts counts its dropped records from zero.
     CountsNotRestored,
     /// A record that is ahead of the wall clock advances stream time.
     FollowsFastClock,

@@ -217,8 +217,11 @@ pub struct StartOffsets {
 /// What happens to a record that fails.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Policy {
+    /// The application stops.
     Fail,
+    /// The record is undone and counted.
     Skip,
+    /// It is also written to the dead-letter topic.
     DeadLetter,
 }
 

@@ -208,7 +208,7 @@ impl Relation {
     }
 }
 
-#[expect(clippy::missing_errors_doc, reason = "each fails if a record is unreadable without being at fault")]
+#[expect(clippy::missing_errors_doc, reason = "each fails if a record is unreadable, and is not skipped")]
 impl Decoder<'_> {
     /// Fills cells that are NULL, and returns whether the record has a row. `None` if it is unreadable, and so skipped.
     #[inline]

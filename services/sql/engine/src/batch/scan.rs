@@ -5,8 +5,8 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use highwater_sql_expr::Expr;
+use highwater_sql_syntax::Result;
 use highwater_sql_syntax::ast::SourceKind;
-use highwater_sql_syntax::{Error, Result};
 use highwater_streams_engine::{RawRecord, Stats};
 
 use super::conditions::Conditions;
@@ -78,7 +78,7 @@ impl Executor<'_> {
 }
 
 impl Observer {
-    /// Reports an unreadable record, or fails if the record is not at fault.
+    /// Reports an unreadable record if such records are skipped, and else fails.
     pub(super) fn skip(
         &self,
         step: usize,
@@ -87,17 +87,19 @@ impl Observer {
         offset: i64,
         error: &RecordError,
     ) -> Result<()> {
-        let message = format_args!("offset {offset} of {topic}-{partition}: {error}");
-        if !error.is_skippable() {
-            return Err(Error::new(message));
+        if !self.skips_unreadable || !error.is_skippable() {
+            return Err(error.at(topic, partition, offset));
         }
+        let message = format_args!("offset {offset} of {topic}-{partition}: {error}");
         self.report(step, Stage::Reading(topic.to_owned(), error.part), &message);
         Ok(())
     }
 
     /// One for the scans of a plain SELECT that has no plan of this crate.
-    pub fn of_scans() -> Self {
-        Self::new(QUERY_ID, 1)
+    pub fn of_scans(skips_unreadable: bool) -> Self {
+        let mut observer = Self::new(QUERY_ID, 1);
+        observer.skips_unreadable = skips_unreadable;
+        observer
     }
 
     /// Writes the skipped records of a plain SELECT to the processing log, and returns a warning if there are any.

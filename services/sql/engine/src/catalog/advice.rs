@@ -3,7 +3,7 @@
 //! An error of Streams may name a *fault*, which is what has gone wrong, and a *remedy*, which is how to recover.
 
 use highwater_sql_syntax::Quoted;
-use highwater_streams_engine::{Error, Fault, Remedy};
+use highwater_streams_engine::{Culprit, Error, Fault, RecordPlace, Remedy};
 
 use super::PersistentQuery;
 
@@ -11,9 +11,34 @@ impl PersistentQuery {
     /// The message for an error that has ended this query, with what a user of SQL can do about it.
     /// `group` is the query's consumer group.
     pub fn explain_failure(&self, error: &Error, group: &str) -> String {
+        if let Some(culprit) = error.culprit() {
+            return self.explain_stop(culprit, error.problem());
+        }
         match error.fault().zip(error.remedy()) {
             Some((fault, remedy)) => format!("{}: {}", error.problem(), self.advice(fault, remedy, group)),
             None => error.to_string(),
+        }
+    }
+
+    /// The message for a stop. `problem` names the record and the cause.
+    pub(crate) fn explain_stop(&self, culprit: &Culprit, problem: &str) -> String {
+        let for_all = self.way_on(&Culprit::Result);
+        let for_all = format!("To move all that fails to the query's dead-letter topic, run {for_all}");
+        let advice = match culprit {
+            Culprit::Record(_) => format!("To skip this record, run {} {for_all}", self.way_on(culprit)),
+            Culprit::Result => for_all,
+        };
+        format!("the query has stopped, and has lost nothing: {problem}. {advice}")
+    }
+
+    /// The statement with which this query continues after a stop.
+    pub fn way_on(&self, culprit: &Culprit) -> String {
+        let id = Quoted(&self.id);
+        match culprit {
+            Culprit::Record(RecordPlace { topic, partition, offset }) => {
+                format!("ALTER QUERY {id} SKIP RECORD '{topic}' PARTITION {partition} OFFSET {offset};")
+            }
+            Culprit::Result => format!("ALTER QUERY {id} ON ERROR DEAD LETTER;"),
         }
     }
 

@@ -1,7 +1,6 @@
 //! The formats with a schema: Avro, Protobuf and JSON Schema.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use highwater_formats::avro::FieldAliases;
@@ -60,7 +59,6 @@ pub(super) struct Schemas {
     null: OnceLock<Vec<u8>>,
     readers: Cache<WrittenWith, Reader>,
     logical_types: Cache<SchemaRef, ConnectSchema>,
-    has_missed_field: AtomicBool,
 }
 
 /// The schema that a record names, and its Protobuf message.
@@ -95,11 +93,10 @@ impl Schemas {
             null: OnceLock::new(),
             readers: Cache::default(),
             logical_types: Cache::default(),
-            has_missed_field: AtomicBool::new(false),
         }
     }
 
-    pub fn decode(&self, bytes: &[u8], leniency: super::Leniency) -> Result<Value> {
+    pub fn decode(&self, bytes: &[u8]) -> Result<Value> {
         let (reader, payload) = self.reader(bytes)?;
         let value = reader.decoding.decode(payload).map_err(SerdeError::new)?;
 
@@ -109,16 +106,9 @@ impl Schemas {
             reader: reader.defaults.as_ref(),
             former_names: &reader.former_names,
             is_exact,
-            leniency,
             has_dropped_columns: reader.has_dropped_columns,
-            has_missed_field: &self.has_missed_field,
         };
         conversion.read(value, &self.read)
-    }
-
-    #[inline]
-    pub fn take_missed_field(&self) -> bool {
-        self.has_missed_field.load(Relaxed) && self.has_missed_field.swap(false, Relaxed)
     }
 
     pub fn is_well_formed(&self, bytes: &[u8]) -> bool {
@@ -241,8 +231,7 @@ impl Schemas {
         };
         let has_dropped_columns = match written_with {
             Some(SchemaRef::Id(id)) if model::lacks_field(view, view.root(), &self.read) => {
-                // Only a count depends on it, so a failure of the registry does not stop the query.
-                !self.precedes_columns(*id).unwrap_or(false)
+                !self.precedes_columns(*id)?
             }
             _ => false,
         };

@@ -230,24 +230,24 @@ fn a_decimal_loses_no_digit_except_the_noise_of_a_double() {
 }
 
 #[test]
-fn a_query_that_may_rely_on_rounding_keeps_it_and_counts_it() {
-    let mut fixture = Fixture::at(crate::Venue::QueriesFile);
-    fixture.produce_values("t", [r#"{"at": 1700000000.75, "price": 0.125}"#, r#"{"at": 1, "price": 2}"#]);
-    fixture.run("CREATE STREAM s (at BIGINT, price DECIMAL(8, 2)) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON');");
-    fixture.run("CREATE STREAM copy AS SELECT * FROM s;");
-
-    assert_eq!(fixture.rows("SELECT * FROM copy;"), ["1700000000|0.13", "1|2.00"]);
-    assert_eq!(fixture.status_of("COPY").counts.altered_by_reason()["rounded"], 1);
+fn the_query_of_a_queries_file_rounds_no_number() {
+    for value in [r#"{"at": 1700000000.75}"#, r#"{"price": 0.125}"#] {
+        let mut fixture = Fixture::at(crate::Venue::QueriesFile);
+        fixture.produce_values("t", [value]);
+        fixture.run("CREATE STREAM s (at BIGINT, price DECIMAL(8, 2)) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON');");
+        fixture.run("CREATE STREAM copy AS SELECT * FROM s;");
+        assert!(fixture.has_stopped("COPY"), "{value}");
+    }
 }
 
 #[test]
-fn debeziums_placeholder_counts_in_the_queries_that_read_its_column() {
+fn debeziums_placeholder_stops_the_queries_that_read_its_column() {
     let placeholder = super::debezium::PLACEHOLDER;
     for (ty, value, column, expected) in [
-        ("STRING", json!(placeholder), "v", 1),
-        ("ARRAY<STRING>", json!([placeholder]), "v", 1),
-        ("STRING", json!(placeholder), "n", 0),
-        ("STRING", json!(format!("about {placeholder}")), "v", 0),
+        ("STRING", json!(placeholder), "v", true),
+        ("ARRAY<STRING>", json!([placeholder]), "v", true),
+        ("STRING", json!(placeholder), "n", false),
+        ("STRING", json!(format!("about {placeholder}")), "v", false),
     ] {
         let mut fixture = Fixture::default();
         fixture.produce_values("T", [""; 0]);
@@ -258,58 +258,46 @@ fn debeziums_placeholder_counts_in_the_queries_that_read_its_column() {
         fixture.produce("T", 0, Some(r#"{"id":1}"#), Some(event.as_bytes()));
         fixture.run(&format!("CREATE TABLE copy WITH (VALUE_FORMAT='JSON') AS SELECT id, {column} FROM t;"));
 
-        let altered = fixture.status_of("COPY").counts.altered_by_reason();
-        assert_eq!(altered["unavailable_value"], expected, "{column} of {event}");
+        assert_eq!(fixture.has_stopped("COPY"), expected, "{column} of {event}");
     }
 }
 
 #[test]
-fn a_column_counts_as_missing_if_it_was_dropped_and_not_if_it_was_added() {
+fn a_missing_column_stops_a_query_if_it_was_dropped_and_not_if_it_was_added() {
     let record = |name| json!({"type": "record", "name": "R", "fields": [{"name": name, "type": "int", "default": 0}]});
-    for (column, expected) in [("amount", 1), ("cents", 0)] {
+    for (column, expected) in [("amount", true), ("cents", false)] {
         let mut fixture = Fixture::default();
         let records = ["amount", "cents"].map(|name| framed(&fixture, SchemaType::Avro, &record(name), &[2]));
         fixture.produce_values("t", records);
 
         fixture.run(&format!("CREATE STREAM s ({column} INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='AVRO');"));
         fixture.run("CREATE STREAM copy WITH (VALUE_FORMAT='JSON') AS SELECT * FROM s;");
-        assert_eq!(fixture.status_of("COPY").counts.altered_by_reason()["missing_field"], expected, "{column}");
+        assert_eq!(fixture.has_stopped("COPY"), expected, "{column}");
     }
 }
 
 #[test]
-fn such_a_query_rounds_any_number_of_digits() {
-    let mut fixture = Fixture::at(crate::Venue::QueriesFile);
-    fixture.produce_values("t", [r#"{"n": 1.1102230246251565e-16, "share": 0.3333333333333333}"#]);
-    fixture.run("CREATE STREAM s (n INT, share DECIMAL(38, 2)) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON');");
-    fixture.run("CREATE STREAM copy AS SELECT * FROM s;");
-    assert_eq!(fixture.rows("SELECT * FROM copy;"), ["0|0.33"]);
-}
-
-#[test]
-fn a_field_whose_name_and_number_disagree_is_counted_and_keeps_its_name_in_a_queries_file() {
+fn a_field_whose_name_and_number_disagree_is_unreadable() {
     let schema = |fields: &str| format!(r#"syntax = "proto3"; message R {{ {fields} }}"#);
-    for (mut fixture, expected) in [(Fixture::default(), "7"), (Fixture::at(crate::Venue::QueriesFile), "100")] {
-        framed(&fixture, SchemaType::Protobuf, &schema("int32 price = 1;"), &[]);
-        let new = schema("int32 quantity = 1; int32 price = 2;");
-        fixture.produce_values("t", [framed(&fixture, SchemaType::Protobuf, &new, &[0, 8, 7, 16, 100])]);
+    let mut fixture = Fixture::default();
+    framed(&fixture, SchemaType::Protobuf, &schema("int32 price = 1;"), &[]);
+    let new = schema("int32 quantity = 1; int32 price = 2;");
+    fixture.produce_values("t", [framed(&fixture, SchemaType::Protobuf, &new, &[0, 8, 7, 16, 100])]);
 
-        fixture.run("CREATE STREAM s WITH (KAFKA_TOPIC='t', VALUE_FORMAT='PROTOBUF', VALUE_SCHEMA_ID=1);");
-        fixture.run("CREATE STREAM copy WITH (VALUE_FORMAT='JSON') AS SELECT * FROM s;");
-        assert_eq!(fixture.rows("SELECT * FROM copy;"), [expected]);
-        assert_eq!(fixture.status_of("COPY").counts.altered_by_reason()["missing_field"], 1);
-    }
+    fixture.run("CREATE STREAM s WITH (KAFKA_TOPIC='t', VALUE_FORMAT='PROTOBUF', VALUE_SCHEMA_ID=1);");
+    let error = fixture.try_rows("SELECT * FROM s;").unwrap_err();
+    assert!(error.contains("the name PRICE for another field"), "{error}");
 }
 
 #[test]
-fn a_value_that_is_missed_after_a_rename_in_a_oneof_is_counted() {
+fn a_value_that_is_missed_after_a_rename_in_a_oneof_stops_a_query() {
     let schema = |oneof: &str| format!(r#"syntax = "proto3"; message R {{ oneof {oneof} }}"#);
     for (new, expected) in [
-        ("paid { int32 coins = 1; int32 card = 2; }", 1),
-        ("paid { int32 card = 1; int32 cash = 2; }", 1),
-        ("means { int32 cash = 1; int32 card = 2; }", 1),
-        ("paid { int32 cash = 1; int32 credit = 2; }", 0),
-        ("paid { int32 cash = 1; int32 card = 2; int32 voucher = 3; }", 0),
+        ("paid { int32 coins = 1; int32 card = 2; }", true),
+        ("paid { int32 card = 1; int32 cash = 2; }", true),
+        ("means { int32 cash = 1; int32 card = 2; }", true),
+        ("paid { int32 cash = 1; int32 credit = 2; }", false),
+        ("paid { int32 cash = 1; int32 card = 2; int32 voucher = 3; }", false),
     ] {
         // The record has a value in field 1.
         let mut fixture = Fixture::default();
@@ -319,7 +307,7 @@ fn a_value_that_is_missed_after_a_rename_in_a_oneof_is_counted() {
 
         fixture.run("CREATE STREAM s WITH (KAFKA_TOPIC='t', VALUE_FORMAT='PROTOBUF', VALUE_SCHEMA_ID=2);");
         fixture.run("CREATE STREAM copy WITH (VALUE_FORMAT='JSON') AS SELECT * FROM s;");
-        assert_eq!(fixture.status_of("COPY").counts.altered_by_reason()["missing_field"], expected, "{new}");
+        assert_eq!(fixture.has_stopped("COPY"), expected, "{new}");
     }
 }
 
@@ -333,7 +321,7 @@ INSERT INTO raw VALUES ('{"id":1}', '{"op":"c","after":{"n":1}}'), (NULL, '{"op"
 "#;
     let mut fixture = Fixture::default();
     fixture.run(script);
-    assert_eq!(fixture.status_of("COPY").counts.dropped_by_reason()["unreadable"], 1);
+    assert!(fixture.has_stopped("COPY"));
 
     for query in ["SELECT * FROM t;", "SELECT n FROM t WHERE id = 1;"] {
         let output = crate::testing::transcript(&format!("{script}{query}\n")).unwrap();

@@ -4,7 +4,6 @@
 //! *writer's* schema is the one that a record was written with, and the *reader's* supplies aliases and defaults.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use highwater_formats::avro::FieldAliases;
 use highwater_formats::model::{Field, Kind, Schema, Type as Model};
@@ -29,12 +28,8 @@ pub(super) struct Conversion<'a> {
     pub former_names: &'a FieldAliases,
     /// Whether a conversion to a narrower type is an error.
     pub is_exact: bool,
-    pub leniency: super::Leniency,
-    /// Whether it is unexpected that the writer's schema lacks a column.
+    /// Whether it is an error that the writer's schema lacks a column.
     pub has_dropped_columns: bool,
-    /// Is set for such a column, for one whose name and number are those of different fields, and for a value that
-    /// is missed in a renamed `oneof` or branch.
-    pub has_missed_field: &'a AtomicBool,
 }
 
 /// Has the names that its fields have in a writer's schema, and the defaults of those that are missing there.
@@ -88,7 +83,7 @@ impl<'a> Conversion<'a> {
         fields: &[(String, Type)],
     ) -> Result<Value> {
         if wanted.is_some_and(|wanted| self.misses_branch(&parts, written, wanted, fields)) {
-            self.has_missed_field.store(true, Relaxed);
+            return Err(SerdeError::new("its schema has renamed a oneof or one of its fields: declare the new names"));
         }
 
         let has_aliases = !self.former_names.is_empty() || self.reader.is_some_and(|reader| !reader.aliases.is_empty());
@@ -96,7 +91,7 @@ impl<'a> Conversion<'a> {
         for (name, ty) in fields {
             let (wanted, aliases) =
                 self.reader.zip(wanted).and_then(|(reader, record)| reader.field(record, name)).unzip();
-            let names = self.names_to_find(written, name, aliases.flatten());
+            let names = self.names_to_find(written, name, aliases.flatten())?;
 
             values.push(match self.written_field(written, names) {
                 // Another column may read the same field by an alias.
@@ -104,12 +99,11 @@ impl<'a> Conversion<'a> {
                 Some((at, field)) => {
                     self.read_part(std::mem::replace(&mut parts[at], Value::Null), &field.ty, wanted, ty)?
                 }
-                None => {
-                    if self.has_dropped_columns {
-                        self.has_missed_field.store(true, Relaxed);
-                    }
-                    self.default_of(wanted, ty)?
+                None if self.has_dropped_columns => {
+                    let remedy = "give its new name an alias, or do not read the column";
+                    return Err(SerdeError::new(format_args!("its schema no longer has the field {name}: {remedy}")));
                 }
+                None => self.default_of(wanted, ty)?,
             });
         }
         Ok(Value::Struct(values))
@@ -134,17 +128,21 @@ impl<'a> Conversion<'a> {
     }
 
     /// A column's aliases, or else its own name.
-    fn names_to_find<'n>(self, record: &Model, name: &'n String, aliases: Option<&'n [String]>) -> &'n [String] {
-        let own = std::slice::from_ref(name);
-        let Some(aliases) = aliases else { return own };
+    fn names_to_find<'n>(
+        self,
+        record: &Model,
+        name: &'n String,
+        aliases: Option<&'n [String]>,
+    ) -> Result<&'n [String]> {
+        let Some(aliases) = aliases else { return Ok(std::slice::from_ref(name)) };
         if aliases.iter().any(|alias| alias.eq_ignore_ascii_case(name)) || field_of(self.writer, record, name).is_none()
         {
-            return aliases;
+            return Ok(aliases);
         }
 
         // A name that is used again cannot be told from a column that a converter has moved.
-        self.has_missed_field.store(true, Relaxed);
-        if self.leniency.prefers_names { own } else { aliases }
+        let remedy = "declare the columns, to match them by name";
+        Err(SerdeError::new(format_args!("its schema has the name {name} for another field: {remedy}")))
     }
 
     /// The writer's field that has one of these names, or else has had one.
@@ -175,19 +173,14 @@ impl<'a> Conversion<'a> {
         if self.is_exact && *ty != Type::String && common_type(&from, ty).as_ref() != Some(ty) {
             highwater_sql_syntax::fail!("expected {ty}, and found {from}");
         }
-        let convert = if self.leniency.rounds { cast } else { cast_exactly };
         match value {
             Value::Int8(number) => cast(Value::Int32(number.into()), &from, ty),
             Value::Int16(number) => cast(Value::Int32(number.into()), &from, ty),
             // By way of its text, 0.1 stays 0.1 and does not become 0.10000000149.
             Value::Float32(number) => {
-                convert(Value::Float64(number.to_string().parse().unwrap_or(f64::NAN)), &from, ty)
+                cast_exactly(Value::Float64(number.to_string().parse().unwrap_or(f64::NAN)), &from, ty)
             }
-            // Its own scale and digits may be others than those of the schema's type.
-            Value::Decimal(number) if self.leniency.rounds => {
-                cast(Value::String(number.to_string()), &Type::String, ty)
-            }
-            other => convert(other, &from, ty),
+            other => cast_exactly(other, &from, ty),
         }
     }
 }

@@ -20,66 +20,6 @@ pub struct Counts {
     pub(crate) deviations: Deviations,
 }
 
-/// Why a record has another result than it should.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Alteration {
-    FailedExpression,
-    Overflow,
-    FullCollection,
-    MisplacedKey,
-    Rounded,
-    MissingField,
-    LateUpdate,
-    UnavailableValue,
-}
-
-impl Alteration {
-    const ALL: [Self; 8] = [
-        Self::FailedExpression,
-        Self::Overflow,
-        Self::FullCollection,
-        Self::MisplacedKey,
-        Self::Rounded,
-        Self::MissingField,
-        Self::LateUpdate,
-        Self::UnavailableValue,
-    ];
-
-    /// The name in checkpoints, metrics and JSON.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::FailedExpression => "failed_expression",
-            Self::Overflow => "overflow",
-            Self::FullCollection => "full_collection",
-            Self::MisplacedKey => "misplaced_key",
-            Self::Rounded => "rounded",
-            Self::MissingField => "missing_field",
-            Self::LateUpdate => Deviations::LATE_UPDATE,
-            Self::UnavailableValue => "unavailable_value",
-        }
-    }
-
-    fn explanation(self) -> &'static str {
-        match self {
-            Self::FailedExpression => "an expression has failed, and is NULL. KSQL_PROCESSING_LOG has the errors",
-            Self::Overflow => {
-                "a sum does not fit its type, and is NULL. Cast its argument to BIGINT or DECIMAL in a new query"
-            }
-            Self::Rounded => "a number has more digits than its column, and has lost them. Declare a wider type",
-            Self::MissingField => "their schema lacks a column of the source, or has it under another field number",
-            Self::LateUpdate => "updates of a table were out of order, and lookups may have missed them",
-            Self::FullCollection => "COLLECT_LIST, COLLECT_SET or HISTOGRAM has 1,000 elements, and lacks their values",
-            Self::UnavailableValue => {
-                "a column has Debezium's placeholder for a large unchanged value. Give the table REPLICA IDENTITY FULL \
-                 in PostgreSQL, and take a new snapshot"
-            }
-            Self::MisplacedKey => {
-                "their keys were placed by another partitioner. KSQL_PROCESSING_LOG has the topic and the remedy"
-            }
-        }
-    }
-}
-
 impl Counts {
     /// Adds those of another thread.
     pub fn add(&mut self, other: &Self) {
@@ -118,13 +58,6 @@ impl Counts {
         totals
     }
 
-    /// The altered records by the name of their reason, also with 0.
-    pub fn altered_by_reason(&self) -> BTreeMap<String, u64> {
-        let mut totals = BTreeMap::from(Alteration::ALL.map(|reason| (reason.name().to_owned(), 0)));
-        totals.extend(self.deviations.altered.clone());
-        totals
-    }
-
     /// A sentence for the dropped records, if there are any.
     pub(crate) fn dropped_warning(&self) -> Option<String> {
         let reasons = self.dropped_by_reason().into_iter().filter(|(_, count)| *count > 0);
@@ -132,16 +65,9 @@ impl Counts {
         (!reasons.is_empty()).then(|| format!("dropped records: {reasons}. See KSQL_PROCESSING_LOG"))
     }
 
-    /// A sentence for each reason for which records are altered.
-    pub(crate) fn altered_warnings(&self) -> Vec<String> {
-        let mut warnings = Vec::from_iter(self.misplaced.iter().map(|(topic, count)| misplaced_message(topic, *count)));
-        for reason in Alteration::ALL {
-            let is_explained = reason == Alteration::MisplacedKey && !self.misplaced.is_empty();
-            if let Some(count) = self.deviations.altered.get(reason.name()).filter(|_| !is_explained) {
-                warnings.push(format!("{count} records have altered results: {}", reason.explanation()));
-            }
-        }
-        warnings
+    /// A sentence for each topic with misplaced keys.
+    pub(crate) fn misplaced_warnings(&self) -> impl Iterator<Item = String> {
+        self.misplaced.iter().map(|(topic, count)| misplaced_message(topic, *count))
     }
 }
 

@@ -43,6 +43,7 @@ impl Action {
             Statement::CreateType { name, .. } => Self::change("Create", "type", &name.text),
             Statement::DropType { name, .. } => Self::change("Drop", "type", &name.text),
             Statement::Control(control, id) => Self::control(*control, id.as_ref().map_or("ALL", |id| &id.text)),
+            Statement::Handle(id, _) => Self::change("Alter", "query", &id.text),
             Statement::Connector(Connector::Create { name, .. }) => Self::change("Create", "connector", &name.text),
             Statement::Connector(Connector::Drop { name, .. }) => Self::change("Drop", "connector", &name.text),
             Statement::InsertValues { target, .. } => Self::access("Write", "source", &target.text),
@@ -104,7 +105,7 @@ pub(super) fn record_queries(platform: &dyn Platform, statement: &Statement, bef
             }
             Change::PutQuery(query) => match statement {
                 // The statement's own record names the query.
-                Statement::Transfer { kind: Owned::Query, .. } => continue,
+                Statement::Transfer { kind: Owned::Query, .. } | Statement::Handle(..) => continue,
                 Statement::Transfer { user, .. } => Action::transfer(Owned::Query, &query.id, user),
                 _ => Action::change("Replace", "query", &query.id),
             },

@@ -8,12 +8,12 @@ use highwater_sql_syntax::ast::{Control, Create, Name, SourceKind, Statement};
 use highwater_sql_syntax::{Error, Quoted, Result, Type, fail};
 use serde_json::json;
 
-use super::audit;
 use super::authorizer::Authorizer;
 use super::context::StatementContext;
 use super::declare::SourceDefiner;
 use super::persistent::QueryDefiner;
 use super::transfer::Transfer;
+use super::{audit, handling};
 use crate::access::Rule;
 use crate::explain::list;
 use crate::records::Writer;
@@ -141,6 +141,7 @@ impl<'a> Definer<'a> {
             }
             Statement::Drop { kind, name, deletes_topic, .. } => self.drop(*kind, name, *deletes_topic),
             Statement::Control(control, id) => self.control(*control, id.as_ref()),
+            Statement::Handle(id, handling) => handling::define(self.context, id, handling),
             Statement::CreateType { name, ty, if_not_exists } => self.create_type(name, ty, *if_not_exists),
             Statement::DropType { name, if_exists } => self.drop_type(name, *if_exists),
             _ => unreachable!("the session has executed all other statements"),

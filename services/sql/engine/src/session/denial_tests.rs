@@ -84,6 +84,10 @@ cases! {
         "RESUME CSAS_COPY_4": "Read S, Write COPY",
         "RESUME ALL": "Read S, Write COPY, Write T",
     }
+    Statement::Handle(..) => {
+        "ALTER QUERY CTAS_T_5 ON ERROR SKIP": "Write T",
+        "ALTER QUERY CTAS_T_5 SKIP RECORD 'S' PARTITION 0 OFFSET 1": "Write T",
+    }
     Statement::Show(_) => { "SHOW QUERIES": "", }
     Statement::Describe(_) => { "DESCRIBE s": "", }
     Statement::DescribeAll(_) => { "DESCRIBE STREAMS": "", }

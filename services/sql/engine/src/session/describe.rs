@@ -3,10 +3,12 @@
 use highwater_sql_expr::{AGGREGATES, FUNCTIONS};
 use highwater_sql_syntax::ast::{Listing, Name, Role, SourceKind};
 use highwater_sql_syntax::{Result, Type, did_you_mean, fail};
+use highwater_streams_engine::{Culprit, DropReason};
 use serde_json::{Map, Value, json};
 
+use super::handling;
 use crate::source::{Column, KeyWindow};
-use crate::{Catalog, Entity, PersistentQuery, Platform, QueryState, QueryStatus, Session, Source};
+use crate::{Catalog, Entity, ErrorHandling, PersistentQuery, Platform, QueryState, QueryStatus, Session, Source};
 
 /// Lists and describes the catalog, the topics and the session's state.
 pub(super) struct Describer<'a> {
@@ -81,7 +83,12 @@ impl<'a> Describer<'a> {
             "state": state,
             "statusCount": {state: 1},
             "droppedRecords": status.counts.dropped_by_reason(),
-            "alteredRecords": status.counts.altered_by_reason(),
+            "deadLetterTopic": self.used_dead_letter_topic(query, status),
+            "stoppedAt": status.culprit.as_ref().and_then(|culprit| match culprit {
+                Culprit::Record(place) => Some(place),
+                Culprit::Result => None,
+            }),
+            "continueWith": status.culprit.as_ref().map(|culprit| query.way_on(culprit)),
             "stalled": status.stalled,
             "problems": query_problems(status),
             "owner": query.owner.as_ref().map(ToString::to_string),
@@ -89,9 +96,20 @@ impl<'a> Describer<'a> {
         })
     }
 
-    /// A query's status on this server, with the dropped and altered records of all servers.
-    pub(super) fn status(&self, id: &str) -> QueryStatus {
+    /// A query's status on this server, with the dropped records of all servers.
+    pub(super) fn status(&self, query: &PersistentQuery) -> QueryStatus {
+        let id = &query.id;
         let mut status = self.platform.status(id);
+
+        // The cause of a stop may have a value of the record.
+        if let Some(culprit) = &status.culprit
+            && self.platform.authority().is_some()
+            && handling::authorize_inputs(self.platform, query).is_err()
+        {
+            let problem = "only those who may read its sources see the cause";
+            status.state = QueryState::Failed(query.explain_stop(culprit, problem));
+        }
+
         let runs_all_tasks = status.total_tasks > 0 && status.tasks.len() == status.total_tasks;
         if let Some(server) = self.platform.server().filter(|_| !runs_all_tasks) {
             match server.deviations(id) {
@@ -100,6 +118,21 @@ impl<'a> Describer<'a> {
             }
         }
         status
+    }
+
+    /// The dead-letter topic of a query that has written to it, or is set to.
+    fn used_dead_letter_topic(&self, query: &PersistentQuery, status: &QueryStatus) -> Option<String> {
+        let has_late = status.counts.deviations.dropped_by_reason().contains_key(&DropReason::Late);
+        let is_set = self.session.error_handling_with(&query.properties).is_ok_and(ErrorHandling::writes_dead_letters);
+        (has_late || is_set).then(|| handling::letters_of(self.platform, query))
+    }
+
+    fn dropped_warning(&self, query: &PersistentQuery, status: &QueryStatus) -> Option<String> {
+        let warning = status.counts.dropped_warning()?;
+        Some(match self.used_dead_letter_topic(query, status) {
+            Some(topic) => format!("{warning}, and the dead letters with PRINT '{topic}' FROM BEGINNING;"),
+            None => warning,
+        })
     }
 
     /// Runs `describe` on the part of the catalog that the caller may see.
@@ -133,12 +166,12 @@ impl<'a> Describer<'a> {
         let mut rows = Vec::new();
         let mut warnings = Vec::new();
         for (id, query) in &self.catalog.queries {
-            let status = self.status(id);
+            let status = self.status(query);
             if status.lacks_counts {
                 warnings.push(format!("{id}: its counts may be too low, since the brokers have not given its offsets"));
             }
             rows.push(self.query_summary(query, &status));
-            for warning in query_problems(&status).into_iter().chain(status.counts.dropped_warning()) {
+            for warning in query_problems(&status).into_iter().chain(self.dropped_warning(query, &status)) {
                 warnings.push(format!("{id}: {warning}"));
             }
         }
@@ -170,7 +203,7 @@ impl<'a> Describer<'a> {
 
     fn query_summaries(&self, is_wanted: impl Fn(&PersistentQuery) -> bool) -> Vec<Value> {
         let wanted = self.catalog.queries.values().filter(|query| is_wanted(query));
-        wanted.map(|query| self.query_summary(query, &self.status(&query.id))).collect()
+        wanted.map(|query| self.query_summary(query, &self.status(query))).collect()
     }
 
     fn description(&self, source: &Source) -> Value {
@@ -202,7 +235,7 @@ impl<'a> Describer<'a> {
 pub(super) fn query_warnings(status: &QueryStatus) -> Vec<String> {
     let stalled = status.stalled.iter().map(|why| format!("stalled: {why}"));
     let suspended = status.suspended.iter().map(|why| format!("suspended: {why}"));
-    suspended.chain(stalled).chain(status.counts.altered_warnings()).collect()
+    suspended.chain(stalled).chain(status.counts.misplaced_warnings()).collect()
 }
 
 /// A query's failure and its warnings.

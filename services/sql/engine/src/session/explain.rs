@@ -45,7 +45,7 @@ impl<'a> Explainer<'a> {
 
     pub(super) fn explain_running(&self, id: &Name, analyzes: bool) -> Result<Entity> {
         let query = self.context.catalog.visible_query(self.context.platform, id)?;
-        let status = self.describer.status(&query.id);
+        let status = self.describer.status(query);
 
         let counts = analyzes.then_some(&status.counts);
         let (mut text, columns) =
@@ -81,7 +81,7 @@ impl<'a> Explainer<'a> {
     ) -> Result<(String, Columns)> {
         let StatementContext { session, platform, .. } = self.context;
         let planned = planner.streaming(query)?;
-        let run = |mut output| push::run(&planned, Extent::UpToNow, platform, &session.settings, &mut output);
+        let run = |mut output| push::run(&planned, Extent::UpToNow, platform, session, &mut output);
         let counts = analysis.map(run).transpose()?.map(|(counts, _)| counts);
         Ok((planned.plan.root.explain(counts.as_ref()), planned.plan.columns))
     }
@@ -89,7 +89,7 @@ impl<'a> Explainer<'a> {
     fn explain_batch(&self, query: &'a Query, analysis: Option<Discard<'_>>) -> Result<(String, Columns)> {
         let StatementContext { session, platform, catalog, .. } = self.context;
         let plan = self.context.planner(Mode::Batch).batch(query)?;
-        let run = |mut output| batch::run(&plan, catalog, platform, &session.settings, &mut output);
+        let run = |mut output| batch::run(&plan, catalog, platform, session, &mut output);
         let counts = analysis.map(run).transpose()?;
 
         let mut text = plan.root.explain(counts.as_ref());

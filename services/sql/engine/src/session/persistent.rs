@@ -22,7 +22,7 @@ use crate::partitioning::{Partitioning, REPARTITION_PROPERTY};
 use crate::plan::{ColumnRules, Operation, PLAN_VERSION, Sink};
 use crate::planner::{Mode, StreamingPlan};
 use crate::source::{Column, Encoding, Part, WINDOW_BOUNDS, With};
-use crate::{Access, Change, NewTopic, PersistentQuery, Plan, Source, topics};
+use crate::{Access, Change, NewTopic, ON_ERROR, PersistentQuery, Plan, Source, topics};
 
 /// The characters of a query's id before its number. It is part of the names of topics.
 const NAME_CHARS_MAX: usize = 44;
@@ -283,6 +283,10 @@ impl<'a> QueryDefiner<'a> {
         self.context.platform.authorize(&sink.topic, Access::Write)?;
         self.authorizer.authorize_schemas(sink)?;
 
+        // A replacement keeps what `ALTER QUERY` has decided.
+        let old = self.context.catalog.queries.get(&id);
+        let on_error =
+            old.and_then(|old| old.properties.get(ON_ERROR)).map(|value| (ON_ERROR.to_owned(), value.clone()));
         let properties = PROPERTIES
             .into_iter()
             .filter_map(|key| Some((key.to_owned(), self.context.session.property(key)?.clone())));
@@ -302,7 +306,8 @@ impl<'a> QueryDefiner<'a> {
             sink: sink.name.clone(),
             owns_sink,
             is_paused: false,
-            properties: properties.collect(),
+            properties: on_error.into_iter().chain(properties).collect(),
+            skipped_records: old.map(|old| old.skipped_records.clone()).unwrap_or_default(),
             has_older_results: false,
             plan_version: PLAN_VERSION,
             plan: serde_json::to_value(plan).map_err(Error::new)?,

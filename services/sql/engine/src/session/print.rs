@@ -6,7 +6,8 @@ use highwater_formats::transcoder::{JsonForm, Transcoder};
 use highwater_sql_expr::Value;
 use highwater_sql_syntax::{Result, Type};
 
-use super::Outcome;
+use super::context::StatementContext;
+use super::{Outcome, handling};
 use crate::topics::{self, Subscription};
 use crate::{Columns, Output, Platform, Polled, Registry};
 
@@ -19,16 +20,27 @@ struct Printer<'a> {
 }
 
 pub(super) fn run(
-    platform: &dyn Platform,
+    context: StatementContext<'_>,
     topic: &str,
     from_beginning: bool,
     interval: u64,
     limit: Option<u64>,
     output: &mut dyn Output,
 ) -> Result<Outcome> {
+    let platform = context.platform;
+
+    // No ACL names a query's dead-letter topic, so the server reads it for those who may read what it is made of.
+    let query = context.catalog.queries.values().find(|query| handling::letters_of(platform, query) == topic);
+    let authorize = || query.map_or(Ok(()), |query| handling::authorize_letters(context, query));
+    authorize()?;
+    let reader: &dyn Platform = match platform.server() {
+        Some(server) if query.is_some() => server,
+        Some(_) | None => platform,
+    };
+
     let from = if from_beginning { Position::Earliest } else { Position::Latest };
-    let starts = topics::offsets(platform, topic, from)?;
-    let mut subscription = Subscription::new(platform, vec![(topic, starts)])?;
+    let starts = topics::offsets(reader, topic, from)?;
+    let mut subscription = Subscription::new(reader, vec![(topic, starts)])?;
     output.begin(&columns(), true)?;
 
     let registry = &*platform.services().registry;
@@ -45,6 +57,9 @@ pub(super) fn run(
             Polled::End => break,
         };
 
+        if !records.is_empty() {
+            authorize()?;
+        }
         for record in records {
             if seen % interval == 0 && rows_left > 0 {
                 let row = [

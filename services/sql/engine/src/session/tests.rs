@@ -58,6 +58,7 @@ fn subjects_are_deleted_only_with_their_topic() {
 #[test]
 fn every_dropped_record_is_shown_and_logged() {
     let mut fixture = with_stream();
+    fixture.run("SET 'highwater.on.error' = 'skip';");
     fixture.run("CREATE TABLE t AS SELECT k, SUM(n) FROM s WINDOW TUMBLING (SIZE 1 SECOND) GROUP BY k EMIT FINAL;");
     fixture.run("INSERT INTO s (ROWTIME, k) VALUES (0, 'late'), (5000, NULL), (5000, LPAD('', 2000000, 'large'));");
     fixture.produce("S", 0, None, None);
@@ -126,29 +127,15 @@ fn the_hash_covers_the_filter_that_takes_old_rows_out_of_an_aggregate() {
 }
 
 #[test]
-fn a_sum_that_does_not_fit_is_null_and_counted() {
+fn a_sum_that_does_not_fit_stops_its_query() {
     for window in ["", "WINDOW SESSION (1 HOUR)"] {
         let mut fixture = with_stream();
-        fixture.run(&format!("CREATE TABLE t AS SELECT k, SUM(n) total FROM s {window} WHERE k = 'x' GROUP BY k;"));
+        let total = "SUM(CAST(n AS BIGINT) * 4000000000) total";
+        fixture.run(&format!("CREATE TABLE t AS SELECT k, {total} FROM s {window} WHERE k = 'x' GROUP BY k;"));
         fixture.run("INSERT INTO s (k, n) VALUES ('x', 2000000000), ('x', 2000000000), ('x', 1);");
-        assert_eq!(fixture.rows("SELECT total FROM t;"), ["null"]);
 
-        fixture.run("INSERT INTO s (k, n) VALUES ('x', -2000000000);");
-        assert_eq!(fixture.rows("SELECT total FROM t;"), ["2000000001"]);
-        assert_eq!(fixture.run("SHOW QUERIES;")["queries"][0]["alteredRecords"]["overflow"], json!(2));
-    }
-}
-
-#[test]
-fn each_value_that_a_collection_leaves_out_is_counted() {
-    for (call, omitted) in [("COLLECT_LIST(n)", 3), ("COLLECT_SET(n)", 2), ("HISTOGRAM(CAST(n AS STRING))", 2)] {
-        let mut fixture = with_stream();
-        let windows = "WINDOW TUMBLING (SIZE 1 HOUR) WHERE k = 'x' GROUP BY k EMIT FINAL";
-        fixture.run(&format!("CREATE TABLE t AS SELECT k, {call} FROM s {windows};"));
-        for number in (0..1002).chain([0]) {
-            fixture.produce("S", 0, Some("x"), Some(json!({"k": "x", "n": number}).to_string().as_bytes()));
-        }
-        assert_eq!(fixture.status_of("T").counts.altered_by_reason()["full_collection"], omitted, "{call}");
+        assert!(fixture.has_stopped("T"));
+        assert_eq!(fixture.rows("SELECT total FROM t;"), ["8000000000000000000"]);
     }
 }
 

@@ -41,6 +41,9 @@ pub fn check_records(script: &str, inputs: &str, outputs: &str) -> Result<()> {
     run_script(&sandbox, script)?;
     for (record, number) in records(inputs, "inputs")?.iter().zip(1..) {
         write(&sandbox, record).map_err(|error| Error::new(format_args!("input {number}: {error}")))?;
+        if let Some(stop) = sandbox.take_stops().first() {
+            fail!("input {number}: {stop}");
+        }
     }
 
     let mut by_topic = BTreeMap::<_, Vec<_>>::new();

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use highwater_serdes::Data;
-use highwater_sql_expr::ZonedWindows;
+use highwater_sql_expr::{Op, ZonedWindows};
 use highwater_sql_syntax::ast::{Shape, Window};
 use highwater_sql_syntax::{Result, Type};
 use highwater_streams_engine::{ElementAggregate as _, Grouped, Sessions, Table, Windows};
@@ -14,7 +14,7 @@ use super::accumulators::{Accumulators, StoredAccumulators};
 use super::grouping::Grouping;
 use super::oversized::without_oversized;
 use super::{Assembly, DEFAULT_GRACE_MS, Flow, Key, Row, duration, parts_of, types_of};
-use crate::plan::{Aggregation, Step};
+use crate::plan::{Aggregation, Operation, Step};
 
 /// Builds the operators of one aggregation. Only one with a call that can grow gets a store for elements.
 struct Aggregator {
@@ -29,7 +29,7 @@ struct Aggregator {
 
 impl Assembly<'_> {
     pub(super) fn aggregate(&self, step: &Step, aggregation: &Aggregation, input: &Step) -> Result<Flow> {
-        let rows = self.stored(input)?;
+        let rows = self.with_checked_arguments(step, aggregation, input)?;
         let stored = StoredAccumulators {
             calls: Accumulators::new(&aggregation.calls, &self.context)?,
             is_over_table: matches!(rows, Flow::Table(_)),
@@ -58,6 +58,37 @@ impl Assembly<'_> {
                 let rows = rows.into_stream()?.filter(move |_, row| observer.require_value(row.as_ref()).is_some());
                 aggregator.windowed(&grouping.with_null_groups(&rows).group_by_key(), window)
             }
+        })
+    }
+}
+
+impl Assembly<'_> {
+    /// The input of an aggregation. Computed arguments are also evaluated before a repartition, so that the source's own
+    /// record fails: it can be named, kept whole as a dead letter, and skipped before a table has taken it.
+    fn with_checked_arguments(&self, step: &Step, aggregation: &Aggregation, input: &Step) -> Result<Flow> {
+        let rows = self.stored(input)?;
+        let arguments = aggregation.calls.iter().flat_map(|call| &call.args);
+        let computed: Vec<_> =
+            arguments.filter(|argument| !matches!(argument.op, Op::Column(..) | Op::Literal(..))).cloned().collect();
+        if computed.is_empty() {
+            return Ok(rows);
+        }
+
+        let evaluator = self.evaluator(step, &computed)?;
+        let check = move |_: &Key, row: &Option<Row>| {
+            if let Some(row) = row {
+                evaluator.values(row);
+            }
+        };
+        Ok(match rows {
+            Flow::Table(table) => {
+                _ = table.to_stream().peek(check);
+                Flow::Table(table)
+            }
+            Flow::Changes(changes, kind) if matches!(input.operation, Operation::Rekey { .. }) => {
+                Flow::Changes(changes.peek(check), kind)
+            }
+            rows => rows,
         })
     }
 }

@@ -14,23 +14,15 @@ use highwater_sql_syntax::{Result, fail};
 use highwater_streams_engine::{RawRecord, Record};
 
 use super::{Assembly, Changes, Flow, Key, KeyEncoding, Row, scattered};
-use crate::codec::Leniency;
-use crate::codec::debezium::{PLACEHOLDER, is_placeholder};
-use crate::observer::{Alteration, Stage, StepObserver};
+use crate::observer::{Stage, StepObserver};
 use crate::plan::Step;
-use crate::records::{Decoded, Reader, RecordError};
+use crate::records::{Reader, RecordError};
 use crate::selection::Selection;
 use crate::{Services, Source};
 
 /// Reads the records of one source, counts them, and logs those that are unreadable.
 pub(crate) struct Scanner {
     reader: Reader,
-    /// For the records that `reader` rejects, unless the plan reads exactly.
-    rounding: Option<Reader>,
-    /// Whether its records name their schemas, which may change.
-    has_schemas: bool,
-    is_debezium: bool,
-    is_table: bool,
     topic: String,
     key_encoding: KeyEncoding,
     observer: StepObserver,
@@ -48,35 +40,14 @@ impl Scanner {
         // The event time comes from the source's timestamp column, if it has one.
         let needs_time = true;
         let reader = Reader::new(source, columns, needs_time, &services.registry)?;
-        let has_schemas = [&source.key, &source.value].iter().any(|format| format.encoding.language().is_some());
-        let is_debezium = source.value.encoding.is_debezium();
-        Ok(Self {
-            reader,
-            rounding: None,
-            has_schemas,
-            is_debezium,
-            is_table: source.kind == SourceKind::Table,
-            topic: source.topic.clone(),
-            key_encoding,
-            observer,
-        })
+        Ok(Self { reader, topic: source.topic.clone(), key_encoding, observer })
     }
 
     /// Decodes a record. The row is `None` for a null value, which in a table is a deletion.
     #[inline]
     pub fn read(&self, partition: i32, record: &RawRecord) -> Result<Record<Key, Option<Row>>, RecordError> {
-        let decoded =
-            self.reader.read(partition, record).or_else(|error| self.handle_error(partition, record, error))?;
+        let decoded = self.reader.read(partition, record).map_err(|error| self.logged(partition, record, error))?;
         self.observer.count();
-        if self.has_schemas && self.reader.take_missed_field() {
-            let message =
-                format!("offset {} of partition {partition}: a column is missing or has moved", record.offset);
-            self.observer.report_altered(Alteration::MissingField, &message);
-        }
-        if self.is_debezium && decoded.row.iter().flatten().any(is_placeholder) {
-            let message = format!("offset {} of partition {partition}: a column is {PLACEHOLDER}", record.offset);
-            self.observer.report_altered(Alteration::UnavailableValue, &message);
-        }
 
         // A key of several columns is null only if all of them are.
         let keeps_nulls = true;
@@ -88,18 +59,12 @@ impl Scanner {
     }
 
     #[cold]
-    fn handle_error(&self, partition: i32, record: &RawRecord, error: RecordError) -> Result<Decoded, RecordError> {
-        if !error.is_skippable() {
-            return Err(error);
+    fn logged(&self, partition: i32, record: &RawRecord, error: RecordError) -> RecordError {
+        if error.is_skippable() {
+            let message = format_args!("offset {} of partition {partition}: {error}", record.offset);
+            self.observer.report(Stage::Reading(self.topic.clone(), error.part), &message);
         }
-        let message = format!("offset {} of partition {partition}: {error}", record.offset);
-
-        if let Some(Ok(rounded)) = self.rounding.as_ref().map(|reader| reader.read(partition, record)) {
-            self.observer.report_altered(Alteration::Rounded, &message);
-            return Ok(rounded);
-        }
-        self.observer.report(Stage::Reading(self.topic.clone(), error.part), &message);
-        Err(error)
+        error
     }
 }
 
@@ -141,13 +106,7 @@ impl Assembly<'_> {
         }
 
         let observer = self.observer_of(step);
-        let mut scanner =
-            Scanner::new(source, columns, self.plan.layout.key_encoding, self.services, observer.clone())?;
-        if !self.plan.layout.reads_exactly {
-            let second = Reader::new(source, columns, true, &self.services.registry)?;
-            scanner.reader = scanner.reader.with_leniency(Leniency { rounds: false, prefers_names: true });
-            scanner.rounding = Some(second.with_leniency(Leniency { rounds: true, prefers_names: true }));
-        }
+        let scanner = Scanner::new(source, columns, self.plan.layout.key_encoding, self.services, observer.clone())?;
 
         if self.plan.layout.scattered_tables.contains(&source.topic) {
             let changes = self.builder.decoded(&source.topic, is_table, move |partition, record| {

@@ -134,7 +134,7 @@ impl FlatReader {
             Type::Int if let Some(number) = cursor.integer() => Cell::Int(number.try_into().ok()?),
             Type::String if is_quoted && let Some(text) = cursor.string() => Cell::Text(text),
             _ => {
-                let typed = Typed { ty, schema: None, is_exact: self.is_exact, rounds: false };
+                let typed = Typed { ty, schema: None, is_exact: self.is_exact };
                 let raw = cursor.raw_value()?;
                 Cell::Owned(typed.read_plain(raw.get()).or_else(|| typed.read_scalar(raw).ok())?)
             }
@@ -344,7 +344,7 @@ mod tests {
     /// Returns whether the flat reader takes the document.
     fn check(reader: &FlatReader, document: &[u8]) -> bool {
         let Some(values) = reader.read(document) else { return false };
-        let expected = Typed { ty: &columns(), schema: None, is_exact: reader.is_exact, rounds: false }.read(document);
+        let expected = Typed { ty: &columns(), schema: None, is_exact: reader.is_exact }.read(document);
         assert_eq!(Ok(Value::Struct(values)), expected, "{}", document.escape_ascii());
         true
     }
@@ -353,8 +353,7 @@ mod tests {
     fn a_document_with_any_one_change_is_declined_or_read_as_usual() {
         for (document, is_exact) in DOCUMENTS.iter().flat_map(|document| [(document, false), (document, true)]) {
             let reader = FlatReader::new(&columns(), is_exact).unwrap();
-            let is_valid =
-                Typed { ty: &columns(), schema: None, is_exact, rounds: false }.read(document.as_bytes()).is_ok();
+            let is_valid = Typed { ty: &columns(), schema: None, is_exact }.read(document.as_bytes()).is_ok();
             assert_eq!(check(&reader, document.as_bytes()), is_valid, "{document}");
 
             for at in 0..document.len() {

@@ -65,7 +65,7 @@ impl Readers {
     pub fn new(context: &Context, notices: Notices) -> Self {
         Self {
             caller: Arc::clone(&context.caller),
-            observer: Observer::of_scans(),
+            observer: Observer::of_scans(context.skips_unreadable_records()),
             notices,
             view: context.view.clone().unwrap_or_default(),
             is_repeatable: context.view.is_some(),

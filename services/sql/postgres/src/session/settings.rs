@@ -61,7 +61,7 @@ const PARAMETERS: &[(&str, &str, Rule)] = &[
     ("server_version", "15.0", Rule::Constant),
     ("server_version_num", "150000", Rule::Constant),
     ("session_authorization", "", Rule::Only(&[])),
-    ("skip_unreadable_records", "on", Rule::Boolean),
+    ("skip_unreadable_records", "off", Rule::Boolean),
     ("standard_conforming_strings", "on", ON),
     ("statement_timeout", "0", Rule::Duration),
     ("synchronous_commit", "on", Rule::Text),

@@ -1,3 +1,7 @@
+use std::sync::Arc;
+
+use highwater_sql_postgres::{Context, SqlState};
+
 use crate::{Fixture, rows_of};
 
 #[test]
@@ -53,13 +57,17 @@ fn a_topic_that_ends_in_tombstones_has_columns() {
 }
 
 #[test]
-fn an_unreadable_record_is_reported_and_leaves_nothing_in_the_next_row() {
+fn an_unreadable_record_fails_or_is_skipped_and_leaves_nothing_in_the_next_row() {
     let fixture = Fixture::new("STREAM t (a INT, b INT)");
     for value in [r#"{"a":1,"b":"x"}"#, r#"{"b":2}"#, ""] {
         fixture.produce(0, 0, "", value);
     }
 
-    let mut cursor = fixture.open("select a, b from t").unwrap();
+    let error = fixture.run("select a, b from t").unwrap_err();
+    assert!(error.message.contains("offset 0 of t-0") && error.state == SqlState::DATA_EXCEPTION, "{error:?}");
+
+    let settings = Arc::new([("skip_unreadable_records".to_owned(), "on".to_owned())].into());
+    let mut cursor = fixture.open_with(&Context { settings, ..fixture.context() }, "select a, b from t").unwrap();
     assert_eq!(rows_of(&mut cursor).unwrap(), "|2");
     assert!(cursor.take_warning().unwrap().contains("offset 0 of t-0"));
 }

@@ -1,11 +1,12 @@
 //! The statements other than `SELECT`.
 
 use super::Parser;
-use crate::Result;
 use crate::ast::{
-    Assert, Asserted, Column, Connector, Control, Create, Explained, Listing, Name, Owned, Role, SourceKind, Statement,
+    Assert, Asserted, Column, Connector, Control, Create, Explained, Handling, Listing, Name, OnError, Owned, Role,
+    SourceKind, Statement,
 };
 use crate::tokens::Token;
+use crate::{Result, fail};
 
 type Parse<'a> = fn(&mut Parser<'a>) -> Result<Statement>;
 
@@ -101,9 +102,12 @@ impl<'a> Parser<'a> {
     }
 
     fn alter(&mut self) -> Result<Statement> {
-        if let Some(kind) = self.choose(&[("QUERY", Owned::Query), ("TYPE", Owned::Type)]) {
+        if self.take("QUERY") {
+            return self.alter_query();
+        }
+        if self.take("TYPE") {
             let name = self.name()?;
-            return self.transfer(kind, name);
+            return self.transfer(Owned::Type, name);
         }
 
         let kind = self.kind()?;
@@ -118,6 +122,32 @@ impl<'a> Parser<'a> {
             parser.column()
         };
         Ok(Statement::Alter { kind, name, columns: self.list(added)? })
+    }
+
+    fn alter_query(&mut self) -> Result<Statement> {
+        let id = self.name()?;
+        if self.take("ON ERROR") {
+            let choices = [("STOP", OnError::Stop), ("SKIP", OnError::Skip), ("DEAD LETTER", OnError::DeadLetter)];
+            let choice = self.choose(&choices).ok_or_else(|| self.expected("STOP, SKIP or DEAD LETTER"))?;
+            return Ok(Statement::Handle(id, Handling::OnError(choice)));
+        }
+        if self.take("SKIP RECORD") {
+            let topic = self.topic()?;
+            let partition = self.number_after("PARTITION")?;
+            let offset = self.number_after("OFFSET")?;
+            return Ok(Statement::Handle(id, Handling::SkipRecord { topic, partition, offset }));
+        }
+        if !self.peek(0).is("OWNER") {
+            return Err(self.expected("ON ERROR, SKIP RECORD or OWNER TO"));
+        }
+        self.transfer(Owned::Query, id)
+    }
+
+    fn number_after<T: TryFrom<u64>>(&mut self, keyword: &'static str) -> Result<T> {
+        self.expect(keyword)?;
+        let span = self.span();
+        let Ok(number) = T::try_from(self.count()?) else { fail!(span => "the number is too large") };
+        Ok(number)
     }
 
     fn transfer(&mut self, kind: Owned, name: Name) -> Result<Statement> {

@@ -142,7 +142,6 @@ impl Context<'_> {
         }
         // What has failed so far is not this result's fault.
         self.shared.graph.tally.take_failure()?;
-        self.shared.graph.tally.end_record();
 
         let headers = if settings.may_skip() { self.headers.clone() } else { Headers::new() };
         let outcome = if settings.may_skip() { self.undone_on_error(emit) } else { self.checked(emit) };

@@ -118,7 +118,7 @@ fn a_record_writes_little_in_a_group_of_megabytes_and_a_closed_window_leaves_not
          FROM s WINDOW TUMBLING (SIZE 1 SECOND) GROUP BY k EMIT FINAL;",
     );
     let (topology, _) = fixture.query_of("T").plan().unwrap().topology("T", fixture.sandbox.services(), None).unwrap();
-    let mut driver = crate::push::driver(&topology, |_| 1).unwrap();
+    let mut driver = crate::push::driver(&topology, "test", |_| 1).unwrap();
     let mut pipe = |number: i32, timestamp| {
         let value = Some(format!(r#"{{"v":"{number:01200}"}}"#).into());
         driver

@@ -1,0 +1,147 @@
+use serde_json::json;
+
+use crate::fixture::Fixture;
+use crate::{QueryState, Venue};
+
+const SOURCE: &str = "CREATE STREAM s (k STRING, n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);";
+const SUMS: &str = "CREATE TABLE t AS SELECT k, SUM(100 / n) total FROM s GROUP BY k;";
+const UNREADABLE: &str = r#"{"k":"a","n":2.5}"#;
+const FAILING: &str = r#"{"k":"a","n":0}"#;
+
+/// Runs a script after a stream has got a bad record between two good ones.
+fn with_bad_record(bad: &str, script: &str) -> Fixture {
+    let mut fixture = Fixture::default();
+    fixture.run(SOURCE);
+    fixture.produce_values("S", [r#"{"k":"a","n":10}"#, bad, r#"{"k":"a","n":20}"#]);
+    fixture.run(script);
+    fixture
+}
+
+fn shown(fixture: &mut Fixture) -> serde_json::Value {
+    fixture.run("SHOW QUERIES;")["queries"][0].clone()
+}
+
+fn follow_advice(fixture: &mut Fixture) {
+    let query = shown(fixture);
+    let statement = query["continueWith"].as_str().unwrap();
+    assert!(query["problems"][0].as_str().unwrap().contains(statement), "{query}");
+    fixture.run(statement);
+}
+
+#[test]
+fn a_query_stops_before_a_bad_record_and_its_advice_skips_only_that() {
+    for bad in [UNREADABLE, FAILING] {
+        let mut fixture = with_bad_record(bad, SUMS);
+        let query = shown(&mut fixture);
+        assert_eq!(query["state"], "ERROR");
+        assert_eq!(query["stoppedAt"], json!({"topic": "S", "partition": 0, "offset": 1}));
+        assert_eq!(fixture.rows("SELECT total FROM t;"), ["10"]);
+
+        follow_advice(&mut fixture);
+        assert_eq!(shown(&mut fixture)["state"], "RUNNING");
+        assert_eq!(fixture.rows("SELECT total FROM t;"), ["15"]);
+
+        fixture.produce_values("S", [bad]);
+        assert_eq!(shown(&mut fixture)["stoppedAt"]["offset"], 3);
+    }
+}
+
+#[test]
+fn a_dead_letter_has_the_whole_record_of_the_source() {
+    for bad in [UNREADABLE, FAILING] {
+        let mut fixture = with_bad_record(bad, SUMS);
+        assert!(shown(&mut fixture)["deadLetterTopic"].is_null());
+
+        fixture.run("ALTER QUERY CTAS_T_2 ON ERROR DEAD LETTER;");
+        assert_eq!(fixture.rows("SELECT total FROM t;"), ["15"]);
+
+        let topic = shown(&mut fixture)["deadLetterTopic"].as_str().unwrap().to_owned();
+        let letters = fixture.rows(&format!("PRINT '{topic}' FROM BEGINNING;"));
+        assert!(letters.len() == 1 && letters[0].ends_with(bad), "{letters:?}");
+    }
+}
+
+#[test]
+fn each_key_skips_only_its_own_errors() {
+    let oversized = format!(r#"{{"k":"{}","n":1}}"#, "x".repeat(1 << 20));
+    for (key, value, skipped) in [
+        ("highwater.on.error", "skip", [true, true, true]),
+        ("highwater.on.error", "stop", [false, false, false]),
+        ("ksql.fail.on.deserialization.error", "false", [true, false, false]),
+        ("ksql.fail.on.production.error", "false", [false, false, true]),
+    ] {
+        for (bad, is_skipped) in [UNREADABLE, FAILING, &oversized].into_iter().zip(skipped) {
+            let script = format!("SET '{key}' = '{value}'; CREATE STREAM t AS SELECT k, 100 / n share FROM s;");
+            let mut fixture = with_bad_record(bad, &script);
+            let expected: &[&str] = if is_skipped { &["10", "5"] } else { &["10"] };
+            assert_eq!(fixture.rows("SELECT share FROM t;"), expected, "{key} for {bad:.20}");
+        }
+    }
+}
+
+#[test]
+fn a_replacement_that_takes_the_record_continues_the_query() {
+    let mut fixture = with_bad_record(FAILING, "CREATE STREAM t AS SELECT 100 / n share FROM s;");
+    fixture.run("CREATE OR REPLACE STREAM t AS SELECT 100 / NULLIF(n, 0) share FROM s;");
+    assert_eq!(fixture.rows("SELECT share FROM t;"), ["10", "null", "5"]);
+}
+
+#[test]
+fn a_queries_file_can_skip_a_record() {
+    let mut fixture = Fixture::at(Venue::QueriesFile);
+    fixture.run(&format!("{SOURCE} {SUMS} ALTER QUERY CTAS_T SKIP RECORD 'S' PARTITION 0 OFFSET 0;"));
+    fixture.produce_values("S", [UNREADABLE, r#"{"k":"a","n":10}"#]);
+    assert_eq!(fixture.rows("SELECT total FROM t;"), ["10"]);
+
+    let error = fixture.try_rows("ALTER QUERY CTAS_T SKIP RECORD 's' PARTITION 0 OFFSET 0;").unwrap_err();
+    assert!(error.contains("does not read the topic s"), "{error}");
+}
+
+#[test]
+fn a_final_result_that_fails_is_not_blamed_on_the_record_that_closes_its_window() {
+    let mut fixture = Fixture::default();
+    fixture.run(SOURCE);
+    fixture.run(
+        "CREATE TABLE t AS SELECT k, 100 / SUM(n) share FROM s WINDOW TUMBLING (SIZE 1 SECOND, GRACE PERIOD 0 SECONDS)
+           GROUP BY k EMIT FINAL;
+         INSERT INTO s (ROWTIME, k, n) VALUES (0, 'a', 0), (0, 'b', 10), (5000, 'b', 20), (9000, 'b', 1);",
+    );
+    assert!(shown(&mut fixture)["stoppedAt"].is_null());
+
+    follow_advice(&mut fixture);
+    assert_eq!(fixture.rows("SELECT k, share FROM t;"), ["b|10", "b|5"]);
+}
+
+#[test]
+fn a_skipped_update_of_a_table_leaves_its_previous_row_in_an_aggregate() {
+    let mut fixture = Fixture::default();
+    fixture.run(
+        "CREATE TABLE r (id INT PRIMARY KEY, k STRING, n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);
+         CREATE TABLE t AS SELECT k, SUM(100 / n) total FROM r GROUP BY k;
+         INSERT INTO r VALUES (1, 'a', 10), (1, 'a', 0), (1, 'a', 20);",
+    );
+    follow_advice(&mut fixture);
+    assert_eq!(fixture.status_of("T").state, QueryState::Running);
+    assert_eq!(fixture.rows("SELECT total FROM t;"), ["5"]);
+}
+
+#[test]
+fn plain_and_push_queries_fail_unless_the_session_skips() {
+    for (bad, query) in [
+        (UNREADABLE, "SELECT 100 / n FROM s;"),
+        (UNREADABLE, "SELECT 100 / n FROM s EMIT CHANGES;"),
+        (FAILING, "SELECT 100 / n FROM s EMIT CHANGES;"),
+    ] {
+        let mut fixture = with_bad_record(bad, "SET 'highwater.on.error' = 'dead-letter';");
+        let error = fixture.try_rows(query).unwrap_err();
+        assert!(error.contains("offset 1 of S-0"), "{error}");
+
+        fixture.run(&error[error.find("SET").unwrap()..]);
+        assert_eq!(fixture.rows(query), ["10", "5"]);
+    }
+}
+
+#[test]
+fn a_push_query_shows_the_rows_before_an_unreadable_record() {
+    assert_eq!(with_bad_record(UNREADABLE, SUMS).rows("SELECT n FROM s EMIT CHANGES LIMIT 1;"), ["10"]);
+}
