@@ -1,7 +1,7 @@
 //! An instance's metrics, in Prometheus's text format.
 
 use highwater_http::prometheus::{Family, Kind};
-use highwater_streams_engine::{Deviations, Stats};
+use highwater_streams_engine::Stats;
 
 /// A name after `highwater_streams_`, its meaning, and its value for one thread.
 type Metric = (&'static str, &'static str, fn(&Stats) -> u64);
@@ -26,11 +26,6 @@ const METRICS: [Metric; 18] = [
     ("restored_records_total", "Changelog records that were applied.", |stats| stats.restored),
     ("rebuilds_total", "Local copies that were damaged or outdated, and were deleted.", |stats| stats.rebuilds),
     ("rebalances_total", "Assignments that it has received.", |stats| stats.rebalances),
-    (
-        "late_updates_total",
-        "Updates of tables that were out of order, so that lookups may have missed them.",
-        |stats| stats.deviations.altered.get(Deviations::LATE_UPDATE).copied().unwrap_or(0),
-    ),
 ];
 const DROPPED: (&str, &str) = ("dropped_records_total", "Dropped and skipped records, by `operator` and `reason`.");
 

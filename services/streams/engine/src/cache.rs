@@ -292,10 +292,11 @@ impl Context<'_> {
         node: NodeId,
         record: Record<K, V>,
         row: impl FnOnce(&V) -> Option<&R>,
+        may_be_late: bool,
         start: Duration,
     ) -> Result<bool> {
         let settings = self.shared.settings;
-        let letter = self.letter_of(&record.key, row(&record.value));
+        let letter = self.letter_of(&record.key, row(&record.value), may_be_late);
         let mut is_forwarded = false;
         let forward = |cx: &mut Self| -> Result<()> {
             cx.forward(node, record)?;

@@ -3,6 +3,7 @@
 //! A *step* is a task's unit of work, such as one input record with all that it causes. Commits fall between steps.
 
 mod failure;
+mod late;
 mod output;
 
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use highwater_wire::records::{Record as Fetched, RecordParts};
 
 pub(crate) use self::failure::catching;
 pub use self::failure::{DropReason, Dropped};
+pub use self::late::LetterFormat;
 use self::output::parts_bytes;
 pub(crate) use self::output::{Drops, Output, payload_bytes};
 use crate::error::fail;

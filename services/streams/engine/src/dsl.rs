@@ -31,7 +31,7 @@ use highwater_wire::records::Record as Fetched;
 
 pub(crate) use self::asynchronous::{AsyncOperator, Queued};
 pub use self::asynchronous::{Call, CallOutcome, Executor, RunningCall};
-pub use self::combined::Combined;
+pub use self::combined::{Combined, Partial};
 pub use self::elements::{CollectionId, ElementAggregate, Elements};
 pub use self::grouped::{Either, Grouped, GroupedTable};
 pub use self::groups::{Group, GroupOperator, RowChange};
@@ -166,6 +166,12 @@ impl Builder {
     #[doc(hidden)]
     pub fn set_tally(&self, tally: std::sync::Arc<crate::Tally>) {
         self.0.borrow_mut().graph.tally = tally;
+    }
+
+    /// For SQL, whose repartitions have rows in their stored form.
+    #[doc(hidden)]
+    pub fn set_letter_format(&self, format: impl crate::LetterFormat + 'static) {
+        self.0.borrow_mut().graph.letter_format = Some(Box::new(format));
     }
 
     /// For SQL, whose rows are made of all parts of a record and its partition. The keys count as unchanged.

@@ -31,6 +31,8 @@ mod state;
 mod task;
 mod topology;
 
+#[doc(hidden)]
+pub use self::context::LetterFormat;
 pub use self::context::{DropReason, Dropped, Record};
 pub use self::description::Description;
 pub use self::deviations::Deviations;
@@ -43,7 +45,7 @@ pub use self::dsl::{
     WindowGrouped, WindowStore, Windowed, Windows,
 };
 #[doc(hidden)]
-pub use self::dsl::{Calendar, CollectionId, ElementAggregate, Elements, Group, GroupOperator, RowChange};
+pub use self::dsl::{Calendar, CollectionId, ElementAggregate, Elements, Group, GroupOperator, Partial, RowChange};
 pub use self::dsl::{Call, CallOutcome, Executor, RunningCall};
 #[doc(hidden)]
 pub use self::error::{Culprit, RecordPlace};

@@ -12,7 +12,7 @@ impl Topology {
         let mut names: Vec<_> =
             sinks.filter(|topic| topic.role == TopicRole::External).map(|topic| topic.name.clone()).collect();
 
-        if [settings.on_unreadable, settings.on_failure].contains(&Policy::DeadLetter) {
+        if [settings.on_unreadable, settings.on_failure, settings.on_late].contains(&Policy::DeadLetter) {
             names.extend(settings.dead_letter_topic.as_deref().map(str::to_owned));
         }
         names

@@ -51,4 +51,6 @@ pub enum Bug {
     FollowsFastClock,
     /// A record that a filter has removed advances stream time.
     FilteredMovesTime,
+    /// A late record is counted, and gets no dead letter.
+    LateDropped,
 }

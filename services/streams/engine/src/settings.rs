@@ -128,7 +128,9 @@ const KEYS: &[Key] = &[
         "For an operator's error or panic, or a rejected result: the same.",
     )
     .default("fail"),
-    Key::new(DEAD_LETTER_TOPIC, TEXT, "The topic for `dead-letter`."),
+    Key::new("late.record.handler", HANDLER, "For a record that comes too late for an operator: the same.")
+        .default("dead-letter"),
+    Key::new(DEAD_LETTER_TOPIC, TEXT, "The topic for `dead-letter`; by default `APPLICATION-dead-letters`."),
     Key::new(
         "replication.factor",
         Integer(-1, SHORT_MAX),
@@ -186,6 +188,8 @@ pub struct Settings {
     pub record_bytes_max: usize,
     pub on_unreadable: Policy,
     pub on_failure: Policy,
+    pub on_late: Policy,
+    /// `None` in a push query of SQL, which therefore fails at a late record.
     pub dead_letter_topic: Option<Arc<str>>,
     /// For SQL: whether a record is skipped if its result is too large or rejected, although `on_failure` is to fail.
     pub skips_unwritable: bool,
@@ -214,7 +218,7 @@ pub struct StartOffsets {
     pub offsets: Vec<i64>,
 }
 
-/// What happens to a record that fails.
+/// What happens to a record that fails or is late.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Policy {
     /// The application stops.
@@ -273,9 +277,10 @@ impl Settings {
             time_ahead_max_ms: keys.integer("stream.time.ahead.max.ms"),
             time_filtered: ms("stream.time.filtered.ms"),
             record_bytes_max: keys.integer("max.record.bytes"),
-            on_unreadable: policy(keys, "deserialization.exception.handler")?,
-            on_failure: policy(keys, "processing.exception.handler")?,
-            dead_letter_topic: dead_letter_topic(keys)?,
+            on_unreadable: policy(keys, "deserialization.exception.handler"),
+            on_failure: policy(keys, "processing.exception.handler"),
+            on_late: policy(keys, "late.record.handler"),
+            dead_letter_topic: Some(dead_letter_topic(keys, application)?),
             skips_unwritable: false,
             skipped_records: Vec::new(),
             commits_before_failure: false,
@@ -337,21 +342,22 @@ fn application_id(keys: &Config) -> Result<&str> {
     Ok(id)
 }
 
-fn policy(keys: &Config, key: &str) -> Result<Policy> {
-    Ok(match keys.string(key) {
+fn policy(keys: &Config, key: &str) -> Policy {
+    match keys.string(key) {
         "fail" => Policy::Fail,
         "skip" => Policy::Skip,
-        _ if dead_letter_topic(keys)?.is_none() => fail!(Config, "{key}=dead-letter needs {DEAD_LETTER_TOPIC}"),
         _ => Policy::DeadLetter,
-    })
+    }
 }
 
-fn dead_letter_topic(keys: &Config) -> Result<Option<Arc<str>>> {
-    let Some(topic) = keys.optional(DEAD_LETTER_TOPIC).filter(|topic| !topic.is_empty()) else { return Ok(None) };
+fn dead_letter_topic(keys: &Config, application: &str) -> Result<Arc<str>> {
+    let Some(topic) = keys.optional(DEAD_LETTER_TOPIC).filter(|topic| !topic.is_empty()) else {
+        return Ok(format!("{application}-dead-letters").into());
+    };
     if !is_topic_name(topic) {
         fail!(Config, "{DEAD_LETTER_TOPIC} is no valid name for a topic");
     }
-    Ok(Some(topic.into()))
+    Ok(topic.into())
 }
 
 /// Whether Kafka allows this name for a topic.

@@ -22,7 +22,6 @@ mod tests;
 mod timers;
 
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 
 use highwater_base::time::{Instant, Now};
 use highwater_client_machine::Client;
@@ -362,6 +361,7 @@ impl Task {
         now: Now,
     ) -> Result<()> {
         let mut cx = self.context(cx.shared, cx.state, cx.out);
+        let is_late_update = decoded.as_ref().is_ok_and(|(time, _)| self.is_late_update(input, *time, cx.shared));
         let input = &mut self.inputs[input];
         let source = input.source.expect("only a source has candidates");
         cx.origin = Some((input.topic, record));
@@ -384,7 +384,13 @@ impl Task {
         if !record.headers.is_empty() {
             cx.headers = record.headers.clone();
         }
-        if let Err(error) = cx.attempt(|cx| (cx.shared.graph.source(source).forward)(cx, source, decoded)) {
+        let outcome = cx.attempt(record, |cx| {
+            if is_late_update {
+                cx.drop_as_late(source, time)?;
+            }
+            (cx.shared.graph.source(source).forward)(cx, source, decoded)
+        });
+        if let Err(error) = outcome {
             // No clock moves, since the timestamp may be what is wrong with the record.
             cx.stream_time = self.stream_time;
             return cx.skip(source, record, error);
@@ -398,7 +404,6 @@ impl Task {
         } else {
             input.outliers.observe(time, time_max, now.mono).unwrap_or(-1)
         };
-        let disorder = time..=input.time;
         input.time = input.time.max(reached);
         input.processed += 1;
         self.has_backlog = cx.has_backlog;
@@ -406,18 +411,16 @@ impl Task {
         if time > time_max && !is_filtered {
             self.note_ahead(time, &mut cx);
         }
-        if disorder.end() - time > cx.shared.settings.time_ahead_max_ms && cx.shared.graph.source(source).is_table {
-            self.check_late_update(&disorder, cx.shared.graph);
-        }
         self.move_stream_time(&mut cx, reached)
     }
 
-    /// Counts a table's update if a stream has passed it while it waited behind one with a later timestamp.
-    #[cold]
-    fn check_late_update(&mut self, waited: &RangeInclusive<i64>, graph: &Graph) {
-        if self.inputs.iter().any(|input| input.is_stream(graph) && waited.contains(&input.time)) {
-            *self.deviations.altered.entry(Deviations::LATE_UPDATE.to_owned()).or_default() += 1;
-        }
+    /// Whether a stream has passed a table's update while that waited behind one with a later timestamp.
+    #[inline]
+    fn is_late_update(&self, input: usize, time: i64, Shared { graph, settings, .. }: Shared<'_>) -> bool {
+        let table = &self.inputs[input];
+        table.time - time > settings.time_ahead_max_ms
+            && !table.is_stream(graph)
+            && self.inputs.iter().any(|other| other.is_stream(graph) && (time..=table.time).contains(&other.time))
     }
 
     #[inline]

@@ -12,7 +12,7 @@ use crate::context::{Context, Record};
 use crate::error::fail;
 use crate::progress::{Channel, Lineage, Links, Timing};
 use crate::state::Shape;
-use crate::{Description, Result, Schedule, Tally, checkpoint};
+use crate::{Description, LetterFormat, Result, Schedule, Tally, checkpoint};
 
 pub(crate) type NodeId = usize;
 pub(crate) type StoreId = usize;
@@ -61,6 +61,7 @@ pub(crate) struct Graph {
     /// The topic for dropped records.
     pub dropped: Option<TopicId>,
     pub tally: Arc<Tally>,
+    pub letter_format: Option<Box<dyn LetterFormat>>,
     /// After how long without a record stream time follows the wall clock.
     pub idle_ms: Option<i64>,
     /// How far the clocks of the stores stay behind stream time while records arrive.

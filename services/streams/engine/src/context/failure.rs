@@ -27,7 +27,7 @@ const EXCERPT_BYTES: usize = 1024;
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum DropReason {
-    /// One of its windows has closed, or it is older than a store's history.
+    /// One of its windows has closed, or it is older than a store's history. By default it becomes a dead letter.
     Late,
     /// The operator needs a key.
     NullKey,
@@ -86,17 +86,17 @@ impl Json for Dropped {}
 
 /// A record that is dropped.
 #[derive(Clone, Copy)]
-struct Subject<'a> {
-    node: NodeId,
+pub(super) struct Subject<'a> {
+    pub node: NodeId,
     /// `None` for a result that time has caused.
-    topic: Option<TopicId>,
-    record: &'a Fetched,
+    pub topic: Option<TopicId>,
+    pub record: &'a Fetched,
 }
 
 impl Context<'_> {
     /// Does all that a record causes. If that fails and may be skipped, it leaves no state and no output.
     #[inline]
-    pub fn attempt(&mut self, work: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
+    pub fn attempt(&mut self, record: &Fetched, work: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
         let may_skip = self.shared.settings.may_skip();
         let extent = self.out.extent();
         let cached = self.state.caches.mark();
@@ -110,7 +110,13 @@ impl Context<'_> {
             self.state.caches.undo_to(cached);
             self.out.truncate(extent);
         }
-        outcome
+
+        match self.out.lateness.take() {
+            Some(lateness) if outcome.is_ok() => {
+                self.handle_late(lateness, self.origin.map(|(topic, _)| topic), Some(record))
+            }
+            Some(_) | None => outcome,
+        }
     }
 
     /// Passes the error of a record to its handler. Fails unless that skips it.
@@ -128,8 +134,8 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Emits a result that time has caused. If it fails, only it goes to the handler, with the key and the value from
-    /// `bytes`.
+    /// Emits a result that time has caused. If it fails or is late, only it goes to the handler, with the key and the
+    /// value from `bytes`.
     pub fn isolate(
         &mut self,
         node: NodeId,
@@ -143,20 +149,31 @@ impl Context<'_> {
         // What has failed so far is not this result's fault.
         self.shared.graph.tally.take_failure()?;
 
+        let cached_input = self.out.cached_input.take();
+        let outer_lateness = self.out.lateness.take();
         let headers = if settings.may_skip() { self.headers.clone() } else { Headers::new() };
         let outcome = if settings.may_skip() { self.undone_on_error(emit) } else { self.checked(emit) };
-        let Err(error) = outcome else { return Ok(()) };
+        let lateness = std::mem::replace(&mut self.out.lateness, outer_lateness);
 
-        let (key, value) = bytes().unzip();
-        let record = Fetched { offset: -1, key, value, ..Fetched::default() };
+        let Err(error) = outcome else {
+            let Some(lateness) = lateness else { return Ok(()) };
+            if let Some((topic, record)) = cached_input.as_deref() {
+                return self.handle_late(lateness, Some(*topic), Some(record));
+            }
+            let result = bytes().map(|parts| Fetched { timestamp: lateness.time, ..result_record(Some(parts)) });
+            return self.handle_late(lateness, None, result.as_ref());
+        };
+
+        let record = result_record(bytes());
         self.handle_failure(Subject { node, topic: None, record: &record }, error)?;
         self.headers = headers;
         Ok(())
     }
 
-    /// The key and the value for [`isolate`](Self::isolate), if a result that fails becomes a dead letter.
-    pub fn letter_of<K: Data, V: Data>(&self, key: &K, value: Option<&V>) -> Option<(Bytes, Bytes)> {
-        (self.shared.settings.on_failure == Policy::DeadLetter).then(|| (letter_part(Some(key)), letter_part(value)))
+    /// The key and the value for [`isolate`](Self::isolate), if the result may become a dead letter.
+    pub fn letter_of<K: Data, V: Data>(&self, key: &K, value: Option<&V>, may_be_late: bool) -> Option<(Bytes, Bytes)> {
+        let is_needed = may_be_late || self.shared.settings.on_failure == Policy::DeadLetter;
+        is_needed.then(|| (letter_part(Some(key)), letter_part(value)))
     }
 
     /// Computes what a table's old row has become, to take that back. A failure that SQL reports meanwhile is ignored:
@@ -164,15 +181,6 @@ impl Context<'_> {
     #[inline]
     pub fn of_old_row<T>(&self, compute: impl FnOnce() -> T) -> T {
         self.shared.graph.tally.ignoring_failures(compute)
-    }
-
-    /// Writes the current record to the dead-letter topic, if there is one, and counts it as dropped.
-    pub fn dead_letter(&mut self, node: NodeId, reason: DropReason, message: &str) -> Result<()> {
-        let (topic, record) = self.origin.unzip();
-        let unknown = Fetched { offset: -1, ..Fetched::default() };
-        let subject = Subject { node, topic, record: record.unwrap_or(&unknown) };
-        self.keep_as_dead_letter(subject, &format!("{}: {message}", self.describe(subject)))?;
-        self.report(subject, reason)
     }
 
     /// Counts the current record as dropped, and reports it if the topology asks for that.
@@ -229,7 +237,7 @@ impl Context<'_> {
         match self.policy(subject, reason) {
             Policy::Fail => return Err(error.caused_by(self.culprit(subject))),
             Policy::Skip => {}
-            Policy::DeadLetter => self.keep_as_dead_letter(subject, &message)?,
+            Policy::DeadLetter => self.keep_as_dead_letter(subject, &message, Headers::new())?,
         }
         self.out.skipped = Some(message);
 
@@ -249,23 +257,24 @@ impl Context<'_> {
         if policy == Policy::Fail && is_excepted { Policy::Skip } else { policy }
     }
 
-    fn culprit(&self, Subject { topic, record, .. }: Subject<'_>) -> Culprit {
+    pub(super) fn culprit(&self, Subject { topic, record, .. }: Subject<'_>) -> Culprit {
         let Some(topic) = topic else { return Culprit::Result };
         let topic = self.shared.layout.names[topic].to_string();
         Culprit::Record(RecordPlace { topic, partition: self.partition, offset: record.offset })
     }
 
-    fn keep_as_dead_letter(&mut self, subject: Subject<'_>, message: &str) -> Result<()> {
+    /// Writes a dead letter with the headers of KIP-1034, and `more_headers`.
+    pub(super) fn keep_as_dead_letter(&mut self, subject: Subject<'_>, message: &str, more_headers: Headers) -> Result<()> {
         let settings = self.shared.settings;
-        if let Some(topic) = &settings.dead_letter_topic
-            && let Err(why) = self.write_dead_letter(topic, subject, message)
-        {
+        let Some(topic) = &settings.dead_letter_topic else { return Ok(()) };
+        let headers = [self.error_headers(subject, message), more_headers].concat();
+        if let Err(why) = self.write_dead_letter(topic, subject, headers) {
             fail!(Topic, "{message}; its dead letter cannot be written to topic {topic}: {why}");
         }
         Ok(())
     }
 
-    fn describe(&self, Subject { node, topic, record }: Subject<'_>) -> String {
+    pub(super) fn describe(&self, Subject { node, topic, record }: Subject<'_>) -> String {
         let partition = self.partition;
         match topic.map(|topic| &self.shared.layout.names[topic]) {
             Some(topic) => format!("the record at offset {} of {topic}-{partition}", record.offset),
@@ -274,11 +283,15 @@ impl Context<'_> {
     }
 
     /// Writes the original bytes, or their start if the brokers reject the whole. Returns why they reject that too.
-    fn write_dead_letter(&mut self, topic: &Arc<str>, subject: Subject<'_>, message: &str) -> Result<(), String> {
+    fn write_dead_letter(&mut self, topic: &Arc<str>, subject: Subject<'_>, error_headers: Headers) -> Result<(), String> {
         let Fetched { key, value, headers, .. } = subject.record.clone();
         let own_headers = headers.len();
         let mut letter = OutgoingRecord { topic: Arc::clone(topic), key, value, headers, ..OutgoingRecord::default() };
-        letter.headers.extend(self.error_headers(subject, message));
+        letter.headers.extend(error_headers);
+        if let Some(value) = self.formatted(subject) {
+            letter.key = None;
+            letter.value = Some(value.into());
+        }
 
         if self.out.rejections.screen(&letter, None).is_some() {
             letter.key = letter.key.as_ref().map(excerpt);
@@ -292,6 +305,14 @@ impl Context<'_> {
         self.out.note_destination(topic);
         self.out.push(letter);
         Ok(())
+    }
+
+    /// The value that the topology's [`LetterFormat`](crate::LetterFormat) gives a record of a repartition.
+    fn formatted(&self, Subject { topic, record, .. }: Subject<'_>) -> Option<Vec<u8>> {
+        let graph = self.shared.graph;
+        let repartition = topic.filter(|topic| graph.is_repartition(*topic))?;
+        let name = graph.topics[repartition].name.strip_suffix("-repartition")?;
+        graph.letter_format.as_ref()?.value_of(name, record)
     }
 
     /// The headers of KIP-1034.
@@ -343,6 +364,12 @@ pub(crate) fn catching<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
     })
 }
 
+/// A result with its key and its value, if they are known.
+fn result_record(parts: Option<(Bytes, Bytes)>) -> Fetched {
+    let (key, value) = parts.unzip();
+    Fetched { offset: -1, key, value, ..Fetched::default() }
+}
+
 /// The bytes of a key or a value for a dead letter. They are empty if it has none.
 fn letter_part<T: Data>(data: Option<&T>) -> Bytes {
     let mut bytes = Vec::new();
@@ -350,7 +377,7 @@ fn letter_part<T: Data>(data: Option<&T>) -> Bytes {
     if is_encoded { bytes.into() } else { Bytes::new() }
 }
 
-fn error_header(name: &str, value: &(impl ToString + ?Sized)) -> (String, Option<Bytes>) {
+pub(super) fn error_header(name: &str, value: &(impl ToString + ?Sized)) -> (String, Option<Bytes>) {
     (format!("__streams.errors.{name}"), Some(value.to_string().into()))
 }
 

@@ -10,12 +10,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use highwater_client_machine::{OutgoingRecord, PackedRecord, PackedRecords};
-use highwater_wire::records::RecordParts;
+use highwater_wire::records::{Record as Fetched, RecordParts};
 
+use super::late::Lateness;
 use crate::progress::Authors;
 use crate::rejections::Rejections;
 use crate::state::Blob;
-use crate::topology::{Graph, NodeId};
+use crate::topology::{Graph, NodeId, TopicId};
 use crate::{Deviations, DropReason, Error};
 
 /// Numbers of dropped records, by operator and reason.
@@ -45,6 +46,10 @@ pub(crate) struct Output {
     pub reached_failure: Option<Error>,
     /// The timestamp of the last record that was ahead of the wall clock, if that matters to an operator.
     pub ahead: Option<i64>,
+    /// Set if the current unit of failure is late.
+    pub(super) lateness: Option<Lateness>,
+    /// The input record of the cached entry that is about to be forwarded, if that may be late.
+    pub cached_input: Option<Box<(TopicId, Fetched)>>,
     /// What the current step has dropped.
     pub(super) step_drops: Vec<(NodeId, DropReason)>,
     pub scratch: Vec<u8>,
@@ -104,6 +109,7 @@ impl Output {
     pub fn discard(&mut self) {
         self.take_packed();
         self.calls.clear();
+        self.lateness = None;
         self.step_drops.clear();
         self.dropped.clear();
     }

@@ -22,6 +22,11 @@ pub(super) trait Closing {
     /// The key of an entry's dead letter.
     fn letter_key(entry: &Entry) -> Vec<u8>;
 
+    /// The value of an entry's dead letter.
+    fn letter_value(&self, _graph: &Graph, entry: &Entry) -> Bytes {
+        Bytes::copy_from_slice(split_stamp(&entry.value).1)
+    }
+
     /// Removes and emits the oldest entries with a time below `end`, and returns them.
     ///
     /// `is_last` says whether the operator emits nothing else in this step. It is only called for slow results.
@@ -39,10 +44,11 @@ pub(super) trait Closing {
         let start = cx.shared.settings.driver.elapsed();
         let mut is_last = Some(is_last);
 
+        let graph = cx.shared.graph;
         let mut closed = 0;
         for entry in &entries {
             cx.state.remove(store, entry.slot())?;
-            let bytes = || Some((Self::letter_key(entry).into(), Bytes::copy_from_slice(split_stamp(&entry.value).1)));
+            let bytes = || Some((Self::letter_key(entry).into(), self.letter_value(graph, entry)));
             cx.isolate(node, |cx| self.emit_closed(cx, node, entry), bytes)?;
             closed += 1;
 

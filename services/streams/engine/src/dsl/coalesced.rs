@@ -54,9 +54,11 @@ impl<K: Data, V: Data> Cached<K> for Update<V> {
         // In this order, no update makes another one late.
         updates.sort_by_cached_key(|(_, update)| update.timestamp);
 
+        let graph = cx.shared.graph;
+        let may_be_late = graph.reached_from(node, None).iter().any(|next| graph.nodes[*next].goes_by_time(graph));
         for (key, update) in updates {
             let record = Record::new(key, update.change, update.timestamp);
-            cx.flush_entry(node, record, |change| change.new.as_ref(), start)?;
+            cx.flush_entry(node, record, |change| change.new.as_ref(), may_be_late, start)?;
         }
         Ok(())
     }

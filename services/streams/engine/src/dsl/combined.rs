@@ -15,7 +15,7 @@ use highwater_serdes::Data;
 
 use self::combiner::{Combiner, Windowing};
 use self::panes::Panes;
-pub(super) use self::partial::Partial;
+pub use self::partial::Partial;
 use super::elements::Folding;
 use super::grouped::{Fold, aggregating, counting, reducing};
 use super::{Grouped, Session, SessionGrouped, Stream, Table, WindowGrouped, Windowed};

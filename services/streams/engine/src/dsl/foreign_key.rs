@@ -19,7 +19,7 @@ use super::{Stream, Table, table};
 use crate::context::Context;
 use crate::state::{Shape, end_of_prefix, join, key_prefix, split_stamp};
 use crate::topology::{StoreId, TopicId};
-use crate::{DropReason, Record, Result};
+use crate::{Record, Result};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum JoinKind {
@@ -100,9 +100,9 @@ impl<K: Data, V: Data> Table<K, V> {
         let topic = builder.internal(format!("{name}-subscription-registration-topic"), None);
 
         let subscriber = Subscriber { kind, foreign_key, topic, format: Topic::internal() };
-        self.changes.sink(topic, &[], move |cx, node, record| {
+        self.changes.sink(topic, &[], move |cx, _, record| {
             if !record.value.is_latest {
-                return cx.drop_record(node, DropReason::Late);
+                return Ok(());
             }
             subscriber.handle_change(cx, record)
         });
@@ -230,9 +230,9 @@ fn respond<K: Data, F: Data, R: Data>(
         let responder = responder.clone();
         move |cx, _, record| responder.handle_subscription(cx, record)
     });
-    right.changes.sink(topic, &[store], move |cx, node, record| {
+    right.changes.sink(topic, &[store], move |cx, _, record| {
         if !record.value.is_latest {
-            return cx.drop_record(node, DropReason::Late);
+            return Ok(());
         }
         responder.handle_change(cx, &record)
     });

@@ -24,7 +24,7 @@ use super::{GroupedTable, Stream, Table, millis};
 use crate::context::{CLOSE_MAX, Context, TIME_MAX};
 use crate::state::{Blob, Shape, Slot, end_of_prefix, join, key_prefix};
 use crate::topology::{NodeId, StoreId};
-use crate::{Bug, DropReason, Record, Result};
+use crate::{Bug, Record, Result};
 
 /// Turns the changes of a group into results.
 #[expect(clippy::missing_errors_doc, reason = "each passes on the errors of `Group`")]
@@ -126,12 +126,9 @@ impl Group<'_, '_> {
         found.first().map(|(_, stamped)| Ok(self.cx.unstamp(self.store, stamped)?.0)).transpose()
     }
 
-    /// Counts records as late.
+    /// Notes that the current records are late.
     pub fn drop_as_late(&mut self, count: usize) -> Result<()> {
-        for _ in 0..count {
-            self.cx.drop_record(self.node, DropReason::Late)?;
-        }
-        Ok(())
+        self.cx.drop_all_as_late(self.node, self.time, count)
     }
 
     fn entry_key(&self, key: &[u8]) -> Blob {
@@ -193,7 +190,7 @@ impl<K: Data, V: Data> Groups<K, V> {
         }
         let watermark = self.watermark(cx, time);
         if self.expiries.is_some() && self.operator.expiry(&key, time) < watermark {
-            return cx.drop_record(node, DropReason::Late);
+            return cx.drop_as_late(node, time);
         }
 
         if let Some(pending) = self.pending.filter(|_| time >= watermark) {
@@ -330,7 +327,7 @@ fn forward_each<K: Data, V: Data>(
     time: i64,
 ) -> Result<()> {
     for RowChange { key, old, new } in results {
-        let letter = cx.letter_of(&key, new.as_ref());
+        let letter = cx.letter_of(&key, new.as_ref(), false);
         cx.isolate(node, |cx| cx.forward(node, Record::new(key, Change::new(new, old), time)), || letter)?;
     }
     Ok(())

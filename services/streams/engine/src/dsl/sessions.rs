@@ -241,7 +241,8 @@ impl<K: Data, V: 'static, A: Data> Aggregation<K, V, A> {
         let near = find_sessions(cx, self.store, &bytes, first_open.max(partial.first - gap), partial.last + gap)?;
         let start = near.iter().map(|session| session.extra).fold(partial.first, i64::min);
         let end = near.iter().map(|session| session.time).fold(partial.last, i64::max);
-        if end < first_open {
+        let extends_back = near.iter().all(|session| session.extra > partial.first);
+        if end < first_open || extends_back && self.may_reach_closed(cx, partial.first, first_open) {
             return partial.drop_as_late(cx, node);
         }
 
@@ -264,6 +265,13 @@ impl<K: Data, V: 'static, A: Data> Aggregation<K, V, A> {
         let new = self.fold.add(cx, &key, value, merged)?;
         put_timed(cx, self.store, Slot { key: &bytes, time: end, extra: start }, Some(&new), end, true)?;
         self.update(cx, node, Session { key, start, end }, Change::new(Some(new), old))
+    }
+
+    /// Whether a record is beyond the grace period, and so may belong to a session that has closed and is forgotten.
+    /// Without any grace, that would hold for each record that is out of order. Those start new sessions instead.
+    fn may_reach_closed(&self, cx: &Context<'_>, time: i64, first_open: i64) -> bool {
+        let has_grace = self.sessions.grace > 0 || cx.shared.graph.delay_ms > 0;
+        has_grace && !cx.skips_late() && (time - self.sessions.gap).max(0) < first_open
     }
 
     fn update(&self, cx: &mut Context<'_>, node: NodeId, session: Session<K>, change: Change<A>) -> Result<()> {

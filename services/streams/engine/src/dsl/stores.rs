@@ -15,10 +15,10 @@ pub(super) use self::timed::{discard_expired, expire, find_sessions, put_timed};
 pub(super) use self::versions::{Version, Versions};
 use super::processor::check_time;
 use super::{Builder, ProcessorContext, Session, millis};
+use crate::Result;
 use crate::context::{Context, TIME_MAX};
 use crate::state::{Shape, Slot, join};
 use crate::topology::StoreId;
-use crate::{DropReason, Result};
 
 /// A time before all records, which advances no clock.
 const NO_TIME: i64 = -1;
@@ -222,7 +222,7 @@ impl Store {
         check_time(slot.extra)?;
         if slot.time < self.first_kept(cx, slot.time) {
             // Deleting what has expired loses nothing.
-            return if value.is_some() { drop_as_late(cx, self.id) } else { Ok(()) };
+            return if value.is_some() { drop_as_late(cx, self.id, slot.time) } else { Ok(()) };
         }
         put_timed(cx, self.id, slot, value, slot.time, true)
     }
@@ -368,10 +368,10 @@ impl<K: Data, V: Data> VersionedStore<K, V> {
     }
 }
 
-/// Counts the input record as too old for a store, under the first operator that has the store.
-fn drop_as_late(cx: &mut Context<'_>, store: StoreId) -> Result<()> {
+/// Notes that the current record is too old for a store, under the first operator that has the store.
+pub(super) fn drop_as_late(cx: &mut Context<'_>, store: StoreId, time: i64) -> Result<()> {
     let owner = cx.shared.graph.nodes.iter().position(|node| node.stores.contains(&store));
-    cx.drop_record(owner.expect("an operator uses only the stores that it lists"), DropReason::Late)
+    cx.drop_as_late(owner.expect("an operator uses only the stores that it lists"), time)
 }
 
 #[cfg(test)]

@@ -7,15 +7,16 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use highwater_serdes::Data;
 
 use super::closing::Closing;
 use super::stores::{discard_expired, put_timed};
 use super::{Either, Stream, millis};
 use crate::context::Context;
-use crate::state::{Entry, Shape, Slot, join};
-use crate::topology::{NodeId, StoreId};
-use crate::{Bug, DropReason, Record, Result};
+use crate::state::{Entry, Shape, Slot, join, split_stamp};
+use crate::topology::{Graph, NodeId, StoreId};
+use crate::{Bug, RawRecord, Record, Result};
 
 /// The first byte of a key in the store of unmatched records.
 const RIGHT: u8 = 0;
@@ -47,6 +48,8 @@ pub struct JoinWindow {
     before: i64,
     after: i64,
     grace: i64,
+    /// How late a record may be, and still find its partners. At least the grace period counts.
+    lateness: i64,
 }
 
 /// The left and the right value. A single record has only that of its side.
@@ -54,6 +57,7 @@ type Pair<L, R> = (Option<L>, Option<R>);
 type Joiner<L, R, W> = Box<dyn Fn(Option<L>, Option<R>) -> Option<W> + Send + Sync>;
 
 struct Join<K, L, R, W> {
+    name: String,
     window: JoinWindow,
     /// Indexed by `RIGHT` and `LEFT`, so the right side comes first.
     stores: [StoreId; 2],
@@ -72,12 +76,18 @@ impl JoinWindow {
 
     /// The right record is at most `before` earlier and at most `after` later than the left one.
     pub fn between(before: Duration, after: Duration) -> Self {
-        Self { before: millis(before), after: millis(after), grace: 0 }
+        Self { before: millis(before), after: millis(after), grace: 0, lateness: 0 }
     }
 
     /// Sets the grace period for records that are out of order.
     pub fn grace(self, grace: Duration) -> Self {
         Self { grace: millis(grace), ..self }
+    }
+
+    /// For SQL: keeps records for partners that are this late, although unmatched ones wait only for the grace period.
+    #[doc(hidden)]
+    pub fn allowing_lateness(self, lateness: Duration) -> Self {
+        Self { lateness: millis(lateness), ..self }
     }
 
     /// How much earlier and later than a record of this side its partners may be.
@@ -88,7 +98,7 @@ impl JoinWindow {
     /// At this stream time of a side's store, its earlier records have expired.
     fn first_kept(self, time: i64) -> i64 {
         // Kafka Streams' retention alone would lose a partner exactly on the bound of a one-sided window.
-        let retention = (self.before + self.after + self.grace - 1).max(self.before.max(self.after));
+        let retention = (self.before + self.after + self.grace.max(self.lateness) - 1).max(self.before.max(self.after));
         time - retention
     }
 }
@@ -169,7 +179,7 @@ impl<K: Data, V: Data> Stream<K, V> {
             self.builder.typed_store::<K, R>(&store_name(&format!("{kind}other")), Shape::Window, "join"),
             self.builder.typed_store::<K, V>(&store_name(left_suffix), Shape::Window, "join"),
         ];
-        let join = Arc::new(Join { window, stores, preserved, unmatched: shared.map(store), join, key: PhantomData });
+        let join = Arc::new(Join { name: name.to_owned(), window, stores, preserved, unmatched: shared.map(store), join, key: PhantomData });
 
         let left = self.keyed(&format!("{name}-left")).map_values(|_, value| Either::Left(value));
         let both = left.merge(&other.keyed(&format!("{name}-right")).map_values(|_, value| Either::Right(value)));
@@ -231,7 +241,11 @@ impl<K: Data, L: Data, R: Data, W: Clone + 'static> Join<K, L, R, W> {
             keep(cx, own, &key, &record.value, time)?;
         }
         if !is_kept || is_too_late || self.may_miss_partners(cx, side, time) {
-            cx.drop_record(node, DropReason::Late)?;
+            cx.drop_as_late(node, time)?;
+            // Its pairs are right, but it may have had partners that are gone.
+            if !cx.skips_late() {
+                return Ok(());
+            }
         }
 
         let Some(store) = self.unmatched.filter(|_| self.preserved[usize::from(side)] && !is_matched) else {
@@ -321,7 +335,7 @@ impl<K: Data, L: Data, R: Data, W: Clone + 'static> Join<K, L, R, W> {
         is_last: impl FnOnce(&mut Context<'_>) -> Result<bool>,
     ) -> Result<()> {
         let Some(store) = self.unmatched else { return Ok(()) };
-        let JoinWindow { before, after, grace } = self.window;
+        let JoinWindow { before, after, grace, .. } = self.window;
         let reach = if self.preserved[usize::from(RIGHT)] { before.max(after) } else { after };
         let first_open = cx.state.observe(store, time) - reach - grace;
 
@@ -355,6 +369,15 @@ impl<K: Data, L: Data, R: Data, W: Clone + 'static> Closing for Join<K, L, R, W>
 
     fn letter_key(entry: &Entry) -> Vec<u8> {
         entry.key.get(1..).unwrap_or_default().to_vec()
+    }
+
+    fn letter_value(&self, graph: &Graph, entry: &Entry) -> Bytes {
+        let value = Bytes::copy_from_slice(split_stamp(&entry.value).1);
+        let Some(format) = &graph.letter_format else { return value };
+
+        let side = if entry.key.first() == Some(&LEFT) { "left" } else { "right" };
+        let record = RawRecord { value: Some(value.clone()), ..RawRecord::default() };
+        format.value_of(&format!("{}-{side}", self.name), &record).map_or(value, Bytes::from)
     }
 }
 

@@ -16,7 +16,7 @@ use super::{Builder, GroupedTable, Stream, millis};
 use crate::context::Context;
 use crate::state::Shape;
 use crate::topology::StoreId;
-use crate::{DropReason, Record, Result};
+use crate::{Record, Result};
 
 /// Finds a key's value and its timestamp: the current one, or in a versioned table that of a time.
 pub(super) type Lookup<K, V> = Arc<dyn Fn(&mut Context<'_>, &K, Option<i64>) -> Result<Option<(V, i64)>> + Send + Sync>;
@@ -249,7 +249,7 @@ pub(super) fn versioned<K: Data, V: Data>(
         let is_latest = match versions.put(cx, &key, value.as_ref(), timestamp)? {
             Version::Latest => true,
             Version::Superseded => false,
-            Version::Expired => return cx.drop_record(node, DropReason::Late),
+            Version::Expired => return cx.drop_as_late(node, timestamp),
         };
         cx.forward(node, Record::new(key, Change { is_latest, ..Change::new(value, old) }, timestamp))
     });

@@ -15,7 +15,7 @@ use super::{Grouped, Stream, Table, millis};
 use crate::context::Context;
 use crate::state::{Entry, Shape, Slot};
 use crate::topology::{NodeId, StoreId};
-use crate::{DropReason, Record, Result};
+use crate::{Record, Result};
 
 /// The most hopping windows that one record may be in.
 const OVERLAP_MAX: i64 = 10_000;
@@ -284,7 +284,7 @@ impl<K: Data, V: Clone + 'static> WindowGrouped<K, V> {
             }
             let stream_time = cx.state.observe(aggregation.store, record.timestamp);
             if aggregation.add(cx, node, &record, stream_time)? {
-                cx.drop_record(node, DropReason::Late)?;
+                cx.drop_as_late(node, record.timestamp)?;
             }
             aggregation.close(cx, node, stream_time)
         })

@@ -177,7 +177,7 @@ impl Stats {
 
         for &(node, reason) in dropped.keys() {
             let (what, advice) = match reason {
-                DropReason::Late => ("late records", "check their timestamps and the grace period"),
+                DropReason::Late => ("late records", "see its dead letters, and check the grace period"),
                 DropReason::NullKey => ("records without a key", "give them one, or filter them"),
                 DropReason::NullValue => ("records without a value", "give them one, or filter them"),
                 // These are logged with their errors.

@@ -141,6 +141,12 @@ impl Node {
         self.sink.is_some() || !self.stores.is_empty() || self.timing.caches || self.timing.retimes
     }
 
+    /// Whether its results depend on the order of its records in time.
+    pub fn goes_by_time(&self, graph: &Graph) -> bool {
+        let has_versions = self.stores.iter().any(|store| graph.stores[*store].signature == "versioned");
+        self.timing.needs_order || self.has_clock() || has_versions
+    }
+
     /// Whether it acts when stream time advances.
     pub fn has_clock(&self) -> bool {
         self.advance.is_some() || matches!(self.punctuation, Some((Schedule::StreamTime(_), _)))
@@ -258,8 +264,7 @@ impl Graph {
         let feeders = self.feeders();
         let mut topics = BTreeSet::new();
         for (node, lineage) in self.nodes.iter().zip(&self.lineages) {
-            let has_versions = node.stores.iter().any(|store| self.stores[*store].signature == "versioned");
-            if node.timing.needs_order || node.has_clock() || has_versions {
+            if node.goes_by_time(self) {
                 topics.extend(&lineage.sources);
                 topics.extend(node.stores.iter().flat_map(|store| &feeders[*store]));
             }

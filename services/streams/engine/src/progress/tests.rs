@@ -166,7 +166,7 @@ fn probe(task: &mut Task, shared: Shared<'_>, logs: &Logs, now: Now) {
 
 fn append(records: Vec<OutgoingRecord>, logs: &mut Logs, ledger: &mut Ledger) {
     for OutgoingRecord { topic, partition, timestamp, key, value, headers } in records {
-        let partition = TopicPartition::new(&*topic, partition.unwrap());
+        let partition = TopicPartition::new(&*topic, partition.unwrap_or(PartitionIndex(0)));
         let log = logs.entry(partition.clone()).or_default();
         let offset = log.len() as i64;
         log.push(RawRecord { offset, timestamp: timestamp.map_or(0, |time| time.0), key, value, headers });

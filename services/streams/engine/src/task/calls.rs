@@ -170,7 +170,7 @@ impl Finished {
         let mut cx = Context { origin, stream_time, headers: raw.headers.clone(), ..cx };
 
         let forwarded = match outcome {
-            CallOutcome::Returned(output) => cx.attempt(|cx| (operator.forward)(cx, node, output?)),
+            CallOutcome::Returned(output) => cx.attempt(&raw, |cx| (operator.forward)(cx, node, output?)),
             CallOutcome::TimedOut => {
                 cx.failure = DropReason::TimedOut;
                 let name = &cx.shared.graph.nodes[node].name;

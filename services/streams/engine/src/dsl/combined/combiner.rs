@@ -6,18 +6,20 @@
 //! Invariants, which give the windows the results and the late records that they would have without combining:
 //! * A partial aggregate takes the place of its first record in the stream, with the stream time of that place.
 //! * A later record joins it only if that record is not late, and so has the same effect at the earlier place.
+//! * A record that may be late stays alone, and keeps its input record for a dead letter.
 //! * A flush ends at the stream time of the last record, if necessary with an empty partial aggregate.
 
 use std::time::Duration;
 
 use highwater_serdes::Data;
+use highwater_wire::records::Record as Fetched;
 
 use super::Partial;
 use super::panes::{Pane, Panes};
 use crate::cache::{Cache, Cached, encoded_len};
 use crate::context::Context;
 use crate::dsl::grouped::Fold;
-use crate::topology::NodeId;
+use crate::topology::{NodeId, TopicId};
 use crate::{Bug, Record, Result, Sessions, Stream};
 
 /// A partial aggregate that is larger, with its key, takes no more records. If it then fails for its size, few are lost.
@@ -49,6 +51,9 @@ struct Accumulator<A> {
     /// The size of the key and the aggregate, when it was last measured.
     bytes: usize,
     copies: usize,
+    may_be_late: bool,
+    /// The input record of one that may be late.
+    origin: Option<Box<(TopicId, Fetched)>>,
 }
 
 impl<K: Data, V: 'static, A: Data> Combiner<K, V, A> {
@@ -96,6 +101,7 @@ impl<K: Data, V: 'static, A: Data> Combiner<K, V, A> {
         let stream_time = cx.stream_time.max(time);
         let joined = cache.find(id).filter(|(_, earlier)| {
             stream_time < pane.late_from
+                && !earlier.may_be_late
                 && earlier.has_space_for(&input)
                 && self.windowing.continues(&earlier.partial, input.first, stream_time)
         });
@@ -103,9 +109,11 @@ impl<K: Data, V: 'static, A: Data> Combiner<K, V, A> {
             return cache.update(place, time, |accumulator| self.add_to(accumulator, &key, input, id));
         }
 
+        let may_be_late = self.windowing.may_be_late(input.first, stream_time);
+        let origin = cx.origin.filter(|_| may_be_late).map(|(topic, record)| Box::new((topic, record.clone())));
         let partial = input.map(|value| (self.add)(&key, value, None));
         let bytes = id.len() + encoded_len(partial.aggregate.as_ref(), id)?;
-        cache.push(id, key, Accumulator { partial, time, bytes, copies: self.copies }, time);
+        cache.push(id, key, Accumulator { partial, time, bytes, copies: self.copies, may_be_late, origin }, time);
         Ok(())
     }
 
@@ -145,6 +153,14 @@ impl Windowing {
         }
     }
 
+    /// Whether a record at `time` may miss a window or a session that has closed.
+    fn may_be_late(self, time: i64, stream_time: i64) -> bool {
+        match self {
+            Self::Panes(panes) => stream_time >= panes.at(time).late_from,
+            Self::Sessions(sessions) => time - sessions.gap < sessions.first_open(stream_time),
+        }
+    }
+
     /// Whether a record at `time` ends up in the windows of a partial aggregate of its pane.
     fn continues<A>(self, earlier: &Partial<A>, time: i64, stream_time: i64) -> bool {
         match self {
@@ -171,18 +187,23 @@ impl<K: Data, A: Data> Cached<K> for Accumulator<A> {
 
     fn flush(cache: Cache<K, Self>, cx: &mut Context<'_>, node: NodeId, start: Duration) -> Result<()> {
         let lagging = cache.entries.last().filter(|(_, last)| last.time < cache.time);
-        let end = lagging.map(|(key, _)| Record::new(key.clone(), Partial::empty(cache.time), cache.time));
+        let end = lagging.map(|(key, _)| Record::new(key.clone(), Partial::<A>::empty(cache.time), cache.time));
 
+        // Behind a processor, the windows may be ahead of the task's stream time.
+        let is_retimed = cx.shared.graph.lineages[node].is_retimed;
         let overtakes = cx.shared.settings.has(Bug::PartialsOvertake);
-        let records = cache.entries.into_iter().map(|(key, Accumulator { partial, time, .. })| {
+        for (key, Accumulator { partial, time, may_be_late, origin, .. }) in cache.entries {
             let time = if overtakes { partial.last } else { time };
-            Record::new(key, partial, time)
-        });
-        for record in records.chain(end) {
-            let further_records = record.value.records.saturating_sub(1);
-            if !cx.flush_entry(node, record, |partial| partial.aggregate.as_ref(), start)? {
+            let further_records = partial.records.saturating_sub(1);
+            let record = Record::new(key, partial, time);
+
+            cx.out.cached_input = origin;
+            if !cx.flush_entry(node, record, |partial| partial.aggregate.as_ref(), may_be_late || is_retimed, start)? {
                 cx.out.repeat_last_drop(further_records.into());
             }
+        }
+        if let Some(record) = end {
+            cx.flush_entry(node, record, |partial| partial.aggregate.as_ref(), false, start)?;
         }
         Ok(())
     }

@@ -9,43 +9,41 @@
 
 use highwater_serdes::{Data, Form, SerdeError};
 
+use crate::Result;
 use crate::context::{Context, TIME_MAX};
 use crate::topology::NodeId;
-use crate::{DropReason, Result};
 
 const HEADER_BYTES: usize = 19;
 
 /// A partial aggregate. The timestamp of the record that carries it is the stream time at which it counts.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::dsl) struct Partial<A> {
+pub struct Partial<A> {
     /// The lowest timestamp of its records.
     pub first: i64,
     /// The highest timestamp of its records.
     pub last: i64,
+    /// The number of its records.
     pub records: u16,
     /// `None` if it has no records, and only advances stream time.
     pub aggregate: Option<A>,
 }
 
 impl<A> Partial<A> {
-    pub fn of_record(value: A, time: i64) -> Self {
+    pub(crate) fn of_record(value: A, time: i64) -> Self {
         Self { first: time, last: time, records: 1, aggregate: Some(value) }
     }
 
-    pub fn empty(time: i64) -> Self {
+    pub(crate) fn empty(time: i64) -> Self {
         Self { first: time, last: time, records: 0, aggregate: None }
     }
 
-    pub fn map<B>(self, map: impl FnOnce(A) -> B) -> Partial<B> {
+    pub(crate) fn map<B>(self, map: impl FnOnce(A) -> B) -> Partial<B> {
         Partial { first: self.first, last: self.last, records: self.records, aggregate: self.aggregate.map(map) }
     }
 
-    /// Counts and reports each of its records as late.
-    pub fn drop_as_late(&self, cx: &mut Context<'_>, node: NodeId) -> Result<()> {
-        for _ in 0..self.records {
-            cx.drop_record(node, DropReason::Late)?;
-        }
-        Ok(())
+    /// Notes that all its records are late.
+    pub(crate) fn drop_as_late(&self, cx: &mut Context<'_>, node: NodeId) -> Result<()> {
+        cx.drop_all_as_late(node, self.last, self.records.into())
     }
 }
 

@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::dsl::table::{Change, OldValues};
 use crate::state::Shape;
 use crate::topology::NodeId;
-use crate::{DropReason, Record, Result, Stream, Table};
+use crate::{Record, Result, Stream, Table};
 
 /// A table that is grouped by a new key. See [`Table::group_by`].
 ///
@@ -65,7 +65,7 @@ impl<K: Data, V: Data> GroupedTable<K, V> {
     ) -> Self {
         Self(changes.then("group_by", &[], move |cx, node, Record { key, value: change, timestamp }| {
             if !change.is_latest {
-                return cx.drop_record(node, DropReason::Late);
+                return Ok(());
             }
 
             let regroup = |row| Some(select(&key, row)).filter(|(group, value)| !group.is_null() && !value.is_null());

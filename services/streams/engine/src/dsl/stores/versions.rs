@@ -55,8 +55,8 @@ impl Versions {
     /// Like [`get`](Self::get), for a join. A record that finds nothing before the history counts as late.
     pub fn look_up<K: Data, V: Data>(self, cx: &mut Context<'_>, key: &K, at: Option<i64>) -> Result<Option<(V, i64)>> {
         let found = self.get(cx, key, at)?;
-        if found.is_none() && at.is_some_and(|time| time < self.history_start(cx)) {
-            drop_as_late(cx, self.store)?;
+        if let Some(time) = at.filter(|time| found.is_none() && *time < self.history_start(cx)) {
+            drop_as_late(cx, self.store, time)?;
         }
         Ok(found)
     }

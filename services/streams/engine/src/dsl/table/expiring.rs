@@ -6,10 +6,10 @@ use highwater_serdes::Data;
 
 use super::{Change, Lookup, OldValues, Table};
 use crate::context::{Context, TIME_MAX};
-use crate::dsl::stores::{discard_expired, put_timed};
+use crate::dsl::stores::{discard_expired, drop_as_late, put_timed};
 use crate::state::{Shape, Slot};
 use crate::topology::StoreId;
-use crate::{DropReason, Record, Result, Stream};
+use crate::{Record, Result, Stream};
 
 impl<K: Data, V: Data> Stream<K, Option<V>> {
     /// Like `to_table` after a repartition. When stream time has passed a key's `expiry`, its row is removed without a
@@ -31,7 +31,7 @@ impl<K: Data, V: Data> Stream<K, Option<V>> {
                 let slot = Slot { key: &bytes, time: expiry_of_update(&key), extra: 0 };
                 // The task's time covers the other side of a join, whose row may have expired already.
                 if slot.time < cx.state.observe(store, timestamp).max(cx.stream_time) {
-                    return cx.drop_record(node, DropReason::Late);
+                    return cx.drop_as_late(node, timestamp);
                 }
 
                 let old = cx.get(store, &slot.key())?.map(|(row, _)| row);
@@ -45,7 +45,11 @@ impl<K: Data, V: Data> Stream<K, Option<V>> {
             let bytes = cx.bytes(key)?;
             let slot = Slot { key: &bytes, time: expiry(key), extra: 0 };
             // The result must not depend on whether the row has been removed yet.
-            if at.is_some_and(|time| slot.time < time) { Ok(None) } else { cx.get(store, &slot.key()) }
+            match at {
+                Some(time) if slot.time < time => Ok(None),
+                Some(time) if slot.time < cx.state.clocks[store].0 => drop_as_late(cx, store, time).map(|()| None),
+                Some(_) | None => cx.get(store, &slot.key()),
+            }
         });
         Table::of_store(changes, store, lookup, OldValues::default())
     }

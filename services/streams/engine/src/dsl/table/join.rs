@@ -5,7 +5,7 @@ use std::sync::Arc;
 use highwater_serdes::Data;
 
 use super::{Change, Lookup, OldValues, Table};
-use crate::{DropReason, Record, Stream};
+use crate::{Record, Stream};
 
 type Joiner<L, R, W> = Arc<dyn Fn(Option<L>, Option<R>) -> Option<W> + Send + Sync>;
 
@@ -108,7 +108,7 @@ impl<K: Data, V: Data> Table<K, V> {
         let lookup = Arc::clone(&other.lookup);
         self.changes.then("join", &other.stores, move |cx, node, Record { key, value: change, timestamp }| {
             if !change.is_latest {
-                return cx.drop_record(node, DropReason::Late);
+                return Ok(());
             }
 
             let (partner, partner_time) = lookup(cx, &key, None)?.unzip();

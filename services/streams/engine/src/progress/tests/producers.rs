@@ -113,7 +113,7 @@ fn a_lookup_waits_only_for_the_windows_that_have_ended() {
 }
 
 #[test]
-fn an_update_that_a_lookup_has_overtaken_is_counted() {
+fn an_update_that_a_lookup_has_overtaken_is_late() {
     for (lookup_time, expected) in [(500, None), (2_000, Some(&1)), (20_000, None)] {
         let mut app = Application::new(|builder| {
             let table = builder.table::<String, i64>("table");
@@ -122,7 +122,7 @@ fn an_update_that_a_lookup_has_overtaken_is_counted() {
         app.write("table", 0, &[10_000, 1_000]);
         app.write("in", 0, &[lookup_time]);
         app.pause();
-        assert_eq!(app.tasks[&FAST].0.deviations.altered.get("late_update"), expected);
+        assert_eq!(app.tasks[&FAST].0.deviations.dropped_by_reason().get(&crate::DropReason::Late), expected);
     }
 }
 
