@@ -65,6 +65,9 @@ pub(crate) struct Layout {
     /// The disorder that an operator without a `GRACE PERIOD` tolerates. Plans before version 0.1.6 have 0.
     #[serde(default)]
     pub disorder_ms: u32,
+    /// Whether an outer join without a `GRACE PERIOD` keeps its rows for as long as an inner one.
+    #[serde(default)]
+    pub keeps_outer_rows: bool,
     /// The topics of the tables that have a `TIMESTAMP` column, and keys in several partitions.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub scattered_tables: BTreeSet<String>,

@@ -124,6 +124,7 @@ impl<'a> Planner<'a> {
                 widens_sums: true,
                 null_groups: NullGroups::Always,
                 disorder_ms: DISORDER_MS,
+                keeps_outer_rows: true,
                 ..Layout::default()
             },
             evidence: Evidence::Layout,

@@ -11,6 +11,7 @@ mod extreme;
 mod flow;
 mod grouping;
 mod join;
+mod letters;
 mod over;
 mod oversized;
 mod projection;
@@ -36,6 +37,7 @@ use highwater_streams_engine::{Builder, Topology};
 pub(crate) use self::accumulators::Accumulators;
 use self::evaluator::Evaluator;
 use self::flow::{Changes, Flow};
+use self::letters::RowLetters;
 use self::projection::Projection;
 pub(crate) use self::rows::{Key, KeyEncoding, Row, explode, parts_of};
 pub(crate) use self::scan::Scanner;
@@ -82,6 +84,7 @@ impl Plan {
             decoded: RefCell::default(),
         };
         assembly.builder.set_tally(Arc::clone(&assembly.observer.tally));
+        assembly.builder.set_letter_format(RowLetters::of(&self.root, &assembly.context)?);
         if let Some(idle) = idle {
             assembly.builder.advance_time_when_idle(idle);
         }

@@ -20,14 +20,19 @@ struct Joiner {
     key_width: usize,
     left_width: usize,
     width: usize,
+    /// Whether an outer join without a grace period keeps its rows for late partners.
+    keeps_rows: bool,
 }
 
 impl Assembly<'_> {
     pub(super) fn join(&self, step: &Step, join: &Join, left: &Step, right: &Step) -> Result<Flow> {
         let name = step.store_name(&self.plan.root);
         let tests = self.evaluator(step, &join.tests)?;
+        // A push query has its state in memory.
+        let keeps_rows = self.plan.layout.keeps_outer_rows && self.plan.sink.is_some();
         let key_width = join.keys[0].len();
-        let joiner = Joiner { kind: join.kind, tests, key_width, left_width: left.width, width: step.width };
+        let joiner =
+            Joiner { kind: join.kind, tests, key_width, left_width: left.width, width: step.width, keeps_rows };
 
         let left_rows = self.step(left)?;
         let right_rows = self.step(right)?;
@@ -113,8 +118,12 @@ impl Joiner {
         // A row without a partner would otherwise come a day late.
         let default_grace = if self.kind == JoinKind::Inner { DEFAULT_GRACE_MS } else { 0 };
         let grace = duration(within.grace.unwrap_or(default_grace));
-        let window = JoinWindow::between(duration(within.before), duration(within.after)).grace(grace);
-        let mirrored = JoinWindow::between(duration(within.after), duration(within.before)).grace(grace);
+        let lateness = duration(if self.keeps_rows && within.grace.is_none() { DEFAULT_GRACE_MS } else { 0 });
+        let between = |before, after| {
+            JoinWindow::between(duration(before), duration(after)).grace(grace).allowing_lateness(lateness)
+        };
+        let window = between(within.before, within.after);
+        let mirrored = between(within.after, within.before);
 
         let kind = self.kind;
         let pair = move |left, right| Some(self.pair(left, right));
