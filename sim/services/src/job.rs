@@ -6,6 +6,7 @@
 pub(crate) mod batch;
 pub(crate) mod counts;
 mod input;
+mod late;
 mod oddities;
 mod operator;
 
@@ -172,6 +173,9 @@ impl Job {
         let mut live = input::draw(self, rng);
         let (_closing, others) = live.split_last_mut().expect("there is a closing burst");
         self.oddities.add_to(others, rng);
+        if let Some(pause) = self.oddities.pause {
+            pause.apply(&mut live, rng);
+        }
 
         let backlog_bursts = if self.is_live { rng.skewed(1, live.len() as u64 / 2) as usize - 1 } else { live.len() };
         let backlog = live.drain(..backlog_bursts).flat_map(|burst| burst.records).collect();
@@ -201,6 +205,12 @@ impl Job {
         if self.replay.is_none() && self.intervention.is_none() {
             let job = self.clone();
             scenario.count_check = Some(Arc::new(move |inputs, found| counts::check(&job, inputs, found)));
+
+            let job = self.clone();
+            scenario.letter_checks.insert(
+                OUTPUT.to_owned(),
+                Arc::new(move |inputs, letters, outcome| late::reconcile(&job, inputs, letters, outcome)),
+            );
         }
         scenario
     }

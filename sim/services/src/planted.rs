@@ -86,6 +86,8 @@ pub enum Bug {
     FollowsFastClock,
     /// Streams: a record that a filter has removed advances stream time.
     FilteredMovesTime,
+    /// Streams: a late record is counted, and gets no dead letter.
+    LateDropped,
     /// SQL: a command takes effect although it was planned on an older catalog.
     UnconditionalCommand,
     /// SQL: a statement counts as done when it is sent.
@@ -136,6 +138,7 @@ const IN_STREAMS: &[(Bug, streams::Bug)] = &[
     (Bug::CountsNotRestored, streams::Bug::CountsNotRestored),
     (Bug::FollowsFastClock, streams::Bug::FollowsFastClock),
     (Bug::FilteredMovesTime, streams::Bug::FilteredMovesTime),
+    (Bug::LateDropped, streams::Bug::LateDropped),
 ];
 const IN_SQL: &[(Bug, sql::Bug)] = &[
     (Bug::UnconditionalCommand, sql::Bug::UnconditionalCommand),

@@ -31,6 +31,8 @@ use crate::scenario::{InputRecord, Scenario};
 const REMEDIES_MAX: u32 = 5;
 /// How often it asks whether an input is committed.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// The end of the name of a dead-letter topic.
+const DEAD_LETTERS: &str = "-dead-letters";
 
 pub(crate) struct Administrator {
     /// Whether the instances are to run.
@@ -140,6 +142,13 @@ impl Administrator {
 
     pub fn handle_image(&mut self, broker: usize, image: Arc<Image>) {
         self.images[broker] = Some(image);
+    }
+
+    /// The dead-letter topics that the applications have created, with their numbers of partitions.
+    pub fn dead_letter_topics(&self) -> Vec<(String, i32)> {
+        let Some(image) = self.image() else { return Vec::new() };
+        let topics = image.topics().filter(|topic| topic.name.ends_with(DEAD_LETTERS));
+        topics.map(|topic| (topic.name.to_string(), topic.partition_count() as i32)).collect()
     }
 
     /// The step that it is at.
@@ -328,7 +337,7 @@ impl Administrator {
 
     fn is_internal(&self, topic: &str) -> bool {
         let suffix = |application: &String| topic.strip_prefix(application.as_str());
-        self.applications.iter().filter_map(suffix).any(|suffix| suffix.starts_with('-'))
+        self.applications.iter().filter_map(suffix).any(|suffix| suffix.starts_with('-') && suffix != DEAD_LETTERS)
     }
 
     fn call(&mut self, call: &Call, host: &mut Host<'_>) -> Option<Offsets> {

@@ -24,12 +24,23 @@ impl Consumer {
 
     pub fn start(&mut self, scenario: &Scenario, host: &mut Host<'_>) {
         for topic in scenario.inputs.iter().chain(scenario.outputs.keys()) {
-            for index in 0..scenario.partitions {
-                self.read.insert(TopicPartition::new(topic, PartitionIndex(index)), Vec::new());
+            self.add_topic(topic, scenario.partitions, host);
+        }
+    }
+
+    /// Starts to read the partitions of a topic that it does not read yet.
+    pub fn add_topic(&mut self, topic: &str, partitions: i32, host: &mut Host<'_>) {
+        let mut operations = Vec::new();
+        for index in 0..partitions {
+            let partition = TopicPartition::new(topic, PartitionIndex(index));
+            if !self.read.contains_key(&partition) {
+                self.read.insert(partition.clone(), Vec::new());
+                operations.push(Operation::Assign { partition, from: Position::Earliest });
             }
         }
-        let assign = |partition| Operation::Assign { partition, from: Position::Earliest };
-        self.link.submit(self.read.keys().cloned().map(assign).collect(), host);
+        if !operations.is_empty() {
+            self.link.submit(operations, host);
+        }
     }
 
     /// Also forgets what it has read.

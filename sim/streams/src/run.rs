@@ -14,7 +14,7 @@ use crate::administrator::Administrator;
 use crate::consumer::Consumer;
 use crate::instance::Instance;
 use crate::producer::Producer;
-use crate::scenario::Scenario;
+use crate::scenario::{Outcome, Scenario};
 use crate::workload::Workload;
 
 const STREAM: u64 = 62_000;
@@ -164,6 +164,10 @@ impl<W: Workload> Run<W> {
     }
 
     fn judge(&mut self, host: &mut Host<'_>) {
+        for (topic, partitions) in self.administrator.dead_letter_topics() {
+            self.consumer.add_topic(&topic, partitions, host);
+        }
+
         if let Some(unread) = self.consumer.unread() {
             self.obstacle = unread;
         } else if let Err(difference) = self.compare() {
@@ -180,11 +184,19 @@ impl<W: Workload> Run<W> {
             inputs.extend(self.consumer.records(topic));
         }
         let written = self.workload.expected(&inputs, &self.settings)?;
+        let mut letters = Vec::new();
+        for (topic, _) in self.administrator.dead_letter_topics() {
+            letters.extend(self.consumer.records(&topic).into_iter().map(|letter| letter.record));
+        }
 
         for (topic, comparison) in &self.scenario.outputs {
             let expected = written.get(topic).ok_or_else(|| format!("the application writes no topic {topic}"))?;
             let found: Vec<_> = self.consumer.records(topic).into_iter().map(|output| output.record).collect();
-            if let Some(difference) = comparison.difference(&found, expected) {
+            let mut outcome = Outcome { found, expected: expected.clone() };
+            if let Some(check) = self.scenario.letter_checks.get(topic) {
+                check(&inputs, &letters, &mut outcome)?;
+            }
+            if let Some(difference) = comparison.difference(&outcome.found, &outcome.expected) {
                 return Err(format!("in {topic}, {difference}"));
             }
         }

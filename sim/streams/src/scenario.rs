@@ -20,6 +20,18 @@ const SLICES: usize = 120;
 pub type CountCheck =
     Arc<dyn Fn(&[InputRecord], &BTreeMap<String, Deviations>) -> Result<(), String> + Send + Sync + RefUnwindSafe>;
 
+/// Gets the input and the dead letters. Returns what is wrong with these, or else accounts for them in an output.
+pub type LetterCheck =
+    Arc<dyn Fn(&[InputRecord], &[RawRecord], &mut Outcome) -> Result<(), String> + Send + Sync + RefUnwindSafe>;
+
+/// The two sides of an output's comparison.
+pub struct Outcome {
+    /// The committed records.
+    pub found: Vec<RawRecord>,
+    /// The right ones.
+    pub expected: Vec<RawRecord>,
+}
+
 /// The topics of a run, their records, and what is done to them.
 #[derive(Clone, Default)]
 pub struct Scenario {
@@ -47,6 +59,8 @@ pub struct Scenario {
     pub intervention: Option<Intervention>,
     /// Judges the counts of dropped and altered records.
     pub count_check: Option<CountCheck>,
+    /// By output: judges the dead letters.
+    pub letter_checks: BTreeMap<String, LetterCheck>,
 }
 
 /// Records that are sent together.

@@ -21,7 +21,10 @@ pub(crate) fn check(job: &Job, inputs: &[InputRecord], counts: &BTreeMap<String,
         let skipped = dropped(&own, DropReason::Unreadable) + dropped(&own, DropReason::Failed);
         compare("skipped", skipped, batch::unreadable(&events))?;
     }
-    if let Query::Windows { overlap, .. } = job.query {
+    // Which records a pause makes late depends on timing, so only their dead letters are judged.
+    if let Query::Windows { overlap, .. } = job.query
+        && job.oddities.pause.is_none()
+    {
         compare("late", dropped(&own, DropReason::Late), batch::late(job, &events, overlap))?;
     }
     if job.query == Query::Totals {

@@ -1,6 +1,6 @@
 //! Draws the input of a job.
 //!
-//! Invariants, without which the right result would depend on timing:
+//! Invariants, without which the right result would depend on timing, as it does after a pause:
 //! * A burst has one nominal time, which is later than that of the burst before, and only streams or only tables.
 //! * A record is behind its nominal time by at most the grace period, unless one task reads it directly.
 

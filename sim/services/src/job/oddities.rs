@@ -1,9 +1,10 @@
-//! What real producers and statements add to a job, without changing what the other records must yield.
+//! What real producers and statements add to a job. Only a pause changes what the other records must yield.
 
 use highwater_sim::clock::SimTime;
 use highwater_sim::rng::{Concern, Stream};
 use highwater_streams_sim::internal::{Burst, InputRecord};
 
+use super::late::Pause;
 use super::{By, Job, Operator, Query};
 use crate::Service;
 
@@ -23,6 +24,7 @@ pub(crate) struct Oddities {
     has_large_values: bool,
     /// The statement has no `GRACE PERIOD`, and relies on the default.
     pub omits_grace: bool,
+    pub(super) pause: Option<Pause>,
 }
 
 impl Job {
@@ -45,12 +47,33 @@ impl Job {
             has_filtered_outlier: (is_aggregate || is_over) && rng.chance(400),
             has_large_values: is_aggregate && service == Service::Sql && rng.chance(400),
             omits_grace: can_omit_grace && rng.chance(500),
+            pause: None,
         };
         if is_join && !self.oddities.omits_grace && rng.chance(500) {
             // Records then arrive after their windows have ended.
             self.grace_ms = 4 * self.size_ms;
         }
+
+        if self.may_pause() && rng.chance(500) {
+            let pause = Pause {
+                topic: self.inputs()[rng.index(self.inputs().len())],
+                partition: rng.index(self.partitions as usize) as i32,
+            };
+            let omits_grace = self.oddities.omits_grace;
+            self.oddities = Oddities { pause: Some(pause), omits_grace, ..Oddities::default() };
+        }
         self
+    }
+
+    /// Whether a pause can make records late, and their dead letters tell what the result must be.
+    fn may_pause(&self) -> bool {
+        let is_repartitioned = self.by == By::Reference;
+        let has_rule = match self.query {
+            Query::Windows { overlap: 1, .. } | Query::Sql(Operator::Union) => is_repartitioned,
+            Query::Sessions { .. } => is_repartitioned && self.grace_ms > 0,
+            query => matches!(query, Query::Pairs(_) | Query::Sql(Operator::Rows | Operator::Range)),
+        };
+        self.is_live && has_rule
     }
 }
 

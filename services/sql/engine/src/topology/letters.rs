@@ -22,7 +22,11 @@ pub(super) struct RowLetters(BTreeMap<String, Content>);
 enum Content {
     Rows(Fields),
     /// The fields are the group, the times of the first and the last row, and the calls.
-    Partials { fields: Fields, group_types: Vec<Type>, calls: Accumulators },
+    Partials {
+        fields: Fields,
+        group_types: Vec<Type>,
+        calls: Accumulators,
+    },
 }
 
 impl RowLetters {
@@ -174,10 +178,13 @@ mod tests {
     fn letters(statement: &str, records: &[(&str, i64)]) -> Vec<String> {
         let mut fixture = Fixture::at(Venue::Interactive);
         for name in ["a", "b"] {
-            fixture.run(&format!("CREATE STREAM {name} (g STRING, n INT, x INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);"));
+            fixture.run(&format!(
+                "CREATE STREAM {name} (g STRING, n INT, x INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);"
+            ));
         }
         fixture.run(statement);
-        let (topology, _) = fixture.query_of("R").plan().unwrap().topology("R", fixture.sandbox.services(), None).unwrap();
+        let (topology, _) =
+            fixture.query_of("R").plan().unwrap().topology("R", fixture.sandbox.services(), None).unwrap();
 
         let mut driver = TestDriver::new(&topology).unwrap();
         for &(topic, timestamp) in records {

@@ -264,7 +264,12 @@ impl Context<'_> {
     }
 
     /// Writes a dead letter with the headers of KIP-1034, and `more_headers`.
-    pub(super) fn keep_as_dead_letter(&mut self, subject: Subject<'_>, message: &str, more_headers: Headers) -> Result<()> {
+    pub(super) fn keep_as_dead_letter(
+        &mut self,
+        subject: Subject<'_>,
+        message: &str,
+        more_headers: Headers,
+    ) -> Result<()> {
         let settings = self.shared.settings;
         let Some(topic) = &settings.dead_letter_topic else { return Ok(()) };
         let headers = [self.error_headers(subject, message), more_headers].concat();
@@ -283,7 +288,12 @@ impl Context<'_> {
     }
 
     /// Writes the original bytes, or their start if the brokers reject the whole. Returns why they reject that too.
-    fn write_dead_letter(&mut self, topic: &Arc<str>, subject: Subject<'_>, error_headers: Headers) -> Result<(), String> {
+    fn write_dead_letter(
+        &mut self,
+        topic: &Arc<str>,
+        subject: Subject<'_>,
+        error_headers: Headers,
+    ) -> Result<(), String> {
         let Fetched { key, value, headers, .. } = subject.record.clone();
         let own_headers = headers.len();
         let mut letter = OutgoingRecord { topic: Arc::clone(topic), key, value, headers, ..OutgoingRecord::default() };

@@ -179,7 +179,15 @@ impl<K: Data, V: Data> Stream<K, V> {
             self.builder.typed_store::<K, R>(&store_name(&format!("{kind}other")), Shape::Window, "join"),
             self.builder.typed_store::<K, V>(&store_name(left_suffix), Shape::Window, "join"),
         ];
-        let join = Arc::new(Join { name: name.to_owned(), window, stores, preserved, unmatched: shared.map(store), join, key: PhantomData });
+        let join = Arc::new(Join {
+            name: name.to_owned(),
+            window,
+            stores,
+            preserved,
+            unmatched: shared.map(store),
+            join,
+            key: PhantomData,
+        });
 
         let left = self.keyed(&format!("{name}-left")).map_values(|_, value| Either::Left(value));
         let both = left.merge(&other.keyed(&format!("{name}-right")).map_values(|_, value| Either::Right(value)));
