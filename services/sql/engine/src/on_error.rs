@@ -50,6 +50,9 @@ impl ErrorHandling {
         settings.on_unreadable = self.unreadable.map_or(settings.on_unreadable, possible);
         settings.on_failure = self.failed.map_or(settings.on_failure, possible);
         settings.skips_unwritable = self.skips_unwritable;
+        if !has_topic && self.failed == Some(Policy::Skip) {
+            settings.on_late = Policy::Skip;
+        }
     }
 
     pub(crate) fn skips_unreadable(self) -> bool {

@@ -19,7 +19,7 @@ use crate::{DropReason, Error, Result};
 pub struct Deviations {
     /// By operator and reason.
     pub dropped: BTreeMap<String, BTreeMap<DropReason, u64>>,
-    /// By reason. All but [`LATE_UPDATE`](Self::LATE_UPDATE) are SQL's.
+    /// By reason, from the checkpoints of earlier versions.
     pub altered: BTreeMap<String, u64>,
 }
 
@@ -42,9 +42,6 @@ struct Pending {
 }
 
 impl Deviations {
-    /// The reason for a table's update that lookups may have missed, because it was out of order.
-    pub const LATE_UPDATE: &str = "late_update";
-
     /// Those of a whole application, from the metadata of all offsets of its group.
     pub fn of_offsets<'a>(metadata: impl IntoIterator<Item = &'a str>) -> Self {
         let mut total = Self::default();
