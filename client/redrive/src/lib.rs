@@ -113,6 +113,12 @@ pub enum Cause {
          topic again, for all its readers, and with --skip-deleted gives the letter up"
     )]
     Deleted,
+    /// A partition of the dead-letter topic begins after the position.
+    #[error(
+        "the letters below offset {1} of {0} were deleted before a redrive had read them, and some may have been this \
+         group's. `highwater group redrive` with --from-beginning redrives those that are left"
+    )]
+    LettersDeleted(TopicPartition, i64),
     /// The record is gone, and its copy cannot take its place.
     #[error("its record has been deleted, and {0}. The letter stays unread, unless --skip-deleted gives it up")]
     NoCopy(&'static str),

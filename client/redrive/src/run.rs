@@ -94,7 +94,8 @@ impl<D: Driver> Run<'_, D> {
             self.start_offsets(&self.position_group.clone()).await?
         };
         let action = format!("read dead-letter topic {topic}");
-        let plan = self.retry(action, async |driver| plan(driver, &topic, &stored).await).await?;
+        let plan = self.retry(action.clone(), async |driver| plan(driver, &topic, &stored).await).await?;
+        self.check_none_is_deleted(&plan, &stored).map_err(|cause| cause.during(action))?;
 
         // After the ends are fixed, so that it has the partition of every letter before them.
         self.started = self.start_offsets(self.options.group).await?;
@@ -102,6 +103,21 @@ impl<D: Driver> Run<'_, D> {
         // A caller who may not store the position must fail before anything is redriven.
         self.store(plan.iter().map(|(partition, unread)| (key(partition), unread.start)).collect()).await?;
         Ok(plan)
+    }
+
+    /// Fails if the plan passes letters that no run has read, unless the options accept that.
+    fn check_none_is_deleted(&self, plan: &Plan, stored: &Offsets) -> Result<(), Cause> {
+        if self.options.from_beginning || self.options.skips_deleted || self.options.is_dry_run {
+            return Ok(());
+        }
+
+        for (partition, unread) in plan {
+            let position = stored.get(&key(partition)).map_or(0, |offset| (*offset).max(0));
+            if position < unread.start {
+                return Err(Cause::LettersDeleted(partition.clone(), unread.start));
+            }
+        }
+        Ok(())
     }
 
     async fn redrive_partition(

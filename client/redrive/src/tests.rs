@@ -249,6 +249,18 @@ fn the_last_header_of_each_name_decides() {
 }
 
 #[test]
+fn letters_that_were_deleted_unread_stop_a_run() {
+    let mut cluster = Cluster::new([letter(0, 1), letter(0, 1)]);
+    cluster.retained = Some(1..2);
+    cluster.keeps_deleted = true;
+    let cause = Cause::LettersDeleted(TopicPartition::new("dlq", highwater_base::ids::PartitionIndex(0)), 1);
+    assert_eq!(cluster.run(), (Report::default(), Some(cause)));
+
+    cluster.keeps_deleted = false;
+    assert_eq!(cluster.run(), (Report { redriven: 1, ..Report::default() }, None));
+}
+
+#[test]
 fn a_record_with_two_letters_is_redriven_once() {
     let mut cluster = Cluster::new([0].into_iter().chain(0..6000).chain([1]).map(|offset| letter(0, offset)));
     assert_eq!(cluster.run(), (Report { redriven: 6000, duplicates: 2, ..Report::default() }, None));

@@ -85,7 +85,9 @@ impl ProgressSurvey {
 /// A survey releases no more than these, since a group may be created or reset before later ones expire.
 fn expired_ends(now: Now, image: &Image, replicas: &dyn LocalReplicas) -> BTreeMap<PartitionId, Offset> {
     let mut ends = BTreeMap::new();
-    for topic in image.topics().filter(|topic| image.retention_for_jobs(&topic.name).is_some()) {
+    // Letters stay up to the limit, since no group reads them before the first redrive.
+    let topics = image.topics().filter(|topic| !topic.config.takes_dead_letters);
+    for topic in topics.filter(|topic| image.retention_for_jobs(&topic.name).is_some()) {
         let retention = replicas.leaps().extended(now.wall, AgeLimit { ms: topic.config.retention_ms, bytes: None });
         for id in topic.partition_ids() {
             let Some(replica) = replicas.leader(id).map(|leader| &leader.replica) else { continue };

@@ -42,10 +42,10 @@ impl SharePosition {
         self.pages.ranges()
     }
 
-    /// The first offset that is neither finished nor dead; -1 before the first fetch.
+    /// The first offset that a delivery or a redrive may still need; -1 before the first fetch.
     pub fn processed_end(&self) -> i64 {
-        let available = self.unfinished().find(|range| range.status == Status::Available as i8);
-        available.map_or(self.end_offset, |range| range.first)
+        let is_needed = |range: &&StateRange| range.status == Status::Available as i8 || range.delivery_count > 0;
+        self.unfinished().find(is_needed).map_or(self.end_offset, |range| range.first)
     }
 
     /// Whether a reset to an offset would drop the letter of a record that has failed, and not deliver that again.

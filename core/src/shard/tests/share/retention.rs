@@ -63,8 +63,8 @@ impl Group {
 }
 
 #[test]
-fn the_default_retention_waits_until_a_job_is_finished_or_dead() {
-    for kind in [Accept, Release] {
+fn the_default_retention_waits_until_a_job_is_finished_even_if_it_is_dead() {
+    for (kind, log_start) in [(Accept, 1), (Release, 0)] {
         let mut group = Group::with_waiting_job(&[]);
         assert_eq!(group.log_start_after(10), 0);
 
@@ -73,8 +73,20 @@ fn the_default_retention_waits_until_a_job_is_finished_or_dead() {
         group.acknowledge("a", &[(0, 0, Release)]);
         assert_eq!(group.fetch("a", 1), [(0, 2)]);
         group.acknowledge("a", &[(0, 0, kind)]);
-        assert_eq!(group.log_start_after(0), 1);
+        assert_eq!(group.log_start_after(0), log_start);
+        assert_eq!(group.log_start_after(19), 1);
     }
+}
+
+#[test]
+fn a_dead_letter_topic_keeps_its_records_for_28_days() {
+    let mut group = Group::with_waiting_job(&["errors.deadletterqueue.group.enable=true"]);
+    group.heartbeat(0);
+    assert_eq!(group.fetch("a", 1), [(0, 1)]);
+    group.acknowledge("a", &[(0, 0, Accept)]);
+
+    assert_eq!(group.log_start_after(27), 0);
+    assert_eq!(group.log_start_after(2), 1);
 }
 
 #[test]
