@@ -131,6 +131,12 @@ impl GroupDraft<'_, '_> {
     }
 
     fn remove_member(&mut self, id: &MemberId, reason: &str) {
+        // The group owes all records of a topic that was created since the member's last heartbeat.
+        let image = self.draft.coordinator.image();
+        let names = self.group.members.get(id).into_iter().flat_map(|member| &member.metadata.subscribed_topic_names);
+        let subscribed: Vec<_> = names.filter_map(|name| image.topic(name)).collect();
+        self.add_topics(subscribed);
+
         self.record_assignment(id, None);
         self.record_metadata(id, None);
         self.bump_epoch();

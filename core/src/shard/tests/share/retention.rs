@@ -102,6 +102,22 @@ fn jobs_from_before_the_first_fetch_are_counted_kept_and_delivered() {
 }
 
 #[test]
+fn a_topic_that_is_created_just_before_its_subscriber_leaves_is_read_from_its_start() {
+    let mut group = Group { world: groups::world(), name: "g", epochs: BTreeMap::new() };
+    let request = DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 1000, ..Default::default() };
+    ask!(group.world, DeleteTopics, request, 5);
+    group.heartbeat(0);
+
+    group.world.create_topic("t", 1);
+    group.produce("--");
+    group.wait(2000);
+    group.heartbeat(-1);
+
+    group.heartbeat(0);
+    assert_eq!(group.fetch("a", 9), [(0, 1), (1, 1)]);
+}
+
+#[test]
 fn a_reset_without_an_offset_starts_at_its_own_time() {
     let mut group = Group::without_fetch("latest");
     assert_eq!(group.reset(-1), ErrorCode::None);
