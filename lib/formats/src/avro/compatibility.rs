@@ -167,8 +167,10 @@ impl<'a> Comparison<'a> {
             path.truncate(parent_end);
             path.push_str(&step);
 
-            if let Some(ours) = meaning(&self.reader[pair.reader])
-                && let Some(theirs) = meaning(&self.writer[pair.writer])
+            let reader = &self.reader[pair.reader];
+            let writer = &self.writer[pair.writer];
+            if let Some(ours) = meaning_beside(reader, writer)
+                && let Some(theirs) = meaning_beside(writer, reader)
                 && ours != theirs
             {
                 let path = if path.is_empty() { "/" } else { &path };
@@ -380,6 +382,13 @@ fn meaning(node: &Node) -> Option<String> {
             | (Shape::Fixed(16), "uuid")
     );
     (node.logical.is_some() || is_newer).then(|| name.to_owned())
+}
+
+/// The same, where text has a meaning beside bytes with a logical type: Avro promotes one to the other unchanged.
+fn meaning_beside(node: &Node, other: &Node) -> Option<String> {
+    let is_text_beside_bytes =
+        matches!((&node.shape, &other.shape), (Shape::Primitive(Primitive::String), Shape::Primitive(Primitive::Bytes)));
+    meaning(node).or_else(|| is_text_beside_bytes.then(|| "string".to_owned()))
 }
 
 fn size(reader: usize, writer: usize) -> Option<Condition> {

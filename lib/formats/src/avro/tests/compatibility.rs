@@ -141,6 +141,8 @@ fn a_logical_type_is_incompatible_only_if_its_values_change_their_meaning() {
 
     for (old, new) in [
         (decimal(9, 2), decimal(9, 4)),
+        ("'string'".to_owned(), decimal(9, 2)),
+        (decimal(9, 2), "'string'".to_owned()),
         (decimal(9, 2), "{'type':'bytes','logicalType':'big-decimal'}".to_owned()),
         ("{'type':'int','logicalType':'date'}".to_owned(), millis.clone()),
         (millis.clone(), long("timestamp-micros")),
@@ -152,5 +154,6 @@ fn a_logical_type_is_incompatible_only_if_its_values_change_their_meaning() {
     }
     assert!(changes(&decimal(9, 2), &decimal(12, 2)).is_empty());
     assert!(changes("'long'", &millis).is_empty());
+    assert!(changes("'string'", "'bytes'").is_empty());
     assert!(changes(&long("unknown"), &millis).is_empty());
 }
