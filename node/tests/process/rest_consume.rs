@@ -197,6 +197,29 @@ fn keys_can_have_a_format_of_their_own() {
     assert_eq!(client.send("POST /consumers/g", json!({"key.format": "xml"})).1["error_code"], 42204);
 }
 
+/// With the default `latest`, the first records of an added partition were skipped.
+#[test]
+fn a_subscriber_skips_only_the_records_from_before_its_group() {
+    let (fixture, client) = start("1", "1\n");
+    let consumer = client.create("g", json!({"format": "json"}));
+    consumer.ok("POST /subscription", json!({"topics": ["t"]}));
+    until(|| {
+        assert_eq!(consumer.get("/records"), json!([]));
+        consumer.committed() == 1
+    });
+
+    fixture.lines(&["topic", "alter", "t", "--partitions", "2"]);
+    fixture.produce("2\n", &["t", "--partition", "1"]);
+    assert_eq!(values(&consumer.take(1)), json!([2]));
+    consumer.ok("DELETE", Value::Null);
+
+    fixture.lines(&["topic", "alter", "t", "--partitions", "3"]);
+    fixture.produce("3\n", &["t", "--partition", "2"]);
+    let successor = client.create("g", json!({"format": "json"}));
+    successor.ok("POST /subscription", json!({"topics": ["t"]}));
+    assert_eq!(values(&successor.take(1)), json!([3]));
+}
+
 #[test]
 fn a_request_whose_caller_has_gone_takes_no_records() {
     let (fixture, client) = start("1", "");

@@ -11,6 +11,7 @@ mod consumers;
 mod feed;
 mod fetcher;
 mod handover;
+mod history;
 mod instance;
 mod instances;
 mod page;

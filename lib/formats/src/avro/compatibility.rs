@@ -386,8 +386,10 @@ fn meaning(node: &Node) -> Option<String> {
 
 /// The same, where text has a meaning beside bytes with a logical type: Avro promotes one to the other unchanged.
 fn meaning_beside(node: &Node, other: &Node) -> Option<String> {
-    let is_text_beside_bytes =
-        matches!((&node.shape, &other.shape), (Shape::Primitive(Primitive::String), Shape::Primitive(Primitive::Bytes)));
+    let is_text_beside_bytes = matches!(
+        (&node.shape, &other.shape),
+        (Shape::Primitive(Primitive::String), Shape::Primitive(Primitive::Bytes))
+    );
     meaning(node).or_else(|| is_text_beside_bytes.then(|| "string".to_owned()))
 }
 

@@ -42,6 +42,8 @@ const METADATA_AGE_MAX: Duration = Duration::from_secs(5);
 pub(super) struct Feed {
     fetcher: Fetcher,
     reset: Boundary,
+    /// If set, the only assigned partitions that `reset` applies to. The others begin at their start.
+    history: Option<Partitions>,
     phase: Phase,
     partitions: BTreeMap<TopicPartition, Partition>,
     /// The partition that was read last.
@@ -100,6 +102,7 @@ impl Feed {
         Self {
             fetcher: Fetcher::new(&cluster.proxy, &cluster.caller, &config),
             reset: settings.reset,
+            history: None,
             phase: Phase::Standalone,
             partitions: BTreeMap::new(),
             reading: None,
@@ -121,9 +124,10 @@ impl Feed {
         self.partitions.keys().cloned().collect()
     }
 
-    pub(super) fn join(&mut self, group: String, topics: Vec<String>) {
+    pub(super) fn join(&mut self, group: String, topics: Vec<String>, history: Option<Partitions>) {
         assert!(self.phase == Phase::Standalone && self.partitions.is_empty(), "only a new feed joins a group");
         self.phase = Phase::Joining;
+        self.history = history;
         let group = GroupConfig::eager(group, CALL_TIMEOUT);
         self.fetcher.submit([Operation::Subscribe { group, topics: Topics::Named(topics) }]);
     }
@@ -370,12 +374,13 @@ impl Feed {
         self.phase = Phase::Member;
         self.is_dormant = false;
 
-        let reset = match self.reset {
-            Boundary::Start => Position::Earliest,
-            Boundary::End => Position::Latest,
-        };
         let mut operations = Vec::new();
         for (partition, committed) in partitions {
+            let is_new = self.history.as_ref().is_some_and(|history| !history.contains(&partition));
+            let reset = match self.reset {
+                Boundary::End if !is_new => Position::Latest,
+                Boundary::Start | Boundary::End => Position::Earliest,
+            };
             self.partitions.insert(partition.clone(), Partition::default());
             operations.push(Operation::Assign { partition, from: committed.map_or(reset, Position::Offset) });
         }

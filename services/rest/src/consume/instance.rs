@@ -24,6 +24,7 @@ use super::backlog::Backlog;
 use super::cluster::{Boundary, Cluster, Commits, Partitions};
 use super::feed::{Feed, Phase, payload_bytes};
 use super::handover::Handover;
+use super::history::History;
 use super::instances::{Inbox, Job, Responder};
 use super::page::{Page, Row};
 use super::settings::Settings;
@@ -77,6 +78,8 @@ pub(super) struct Instance {
     /// The subscription, or the topics that match its pattern.
     topics: BTreeSet<String>,
     matcher: Option<Matcher>,
+    /// What the subscription skips; `None` if `auto.offset.reset` is set.
+    history: Option<History>,
     /// The partition that records were last taken from, so that all have their turn.
     last_served: Option<TopicPartition>,
     /// The earliest time of the next automatic commit.
@@ -105,6 +108,7 @@ impl Instance {
             inbox,
             topics: BTreeSet::new(),
             matcher: None,
+            history: None,
             last_served: None,
             commit_at: Instant::default(),
             evict_at: Instant::default(),
@@ -171,6 +175,7 @@ impl Instance {
         if let Some((_, failure)) = self.feed.during(self.cluster.unusable(&topics)).await?.pop_first() {
             return Err(failure);
         }
+        self.find_history(&topics).await?;
         self.matcher = None;
         self.change_topics(topics).await;
         Ok(())
@@ -179,8 +184,16 @@ impl Instance {
     async fn subscribe_by_pattern(&mut self, pattern: Box<Pattern>) -> Result<(), Failure> {
         self.check_may_subscribe().await?;
         let (topics, image_offset) = self.feed.during(matching_topics(&self.cluster, &pattern)).await?;
+        self.find_history(&topics).await?;
         self.matcher = Some(Matcher { pattern, image_offset, refresh_at: self.now() + PATTERN_INTERVAL });
         self.change_topics(topics).await;
+        Ok(())
+    }
+
+    async fn find_history(&mut self, topics: &BTreeSet<String>) -> Result<(), Failure> {
+        if !self.settings.is_reset_set {
+            self.history = Some(self.feed.during(History::find(&self.cluster, &self.group, topics)).await?);
+        }
         Ok(())
     }
 
@@ -207,7 +220,8 @@ impl Instance {
     async fn rejoin(&mut self) {
         self.stop().await;
         if !self.topics.is_empty() {
-            self.feed.join(self.group.clone(), self.topics.iter().cloned().collect());
+            let history = self.history.as_ref().map(|history| history.partitions(&self.cluster));
+            self.feed.join(self.group.clone(), self.topics.iter().cloned().collect(), history);
         }
     }
 

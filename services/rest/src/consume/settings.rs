@@ -33,6 +33,8 @@ pub(super) struct Settings {
     pub(super) key_format: Format,
     /// Where a partition starts if the group has no offset for it, or the offset is out of range.
     pub(super) reset: Boundary,
+    /// Whether the creator has chosen that. Otherwise a subscriber skips only a topic's history.
+    pub(super) is_reset_set: bool,
     pub(super) is_auto_commit: bool,
     /// The buffered bytes at which a request for records stops waiting.
     pub(super) bytes_min: usize,
@@ -68,6 +70,7 @@ impl Settings {
             format,
             key_format: key_format.unwrap_or(format),
             reset: reset.unwrap_or(Boundary::End),
+            is_reset_set: reset.is_some(),
             is_auto_commit: is_auto_commit.unwrap_or(true),
             bytes_min: bytes_min.map_or(1, |bytes| bytes as usize),
             timeout: timeout_ms.map_or(TIMEOUT, |millis| Duration::from_millis(millis.into())),
