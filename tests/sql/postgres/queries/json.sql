@@ -43,7 +43,7 @@ select distinct j from jsonb_array_elements('[1, 1.0]') j
 select j, j ->> 0, count(*), count(distinct j::text) from jsonb_array_elements('[[1], [1.0], [2]]') j group by j order by j
 select distinct doc::jsonb -> 'os', 1 from sales order by 1
 select doc::jsonb -> 'os', count(distinct buyer) from sales group by 1 having doc::jsonb -> 'os' <> '"web"'
-select '1'::jsonb union select '1.0' -- differs: set operations compare jsonb by its text => 1;1.0
+select count(*) from (select '1'::jsonb union select '1.0') u
 select doc::jsonb - 'os', doc::jsonb - array['os', 'geo'], '["a",1,"b"]'::jsonb - 'a', '[1,2,3]'::jsonb - qty, '[1,2]'::jsonb - -1 from sales
 select '1'::jsonb - 'a'
 select jsonb_pretty('{"a":[1,{"b":null}],"c":{},"d":[]}'), jsonb_pretty('1'), jsonb_strip_nulls('{"a":null,"b":[null,{"c":null}]}')

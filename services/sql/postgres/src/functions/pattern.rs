@@ -3,16 +3,18 @@
 //! Both agree on whether a text matches, but PostgreSQL takes the longest match and the library the first. Therefore,
 //! where the extent of a match counts:
 //! * Alternatives of plain text are tried longest first.
-//! * A match fails if the other alternatives give a longer one in reverse order.
+//! * A match fails if an automaton finds a longer one at its start, or for a non-greedy pattern a shorter one.
+//! * A match fails if the other alternatives give a longer group in reverse order.
 //! * A pattern with both greedy and non-greedy quantifiers is rejected.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::cmp::Reverse;
 use std::fmt::Display;
 use std::rc::Rc;
 use std::str::Chars;
 
 use fancy_regex::{Captures, Regex, RegexBuilder};
+use regex_automata::{Anchored, Input, MatchKind, meta};
 
 use crate::{Error, Result, SqlState};
 
@@ -29,6 +31,25 @@ pub(super) struct Pattern {
     /// The same with its alternatives in reverse order.
     reversed: Option<Regex>,
     has_mixed_greed: bool,
+    /// Is set if the first match may not be the one that PostgreSQL takes.
+    extents: Option<Extents>,
+}
+
+/// Finds the longest or the shortest text that a pattern can match at a position.
+struct Extents {
+    /// The pattern in [`Form::Relaxed`].
+    source: String,
+    is_lazy: bool,
+    /// It is built on its first use, since most patterns are only tested.
+    automaton: OnceCell<Result<meta::Regex, String>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Form {
+    Forward,
+    Reversed,
+    /// Without lookarounds, and with a group's pattern for each back reference. It matches at least the same texts.
+    Relaxed,
 }
 
 /// The pattern of the previous row.
@@ -40,7 +61,12 @@ struct Translator<'a> {
     rest: Chars<'a>,
     ignores_case: bool,
     is_multiline: bool,
-    reverses: bool,
+    form: Form,
+    /// The translations of the capturing groups, and the bytes that back references have copied from them.
+    groups: Vec<String>,
+    copied_bytes: usize,
+    /// The places at which a match can go on in several ways. With only one, the library prefers what PostgreSQL does.
+    choices: usize,
     has_greedy: bool,
     has_lazy: bool,
     has_back_reference: bool,
@@ -63,7 +89,8 @@ impl Pattern {
         }
 
         let mut translator = Translator::new(source, flags)?;
-        let backward = Translator { reverses: true, ..translator.clone() }.alternatives(0)?;
+        let backward = Translator { form: Form::Reversed, ..translator.clone() }.alternatives(0)?;
+        let relaxed = Translator { form: Form::Relaxed, ..translator.clone() }.alternatives(0)?;
         let forward = translator.alternatives(0)?;
         let is_reversible = backward != forward && !translator.has_back_reference;
         Ok(Self {
@@ -72,6 +99,11 @@ impl Pattern {
             regex: translator.build(&forward)?,
             reversed: is_reversible.then(|| translator.build(&backward)).transpose()?,
             has_mixed_greed: translator.has_greedy && translator.has_lazy,
+            extents: (translator.choices > 1).then(|| Extents {
+                source: translator.with_flags(&relaxed),
+                is_lazy: translator.has_lazy,
+                automaton: OnceCell::new(),
+            }),
         })
     }
 
@@ -98,13 +130,31 @@ impl Pattern {
         }
 
         let Some(captures) = self.regex.captures_from_pos(text, start).map_err(invalid)? else { return Ok(None) };
-        if let Some(reversed) = &self.reversed {
-            let other = reversed.find_from_pos(text, start).map_err(invalid)?;
-            if other.map(|other| other.end()) > captures.get(0).map(|whole| whole.end()) {
-                return Err(unsupported("an alternative that matches more than an earlier one"));
-            }
+        let whole = captures.get(0).expect("group 0 is the match");
+        if let Some(extents) = &self.extents
+            && extents.end(text, whole.start())?.is_some_and(|end| end != whole.end())
+        {
+            return Err(unsupported("an earlier choice that matches less or more than a later one"));
+        }
+
+        if let Some(reversed) = self.reversed.as_ref().filter(|_| captures.len() > 1)
+            && let Some(other) = reversed.captures_from_pos(text, start).map_err(invalid)?
+            && has_longer_group(&other, &captures)
+        {
+            return Err(unsupported("an alternative that matches more than an earlier one"));
         }
         Ok(Some(captures))
+    }
+}
+
+impl Extents {
+    fn end(&self, text: &str, start: usize) -> Result<Option<usize>> {
+        let automaton = self.automaton.get_or_init(|| {
+            let config = meta::Config::new().match_kind(MatchKind::All).nfa_size_limit(Some(PROGRAM_BYTES_MAX));
+            meta::Builder::new().configure(config).build(&self.source).map_err(|error| error.to_string())
+        });
+        let input = Input::new(text).range(start..).anchored(Anchored::Yes).earliest(self.is_lazy);
+        Ok(automaton.as_ref().map_err(invalid)?.search_half(&input).map(|found| found.offset()))
     }
 }
 
@@ -118,7 +168,10 @@ impl<'a> Translator<'a> {
             rest: source.chars(),
             ignores_case: false,
             is_multiline: false,
-            reverses: false,
+            form: Form::Forward,
+            groups: Vec::new(),
+            copied_bytes: 0,
+            choices: 0,
             has_greedy: false,
             has_lazy: false,
             has_back_reference: false,
@@ -133,15 +186,20 @@ impl<'a> Translator<'a> {
         Ok(translator)
     }
 
-    fn build(&self, translated: &str) -> Result<Regex> {
+    fn with_flags(&self, translated: &str) -> String {
         let case = if self.ignores_case { "i" } else { "" };
         let lines = if self.is_multiline { "m" } else { "s" };
-        let mut builder = RegexBuilder::new(&format!("(?{case}{lines}:{translated})"));
+        format!("(?{case}{lines}:{translated})")
+    }
+
+    fn build(&self, translated: &str) -> Result<Regex> {
+        let mut builder = RegexBuilder::new(&self.with_flags(translated));
         builder.backtrack_limit(BACKTRACK_MAX).delegate_size_limit(PROGRAM_BYTES_MAX).build().map_err(invalid)
     }
 
     /// Translates up to the end of the group, or of the pattern at depth 0.
     fn alternatives(&mut self, depth: usize) -> Result<String> {
+        let groups_before = self.groups.len();
         let mut branches = Vec::new();
         let mut branch = String::new();
         loop {
@@ -157,9 +215,14 @@ impl<'a> Translator<'a> {
 
         self.has_greedy |= branches.len() > 1;
         if !branches.iter().any(|branch| branch.contains(['\\', '(', '[', '{', '*', '+', '?', '^', '$'])) {
+            self.choices += usize::from(branches.len() > 1);
             branches.sort_by_key(|branch| Reverse(branch.chars().count()));
-        } else if self.reverses {
-            branches.reverse();
+        } else if branches.len() > 1 {
+            self.choices += branches.len();
+            // Reversing the alternatives must not renumber their groups.
+            if self.form == Form::Reversed && self.groups.len() == groups_before {
+                branches.reverse();
+            }
         }
         Ok(branches.join("|"))
     }
@@ -185,13 +248,28 @@ impl<'a> Translator<'a> {
         }
         let kind = ["?:", "?=", "?!", "?<=", "?<!"].into_iter().find(|kind| self.take(kind)).unwrap_or_default();
         self.reject_quantifier()?;
-        Ok(format!("({kind}{})", self.alternatives(depth)?))
+
+        let number = self.groups.len();
+        if kind.is_empty() {
+            self.groups.push(String::new());
+        }
+        let inner = self.alternatives(depth)?;
+        if kind.is_empty() && number < 9 {
+            self.groups[number].clone_from(&inner);
+        }
+
+        Ok(match (self.form, kind) {
+            (Form::Forward | Form::Reversed, _) => format!("({kind}{inner})"),
+            (Form::Relaxed, "" | "?:") => format!("(?:{inner})"),
+            (Form::Relaxed, _) => "(?:)".to_owned(),
+        })
     }
 
     fn quantifier(&mut self, text: String) -> Result<String> {
         let is_lazy = self.take("?");
         self.reject_quantifier()?;
         if text.len() == 1 || text.contains(',') {
+            self.choices += 1;
             self.has_lazy |= is_lazy;
             self.has_greedy |= !is_lazy;
         }
@@ -238,9 +316,21 @@ impl<'a> Translator<'a> {
 
         self.has_back_reference = true;
         match self.rest.next() {
-            Some(digit @ '1'..='9') if !self.is_at_digit() => Ok(format!("\\{digit}")),
+            Some(digit @ '1'..='9') if !self.is_at_digit() => self.back_reference(digit),
             _ => Err(unsupported("an octal escape")),
         }
+    }
+
+    fn back_reference(&mut self, digit: char) -> Result<String> {
+        if self.form != Form::Relaxed {
+            return Ok(format!("\\{digit}"));
+        }
+        let group = self.groups.get(digit as usize - '1' as usize).map_or("", String::as_str);
+        self.copied_bytes += group.len();
+        if self.copied_bytes > PROGRAM_BYTES_MAX {
+            return Err(invalid("its back references are too complex"));
+        }
+        Ok(format!("(?:{group})"))
     }
 
     fn character_escape(&mut self) -> Result<String> {
@@ -279,6 +369,13 @@ impl<'a> Translator<'a> {
         self.rest = rest.chars();
         Ok(taken)
     }
+}
+
+/// Whether two matches have the same extent, and the first group in which they differ ends later in `one`.
+fn has_longer_group(one: &Captures<'_, str>, other: &Captures<'_, str>) -> bool {
+    let end = |captures: &Captures<'_, str>, number| captures.get(number).map(|group| group.end());
+    let differing = (0..one.len()).find(|number| end(one, *number) != end(other, *number));
+    differing.is_some_and(|number| end(one, number) > end(other, number))
 }
 
 fn named_class(name: &str) -> Result<String> {

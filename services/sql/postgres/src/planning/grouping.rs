@@ -9,7 +9,7 @@ use datafusion::sql::sqlparser::ast::{self, GroupByExpr, Select};
 
 use super::binder::{Binder, Deferred, Named, Stage, find};
 use super::nodes;
-use crate::dialect::{Type, Typed, unsupported};
+use crate::dialect::{Typed, unsupported};
 use crate::syntax::tree::{fold, without_brackets};
 use crate::{Result, SqlState};
 
@@ -143,7 +143,9 @@ impl Binder<'_> {
         let mut computed = Vec::new();
         for key in keys {
             let mut column = self.compute(stage, key.clone())?;
-            if column.try_as_col().is_none() {
+            // Aggregates must see the values of an interval or `jsonb` as they were before equal ones are merged.
+            let is_inexact = self.scope.inexact_keys.iter().any(|value| value.expr == key);
+            if column.try_as_col().is_none() || is_inexact {
                 let name = self.new_name("key");
                 computed.push(column.alias(&name));
                 column = ident(name);
@@ -164,27 +166,20 @@ impl Binder<'_> {
         let mut picks = Vec::new();
         for (key, column) in keys {
             let Some(value) = self.scope.inexact_keys.iter().find(|value| value.expr == *key) else { continue };
-            // Grouping sets and `grouping` need the key's own column.
+            let sort_key = self.comparable(Typed::new(column.clone(), value.ty.clone()))?;
+
+            // Grouping sets and `grouping` need the key's own column, so its equal values are made the same.
             let Some(group) = groups.iter_mut().find(|group| *group == column && !calls_grouping) else {
-                self.maybe_report_inexact_equality(&value.ty);
+                stage.plan = nodes::unify(stage.plan.clone(), column, sort_key, &self.new_name("first"))?;
                 continue;
             };
 
-            let sort_key = self.comparable(Typed::new(column.clone(), value.ty.clone()))?;
             let name = self.new_name("key");
             stage.plan = nodes::extend(stage.plan.clone(), vec![sort_key.alias(&name)])?;
             *group = ident(name);
             picks.push(first_value(column.clone(), Vec::new()).alias(nodes::name_of(column)));
         }
         Ok(picks)
-    }
-
-    /// Adds a notice if equal values of a type can differ in Arrow, which is about to compare them.
-    pub fn maybe_report_inexact_equality(&self, ty: &Type) {
-        if matches!(ty.name(), "interval" | "jsonb") {
-            let message = format!("grouping sets and set operations tell apart equal {ty} values with different texts");
-            self.environment.notices.add(&message);
-        }
     }
 
     fn aggregation(&mut self, stage: &mut Stage, keys: &[(Expr, Expr)], sets: &Sets) -> Result<LogicalPlan> {

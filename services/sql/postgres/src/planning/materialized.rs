@@ -1,6 +1,7 @@
-//! A `WITH` query that runs once for all its uses. Without a unique order, each run of a `LIMIT` may pick other rows.
+//! A `WITH` query that runs once for all its uses. Without a unique order, each run of a `LIMIT` or of `row_number`
+//! may pick other rows.
 //!
-//! The rows stay in the statement's memory and cannot spill, so only a query with a small limit is kept.
+//! The rows stay in the statement's memory and cannot spill, so any other query runs for each use.
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use datafusion::common::Result;
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::execution::{SendableRecordBatchStream, SessionState, TaskContext};
-use datafusion::logical_expr::{Expr, FetchType, LogicalPlan, LogicalPlanBuilder, TableType};
+use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, TableType};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
@@ -21,8 +22,6 @@ use futures::{TryStreamExt as _, stream};
 use tokio::sync::OnceCell;
 
 use super::{nodes, optimize};
-
-const ROWS_MAX: usize = 10_000;
 
 /// The query as a table.
 #[derive(Debug)]
@@ -48,11 +47,9 @@ struct Replay {
 }
 
 impl Materialized {
-    /// Whether a plan ends in a small limit, and does not depend on the row of an enclosing query.
+    /// Whether a plan has columns, and does not depend on the row of an enclosing query.
     pub(super) fn suits(plan: &LogicalPlan) -> bool {
-        let LogicalPlan::Limit(limit) = plan else { return false };
-        let is_small = matches!(limit.get_fetch_type(), Ok(FetchType::Literal(Some(..=ROWS_MAX))));
-        is_small && !plan.schema().fields().is_empty() && nodes::outer_references(plan).is_empty()
+        !plan.schema().fields().is_empty() && nodes::outer_references(plan).is_empty()
     }
 
     /// A plan with the same columns, whose copies all have the same rows.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
 use datafusion::common::{Column, JoinType};
+use datafusion::functions_window::nth_value::first_value_udwf;
 use datafusion::functions_window::row_number::row_number_udwf;
 use datafusion::logical_expr::expr::WindowFunction;
 use datafusion::logical_expr::{
@@ -80,6 +81,18 @@ pub(super) fn number_rows(
     function.params.order_by = order;
     function.params.window_frame = WindowFrame::new(Some(true));
     window(input, Expr::from(function).alias(name))
+}
+
+/// Gives a column the same one of its values in all rows that have an equal key. `name` must be unused.
+pub(super) fn unify(input: LogicalPlan, column: &Expr, key: Expr, name: &str) -> Result<LogicalPlan> {
+    let own_name = name_of(column);
+    let unified = |other: Expr| if name_of(&other) == own_name { ident(name).alias(&own_name) } else { other };
+    let columns = columns_of(&input).into_iter().map(unified).collect();
+
+    let mut function = WindowFunction::new(first_value_udwf(), vec![column.clone()]);
+    function.params.partition_by = vec![key];
+    function.params.window_frame = WindowFrame::new(Some(true));
+    project(window(input, Expr::from(function).alias(name))?, columns)
 }
 
 /// Joins expressions with an associative operator, in a tree of logarithmic depth.

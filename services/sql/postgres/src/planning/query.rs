@@ -47,13 +47,7 @@ impl Binder<'_> {
             SetExpr::SetOperation { left, op, set_quantifier, right } => {
                 let left = self.body(left)?;
                 let right = self.body(right)?;
-                let relation = self.set_operation(left, *op, *set_quantifier, right)?;
-                if (*op, *set_quantifier) != (SetOperator::Union, SetQuantifier::All) {
-                    for column in &relation.columns {
-                        self.maybe_report_inexact_equality(&column.value.ty);
-                    }
-                }
-                Ok(relation)
+                self.set_operation(left, *op, *set_quantifier, right)
             }
             SetExpr::Table(_) => Err(unsupported("TABLE")),
             SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) | SetExpr::Merge(_) => Err(read_only()),
@@ -118,9 +112,7 @@ impl Binder<'_> {
                 return Err(unsupported("a second use of a WITH query that has random values"));
             }
             if nodes::any_node(&relation.plan, &mut picks_by_order) {
-                let message =
-                    format!("WITH query \"{name}\" runs for each use: without a unique order, they can differ");
-                self.environment.notices.add(&message);
+                return Err(unsupported("a second use of a correlated WITH query that limits or numbers rows"));
             }
             relation.plan = self.copy(&relation.plan)?;
         }
@@ -150,7 +142,12 @@ impl Binder<'_> {
             apply_alias(&mut relation.columns, &definition.alias)?;
 
             // Inside a recursion, a query can have other rows in each step.
-            if self.recursion_depth == 0 && Materialized::suits(&relation.plan) && use_count(query, &name) > 1 {
+            let is_arbitrary = nodes::any_node(&relation.plan, &mut picks_by_order);
+            if self.recursion_depth == 0
+                && is_arbitrary
+                && Materialized::suits(&relation.plan)
+                && use_count(query, &name) > 1
+            {
                 relation.plan = Materialized::wrap(&self.new_name("with"), relation.plan, &self.environment.state)?;
             }
             self.named_queries.push(NamedQuery { name, relation, uses: 0 });

@@ -168,7 +168,7 @@ impl Binder<'_> {
     }
 
     /// The first row for each value of some keys.
-    fn first_rows(&mut self, plan: LogicalPlan, keys: Vec<Expr>, order: Vec<SortExpr>) -> Result<LogicalPlan> {
+    pub fn first_rows(&mut self, plan: LogicalPlan, keys: Vec<Expr>, order: Vec<SortExpr>) -> Result<LogicalPlan> {
         let number = self.new_name("row_number");
         let numbered = nodes::number_rows(plan, keys, order, &number)?;
         nodes::filter(numbered, vec![ident(number).eq(lit(1_u64))])

@@ -37,9 +37,9 @@ impl Binder<'_> {
 
         let plan = match operator {
             SetOperator::Union if keeps_duplicates => union(vec![left, right])?,
-            SetOperator::Union => nodes::distinct(union(vec![left, right])?)?,
-            SetOperator::Intersect => self.match_rows(left, right, JoinType::LeftSemi, keeps_duplicates)?,
-            SetOperator::Except => self.match_rows(left, right, JoinType::LeftAnti, keeps_duplicates)?,
+            SetOperator::Union => self.distinct_rows(union(vec![left, right])?, &types)?,
+            SetOperator::Intersect => self.match_rows([left, right], &types, JoinType::LeftSemi, keeps_duplicates)?,
+            SetOperator::Except => self.match_rows([left, right], &types, JoinType::LeftAnti, keeps_duplicates)?,
             SetOperator::Minus => return Err(unsupported(operator)),
         };
         Ok(Relation::new(plan, columns))
@@ -119,23 +119,43 @@ impl Binder<'_> {
 
     fn match_rows(
         &mut self,
-        left: LogicalPlan,
-        right: LogicalPlan,
+        [left, right]: [LogicalPlan; 2],
+        types: &[Type],
         kind: JoinType,
         keeps_duplicates: bool,
     ) -> Result<LogicalPlan> {
         // The second of some equal rows matches only the second one on the other side.
         let mut prepare = |plan: LogicalPlan| {
             if !keeps_duplicates {
-                return nodes::distinct(plan);
+                return self.distinct_rows(plan, types);
             }
-            let columns = nodes::columns_of(&plan);
-            nodes::number_rows(plan, columns, Vec::new(), &self.new_name("occurrence"))
+            let keys = self.equality_keys(&plan, types)?;
+            nodes::number_rows(plan, keys, Vec::new(), &self.new_name("occurrence"))
         };
         let left = prepare(left)?;
         let right = prepare(right)?;
-        let condition = join_key(nodes::columns_of(&left)).eq(join_key(nodes::columns_of(&right)));
+        let condition = join_key(self.equality_keys(&left, types)?).eq(join_key(self.equality_keys(&right, types)?));
         nodes::join(left, right, kind, vec![condition])
+    }
+
+    fn distinct_rows(&mut self, plan: LogicalPlan, types: &[Type]) -> Result<LogicalPlan> {
+        let columns = nodes::columns_of(&plan);
+        let keys = self.equality_keys(&plan, types)?;
+        if keys == columns {
+            return nodes::distinct(plan);
+        }
+        nodes::project(self.first_rows(plan, keys, Vec::new())?, columns)
+    }
+
+    /// The columns of a plan, with intervals and `jsonb` replaced by their sort keys.
+    fn equality_keys(&mut self, plan: &LogicalPlan, types: &[Type]) -> Result<Vec<Expr>> {
+        let mut keys = nodes::columns_of(plan);
+        for (key, ty) in keys.iter_mut().zip(types) {
+            if matches!(ty.name(), "interval" | "jsonb") {
+                *key = self.comparable(Typed::new(key.clone(), ty.clone()))?;
+            }
+        }
+        Ok(keys)
     }
 }
 

@@ -53,16 +53,53 @@ fn wide_results_are_computed_in_smaller_batches() {
 
 #[test]
 fn a_known_difference_from_postgres_gives_a_notice() {
-    for (query, has_notice) in [
-        ("with w as (select n from t limit 20000) select 1 from w a, w b", true),
-        ("with w as (select n from t limit 10) select 1 from w a, w b", false),
-        ("select 'a' ~ '^' || 'a'", true),
-        ("select 'a' ~ ('^' || 'a')", false),
-        ("select '1'::jsonb union select '1.0'", true),
-        ("select '1'::jsonb union all select '1.0'", false),
-        ("select n * interval '1 day' from t group by rollup (1)", true),
-        ("select n * interval '1 day' from t group by 1", false),
-    ] {
+    for (query, has_notice) in [("select 'a' ~ '^' || 'a'", true), ("select 'a' ~ ('^' || 'a')", false)] {
         assert_eq!(!fixture(1).notices(query).is_empty(), has_notice, "{query}");
+    }
+}
+
+#[test]
+fn equal_intervals_and_documents_are_one_value() {
+    let days = "(values (interval '1 day'), (interval '24 hours')) v (i)";
+    for (query, count) in [
+        ("select '1'::jsonb union select '1.0'", "1"),
+        ("select '1'::jsonb union all select '1.0'", "2"),
+        ("select '1'::jsonb except select '1.0'", "0"),
+        (&format!("select i from {days} intersect select interval '1440 minutes'"), "1"),
+        (&format!("select i from {days} intersect all select interval '1440 minutes'"), "1"),
+        (&format!("select i from {days} except all select interval '1440 minutes'"), "1"),
+        (&format!("select i from {days} group by rollup (i)"), "2"),
+        (&format!("select grouping(i) from {days} group by i"), "1"),
+    ] {
+        fixture(0).check(&format!("select count(*) from ({query}) q"), count);
+    }
+}
+
+#[test]
+fn all_uses_of_a_with_query_that_picks_rows_have_the_same_ones() {
+    let picks = ["select random() r from t limit 20000", "select row_number() over () + random() r from t"];
+    for query in picks {
+        fixture(3).check(&format!("with w as ({query}) select count(*) from w a join w b using (r)"), "3");
+    }
+
+    let correlated = "select (with w as (select t.n from t u limit 1) select count(*) from w a, w b) from t";
+    assert_eq!(fixture(1).run(correlated).map_err(|error| error.state), Err(SqlState::FEATURE_NOT_SUPPORTED));
+}
+
+#[test]
+fn a_regular_expression_has_the_match_of_postgres_or_fails() {
+    for (text, pattern, expected) in [
+        ("abc", "a?(?:abc)?", None),
+        ("abcd", "(?:a|ab)(?:bcd|c)?", None),
+        ("abc", "(?=a)a?(?:abc)?", None),
+        ("1ab", r"(\d|\d\w)\w*", None),
+        ("1ab", r"(\d\w|\d)\w*", Some("1a")),
+        ("x 12.5 y", r"\d+\.?\d*", Some("12.5")),
+        ("a the the b", r"(\w\w+)\s+\1", Some("the")),
+        ("<a><b>c>", "<.*?>.*?>", Some("<a><b>")),
+    ] {
+        let outcome = fixture(0).run(&format!("select substring('{text}' from '{pattern}')"));
+        let expected = expected.map(str::to_owned).ok_or(SqlState::FEATURE_NOT_SUPPORTED);
+        assert_eq!(outcome.map_err(|error| error.state), expected, "{pattern}");
     }
 }
