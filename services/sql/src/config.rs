@@ -91,6 +91,8 @@ pub(crate) const KEYS: &[Key] = &[
         "The time without a heartbeat after which a server loses its tasks.",
     )
     .default("6000"),
+    Key::new("ksql.functions.collect_list.limit", TEXT, "After how many values `COLLECT_LIST` ignores further ones."),
+    Key::new("ksql.functions.collect_set.limit", TEXT, "After how many values `COLLECT_SET` ignores further ones."),
     Key::new("ksql.streams.*", TEXT, "Other keys of Streams. `replication.factor` also applies to the command topic."),
     Key::new(
         ON_ERROR,

@@ -1,9 +1,10 @@
-//! A plain SELECT. Each step pushes its rows to the next, up to the ends that its topics had when their scans began.
+//! A plain SELECT. Each step pushes its rows to the next, up to the ends that its topics had when it began.
 //!
 //! Sorts, groups, joins and tables hold rows, which count against one limit of memory. An expression that fails ends
 //! the statement, and so does an unreadable record unless the session skips those.
 
 mod conditions;
+mod ends;
 mod group;
 mod join;
 mod lookup;
@@ -23,6 +24,7 @@ use highwater_sql_syntax::{Result, fail};
 use highwater_streams_engine::Stats;
 
 pub use self::conditions::{Comparison, Restriction};
+pub use self::ends::Ends;
 use self::memory::{Held, Memory};
 pub use self::ranges::{RangeReader, Ranges};
 pub use self::relation::{Attribute, Decoder, Origin, Relation};
@@ -53,6 +55,9 @@ struct Executor<'a> {
     observer: Observer,
     output: RefCell<&'a mut dyn Output>,
     memory: Memory,
+    ends: Ends,
+    /// A time before the ends were looked up.
+    began_ms: i64,
     ticks: Cell<u32>,
     /// Of the present scan: the offsets that are read, and all.
     progress: Cell<(u64, u64)>,
@@ -76,9 +81,16 @@ pub(crate) fn run(
         observer,
         output: RefCell::new(output),
         memory: Memory::new(session.memory_bytes(), platform.reserve_memory()),
+        ends: Ends::default(),
+        began_ms: platform.services().environment.now_ms(),
         ticks: Cell::new(0),
         progress: Cell::new((0, 0)),
     };
+
+    let steps = plan.subqueries.iter().map(|(step, _)| step).chain([&plan.root]);
+    for source in steps.flat_map(Step::sources) {
+        executor.ends.expect(&source.topic);
+    }
 
     for (step, wanted) in &plan.subqueries {
         let result = executor.subquery(step, *wanted)?;

@@ -3,6 +3,7 @@
 //! Columns are *wrapped* if they are the fields of a record, and not one bare value. They are *inferred* if they come
 //! from a sample of an undeclared topic. *Native* bytes are those of Java's serializers, as in the format KAFKA.
 
+mod coverage;
 pub(crate) mod debezium;
 mod envelope;
 mod model;
@@ -22,6 +23,7 @@ use highwater_sql_expr::json::{self, FlatReader, ObjectWriter, Times, Typed};
 use highwater_sql_expr::value::is_null;
 use highwater_sql_syntax::{Error, Type, fail};
 
+pub(crate) use self::coverage::{Coverage, has_struct};
 pub(crate) use self::envelope::schema_of_envelope;
 use self::envelope::{Envelopes, may_be_envelope};
 pub(crate) use self::model::columns_of;
@@ -53,6 +55,7 @@ pub(crate) struct Codec {
     width: usize,
     is_wrapped: bool,
     is_inferred: bool,
+    coverage: Coverage,
     delimited: Option<DelimitedCodec>,
     schemas: Schemas,
     envelopes: Envelopes,
@@ -82,15 +85,25 @@ impl Codec {
         let delimited = if columns.is_empty() { Ok(None) } else { check_format(format, &written) };
         let about = |error| Error::new(format_args!("the {} of {}: {error}", part.name(), source.name));
         let is_json_object = is_wrapped && format.encoding == Encoding::Json;
+        let width = used.map_or(columns.len(), <[usize]>::len);
+
+        // An enclosing query may use only some of the columns of `*`.
+        let coverage = if width < columns.len() { format.coverage.min(Coverage::Structs) } else { format.coverage };
+        let mut flat_reader = FlatReader::new(&read, format.inferred.is_some()).filter(|_| is_json_object);
+        if coverage == Coverage::Records {
+            flat_reader = flat_reader.map(FlatReader::declining_others);
+        }
+
         Ok(Self {
             encoding: format.encoding,
-            width: used.map_or(columns.len(), <[usize]>::len),
+            width,
+            coverage,
             is_wrapped,
             is_inferred: format.inferred.is_some(),
             delimited: delimited.map_err(about)?,
             schemas: Schemas::new(format, &written, &read, source.subject(part), registry),
             envelopes: Envelopes::default(),
-            flat_reader: FlatReader::new(&read, format.inferred.is_some()).filter(|_| is_json_object),
+            flat_reader,
             object_writer: is_json_object.then(|| ObjectWriter::new(&columns)),
             written,
             read,
@@ -206,6 +219,9 @@ impl Codec {
                 str::from_utf8(bytes).map(|text| Value::String(text.to_owned())).map_err(SerdeError::new)
             }
             Encoding::Kafka => read_native(bytes, &self.read),
+            Encoding::Json if let Some(name) = self.coverage.missed_field(unframed(bytes), &self.read) => {
+                Err(SerdeError::new(format!("the field {name:.60} has no column")))
+            }
             Encoding::Json | Encoding::DebeziumJson => {
                 self.envelopes.read(unframed(bytes), typed, &self.written).map_err(SerdeError::new)
             }

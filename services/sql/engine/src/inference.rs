@@ -74,6 +74,12 @@ pub(crate) fn of_sample(
 
     let (format, mut fields, gaps) = of_values(platform, &source, &values)?;
     fields.retain(|(name, _)| mapping == Mapping::Documents || !is_reserved(name));
+    if mapping == Mapping::Documents {
+        // PostgreSQL's dialect decides by their use whether numbers may be read as text.
+        for (_, ty) in &mut fields {
+            *ty = nulls_as_strings(ty);
+        }
+    }
     add_columns(&mut source, Part::Value, (format, fields));
 
     if mapping == Mapping::Documents
@@ -134,12 +140,7 @@ fn of_values(platform: &dyn Platform, source: &Source, values: &[&[u8]]) -> Resu
     if fields.iter().any(|(_, ty)| is_untyped(ty)) {
         adopt_older_numbers(platform, source, &mut fields)?;
     }
-    for (name, ty) in &mut fields {
-        if is_untyped(ty) {
-            gaps.untyped.push(name.clone());
-        }
-        *ty = nulls_as_strings(ty);
-    }
+    gaps.untyped = fields.iter().filter(|(_, ty)| is_untyped(ty)).map(|(name, _)| name.clone()).collect();
     Ok((Format::new(Encoding::Json, true), fields, gaps))
 }
 
@@ -198,7 +199,7 @@ fn is_untyped(ty: &Type) -> bool {
     *scalar_of(ty) == Type::Null
 }
 
-fn is_reserved(name: &str) -> bool {
+pub(crate) fn is_reserved(name: &str) -> bool {
     [Part::Key.column_name(), ROWTIME, ROWPARTITION, ROWOFFSET].contains(&name.to_uppercase().as_str())
 }
 
@@ -217,7 +218,7 @@ fn add_columns(source: &mut Source, part: Part, (format, fields): (Format, Colum
                 name.push('_');
             }
         }
-        source.columns.push(Column { name, ty, role: part.role() });
+        source.columns.push(Column { name, ty: nulls_as_strings(&ty), role: part.role() });
     }
 
     let format = Format { inferred: Some(fields), ..format };
@@ -416,6 +417,11 @@ mod tests {
             (r#"{"a":3}"#, r#"{"a":{"b":1}}"#),
             (r#"{"A":1,"a":2}"#, r#"{"a":2}"#),
             (r#"{"a":2,"A":1}"#, r#"{"a":2}"#),
+            (r#"{"a":1234567890.1234567891}"#, r#"{"a":0.5}"#),
+            (r#"{"a":1e-999}"#, r#"{"a":0.5}"#),
+            (r#"{"a":{"b":1,"c":2}}"#, r#"{"a":{"b":1}}"#),
+            (r#"{"a":[{"c":2}]}"#, r#"{"a":[{"b":1}]}"#),
+            (r#"{"a":{"b":9}}"#, r#"{"a":{"b":null}}"#),
         ];
         for (first, others) in cases {
             let error = select("a", first, others).unwrap_err();
@@ -424,8 +430,26 @@ mod tests {
     }
 
     #[test]
+    fn a_star_does_not_leave_out_a_field_beyond_the_sample() {
+        let error = select("*", r#"{"a":1,"b":2}"#, r#"{"a":2}"#).unwrap_err();
+        assert!(error.contains("the field b has no column"), "{error}");
+    }
+
+    #[test]
+    fn a_sum_has_the_fraction_among_its_integers() {
+        let mut fixture = Fixture::default();
+        fixture.produce_values("t", [r#"{"a":10}"#, r#"{"a":999.5}"#, r#"{"a":20}"#]);
+        assert_eq!(fixture.rows("SELECT SUM(a) FROM t;"), ["1029.5"]);
+    }
+
+    #[test]
     fn inferred_columns_have_the_values_of_their_fields() {
         let cases = [
+            ("*", r#"{"a":1,"b":null}"#, r#"{"a":2}"#, "1"),
+            ("a", r#"{"a":1,"b":2}"#, r#"{"a":2}"#, "1"),
+            ("s->a", r#"{"s":{"a":1,"b":2}}"#, r#"{"s":{"a":2}}"#, "1"),
+            ("a", r#"{"a":0.10000000000000001}"#, r#"{"a":0.5}"#, "0.1"),
+            ("a", r#"{"a":"x"}"#, r#"{"a":null}"#, "x"),
             ("a", r#"{"a":4.0}"#, r#"{"a":2}"#, "4"),
             ("a", r#"{"a":18446744073709551613}"#, r#"{"a":18446744073709551614}"#, "18446744073709551613"),
             ("`e`", r#"{"E":1}"#, r#"{"e":"x","E":2}"#, "null"),

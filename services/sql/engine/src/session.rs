@@ -249,7 +249,8 @@ impl Session {
     }
 
     fn property(&self, key: &str) -> Option<&String> {
-        self.properties.get(key).or(self.settings.properties.get(&format!("ksql.streams.{key}")))
+        let of_server = &self.settings.properties;
+        self.properties.get(key).or(of_server.get(&format!("ksql.streams.{key}"))).or(of_server.get(key))
     }
 
     fn flag(&self, property: &str) -> Option<bool> {

@@ -11,6 +11,7 @@ use highwater_sql_syntax::{Error, Result, Type, did_you_mean, fail};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::with::With;
+use crate::codec::Coverage;
 use crate::{Columns, Owner};
 
 /// The most columns of a source or a result.
@@ -93,6 +94,9 @@ pub(crate) struct Format {
     /// For a topic that is not declared: its columns, with the names that the records have. They are read exactly.
     #[serde(skip)]
     pub inferred: Option<Columns>,
+    /// For such a topic: where a field that they lack is an error.
+    #[serde(skip)]
+    pub coverage: Coverage,
 }
 
 /// The key or the value of a record.
@@ -308,7 +312,15 @@ impl Slot<'_> {
 
 impl Format {
     pub fn new(encoding: Encoding, wraps: bool) -> Self {
-        Self { encoding, wraps, delimiter: ',', schema_id: None, schema_name: None, inferred: None }
+        Self {
+            encoding,
+            wraps,
+            delimiter: ',',
+            schema_id: None,
+            schema_name: None,
+            inferred: None,
+            coverage: Coverage::None,
+        }
     }
 
     /// Whether this many columns are serialized as the fields of a record, and not as one bare value.

@@ -20,6 +20,9 @@ use crate::logical::ConnectSchema;
 use crate::value::{self, Text};
 use crate::{Value, cast};
 
+/// The most significant digits that the exact value of a double has.
+const DOUBLE_DIGITS_MAX: usize = 767;
+
 /// How dates and times are written.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Times {
@@ -36,7 +39,7 @@ pub struct Typed<'a> {
     pub ty: &'a Type,
     /// The writer's schema, for its logical types.
     pub schema: Option<&'a ConnectSchema>,
-    /// Whether even a DOUBLE must keep an integer's digits, and two fields for one column are an error.
+    /// Whether even a DOUBLE must keep a number's digits, and two fields for one column are an error.
     /// For an inferred type.
     pub is_exact: bool,
 }
@@ -214,6 +217,11 @@ impl<'a> Typed<'a> {
 
         match json.as_bytes().first() {
             Some(b'n') => Ok(Value::Null),
+            // The sample has had only null here. As text, numbers would sort wrongly.
+            Some(b'-' | b'0'..=b'9') if self.is_exact && *self.ty == Type::Null => {
+                Err(Error::new(format_args!("{json:.60} is a number in a column of text")))
+            }
+            _ if self.is_exact && *self.ty == Type::Null => text_of(raw).map(|text| Value::String(text.into_owned())),
             _ if self.is_exact && !is_exactly(json, self.ty) => {
                 Err(Error::new(format_args!("{json:.60} is not a value of {}", self.ty)))
             }
@@ -273,21 +281,36 @@ impl<'a> Typed<'a> {
     }
 }
 
-/// Whether a number type has the value of a JSON text without rounding. A fraction counts as a DOUBLE.
+/// Whether a number type has the value of a JSON text without rounding.
 fn is_exactly(json: &str, ty: &Type) -> bool {
     let (whole, fraction) = json.split_once('.').unwrap_or((json, ""));
     let integer = whole.parse::<i128>().ok();
-    let is_double = integer.is_none_or(|integer| integer as f64 as i128 == integer);
     let has_scale = |scale: u8| {
         fraction.bytes().all(|byte| byte.is_ascii_digit()) && fraction.trim_end_matches('0').len() <= scale.into()
     };
 
     match ty {
-        Type::Double => json.parse().is_ok_and(f64::is_finite) && (is_double || !fraction.is_empty()),
+        Type::Double => json.parse().is_ok_and(|number: f64| number.is_finite() && has_digits(number, json)),
         Type::Int | Type::BigInt => integer.is_some() && has_scale(0),
         Type::Decimal(_, scale) => integer.is_some() && has_scale(*scale),
         _ => true,
     }
+}
+
+/// Whether a double, printed with as many significant digits as a JSON number has, gives that number.
+fn has_digits(number: f64, json: &str) -> bool {
+    if json.len() <= f64::DIGITS as usize && number.is_normal() {
+        return true;
+    }
+    let significant = |text: &str| {
+        let mantissa = text.split(['e', 'E']).next().unwrap_or_default();
+        mantissa.replace(['-', '.'], "").trim_matches('0').to_owned()
+    };
+
+    let digits = significant(json);
+    let places = digits.len().saturating_sub(1);
+    digits == significant(&format!("{number:e}"))
+        || places <= DOUBLE_DIGITS_MAX && digits == significant(&format!("{number:.places$e}"))
 }
 
 impl<'de> DeserializeSeed<'de> for Typed<'_> {

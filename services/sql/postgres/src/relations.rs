@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef, TimeUnit};
-use highwater_sql_engine::{Action, Catalog, Origin, Platform, Relation, Source, Type};
+use highwater_sql_engine::{Action, Catalog, Ends, Origin, Platform, Relation, Source, Type};
 use highwater_sql_syntax::ast::SourceKind;
 
 use crate::notices::Notices;
@@ -38,12 +38,12 @@ pub(crate) fn find(
     name: &str,
     pseudocolumns: &[&str],
     notices: &Notices,
+    statement_ends: &Arc<Ends>,
 ) -> Result<Option<Table>> {
     let found = resolve(platform, name, notices).inspect_err(|error| audit(platform, name, error))?;
     let Some(mut relation) = found else { return Ok(None) };
-    if let Some(view) = &context.view {
-        view.maybe_pin(&mut relation);
-    }
+    let view = context.view.as_ref().filter(|_| !relation.is_table());
+    relation.share_ends(Arc::clone(view.map_or(statement_ends, |view| &view.stream_ends)));
 
     if let Some(warning) = platform.catalog().name_warning(platform, relation.source())? {
         notices.add(&warning);

@@ -57,6 +57,10 @@ impl Table {
         Self { relation: Arc::new(relation), columns }
     }
 
+    pub fn relation(&self) -> &Arc<Relation> {
+        &self.relation
+    }
+
     pub fn columns(&self) -> &[Column] {
         &self.columns
     }

@@ -16,7 +16,7 @@ use super::conditions::Conditions;
 use crate::plan::{Aggregation, Operation, Step};
 use crate::source::Slot;
 use crate::topology::{self, Accumulators, Key, RESULT_STORE};
-use crate::{Catalog, Plan, Platform, Source};
+use crate::{Catalog, PersistentQuery, Plan, Platform, Source};
 
 /// With more keys, the topic is read instead.
 const KEYS_MAX: usize = 1000;
@@ -61,14 +61,10 @@ impl Plan {
 }
 
 /// Whether the state of a table's query gives the rows that the query has left in its topic.
-pub(super) fn agrees_with_topic(catalog: &Catalog, source: &Source) -> bool {
-    let Some(query) = catalog.creating_query(&source.name) else { return false };
-    // The state lacks the windows that are past their retention.
-    if source.window.is_some() || query.has_older_results {
+fn agrees_with_topic(query: &PersistentQuery, plan: &Plan) -> bool {
+    if query.has_older_results {
         return false;
     }
-
-    let Ok(plan) = query.plan() else { return false };
     plan.last_aggregation().is_none_or(|(_, _, after)| after.iter().all(|step| is_repeatable(&step.operation)))
 }
 
@@ -85,7 +81,7 @@ fn is_repeatable(operation: &Operation) -> bool {
     matches!(operation, Operation::Filter(test) if !test.any(&mut varies))
 }
 
-/// `None` if the topic must be read: no store has the table, the whole key is not given, or a pseudocolumn is used.
+/// `None` if the topic must be read: no store has its rows, the whole key is not given, or a pseudocolumn is used.
 pub(super) fn look_up(
     platform: &dyn Platform,
     catalog: &Catalog,
@@ -106,7 +102,10 @@ pub(super) fn look_up(
     let Ok(plan) = query.plan() else { return Ok(None) };
     let Some(sink) = &plan.sink else { return Ok(None) };
     let has_store = sink.is_materialized || plan.last_aggregation().is_some();
-    if !has_store || !slots.iter().all(|slot| matches!(slot, Slot::Key(_) | Slot::Value(_))) {
+    if !has_store
+        || !agrees_with_topic(query, &plan)
+        || !slots.iter().all(|slot| matches!(slot, Slot::Key(_) | Slot::Value(_)))
+    {
         return Ok(None);
     }
 
@@ -208,7 +207,7 @@ impl Lookup<'_> {
         self.platform.look_up(self.query, &query.map_err(Error::new)?)
     }
 
-    /// Repeats a filter or a projection. What fails is NULL, as in the persistent query, which has logged the error.
+    /// Repeats a filter or a projection. It fails only for a state that an earlier release has written as NULL.
     fn apply(&self, operation: &Operation, found: &mut Vec<Found>) -> Result<()> {
         if let Operation::Filter(test) = operation {
             let test = Compiled::new(test, self.context)?;

@@ -3,7 +3,6 @@
 //! Compaction may remove a table's row before the scan reaches it, in favour of a record beyond the scan's end. So a
 //! table is read in *passes*, each up to the present end, until one of them is quick.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 use highwater_base::time::WallMs;
@@ -12,6 +11,7 @@ use highwater_sql_syntax::ast::SourceKind;
 use highwater_sql_syntax::{Result, fail};
 use highwater_streams_engine::RawRecord;
 
+use super::Ends;
 use super::conditions::Conditions;
 use crate::source::Slot;
 use crate::topics::partition_count;
@@ -120,13 +120,11 @@ impl<'a> RangeReader<'a> {
 }
 
 /// The ranges to read. A table needs all records of a partition, whatever their offsets and times.
-///
-/// `ends` keeps the end that each partition had when it was first asked for.
 pub(super) fn ranges(
     platform: &dyn Platform,
     source: &Source,
     conditions: &Conditions<'_>,
-    ends: &mut BTreeMap<i32, i64>,
+    ends: &Ends,
 ) -> Result<Ranges> {
     let all = 0..partition_count(platform, &source.topic)?;
     let partitions: Vec<_> = all.filter(|partition| conditions.admit_partition((*partition).into())).collect();
@@ -137,13 +135,11 @@ pub(super) fn ranges(
         _ => Position::Earliest,
     };
     let starts = platform.offsets(&source.topic, &partitions, from)?;
-    let unknown: Vec<_> = partitions.iter().copied().filter(|partition| !ends.contains_key(partition)).collect();
-    ends.extend(unknown.iter().copied().zip(platform.offsets(&source.topic, &unknown, Position::Latest)?));
+    let ends = ends.of(platform, &source.topic, &partitions)?;
 
     let [first, last] = if is_stream { conditions.bounds(Slot::Offset) } else { [0, i64::MAX] };
-    let range =
-        |(partition, start): (i32, i64)| (partition, start.max(first)..ends[&partition].min(last.saturating_add(1)));
-    Ok(partitions.into_iter().zip(starts).map(range).filter(|(_, offsets)| !offsets.is_empty()).collect())
+    let offsets = starts.into_iter().zip(ends).map(|(start, end)| start.max(first)..end.min(last.saturating_add(1)));
+    Ok(partitions.into_iter().zip(offsets).filter(|(_, offsets)| !offsets.is_empty()).collect())
 }
 
 #[cfg(test)]

@@ -4,7 +4,8 @@
 //! Only a slow scan of a table reads on: see `ranges`.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use highwater_sql_expr::Value;
 use highwater_sql_expr::json::Cell;
@@ -13,9 +14,10 @@ use highwater_sql_syntax::{Result, Span, Type};
 use highwater_streams_engine::RawRecord;
 
 use super::conditions::{Conditions, Restriction};
-use super::identity;
-use super::lookup::{agrees_with_topic, look_up};
+use super::lookup::look_up;
 use super::ranges::{RangeReader, Ranges, ranges};
+use super::{Ends, identity};
+use crate::codec::Coverage;
 use crate::inference::{Gaps, Mapping};
 use crate::records::{Reader, RecordError};
 use crate::source::Slot;
@@ -27,7 +29,9 @@ pub struct Relation {
     source: Arc<Source>,
     /// The catalog that has declared it.
     catalog: Option<Arc<Catalog>>,
-    ends: Arc<Mutex<BTreeMap<i32, i64>>>,
+    ends: Arc<Ends>,
+    /// Whether the statement has a `*` for it.
+    needs_all_fields: AtomicBool,
     began_ms: i64,
     gaps: Gaps,
 }
@@ -113,14 +117,21 @@ impl Relation {
             source,
             catalog,
             ends: Arc::default(),
+            needs_all_fields: AtomicBool::new(false),
             began_ms: platform.services().environment.now_ms(),
             gaps: Gaps::default(),
         }
     }
 
-    /// Makes its scans end where those of other relations do. `ends` has an offset for each partition read so far.
-    pub fn share_ends(&mut self, ends: Arc<Mutex<BTreeMap<i32, i64>>>) {
+    /// Makes its scans end together with those of other relations.
+    pub fn share_ends(&mut self, ends: Arc<Ends>) {
+        ends.expect(&self.source.topic);
         self.ends = ends;
+    }
+
+    /// Makes a scan of all columns of an undeclared topic fail for a field that the sample has lacked.
+    pub fn require_all_fields(&self) {
+        self.needs_all_fields.store(self.source.is_inferred(), Relaxed);
     }
 
     /// Its source.
@@ -169,7 +180,8 @@ impl Relation {
         restrictions: &[Restriction],
     ) -> Result<Option<Vec<Vec<Value>>>> {
         let Some(catalog) = &self.catalog else { return Ok(None) };
-        if restrictions.is_empty() || !agrees_with_topic(catalog, &self.source) {
+        // The state lacks the windows that are past their retention.
+        if restrictions.is_empty() || self.source.window.is_some() {
             return Ok(None);
         }
 
@@ -182,8 +194,7 @@ impl Relation {
     pub fn ranges(&self, platform: &dyn Platform, restrictions: &[Restriction]) -> Result<Ranges> {
         // A record of any partition can replace a table's row.
         let restrictions = if self.is_table() { &[] } else { restrictions };
-        let mut ends = self.ends.lock().unwrap_or_else(PoisonError::into_inner);
-        ranges(platform, &self.source, &Conditions::of_restrictions(restrictions, &self.source), &mut ends)
+        ranges(platform, &self.source, &Conditions::of_restrictions(restrictions, &self.source), &self.ends)
     }
 
     /// Starts to fetch some of those ranges.
@@ -199,9 +210,13 @@ impl Relation {
         restrictions: &[Restriction],
         observer: &'a Observer,
     ) -> Result<Decoder<'a>> {
+        let mut source = Source::clone(&self.source);
+        if self.needs_all_fields.load(Relaxed) {
+            source.value.coverage = Coverage::Records;
+        }
         Ok(Decoder {
             topic: &self.source.topic,
-            reader: Reader::new(&self.source, columns, false, &platform.services().registry)?,
+            reader: Reader::new(&source, columns, false, &platform.services().registry)?,
             conditions: Conditions::of_restrictions(restrictions, &self.source),
             observer,
         })

@@ -1,6 +1,6 @@
 //! Reads a source up to its present end.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
@@ -40,9 +40,8 @@ impl Executor<'_> {
         }
 
         let reader = Reader::new(source, columns, false, &self.platform.services().registry)?;
-        let began_ms = self.platform.services().environment.now_ms();
-        let ranges = ranges(self.platform, source, &conditions, &mut BTreeMap::new())?;
-        let fetcher = RangeReader::new(self.platform, source, ranges, began_ms)?;
+        let ranges = ranges(self.platform, source, &conditions, &self.ends)?;
+        let fetcher = RangeReader::new(self.platform, source, ranges, self.began_ms)?;
         let mut emit = |partition, record: RawRecord| match reader.read(partition, &record) {
             Ok(decoded) => decoded.row.map_or(MORE, &mut *sink),
             Err(error) => self.observer.skip(step, &source.topic, partition, record.offset, &error).and(MORE),

@@ -6,6 +6,7 @@ use highwater_sql_syntax::{Result, Type, fail};
 
 use super::clauses::Clauses;
 use super::{Binder, Placement, Planner, Relation, join, over};
+use crate::codec::{Coverage, has_struct};
 use crate::partitioning::Partitioning;
 use crate::plan::{Aggregation, Call, ColumnRules, NullGroups, Operation, Step};
 use crate::source::{KeyWindow, WINDOW_BOUNDS};
@@ -25,6 +26,14 @@ impl<'a> Planner<'a> {
         let mut clauses = Clauses::bind(self, select, order, &input.columns)?;
         if select.window.is_none() && is_final {
             fail!(select.span => "EMIT FINAL needs a WINDOW");
+        }
+
+        let has_star = select.items.iter().any(|item| matches!(item, Item::All(..)));
+        let arguments = clauses.calls.iter().flatten().flat_map(|call| &call.args);
+        if has_star {
+            require_coverage(&mut input.step, Coverage::Records);
+        } else if clauses.selected.iter().map(|column| &column.expr).chain(arguments).any(uses_whole_struct) {
+            require_coverage(&mut input.step, Coverage::Structs);
         }
 
         if clauses.calls.is_some() {
@@ -47,7 +56,7 @@ impl<'a> Planner<'a> {
         }
 
         let synthetic_key = std::mem::replace(&mut self.synthetic_key, outer_key);
-        if select.items.iter().any(|item| matches!(item, Item::All(..))) && self.is_streaming() {
+        if has_star && self.is_streaming() {
             let name = match &synthetic_key {
                 Some((name, _)) if self.layout.column_rules == ColumnRules::Revised => name,
                 None if select.joins.is_empty() => "KSQL_COL_0",
@@ -175,6 +184,24 @@ impl<'a> Planner<'a> {
 fn is_top_n(step: &Step) -> bool {
     matches!(step.operation, Operation::TopN(_))
         || matches!(step.operation, Operation::Filter(_) | Operation::Project(_)) && is_top_n(&step.inputs[0])
+}
+
+/// Makes the undeclared topics in a `FROM` fail for a field that their samples lack. A subquery decides for itself.
+fn require_coverage(step: &mut Step, coverage: Coverage) {
+    match &mut step.operation {
+        Operation::Scan(source, _) if source.is_inferred() => source.value.coverage = coverage,
+        Operation::Project(_) => {}
+        _ => {
+            for input in &mut step.inputs {
+                require_coverage(input, coverage);
+            }
+        }
+    }
+}
+
+fn uses_whole_struct(expr: &Expr) -> bool {
+    let takes_part = expr.is_call("->") || expr.is_call("IS NULL");
+    has_struct(&expr.ty) || !takes_part && expr.args.iter().any(uses_whole_struct)
 }
 
 fn has_outer_join(step: &Step) -> bool {

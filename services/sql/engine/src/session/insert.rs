@@ -1,5 +1,7 @@
 //! `INSERT INTO ... VALUES`, and the rows of `/inserts-stream`.
 
+use std::sync::Arc;
+
 use highwater_sql_expr::value::{integer, is_null};
 use highwater_sql_expr::{Compiled, Value, json};
 use highwater_sql_syntax::ast::{self, Name, Role, SourceKind};
@@ -12,7 +14,10 @@ use crate::planner::{Binder, Mode};
 use crate::records::Writer;
 use crate::source::{ROWTIME, position_of_name};
 use crate::topics::partition_count;
-use crate::{Access, Catalog, Columns, Entity, Platform, Session, Source};
+use crate::{Access, Catalog, Change, Columns, Entity, PersistentQuery, Platform, Session, Source};
+
+/// How often a change of the catalog is tried, if those of other statements come first.
+const SUBMISSIONS_MAX: usize = 20;
 
 /// Writes rows to a stream or a table.
 pub struct Inserter<'a> {
@@ -85,7 +90,31 @@ impl<'a> Inserter<'a> {
     /// # Errors
     /// The brokers have not acknowledged all.
     pub fn flush(&mut self) -> Result<()> {
+        if !self.pending.is_empty() {
+            self.disable_lookups()?;
+        }
         self.platform.produce(&self.source.topic, std::mem::take(&mut self.pending))
+    }
+
+    /// The state of a query that writes the table will lack these rows, so lookups must read the topic from now on.
+    fn disable_lookups(&self) -> Result<()> {
+        for _ in 0..SUBMISSIONS_MAX {
+            let catalog = self.platform.catalog();
+            let writes_topic =
+                |source: &&Arc<Source>| source.kind == SourceKind::Table && source.topic == self.source.topic;
+            let queries =
+                catalog.sources.values().filter(writes_topic).filter_map(|table| catalog.creating_query(&table.name));
+            let changes: Vec<_> = queries
+                .filter(|query| !query.has_older_results)
+                .map(|query| {
+                    Change::PutQuery(PersistentQuery { has_older_results: true, ..PersistentQuery::clone(query) })
+                })
+                .collect();
+            if changes.is_empty() || self.platform.submit(catalog.sequence, changes)? {
+                return Ok(());
+            }
+        }
+        fail!("other statements keep changing the catalog; try again")
     }
 
     fn add(&mut self, mut row: Vec<Value>) -> Result<()> {
@@ -141,13 +170,7 @@ pub(super) fn insert_values<'a>(
 
     inserter.flush()?;
 
-    let mut warnings = inserter.warnings();
-    if inserter.source.kind == ast::SourceKind::Table
-        && let Some(query) = context.catalog.creating_query(&inserter.source.name)
-    {
-        warnings.push(format!("The rows are not in the state of {}, so a lookup by key may miss them", query.id));
-    }
-    Ok(Entity::inserted(rows.len()).with_warnings(warnings))
+    Ok(Entity::inserted(rows.len()).with_warnings(inserter.warnings()))
 }
 
 /// A number may be rounded to a decimal, and a struct may lack fields.

@@ -25,6 +25,7 @@ pub struct FlatReader {
     by_length: Vec<Vec<Column>>,
     width: usize,
     is_exact: bool,
+    skips_others: bool,
 }
 
 /// A value that may borrow from its record.
@@ -73,7 +74,13 @@ impl FlatReader {
             }
             alike.push(Column::new(position, name, ty));
         }
-        Some(Self { by_length, width: fields.len(), is_exact })
+        Some(Self { by_length, width: fields.len(), is_exact, skips_others: true })
+    }
+
+    /// Makes it decline a document that has a field without a column.
+    #[must_use]
+    pub fn declining_others(self) -> Self {
+        Self { skips_others: false, ..self }
     }
 
     /// The columns of a document, or `None` if it needs [`Typed::read`].
@@ -108,7 +115,8 @@ impl FlatReader {
                     filled |= 1 << column.position;
                     put(column.position, self.read_value(&mut cursor, &column.ty)?);
                 }
-                None => cursor.skip_value()?,
+                None if self.skips_others => cursor.skip_value()?,
+                None => return None,
             }
             if cursor.take(b',').is_none() {
                 break;

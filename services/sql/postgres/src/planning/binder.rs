@@ -40,6 +40,8 @@ pub(super) struct Binder<'a> {
     pub recursion_depth: usize,
     /// The columns whose text comes from a field of unknown type, by their names in the plan.
     pub untyped_fields: BTreeMap<String, Arc<UntypedField>>,
+    /// The stream, table or topic of each scanned column, by its name in the plan.
+    pub origins: BTreeMap<String, Arc<highwater_sql_engine::Relation>>,
     column_count: usize,
     copied_nodes: usize,
 }
@@ -132,6 +134,7 @@ impl<'a> Binder<'a> {
             window_count: 0,
             recursion_depth: 0,
             untyped_fields: BTreeMap::new(),
+            origins: BTreeMap::new(),
             column_count: 0,
             copied_nodes: 0,
         }
@@ -212,6 +215,15 @@ impl<'a> Binder<'a> {
         }
     }
 
+    /// Records that the result depends on all fields of the records that these columns come from.
+    pub fn mark_expanded(&self, columns: &[Named]) {
+        for column in columns.iter().filter_map(|column| column.value.expr.try_as_col()) {
+            if let Some(relation) = self.origins.get(&column.name) {
+                relation.require_all_fields();
+            }
+        }
+    }
+
     /// Only a bare column counts: any cast or function may be the query's way to deal with the text.
     fn untyped_field(&self, value: &Typed) -> Option<Arc<UntypedField>> {
         self.untyped_fields.get(&value.expr.try_as_col()?.name).cloned()
@@ -264,6 +276,7 @@ impl<'a> Binder<'a> {
             |column: &&Named| column.table.as_deref() == Some(table) && column.visibility != Visibility::ByName;
         for (depth, scope) in self.scopes().enumerate() {
             let mut columns: Vec<_> = scope.columns.iter().filter(belongs).cloned().collect();
+            self.mark_expanded(&columns);
             for column in columns.iter_mut().filter(|_| depth > 0) {
                 column.value = outer_reference(&column.value);
             }

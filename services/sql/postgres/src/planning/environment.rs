@@ -8,7 +8,7 @@ use datafusion::catalog::TableProvider;
 use datafusion::execution::{SessionState, SessionStateBuilder, SessionStateDefaults};
 use datafusion::prelude::SessionConfig;
 use datafusion::sql::sqlparser::ast::Statement;
-use highwater_sql_engine::Platform;
+use highwater_sql_engine::{Ends, Platform};
 
 use super::rules;
 use crate::catalog::Catalog;
@@ -29,6 +29,7 @@ pub(super) struct Environment {
     pub pseudocolumns: Vec<&'static str>,
     /// All uses of a relation share a provider, and so read the same offsets.
     relations: RefCell<BTreeMap<String, Arc<dyn TableProvider>>>,
+    ends: Arc<Ends>,
 }
 
 impl Environment {
@@ -58,6 +59,7 @@ impl Environment {
             state: builder.build(),
             pseudocolumns,
             relations: RefCell::default(),
+            ends: Arc::default(),
         })
     }
 
@@ -81,7 +83,8 @@ impl Environment {
         let mut known = self.relations.borrow_mut();
         if let Some(platform) = platform
             && !known.contains_key(name)
-            && let Some(table) = relations::find(&self.context, platform, name, &self.pseudocolumns, &self.notices)?
+            && let Some(table) =
+                relations::find(&self.context, platform, name, &self.pseudocolumns, &self.notices, &self.ends)?
         {
             table.declare_structs(self.functions.structs());
             known.insert(name.clone(), Arc::new(table));

@@ -109,6 +109,7 @@ impl Binder<'_> {
         let key = table.primary_key().map(|indexes| indexes.into_iter().map(column_at).collect());
         for (named, column) in relation.columns.iter_mut().zip(table.columns()) {
             named.table_key.clone_from(&key);
+            self.origins.insert(nodes::name_of(&named.value.expr), Arc::clone(table.relation()));
             if let Some(field) = &column.untyped {
                 self.untyped_fields.insert(nodes::name_of(&named.value.expr), Arc::clone(field));
             }

@@ -94,6 +94,7 @@ impl Binder<'_> {
                     columns.push(Named::new(&fold(alias), self.expression(expr)?))
                 }
                 SelectItem::Wildcard(options) if options.to_string().is_empty() => {
+                    self.mark_expanded(&self.scope.columns);
                     columns.extend(self.scope.columns.iter().filter(|column| column.is_listed()).map(output));
                 }
                 SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(table), _) => {

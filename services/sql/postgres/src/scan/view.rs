@@ -6,30 +6,18 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use highwater_sql_engine::Relation;
-
-/// The end of each partition of a topic.
-type Ends = Arc<Mutex<BTreeMap<i32, i64>>>;
+use highwater_sql_engine::Ends;
 
 /// The offsets of the reads that should agree with each other.
 #[derive(Debug, Default)]
 pub struct ReadView {
-    stream_ends: Mutex<BTreeMap<String, Ends>>,
+    /// A stream ends where the earlier reads of its topic did.
+    pub(crate) stream_ends: Arc<Ends>,
     /// The offset of the last record in the first read of each partition of a table's topic.
     table_offsets: Mutex<BTreeMap<(String, i32), Option<i64>>>,
 }
 
 impl ReadView {
-    /// Makes a stream end where the earlier reads of its topic did.
-    pub(crate) fn maybe_pin(&self, relation: &mut Relation) {
-        if relation.is_table() {
-            return;
-        }
-        let mut topics = self.stream_ends.lock().unwrap_or_else(PoisonError::into_inner);
-        let ends = topics.entry(relation.source().topic.clone()).or_default();
-        relation.share_ends(Arc::clone(ends));
-    }
-
     /// Records a complete read of a table's partition, and returns whether it agrees with the first one.
     pub(super) fn add_read(&self, topic: &str, partition: i32, last_offset: Option<i64>) -> bool {
         let mut offsets = self.table_offsets.lock().unwrap_or_else(PoisonError::into_inner);

@@ -84,3 +84,16 @@ fn the_fields_of_other_schemas_give_a_notice() {
     fixture.declare("INSERT INTO b VALUES (3, 4)");
     assert!(fixture.notices("select * from t").ends_with("to read GONE"));
 }
+
+#[test]
+fn a_star_does_not_leave_out_a_field_beyond_the_sample() {
+    let fixture = Fixture::new("STREAM other (n INT)");
+    for value in std::iter::once(r#"{"n":1,"rare":2}"#).chain([r#"{"n":1}"#; 1000]) {
+        fixture.produce(0, 0, "", value);
+    }
+
+    fixture.check("select sum(n) from t", "1001");
+    for query in ["select * from t", "select t.* from t", "select to_json(t) from t"] {
+        assert!(fixture.run(query).unwrap_err().message.contains("the field rare has no column"), "{query}");
+    }
+}
