@@ -19,6 +19,7 @@ use highwater_streams_sim::internal::{Change, Comparison, InputRecord, Intervent
 
 use self::batch::{Event, Row};
 use self::oddities::Oddities;
+pub(crate) use self::oddities::is_large;
 pub(crate) use self::operator::Operator;
 use crate::Service;
 

@@ -2,6 +2,7 @@
 //!
 //! Every fourth seed is headless. A statement is planned in a sandbox on its server's catalog, since planning blocks.
 
+mod bad_records;
 mod evolution;
 mod latest;
 mod script;
@@ -19,6 +20,7 @@ use highwater_sql_engine::{Catalog, Change, Discard, Environment, Piece, Platfor
 use highwater_streams_engine::{Directory, Error, File, Settings, Stats};
 use highwater_streams_sim::internal::{Comparison, Disk, InputRecord, Run, Start, Workload, Written, spend};
 
+use self::bad_records::Handling;
 use self::latest::{Ends, RECENT};
 use self::script::{Extra, OWNERS, Statement};
 use crate::Service;
@@ -31,10 +33,12 @@ struct Servers {
     job: Job,
     ends: Ends,
     extra: Option<Extra>,
+    handling: Handling,
     wants_queries: bool,
     fixed: Option<Catalog>,
     bug: Option<Bug>,
     rng: Stream,
+    /// The last one is the operator, who lets stopped queries continue.
     clients: Vec<Client>,
     /// By server.
     starts: [LastStart; 3],
@@ -109,6 +113,7 @@ pub(crate) fn tenant(service: Service, seed: u64, rng_seed: u64, bug: Option<Bug
             .fold(Catalog::new(&log_topic(SERVICE)), |catalog, statement| with_effect(&job, &ends, catalog, statement))
     });
     scenario.can_drop_queries = fixed.is_none();
+    let handling = Handling::draw(seed, fixed.is_some(), &mut scenario);
 
     let client =
         |script: Vec<_>| Client { statements: script.into(), sequence: 0, ready_at: SimTime(0), waiting: None };
@@ -116,8 +121,9 @@ pub(crate) fn tenant(service: Service, seed: u64, rng_seed: u64, bug: Option<Bug
         job,
         ends,
         extra,
+        handling,
         wants_queries: true,
-        clients: if fixed.is_some() { Vec::new() } else { scripts.map(client).into() },
+        clients: if fixed.is_some() { Vec::new() } else { scripts.into_iter().chain([Vec::new()]).map(client).collect() },
         fixed,
         bug,
         rng,
@@ -267,7 +273,9 @@ impl Workload for Servers {
     }
 
     fn take_errors(node: &mut Node, _: &Settings) -> Vec<(String, Error)> {
-        node.take_errors().into_iter().map(|(id, error)| (application(SERVICE, &id), error)).collect()
+        // A stop before a record is the operator's to handle.
+        let errors = node.take_errors().into_iter().filter(|(_, error)| error.culprit().is_none());
+        errors.map(|(id, error)| (application(SERVICE, &id), error)).collect()
     }
 
     /// The id of a chain's stream sorts before that of its table.
@@ -293,6 +301,13 @@ impl Workload for Servers {
             let Some(node) = node else { continue };
             self.check(index, node, host);
             self.collect(index, node, host);
+
+            if let Some(operator) = self.clients.last_mut().filter(|operator| operator.statements.is_empty())
+                && let Some(advice) = self.handling.advice(node)
+            {
+                host.count("sql: a query has stopped before a record");
+                operator.statements.push_back(advice);
+            }
         }
 
         for client in &mut self.clients {
@@ -319,10 +334,12 @@ impl Workload for Servers {
         Some(format!("server {behind} does not run exactly the queries of the newest catalog"))
     }
 
-    fn expected(&self, inputs: &[InputRecord], _: &Settings) -> Result<Written, String> {
+    fn expected(&self, inputs: &[InputRecord], letters: &[InputRecord], _: &Settings) -> Result<Written, String> {
         let catalog = self.newest_catalog().ok_or("no server has had a catalog")?;
+        let taken = self.handling.check(catalog, &self.ends, inputs, letters)?;
+
         let mut written = Written::new();
-        written.insert(OUTPUT.to_owned(), evaluate(inputs, |events| batch::result(&self.job, events)));
+        written.insert(OUTPUT.to_owned(), evaluate(&taken, |events| batch::result(&self.job, events)));
         written.insert(OWNERS.to_owned(), evaluate(inputs, |events| batch::owners(&self.job, events)));
         written.insert(RECENT.to_owned(), self.ends.expected(inputs));
         written.insert(evolution::PRICES.to_owned(), evolution::expected(inputs));

@@ -183,11 +183,12 @@ impl<W: Workload> Run<W> {
         for topic in &self.scenario.inputs {
             inputs.extend(self.consumer.records(topic));
         }
-        let written = self.workload.expected(&inputs, &self.settings)?;
         let mut letters = Vec::new();
         for (topic, _) in self.administrator.dead_letter_topics() {
-            letters.extend(self.consumer.records(&topic).into_iter().map(|letter| letter.record));
+            letters.extend(self.consumer.records(&topic));
         }
+        let written = self.workload.expected(&inputs, &letters, &self.settings)?;
+        let letters: Vec<_> = letters.into_iter().map(|letter| letter.record).collect();
 
         for (topic, comparison) in &self.scenario.outputs {
             let expected = written.get(topic).ok_or_else(|| format!("the application writes no topic {topic}"))?;

@@ -57,7 +57,7 @@ pub struct Scenario {
     pub has_slow_closures: bool,
     /// What the administrator does unasked.
     pub intervention: Option<Intervention>,
-    /// Judges the counts of dropped and altered records.
+    /// Judges the counts of dropped records.
     pub count_check: Option<CountCheck>,
     /// By output: judges the dead letters.
     pub letter_checks: BTreeMap<String, LetterCheck>,

@@ -39,11 +39,12 @@ pub trait Workload: 'static {
         None
     }
 
-    /// The right output for these records, which are in the order of their partitions' logs.
+    /// The right output for these records, which are in the order of their partitions' logs. `letters` are the
+    /// dead letters of all applications.
     ///
     /// # Errors
     /// It cannot be computed.
-    fn expected(&self, inputs: &[InputRecord], settings: &Settings) -> Result<Written, String>;
+    fn expected(&self, inputs: &[InputRecord], letters: &[InputRecord], settings: &Settings) -> Result<Written, String>;
 }
 
 /// Computes [`Workload::expected`].
@@ -102,7 +103,7 @@ impl Workload for Application {
         vec![settings.application.clone()]
     }
 
-    fn expected(&self, inputs: &[InputRecord], settings: &Settings) -> Result<Written, String> {
+    fn expected(&self, inputs: &[InputRecord], _: &[InputRecord], settings: &Settings) -> Result<Written, String> {
         (self.judge)(inputs, settings)
     }
 }

@@ -42,8 +42,6 @@ struct Fact<'a> {
 struct Aggregate {
     count: i64,
     sum: i64,
-    /// The sum is then NULL. No number is negative, so it never fits again.
-    has_overflowed: bool,
     /// The time of its latest record.
     time: i64,
 }
@@ -84,10 +82,15 @@ pub(crate) fn owners(job: &Job, events: &[Event<'_>]) -> Vec<Row> {
         .collect()
 }
 
-/// `NUMBER,100 / (NUMBER % 9)` for each record of `a`. A division by zero is NULL.
+/// `NUMBER,QUOTIENT` for each record of `a` that has one.
 pub(crate) fn quotients(events: &[Event<'_>]) -> Vec<Row> {
-    let row = |fact: &Fact<'_>| fact.row(format!("{},{}", fact.number, field(100_i64.checked_div(fact.number % 9))));
-    stream(events, "a", By::Key).iter().map(row).collect()
+    let row = |fact: &Fact<'_>| Some(fact.row(format!("{},{}", fact.number, quotient(fact.number)?)));
+    stream(events, "a", By::Key).iter().filter_map(row).collect()
+}
+
+/// `None` for a division by zero.
+pub(crate) fn quotient(number: i64) -> Option<i64> {
+    100_i64.checked_div(number % 9)
 }
 
 /// The number of records with a value that cannot be read.
@@ -124,10 +127,8 @@ impl<'a> Fact<'a> {
 impl Aggregate {
     fn add(&mut self, fact: &Fact<'_>) -> Self {
         self.count += 1;
-        match self.sum.checked_add(fact.number) {
-            Some(sum) => self.sum = sum,
-            None => self.has_overflowed = true,
-        }
+        // No engine yields a saturated sum, so a record that should have failed shows as a difference.
+        self.sum = self.sum.saturating_add(fact.number);
         self.time = self.time.max(fact.time);
         *self
     }
@@ -138,8 +139,7 @@ impl Aggregate {
 
     fn row(self, key: &str, bounds: &[i64]) -> Row {
         let key = key.bytes().chain(bounds.iter().flat_map(|bound| bound.to_be_bytes())).collect();
-        let sum = field((!self.has_overflowed).then_some(self.sum));
-        Row { key, value: format!("{},{sum}", self.count), time: self.time }
+        Row { key, value: format!("{},{}", self.count, self.sum), time: self.time }
     }
 }
 

@@ -1,13 +1,11 @@
-//! Checks that a query says how many records it has dropped or altered, whatever restarts it has had.
+//! Checks that a query says how many records it has dropped, whatever restarts it has had.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
+use std::collections::BTreeMap;
 
 use highwater_streams_engine::{Deviations, DropReason};
 use highwater_streams_sim::internal::InputRecord;
 
-use super::batch::Event;
-use super::{By, Job, Query, batch, events};
+use super::{Job, Query, batch, events};
 
 /// `counts` has those of Streams under an empty name, and those of SQL under the ids of the queries.
 pub(crate) fn check(job: &Job, inputs: &[InputRecord], counts: &BTreeMap<String, Deviations>) -> Result<(), String> {
@@ -18,7 +16,9 @@ pub(crate) fn check(job: &Job, inputs: &[InputRecord], counts: &BTreeMap<String,
     let events = events(inputs);
 
     if !job.has_failing_results {
-        let skipped = dropped(&own, DropReason::Unreadable) + dropped(&own, DropReason::Failed);
+        // The records that overflow a sum fail too, and are judged by their dead letters.
+        let failed = if job.oddities.has_large_values { 0 } else { dropped(&own, DropReason::Failed) };
+        let skipped = dropped(&own, DropReason::Unreadable) + failed;
         compare("skipped", skipped, batch::unreadable(&events))?;
     }
     // Which records a pause makes late depends on timing, so only their dead letters are judged.
@@ -27,35 +27,7 @@ pub(crate) fn check(job: &Job, inputs: &[InputRecord], counts: &BTreeMap<String,
     {
         compare("late", dropped(&own, DropReason::Late), batch::late(job, &events, overlap))?;
     }
-    if job.query == Query::Totals {
-        let altered = own.altered.values().sum::<u64>() as usize;
-        let expected = overflowing_records(job, &events);
-        if !expected.contains(&altered) {
-            return Err(format!("{altered} records count as altered, and {expected:?} are"));
-        }
-    }
     Ok(())
-}
-
-/// How many records leave their total NULL. That is a range if the partitions of a group interleave in any order.
-fn overflowing_records(job: &Job, events: &[Event<'_>]) -> RangeInclusive<usize> {
-    let overflows = |events: &[Event<'_>]| -> Vec<_> {
-        batch::result(job, events).into_iter().filter(|row| row.value.ends_with(',')).map(|row| row.key).collect()
-    };
-    let partitions: BTreeSet<_> = events.iter().map(|event| event.partition).collect();
-    let keys = overflows(events);
-    if job.by == By::Key || partitions.len() == 1 {
-        return keys.len()..=keys.len();
-    }
-
-    let mut within_partitions = 0;
-    for partition in partitions {
-        let own: Vec<_> = events.iter().filter(|event| event.partition == partition).copied().collect();
-        within_partitions += overflows(&own).len();
-    }
-    let groups = BTreeSet::from_iter(keys);
-    let members = batch::result(job, events).iter().filter(|row| groups.contains(&row.key)).count();
-    within_partitions.max(groups.len())..=members - groups.len()
 }
 
 pub(crate) fn dropped(counts: &Deviations, reason: DropReason) -> u64 {

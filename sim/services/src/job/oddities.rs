@@ -21,7 +21,7 @@ pub(crate) struct Oddities {
     /// Some records come from a second producer, whose clock is ahead of the brokers'.
     has_fast_clock: bool,
     has_filtered_outlier: bool,
-    has_large_values: bool,
+    pub(super) has_large_values: bool,
     /// The statement has no `GRACE PERIOD`, and relies on the default.
     pub omits_grace: bool,
     pub(super) pause: Option<Pause>,
@@ -45,7 +45,7 @@ impl Job {
         self.oddities = Oddities {
             has_fast_clock: (is_aggregate || is_over || is_join || self.query == Query::Rollup) && rng.chance(400),
             has_filtered_outlier: (is_aggregate || is_over) && rng.chance(400),
-            has_large_values: is_aggregate && service == Service::Sql && rng.chance(400),
+            has_large_values: is_aggregate && service == Service::Sql && rng.chance(400) && self.fails_at_source(),
             omits_grace: can_omit_grace && rng.chance(500),
             pause: None,
         };
@@ -63,6 +63,14 @@ impl Job {
             self.oddities = Oddities { pause: Some(pause), omits_grace, ..Oddities::default() };
         }
         self
+    }
+
+    /// Whether an overflow names one record of the source, and the oracle can do without that.
+    fn fails_at_source(&self) -> bool {
+        let is_combined = self.combines
+            && matches!(self.query, Query::Windows { is_final: true, .. } | Query::Sessions { is_final: true });
+        let is_hopping = matches!(self.query, Query::Windows { overlap: 2.., .. });
+        self.by == By::Key && !self.repartitions_sources && !is_combined && !is_hopping
     }
 
     /// Whether a pause can make records late, and their dead letters tell what the result must be.
@@ -99,6 +107,12 @@ impl Oddities {
             burst.records.insert(0, added);
         }
     }
+}
+
+/// Whether two such records overflow a sum.
+pub(crate) fn is_large(input: &InputRecord) -> bool {
+    let value = input.record.value.as_deref().and_then(|value| str::from_utf8(value).ok());
+    value.and_then(|value| value.split_once(',')?.1.parse::<i64>().ok()).is_some_and(|number| number >= LARGE)
 }
 
 /// The reference of a readable record, and a copy of the record.

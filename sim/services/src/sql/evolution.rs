@@ -1,7 +1,6 @@
 //! A stream in Avro whose producers change their schema: the INT `price` becomes the DOUBLE `cost`, with an alias.
 //!
-//! A record's timestamp is its price in quarters, so the right result needs no decoder. A fraction must be counted as
-//! unreadable.
+//! A record's timestamp is its price in quarters, so the right result needs no decoder. A fraction is unreadable.
 
 use std::sync::Arc;
 
@@ -49,8 +48,13 @@ pub(super) fn add_to(scenario: &mut Scenario, rng: &mut Stream) {
 
 pub(super) fn expected(inputs: &[InputRecord]) -> Vec<RawRecord> {
     let sales = inputs.iter().filter(|input| input.topic == SALES).map(|input| &input.record);
-    let whole = sales.filter(|sale| sale.timestamp % 4 == 0);
+    let whole = sales.filter(|sale| is_whole(sale));
     whole.map(|sale| RawRecord { value: Some((sale.timestamp / 4).to_string().into()), ..sale.clone() }).collect()
+}
+
+/// Whether a record's price fits the column.
+pub(super) fn is_whole(sale: &RawRecord) -> bool {
+    sale.timestamp % 4 == 0
 }
 
 fn sale(partitions: i32, rng: &mut Stream) -> InputRecord {

@@ -30,9 +30,14 @@ impl Ends {
         }
     }
 
+    /// Whether a record has come after the statement.
+    pub fn is_after(&self, input: &InputRecord) -> bool {
+        input.record.offset as usize >= self.0[input.partition as usize]
+    }
+
     pub fn expected(&self, inputs: &[InputRecord]) -> Vec<RawRecord> {
         let mut later = inputs.to_vec();
-        later.retain(|input| input.record.offset as usize >= self.0[input.partition as usize]);
+        later.retain(|input| self.is_after(input));
         evaluate(&later, batch::quotients)
     }
 }

@@ -3,7 +3,8 @@
 mod operators;
 
 use highwater_sim::rng::Stream;
-use highwater_sql_engine::Catalog;
+use highwater_sql_engine::{Catalog, ON_ERROR, PersistentQuery};
+use highwater_streams_engine::Culprit;
 
 use super::evolution::{PRICES, SALES};
 use super::latest::RECENT;
@@ -23,7 +24,7 @@ pub(super) struct Statement {
     effect: Effect,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 enum Effect {
     Declared(&'static str),
     Dropped(&'static str),
@@ -31,6 +32,8 @@ enum Effect {
     Replaced,
     Paused,
     Resumed,
+    /// The query with this id no longer stops there.
+    Continued(String, Culprit),
 }
 
 /// What the clients do besides starting the job's query.
@@ -54,15 +57,24 @@ impl Statement {
         Self { text: text.into(), effect }
     }
 
+    /// The statement that a stopped query advises.
+    pub fn way_on(query: &PersistentQuery, culprit: Culprit) -> Self {
+        Self::new(query.way_on(&culprit), Effect::Continued(query.id.clone(), culprit))
+    }
+
     pub fn is_done(&self, catalog: &Catalog) -> bool {
         let mut queries = catalog.queries.values();
-        match self.effect {
+        match &self.effect {
             Effect::Declared(name) => catalog.sources.contains_key(&name.to_uppercase()),
             Effect::Dropped(name) => !catalog.sources.contains_key(&name.to_uppercase()),
             Effect::Written(name) => queries.any(|query| query.sink.eq_ignore_ascii_case(name)),
             Effect::Replaced => queries.any(|query| query.statement.contains("REPLACE")),
             Effect::Paused => queries.any(|query| query.is_paused),
             Effect::Resumed => queries.all(|query| !query.is_paused),
+            Effect::Continued(id, culprit) => catalog.queries.get(id).is_none_or(|query| match culprit {
+                Culprit::Record(place) => query.skipped_records.contains(place),
+                Culprit::Result => query.properties.contains_key(ON_ERROR),
+            }),
         }
     }
 }

@@ -26,7 +26,7 @@ pub(super) fn define(context: StatementContext<'_>, id: &Name, handling: &Handli
             query.properties.insert(ON_ERROR.to_owned(), value_of(*choice).to_owned());
         }
         Handling::SkipRecord { topic, partition, offset } => {
-            let is_internal = topic.starts_with(&format!("{}-", application(platform, &query.id)));
+            let is_internal = topic.contains(&format!("{}-", query.id));
             if !is_internal && !query.plan()?.root.sources().iter().any(|source| source.topic == *topic) {
                 fail!(id.span => "the query does not read the topic {topic}");
             }
@@ -46,7 +46,9 @@ pub(super) fn define(context: StatementContext<'_>, id: &Name, handling: &Handli
 
 /// The dead-letter topic of a query.
 pub(super) fn letters_of(platform: &dyn Platform, query: &PersistentQuery) -> String {
-    dead_letter_topic(&application(platform, &query.id))
+    // Without a server, a query's application has its id.
+    let application = platform.server().map(|server| server.application(&query.id));
+    dead_letter_topic(application.as_ref().unwrap_or(&query.id))
 }
 
 /// Fails unless the caller may see the records that a query reads, as its errors and dead letters show them.
@@ -63,9 +65,4 @@ pub(super) fn authorize_letters(context: StatementContext<'_>, query: &Persisten
         context.platform.authorize(topic, Access::Read)?;
     }
     authorize_inputs(context.platform, query)
-}
-
-/// Without a server, a query's application has its id.
-fn application(platform: &dyn Platform, query: &str) -> String {
-    platform.server().map_or_else(|| query.to_owned(), |server| server.application(query))
 }

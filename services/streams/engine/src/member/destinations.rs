@@ -34,6 +34,7 @@ pub(super) struct Destinations {
     /// The client's `allow.auto.create.topics`.
     may_auto_create: bool,
     dead_letter_topic: Option<Arc<str>>,
+    replication_factor: i16,
     ask_at: Option<Instant>,
     describing: Option<CommandId>,
     creating: Option<CommandId>,
@@ -44,7 +45,7 @@ pub(super) struct Destinations {
 
 impl Destinations {
     pub fn new(may_auto_create: bool, settings: &Settings) -> Self {
-        Self { may_auto_create, dead_letter_topic: settings.dead_letter_topic.clone(), ..Self::default() }
+        Self { may_auto_create, dead_letter_topic: settings.dead_letter_topic.clone(), replication_factor: settings.replication_factor, ..Self::default() }
     }
 
     pub fn waits_for(&self, id: CommandId) -> bool {
@@ -122,7 +123,7 @@ impl Destinations {
             return Some("the topic does not exist".to_owned());
         }
         if self.creating.is_none() {
-            let topics = vec![admin::topics::new_topic(topic, -1, -1, [])];
+            let topics = vec![admin::topics::new_topic(topic, -1, self.replication_factor, [])];
             let request = admin::topics::create(topics, CREATE_TIMEOUT_MS);
             self.creating = Some(requests.call(Target::Controller, request));
         }
