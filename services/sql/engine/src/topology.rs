@@ -29,7 +29,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_sql_expr::{Compiled, Context, Expr, value};
+use highwater_sql_expr::{Compiled, Context, Expr, Op, value};
 use highwater_sql_syntax::ast::SourceKind;
 use highwater_sql_syntax::{Error, Result, Type, fail};
 use highwater_streams_engine::{Builder, Topology};
@@ -245,6 +245,11 @@ impl Assembly<'_> {
     fn observer_of(&self, step: &Step) -> StepObserver {
         self.observer.of_step(step.id)
     }
+}
+
+/// Whether evaluating an expression can fail.
+fn is_computed(expr: &Expr) -> bool {
+    !matches!(expr.op, Op::Column(..) | Op::Literal(..))
 }
 
 fn types_of(exprs: &[Expr]) -> Vec<Type> {

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use highwater_serdes::Data;
-use highwater_sql_expr::{Op, ZonedWindows};
+use highwater_sql_expr::ZonedWindows;
 use highwater_sql_syntax::ast::{Shape, Window};
 use highwater_sql_syntax::{Result, Type};
 use highwater_streams_engine::{ElementAggregate as _, Grouped, Sessions, Table, Windows};
@@ -69,7 +69,7 @@ impl Assembly<'_> {
         let rows = self.stored(input)?;
         let arguments = aggregation.calls.iter().flat_map(|call| &call.args);
         let computed: Vec<_> =
-            arguments.filter(|argument| !matches!(argument.op, Op::Column(..) | Op::Literal(..))).cloned().collect();
+            arguments.filter(|argument| super::is_computed(argument)).cloned().collect();
         if computed.is_empty() {
             return Ok(rows);
         }

@@ -63,8 +63,18 @@ impl Assembly<'_> {
         });
 
         let partition = self.evaluator(step, &over.ordering.partition)?;
+        // The functions run when a row is released. A record can only fail by itself before it waits.
+        let arguments = over.functions.iter().flat_map(|function| match function {
+            OverFunction::RowNumber => &[][..],
+            OverFunction::Lag { value, .. } => std::slice::from_ref(value),
+            OverFunction::Aggregate { call, .. } => &call.args[..],
+        });
+        let computed: Vec<_> = arguments.filter(|argument| super::is_computed(argument)).cloned().collect();
+        let arguments = self.evaluator(step, &computed)?;
+
         let placed = self.step(input)?.into_stream()?.flat_map(move |key, row| {
             let mut row = partition.observer.require_value(row)?;
+            arguments.values(&row);
             row.0.push(key.map_or(Value::Null, |key| Value::Bytes(key.into())));
             Some((partition_key(partition.values(&row)), row))
         });
