@@ -192,3 +192,28 @@ fn a_call_to_an_unavailable_service_is_repeated_in_its_place() {
     driver.advance_wall_clock(SECOND).unwrap();
     assert_eq!(values(&mut driver, "out"), [1, 2]);
 }
+
+#[test]
+fn a_record_without_a_group_stops_an_aggregation_unless_it_is_skipped() {
+    let aggregations: [fn(&Builder); 3] = [
+        |builder| _ = builder.stream::<i64, i64>("in").group_by(|_, _| None::<i64>).count("counts"),
+        |builder| {
+            let grouped = builder.stream::<i64, i64>("in").group_by(|_, _| None::<i64>);
+            _ = grouped.windowed_by(Windows::tumbling(SECOND)).count("counts");
+        },
+        |builder| _ = builder.table::<i64, i64>("in").group_by(|_, value| (None::<i64>, value)).count("counts"),
+    ];
+
+    for aggregation in aggregations {
+        let builder = Builder::new();
+        aggregation(&builder);
+        let topology = builder.build().unwrap();
+
+        let error = TestDriver::new(&topology).unwrap().pipe("in", 1_i64, 1_i64, 0).unwrap_err();
+        assert!(error.to_string().contains("offset 0 of in-0: its group is null"), "{error}");
+
+        let mut driver = TestDriver::with_config(&topology, [("processing.exception.handler", "skip")]).unwrap();
+        pipe(&mut driver, [1], 0);
+        assert_eq!(drops(&driver), [(DropReason::NullKey, 1)]);
+    }
+}

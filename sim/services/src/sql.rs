@@ -123,7 +123,11 @@ pub(crate) fn tenant(service: Service, seed: u64, rng_seed: u64, bug: Option<Bug
         extra,
         handling,
         wants_queries: true,
-        clients: if fixed.is_some() { Vec::new() } else { scripts.into_iter().chain([Vec::new()]).map(client).collect() },
+        clients: if fixed.is_some() {
+            Vec::new()
+        } else {
+            scripts.into_iter().chain([Vec::new()]).map(client).collect()
+        },
         fixed,
         bug,
         rng,

@@ -44,7 +44,8 @@ pub trait Workload: 'static {
     ///
     /// # Errors
     /// It cannot be computed.
-    fn expected(&self, inputs: &[InputRecord], letters: &[InputRecord], settings: &Settings) -> Result<Written, String>;
+    fn expected(&self, inputs: &[InputRecord], letters: &[InputRecord], settings: &Settings)
+    -> Result<Written, String>;
 }
 
 /// Computes [`Workload::expected`].

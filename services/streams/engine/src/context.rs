@@ -24,7 +24,7 @@ use crate::error::fail;
 use crate::layout::Layout;
 use crate::state::{Blob, State};
 use crate::topology::{Graph, Handler, NodeId, StoreId, TopicId};
-use crate::{Result, Settings};
+use crate::{Policy, Result, Settings};
 
 /// The end of the year 9999. No timestamp or duration is greater, so their sums cannot overflow.
 pub(crate) const TIME_MAX: i64 = 253_402_300_799_999;
@@ -154,6 +154,17 @@ impl Context<'_> {
     pub fn drops_null(&mut self, node: NodeId, is_key_null: bool, is_value_null: bool) -> Result<bool> {
         let reason = if is_key_null { DropReason::NullKey } else { DropReason::NullValue };
         if is_key_null || is_value_null { self.drop_record(node, reason).map(|()| true) } else { Ok(false) }
+    }
+
+    /// Like [`drops_null`](Self::drops_null), for an aggregation. Its result would lack a value without a key, so such a
+    /// record fails.
+    #[inline]
+    pub fn lacks_group(&mut self, node: NodeId, is_key_null: bool, is_value_null: bool) -> Result<bool> {
+        if is_key_null && !is_value_null && self.shared.settings.on_failure != Policy::Skip {
+            self.failure = DropReason::NullKey;
+            fail!(Record, "its group is null: give it a key, or filter it out");
+        }
+        self.drops_null(node, is_key_null, is_value_null)
     }
 
     /// The bytes of a key that is not null.

@@ -1,4 +1,4 @@
-//! How many records a task has dropped or altered, and why.
+//! How many records a task has dropped, and why.
 //!
 //! The counts are part of the task's checkpoint. So they commit with the results, and survive restarts and rebalances.
 
@@ -14,13 +14,14 @@ use serde::{Deserialize, Serialize};
 use crate::checkpoint::Checkpoint;
 use crate::{DropReason, Error, Result};
 
-/// The records that some tasks have dropped or altered since the application's first start.
+/// The records that some tasks have dropped since the application's first start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deviations {
     /// By operator and reason.
     pub dropped: BTreeMap<String, BTreeMap<DropReason, u64>>,
-    /// By reason, from the checkpoints of earlier versions.
-    pub altered: BTreeMap<String, u64>,
+    /// Members of version 0.1.6 cannot read a checkpoint without this field. What they have counted in it is ignored.
+    #[serde(skip_deserializing)]
+    altered: BTreeMap<String, u64>,
 }
 
 /// For SQL, whose functions have no context: takes their counts and failures to the task that runs them. Each thread
@@ -51,9 +52,9 @@ impl Deviations {
         total
     }
 
-    /// Whether no record was dropped or altered.
+    /// Whether no record was dropped.
     pub fn is_empty(&self) -> bool {
-        self.dropped.is_empty() && self.altered.is_empty()
+        self.dropped.is_empty()
     }
 
     /// The dropped records of all operators.
@@ -84,7 +85,6 @@ impl Deviations {
         for (operator, counts) in &other.dropped {
             combine(self.dropped.entry(operator.clone()).or_default(), counts, operation);
         }
-        combine(&mut self.altered, &other.altered, operation);
     }
 }
 
@@ -140,5 +140,17 @@ fn combine<K: Clone + Ord>(counts: &mut BTreeMap<K, u64>, others: &BTreeMap<K, u
     for (key, other) in others {
         let count = counts.entry(key.clone()).or_default();
         *count = operation(*count, *other);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_counts_of_the_last_release_can_be_read_and_that_release_can_read_these() {
+        let stored = r#"{"dropped":{"source":{"unreadable":2}},"altered":{"overflow":3}}"#;
+        let counts: Deviations = serde_json::from_str(stored).unwrap();
+        assert_eq!(serde_json::to_string(&counts).unwrap(), r#"{"dropped":{"source":{"unreadable":2}},"altered":{}}"#);
     }
 }

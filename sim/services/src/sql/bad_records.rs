@@ -88,7 +88,11 @@ impl Handling {
 }
 
 /// The records that a query was told to skip, and those that it has kept as dead letters.
-fn excused(query: &PersistentQuery, inputs: &[InputRecord], letters: &[InputRecord]) -> Result<BTreeSet<Place>, String> {
+fn excused(
+    query: &PersistentQuery,
+    inputs: &[InputRecord],
+    letters: &[InputRecord],
+) -> Result<BTreeSet<Place>, String> {
     let by_place: BTreeMap<_, _> = inputs.iter().map(|input| (place_of(input), &input.record)).collect();
     let topic = dead_letter_topic(&application(SERVICE, &query.id));
 

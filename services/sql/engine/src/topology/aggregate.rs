@@ -68,8 +68,7 @@ impl Assembly<'_> {
     fn with_checked_arguments(&self, step: &Step, aggregation: &Aggregation, input: &Step) -> Result<Flow> {
         let rows = self.stored(input)?;
         let arguments = aggregation.calls.iter().flat_map(|call| &call.args);
-        let computed: Vec<_> =
-            arguments.filter(|argument| super::is_computed(argument)).cloned().collect();
+        let computed: Vec<_> = arguments.filter(|argument| super::is_computed(argument)).cloned().collect();
         if computed.is_empty() {
             return Ok(rows);
         }

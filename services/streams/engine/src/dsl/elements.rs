@@ -237,7 +237,7 @@ impl<V: Data, A: Data> WithElements<V, A> {
         let wanted = old_values.clone();
         let changes = updates.then(&format!("aggregate {name}"), &[store], move |cx, node, record| {
             let Record { key, value: update, timestamp } = record;
-            if cx.drops_null(node, key.is_null(), update.new.is_none() && update.old.is_none())? {
+            if cx.lacks_group(node, key.is_null(), update.new.is_none() && update.old.is_none())? {
                 return Ok(());
             }
 

@@ -19,7 +19,7 @@ pub(super) type Fold<K, V, A> = Arc<dyn Fn(&K, V, Option<A>) -> A + Send + Sync>
 type Keyed<K, V> = Rc<dyn Fn(&str) -> Stream<K, V>>;
 
 /// A stream that is grouped by key. An aggregation's name is that of its store, and of its repartition if one is needed.
-/// Records with a null key are dropped.
+/// A record with a null key fails.
 ///
 /// # Examples
 /// ```
@@ -66,7 +66,7 @@ impl<K: Data, V: Data> Grouped<K, V> {
                 return stream.clone();
             }
             let with_keys: Stream<K, V> = stream.then(&format!("group {name}"), &[], |cx, node, record| {
-                if cx.drops_null(node, record.key.is_null(), false)? { Ok(()) } else { cx.forward(node, record) }
+                if cx.lacks_group(node, record.key.is_null(), false)? { Ok(()) } else { cx.forward(node, record) }
             });
             with_keys.repartition(name, None)
         };
@@ -176,7 +176,7 @@ impl<K: Data, V: Clone + 'static> Grouped<K, V> {
 
         let changes = (self.keyed)(name).then(&format!("{operator} {name}"), &[store], move |cx, node, record| {
             let Record { key, value, timestamp } = record;
-            if cx.drops_null(node, key.is_null(), is_null(&value))? {
+            if cx.lacks_group(node, key.is_null(), is_null(&value))? {
                 return Ok(());
             }
 

@@ -241,8 +241,9 @@ impl<K: Data, V: Data> Groups<K, V> {
 
         // They were on time, however far the watermark has jumped.
         let count = values.len();
-        let records = Record::new(cx.stored(pending, slot.key)?, values, slot.time);
-        cx.isolate(node, |cx| self.apply(cx, node, records, None, slot.time), || None)?;
+        let records: Record<K, Vec<V>> = Record::new(cx.stored(pending, slot.key)?, values, slot.time);
+        let letter = cx.letter_of(&records.key, records.value.first(), false);
+        cx.isolate(node, |cx| self.apply(cx, node, records, None, slot.time), || letter)?;
         Ok(count)
     }
 

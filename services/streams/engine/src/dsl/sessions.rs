@@ -167,7 +167,7 @@ impl<K: Data, V: Clone + 'static> SessionGrouped<K, V> {
         let input = (self.grouped.keyed)(name);
         aggregation.attach(&format!("{operator} {name}"), &input, |aggregation, cx, node, record| {
             let Record { key, value, timestamp } = record;
-            if cx.drops_null(node, key.is_null(), false)? {
+            if cx.lacks_group(node, key.is_null(), false)? {
                 return Ok(());
             }
             aggregation.add(cx, node, Record::new(key, Partial::of_record(value, timestamp), timestamp))?;

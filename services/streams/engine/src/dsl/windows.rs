@@ -279,7 +279,7 @@ impl<K: Data, V: Clone + 'static> WindowGrouped<K, V> {
 
         let input = (self.grouped.keyed)(name);
         aggregation.attach(&format!("{operator} {name}"), &input, move |aggregation, cx, node, record| {
-            if cx.drops_null(node, record.key.is_null(), is_sliding && is_null(&record.value))? {
+            if cx.lacks_group(node, record.key.is_null(), is_sliding && is_null(&record.value))? {
                 return Ok(());
             }
             let stream_time = cx.state.observe(aggregation.store, record.timestamp);

@@ -45,7 +45,12 @@ pub(super) struct Destinations {
 
 impl Destinations {
     pub fn new(may_auto_create: bool, settings: &Settings) -> Self {
-        Self { may_auto_create, dead_letter_topic: settings.dead_letter_topic.clone(), replication_factor: settings.replication_factor, ..Self::default() }
+        Self {
+            may_auto_create,
+            dead_letter_topic: settings.dead_letter_topic.clone(),
+            replication_factor: settings.replication_factor,
+            ..Self::default()
+        }
     }
 
     pub fn waits_for(&self, id: CommandId) -> bool {

@@ -23,7 +23,7 @@ pub struct Stats {
     pub processed: u64,
     /// By operator and reason. A record counts when its transaction commits.
     pub dropped: BTreeMap<(String, DropReason), u64>,
-    /// What its present tasks have dropped or altered, also in earlier runs and on other members.
+    /// What its present tasks have dropped, also in earlier runs and on other members.
     pub deviations: Deviations,
     /// The error of the last record that was skipped.
     pub last_skipped: Option<String>,

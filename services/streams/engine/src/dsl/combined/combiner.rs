@@ -66,7 +66,7 @@ impl<K: Data, V: 'static, A: Data> Combiner<K, V, A> {
     ) -> Stream<K, Partial<A>> {
         let partials =
             input.then(&format!("combine {name}"), &[], move |cx, node, Record { key, value, timestamp }| {
-                if cx.drops_null(node, key.is_null(), false)? {
+                if cx.lacks_group(node, key.is_null(), false)? {
                     return Ok(());
                 }
 

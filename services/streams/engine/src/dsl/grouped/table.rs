@@ -68,8 +68,12 @@ impl<K: Data, V: Data> GroupedTable<K, V> {
                 return Ok(());
             }
 
+            let mut new = change.new.map(|row| select(&key, row)).filter(|(_, value)| !value.is_null());
+            if cx.lacks_group(node, new.as_ref().is_some_and(|(group, _)| group.is_null()), false)? {
+                new = None;
+            }
+
             let regroup = |row| Some(select(&key, row)).filter(|(group, value)| !group.is_null() && !value.is_null());
-            let new = change.new.and_then(regroup);
             let old = cx.of_old_row(|| change.old.and_then(regroup));
             forward_updates(cx, node, new, old, timestamp)
         }))
