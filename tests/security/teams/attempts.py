@@ -192,6 +192,7 @@ def sql(own, other):
         f"CREATE OR REPLACE STREAM {stream} (item STRING) WITH (KAFKA_TOPIC='{own.name}-orders', VALUE_FORMAT='JSON')",
         f"ALTER STREAM {stream} ADD COLUMN extra INT",
         f"ALTER QUERY {other.query_id} OWNER TO '{own.owner.name}'",
+        f"ALTER QUERY {other.query_id} ON ERROR STOP",
         f"PAUSE {other.query_id}",
         f"DROP STREAM {other.name}_copy",
         f"RESUME {other.query_id}",

@@ -39,6 +39,7 @@ SYNTAX = {
     "Statement::InsertSelect": "INSERT .* SELECT",
     "Statement::Alter": "ALTER .* ADD COLUMN",
     "Statement::Transfer": "ALTER .* OWNER TO",
+    "Statement::Handle": "ALTER QUERY .* (ON ERROR|SKIP RECORD)",
     "Statement::Drop": "DROP (STREAM|TABLE)",
     "Statement::CreateType": "CREATE TYPE",
     "Statement::DropType": "DROP TYPE",

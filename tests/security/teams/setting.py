@@ -280,6 +280,7 @@ class Team:
         (query,) = self.queries()
         self.query_id = query["id"]
 
+        ok(self.owner.sql(f"ALTER QUERY {self.query_id} ON ERROR SKIP"))
         assert self.owner.command(f"produce {name}-orders", "this is not JSON\n").status == 0
         wait_for("processing log", lambda: self.query_id in self.owner.sql("SELECT * FROM KSQL_PROCESSING_LOG").text)
 

@@ -1,4 +1,4 @@
-"""Bad input fails its statement or gets a line in the processing log, and another query goes on."""
+"""Bad input fails its statement, or is skipped on request with a line in the processing log, and another query goes on."""
 
 import json
 import socket
@@ -31,7 +31,7 @@ def statements_fail_alone(server):
 def records_get_a_line_in_the_log(broker, server):
     values = (b"\xff{", b'{"n": 0}', b'{"n": "x"}', b'{"n": 5}')
     produce(broker.bootstrap, "numbers", [(None, value) for value in values])
-    server.wait_for_rows("SELECT share FROM shares;", [[None], [20]])
+    server.wait_for_rows("SELECT share FROM shares;", [[20]])
     server.wait_for_rows("SELECT message->type, COUNT(*) FROM ksql_processing_log GROUP BY 1 ORDER BY 1;",
                          [[0, 2], [1, 1]])
 
@@ -70,7 +70,7 @@ def main():
     limits = {"highwater.query.memory.bytes": 32 << 20, "highwater.statements.max": 4}
     with Broker() as broker, SqlServer(broker, limits) as server:
         server.run(declare("numbers", "n INT") + declare("large", "n INT, text STRING") +
-                   "CREATE STREAM shares AS SELECT 100 / n AS share FROM numbers;")
+                   "SET 'highwater.on.error' = 'skip'; CREATE STREAM shares AS SELECT 100 / n AS share FROM numbers;")
         produce(broker.bootstrap, "large", [(None, json.dumps({"n": n, "text": "x" * 1000})) for n in range(2000)])
         statements_fail_alone(server)
         records_get_a_line_in_the_log(broker, server)

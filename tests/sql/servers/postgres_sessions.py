@@ -182,10 +182,10 @@ def skipped_records_give_a_notice(broker: Broker, server: SqlServer) -> None:
     notices = []
     with connect(server) as connection:
         connection.add_notice_handler(lambda notice: notices.append(notice.message_primary))
-        assert connection.execute("SELECT item FROM sales").fetchall() == [("tea",)]
-
-        connection.execute("SET skip_unreadable_records = off")
         assert state_of(connection, "SELECT item FROM sales") == "22000"
+
+        connection.execute("SET skip_unreadable_records = on")
+        assert connection.execute("SELECT item FROM sales").fetchall() == [("tea",)]
     assert len(notices) == 1 and "skipped" in notices[0], notices
 
 

@@ -13,7 +13,8 @@ import { badge, banner, button, code, empty, link, stateBadge } from "../widgets
 /**
  * @typedef {{id: string, state: string, queryString: string, sinks: string[], sinkKafkaTopics: string[],
  *   droppedRecords?: Record<string, number>, stalled?: string | null, problems?: string[], owner?: string | null,
- *   suspended?: string | null, isManaged?: boolean, alteredRecords?: Record<string, number>}} Query
+ *   suspended?: string | null, isManaged?: boolean, continueWith?: string | null,
+ *   stoppedAt?: {topic: string, partition: number, offset: number} | null}} Query
  */
 
 /**
@@ -57,14 +58,15 @@ export function problemBanner(queries) {
 }
 
 /** @param {Query} query */
-export function queryState({ state, stalled, suspended }) {
+export function queryState({ state, stalled, suspended, continueWith }) {
   if (suspended) return badge("Paused: missing permission", "warning");
+  if (continueWith && state === "ERROR") return badge("Stopped at a record", "bad");
   return stalled && state === "RUNNING" ? badge("Stalled", "bad") : stateBadge(state);
 }
 
 /** @param {Query} query */
-function droppedBadges({ droppedRecords, alteredRecords }) {
-  const reasons = Object.entries({ ...droppedRecords, ...alteredRecords }).filter(([, records]) => records > 0);
+function droppedBadges({ droppedRecords = {} }) {
+  const reasons = Object.entries(droppedRecords).filter(([, records]) => records > 0);
   if (reasons.length === 0) return h("span", { class: "muted" }, "None");
   return reasons.map(([reason, records]) =>
     h("div", {}, badge(`${count(records)} ${reason.replaceAll("_", " ")}`, "warning")),
@@ -100,10 +102,16 @@ export function queryTable(view, rows) {
       consequence: `It stops for good, and its state is deleted. The topic ${it.sinkKafkaTopics.join(", ")} stays.`,
       run: async () => (await statement("TERMINATE", it), `Terminated ${it.id}.`),
     });
+  const proceed = (/** @type {Query} */ { id, continueWith, stoppedAt }) =>
+    continueWith &&
+    button(stoppedAt ? "Skip record" : "Use dead letters", () =>
+      perform(view, `${id} continues.`, () => execute(continueWith)),
+    );
   const actions = (/** @type {Query} */ it) => {
     const verb = it.state === "PAUSED" ? "Resume" : "Pause";
     return [
       button("Explain", () => explain(it)),
+      it.isManaged && proceed(it),
       it.isManaged && button(verb, () => perform(view, `${verb}d ${it.id}.`, () => statement(verb, it))),
       it.isManaged && button("Terminate", () => terminate(it), { class: "danger" }),
     ];
@@ -117,7 +125,7 @@ export function queryTable(view, rows) {
       { name: "Id", cell: (it) => h("span", { class: "name" }, it.id), sort: (it) => it.id },
       { name: "State", cell: queryState, sort: (it) => it.state },
       ...ownerColumn(rows, (it) => it.owner),
-      { name: "Dropped or altered", cell: droppedBadges },
+      { name: "Dropped", cell: droppedBadges },
       { name: "Writes to", cell: (it) => it.sinkKafkaTopics.map((topic) => link("topics", topic)) },
       { name: "Statement", kind: "text", cell: (it) => h("code", {}, it.queryString) },
       { name: "Actions", kind: "actions", cell: actions },

@@ -4,7 +4,8 @@ use highwater_client_machine::Position;
 use highwater_formats::framing::{Framed, SchemaRef};
 use highwater_formats::transcoder::{JsonForm, Transcoder};
 use highwater_sql_expr::Value;
-use highwater_sql_syntax::{Result, Type};
+use highwater_sql_syntax::ast::Name;
+use highwater_sql_syntax::{Result, Span, Type};
 
 use super::context::StatementContext;
 use super::{Outcome, handling};
@@ -31,6 +32,10 @@ pub(super) fn run(
 
     // No ACL names a query's dead-letter topic, so the server reads it for those who may read what it is made of.
     let query = context.catalog.queries.values().find(|query| handling::letters_of(platform, query) == topic);
+    let is_visible = |id: &str| {
+        context.catalog.visible_query(platform, &Name { text: id.to_owned(), span: Span::default() }).is_ok()
+    };
+    let query = query.filter(|query| is_visible(&query.id));
     let authorize = || query.map_or(Ok(()), |query| handling::authorize_letters(context, query));
     authorize()?;
     let reader: &dyn Platform = match platform.server() {

@@ -1,0 +1,102 @@
+"""A query stops before a record that it cannot take, and continues exactly once after the statement that it advises."""
+
+import json
+import time
+
+from harness import Broker, wait_for
+from servers import consume, produce
+from sql_server import SqlServer, declare
+
+SCRIPT = declare("sales", "shop STRING, n INT") + """
+CREATE STREAM shares AS SELECT shop, 100 / n AS share FROM sales;
+CREATE STREAM shops AS SELECT shop FROM sales;
+"""
+UNREADABLE, FAILING = b'{"shop": "a", "n": 2.5}', b'{"shop": "a", "n": 0}'
+
+
+def good(n):
+    return json.dumps({"shop": "a", "n": n}).encode()
+
+
+def write(broker, *values):
+    produce(broker.bootstrap, "sales", [(None, value) for value in values])
+
+
+def query_of(server, sink="SHARES"):
+    return next(query for query in server.run("SHOW QUERIES;")[0]["queries"] if query["sinks"] == [sink])
+
+
+def stop_at(server, offset):
+    place = {"topic": "sales", "partition": 0, "offset": offset}
+    wait_for(lambda: f"a stop at {offset}, but {query_of(server)}", lambda: query_of(server)["stoppedAt"] == place, 60)
+    return query_of(server)
+
+
+def expect_shares(server, *shares):
+    server.wait_for_rows("SELECT share FROM shares;", [[share] for share in shares])
+
+
+def two_servers_stop_and_continue():
+    with Broker() as broker, SqlServer(broker) as one, SqlServer(broker) as other:
+        one.run(SCRIPT)
+        write(broker, good(1), UNREADABLE, good(2), FAILING, good(4))
+
+        stop_at(other, 1)
+        query = stop_at(one, 1)
+        assert query["state"] == "ERROR" and "2.5" in query["problems"][0], query
+        assert f'highwater_sql_query_stopped{{query="{query["id"]}"}} 1' in one.get("/metrics").text
+        expect_shares(one, 100)
+
+        # The other query does not read the column, and the stopped one does not start over and over.
+        one.wait_for_rows("SELECT COUNT(*) FROM shops;", [[5]])
+        time.sleep(5)
+        assert one.log().count("the query has failed") == 1 and one.get("/ready").ok, one.log()
+
+        other.run(query["continueWith"])
+        stop_at(other, 3)
+        one.kill()
+        expect_shares(other, 100, 50)
+
+        other.run(f"ALTER QUERY {query['id']} ON ERROR DEAD LETTER;")
+        one.start()
+        write(broker, UNREADABLE, good(5))
+        expect_shares(one, 100, 50, 25, 20)
+
+        query = query_of(one)
+        assert query["state"] == "RUNNING", query
+        assert [letter.value() for letter in consume(broker.bootstrap, query["deadLetterTopic"])] == [FAILING, UNREADABLE]
+        assert one.rows(f"PRINT '{query['deadLetterTopic']}' FROM BEGINNING LIMIT 1;")[0][-1] == FAILING.decode()
+
+
+def a_headless_server_continues_by_its_file_or_its_keys():
+    with Broker() as broker:
+        with SqlServer(broker, script=SCRIPT) as server:
+            write(broker, good(1), FAILING, good(2), UNREADABLE, good(4), FAILING)
+            script = SCRIPT + stop_at(server, 1)["continueWith"]
+
+        with SqlServer(broker, {"ksql.fail.on.deserialization.error": "false"}, script=script) as server:
+            stop_at(server, 5)
+            expect_shares(server, 100, 50, 25)
+
+
+def a_rejected_result_is_skipped_by_the_key_of_ksqldb():
+    large = json.dumps({"shop": "x" * 600_000, "n": 1}).encode()
+    script = declare("sales", "shop STRING, n INT") + "CREATE STREAM shares AS SELECT shop + shop, n share FROM sales;"
+    with Broker() as broker:
+        with SqlServer(broker, script=script) as server:
+            write(broker, good(1), large, good(2))
+            stop_at(server, 1)
+
+        with SqlServer(broker, {"ksql.fail.on.production.error": "false"}, script=script) as server:
+            expect_shares(server, 1, 2)
+
+
+def main():
+    two_servers_stop_and_continue()
+    a_headless_server_continues_by_its_file_or_its_keys()
+    a_rejected_result_is_skipped_by_the_key_of_ksqldb()
+    print("queries stopped before bad records, and continued")
+
+
+if __name__ == "__main__":
+    main()
