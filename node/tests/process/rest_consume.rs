@@ -308,13 +308,16 @@ fn the_records_of_a_response_that_is_stuck_come_again() {
 fn only_committed_records_are_read_by_default() {
     let (fixture, client) = start("1", "");
     let runtime = crate::transactions::runtime();
-    let _open = runtime.block_on(crate::transactions::write_one_of_each(&fixture));
+    let open = runtime.block_on(crate::transactions::write_one_of_each(&fixture));
 
     until(|| values(&client.read("").1) == json!(["committed"]));
     assert_eq!(values(&client.read("isolation=read_uncommitted").1), json!(["aborted", "committed", "open"]));
     assert_eq!(client.read("offset=5"), (200, json!([])), "it is behind the open transaction");
     assert_eq!(client.read("offset=6").0, 416);
     assert_eq!(values(&client.subscribe("g", true).take(1)), json!(["committed"]));
+
+    runtime.block_on(open.commit()).unwrap();
+    until(|| values(&client.read("offset=-1").1) == json!(["open"]));
 }
 
 #[test]

@@ -18,6 +18,7 @@ use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_client_machine::{Event, Isolation, Operation, OutOfRange, Position, TopicPartition};
 use highwater_fair_pool::FairPool;
 use highwater_http::{Response, Stream, StreamError};
+use highwater_metadata::lag::RECORDS_END;
 use highwater_wire::records::Record;
 use serde::Serialize;
 use serde_json::json;
@@ -193,7 +194,12 @@ impl Query {
 
         let start = match self.start {
             Start::Beginning => log_start,
-            Start::BeforeEnd(distance) => log_end.saturating_sub_unsigned(distance).max(log_start),
+            Start::BeforeEnd(0) => log_end,
+            Start::BeforeEnd(distance) => {
+                // A transactional log ends with a marker, which is no record.
+                let records_end = look_up(RECORDS_END).await?.min(log_end);
+                records_end.saturating_sub_unsigned(distance).max(log_start)
+            }
             Start::Timestamp(timestamp) => {
                 Some(look_up(timestamp).await?).filter(|offset| *offset >= 0).unwrap_or(log_end)
             }
