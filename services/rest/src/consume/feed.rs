@@ -96,8 +96,8 @@ impl Feed {
         config.consumer.fetch_wait_max = FETCH_WAIT;
         config.consumer.isolation = settings.isolation;
         config.consumer.out_of_range = match settings.reset {
-            Boundary::Start => OutOfRange::Earliest,
-            Boundary::End => OutOfRange::Latest,
+            Boundary::End if settings.is_reset_set => OutOfRange::Latest,
+            Boundary::Start | Boundary::End => OutOfRange::Earliest,
         };
         Self {
             fetcher: Fetcher::new(&cluster.proxy, &cluster.caller, &config),
