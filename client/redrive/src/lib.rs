@@ -113,6 +113,12 @@ pub enum Cause {
          topic again, for all its readers, and with --skip-deleted gives the letter up"
     )]
     Deleted,
+    /// The group has letters that are not in its dead-letter topic.
+    #[error(
+        "{0} more are not in the dead-letter topic yet. The brokers write them at the group's next fetch, so start a \
+         consumer, and redrive again; `highwater cluster health` says if the topic is unusable"
+    )]
+    Unwritten(i64),
     /// A partition of the dead-letter topic begins after the position.
     #[error(
         "the letters below offset {1} of {0} were deleted before a redrive had read them, and some may have been this \
@@ -140,8 +146,13 @@ impl Cause {
             Self::Rejected(ErrorCode::InvalidRecordState) => true,
             Self::Rejected(code) => code.retriable(),
             Self::Call(error) => matches!(error, CallError::NotSent(_) | CallError::Unanswered(_)),
-            Self::Busy => true,
-            Self::Deleted | Self::NoCopy(_) | Self::UnreadTopic(_) | Self::Stopped | Self::Other(_) => false,
+            Self::Busy | Self::Unwritten(_) => true,
+            Self::Deleted
+            | Self::LettersDeleted(..)
+            | Self::NoCopy(_)
+            | Self::UnreadTopic(_)
+            | Self::Stopped
+            | Self::Other(_) => false,
         }
     }
 

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use highwater_base::ids::PartitionIndex;
 use highwater_client_machine::TopicPartition;
 use highwater_client_machine::admin::offsets::{EARLIEST, LATEST};
+use highwater_client_machine::admin::share_groups;
 use highwater_wire::metadata::MetadataResponseTopic;
 use highwater_wire::redrive_records::{OFFSETS_MAX, RedriveOutcome};
 use highwater_wire::{ErrorCode, Uuid};
@@ -41,7 +42,12 @@ pub async fn run(driver: &mut impl Driver, options: Options<'_>, report: &mut Re
     for (partition, unread) in run.begin(topic).await? {
         run.redrive_partition(&partition, unread).await?;
     }
-    Ok(())
+
+    if options.is_dry_run {
+        return Ok(());
+    }
+    let action = format!("redrive every letter of group {}", options.group);
+    run.retry(action, async |driver| check_all_are_written(driver, options.group).await).await
 }
 
 struct Run<'a, D> {
@@ -370,6 +376,14 @@ async fn plan(driver: &mut impl Driver, name: &str, stored: &Offsets) -> Result<
         plan.push((partition, start.min(end)..end));
     }
     Ok(plan)
+}
+
+async fn check_all_are_written(driver: &mut impl Driver, group: &str) -> Result<(), Cause> {
+    let described = cluster::describe_offsets(driver, group).await?;
+    match share_groups::rows(&described).map(|(_, row)| row.pending_dead_letters.max(0)).sum() {
+        0 => Ok(()),
+        pending => Err(Cause::Unwritten(pending)),
+    }
 }
 
 fn record_id(origin: &Origin, current_topic: Uuid) -> RecordId {

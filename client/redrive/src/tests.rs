@@ -21,6 +21,8 @@ struct Cluster {
     letters: Vec<Record>,
     /// The offsets of the kept letters, if the group has no dead-letter topic. Record 0 has been deleted.
     kept: Option<Vec<i64>>,
+    /// The letters that wait to be written to `dlq`.
+    unwritten: i64,
     position: i64,
     denies_position: bool,
     keeps_deleted: bool,
@@ -100,7 +102,8 @@ impl Cluster {
                     topic.topic_name = if request.groups[0].group_id == "g" { "jobs" } else { "dlq" }.into();
                     add(&mut topic.partitions).start_offset = self.position;
                     add(&mut topic.partitions).partition_index = 1;
-                    topic.partitions[0].pending_dead_letters = self.kept.as_ref().map_or(0, |kept| kept.len() as i64);
+                    topic.partitions[0].pending_dead_letters =
+                        self.kept.as_ref().map_or(self.unwritten, |kept| kept.len() as i64);
                     topic.partitions[1].lag = 0;
                 })
             }
@@ -258,6 +261,12 @@ fn letters_that_were_deleted_unread_stop_a_run() {
 
     cluster.keeps_deleted = false;
     assert_eq!(cluster.run(), (Report { redriven: 1, ..Report::default() }, None));
+}
+
+#[test]
+fn a_run_fails_at_its_end_if_letters_are_not_in_the_topic_yet() {
+    let mut cluster = Cluster { unwritten: 3, ..Cluster::new([letter(0, 0)]) };
+    assert_eq!(cluster.run(), (Report { redriven: 1, ..Report::default() }, Some(Cause::Unwritten(3))));
 }
 
 #[test]

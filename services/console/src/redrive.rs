@@ -131,8 +131,8 @@ impl Timer for ConsoleDriver<'_> {
 fn failure_of(RedriveError { action, cause }: RedriveError) -> Failure {
     let error_code = match &cause {
         Cause::Rejected(code) => Failure::of_kafka(*code, None).error_code,
-        Cause::Call(_) | Cause::Busy | Cause::Stopped => 503,
-        Cause::Deleted | Cause::NoCopy(_) | Cause::UnreadTopic(_) | Cause::Other(_) => 422,
+        Cause::Call(_) | Cause::Busy | Cause::Unwritten(_) | Cause::Stopped => 503,
+        Cause::Deleted | Cause::LettersDeleted(..) | Cause::NoCopy(_) | Cause::UnreadTopic(_) | Cause::Other(_) => 422,
     };
     Failure::new(error_code, format_args!("Cannot {action}: {cause}"))
 }
