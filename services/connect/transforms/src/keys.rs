@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use highwater_calendar_zoned::{DateFormat, Dialect};
+use highwater_calendar_zoned::{DateFormat, Dialect, Purpose};
 use highwater_connect_api::{Config, Error, Pattern, Problem, Result};
 
 /// The items of a list key.
@@ -22,8 +22,9 @@ pub(crate) fn pattern(config: &Config, key: &str) -> Result<Pattern> {
 }
 
 /// The date pattern in a key that is set.
-pub(crate) fn date_format(config: &Config, key: &str) -> Result<DateFormat> {
-    DateFormat::new(config.string(key), Dialect::Java).map_err(|error| Error::config(error).about(key))
+pub(crate) fn date_format(config: &Config, key: &str, purpose: Purpose) -> Result<DateFormat> {
+    DateFormat::new(config.string(key), Dialect::SimpleDateFormat, purpose)
+        .map_err(|error| Error::config(error).about(key))
 }
 
 /// The text in a key that must be set but may be empty.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use highwater_calendar_zoned::DateFormat;
+use highwater_calendar_zoned::{DateFormat, Purpose};
 use highwater_connect_api::{
     Config, Description, Error, Key, KeyType, Pattern, Plugin, Record, Result, Setup, Transform,
 };
@@ -100,7 +100,7 @@ struct TimestampRouter {
 
 impl TimestampRouter {
     fn create(Setup { config, .. }: &Setup) -> Result<Box<dyn Transform>> {
-        let timestamp_format = date_format(config, "timestamp.format")?;
+        let timestamp_format = date_format(config, "timestamp.format", Purpose::Print)?;
         Ok(Box::new(Self { topic_format: config.string("topic.format").to_owned(), timestamp_format }))
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use highwater_calendar::DAY_MS;
-use highwater_calendar_zoned::DateFormat;
+use highwater_calendar_zoned::{DateFormat, Purpose};
 use highwater_connect_api::model::{Kind, Schema, Type, Value};
 use highwater_connect_api::{
     Data, Description, Error, Key, KeyType, Plugin, Problem, Record, Result, SchemaCache, Setup, Side, Transform,
@@ -82,7 +82,8 @@ impl TimestampConverter {
         if target == Kind::String && !has_format {
             return Err(Problem::new("format", "is required if target.type is string").into());
         }
-        let format = has_format.then(|| date_format(config, "format")).transpose()?;
+        let purpose = if target == Kind::String { Purpose::Print } else { Purpose::Parse };
+        let format = has_format.then(|| date_format(config, "format", purpose)).transpose()?;
 
         let field = config.optional("field").unwrap_or_default().to_owned();
         let conversion = Conversion { field, target, format, unit_ns, nulls: Nulls::new(config) };

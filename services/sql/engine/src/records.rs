@@ -8,7 +8,7 @@ use highwater_client_machine::partition_of_key;
 use highwater_serdes::SerdeError;
 use highwater_sql_expr::json::Cell;
 use highwater_sql_expr::value::{self, is_null};
-use highwater_sql_expr::{TimePattern, Value};
+use highwater_sql_expr::{DateFormat, Value};
 use highwater_sql_syntax::ast::{Role, SourceKind};
 use highwater_sql_syntax::{Error, fail};
 use highwater_streams_engine::RawRecord;
@@ -46,7 +46,7 @@ pub(crate) struct Reader {
     selection: Option<Selection>,
     /// Whether a row is exactly the values in use, in their order.
     is_plain: bool,
-    time: Option<(Field, Option<TimePattern>)>,
+    time: Option<(Field, Option<DateFormat>)>,
 }
 
 /// A [`Slot`], with a position among the values in use.
@@ -76,7 +76,7 @@ pub(crate) struct Writer {
     window: Option<KeyWindow>,
     value: Codec,
     /// A position among the key's parts and then the values.
-    time: Option<(usize, Option<TimePattern>)>,
+    time: Option<(usize, Option<DateFormat>)>,
 }
 
 impl Reader {
@@ -393,10 +393,12 @@ fn split_off_time(key: &mut &[u8]) -> Result<i64> {
 }
 
 #[inline]
-fn time_of(value: &Value, pattern: Option<&TimePattern>) -> Result<i64> {
+fn time_of(value: &Value, pattern: Option<&DateFormat>) -> Result<i64> {
     let invalid = |why: &str| RecordError::new(None, SerdeError::new(why));
     let time = match (value, pattern) {
-        (Value::String(text), Some(pattern)) => Some(pattern.parse(text).map_err(|error| invalid(&error.to_string()))?),
+        (Value::String(text), Some(pattern)) => {
+            Some(pattern.parse(text).map_err(|error| invalid(&format!("'{text:.60}': {error}")))?)
+        }
         (other, _) => value::integer(other),
     };
     time.filter(|time| *time >= 0).ok_or_else(|| invalid("its TIMESTAMP column is NULL or negative"))

@@ -5,7 +5,7 @@ mod with;
 use std::collections::BTreeSet;
 
 use highwater_formats::SchemaType;
-use highwater_sql_expr::TimePattern;
+use highwater_sql_expr::DateFormat;
 use highwater_sql_syntax::ast::{Role, SourceKind};
 use highwater_sql_syntax::{Error, Result, Type, did_you_mean, fail};
 use serde::{Deserialize, Serialize};
@@ -246,7 +246,7 @@ impl Source {
     }
 
     /// The position in the layout of the column that has a record's time, and its pattern.
-    pub(crate) fn time_column(&self) -> Result<Option<(usize, Option<TimePattern>)>> {
+    pub(crate) fn time_column(&self) -> Result<Option<(usize, Option<DateFormat>)>> {
         let Some((name, pattern)) = &self.timestamp else { return Ok(None) };
         let layout = self.layout();
         let names = layout.iter().map(|(name, ..)| *name);
@@ -256,7 +256,7 @@ impl Source {
 
         match (layout[at].1, pattern) {
             (Type::String, Some(pattern)) => {
-                let pattern = TimePattern::new(pattern, None).map_err(Error::new)?;
+                let pattern = DateFormat::stored(pattern).map_err(Error::new)?;
                 Ok(Some((at, Some(pattern))))
             }
             (Type::BigInt | Type::Timestamp, None) => Ok(Some((at, None))),

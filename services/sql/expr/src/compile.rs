@@ -11,9 +11,9 @@ use highwater_sql_syntax::{Error, Result, Type, fail};
 use smallvec::SmallVec;
 
 use self::integers::Shortcut;
-use crate::functions::{Body, Function};
+use crate::functions::{Body, Function, pattern_compiler};
 use crate::value::{self, is_null, weight};
-use crate::{Expr, Op, TimePattern, Value};
+use crate::{Expr, Op, Value};
 
 /// The bytes of all intermediate results of one evaluation. It bounds the time of nested lambdas too.
 pub(crate) const WORK_BYTES_MAX: usize = 64 << 20;
@@ -218,12 +218,8 @@ fn compile_call(function: &'static Function, expr: &Expr, context: &Context, is_
         Body::Lazy(evaluate) => return Ok(Node::Lazy(evaluate, args)),
         Body::Strict(evaluate) | Body::Lenient(evaluate) => Box::new(evaluate),
         Body::Regex(inputs, prepare, evaluate) => prepared(expr, &about, inputs, prepare, evaluate)?,
-        Body::Timed(evaluate) => {
-            let prepare = |args: &Args<'_>| {
-                let zone = args.has(2).then(|| args.text(2));
-                TimePattern::new(args.text(1), zone).map_err(Error::new)
-            };
-            prepared(expr, &about, &[1, 2], prepare, evaluate)?
+        Body::Timed(purpose, evaluate) => {
+            prepared(expr, &about, &[1, 2], pattern_compiler(&expr.args, purpose), evaluate)?
         }
     };
     if is_tested && CONVERSIONS.contains(&function.name) {

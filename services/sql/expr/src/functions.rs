@@ -13,8 +13,9 @@ use fancy_regex::Regex;
 use highwater_sql_syntax::Result;
 
 pub(crate) use self::numbers::calculate;
+pub(crate) use self::time::pattern_compiler;
 use crate::compile::{Args, Frame};
-use crate::{Compiled, TimePattern, Value};
+use crate::{Compiled, DateFormat, Expr, Purpose, Value};
 
 /// The functions, by the sections of the manual. The first has the operators.
 pub const FUNCTIONS: [(&str, &[Function]); 8] = [
@@ -50,7 +51,7 @@ pub(crate) enum Body {
     /// Strict, with a regular expression that is made of the arguments at these indexes.
     Regex(&'static [usize], fn(&Args<'_>) -> Result<Regex>, fn(&Args<'_>, &Regex) -> Result<Value>),
     /// Strict, with a time pattern as the second argument and maybe a zone as the third.
-    Timed(fn(&Args<'_>, &TimePattern) -> Result<Value>),
+    Timed(Purpose, fn(&Args<'_>, &DateFormat) -> Result<Value>),
 }
 
 impl Function {
@@ -62,6 +63,12 @@ impl Function {
     /// The one of this name.
     pub fn named(name: &str) -> Option<&'static Self> {
         Self::all().find(|function| function.name == name)
+    }
+
+    /// Refuses the constants of a new call with which it cannot work. The calls of a stored plan are not checked.
+    pub(crate) fn check_constants(&self, args: &[Expr]) -> Result<()> {
+        let Body::Timed(purpose, _) = self.body else { return Ok(()) };
+        time::check_pattern(args, purpose)
     }
 
     /// Whether two calls with the same arguments may differ.

@@ -23,7 +23,7 @@ mod time;
 pub mod value;
 mod zoned_windows;
 
-pub use highwater_calendar_zoned::TimePattern;
+pub use highwater_calendar_zoned::{DateFormat, Dialect, Purpose};
 pub use highwater_formats::model::Value;
 
 pub use self::aggregates::{AGGREGATES, Aggregate, Growth};

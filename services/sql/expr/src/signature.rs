@@ -43,6 +43,7 @@ impl Expr {
         }
 
         let (args, ty) = resolve(name, function.signature, args, bind)?;
+        function.check_constants(&args)?;
         Ok(Self::apply(name, ty, args))
     }
 

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use highwater_calendar::DAY_MS;
 use highwater_calendar::iso::{parse_timestamp, print_date, print_timestamp};
-use highwater_calendar_zoned::{DateFormat, Dialect, wall_clock_ms};
+use highwater_calendar_zoned::{DateFormat, Dialect, Purpose, wall_clock_ms};
 use highwater_connect_api::model::{Kind, Type, Value};
 use highwater_connect_api::{Config, Data, Error, Origin, Problem, Record, Result};
 use highwater_connect_converters::json::java_string;
@@ -48,7 +48,8 @@ impl Partitioner {
             _ => return Err(Problem::new("partitioner.class", "is not one of the five partitioners that there are")),
         };
 
-        let format = DateFormat::new(&pattern, Dialect::Joda).map_err(|error| Problem::new("path.format", error))?;
+        let format = DateFormat::new(&pattern, Dialect::Joda, Purpose::Print)
+            .map_err(|error| Problem::new("path.format", error))?;
         let zone = zone(config)?;
         names::check(&format.format(0))
             .map_err(|_| Problem::new("path.format", "must give a path without . and .."))?;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use highwater_sql_expr::{DateFormat, Dialect, Purpose};
 use highwater_sql_syntax::ast::{Name, Properties, unit_ms};
 use highwater_sql_syntax::{Error, Result, did_you_mean, fail};
 
@@ -82,6 +83,9 @@ impl<'a> With<'a> {
         source.value.wraps =
             self.parsed("WRAP_SINGLE_VALUE", "true or false", |text| text.to_lowercase().parse().ok())?.unwrap_or(true);
 
+        if let Some(pattern) = self.text("TIMESTAMP_FORMAT") {
+            DateFormat::new(pattern, Dialect::DateTimeFormatter, Purpose::Parse).map_err(Error::new)?;
+        }
         source.timestamp =
             self.text("TIMESTAMP").map(|name| (name.to_owned(), self.text("TIMESTAMP_FORMAT").map(str::to_owned)));
         source.window = self.window()?.or(source.window);

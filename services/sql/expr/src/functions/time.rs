@@ -3,6 +3,7 @@
 //! A `Timed` function gets a compiled pattern, made from its second argument and the optional zone in its third.
 
 use highwater_calendar::DAY_MS;
+use highwater_calendar_zoned::Purpose::{Parse, Print};
 use highwater_calendar_zoned::{time_zone, zoned};
 use highwater_sql_syntax::ast::unit_ms;
 use highwater_sql_syntax::{Error, Result, Type};
@@ -13,7 +14,7 @@ use super::{Function, function, strict};
 use crate::compile::Args;
 use crate::decimal::overflow;
 use crate::time::{at, milliseconds};
-use crate::{TimePattern, Value};
+use crate::{DateFormat, Dialect, Expr, Purpose, Value};
 
 const SHIFTED_TIMESTAMP: &str = "STRING, BIGINT, TIMESTAMP -> TIMESTAMP";
 const SHIFTED_DATE: &str = "STRING, BIGINT, DATE -> DATE";
@@ -38,32 +39,32 @@ pub(super) const TABLE: &[Function] = &[
         "FORMAT_TIMESTAMP",
         "TIMESTAMP, STRING, STRING? -> STRING",
         "Formats with a pattern, in UTC or a zone.",
-        Timed(format),
+        Timed(Print, format),
     ),
-    function("FORMAT_DATE", "DATE, STRING -> STRING", "Formats with a pattern.", Timed(format)),
-    function("FORMAT_TIME", "TIME, STRING -> STRING", "Formats with a pattern.", Timed(format)),
+    function("FORMAT_DATE", "DATE, STRING -> STRING", "Formats with a pattern.", Timed(Print, format)),
+    function("FORMAT_TIME", "TIME, STRING -> STRING", "Formats with a pattern.", Timed(Print, format)),
     function(
         "TIMESTAMPTOSTRING",
         "BIGINT, STRING, STRING? -> STRING",
         "`FORMAT_TIMESTAMP` for milliseconds.",
-        Timed(format),
+        Timed(Print, format),
     ),
-    function("DATETOSTRING", "INT, STRING -> STRING", "`FORMAT_DATE` for days.", Timed(format_days)),
+    function("DATETOSTRING", "INT, STRING -> STRING", "`FORMAT_DATE` for days.", Timed(Print, format_days)),
     function(
         "PARSE_TIMESTAMP",
         "STRING, STRING, STRING? -> TIMESTAMP",
         "Parses with a pattern, in UTC or a zone.",
-        Timed(parse),
+        Timed(Parse, parse),
     ),
-    function("PARSE_DATE", "STRING, STRING -> DATE", "Parses with a pattern.", Timed(parse)),
-    function("PARSE_TIME", "STRING, STRING -> TIME", "Parses with a pattern.", Timed(parse)),
+    function("PARSE_DATE", "STRING, STRING -> DATE", "Parses with a pattern.", Timed(Parse, parse)),
+    function("PARSE_TIME", "STRING, STRING -> TIME", "Parses with a pattern.", Timed(Parse, parse)),
     function(
         "STRINGTOTIMESTAMP",
         "STRING, STRING, STRING? -> BIGINT",
         "`PARSE_TIMESTAMP` for milliseconds.",
-        Timed(parse),
+        Timed(Parse, parse),
     ),
-    function("STRINGTODATE", "STRING, STRING -> INT", "`PARSE_DATE` for days.", Timed(parse_days)),
+    function("STRINGTODATE", "STRING, STRING -> INT", "`PARSE_DATE` for days.", Timed(Parse, parse_days)),
     strict(
         "CONVERT_TZ",
         "TIMESTAMP, STRING, STRING -> TIMESTAMP",
@@ -83,30 +84,66 @@ pub(super) const TABLE: &[Function] = &[
     strict("TIMESUB", SHIFTED_TIME, "Subtracts from a time.", |args| shift(args, -1)),
 ];
 
+/// Refuses a constant pattern that cannot serve its purpose.
+pub(super) fn check_pattern(args: &[Expr], purpose: Purpose) -> Result<()> {
+    let Some(pattern) = constant_pattern(args) else { return Ok(()) };
+    DateFormat::new(&pattern, Dialect::DateTimeFormatter, purpose).map(drop).map_err(Error::new)
+}
+
+/// What compiles the pattern of a call. A constant one was checked with its statement, maybe by an earlier release.
+pub(crate) fn pattern_compiler(args: &[Expr], purpose: Purpose) -> fn(&Args<'_>) -> Result<DateFormat> {
+    match purpose {
+        _ if constant_pattern(args).is_some() => {
+            |args| in_zone(args, DateFormat::stored(args.text(1)).map_err(Error::new)?)
+        }
+        Print => |args| computed_pattern(args, Print),
+        Parse => |args| computed_pattern(args, Parse),
+    }
+}
+
+fn constant_pattern(args: &[Expr]) -> Option<String> {
+    let Value::String(pattern) = args.get(1)?.value()? else { return None };
+    Some(pattern)
+}
+
+fn computed_pattern(args: &Args<'_>, purpose: Purpose) -> Result<DateFormat> {
+    in_zone(args, DateFormat::new(args.text(1), Dialect::DateTimeFormatter, purpose).map_err(Error::new)?)
+}
+
+/// Without a zone a pattern has UTC, so that a result does not depend on the server.
+fn in_zone(args: &Args<'_>, pattern: DateFormat) -> Result<DateFormat> {
+    if args.has(2) { pattern.in_zone_named(args.text(2)).map_err(Error::new) } else { Ok(pattern) }
+}
+
 fn given_or_now(args: &Args<'_>) -> i64 {
     milliseconds(args.get(0)).unwrap_or_else(|| args.about.environment.now_ms())
 }
 
-fn format(args: &Args<'_>, pattern: &TimePattern) -> Result<Value> {
+fn format(args: &Args<'_>, pattern: &DateFormat) -> Result<Value> {
     format_at(args, pattern, given_or_now(args))
 }
 
-fn format_days(args: &Args<'_>, pattern: &TimePattern) -> Result<Value> {
+fn format_days(args: &Args<'_>, pattern: &DateFormat) -> Result<Value> {
     format_at(args, pattern, args.long(0) * DAY_MS)
 }
 
-fn format_at(args: &Args<'_>, pattern: &TimePattern, ms: i64) -> Result<Value> {
-    pattern.format_with(ms, args.about.environment.prints_brackets()).map(Value::String).map_err(Error::new)
+fn format_at(args: &Args<'_>, pattern: &DateFormat, ms: i64) -> Result<Value> {
+    let prints_brackets = args.about.environment.prints_brackets();
+    Ok(Value::String(if prints_brackets { pattern.format_with_brackets(ms) } else { pattern.format(ms) }))
 }
 
-fn parse(args: &Args<'_>, pattern: &TimePattern) -> Result<Value> {
-    let ms = pattern.parse(args.text(0)).map_err(Error::new)?;
-    at(ms, &args.about.ty)
+fn parse(args: &Args<'_>, pattern: &DateFormat) -> Result<Value> {
+    at(parse_ms(args, pattern)?, &args.about.ty)
 }
 
-fn parse_days(args: &Args<'_>, pattern: &TimePattern) -> Result<Value> {
-    let ms = pattern.parse(args.text(0)).map_err(Error::new)?;
-    Ok(Value::Int32(ms.div_euclid(DAY_MS) as i32))
+fn parse_days(args: &Args<'_>, pattern: &DateFormat) -> Result<Value> {
+    let days = parse_ms(args, pattern)?.div_euclid(DAY_MS);
+    days.try_into().map(Value::Int32).map_err(|_| overflow())
+}
+
+fn parse_ms(args: &Args<'_>, pattern: &DateFormat) -> Result<i64> {
+    let text = args.text(0);
+    pattern.parse(text).map_err(|error| Error::new(format!("'{text:.60}': {error}")))
 }
 
 fn convert(args: &Args<'_>) -> Result<Value> {

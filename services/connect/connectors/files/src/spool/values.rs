@@ -1,7 +1,7 @@
 //! Converts cells and JSON to the types of a schema. An error names the type but not the value, which may be personal.
 
 use highwater_calendar::{DAY_MS, iso};
-use highwater_calendar_zoned::{DateFormat, Dialect, time_zone};
+use highwater_calendar_zoned::{DateFormat, Dialect, Purpose, time_zone};
 use highwater_connect_api::model::{Field, Kind, Schema, Type, Value};
 use highwater_connect_api::{Config, Error, Problem, Result};
 use highwater_formats::json::{Json, describe_kind, parse_scalar};
@@ -116,8 +116,10 @@ struct ParsedTime {
 impl StrictPattern {
     fn new(pattern: &str, zone: &str) -> std::result::Result<Self, Problem> {
         let zone = time_zone(zone).map_err(|error| Problem::new(ZONE_KEY, error))?;
-        let compile =
-            |text: &str| DateFormat::new(text, Dialect::Java).map_err(|error| Problem::new(FORMATS_KEY, error));
+        let compile = |text: &str| {
+            DateFormat::new(text, Dialect::SimpleDateFormat, Purpose::Parse)
+                .map_err(|error| Problem::new(FORMATS_KEY, error))
+        };
         let local = pattern.trim_end_matches(ZONE_LETTERS);
         let has_inner_zone = local.split('\'').step_by(2).any(|unquoted| unquoted.contains(ZONE_LETTERS));
         Ok(Self { whole: compile(&format!("{pattern}\0"))?.in_zone(zone), local: compile(local)?, has_inner_zone })

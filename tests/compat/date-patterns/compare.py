@@ -1,0 +1,177 @@
+"""compare.py OUR_PROGRAM JARS COUNT SEED: gives the same cases to both sides, and fails on any silent difference."""
+
+import collections
+import functools
+import random
+import re
+import subprocess
+import sys
+from pathlib import Path
+from typing import NamedTuple
+
+import generate
+from generate import FORMATTER, JODA, SIMPLE
+
+NAMES = Path(__file__).parents[3] / "lib/calendar/zoned/src/date_format/zone_names.txt"
+# Four names, and the ids of their zones.
+ZONES = [(line.split("|")[:4], line.split("|")[4].split()) for line in NAMES.read_text().splitlines()]
+# Why we may refuse a pattern that Java takes.
+REFUSALS = ["version of Java", "does not pad", "year of the week", "h or K", "without a full date", "is ambiguous",
+            "cannot parse what it prints", "no field", "field " + "S" * 16]
+# The manual lists the zones whose names we read.
+READABLE = {
+    "UTC", "Africa/Abidjan", "America/Los_Angeles", "America/Denver", "America/Chicago", "America/New_York",
+    "America/Halifax", "America/Juneau", "Pacific/Honolulu", "Europe/Paris", "Europe/Bucharest",
+    "Africa/Johannesburg", "Asia/Hong_Kong", "Asia/Seoul", "Asia/Tokyo", "Australia/Sydney", "Pacific/Auckland",
+}
+# Since 1984, none of them has had another offset.
+STABLE_SINCE_MS = 441_763_200_000
+CHRIST_MS = -62_135_769_600_000
+JODA_ALIASES = {"MET", "America/Santa_Isabel", "Asia/Choibalsan", "Pacific/Enderbury", "Pacific/Johnston"}
+
+
+class Case(NamedTuple):
+    dialect: str
+    purpose: str
+    pattern: str
+    zone: str
+    input: str
+    is_common: bool = False
+
+
+def outcomes(command, cases):
+    lines = "".join("\x1f".join(case[:5]) + "\n" for case in cases).encode()
+    output = subprocess.run(command, input=lines, stdout=subprocess.PIPE, check=True).stdout
+    return output.decode().split("\n")[:-1]
+
+
+def printing_cases(count):
+    dialects = random.choices([FORMATTER, SIMPLE, JODA], [6, 3, 1], k=count)
+    patterns = [(dialect, generate.pattern(dialect)) for dialect in dialects]
+    cases = []
+    for dialect, common in generate.COMMON.items():
+        for pattern in common:
+            patterns += [(dialect, pattern)] * 3
+            for zone in ["UTC", "America/New_York", "Europe/Berlin"]:
+                cases.append(Case(dialect, "print", pattern, zone, str(generate.recent_instant()), is_common=True))
+    for dialect, pattern in patterns:
+        cases += [Case(dialect, "print", pattern, generate.zone(dialect), str(generate.instant())) for _ in range(4)]
+    return cases
+
+
+def printing_only_cases():
+    """Patterns that give no instant, and the names of every zone in January and July of 2021."""
+    cases = [Case(FORMATTER, "print", pattern, "UTC", "0", is_common=True) for pattern in generate.COMMON_IN_PRINT]
+    for _, zones in ZONES:
+        for zone in zones:
+            for instant in ["1610000000000", "1626000000000"]:
+                cases += [Case(dialect, "print", "z zzzz", zone, instant, True) for dialect in generate.COMMON]
+    return cases
+
+
+def parsing_cases(java, printing):
+    """Java's texts as they are, and damaged. Another zone than the printing one puts some into gaps and overlaps."""
+    printing = [case for case in printing if case.dialect != JODA]
+    shortened = [case._replace(pattern=generate.without_a_section(case.pattern)) for case in printing]
+    cases = []
+    for case, outcome in zip(printing, outcomes(java, shortened), strict=True):
+        text = outcome[3:] if outcome.startswith("ok ") else "2020"
+        cases.append(case._replace(purpose="parse", input=text))
+        for other in [text, generate.damage(text), generate.damage(text), generate.damage(generate.damage(text))]:
+            cases.append(Case(case.dialect, "parse", case.pattern, generate.zone(case.dialect), other))
+    return cases
+
+
+@functools.cache
+def unreadable_names():
+    readable = {name for names, zones in ZONES if READABLE.intersection(zones) for name in names}
+    every = {name for names, _ in ZONES for name in names}
+    # Java also reads names without a season, such as PT, and Honolulu's for a summer time that it does not have.
+    others = every - readable | {re.sub("[SD]T$", "T", name) for name in every} - readable | {"HDT"}
+    return re.compile("|".join(map(re.escape, others)), re.IGNORECASE)
+
+
+def why_we_fail(case, java_ms, error):
+    """The documented reason for which we reject a text that Java reads."""
+    letters = re.sub("'[^']*'", " ", case.pattern)
+    reads_names = re.search("z" if case.dialect == FORMATTER else "[zZ]", letters)
+    if reads_names and unreadable_names().search(case.input):
+        return "another name of a zone"
+    if case.dialect == FORMATTER:
+        if len(re.findall("E+|e+|c+", letters)) > 1 or (re.search("[ahK]", letters) and re.search("[Hk]", letters)):
+            return "two hours or days of the week that differ"
+        return "AM or PM without an hour" if "[" in letters and "a" in letters else None
+    if reads_names and java_ms < STABLE_SINCE_MS and re.search("[A-Z]T|time", case.input, re.IGNORECASE):
+        return "the name of a zone that had another offset"
+    if re.search(r"\dE-?\d|٢|\d{8}", case.input):
+        return "an exponent, a digit of another script, or a number that overflows"
+    if reads_names and re.search("[ \t]GMT[+-]", case.input, re.IGNORECASE):
+        return "an offset after GMT that Java ignores"
+    if "1582" in error:
+        return "fields that carry across the change of calendars"
+    if "Y" in letters and re.search("[Gy]", letters):
+        return "the year of a week before Christ"
+    if len(re.findall("z+|Z+|X+", letters)) > 1:
+        return "two offsets that differ"
+    return "a day of the week beyond 1 to 7" if "u" in letters else None
+
+
+def differing_data(case, java):
+    """Where the results differ because the two sides have other facts."""
+    if case.zone == "Africa/Windhoek":
+        return "other data: Java calls Namibia's time WAT, which it has not been since 2017"
+    if case.dialect == JODA and case.zone in JODA_ALIASES:
+        return "other data: Joda-Time replaces a retired id"
+    if case[:2] == (SIMPLE, "print") and "Y" in case.pattern and int(case.input) < CHRIST_MS:
+        return "other data: before Christ, Java's year of a week contradicts its week"
+    is_old = case.purpose == "parse" and java.startswith("ok ") and int(java[3:]) < STABLE_SINCE_MS
+    if is_old and case.dialect == FORMATTER and re.search("CET|EET|WET|EST5EDT", case.input, re.IGNORECASE):
+        return "other data: builds of the database give these ids different histories"
+    return None
+
+
+def verdict(case, java, ours):
+    """How the outcomes relate, or None if they must not differ so."""
+    java_kind, our_kind = java.split(" ")[0], ours.split(" ")[0]
+    if our_kind == "ok":
+        return "same result" if java == ours else differing_data(case, java)
+    if case.is_common and (our_kind == "refused" or java_kind == "ok"):
+        return None
+    if java_kind == "refused":
+        return "both refuse" if our_kind == "refused" else None
+    if java_kind == "failed":
+        return "both fail"
+    if our_kind == "refused":
+        return next((f"we refuse: {reason}" for reason in REFUSALS if reason in ours), None)
+    reason = why_we_fail(case, int(java[3:]), ours) if case.purpose == "parse" else None
+    return reason and f"we fail: {reason}"
+
+
+def main():
+    program, jars, count, seed = sys.argv[1:]
+    random.seed(int(seed))
+    java = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", jars, "Judge.java"]
+    printing = printing_cases(int(count))
+    cases = printing + printing_only_cases() + parsing_cases(java, printing)
+
+    tally = collections.Counter()
+    differences = []
+    for case, theirs, ours in zip(cases, outcomes(java, cases), outcomes([program], cases), strict=True):
+        found = verdict(case, theirs, ours)
+        tally[case.dialect, case.purpose, found or "DIFFERENT"] += 1
+        if not found:
+            differences.append(f"{case[:5]}\n  Java: {theirs:.200}\n  ours: {ours:.200}")
+
+    for (dialect, purpose, found), times in sorted(tally.items()):
+        print(f"{times:7} {dialect} {purpose}: {found}")
+    if differences:
+        print(*sorted(differences, key=len)[:70], sep="\n")
+        sys.exit(f"{len(differences)} of {len(cases)} cases differ. Replay: tests/run date-patterns {count} {seed}")
+
+    # A generator whose cases all fail would prove nothing.
+    agreed = sum(times for (_, _, found), times in tally.items() if found == "same result")
+    assert agreed > len(cases) / 3, f"only {agreed} of {len(cases)} cases have a result"
+
+
+if __name__ == "__main__":
+    main()
