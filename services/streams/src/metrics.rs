@@ -6,7 +6,7 @@ use highwater_streams_engine::Stats;
 /// A name after `highwater_streams_`, its meaning, and its value for one thread.
 type Metric = (&'static str, &'static str, fn(&Stats) -> u64);
 
-const METRICS: [Metric; 18] = [
+const METRICS: [Metric; 17] = [
     ("ready", "1 if the thread runs all tasks that it owns, and none is stalled.", |stats| stats.is_ready.into()),
     ("idle", "1 if it has also processed and committed all input.", |stats| stats.is_idle.into()),
     ("running_tasks", "The tasks that it runs.", |stats| stats.running.len() as u64),

@@ -23,6 +23,7 @@ use crate::{Services, Source};
 /// Reads the records of one source, counts them, and logs those that are unreadable.
 pub(crate) struct Scanner {
     reader: Reader,
+    is_table: bool,
     topic: String,
     key_encoding: KeyEncoding,
     observer: StepObserver,
@@ -40,7 +41,8 @@ impl Scanner {
         // The event time comes from the source's timestamp column, if it has one.
         let needs_time = true;
         let reader = Reader::new(source, columns, needs_time, &services.registry)?;
-        Ok(Self { reader, topic: source.topic.clone(), key_encoding, observer })
+        let is_table = source.kind == SourceKind::Table;
+        Ok(Self { reader, is_table, topic: source.topic.clone(), key_encoding, observer })
     }
 
     /// Decodes a record. The row is `None` for a null value, which in a table is a deletion.
