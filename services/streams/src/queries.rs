@@ -181,6 +181,14 @@ impl Inner {
     }
 
     async fn attempt(&self, query: &Query) -> Result<Rows> {
+        let rows = self.ask_owners(query).await?;
+        if rows.is_empty() && let Some(everywhere) = query.in_all_partitions(&self.topology) {
+            return self.ask_owners(&everywhere).await;
+        }
+        Ok(rows)
+    }
+
+    async fn ask_owners(&self, query: &Query) -> Result<Rows> {
         let routes = Arc::clone(&self.routes.borrow());
         let mut rows = Rows::default();
         for (partition, owner) in routes.find(&self.topology, query)? {

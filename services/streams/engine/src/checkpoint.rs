@@ -20,6 +20,7 @@ use crate::context::{Shared, TIME_MAX};
 use crate::error::fail;
 use crate::layout::TaskId;
 use crate::state::Clock;
+use crate::task::Placement;
 use crate::topology::{StoreId, StoreSpec, TopicId};
 use crate::{Deviations, Result};
 
@@ -41,7 +42,7 @@ pub(crate) struct Checkpoint {
     /// The time that the other tasks of its sub-topology should not run far ahead of.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pace: Option<i64>,
-    /// The short ids of the task's inputs, and of the repartitions and progress topics that it writes.
+    /// The short ids of the task's inputs, and of the repartitions, progress topics and tables that it writes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub topics: BTreeMap<String, u32>,
     /// Whether its buffers have records that are not processed yet.
@@ -56,6 +57,15 @@ pub(crate) struct Checkpoint {
     /// See [`Settings::state_hash`](crate::Settings::state_hash).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state_hash: Option<u32>,
+    /// See [`Settings::result_hash`](crate::Settings::result_hash).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub result_hash: Option<u32>,
+    /// By input: the partitioners that explain its keys, if a store depends on that.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub placements: BTreeMap<String, Placement>,
+    /// The encodings of the keys and values of the repartitions that it writes, by their names without the prefix.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub written_types: BTreeMap<String, String>,
     /// By input: the highest timestamp of its last records, if they were ahead of the wall clock.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub ahead: BTreeMap<String, i64>,
@@ -99,6 +109,19 @@ impl Checkpoint {
         let mut checkpoint =
             Self { time, legacy_keys: settings.has_legacy_keys, state_hash: settings.state_hash, ..Self::default() };
 
+        // A task that has had no record has written no row.
+        let has_records = time >= 0;
+        checkpoint.result_hash = settings.result_hash.filter(|_| has_records);
+
+        for topic in graph.sinks(&graph.parts[task.part]) {
+            if let Some(types) = graph.repartition_types.get(&topic) {
+                checkpoint.written_types.insert(graph.topics[topic].name.clone(), types.clone());
+            }
+            if has_records && graph.table_outputs.contains(&topic) {
+                checkpoint.topics.insert(layout.names[topic].to_string(), layout.short_id(topic));
+            }
+        }
+
         for (store, end, clock) in stores {
             let spec = &graph.stores[store];
             let types = graph.store_types.get(&store).cloned();
@@ -138,7 +161,7 @@ impl Checkpoint {
             return whole;
         }
 
-        let mut brief = Self { topics: BTreeMap::new(), ..self.clone() };
+        let mut brief = Self { topics: BTreeMap::new(), written_types: BTreeMap::new(), ..self.clone() };
         for mark in brief.stores.values_mut() {
             mark.types = None;
         }
@@ -168,6 +191,10 @@ impl Checkpoint {
         self.deviations.raise_to(&other.deviations);
         for (name, id) in &other.topics {
             self.topics.entry(name.clone()).or_insert(*id);
+        }
+
+        for (name, placement) in &other.placements {
+            self.placements.entry(name.clone()).or_insert(*placement);
         }
 
         for (name, mark) in &other.stores {

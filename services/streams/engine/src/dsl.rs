@@ -4,6 +4,7 @@
 //! with state then repartitions it, through a topic that has the state's name.
 
 mod asynchronous;
+mod captured;
 mod closing;
 mod coalesced;
 mod combined;
@@ -31,6 +32,7 @@ use highwater_wire::records::Record as Fetched;
 
 pub(crate) use self::asynchronous::{AsyncOperator, Queued};
 pub use self::asynchronous::{Call, CallOutcome, Executor, RunningCall};
+pub use self::captured::CapturedChange;
 pub use self::combined::{Combined, Partial};
 pub use self::elements::{CollectionId, ElementAggregate, Elements};
 pub use self::grouped::{Either, Grouped, GroupedTable};
@@ -176,7 +178,7 @@ impl Builder {
 
     /// For SQL, whose rows are made of all parts of a record and its partition. The keys count as unchanged.
     #[doc(hidden)]
-    pub fn decoded<K: Data, V: Data>(
+    pub fn decoded<K: Data, V: Clone + 'static>(
         &self,
         topic: &str,
         is_table: bool,
@@ -189,6 +191,13 @@ impl Builder {
     #[doc(hidden)]
     pub fn require_outputs(&self) {
         self.0.borrow_mut().graph.requires_outputs = true;
+    }
+
+    /// For SQL: an output holds a table, so the application stops if that topic is deleted and created again.
+    #[doc(hidden)]
+    pub fn require_same_output(&self, topic: &str) {
+        let topic = self.external(topic);
+        self.0.borrow_mut().graph.table_outputs.insert(topic);
     }
 
     fn updates<K: Data, V: Data>(&self, topic: Topic<K, V>) -> Stream<K, Option<V>> {
@@ -214,7 +223,7 @@ impl Builder {
         Stream { is_key_changed: has_key_serde, ..stream }
     }
 
-    fn decoding<K: Data, V: Data>(
+    fn decoding<K: Data, V: Clone + 'static>(
         &self,
         topic: TopicId,
         is_table: bool,
@@ -224,6 +233,7 @@ impl Builder {
         let source = Source {
             topic,
             is_table,
+            unpartitioned_bytes: K::UNPARTITIONED_BYTES,
             decode: Box::new(move |partition, record| {
                 decode(partition, record).map(|it| (it.timestamp, Box::new(it) as Box<dyn Any>))
             }),

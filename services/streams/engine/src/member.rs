@@ -264,7 +264,9 @@ impl Member {
             return self.checkpoint_log.handle_fetch(now.mono, event, replicas, &self.client, &mut self.requests);
         }
         if self.leftovers.reads(partition) {
-            return self.leftovers.handle_fetch(now.mono, event, &self.client, &mut self.requests);
+            let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
+            let coordinator = self.group.coordinator();
+            return self.leftovers.handle_fetch(now.mono, event, shared, coordinator, &self.client, &mut self.requests);
         }
         let reader = self.reader_of(partition);
         let Some(replica) = reader.and_then(|task| self.replicas.get_mut(&task)) else { return Ok(()) };

@@ -31,6 +31,8 @@ pub enum Bug {
     SkipSwallows,
     /// An input that is created again is read from its old offset.
     OffsetsByName,
+    /// A table's output that is created again gets only the later updates.
+    OutputsByName,
     /// A store is restored from whatever its changelog still has, under any configuration.
     NoChangelogChecks,
     /// Offsets that a tool has set are taken as they are, with the clocks of a new task.

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::context::TIME_MAX;
 use crate::error::fail;
 use crate::state::{Blob, Shape, Slot, State, join};
-use crate::topology::{Graph, StoreId};
-use crate::{Error, ErrorKind, Result, Session, Windowed};
+use crate::topology::{Graph, StoreId, TopicId, TopicRole};
+use crate::{Error, ErrorKind, Result, Session, Topology, Windowed};
 
 /// The most bytes of one partition's result.
 const RESULT_BYTES_MAX: usize = 4 << 20;
@@ -53,6 +53,16 @@ impl Query {
         let from = at(first);
         let end = Some(at(last.saturating_add(1)));
         Ok(Self { store: store.to_owned(), key: Some(key), is_timed: true, from, end })
+    }
+
+    /// The same query for all partitions, if producers have decided where its key is. They may not hash it as Java does.
+    #[doc(hidden)]
+    pub fn in_all_partitions(&self, topology: &Topology) -> Option<Self> {
+        let graph = &*topology.0;
+        let store = self.store_in(graph).ok().filter(|_| self.key.is_some())?;
+        let feeders = graph.feeders().swap_remove(store);
+        let is_external = |topic: &TopicId| graph.topics[*topic].role == TopicRole::External;
+        (!feeders.is_empty() && feeders.iter().all(is_external)).then(|| Self { key: None, ..self.clone() })
     }
 
     pub(crate) fn store_in(&self, graph: &Graph) -> Result<StoreId> {

@@ -66,6 +66,12 @@ const KEYS: &[Key] = &[
         "`0.1.0` forces the bytes that this version has given JSON keys. `auto` follows the checkpoints.",
     )
     .default("auto"),
+    Key::new(
+        "check.keys",
+        KeyType::Boolean,
+        "Whether to stop at keys that would miss their state: those of a second partitioner, or of a changed type.",
+    )
+    .default("true"),
     Key::new("num.standby.replicas", Integer(0, 16), "How many other processes keep a copy of each task's state.")
         .default("0"),
     Key::new(
@@ -166,6 +172,7 @@ pub struct Settings {
     pub stall_timeout: Duration,
     /// Whether JSON keys have the bytes of version 0.1.0. A member also sets it when the checkpoints say so.
     pub has_legacy_keys: bool,
+    pub checks_keys: bool,
     pub standbys: usize,
     pub acceptable_lag: u64,
     /// `None` if a task never waits.
@@ -182,6 +189,8 @@ pub struct Settings {
     pub first_partitions: BTreeMap<String, i32>,
     /// For SQL: a hash of what the state means. The application does not continue from state with another.
     pub state_hash: Option<u32>,
+    /// For SQL: a hash of how the rows of its table are computed. It does not continue from rows with another.
+    pub result_hash: Option<u32>,
     pub timestamp_after_max_ms: i64,
     pub time_ahead_max_ms: i64,
     pub time_filtered: Duration,
@@ -263,6 +272,7 @@ impl Settings {
             poll_interval_max: ms("max.poll.interval.ms"),
             stall_timeout: ms("task.stall.timeout.ms"),
             has_legacy_keys: keys.string("state.key.format") == "0.1.0",
+            checks_keys: keys.boolean("check.keys"),
             standbys: keys.integer("num.standby.replicas"),
             acceptable_lag: keys.integer("acceptable.recovery.lag"),
             task_idle: optional_ms("max.task.idle.ms"),
@@ -273,6 +283,7 @@ impl Settings {
             start_offsets: BTreeMap::new(),
             first_partitions: BTreeMap::new(),
             state_hash: None,
+            result_hash: None,
             timestamp_after_max_ms: keys.integer("timestamp.after.max.ms"),
             time_ahead_max_ms: keys.integer("stream.time.ahead.max.ms"),
             time_filtered: ms("stream.time.filtered.ms"),

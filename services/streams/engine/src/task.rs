@@ -13,6 +13,7 @@
 mod calls;
 mod event_time;
 mod input;
+mod key_types;
 mod order;
 mod outliers;
 mod partitioners;
@@ -31,6 +32,7 @@ use self::calls::Calls;
 use self::event_time::EventTime;
 pub(crate) use self::input::Input;
 use self::order::Choice;
+pub(crate) use self::partitioners::{KeyHomes, Placement};
 pub(crate) use self::queue::memory_of;
 use self::timers::{Tick, parse_tick};
 use crate::checkpoint::Checkpoint;
@@ -72,6 +74,8 @@ pub(crate) struct Task {
     has_schedules: bool,
     /// Whether an operator with a clock gets timestamps that a processor has chosen, which may be in the future.
     has_retimed_clock: bool,
+    /// Whether the keys in its stores were compared with their types.
+    are_key_types_checked: bool,
 }
 
 impl Task {
@@ -95,6 +99,7 @@ impl Task {
             is_dirty: false,
             has_advanced: false,
             is_waiting: false,
+            are_key_types_checked: false,
             unfinished_tick: None,
             has_backlog: true,
             waiting_since: None,
@@ -114,6 +119,9 @@ impl Task {
             self.deviations.clone_from(&checkpoint.deviations);
         }
         for input in &mut self.inputs {
+            if let Some(placement) = checkpoint.placements.get(&input.partition.topic) {
+                input.key_sample.placement = *placement;
+            }
             if let Some(time) = checkpoint.ahead.get(&input.partition.topic) {
                 input.outliers.note_ahead(*time, now);
                 self.event_time.has_outliers = true;
@@ -126,6 +134,11 @@ impl Task {
         // Every commit has the offsets of all inputs.
         if self.inputs.iter().any(|input| input.position.is_none()) {
             return Ok(false);
+        }
+
+        if !self.are_key_types_checked {
+            self.check_key_types(shared, state)?;
+            self.are_key_types_checked = true;
         }
 
         state.time_max = if self.has_retimed_clock { i64::MAX } else { shared.settings.time_max(now.wall) };
@@ -354,15 +367,15 @@ impl Task {
 
     fn process(
         &mut self,
-        input: usize,
+        index: usize,
         record: &Fetched,
         decoded: Result<Decoded>,
         cx: &mut Context<'_>,
         now: Now,
     ) -> Result<()> {
         let mut cx = self.context(cx.shared, cx.state, cx.out);
-        let is_late_update = decoded.as_ref().is_ok_and(|(time, _)| self.is_late_update(input, *time, cx.shared));
-        let input = &mut self.inputs[input];
+        let is_late_update = decoded.as_ref().is_ok_and(|(time, _)| self.is_late_update(index, *time, cx.shared));
+        let input = &mut self.inputs[index];
         let source = input.source.expect("only a source has candidates");
         cx.origin = Some((input.topic, record));
         cx.out.processed += 1;
@@ -408,6 +421,9 @@ impl Task {
         input.processed += 1;
         self.has_backlog = cx.has_backlog;
 
+        if let Some(key) = record.key.as_ref().filter(|_| input.key_sample.is_checked() && !cx.is_filtered) {
+            self.check_placement(index, key, &mut cx)?;
+        }
         if time > time_max && !is_filtered {
             self.note_ahead(time, &mut cx);
         }

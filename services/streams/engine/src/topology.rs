@@ -6,6 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use highwater_base::limits::TOPIC_NAME_BYTES_MAX;
+use highwater_serdes::Form;
 use highwater_wire::records::Record as Fetched;
 
 use crate::context::{Context, Record};
@@ -21,6 +22,8 @@ pub(crate) type Handler<K, V> = Box<dyn Fn(&mut Context<'_>, NodeId, Record<K, V
 pub(crate) type Timer = Box<dyn Fn(&mut Context<'_>, NodeId, i64) -> Result<()> + Send + Sync>;
 /// A record's timestamp, and the record in the type of its source.
 pub(crate) type Decoded = (i64, Box<dyn Any>);
+/// Decodes a stored key, and encodes it again.
+pub(crate) type KeyEncoder = fn(&[u8], Form) -> Result<Vec<u8>>;
 
 /// The longest name of a store or a repartition. A topic's name also has the application's id, and 249 bytes at most.
 const NAME_BYTES_MAX: usize = 100;
@@ -48,8 +51,18 @@ pub(crate) struct Graph {
     pub stores: Vec<StoreSpec>,
     /// The encodings of the keys and values of those stores that have the application's types.
     pub store_types: BTreeMap<StoreId, String>,
+    /// The same for the records of repartitions.
+    pub repartition_types: BTreeMap<TopicId, String>,
+    /// For the stores whose keys have a type of the application's own.
+    pub key_encoders: BTreeMap<StoreId, KeyEncoder>,
     /// Whether a missing output topic is an error. Otherwise the application creates it.
     pub requires_outputs: bool,
+    /// The outputs that hold a table. One that is created again lacks the rows that were written before.
+    pub table_outputs: BTreeSet<TopicId>,
+    /// The sets of topics whose equal keys must be in equal partitions.
+    pub co_partitioned: Vec<BTreeSet<TopicId>>,
+    /// Whether that is taken for granted.
+    pub trusts_placement: bool,
     pub topics: Vec<TopicSpec>,
     pub parts: Vec<SubTopology>,
     /// The topics that carry progress.
@@ -88,6 +101,8 @@ type Decoder = Box<dyn Fn(i32, &Fetched) -> Result<Decoded> + Send + Sync>;
 pub(crate) struct Source {
     pub topic: TopicId,
     pub is_table: bool,
+    /// The bytes at the end of a key that do not count for its partition.
+    pub unpartitioned_bytes: usize,
     pub decode: Decoder,
     pub forward: fn(&mut Context<'_>, NodeId, Box<dyn Any>) -> Result<()>,
 }
@@ -158,6 +173,13 @@ impl fmt::Debug for Topology {
     }
 }
 
+impl StoreSpec {
+    /// Whether equal keys must meet in it. Others keep what one partition has, in its order.
+    pub fn is_keyed(&self) -> bool {
+        !matches!(self.signature.as_str(), "calls" | "captured")
+    }
+}
+
 impl TopicRole {
     /// Whether the topic belongs to one application, whose id starts its name.
     pub fn is_own(self) -> bool {
@@ -180,6 +202,7 @@ impl Graph {
             checkpoint::check_size(part.stores.iter().map(|store| &self.stores[*store]))?;
         }
 
+        self.plan_placement();
         if self.idle_ms.is_some() {
             self.plan_ticks();
         }
@@ -253,6 +276,15 @@ impl Graph {
             }
         }
         feeders
+    }
+
+    /// Adds the feeders of each store in which equal keys meet.
+    fn plan_placement(&mut self) {
+        for (store, topics) in self.feeders().into_iter().enumerate() {
+            if self.stores[store].is_keyed() && !self.co_partitioned.contains(&topics) {
+                self.co_partitioned.push(topics);
+            }
+        }
     }
 
     /// Gives each sub-topology with a clock a topic for its ticks, named after its first store.

@@ -84,6 +84,7 @@ impl Resumption<'_> {
         if let Some(checkpoint) = &mut checkpoint {
             self.check_stores(checkpoint)?;
             self.check_repartitions(checkpoint)?;
+            self.check_outputs(checkpoint)?;
         }
 
         let mut positions = BTreeMap::new();
@@ -163,6 +164,17 @@ impl Resumption<'_> {
             if self.is_recreated(topic, checkpoint) {
                 let problem = format!("topic {} was deleted, with any records that were not read", layout.names[topic]);
                 return Err(Error::diagnosed(Fault::RepartitionLost, Remedy::Reset, problem));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_outputs(&self, checkpoint: &Checkpoint) -> Result<()> {
+        let Shared { graph, layout, settings, .. } = self.shared;
+        for topic in &graph.table_outputs {
+            if self.is_recreated(*topic, checkpoint) && !settings.has(Bug::OutputsByName) {
+                let problem = format!("topic {} was deleted and created again, and lacks the earlier rows", layout.names[*topic]);
+                return Err(Error::diagnosed(Fault::OutputLost, Remedy::Reset, problem));
             }
         }
         Ok(())
@@ -353,6 +365,19 @@ mod tests {
         assert_eq!(resume(COUNT, &["changelog"], Offset::SetTo(100)), Err(Fault::ChangelogLost));
         assert_eq!(resume(REGROUP, &["changelog"], Offset::Deleted), Err(Fault::OffsetsLost));
         assert_eq!(resume(REGROUP, &["changelog", "repartition"], Offset::Intact), Err(Fault::RepartitionLost));
+    }
+
+    /// Regression: the query went on, and its table had only the keys that changed afterwards.
+    #[test]
+    fn a_task_notices_the_loss_of_the_table_that_it_has_written() {
+        let table: Application = |builder, input| {
+            builder.require_same_output("out");
+            input.group_by_key().count("counts").to("out");
+        };
+        assert_eq!(resume(table, &[], Offset::Intact), Ok((Some(100), TIME)));
+        assert_eq!(resume(table, &["out"], Offset::Intact), Err(Fault::OutputLost));
+        assert_eq!(resume(table, &["out", "changelog"], Offset::Deleted), Ok((None, None)));
+        assert_eq!(resume(SHUFFLE, &["out"], Offset::Intact), Ok((Some(100), TIME)));
     }
 
     /// Regression: no sink writes that topic, so only its reader recorded its id. It was replaced before the reader's

@@ -16,6 +16,7 @@ use super::late::Lateness;
 use crate::progress::Authors;
 use crate::rejections::Rejections;
 use crate::state::Blob;
+use crate::task::KeyHomes;
 use crate::topology::{Graph, NodeId, TopicId};
 use crate::{Deviations, DropReason, Error};
 
@@ -36,6 +37,7 @@ pub(crate) struct Output {
     /// The computed and dead-letter topics of `records`.
     pub destinations: BTreeSet<Arc<str>>,
     pub rejections: Rejections,
+    pub key_homes: KeyHomes,
     pub processed: u64,
     pub dropped: Drops,
     /// The error of the last record that was skipped.

@@ -1,18 +1,35 @@
-//! Shows SQL in which partitions the producers of a topic have put their keys.
+//! For SQL: the partitions in which the producers of a topic have put their keys.
+
+use std::collections::BTreeSet;
 
 use highwater_serdes::Data;
 
-use super::Stream;
+use super::{Builder, Stream};
+use crate::Record;
+
+impl Builder {
+    /// Stops the application at a key in two partitions of a topic, although no store depends on that.
+    #[doc(hidden)]
+    pub fn check_placement(&self, topic: &str) {
+        let topic = self.external(topic);
+        self.0.borrow_mut().graph.co_partitioned.push(BTreeSet::from([topic]));
+    }
+
+    /// Checks the keys of no topic.
+    #[doc(hidden)]
+    pub fn trust_placement(&self) {
+        self.0.borrow_mut().graph.trusts_placement = true;
+    }
+}
 
 impl<K: Clone + 'static, V: Clone + 'static> Stream<K, V> {
-    /// Calls a function with each key, its partition, and the number of partitions that `topic` has at present. The
-    /// stream must come from that topic without a repartition.
+    /// Replaces each value, given the partition and the timestamp that its input record has in the topic.
     #[doc(hidden)]
-    pub fn peek_placement(&self, topic: &str, look: impl Fn(&K, i32, i32) + Send + Sync + 'static) -> Self {
-        let topic = self.builder.external(topic);
-        self.then("placement", &[], move |cx, node, record| {
-            look(&record.key, cx.partition, cx.shared.layout.partitions[topic]);
-            cx.forward(node, record)
+    pub fn map_with_origin<W: Clone + 'static>(&self, map: impl Fn(V, i32, i64) -> W + Send + Sync + 'static) -> Stream<K, W> {
+        self.then("origin", &[], move |cx, node, Record { key, value, timestamp }| {
+            let written_at = cx.origin.map_or(timestamp, |(_, record)| record.timestamp);
+            let value = map(value, cx.partition, written_at);
+            cx.forward(node, Record { key, value, timestamp })
         })
     }
 }

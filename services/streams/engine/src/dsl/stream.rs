@@ -349,7 +349,7 @@ impl<K: Data, V: Data> Stream<K, V> {
     }
 
     pub(super) fn through(&self, name: &str, partitions: Option<i32>, is_table: bool) -> Self {
-        let id = self.builder.internal(format!("{name}-repartition"), partitions);
+        let id = self.builder.typed_repartition::<K, V>(name, partitions);
         let topic = Topic::internal();
         self.sink(id, &[], move |cx, _, record| cx.emit(id, &topic, &record));
         self.builder.source(id, Topic::internal(), is_table)

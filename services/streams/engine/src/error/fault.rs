@@ -34,7 +34,7 @@ pub enum Fault {
     ChangelogLost,
     /// A repartition topic may have lost records that were not processed.
     RepartitionLost,
-    /// The topology has lost a repartition that has unprocessed records.
+    /// A repartition that has unprocessed records is gone from the topology, or has other types.
     RepartitionUnread,
     /// The group's offsets were deleted or have expired.
     OffsetsLost,
@@ -46,6 +46,10 @@ pub enum Fault {
     StoreChanged,
     /// The cluster was restored to an earlier point while the instance was running.
     ClusterRestored,
+    /// The topic of a table in SQL was deleted and created again, and lacks the earlier rows.
+    OutputLost,
+    /// Equal keys of the topics that reach a store are in different partitions.
+    KeysMisplaced,
 }
 
 /// What lets an application continue after a [`Fault`]. Each is followed by a new start.
@@ -98,6 +102,8 @@ impl Fault {
         match self {
             Self::InputMissing
             | Self::OutputMissing
+            | Self::OutputLost
+            | Self::KeysMisplaced
             | Self::TopicReplaced
             | Self::ClusterRestored
             | Self::TopicMisconfigured
@@ -135,6 +141,9 @@ impl Remedy {
                 format!("keep its name, or delete its changelog topic, or run {reset}")
             }
             Self::RevertTopology => format!("it needs a new name, or run {reset}"),
+            Self::Reset if fault == Fault::KeysMisplaced => format!(
+                "`repartition` the inputs, and run {reset}. If equal keys need not meet, set check.keys=false"
+            ),
             Self::Reset => format!("stop all instances and run {reset}"),
         }
     }

@@ -187,6 +187,7 @@ impl Group {
         let mut subscription = Subscription {
             version: VERSION,
             topology: fingerprint(graph),
+            types: Some(types_fingerprint(graph)),
             process: self.process.clone(),
             endpoint: self.endpoint.clone(),
             nonce: self.nonce,
@@ -213,7 +214,15 @@ pub(super) fn encoded_assignments(subscriptions: &[Subscription], shared: Shared
     let graph = shared.graph;
     let layout = shared.layout;
     let tasks = layout.tasks(graph).map(|task| (task, !graph.parts[task.part].stores.is_empty())).collect();
-    let shares = assign(&tasks, fingerprint(graph), subscriptions, shared.settings);
+    let topology = fingerprint(graph);
+    let own_types = types_fingerprint(graph);
+
+    // Other types count as another topology.
+    let mut members = subscriptions.to_vec();
+    for member in members.iter_mut().filter(|member| member.types.is_some_and(|types| types != own_types)) {
+        member.topology = !topology;
+    }
+    let shares = assign(&tasks, topology, &members, shared.settings);
 
     let encode = |share: &Assignment| protocol::encode(&partitions(graph, layout, &share.active), true, share);
     shares.iter().map(encode).collect()
@@ -231,6 +240,10 @@ fn fingerprint(graph: &Graph) -> u32 {
         hasher.update(b"/");
     }
     hasher.finalize()
+}
+
+fn types_fingerprint(graph: &Graph) -> u32 {
+    crc32fast::hash(graph.repartition_types.values().map(String::as_str).collect::<String>().as_bytes())
 }
 
 /// The partitions that some tasks read, by topic.

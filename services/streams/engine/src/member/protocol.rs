@@ -34,6 +34,8 @@ pub(super) struct Subscription {
     pub version: u32,
     /// Task ids mean the same only to members with the same topology.
     pub topology: u32,
+    /// A hash of the types in its repartitions. Members with other types cannot read each other's records.
+    pub types: Option<u32>,
     pub process: String,
     pub endpoint: Endpoint,
     /// It differs in each request, so that the coordinator always starts a rebalance.

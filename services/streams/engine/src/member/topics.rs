@@ -259,6 +259,10 @@ impl Topics {
                 let problem = "its state was computed by another statement";
                 return Err(Error::diagnosed(Fault::StoreChanged, Remedy::RevertTopology, problem));
             }
+            if checkpoint.result_hash.zip(settings.result_hash).is_some_and(|(stored, wanted)| stored != wanted) {
+                let problem = "its rows were computed by another statement";
+                return Err(Error::diagnosed(Fault::StoreChanged, Remedy::RevertTopology, problem));
+            }
             self.first_partitions.extend(checkpoint.first_partitions.clone());
         }
 

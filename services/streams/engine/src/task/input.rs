@@ -71,7 +71,7 @@ impl Input {
             successors: VecDeque::new(),
             is_head_ahead: false,
             outliers: Outliers::default(),
-            key_sample: KeySample::new(task.partition, shared.layout.partitions[topic]),
+            key_sample: KeySample::new(shared, topic),
             time: -1,
             processed: 0,
             position,

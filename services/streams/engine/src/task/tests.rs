@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use highwater_client_machine::partition_of_key;
 use highwater_serdes::Data;
 
 use super::*;
@@ -241,43 +240,53 @@ fn the_next_owner_reports_the_time_of_the_records_in_flight() {
     assert_eq!(fixture.reported_time(), 500);
 }
 
+/// Regression: every key started from nothing, beside its old entry.
 #[test]
-fn only_a_join_of_inputs_with_different_partitioners_has_a_conflict() {
-    type Place = fn(&[u8]) -> usize;
-    let java: Place = |key| partition_of_key(key, 4);
-    let librdkafka: Place = |key| crc32fast::hash(key) as usize % 4;
-    let custom: Place = |key| usize::from(key[7]) % 4;
+fn a_task_stops_if_the_key_type_no_longer_finds_its_state() {
+    #[derive(Clone, serde::Serialize, serde::Deserialize)]
+    struct Account {
+        id: i64,
+    }
+    #[derive(Clone, serde::Serialize, serde::Deserialize)]
+    struct Customer {
+        id: i64,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        region: Option<i64>,
+    }
+    #[derive(Clone, serde::Serialize, serde::Deserialize)]
+    struct Regional {
+        id: i64,
+        region: Option<i64>,
+    }
+    impl highwater_serdes::Json for Account {}
+    impl highwater_serdes::Json for Customer {}
+    impl highwater_serdes::Json for Regional {}
 
-    for (is_join, partitioners, expected) in [
-        (true, [java, librdkafka], 1),
-        (true, [librdkafka, java], 1),
-        (true, [java, java], 0),
-        (true, [librdkafka, librdkafka], 0),
-        (true, [custom, custom], 0),
-        (false, [java, librdkafka], 0),
-    ] {
-        let Fixture { topology, mut layout, settings, .. } = Fixture::new(|builder, _| {
-            let left = builder.stream::<i64, i64>("left");
-            let right = builder.stream::<i64, i64>("right");
-            if is_join {
-                left.join_table("join", &right.group_by_key().count("counts"), |_, count| count).to("out");
-            } else {
-                left.merge(&right).to("out");
-            }
-        });
-        layout.partitions.fill(4);
-        let graph = &*topology.0;
-        let mut task = start(Shared { graph, layout: &layout, settings: &settings, globals: None }, -1);
-
-        let mut conflicts = Vec::new();
-        for (input, place) in partitioners.into_iter().enumerate() {
-            for key in (0..400).map(i64::to_be_bytes).filter(|key| place(key) == 0) {
-                let record = RawRecord { key: Some(key.to_vec().into()), ..RawRecord::default() };
-                if task.inputs[input].key_sample.add(&[record]) {
-                    conflicts.extend(task.partitioner_conflict(graph));
-                }
-            }
+    fn count<K: Data>(builder: &Builder, is_windowed: bool) {
+        let grouped = builder.stream::<K, i64>("in").group_by_key();
+        if is_windowed {
+            grouped.windowed_by(Windows::tumbling(WINDOW)).count("counts");
+        } else {
+            grouped.count("counts");
         }
-        assert_eq!(conflicts.len(), expected, "{conflicts:?}");
+    }
+
+    for is_windowed in [false, true] {
+        for (define, expected) in
+            [(count::<Customer> as fn(&Builder, bool), None), (count::<Regional> as fn(&Builder, bool), Some(crate::Fault::StoreChanged))]
+        {
+            let mut old = Fixture::new(|builder, _| count::<Account>(builder, is_windowed));
+            let value = Some(1_i64.to_be_bytes().to_vec().into());
+            old.task.inputs[0].extend(vec![RawRecord { key: Some(r#"{"id":1}"#.into()), value, ..RawRecord::default() }]);
+            old.task.inputs[0].reach_end(1);
+            old.run();
+            old.state.seal(|_, _, _| {});
+            old.state.commit_without_disk();
+
+            let mut new = Fixture::new(|builder, _| define(builder, is_windowed));
+            let shared = Shared { graph: &new.topology.0, layout: &new.layout, settings: &new.settings, globals: None };
+            let outcome = new.task.step(shared, &mut old.state, &mut Output::default(), new.now);
+            assert_eq!(outcome.err().and_then(|error| error.fault()), expected);
+        }
     }
 }

@@ -35,7 +35,7 @@ impl Replica {
     ) -> Result<()> {
         match event {
             Event::Fetched { partition, records, .. } if self.assigned.contains_key(&partition) => {
-                self.handle_records(now, &partition, records, graph, stats, out)
+                self.handle_records(&partition, records, stats)
             }
             Event::ReachedEnd { partition, offset } if self.assigned.contains_key(&partition) => {
                 self.handle_end(&partition, offset.0);
@@ -88,23 +88,9 @@ impl Replica {
         }
     }
 
-    fn handle_records(
-        &mut self,
-        now: Instant,
-        partition: &TopicPartition,
-        records: Vec<Fetched>,
-        graph: &Graph,
-        stats: &mut Stats,
-        out: &mut Outbox,
-    ) -> Result<()> {
+    fn handle_records(&mut self, partition: &TopicPartition, records: Vec<Fetched>, stats: &mut Stats) -> Result<()> {
         if let Role::Running(task) = &mut self.role {
-            let input = find_input(&mut task.inputs, partition);
-            let has_found_partitioner = input.key_sample.add(&records);
-            input.extend(records);
-
-            if has_found_partitioner && let Some(warning) = task.partitioner_conflict(graph) {
-                stats.warn(now, "partitioner", out, || warning);
-            }
+            find_input(&mut task.inputs, partition).extend(records);
             return Ok(());
         }
 
