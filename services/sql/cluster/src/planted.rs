@@ -15,6 +15,8 @@ pub enum Bug {
     NoSortGrace,
     /// A query with `latest` starts where its topics end when its tasks first run.
     LatestAtFirstRun,
+    /// A table's sink that is deleted and created again goes unnoticed.
+    RecreatedSink,
     /// A query skips a record that fails, although nobody has asked for that.
     SkipsUnasked,
 }

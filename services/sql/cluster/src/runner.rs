@@ -250,6 +250,7 @@ impl Running {
         let settings = Settings::parse(&keys).map_err(|error| error.to_string())?;
         let mut settings = Settings {
             state_hash: plan.state_hash().filter(|_| config.fixed.is_some()),
+            result_hash: query.result_hash(&plan).filter(|_| config.fixed.is_some()),
             memory_bytes: runner.memory_bytes,
             neighbours: runner.neighbours.clone(),
             slice: config.slice.unwrap_or(settings.slice),
@@ -259,6 +260,9 @@ impl Running {
             ..settings
         };
         ErrorHandling::parse(&keys).map_err(|error| error.message)?.apply(&mut settings);
+        if crate::Bug::RecreatedSink.is(config.bug) {
+            settings.bug = Some(highwater_streams_engine::Bug::OutputsByName);
+        }
         if crate::Bug::SkipsUnasked.is(config.bug) {
             settings.on_failure = Policy::Skip;
             settings.on_unreadable = Policy::Skip;

@@ -5,6 +5,7 @@
 
 mod conditions;
 mod ends;
+mod events;
 mod group;
 mod join;
 mod lookup;
@@ -25,6 +26,7 @@ use highwater_streams_engine::Stats;
 
 pub use self::conditions::{Comparison, Restriction};
 pub use self::ends::Ends;
+pub use self::events::{ChangeEvents, CompletedRow};
 use self::memory::{Held, Memory};
 pub use self::ranges::{RangeReader, Ranges};
 pub use self::relation::{Attribute, Decoder, Origin, Relation};

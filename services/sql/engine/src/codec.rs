@@ -137,6 +137,11 @@ impl Codec {
         self.flat_reader.as_ref().filter(|_| !may_be_envelope(bytes))
     }
 
+    /// Whether a record says what its numbers count.
+    pub fn has_schema(&self, bytes: &[u8]) -> bool {
+        self.encoding.language().is_some() || may_be_envelope(bytes)
+    }
+
     /// Whether bytes that [`decode`](Self::decode) rejects are well-formed, and only do not fit inferred columns.
     pub fn is_refuted_by(&self, bytes: &[u8]) -> bool {
         self.is_inferred

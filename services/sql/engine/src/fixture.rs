@@ -60,9 +60,9 @@ impl Fixture {
         self.sandbox.status(&self.query_of(sink).id)
     }
 
-    /// Whether the query of a sink has stopped before a record or a result.
+    /// Whether the query of a sink has stopped.
     pub fn has_stopped(&self, sink: &str) -> bool {
-        self.status_of(sink).culprit.is_some()
+        matches!(self.status_of(sink).state, crate::QueryState::Failed(_))
     }
 
     pub fn produce(&self, topic: &str, partition: i32, key: Option<&str>, value: Option<&[u8]>) {

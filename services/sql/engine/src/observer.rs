@@ -2,7 +2,7 @@
 //! [`Tally`] are part of a transaction.
 //!
 //! The *processing log* is the topic in which users read the errors of queries. A *summary* adds entries with the
-//! totals since the previous one. A record is *misplaced* if others with its key may be in another partition.
+//! totals since the previous one.
 //!
 //! Invariant: every error and every dropped record gets into an entry, by itself or in the sum of the next summary.
 
@@ -22,7 +22,6 @@ pub use self::counts::Counts;
 pub(crate) use self::counts::{reason_name, step_name};
 pub use self::log::LogEntry;
 pub(crate) use self::log::{LOG_COLUMNS, Stage};
-use crate::partitioning::misplaced_message;
 
 /// The most entries for single errors that wait to be taken. Further errors are summed up.
 const ENTRIES_MAX: usize = 100;
@@ -61,7 +60,6 @@ struct Incidents {
     /// The unreadable records that were reported as errors, and that Streams will count once more.
     unreadable: u64,
     dropped: BTreeMap<(usize, DropReason), u64>,
-    misplaced: BTreeMap<String, u64>,
     /// The counts at the last summary.
     summarized: Counts,
     summary_at: Option<Instant>,
@@ -109,12 +107,6 @@ impl Observer {
                 messages.push(format!("{operator} has dropped {count} records: {}", explain_reason(*reason, stats)));
             }
         }
-        for (topic, total) in &counts.misplaced {
-            let count = total - incidents.summarized.misplaced.get(topic).unwrap_or(&0);
-            if count > 0 {
-                messages.push(misplaced_message(topic, count));
-            }
-        }
 
         incidents.summarized = counts;
         for message in messages {
@@ -136,7 +128,7 @@ impl Observer {
         }
 
         let steps = self.steps.iter().map(|step| [step.rows.load(Relaxed), step.errors.load(Relaxed)]).collect();
-        Counts { steps, dropped, misplaced: incidents.misplaced.clone(), deviations: stats.deviations.clone() }
+        Counts { steps, dropped, deviations: stats.deviations.clone() }
     }
 
     pub(crate) fn of_step(self: &Arc<Self>, step: usize) -> StepObserver {
@@ -206,10 +198,6 @@ impl StepObserver {
     pub fn count_dropped(&self, reason: DropReason) {
         *self.observer.incidents().dropped.entry((self.step, reason)).or_default() += 1;
         self.observer.tally.count_dropped(&step_name(self.step), reason);
-    }
-
-    pub fn count_misplaced(&self, topic: &str) {
-        *self.observer.incidents().misplaced.entry(topic.to_owned()).or_default() += 1;
     }
 }
 

@@ -2,11 +2,7 @@
 //!
 //! A join, an aggregation or a table without a repartition relies on equal keys being in equal partitions. Streams and Java's
 //! producer hash keys with murmur2, and librdkafka by default with CRC-32. The planner samples a topic and repartitions
-//! it unless that is safe to omit. A running query checks every key that it relies on.
-
-use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
+//! it unless that is safe to omit. Streams stops a running query at a key that breaks this.
 
 use highwater_client_machine::partition_of_key;
 use highwater_sql_syntax::Result;
@@ -15,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::plan::{Operation, Step};
 use crate::topics::{Edge, partition_count, sample};
-use crate::{Catalog, Plan, Platform, Source};
+use crate::{Catalog, Platform, Source};
 
 /// The property that makes a new query repartition all its sources, or none that it need not.
 pub(crate) const REPARTITION_PROPERTY: &str = "highwater.repartition.sources";
@@ -23,9 +19,7 @@ pub(crate) const REPARTITION_PROPERTY: &str = "highwater.repartition.sources";
 /// The bits of a set of partitioners.
 const MURMUR2: u8 = 1;
 const CRC32: u8 = 2;
-/// Each key is placed by one of the two, though not all by the same.
-const EITHER: u8 = 4;
-const ALL: u8 = MURMUR2 | CRC32 | EITHER;
+const ALL: u8 = MURMUR2 | CRC32;
 
 /// What the planner takes the partitions of a topic's keys to be, from the best case to the worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -39,16 +33,6 @@ pub(crate) enum Partitioning {
     Consistent,
     /// A key may be in several.
     Scattered,
-}
-
-/// The checks of a running query, by topic.
-pub(crate) struct PlacementChecks(BTreeMap<String, Arc<PlacementCheck>>);
-
-/// Checks that the topics of one join or aggregation have one partitioner.
-pub(crate) struct PlacementCheck {
-    /// The partitioners that explain all keys so far.
-    candidates: AtomicU8,
-    is_join: bool,
 }
 
 impl Partitioning {
@@ -82,68 +66,6 @@ impl Partitioning {
     }
 }
 
-impl PlacementChecks {
-    pub fn of(plan: &Plan) -> Self {
-        let mut checks = BTreeMap::new();
-
-        // A later step covers all topics of the earlier ones in its partitions, so its check takes precedence.
-        for step in plan.root.steps() {
-            let origins = match &step.operation {
-                Operation::Join(join) if join.is_foreign => [step.inputs[1].origins(), step.origins()].concat(),
-                Operation::Join(_) | Operation::Aggregate(_) => step.origins(),
-                // A repartition makes one row of a key that is in several partitions. It merges them by event time,
-                // so with a `TIMESTAMP` column that row can be an old one.
-                Operation::Repartition => {
-                    if let Operation::Scan(source, _) = &step.inputs[0].operation
-                        && (source.kind == SourceKind::Stream || source.timestamp.is_none())
-                    {
-                        checks.remove(&source.topic);
-                    }
-                    continue;
-                }
-                Operation::Scan(source, _) if source.kind == SourceKind::Table && source.window.is_none() => {
-                    step.origins()
-                }
-                _ => continue,
-            };
-            // Streams places rows with murmur2, so the sources that meet those rows must use it too.
-            let candidates = if origins.contains(&None) { MURMUR2 } else { ALL };
-            let check = Arc::new(PlacementCheck { candidates: candidates.into(), is_join: origins.len() > 1 });
-
-            for source in origins.into_iter().flatten() {
-                if plan.layout.partitionings.get(&source.topic) != Some(&Partitioning::Trusted) {
-                    checks.insert(source.topic.clone(), Arc::clone(&check));
-                }
-            }
-        }
-        Self(checks)
-    }
-
-    pub fn of_topic(&self, topic: &str) -> Option<Arc<PlacementCheck>> {
-        self.0.get(topic).cloned()
-    }
-}
-
-impl PlacementCheck {
-    /// Whether a record may be in another partition than others with its key.
-    pub fn is_misplaced(&self, key: &[u8], partition: i32, partitions: i32) -> bool {
-        if partitions == 1 {
-            return false;
-        }
-
-        // The usual case needs one hash.
-        let before = self.candidates.load(Relaxed);
-        if before & CRC32 == 0 && is_murmur2(key, partition, partitions) {
-            return false;
-        }
-        let after = before & partitioners_of(key, partition, partitions);
-        self.candidates.store(after, Relaxed);
-
-        // Any single partitioner suits an aggregation, also an unknown one.
-        after & (MURMUR2 | CRC32) == 0 && (self.is_join || after == EITHER)
-    }
-}
-
 impl Step {
     /// What has decided the partitions of its rows: the producers of a source, or with `None` Streams.
     pub fn origins(&self) -> Vec<Option<&Source>> {
@@ -170,27 +92,14 @@ impl Step {
     }
 }
 
-/// The report about `count` misplaced keys.
-pub(crate) fn misplaced_message(topic: &str, count: u64) -> String {
-    format!(
-        "{count} records of {topic} were placed by another partitioner than the records that they replace or are \
-         joined or grouped with, so results may be wrong. Run SET '{REPARTITION_PROPERTY}' = 'true', and create the query \
-         again under another name"
-    )
-}
-
-fn is_murmur2(key: &[u8], partition: i32, partitions: i32) -> bool {
-    partition_of_key(key, partitions as usize) as i32 == partition
-}
-
 /// The partitioners that put a key into this partition.
 fn partitioners_of(key: &[u8], partition: i32, partitions: i32) -> u8 {
     let mut partitioners = 0;
-    if is_murmur2(key, partition, partitions) {
-        partitioners |= MURMUR2 | EITHER;
+    if partition_of_key(key, partitions as usize) as i32 == partition {
+        partitioners |= MURMUR2;
     }
     if crc32fast::hash(key) % partitions.cast_unsigned() == partition.cast_unsigned() {
-        partitioners |= CRC32 | EITHER;
+        partitioners |= CRC32;
     }
     partitioners
 }

@@ -71,6 +71,9 @@ pub(crate) struct Layout {
     /// The topics of the tables that have a `TIMESTAMP` column, and keys in several partitions.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub scattered_tables: BTreeSet<String>,
+    /// Whether it stores the rows of tables on Debezium's topics, for truncations and for values that are not repeated.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_captured_rows: bool,
 }
 
 /// Which of a query's groups may have NULL in their key. A row of any other such group fails.

@@ -5,31 +5,35 @@
 //! The query scans records itself, merges them by event time, and passes each row to the task of its key. So neither
 //! the producers' partitioner nor a new partition matters to the topology.
 
+mod captured;
 mod merge;
 mod progress;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_base::time::Instant;
 use highwater_client_machine::Position;
-use highwater_serdes::Data;
+use highwater_serdes::{Data, SerdeError};
 use highwater_sql_expr::Value;
 use highwater_sql_syntax::ast::SourceKind;
 use highwater_sql_syntax::{Error, Result, fail};
-use highwater_streams_engine::{Culprit, RawRecord, Sequencer, Settings as StreamsSettings, TestDriver, Topology};
+use highwater_streams_engine::{Culprit, RawRecord, Record, Sequencer, Settings as StreamsSettings, TestDriver, Topology};
 
+use self::captured::CapturedRows;
 use self::merge::{Merge, Taken};
 use self::progress::Progress;
 use crate::chains::needs_order;
+use crate::partitioning::Partitioning;
 use crate::plan::{Operation, Step};
 use crate::planner::StreamingPlan;
+use crate::records::RecordError;
 use crate::source::KeyWindow;
 use crate::topics::{self, Subscription};
-use crate::topology::{RESULT_TOPIC, Row, Scanner, parts_of};
+use crate::topology::{Key, RESULT_TOPIC, Row, Scanner, parts_of, scattered_change};
 use crate::{Counts, ErrorHandling, ON_ERROR, Observer, Output, Plan, Platform, Polled, Session};
 
 /// The records that are processed between two looks at the client and the memory.
@@ -49,6 +53,9 @@ struct PushQuery<'a> {
     subscription: Subscription<'a>,
     /// By topic.
     scanners: BTreeMap<&'a str, Scanner>,
+    captured: CapturedRows,
+    /// See [`Layout::scattered_tables`](crate::plan::Layout::scattered_tables).
+    scattered_tables: BTreeSet<String>,
     merge: Merge,
     /// `None` unless the order of records that persistent queries write matters.
     progress: Option<Progress<'a>>,
@@ -69,7 +76,7 @@ pub(crate) fn run(
     session: &Session,
     output: &mut dyn Output,
 ) -> Result<(Counts, bool)> {
-    let mut query = PushQuery::start(planned, extent, platform, session.error_handling()?)?;
+    let mut query = PushQuery::start(planned, extent, platform, session.error_handling()?, session.memory_bytes())?;
     output.begin(&planned.plan.columns, true)?;
     let outcome = query.run(extent, session.memory_bytes(), output);
 
@@ -95,9 +102,13 @@ impl<'a> PushQuery<'a> {
         extent: Extent,
         platform: &'a dyn Platform,
         handling: ErrorHandling,
+        memory_bytes: usize,
     ) -> Result<Self> {
         let plan = &planned.plan;
-        let (topology, observer) = plan.topology("transient", platform.services(), None)?;
+        let scattered_tables = scattered_tables(plan, platform)?;
+        let mut laid_out = plan.clone();
+        laid_out.layout.scattered_tables.clone_from(&scattered_tables);
+        let (topology, observer) = laid_out.topology("transient", platform.services(), None)?;
 
         let mut scanners = BTreeMap::new();
         for step in plan.root.steps() {
@@ -118,7 +129,7 @@ impl<'a> PushQuery<'a> {
         };
 
         // Each task has its own stream time. Behind a repartition or a sink, only a single one keeps the merged order.
-        let has_repartition = plan.root.origins().contains(&None) || progress.is_some();
+        let has_repartition = plan.root.origins().contains(&None) || progress.is_some() || !scattered_tables.is_empty();
         let partitions = subscription.partitions.iter().map(|cursor| cursor.partition + 1).max();
         let tasks = partitions.filter(|_| depends_on_time(plan) && !has_repartition).unwrap_or(1);
 
@@ -131,6 +142,8 @@ impl<'a> PushQuery<'a> {
             platform,
             subscription,
             scanners,
+            captured: CapturedRows::new(memory_bytes / 2),
+            scattered_tables,
             merge,
             progress,
             driver,
@@ -160,7 +173,7 @@ impl<'a> PushQuery<'a> {
                 let limit = memory_bytes >> 20;
                 fail!("the push query's state exceeds {limit} MiB; a persistent query keeps its state on disk");
             }
-            reservation.resize(stats.state_bytes + self.progress.as_ref().map_or(0, Progress::bytes))?;
+            reservation.resize(stats.state_bytes + self.captured.bytes() + self.progress.as_ref().map_or(0, Progress::bytes))?;
 
             let now = Instant(0) + Duration::from_millis(self.now_ms().unsigned_abs());
             self.observer.note_drops(now, || stats);
@@ -276,21 +289,13 @@ impl<'a> PushQuery<'a> {
 
     /// The readable records of a partition, with internal keys, rows as values, and event times.
     fn scan(&mut self, index: usize, records: &[RawRecord]) -> Result<Vec<RawRecord>> {
-        let cursor = &self.subscription.partitions[index];
-        let scanner = &self.scanners[cursor.topic];
-
         let mut rows = Vec::with_capacity(records.len());
         for record in records {
-            match scanner.read(cursor.partition, record) {
-                Ok(row) => rows.push(RawRecord {
-                    offset: record.offset,
-                    timestamp: row.timestamp,
-                    key: row.key.map(Into::into),
-                    value: row.value.map(|row| row.to_bytes().into()),
-                    headers: Vec::new(),
-                }),
+            match self.scan_record(index, record, &mut rows) {
+                Ok(()) => {}
                 Err(error) if self.skips_unreadable && error.is_skippable() => {}
                 Err(error) => {
+                    let cursor = &self.subscription.partitions[index];
                     let error = error.at(cursor.topic, cursor.partition, record.offset);
                     // A window or a join could give a result that lacks the records from here on.
                     if depends_on_time(&self.planned.plan) {
@@ -302,6 +307,33 @@ impl<'a> PushQuery<'a> {
             }
         }
         Ok(rows)
+    }
+
+    fn scan_record(&mut self, index: usize, record: &RawRecord, rows: &mut Vec<RawRecord>) -> Result<(), RecordError> {
+        let cursor = &self.subscription.partitions[index];
+        let scanner = &self.scanners[cursor.topic];
+        let is_scattered = self.scattered_tables.contains(cursor.topic);
+        let serialized = |Record { key, value, timestamp }: Record<Key, Option<Row>>| {
+            let row = if is_scattered { Some(scattered_change(value, cursor.partition, record.timestamp)) } else { value };
+            let value = row.map(|row| row.to_bytes().into());
+            RawRecord { offset: record.offset, timestamp, key: key.map(Into::into), value, headers: Vec::new() }
+        };
+        if !scanner.is_debezium() {
+            rows.push(serialized(scanner.read(cursor.partition, record)?));
+            return Ok(());
+        }
+
+        let partitions = self.subscription.partitions.iter().filter(|other| other.topic == cursor.topic).count();
+        let updates = scanner.read_event(cursor.partition, record).and_then(|event| {
+            let updates = self.captured.apply(index, event, partitions as i32);
+            updates.map_err(|error| RecordError::new(None, SerdeError::new(error)))
+        });
+
+        // Without state, the events from before the query's start matter only if a later one needs their rows.
+        if self.merge.is_shown(index, record.offset) || keeps_tables(&self.planned.plan) {
+            rows.extend(updates?.into_iter().map(serialized));
+        }
+        Ok(())
     }
 
     /// Returns whether there was a record to process.
@@ -374,9 +406,6 @@ impl<'a> PushQuery<'a> {
 }
 
 fn subscribe<'a>(plan: &'a Plan, extent: Extent, platform: &'a dyn Platform) -> Result<(Subscription<'a>, Merge)> {
-    let is_stateless = |step: &&Step| matches!(step.operation, Operation::Scan(..) | Operation::Project(_));
-    let keeps_tables = !plan.root.steps().iter().all(is_stateless);
-
     // A table wins a tie of timestamps.
     let mut sources = plan.root.sources();
     sources.sort_by_key(|source| source.kind != SourceKind::Table);
@@ -387,7 +416,9 @@ fn subscribe<'a>(plan: &'a Plan, extent: Extent, platform: &'a dyn Platform) -> 
         let partitions: Vec<_> = (0..topics::partition_count(platform, &source.topic)?).collect();
         let ends = platform.offsets(&source.topic, &partitions, Position::Latest)?;
         // Also a query that starts now needs a table's earlier rows, to filter, join or aggregate its changes.
-        let is_read_whole = extent != Extent::FromNow || keeps_tables && source.kind == SourceKind::Table;
+        let is_read_whole = extent != Extent::FromNow
+            || keeps_tables(plan) && source.kind == SourceKind::Table
+            || source.value.encoding.is_debezium();
         let starts = if is_read_whole {
             platform.offsets(&source.topic, &partitions, Position::Earliest)?
         } else {
@@ -400,6 +431,26 @@ fn subscribe<'a>(plan: &'a Plan, extent: Extent, platform: &'a dyn Platform) -> 
         topics.push((source.topic.as_str(), starts));
     }
     Ok((Subscription::new(platform, topics)?, merge))
+}
+
+/// The topics of the tables whose `TIMESTAMP` column could make an old record of another partition win.
+fn scattered_tables(plan: &Plan, platform: &dyn Platform) -> Result<BTreeSet<String>> {
+    let mut topics = BTreeSet::new();
+    for source in plan.root.sources() {
+        if source.kind == SourceKind::Table
+            && source.timestamp.is_some()
+            && source.window.is_none()
+            && Partitioning::of(source, &platform.catalog(), platform)? == Partitioning::Scattered
+        {
+            topics.insert(source.topic.clone());
+        }
+    }
+    Ok(topics)
+}
+
+/// Whether a plan stores the rows of the tables that it reads.
+fn keeps_tables(plan: &Plan) -> bool {
+    !plan.root.steps().iter().all(|step| matches!(step.operation, Operation::Scan(..) | Operation::Project(_)))
 }
 
 /// Whether a plan has a window or a join.

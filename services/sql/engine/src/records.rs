@@ -190,13 +190,14 @@ impl Reader {
         let Some(bytes) = &record.value else { return Ok(None) };
         let values = decode(&self.value, Part::Value, bytes)?;
         let Some(width) = self.debezium_width else { return Ok(Some(values)) };
-        let row = debezium::row_after(values, width).map_err(|cause| RecordError::new(Some(Part::Value), cause))?;
-        if row.iter().flatten().any(debezium::is_placeholder) {
-            let remedy = "give the table REPLICA IDENTITY FULL in PostgreSQL, and take a new snapshot";
-            let cause = SerdeError::new(format_args!("a column is {}: {remedy}", debezium::PLACEHOLDER));
-            return Err(RecordError::new(Some(Part::Value), cause));
-        }
-        Ok(row)
+        debezium::row_after(values, width, self.value.has_schema(bytes)).map_err(|cause| RecordError::new(Some(Part::Value), cause))
+    }
+
+    /// Whether a record is one of Debezium's truncations, which [`read`](Self::read) rejects.
+    #[inline]
+    pub fn is_truncation(&self, record: &RawRecord) -> bool {
+        let event = record.value.as_ref().filter(|_| self.debezium_width.is_some() && record.key.is_none());
+        event.is_some_and(|bytes| self.value.decode(bytes).is_ok_and(|event| debezium::is_truncation(&event)))
     }
 
     fn has_key(&self) -> bool {
@@ -337,7 +338,7 @@ impl Writer {
 }
 
 impl RecordError {
-    fn new(part: Option<Part>, cause: SerdeError) -> Self {
+    pub fn new(part: Option<Part>, cause: SerdeError) -> Self {
         Self { part, cause, refutes_inference: false }
     }
 

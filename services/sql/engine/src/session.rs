@@ -42,7 +42,7 @@ use crate::push::{self, Extent};
 use crate::{Columns, Entity, ErrorHandling, FAIL_ON_UNREADABLE, FAIL_ON_UNWRITABLE, ON_ERROR, Output, Platform};
 
 /// The properties that a session may set. Streams gets them for the persistent queries that it creates.
-pub const PROPERTIES: [&str; 15] = [
+pub const PROPERTIES: [&str; 17] = [
     "auto.offset.reset",
     "commit.interval.ms",
     "max.task.idle.ms",
@@ -50,6 +50,8 @@ pub const PROPERTIES: [&str; 15] = [
     "partition.idle.ms",
     IDLE_PROPERTY,
     REPARTITION_PROPERTY,
+    CAPTURED_ROWS_PROPERTY,
+    OLD_ROWS_PROPERTY,
     LIST_LIMIT_PROPERTY,
     SET_LIMIT_PROPERTY,
     COMBINE_PROPERTY,
@@ -66,6 +68,10 @@ const LIST_LIMIT_PROPERTY: &str = "ksql.functions.collect_list.limit";
 const SET_LIMIT_PROPERTY: &str = "ksql.functions.collect_set.limit";
 /// Whether a new query combines the rows for its final results.
 const COMBINE_PROPERTY: &str = "highwater.combine.rows";
+/// Whether a new query stores the rows of the tables on Debezium's topics.
+const CAPTURED_ROWS_PROPERTY: &str = "highwater.debezium.keep.rows";
+/// Whether a table's query may be replaced although the old one's rows stay.
+const OLD_ROWS_PROPERTY: &str = "highwater.replace.keep.rows";
 /// Whether a query's aggregations emit only the last update of a key before each commit.
 const COALESCE_PROPERTY: &str = "highwater.coalesce.updates";
 /// After how long without a record the windows of a persistent query close by the wall clock.
@@ -367,7 +373,8 @@ fn check_property(key: &str, value: &str) -> Result<()> {
     if key == TTL_PROPERTY && !value.parse::<i64>().is_ok_and(|ms| ms > 0) {
         fail!("{key} must be a positive number of milliseconds");
     }
-    if [REPARTITION_PROPERTY, COMBINE_PROPERTY, COALESCE_PROPERTY].contains(&key) && value.parse::<bool>().is_err() {
+    let flags = [REPARTITION_PROPERTY, COMBINE_PROPERTY, COALESCE_PROPERTY, CAPTURED_ROWS_PROPERTY, OLD_ROWS_PROPERTY];
+    if flags.contains(&key) && value.parse::<bool>().is_err() {
         fail!("{key} must be true or false");
     }
 

@@ -41,9 +41,10 @@ use self::letters::RowLetters;
 use self::projection::Projection;
 pub(crate) use self::rows::{Key, KeyEncoding, Row, explode, parts_of};
 pub(crate) use self::scan::Scanner;
+pub(crate) use self::scattered::change as scattered_change;
 pub(crate) use self::sink::{RESULT_STORE, RESULT_TOPIC};
 use crate::observer::StepObserver;
-use crate::partitioning::PlacementChecks;
+use crate::partitioning::Partitioning;
 use crate::plan::{Operation, Step, WindowRows};
 use crate::{Observer, Plan, Services};
 
@@ -57,7 +58,6 @@ struct Assembly<'a> {
     services: &'a Services,
     context: Context,
     observer: Arc<Observer>,
-    placement_checks: PlacementChecks,
     /// The rows of each topic that has been scanned.
     decoded: RefCell<BTreeMap<String, Changes>>,
 }
@@ -80,10 +80,12 @@ impl Plan {
             services,
             context: services.context(),
             observer: Arc::new(Observer::new(id, self.root.id + 1)),
-            placement_checks: PlacementChecks::of(self),
             decoded: RefCell::default(),
         };
         assembly.builder.set_tally(Arc::clone(&assembly.observer.tally));
+        if self.layout.partitionings.values().any(|partitioning| *partitioning == Partitioning::Trusted) {
+            assembly.builder.trust_placement();
+        }
         assembly.builder.set_letter_format(RowLetters::of(&self.root, &assembly.context)?);
         if let Some(idle) = idle {
             assembly.builder.advance_time_when_idle(idle);

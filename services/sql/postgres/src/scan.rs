@@ -150,7 +150,7 @@ impl DataSource for Scan {
         if self.relation.is_table() {
             return latest::rows(self, context);
         }
-        Ok(reader::batches(self.clone(), self.columns.clone(), &context))
+        Ok(reader::batches(self.clone(), self.columns.clone(), latest::Truncations::default(), &context))
     }
 
     fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -57,7 +57,7 @@ pub(crate) const METRICS: [Metric; 9] = [
     ),
     (
         "errors_total",
-        "Unreadable records, expressions that have failed, and misplaced keys.",
+        "Unreadable records, and expressions that have failed.",
         Samples::One(|status| status.counts.errors()),
     ),
 ];

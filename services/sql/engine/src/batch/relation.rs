@@ -14,6 +14,7 @@ use highwater_sql_syntax::{Result, Span, Type};
 use highwater_streams_engine::RawRecord;
 
 use super::conditions::{Conditions, Restriction};
+use super::events::{ChangeEvents, CompletedRow};
 use super::lookup::look_up;
 use super::ranges::{RangeReader, Ranges, ranges};
 use super::{Ends, identity};
@@ -202,6 +203,11 @@ impl Relation {
         RangeReader::new(platform, &self.source, ranges, self.began_ms)
     }
 
+    /// What a scan of these columns needs if its records are Debezium's events.
+    pub fn change_events<'a>(&'a self, platform: &'a dyn Platform, columns: &[usize]) -> Result<Option<ChangeEvents<'a>>> {
+        ChangeEvents::of(platform, &self.source, columns)
+    }
+
     /// A decoder for the columns at some distinct positions.
     pub fn decoder<'a>(
         &'a self,
@@ -238,6 +244,11 @@ impl Decoder<'_> {
             Ok(key) => Ok(key.filter(|key| self.conditions.admit_key(key)).map(|key| identity(&key))),
             Err(error) => self.skip(partition, record, &error).and(Ok(None)),
         }
+    }
+
+    /// The rows within the restrictions that `events` has taken care of, once it has had all records of `ranges`.
+    pub fn complete(&self, events: ChangeEvents<'_>, ranges: &Ranges) -> Result<Vec<CompletedRow>> {
+        events.complete(ranges, &self.conditions)
     }
 
     fn skip(&self, partition: i32, record: &RawRecord, error: &RecordError) -> Result<()> {

@@ -1,6 +1,6 @@
 //! Reads a source up to its present end.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
@@ -10,6 +10,7 @@ use highwater_sql_syntax::ast::SourceKind;
 use highwater_streams_engine::{RawRecord, Stats};
 
 use super::conditions::Conditions;
+use super::events::ChangeEvents;
 use super::lookup::look_up;
 use super::ranges::{RangeReader, ranges};
 use super::{Executor, Flow, Held, MORE, QUERY_ID, ROW_BYTES, Sink, each, identity};
@@ -41,25 +42,46 @@ impl Executor<'_> {
 
         let reader = Reader::new(source, columns, false, &self.platform.services().registry)?;
         let ranges = ranges(self.platform, source, &conditions, &self.ends)?;
-        let fetcher = RangeReader::new(self.platform, source, ranges, self.began_ms)?;
-        let mut emit = |partition, record: RawRecord| match reader.read(partition, &record) {
-            Ok(decoded) => decoded.row.map_or(MORE, &mut *sink),
+        let fetcher = RangeReader::new(self.platform, source, ranges.clone(), self.began_ms)?;
+        let emit = |partition, record: &RawRecord, sink: Sink<'_>| match reader.read(partition, record) {
+            Ok(decoded) => decoded.row.map_or(MORE, sink),
             Err(error) => self.observer.skip(step, &source.topic, partition, record.offset, &error).and(MORE),
         };
         if source.kind == SourceKind::Stream {
-            return self.read(fetcher, &mut emit);
+            return self.read(fetcher, &mut |partition, record| emit(partition, &record, &mut *sink));
         }
 
         let mut last = LastRecords { by_key: HashMap::new(), held: self.memory.hold() };
-        _ = self.read(fetcher, &mut |partition, record| match reader.table_key(&record) {
-            Ok(Some(key)) if conditions.admit_key(&key) => last.add(identity(&key), partition, record).and(MORE),
-            Ok(_) => MORE,
-            Err(error) => self.observer.skip(step, &source.topic, partition, record.offset, &error).and(MORE),
+        let mut events = ChangeEvents::of(self.platform, source, columns)?;
+        _ = self.read(fetcher, &mut |partition, record| {
+            if let Some(events) = &mut events
+                && events.take(partition, &record)?
+            {
+                return MORE;
+            }
+            match reader.table_key(&record) {
+                Ok(Some(key)) if conditions.admit_key(&key) => last.add(identity(&key), partition, record).and(MORE),
+                Ok(_) => MORE,
+                Err(error) => self.observer.skip(step, &source.topic, partition, record.offset, &error).and(MORE),
+            }
         })?;
+
+        let mut completed = BTreeMap::new();
+        if let Some(events) = events {
+            let truncations = events.truncations();
+            last.by_key.retain(|_, (partition, record)| truncations.get(partition).is_none_or(|at| *at < record.offset));
+            for row in events.complete(&ranges, &conditions)? {
+                completed.insert((row.partition, row.record.offset), row.row);
+                last.add(row.key, row.partition, row.record)?;
+            }
+        }
 
         let mut records: Vec<_> = last.by_key.into_values().collect();
         records.sort_unstable_by_key(|(partition, record)| (*partition, record.offset));
-        each(records, |(partition, record)| emit(partition, record))
+        each(records, |(partition, record)| match completed.remove(&(partition, record.offset)) {
+            Some(row) => row.map_or(MORE, &mut *sink),
+            None => emit(partition, &record, &mut *sink),
+        })
     }
 
     fn read(&self, mut reader: RangeReader<'_>, visit: &mut dyn FnMut(i32, RawRecord) -> Flow) -> Flow {

@@ -6,6 +6,7 @@ use highwater_sql_syntax::Quoted;
 use highwater_streams_engine::{Culprit, Error, Fault, RecordPlace, Remedy};
 
 use super::PersistentQuery;
+use crate::partitioning::REPARTITION_PROPERTY;
 
 impl PersistentQuery {
     /// The message for an error that has ended this query, with what a user of SQL can do about it.
@@ -68,6 +69,9 @@ impl PersistentQuery {
             }
             Remedy::RevertTopology => {
                 "in the queries file, restore its statement, or give the new one another name and topic".to_owned()
+            }
+            _ if fault == Fault::KeysMisplaced => {
+                format!("run SET '{REPARTITION_PROPERTY}' = 'true'; and then, {}", self.how_to_start_over())
             }
             _ => self.how_to_start_over(),
         }

@@ -4,18 +4,68 @@ use std::ops::Range;
 
 use highwater_serdes::SerdeError;
 use highwater_sql_expr::Value;
+use highwater_sql_expr::value::{self, Text};
 use highwater_sql_syntax::Type;
 use highwater_sql_syntax::ast::Role;
+use highwater_streams_engine::{self as streams, CapturedChange, RawRecord};
 
 use super::{Result, columns_to_read};
 use crate::Source;
 use crate::source::{Column, Format};
+use crate::topology::Row;
 
 /// What Debezium puts in the place of a large value that PostgreSQL has not repeated.
 pub(crate) const PLACEHOLDER: &str = "__debezium_unavailable_value";
+/// The same for bytes in base64 and in hex, and for an array of UUIDs.
+const OTHER_PLACEHOLDERS: [&str; 3] = [
+    "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==",
+    "5f5f646562657a69756d5f756e617661696c61626c655f76616c7565",
+    "b68a35a7-17ad-35b3-af2a-ae46edb4545a",
+];
+
+pub(crate) const UNAVAILABLE: &str = "the update does not repeat a large value, and no earlier event has it. Give the \
+    table REPLICA IDENTITY FULL in PostgreSQL, and send its rows again with `highwater connect snapshot`";
+pub(crate) const UNORDERED: &str = "a truncation in one of several partitions does not say which rows of the others it \
+    removes. Send the table again with `highwater connect snapshot --replace`";
+/// For the persistent queries of earlier releases and of queries files.
+pub(crate) const NO_ROWS_KEPT: &str = "the event needs the table's earlier rows, which this query does not keep. Create \
+    it anew after SET 'highwater.debezium.keep.rows' = 'true'";
 
 /// From the year 10001 to below PostgreSQL's `infinity`. Microseconds since 1978 end up here if no schema names the unit.
 const IMPLAUSIBLE_MS: Range<u64> = 253_433_923_200_000..9_000_000_000_000_000;
+/// The years 1700 to 2299. Microseconds end up here only within four months of the start of 1970.
+const PLAUSIBLE_MS: Range<i64> = -8_520_336_000_000..10_413_792_000_000;
+
+/// A change event, with the columns in use.
+#[derive(Clone)]
+pub(crate) enum Event {
+    /// Without a row it is a deletion. With `is_refilling`, a replacement sends the whole row later if the table lacks it.
+    Update { row: Option<Row>, is_refilling: bool },
+    /// A replacement sends one to each partition.
+    Truncation { is_of_replacement: bool },
+}
+
+impl Event {
+    /// What it does to the rows of its partition, of which its topic has `partitions`.
+    pub fn change(
+        self,
+        previous: &dyn Fn() -> streams::Result<Option<Row>>,
+        partitions: i32,
+    ) -> streams::Result<CapturedChange<Row>> {
+        match self {
+            Self::Truncation { is_of_replacement } if is_of_replacement || partitions == 1 => Ok(CapturedChange::Clear),
+            Self::Truncation { .. } => Err(streams::Error::record(UNORDERED)),
+            Self::Update { row: Some(mut row), is_refilling } if row.0.iter().any(is_placeholder) => {
+                let is_complete = fill(&mut row.0, previous()?.map(|previous| previous.0));
+                if !is_complete && !is_refilling {
+                    return Err(streams::Error::record(UNAVAILABLE));
+                }
+                Ok(CapturedChange::Row(is_complete.then_some(row)))
+            }
+            Self::Update { row, .. } => Ok(CapturedChange::Row(row)),
+        }
+    }
+}
 
 /// The source whose values are the events of `table`, with the value columns at the positions `used`.
 pub(crate) fn events_of(table: &Source, used: &[usize]) -> Source {
@@ -28,8 +78,8 @@ pub(crate) fn events_of(table: &Source, used: &[usize]) -> Source {
     }
 }
 
-/// The first `width` columns after an event, or `None` for a deletion.
-pub(crate) fn row_after(mut event: Vec<Value>, width: usize) -> Result<Option<Vec<Value>>> {
+/// The first `width` columns after an event, or `None` for a deletion. With `has_units` the event has a schema.
+pub(crate) fn row_after(mut event: Vec<Value>, width: usize, has_units: bool) -> Result<Option<Vec<Value>>> {
     let Some(Value::String(operation)) = event.pop() else {
         return Err(SerdeError::new("it has no field op, so it is no change event of Debezium"));
     };
@@ -37,31 +87,68 @@ pub(crate) fn row_after(mut event: Vec<Value>, width: usize) -> Result<Option<Ve
         ("d", _) => Ok(None),
         ("c" | "r" | "u", Some(Value::Struct(mut columns))) => {
             columns.truncate(width);
-            if columns
-                .iter()
-                .any(|column| matches!(column, Value::Timestamp(ms) if IMPLAUSIBLE_MS.contains(&ms.unsigned_abs())))
-            {
+            if columns.iter().any(|column| seems_in_microseconds(column, has_units)) {
                 return Err(SerdeError::new(
                     "a timestamp seems to be in microseconds: declare it as BIGINT, or write events with schemas",
                 ));
             }
             Ok(Some(columns))
         }
-        ("t", _) => Err(SerdeError::new(
-            "a truncation is not applied, so the table keeps removed rows. Delete the topic's records, take a snapshot \
-             without --replace, and create the table's queries again",
-        )),
+        ("t", _) => Err(SerdeError::new(NO_ROWS_KEPT)),
         _ => Err(SerdeError::new(format!("the change event with op '{operation:.20}' has no row"))),
     }
 }
 
-/// Whether a column is the [`PLACEHOLDER`]. An array or a map has it as its only element.
+pub(crate) fn is_truncation(event: &[Value]) -> bool {
+    matches!(event.last(), Some(Value::String(operation)) if operation == "t")
+}
+
+/// Whether a truncation is one of those that `snapshot --replace` sends to every partition.
+pub(crate) fn is_of_replacement(record: &RawRecord) -> bool {
+    record.headers.iter().any(|(name, _)| name == "__highwater.replace")
+}
+
+/// Whether an update was captured while a replacement was sending the rows again.
+pub(crate) fn is_refilling(record: &RawRecord) -> bool {
+    record.headers.iter().any(|(name, _)| name == "__highwater.refilling")
+}
+
+/// Replaces the placeholders of a row with the values of the previous one. Returns whether none is left.
+pub(crate) fn fill(row: &mut [Value], previous: Option<Vec<Value>>) -> bool {
+    for (column, previous) in row.iter_mut().zip(previous.unwrap_or_default()) {
+        if is_placeholder(column) {
+            *column = previous;
+        }
+    }
+    !row.iter().any(is_placeholder)
+}
+
+/// Whether a column is the [`PLACEHOLDER`]. An array or a map has it as its only element, or has a number for each byte.
 pub(crate) fn is_placeholder(column: &Value) -> bool {
     match column {
-        Value::String(text) => text == PLACEHOLDER,
+        Value::String(text) => text == PLACEHOLDER || OTHER_PLACEHOLDERS.contains(&text.as_str()),
         Value::Bytes(bytes) => *bytes == PLACEHOLDER.as_bytes(),
-        Value::Array(elements) => matches!(&elements[..], [only] if is_placeholder(only)),
+        Value::Array(elements) => match &elements[..] {
+            [only] => is_placeholder(only),
+            all => all.iter().map(value::integer).eq(PLACEHOLDER.bytes().map(|byte| Some(i64::from(byte)))),
+        },
         Value::Map(entries) => matches!(&entries[..], [(key, _)] if is_placeholder(key)),
         _ => false,
     }
 }
+
+fn seems_in_microseconds(column: &Value, has_units: bool) -> bool {
+    match column {
+        Value::Timestamp(ms) if ms.unsigned_abs() >= IMPLAUSIBLE_MS.start => IMPLAUSIBLE_MS.contains(&ms.unsigned_abs()),
+        Value::Timestamp(ms) if !has_units && !PLAUSIBLE_MS.contains(ms) => {
+            // The first or the last day of a far year commonly stands for "always" or "never".
+            let text = Text(column, &Type::Timestamp).to_string();
+            !["-01-01T00:00:00", "-12-31T00:00:00", "-12-31T23:59:59"].iter().any(|bound| text.contains(bound))
+        }
+        Value::Array(parts) | Value::Struct(parts) => parts.iter().any(|part| seems_in_microseconds(part, has_units)),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests;

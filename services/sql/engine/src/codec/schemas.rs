@@ -219,9 +219,11 @@ impl Schemas {
         let decoding = Decoding::new(&schema, indexes, Options::default()).map_err(SerdeError::new)?;
 
         let view = decoding.schema();
-        // Declared columns have no field numbers, and only a schema's first message supplies columns.
-        let has_numbers =
-            self.format.encoding == Encoding::Protobuf && self.format.schema_id.is_some() && indexes == &[0];
+        // Only a schema's first message supplies columns. Declared ones have no field numbers, but a missing one may be
+        // a `oneof` that the latest schema has renamed.
+        let has_numbers = self.format.encoding == Encoding::Protobuf
+            && indexes == &[0]
+            && (self.format.schema_id.is_some() || model::lacks_field(view, view.root(), &self.read));
         let lacks_field = self.format.encoding == Encoding::Avro && model::lacks_field(view, view.root(), &self.read);
         let defaults = if has_numbers || lacks_field { self.reader_schema(&schema, *written_with)? } else { None };
 
@@ -265,7 +267,8 @@ impl Schemas {
             }
             _ => BTreeMap::new(),
         };
-        Ok(Some(ReaderSchema { view: view_of(&parsed)?, aliases }))
+        let is_only_for_oneofs = self.format.encoding == Encoding::Protobuf && self.format.schema_id.is_none();
+        Ok(Some(ReaderSchema { view: view_of(&parsed)?, aliases, is_only_for_oneofs }))
     }
 }
 

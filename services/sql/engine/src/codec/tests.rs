@@ -241,28 +241,6 @@ fn the_query_of_a_queries_file_rounds_no_number() {
 }
 
 #[test]
-fn debeziums_placeholder_stops_the_queries_that_read_its_column() {
-    let placeholder = super::debezium::PLACEHOLDER;
-    for (ty, value, column, expected) in [
-        ("STRING", json!(placeholder), "v", true),
-        ("ARRAY<STRING>", json!([placeholder]), "v", true),
-        ("STRING", json!(placeholder), "n", false),
-        ("STRING", json!(format!("about {placeholder}")), "v", false),
-    ] {
-        let mut fixture = Fixture::default();
-        fixture.produce_values("T", [""; 0]);
-        fixture
-            .run(&format!("CREATE TABLE t (id INT PRIMARY KEY, n INT, v {ty}) WITH (VALUE_FORMAT='DEBEZIUM_JSON');"));
-
-        let event = json!({"op": "u", "after": {"n": 1, "v": value}}).to_string();
-        fixture.produce("T", 0, Some(r#"{"id":1}"#), Some(event.as_bytes()));
-        fixture.run(&format!("CREATE TABLE copy WITH (VALUE_FORMAT='JSON') AS SELECT id, {column} FROM t;"));
-
-        assert_eq!(fixture.has_stopped("COPY"), expected, "{column} of {event}");
-    }
-}
-
-#[test]
 fn a_missing_column_stops_a_query_if_it_was_dropped_and_not_if_it_was_added() {
     let record = |name| json!({"type": "record", "name": "R", "fields": [{"name": name, "type": "int", "default": 0}]});
     for (column, expected) in [("amount", true), ("cents", false)] {
@@ -289,42 +267,26 @@ fn a_field_whose_name_and_number_disagree_is_unreadable() {
     assert!(error.contains("the name PRICE for another field"), "{error}");
 }
 
+/// Regression: the branches were matched by name, so the value was NULL or in the wrong field.
 #[test]
-fn a_value_that_is_missed_after_a_rename_in_a_oneof_stops_a_query() {
+fn a_renamed_oneof_and_its_branches_are_found_by_their_numbers() {
     let schema = |oneof: &str| format!(r#"syntax = "proto3"; message R {{ oneof {oneof} }}"#);
-    for (new, expected) in [
-        ("paid { int32 coins = 1; int32 card = 2; }", true),
-        ("paid { int32 card = 1; int32 cash = 2; }", true),
-        ("means { int32 cash = 1; int32 card = 2; }", true),
-        ("paid { int32 cash = 1; int32 credit = 2; }", false),
-        ("paid { int32 cash = 1; int32 card = 2; int32 voucher = 3; }", false),
+    let old = schema("paid { int32 cash = 1; int32 card = 2; }");
+    for (new, columns, id, field) in [
+        ("paid { int32 coins = 1; int32 card = 2; }", "", 2, "paid->coins"),
+        ("paid { int32 card = 1; int32 cash = 2; }", "", 2, "paid->card"),
+        ("means { int32 cash = 1; int32 card = 2; }", "", 2, "means->cash"),
+        ("means { int32 coins = 1; int32 card = 2; }", "", 1, "paid->cash"),
+        ("paid { int32 cash = 1; int32 card = 2; int32 voucher = 3; }", "", 2, "paid->cash"),
+        ("means { int32 coins = 1; int32 card = 2; }", "(means STRUCT<coins INT, card INT>)", 0, "means->coins"),
     ] {
-        // The record has a value in field 1.
+        // Each version has a record with a value in field 1.
         let mut fixture = Fixture::default();
-        let old = schema("paid { int32 cash = 1; int32 card = 2; }");
-        fixture.produce_values("t", [framed(&fixture, SchemaType::Protobuf, &old, &[0, 8, 7])]);
-        framed(&fixture, SchemaType::Protobuf, &schema(new), &[]);
+        let records = [&old, &schema(new)].map(|schema| framed(&fixture, SchemaType::Protobuf, schema, &[0, 8, 7]));
+        fixture.produce_values("t", records);
 
-        fixture.run("CREATE STREAM s WITH (KAFKA_TOPIC='t', VALUE_FORMAT='PROTOBUF', VALUE_SCHEMA_ID=2);");
-        fixture.run("CREATE STREAM copy WITH (VALUE_FORMAT='JSON') AS SELECT * FROM s;");
-        assert_eq!(fixture.has_stopped("COPY"), expected, "{new}");
-    }
-}
-
-/// A plain SELECT ignored a truncation like any record without a key, and returned the removed rows without a warning.
-#[test]
-fn a_truncation_is_reported_by_persistent_and_plain_queries() {
-    let script = r#"CREATE STREAM raw (k STRING KEY, v STRING) WITH (KAFKA_TOPIC='t', FORMAT='KAFKA', PARTITIONS=1);
-CREATE TABLE t (id INT PRIMARY KEY, n INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='DEBEZIUM_JSON');
-CREATE TABLE copy AS SELECT * FROM t;
-INSERT INTO raw VALUES ('{"id":1}', '{"op":"c","after":{"n":1}}'), (NULL, '{"op":"t"}');
-"#;
-    let mut fixture = Fixture::default();
-    fixture.run(script);
-    assert!(fixture.has_stopped("COPY"));
-
-    for query in ["SELECT * FROM t;", "SELECT n FROM t WHERE id = 1;"] {
-        let output = crate::testing::transcript(&format!("{script}{query}\n")).unwrap();
-        assert!(output.contains("a truncation is not applied"), "{output}");
+        let id = if columns.is_empty() { format!(", VALUE_SCHEMA_ID={id}") } else { String::new() };
+        fixture.run(&format!("CREATE STREAM s {columns} WITH (KAFKA_TOPIC='t', VALUE_FORMAT='PROTOBUF'{id});"));
+        assert_eq!(fixture.rows(&format!("SELECT {field} FROM s;")), ["7", "7"], "{new}");
     }
 }

@@ -37,6 +37,8 @@ pub(super) struct ReaderSchema {
     pub view: Arc<Schema>,
     /// The names to look for instead of a field's own.
     pub aliases: FieldAliases,
+    /// Whether the columns were declared by hand. Then it only says which branches of a `oneof` were renamed.
+    pub is_only_for_oneofs: bool,
 }
 
 impl<'a> Conversion<'a> {
@@ -82,13 +84,16 @@ impl<'a> Conversion<'a> {
         wanted: Option<&Model>,
         fields: &[(String, Type)],
     ) -> Result<Value> {
-        if wanted.is_some_and(|wanted| self.misses_branch(&parts, written, wanted, fields)) {
-            return Err(SerdeError::new("its schema has renamed a oneof or one of its fields: declare the new names"));
-        }
-
         let has_aliases = !self.former_names.is_empty() || self.reader.is_some_and(|reader| !reader.aliases.is_empty());
         let mut values = Vec::with_capacity(fields.len());
         for (name, ty) in fields {
+            if let Some(message) = wanted
+                && let Some(oneof) = self.read_oneof(&parts, written, message, name, ty)?
+            {
+                values.push(oneof);
+                continue;
+            }
+
             let (wanted, aliases) =
                 self.reader.zip(wanted).and_then(|(reader, record)| reader.field(record, name)).unzip();
             let names = self.names_to_find(written, name, aliases.flatten())?;
@@ -109,22 +114,45 @@ impl<'a> Conversion<'a> {
         Ok(Value::Struct(values))
     }
 
-    /// Whether a message has a value in a `oneof` that belongs to a column by its number, but not by its name.
-    ///
-    /// Branches are matched by name, since the state of existing queries depends on it.
-    fn misses_branch(self, parts: &[Value], written: &Model, wanted: &Model, columns: &[(String, Type)]) -> bool {
-        let Some(reader) = self.reader else { return false };
-        let Kind::Struct(id) = written.kind else { return false };
+    /// Reads a column that is a `oneof` of the reader's `message`. Only its branches have numbers, so it is found by
+    /// them. `None` for any other column, and if the writer has none of them.
+    fn read_oneof(self, parts: &[Value], written: &Model, message: &Model, name: &str, ty: &Type) -> Result<Option<Value>> {
+        let Type::Struct(fields) = ty else { return Ok(None) };
+        let Kind::Struct(id) = written.kind else { return Ok(None) };
+        let Some(reader) = self.reader else { return Ok(None) };
+        let Some((wanted, _)) = reader.field(message, name) else { return Ok(None) };
+        // Columns with the names of an earlier version are matched by those.
+        if branches_of(&reader.view, wanted).is_empty() || fields.iter().any(|(field, _)| reader.field(wanted, field).is_none()) {
+            return Ok(None);
+        }
 
-        self.writer[id].fields().iter().zip(parts).any(|(oneof, part)| {
-            let Value::Struct(values) = part else { return false };
-            let mut branches = branches_of(self.writer, &oneof.ty).iter().zip(values);
-            let Some((branch, _)) = branches.find(|(_, value)| !matches!(value, Value::Null)) else { return false };
-            let Some((column, field)) = reader.branch(wanted, &branch.name) else { return false };
+        let field_for = |branch: &Field| {
+            let (oneof, field) = reader.branch(message, &branch.name)?;
+            oneof.eq_ignore_ascii_case(name).then_some(field)
+        };
+        let mut column = None;
+        for (oneof, part) in self.writer[id].fields().iter().zip(parts) {
+            let branches = branches_of(self.writer, &oneof.ty);
+            if !branches.iter().any(|branch| field_for(branch).is_some()) {
+                continue;
+            }
+            let Value::Struct(set) = part else {
+                column = column.or(Some(Value::Null));
+                continue;
+            };
 
-            let is_found = column.eq_ignore_ascii_case(&oneof.name) && field.eq_ignore_ascii_case(&branch.name);
-            !is_found && has_nested_field(columns, column, field)
-        })
+            let mut values = vec![Value::Null; fields.len()];
+            for (branch, value) in branches.iter().zip(set).filter(|(_, value)| !matches!(value, Value::Null)) {
+                if let Some(field) = field_for(branch)
+                    && let Some(at) = position_of_name(fields.iter().map(|(name, _)| name.as_str()), field)
+                {
+                    let wanted = reader.field(wanted, field).map(|(wanted, _)| wanted);
+                    values[at] = self.read_part(value.clone(), &branch.ty, wanted, &fields[at].1)?;
+                }
+            }
+            column = Some(Value::Struct(values));
+        }
+        Ok(column)
     }
 
     /// A column's aliases, or else its own name.
@@ -159,7 +187,7 @@ impl<'a> Conversion<'a> {
     }
 
     fn default_of(self, wanted: Option<&Model>, ty: &Type) -> Result<Value> {
-        let Some((reader, wanted)) = self.reader.zip(wanted) else { return Ok(Value::Null) };
+        let Some((reader, wanted)) = self.reader.filter(|reader| !reader.is_only_for_oneofs).zip(wanted) else { return Ok(Value::Null) };
         let default = wanted.default.clone().unwrap_or(Value::Null);
         Self { writer: &reader.view, reader: None, ..self }.read_part(default, wanted, None, ty)
     }
@@ -191,7 +219,7 @@ impl ReaderSchema {
         let Kind::Struct(id) = record.kind else { return None };
         let (_, field) = field_of(&self.view, record, name)?;
         let aliases = self.aliases.get(self.view[id].name()).and_then(|fields| fields.get(&field.name));
-        Some((&field.ty, aliases.map(Vec::as_slice)))
+        Some((&field.ty, aliases.filter(|_| !self.is_only_for_oneofs).map(Vec::as_slice)))
     }
 
     /// The names of the `oneof` and the branch that correspond to a field of the writer's message.
@@ -216,12 +244,6 @@ impl ReaderSchema {
 fn branches_of<'a>(view: &'a Schema, model: &Model) -> &'a [Field] {
     let Kind::Struct(id) = model.kind else { return &[] };
     if view[id].name().starts_with(ONEOF_PREFIX) { view[id].fields() } else { &[] }
-}
-
-fn has_nested_field(columns: &[(String, Type)], column: &str, field: &str) -> bool {
-    let found = columns.iter().find(|(name, _)| name.eq_ignore_ascii_case(column));
-    let Some((_, Type::Struct(fields))) = found else { return false };
-    fields.iter().any(|(name, _)| name.eq_ignore_ascii_case(field))
 }
 
 /// A value of `ty` as one of the part `model` of a schema.

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use highwater_streams_engine::{Deviations, DropReason};
 
 use crate::explain::list;
-use crate::partitioning::misplaced_message;
 
 /// The counts of a query's steps.
 #[derive(Clone, Debug, Default)]
@@ -14,8 +13,6 @@ pub struct Counts {
     pub(crate) steps: Vec<[u64; 2]>,
     /// By operator of Streams, or by [`step_name`] for what SQL drops itself.
     pub(crate) dropped: BTreeMap<(String, DropReason), u64>,
-    /// By topic, the records whose partition does not fit their key.
-    pub(crate) misplaced: BTreeMap<String, u64>,
     /// The committed counts of its tasks since the query was created. All others are since its start on this server.
     pub(crate) deviations: Deviations,
 }
@@ -31,9 +28,6 @@ impl Counts {
         for (cause, count) in &other.dropped {
             *self.dropped.entry(cause.clone()).or_default() += count;
         }
-        for (topic, count) in &other.misplaced {
-            *self.misplaced.entry(topic.clone()).or_default() += count;
-        }
     }
 
     /// The rows that have reached the sink.
@@ -41,9 +35,9 @@ impl Counts {
         self.steps.last().map_or(0, |[rows, _]| *rows)
     }
 
-    /// The errors of all steps, and the misplaced keys.
+    /// The errors of all steps.
     pub fn errors(&self) -> u64 {
-        self.steps.iter().map(|[_, errors]| errors).chain(self.misplaced.values()).sum()
+        self.steps.iter().map(|[_, errors]| errors).sum()
     }
 
     /// The dropped records by the name of their reason, such as `null_key`. The usual reasons are there also with 0.
@@ -63,11 +57,6 @@ impl Counts {
         let reasons = self.dropped_by_reason().into_iter().filter(|(_, count)| *count > 0);
         let reasons = list(reasons.map(|(reason, count)| format!("{} {count}", reason.replace('_', " "))));
         (!reasons.is_empty()).then(|| format!("dropped records: {reasons}. See KSQL_PROCESSING_LOG"))
-    }
-
-    /// A sentence for each topic with misplaced keys.
-    pub(crate) fn misplaced_warnings(&self) -> impl Iterator<Item = String> {
-        self.misplaced.iter().map(|(topic, count)| misplaced_message(topic, *count))
     }
 }
 

@@ -45,30 +45,29 @@ fn a_join_finds_every_key_and_repartitions_only_what_it_must() {
 }
 
 #[test]
-fn a_query_with_a_fixed_layout_reports_misplaced_keys_with_advice_that_works() {
+fn a_query_with_a_fixed_layout_stops_at_misplaced_keys_with_advice_that_works() {
     let mut fixture = with_sources(Venue::QueriesFile);
     fill(&fixture, "T", LIBRDKAFKA);
     fill(&fixture, "S", JAVA);
     fixture.run(&format!("CREATE STREAM first AS {JOIN};"));
 
-    let shown = fixture.run("SHOW QUERIES;");
-    let advice = shown["queries"][0]["problems"][0].as_str().unwrap();
-    fixture.run(&advice[advice.find("SET").unwrap()..advice.rfind(',').unwrap()]);
+    let advice = fixture.sandbox.take_stops().remove(0);
+    fixture.run(&advice[advice.find("SET").unwrap()..=advice.find(';').unwrap()]);
     fixture.run(&format!("CREATE STREAM second AS {JOIN};"));
     assert_eq!(fixture.rows("SELECT * FROM second;").len(), 40);
 }
 
 #[test]
-fn one_partitioner_for_all_records_is_not_reported_and_a_second_is() {
+fn one_partitioner_for_all_records_is_accepted_and_a_second_stops_the_query() {
     let mut fixture = with_sources(Venue::QueriesFile);
     fixture.run(&format!("CREATE STREAM j AS {JOIN}; CREATE TABLE g AS SELECT k, COUNT(*) n FROM s GROUP BY k;"));
-    let are_reported = || ["J", "G"].map(|sink| fixture.status_of(sink).counts.errors() > 0);
+    let have_stopped = || ["J", "G"].map(|sink| fixture.has_stopped(sink));
 
     fill(&fixture, "T", LIBRDKAFKA);
     fill(&fixture, "S", LIBRDKAFKA);
-    assert_eq!(are_reported(), [false, false]);
+    assert_eq!(have_stopped(), [false, false]);
     fill(&fixture, "S", JAVA);
-    assert_eq!(are_reported(), [true, true]);
+    assert_eq!(have_stopped(), [true, true]);
 }
 
 #[test]
@@ -82,7 +81,7 @@ fn a_key_in_two_partitions_is_one_group() {
 
 /// `INSERT` places keys as Java does, so it gave a table of librdkafka a second row for each key.
 #[test]
-fn a_key_in_two_partitions_is_one_row_of_a_table_or_is_reported() {
+fn a_key_in_two_partitions_is_one_row_of_a_table_or_stops_its_query() {
     let count = "AS SELECT n, COUNT(*) c FROM t GROUP BY n;";
     let mut fixture = with_sources(Venue::Interactive);
     fill(&fixture, "T", LIBRDKAFKA);
@@ -91,7 +90,7 @@ fn a_key_in_two_partitions_is_one_row_of_a_table_or_is_reported() {
     fixture.run(&format!("CREATE TABLE late {count}"));
 
     assert_eq!(fixture.rows("SELECT * FROM late;"), ["1|40"]);
-    assert_eq!(["EARLY", "COPY", "LATE"].map(|sink| fixture.status_of(sink).counts.errors() > 0), [true, true, false]);
+    assert_eq!(["EARLY", "COPY", "LATE"].map(|sink| fixture.has_stopped(sink)), [true, true, false]);
 }
 
 /// The partitions were merged by the column alone, so the older record came last and stayed.
@@ -119,18 +118,19 @@ fn a_timestamp_column_does_not_decide_between_the_partitions_of_a_key() {
 
     assert_eq!(fixture.rows("SELECT * FROM t;"), ["moved|5"]);
     assert_eq!(fixture.rows("SELECT * FROM copy;"), ["moved|5"]);
+    assert!(!fixture.rows("SELECT * FROM t EMIT CHANGES;").iter().any(|row| row.ends_with("900")));
 }
 
 #[test]
-fn a_joined_table_with_a_timestamp_column_reports_a_second_partitioner() {
+fn a_joined_table_with_a_timestamp_column_stops_at_a_second_partitioner() {
     let mut fixture = with_sources(Venue::Interactive);
     fixture.run(
         "CREATE TABLE u (id STRING PRIMARY KEY, n BIGINT) WITH (VALUE_FORMAT='JSON', PARTITIONS=4, TIMESTAMP='n');
          CREATE TABLE j AS SELECT u.id, u.n FROM u JOIN t ON u.id = t.id;",
     );
 
-    for (partitioner, is_reported) in [(LIBRDKAFKA, false), (JAVA, true)] {
+    for (partitioner, stops) in [(LIBRDKAFKA, false), (JAVA, true)] {
         fill(&fixture, "U", partitioner);
-        assert_eq!(fixture.status_of("J").counts.errors() > 0, is_reported);
+        assert_eq!(fixture.has_stopped("J"), stops);
     }
 }

@@ -97,6 +97,11 @@ impl Merge {
         !self.inputs[index].queue.is_empty()
     }
 
+    /// Whether the results of a record are shown. Otherwise it only fills a table.
+    pub fn is_shown(&self, index: usize, offset: i64) -> bool {
+        offset >= self.inputs[index].shown_from
+    }
+
     pub fn is_fetched(&self, index: usize) -> bool {
         self.inputs[index].next >= self.inputs[index].end
     }

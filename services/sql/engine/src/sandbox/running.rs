@@ -20,8 +20,8 @@ pub(super) struct Running {
     pub driver: TestDriver,
     /// The index of the next record to process, among all that were written.
     pub position: usize,
-    /// Why it has stopped, and before what.
-    pub stop: Option<(String, Culprit)>,
+    /// Why it has stopped, and before what, if skipping that would help.
+    pub stop: Option<(String, Option<Culprit>)>,
     observer: Arc<Observer>,
     services: Services,
 }
@@ -74,7 +74,10 @@ impl Running {
             }
             Err(error) => error,
         };
-        let Some(culprit) = error.culprit().cloned() else { return Err(Error::new(error)) };
+        let culprit = error.culprit().cloned();
+        if culprit.is_none() && error.fault().is_none() {
+            return Err(Error::new(error));
+        }
 
         let why = self.query.explain_failure(&error, &self.query.id);
         let mut entries = self.observer.take_entries();
@@ -89,7 +92,7 @@ impl Running {
         let (why, culprit) = self.stop.clone().unzip();
         QueryStatus {
             state: why.map_or(QueryState::Running, QueryState::Failed),
-            culprit,
+            culprit: culprit.flatten(),
             counts: self.observer.counts(&self.driver.stats()),
             ..QueryStatus::default()
         }

@@ -235,7 +235,7 @@ impl<'a> Describer<'a> {
 pub(super) fn query_warnings(status: &QueryStatus) -> Vec<String> {
     let stalled = status.stalled.iter().map(|why| format!("stalled: {why}"));
     let suspended = status.suspended.iter().map(|why| format!("suspended: {why}"));
-    suspended.chain(stalled).chain(status.counts.misplaced_warnings()).collect()
+    suspended.chain(stalled).collect()
 }
 
 /// A query's failure and its warnings.

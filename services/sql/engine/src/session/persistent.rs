@@ -15,7 +15,7 @@ use super::context::StatementContext;
 use super::declare::SourceDefiner;
 use super::define::Definition;
 use super::insert::writable;
-use super::{COALESCE_PROPERTY, COMBINE_PROPERTY, PROPERTIES, Venue, replace};
+use super::{CAPTURED_ROWS_PROPERTY, COALESCE_PROPERTY, COMBINE_PROPERTY, OLD_ROWS_PROPERTY, PROPERTIES, Venue, replace};
 use crate::codec::is_native;
 use crate::explain::list;
 use crate::partitioning::{Partitioning, REPARTITION_PROPERTY};
@@ -64,6 +64,7 @@ impl<'a> QueryDefiner<'a> {
             replace::check_state(old, &plan).map_err(|error| error.at(name.span))?;
             warnings.extend(replace::check_old_rows(old, &plan).map_err(|error| error.at(name.span))?);
         }
+        let mixes_rows = self.mixes_rows(old_plan.as_ref(), &plan).map_err(|error| error.at(name.span))?;
 
         // No topic is created for a query that cannot start.
         let id = match (old_query, create.kind) {
@@ -79,9 +80,10 @@ impl<'a> QueryDefiner<'a> {
         }
         plan.sink = Some(sink.clone());
         let mut query = self.persistent(id, &plan, true)?;
-        if new_topic.is_none() {
-            let warning = self.reuse_warning(&sink.source, &plan, old_plan.as_ref())?;
-            query.has_older_results = warning.is_some() || old_query.is_some_and(|old| old.has_older_results);
+        query.has_older_results = mixes_rows || old_query.is_some_and(|old| old.has_older_results);
+        if new_topic.is_none() && old_query.is_none() {
+            let warning = self.reuse_warning(&sink.source)?;
+            query.has_older_results |= warning.is_some();
             warnings.extend(warning);
         }
 
@@ -146,9 +148,12 @@ impl<'a> QueryDefiner<'a> {
             // A query of a queries file may have rows in its repartition already.
             planned.plan.layout.combines_rows = session.flag(COMBINE_PROPERTY).unwrap_or(!session.is_queries_file());
             planned.plan.layout.combines_sums = session.flag(COMBINE_PROPERTY).unwrap_or(false);
-        }
-        if old.is_none() && !session.is_queries_file() {
             planned.plan.layout.scattered_tables = self.scattered_tables(&planned.plan)?;
+
+            // A store that a queries file gained would lack the rows that its query has read already.
+            let has_events = planned.plan.root.sources().iter().any(|source| source.value.encoding.is_debezium());
+            planned.plan.layout.keeps_captured_rows =
+                has_events && session.flag(CAPTURED_ROWS_PROPERTY).unwrap_or(!session.is_queries_file());
         }
         Ok(planned)
     }
@@ -161,7 +166,7 @@ impl<'a> QueryDefiner<'a> {
                 && let Operation::Scan(source, _) = &step.inputs[0].operation
                 && source.timestamp.is_some()
                 && (self.context.session.flag(REPARTITION_PROPERTY) == Some(true)
-                    || Partitioning::of(source, self.context.catalog, self.context.platform)?
+                    || !self.context.session.is_queries_file() && Partitioning::of(source, self.context.catalog, self.context.platform)?
                         == Partitioning::Scattered)
             {
                 topics.insert(source.topic.clone());
@@ -238,14 +243,43 @@ impl<'a> QueryDefiner<'a> {
         }
     }
 
-    /// A warning if the sink's topic has records that the new query would not have written.
-    fn reuse_warning(&self, sink: &Source, plan: &Plan, old: Option<&Plan>) -> Result<Option<String>> {
-        let is_unchanged = old.is_some_and(|old| old.root == plan.root && old.columns == plan.columns);
-        let consequence = match (sink.kind, old) {
-            _ if self.context.session.is_queries_file() || is_unchanged => return Ok(None),
-            (SourceKind::Stream, Some(_)) => return Ok(None),
-            (SourceKind::Stream, None) => "They stay in the stream, which may then have rows twice",
-            (SourceKind::Table, _) => "Each stays until its key changes, so a scan may differ from a lookup by key",
+    /// Whether a table may have rows of an earlier definition. Fails for a replacement that would cause that unasked.
+    fn mixes_rows(&self, old: Option<&Plan>, new: &Plan) -> Result<bool> {
+        let session = self.context.session;
+        let is_accepted = session.flag(OLD_ROWS_PROPERTY) == Some(true);
+        let Some(old) = old else {
+            // A queries file is not compared with its predecessor until its query starts.
+            return Ok(is_accepted && session.is_queries_file());
+        };
+        if old.result_hash() == new.result_hash() || !self.has_had_input(old)? {
+            return Ok(false);
+        }
+
+        if !is_accepted {
+            let name = Quoted(&new.sink.as_ref().expect("a persistent query has a sink").source.name);
+            fail!(
+                "the table would mix the rows of two definitions. To compute all rows again, run DROP TABLE {name} \
+                 DELETE TOPIC; first. To keep the old ones, run SET '{OLD_ROWS_PROPERTY}' = 'true';"
+            );
+        }
+        Ok(true)
+    }
+
+    fn has_had_input(&self, plan: &Plan) -> Result<bool> {
+        for source in plan.root.sources() {
+            if topics::offsets(self.context.platform, &source.topic, Position::Latest)?.iter().any(|end| *end > 0) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// A warning if the topic of a new query's sink has records.
+    fn reuse_warning(&self, sink: &Source) -> Result<Option<String>> {
+        let consequence = match sink.kind {
+            _ if self.context.session.is_queries_file() => return Ok(None),
+            SourceKind::Stream => "They stay in the stream, which may then have rows twice",
+            SourceKind::Table => "Each stays until its key changes, so a scan may differ from a lookup by key",
         };
         if topics::filled_partitions(self.context.platform, &sink.topic, sink.partitions)?.is_empty() {
             return Ok(None);

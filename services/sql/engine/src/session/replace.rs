@@ -9,7 +9,7 @@ use highwater_sql_syntax::{Result, fail};
 use crate::explain::list;
 use crate::plan::{Operation, OverFunction, Step};
 use crate::source::{Column, Encoding};
-use crate::{Plan, Source};
+use crate::{PersistentQuery, Plan, Source};
 
 impl Plan {
     /// A hash of its signatures, if it has state besides offsets. A query of a queries file commits it, so the texts of
@@ -19,6 +19,21 @@ impl Plan {
         signatures.extend(self.root.recomputed().into_iter().map(Expr::to_string));
         let scans = self.root.steps().into_iter().filter(|step| step.inputs.is_empty()).count();
         (signatures.len() > scans).then(|| crc32fast::hash(signatures.join("\n").as_bytes()))
+    }
+
+    /// A hash of how the rows of its sink are computed, if that is a table. It is stored like the hash of its state.
+    pub(super) fn result_hash(&self) -> Option<u32> {
+        self.sink.as_ref().filter(|sink| sink.source.kind == SourceKind::Table)?;
+        let steps = self.root.steps().into_iter().filter(|step| step.operation != Operation::Repartition);
+        let columns = self.columns.iter().map(|(name, ty)| format!("{name} {ty}"));
+        Some(crc32fast::hash(list(steps.map(Step::to_string).chain(columns)).as_bytes()))
+    }
+}
+
+impl PersistentQuery {
+    /// A hash of how its plan computes the rows of a table, unless that table may have rows of another definition.
+    pub fn result_hash(&self, plan: &Plan) -> Option<u32> {
+        plan.result_hash().filter(|_| !self.has_older_results)
     }
 }
 
@@ -104,6 +119,11 @@ fn sink_obstacle(old: &Source, new: &Source) -> Option<String> {
 
 fn state_signatures(plan: &Plan) -> Vec<String> {
     let mut signatures: Vec<_> = plan.root.steps().into_iter().filter_map(state_signature).collect();
+    for step in plan.root.steps().into_iter().filter(|_| plan.layout.keeps_captured_rows) {
+        if matches!(&step.operation, Operation::Scan(source, _) if source.value.encoding.is_debezium()) {
+            signatures.push(format!("captured rows of ({})", list(column_names(step))));
+        }
+    }
     if plan.sink.as_ref().is_some_and(|sink| sink.is_materialized) {
         let columns = list(plan.columns.iter().map(|(name, ty)| format!("{name} {ty}")));
         signatures.push(format!("a result of ({columns})"));

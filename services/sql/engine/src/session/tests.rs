@@ -15,7 +15,6 @@ fn a_sink_with_the_records_of_another_query_gets_a_warning() {
     let steps = [
         ("CREATE TABLE t AS SELECT k, SUM(n) n FROM s GROUP BY k;", 0),
         ("CREATE OR REPLACE TABLE t AS SELECT k, SUM(n) n FROM s GROUP BY k;", 0),
-        ("CREATE OR REPLACE TABLE t AS SELECT k, -SUM(n) n FROM s GROUP BY k;", 1),
         ("DROP TABLE t; CREATE STREAM t AS SELECT * FROM s;", 1),
         ("CREATE OR REPLACE STREAM t AS SELECT * FROM s WHERE n > 0;", 0),
         ("TERMINATE ALL; CREATE OR REPLACE STREAM t AS SELECT * FROM s;", 1),
@@ -25,6 +24,39 @@ fn a_sink_with_the_records_of_another_query_gets_a_warning() {
     for (script, warnings) in steps {
         assert_eq!(fixture.run(script)["warnings"].as_array().unwrap().len(), warnings, "{script}");
     }
+}
+
+#[test]
+fn a_table_is_replaced_only_if_it_keeps_one_definition_or_the_user_accepts_two() {
+    let define = |sum| format!("CREATE OR REPLACE TABLE t AS SELECT k, {sum} n FROM s GROUP BY k;");
+    let mut fixture = Fixture::default();
+    fixture.run("CREATE STREAM s (k STRING, n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);");
+    fixture.run(&(define("2 * SUM(n)") + &define("SUM(n)")));
+    fixture.run("INSERT INTO s VALUES ('a', 1); ALTER STREAM s ADD COLUMN m INT;");
+    fixture.run(&define("SUM(n)"));
+
+    let error = fixture.try_rows(&define("-SUM(n)")).unwrap_err();
+    fixture.run(&error[error.find("DROP").unwrap()..=error.find(';').unwrap()]);
+    fixture.run(&define("-SUM(n)"));
+    assert_eq!(fixture.rows("SELECT * FROM t;"), ["a|-1"]);
+
+    fixture.run(&error[error.find("SET").unwrap()..]);
+    fixture.run(&(define("SUM(n)") + "INSERT INTO s (k, n) VALUES ('b', 1);"));
+    assert_eq!(fixture.rows("SELECT * FROM t;"), ["a|-1", "b|1"]);
+}
+
+#[test]
+fn a_queries_file_commits_the_definition_of_a_table_unless_the_user_accepts_two() {
+    let hash = |settings: &str, sum: &str| {
+        let mut fixture = Fixture::at(crate::Venue::QueriesFile);
+        fixture.run("CREATE STREAM s (k STRING, n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);");
+        fixture.run(&format!("{settings} CREATE TABLE t AS SELECT k, {sum} n FROM s GROUP BY k;"));
+        let query = fixture.query_of("T");
+        query.result_hash(&query.plan().unwrap())
+    };
+    assert_eq!(hash("", "SUM(n)"), hash("", "sum( n )"));
+    assert_ne!(hash("", "SUM(n)"), hash("", "-SUM(n)"));
+    assert_eq!(hash("SET 'highwater.replace.keep.rows' = 'true';", "SUM(n)"), None);
 }
 
 #[test]

@@ -7,7 +7,6 @@ use highwater_sql_expr::value::is_null;
 use highwater_sql_syntax::Result;
 use highwater_streams_engine::RawRecord;
 
-use crate::codec::debezium::PLACEHOLDER;
 use crate::records::Reader;
 use crate::source::Part;
 use crate::topics::{self, Edge};
@@ -50,13 +49,6 @@ pub(super) fn of_change_events(platform: &dyn Platform, table: &Source) -> Resul
             table.topic
         ));
     }
-
-    if has_placeholder(&reader, &sample) {
-        warnings.push(format!(
-            "Some rows have {PLACEHOLDER} in the place of a large value that an update has not changed. Give the \
-             table REPLICA IDENTITY FULL in PostgreSQL, and take a new snapshot"
-        ));
-    }
     Ok(warnings)
 }
 
@@ -78,30 +70,21 @@ fn tells_keys_apart(reader: &Reader, sample: &[(i32, RawRecord)]) -> bool {
     true
 }
 
-/// Only a key's last event counts, since a later one can repair the row.
-fn has_placeholder(reader: &Reader, sample: &[(i32, RawRecord)]) -> bool {
-    let last_events: BTreeMap<_, _> = sample.iter().map(|event| (&event.1.key, event)).collect();
-    let mut rows = last_events.values().filter_map(|(partition, record)| reader.read(*partition, record).ok()?.row);
-    rows.any(|row| String::from_utf8_lossy(&Row(row).to_bytes()).contains(PLACEHOLDER))
-}
-
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::fixture::Fixture;
 
     #[test]
     fn a_table_of_change_events_gets_a_warning_if_its_rows_would_differ() {
         let whole_key = "a INT PRIMARY KEY, b INT PRIMARY KEY";
-        for (key, text, expected) in [
-            (whole_key, "", "[]"),
-            (whole_key, PLACEHOLDER, "REPLICA IDENTITY FULL"),
-            ("a INT PRIMARY KEY", "", "rows may be missing"),
-            ("id INT PRIMARY KEY", "", "rows may be missing"),
+        for (key, expected) in [
+            (whole_key, "[]"),
+            ("a INT PRIMARY KEY", "rows may be missing"),
+            ("id INT PRIMARY KEY", "rows may be missing"),
         ] {
             let mut fixture = Fixture::default();
             fixture.produce_values("T", [""; 0]);
-            let event = format!(r#"{{"op":"u","after":{{"v":"{text}"}}}}"#);
+            let event = r#"{"op":"u","after":{"v":""}}"#;
             for record_key in [r#"{"a":1,"b":1}"#, r#"{"a":1,"b":2}"#, r#"{"a":1,"b":2}"#] {
                 fixture.produce("T", 0, Some(record_key), Some(event.as_bytes()));
             }

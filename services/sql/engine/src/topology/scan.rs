@@ -14,15 +14,18 @@ use highwater_sql_syntax::{Result, fail};
 use highwater_streams_engine::{RawRecord, Record};
 
 use super::{Assembly, Changes, Flow, Key, KeyEncoding, Row, scattered};
+use crate::codec::debezium::{self, Event, NO_ROWS_KEPT, is_placeholder};
 use crate::observer::{Stage, StepObserver};
 use crate::plan::Step;
 use crate::records::{Reader, RecordError};
 use crate::selection::Selection;
+use crate::source::Part;
 use crate::{Services, Source};
 
 /// Reads the records of one source, counts them, and logs those that are unreadable.
 pub(crate) struct Scanner {
     reader: Reader,
+    is_debezium: bool,
     is_table: bool,
     topic: String,
     key_encoding: KeyEncoding,
@@ -41,13 +44,37 @@ impl Scanner {
         // The event time comes from the source's timestamp column, if it has one.
         let needs_time = true;
         let reader = Reader::new(source, columns, needs_time, &services.registry)?;
+        let is_debezium = source.value.encoding.is_debezium();
         let is_table = source.kind == SourceKind::Table;
-        Ok(Self { reader, is_table, topic: source.topic.clone(), key_encoding, observer })
+        Ok(Self { reader, is_debezium, is_table, topic: source.topic.clone(), key_encoding, observer })
     }
 
     /// Decodes a record. The row is `None` for a null value, which in a table is a deletion.
     #[inline]
     pub fn read(&self, partition: i32, record: &RawRecord) -> Result<Record<Key, Option<Row>>, RecordError> {
+        let read = self.read_row(partition, record)?;
+        if self.is_debezium && read.value.iter().flat_map(|row| &row.0).any(is_placeholder) {
+            return Err(RecordError::new(Some(Part::Value), SerdeError::new(NO_ROWS_KEPT)));
+        }
+        Ok(read)
+    }
+
+    /// Decodes one of Debezium's events, for a query that keeps the table's rows.
+    pub fn read_event(&self, partition: i32, record: &RawRecord) -> Result<Record<Key, Event>, RecordError> {
+        if self.reader.is_truncation(record) {
+            let truncation = Event::Truncation { is_of_replacement: debezium::is_of_replacement(record) };
+            return Ok(Record::new(None, truncation, record.timestamp));
+        }
+        let Record { key, value: row, timestamp } = self.read_row(partition, record)?;
+        Ok(Record::new(key, Event::Update { row, is_refilling: debezium::is_refilling(record) }, timestamp))
+    }
+
+    pub fn is_debezium(&self) -> bool {
+        self.is_debezium
+    }
+
+    #[inline]
+    fn read_row(&self, partition: i32, record: &RawRecord) -> Result<Record<Key, Option<Row>>, RecordError> {
         let decoded = self.reader.read(partition, record).map_err(|error| self.logged(partition, record, error))?;
         self.observer.count();
 
@@ -97,6 +124,8 @@ impl Assembly<'_> {
     /// Adds the source's topic to the topology under assembly.
     fn decode(&self, step: &Step, source: &Source, columns: &[usize]) -> Result<Changes> {
         let is_table = source.kind == SourceKind::Table;
+        let is_scattered = self.plan.layout.scattered_tables.contains(&source.topic);
+        let name = step.store_name(&self.plan.root);
         let is_push_query = self.plan.sink.is_none();
         if is_push_query {
             // These records are a scanner's output, so only the row is left to deserialize.
@@ -104,34 +133,30 @@ impl Assembly<'_> {
                 let row = record.value.as_deref().map(Row::decode).transpose()?;
                 Ok(Record::new(record.key.as_deref().map(<[u8]>::to_vec), row, record.timestamp))
             });
-            return Ok(rows);
+            return Ok(if is_scattered { scattered::last_rows(&rows, &format!("{name}-last")) } else { rows });
         }
 
         let observer = self.observer_of(step);
-        let scanner = Scanner::new(source, columns, self.plan.layout.key_encoding, self.services, observer.clone())?;
+        let scanner = Scanner::new(source, columns, self.plan.layout.key_encoding, self.services, observer)?;
 
-        if self.plan.layout.scattered_tables.contains(&source.topic) {
-            let changes = self.builder.decoded(&source.topic, is_table, move |partition, record| {
-                let mut read = scanner.read(partition, record).map_err(SerdeError::from)?;
-                read.value = Some(scattered::change(read.value, partition, record.timestamp));
-                Ok(read)
+        let rows = if scanner.is_debezium && self.plan.layout.keeps_captured_rows {
+            let events = self.builder.decoded(&source.topic, is_table, move |partition, record| {
+                Ok(scanner.read_event(partition, record).map_err(SerdeError::from)?)
             });
-            return Ok(scattered::last_rows(&changes, &format!("{}-last", step.store_name(&self.plan.root))));
+            events.apply_captured(&format!("{name}-events"), |event, previous, partitions| event.change(previous, partitions))
+        } else {
+            self.builder.decoded(&source.topic, is_table, move |partition, record| {
+                Ok(scanner.read(partition, record).map_err(SerdeError::from)?)
+            })
+        };
+
+        if is_scattered {
+            let changes = rows.map_with_origin(|row, partition, timestamp| Some(scattered::change(row, partition, timestamp)));
+            return Ok(scattered::last_rows(&changes, &format!("{name}-last")));
         }
-
-        let mut rows = self.builder.decoded(&source.topic, is_table, move |partition, record| {
-            Ok(scanner.read(partition, record).map_err(SerdeError::from)?)
-        });
-
-        // Without a repartition, a join, an aggregation or a table relies on equal keys being in the same partition.
-        // Producers with different partitioners break that, so the records that may be affected are counted.
-        if let Some(check) = self.placement_checks.of_topic(&source.topic) {
-            let topic = source.topic.clone();
-            rows = rows.peek_placement(&source.topic, move |key, partition, partitions| {
-                if key.as_ref().is_some_and(|key| check.is_misplaced(key, partition, partitions)) {
-                    observer.count_misplaced(&topic);
-                }
-            });
+        // A repartition merges a key's partitions by event time, so with a `TIMESTAMP` column an old row could win.
+        if is_table && source.timestamp.is_some() && source.window.is_none() {
+            self.builder.check_placement(&source.topic);
         }
         Ok(rows)
     }

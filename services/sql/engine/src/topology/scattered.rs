@@ -18,7 +18,7 @@ const LAST: &[u8] = &[0];
 struct LastRecords;
 
 /// The change that a record makes.
-pub(super) fn change(row: Option<Row>, partition: i32, timestamp: i64) -> Row {
+pub(crate) fn change(row: Option<Row>, partition: i32, timestamp: i64) -> Row {
     let is_deletion = row.is_none();
     let mut change = row.unwrap_or_default();
     change.0.extend([Value::Int32(partition), Value::Int64(timestamp), Value::Boolean(is_deletion)]);

@@ -1,6 +1,7 @@
 //! The end of a topology: the records of a persistent query's topic, or the rows of a push query.
 
 use highwater_serdes::{Data, SerdeError, Topic};
+use highwater_sql_syntax::ast::SourceKind;
 use highwater_sql_syntax::{Result, Type, fail};
 use highwater_streams_engine::{Processor, ProcessorContext, Record};
 
@@ -53,6 +54,9 @@ impl Assembly<'_> {
 
         // A sink that Streams created again would lack its configuration and its rows.
         self.builder.require_outputs();
+        if source.kind == SourceKind::Table {
+            self.builder.require_same_output(&source.topic);
+        }
         let writer = Writer::new(source, &self.services.registry)?;
         let Some(values) = Selection::new(values) else { fail!("the plan writes a column twice") };
         let deletes_unwritable = self.plan.root.has_retractions();

@@ -3,7 +3,8 @@
 //! A *change* has the columns of the scan, followed by its *version*. A key is in several partitions after their number
 //! has grown, or with two partitioners. Of their last records, the one with the greatest timestamp counts.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use datafusion::arrow::array::{AsArray as _, BooleanArray, RecordBatch};
@@ -33,8 +34,13 @@ const VERSION: [(&str, DataType, Type); 5] = [
     ("has row", DataType::Boolean, Type::Boolean),
 ];
 
+/// The offset of the last truncation in each partition of Debezium's events. It is whole when the changes are sorted.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Truncations(Arc<Mutex<BTreeMap<i32, i64>>>);
+
 #[derive(Debug)]
 struct Changes {
+    truncations: Truncations,
     scan: Scan,
     columns: Vec<Column>,
     schema: SchemaRef,
@@ -46,6 +52,7 @@ struct Picker {
     candidate: RecordBatch,
     /// The partition of the last change.
     partition: i32,
+    truncations: Truncations,
 }
 
 /// The version of a record. One without a row deletes its key.
@@ -66,7 +73,8 @@ pub(super) fn rows(scan: &Scan, context: Arc<TaskContext>) -> Result<SendableRec
         columns.push(Column { position: columns.len(), field, ty, origin: Origin::Position, untyped: None });
     }
     let schema = schema_of(&columns);
-    let changes = Arc::new(Changes { scan: scan.clone(), columns, schema: Arc::clone(&schema) });
+    let truncations = Truncations::default();
+    let changes = Arc::new(Changes { truncations: truncations.clone(), scan: scan.clone(), columns, schema: Arc::clone(&schema) });
     let input = StreamingTableExec::try_new(Arc::clone(&schema), vec![changes], None, [], false, None)?;
 
     let order = [0, 1, 2].map(|index| {
@@ -75,9 +83,19 @@ pub(super) fn rows(scan: &Scan, context: Arc<TaskContext>) -> Result<SendableRec
     });
     let sorted = SortExec::new(order.into(), Arc::new(input)).execute(0, context)?;
 
-    let mut picker = Picker { candidate: RecordBatch::new_empty(schema), partition: 0 };
+    let mut picker = Picker { candidate: RecordBatch::new_empty(schema), partition: 0, truncations };
     let picked = sorted.map_ok(Some).chain(stream::iter([Ok(None)])).map(move |batch| picker.pick(batch?));
     Ok(Box::pin(RecordBatchStreamAdapter::new(schema_of(&scan.columns), picked)))
+}
+
+impl Truncations {
+    pub fn extend(&self, offsets: BTreeMap<i32, i64>) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).extend(offsets);
+    }
+
+    fn offsets(&self) -> BTreeMap<i32, i64> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
 }
 
 impl PartitionStream for Changes {
@@ -86,7 +104,7 @@ impl PartitionStream for Changes {
     }
 
     fn execute(&self, context: Arc<TaskContext>) -> SendableRecordBatchStream {
-        reader::batches(self.scan.clone(), self.columns.clone(), &context)
+        reader::batches(self.scan.clone(), self.columns.clone(), self.truncations.clone(), &context)
     }
 }
 
@@ -94,18 +112,24 @@ impl Picker {
     /// The rows of the keys that are complete with the next batch, or with the end of the changes.
     fn pick(&mut self, next: Option<RecordBatch>) -> Result<RecordBatch> {
         let changes = concat_batches(self.candidate.schema_ref(), std::iter::once(&self.candidate).chain(&next))?;
-        let (columns, [keys, partitions, _, timestamps, has_rows]) =
+        let (columns, [keys, partitions, negated_offsets, timestamps, has_rows]) =
             changes.columns().split_last_chunk().expect("a change ends in its version");
         let keys = keys.as_binary::<i32>();
         let partitions = partitions.as_primitive::<Int32Type>().values();
         let timestamps = timestamps.as_primitive::<Int64Type>().values();
+        let negated_offsets = negated_offsets.as_primitive::<Int64Type>().values();
         let has_rows = has_rows.as_boolean();
+
+        let truncations = self.truncations.offsets();
+        let is_row = |index: usize| {
+            has_rows.value(index) && truncations.get(&partitions[index]).is_none_or(|at| *at < -negated_offsets[index])
+        };
 
         let mut is_picked = vec![false; changes.num_rows()];
         let mut best = 0;
         for index in self.candidate.num_rows()..changes.num_rows() {
             if keys.value(index) != keys.value(best) {
-                is_picked[best] = has_rows.value(best);
+                is_picked[best] = is_row(best);
                 best = index;
             } else if partitions[index] != self.partition && timestamps[index] >= timestamps[best] {
                 best = index;
@@ -114,7 +138,7 @@ impl Picker {
         }
 
         if changes.num_rows() > 0 {
-            is_picked[best] = next.is_none() && has_rows.value(best);
+            is_picked[best] = next.is_none() && is_row(best);
             self.candidate = changes.slice(best, 1);
         }
         let rows = changes.project(&(0..columns.len()).collect::<Vec<_>>())?;

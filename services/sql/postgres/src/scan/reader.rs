@@ -15,12 +15,14 @@ use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::prelude::SessionConfig;
 use futures::{Stream, TryStreamExt as _, stream};
-use highwater_sql_engine::{Decoder, Observer, Platform, Ranges, Relation};
+use highwater_sql_engine::{CompletedRow, Decoder, Observer, Platform, Ranges, Relation};
 use highwater_sql_expr::json::Cell;
+use highwater_sql_expr::value::weight;
 use highwater_streams_engine::RawRecord;
 use tokio::sync::mpsc;
 
 use super::batch::BatchBuilder;
+use super::latest::Truncations;
 use super::{ReadView, Scan, latest, positions_of, schema_of};
 use crate::error::contain;
 use crate::execution::spawn;
@@ -55,6 +57,7 @@ pub(crate) struct Readers {
 struct Reader {
     readers: Arc<Readers>,
     scan: Scan,
+    truncations: Truncations,
     builder: BatchBuilder,
     batch_rows_max: usize,
     batch_bytes: usize,
@@ -108,16 +111,17 @@ impl Readers {
 }
 
 /// The rows of a stream, or the changes of a table. They have `columns`, which begin with those of the scan.
-pub(super) fn batches(scan: Scan, columns: Vec<Column>, context: &Arc<TaskContext>) -> SendableRecordBatchStream {
+pub(super) fn batches(scan: Scan, columns: Vec<Column>, truncations: Truncations, context: &Arc<TaskContext>) -> SendableRecordBatchStream {
     let schema = schema_of(&columns);
     let context = Arc::clone(context);
-    let batches = stream::once(async move { start(&scan, &columns, &context) }).try_flatten();
+    let batches = stream::once(async move { start(&scan, &columns, &truncations, &context) }).try_flatten();
     Box::pin(RecordBatchStreamAdapter::new(schema, batches.err_into()))
 }
 
 fn start(
     scan: &Scan,
     columns: &[Column],
+    truncations: &Truncations,
     context: &TaskContext,
 ) -> Result<impl Stream<Item = Result<RecordBatch>> + use<>> {
     let readers = Readers::of(context.session_config());
@@ -130,6 +134,7 @@ fn start(
         let mut reader = Reader {
             readers: Arc::clone(&readers),
             scan: Scan { ranges, ..scan.clone() },
+            truncations: truncations.clone(),
             builder: BatchBuilder::new(columns),
             batch_rows_max: context.session_config().batch_size(),
             batch_bytes: 0,
@@ -167,6 +172,7 @@ impl Reader {
         let decoder = relation.decoder(&*platform, &positions, &self.scan.restrictions, &readers.observer)?;
 
         let mut fetcher = relation.reader(&*platform, self.scan.ranges.clone())?;
+        let mut events = relation.change_events(&*platform, &positions)?;
         let mut last_offsets = BTreeMap::new();
         while !fetcher.has_ended() && !self.output.is_closed() {
             let (done_before, total_before) = fetcher.progress();
@@ -174,9 +180,16 @@ impl Reader {
             readers.total.fetch_add(fetcher.progress().1 - total_before, Ordering::Relaxed);
             readers.done.fetch_add(fetcher.progress().0 - done_before, Ordering::Relaxed);
 
-            let Some((partition, records)) = fetched else { continue };
+            let Some((partition, mut records)) = fetched else { continue };
             if let Some(last) = records.last() {
                 last_offsets.insert(partition, last.offset);
+            }
+            if let Some(events) = &mut events {
+                for record in std::mem::take(&mut records) {
+                    if !events.take(partition, &record)? {
+                        records.push(record);
+                    }
+                }
             }
             if relation.is_table() {
                 self.add_changes(&decoder, partition, &records)?;
@@ -186,6 +199,12 @@ impl Reader {
         }
 
         if fetcher.has_ended() {
+            if let Some(events) = events {
+                self.truncations.extend(events.truncations());
+                for row in decoder.complete(events, &self.scan.ranges)? {
+                    self.add_completed(row)?;
+                }
+            }
             for (partition, _) in &self.scan.ranges {
                 readers.add_read(&relation, *partition, last_offsets.get(partition).copied());
             }
@@ -227,6 +246,16 @@ impl Reader {
             }
         }
         Ok(())
+    }
+
+    fn add_completed(&mut self, CompletedRow { partition, key, record, row }: CompletedRow) -> Result<()> {
+        let has_row = row.is_some();
+        self.batch_bytes += row.iter().flatten().map(weight).sum::<usize>();
+
+        let mut cells: Vec<_> = row.into_iter().flatten().map(Cell::Owned).collect();
+        cells.resize_with(self.scan.columns.len(), Cell::default);
+        cells.extend(latest::version(key.into(), partition, &record, has_row));
+        self.push(&record, &mut cells)
     }
 
     #[inline]

@@ -1,0 +1,153 @@
+use serde_json::json;
+
+use super::*;
+use crate::fixture::Fixture;
+use crate::{Platform as _, Venue};
+
+const REPLACE: Option<&str> = Some("__highwater.replace");
+const REFILLING: Option<&str> = Some("__highwater.refilling");
+
+fn with_table(venue: Venue, ty: &str, partitions: i32) -> Fixture {
+    let mut fixture = Fixture::at(venue);
+    fixture.run(&format!(
+        "CREATE TABLE t (id INT PRIMARY KEY, n INT, v {ty}) WITH (VALUE_FORMAT='DEBEZIUM_JSON', PARTITIONS={partitions});
+         CREATE TABLE copy WITH (VALUE_FORMAT='JSON') AS SELECT * FROM t;"
+    ));
+    fixture
+}
+
+fn send(fixture: &Fixture, partition: i32, id: Option<i32>, event: &serde_json::Value, header: Option<&str>) {
+    let record = RawRecord {
+        key: id.map(|id| json!({"id": id}).to_string().into()),
+        value: Some(event.to_string().into()),
+        headers: header.map(|name| (name.to_owned(), None)).into_iter().collect(),
+        ..RawRecord::default()
+    };
+    fixture.sandbox.produce("T", vec![(partition, record)]).unwrap();
+}
+
+fn update(n: i32, v: impl Into<serde_json::Value>) -> serde_json::Value {
+    json!({"op": "u", "after": {"n": n, "v": v.into()}})
+}
+
+/// The rows of a plain query, after checking that a persistent and a push query have the same.
+fn rows(fixture: &mut Fixture) -> Vec<String> {
+    let plain = fixture.rows("SELECT * FROM t ORDER BY id;");
+    assert_eq!(fixture.rows("SELECT * FROM copy ORDER BY id;"), plain);
+
+    let changes = fixture.rows("SELECT * FROM t EMIT CHANGES;");
+    let last: std::collections::BTreeMap<_, _> = changes.iter().map(|row| (row.split('|').next(), row)).collect();
+    let pushed: Vec<_> = last.into_values().filter(|row| !row.ends_with("|null|null")).cloned().collect();
+    assert_eq!(pushed, plain);
+    plain
+}
+
+fn assert_all_stop(fixture: &mut Fixture, reason: &str) {
+    let mut errors = fixture.sandbox.take_stops();
+    assert_eq!(errors.len(), 1, "the persistent query stops");
+    errors.extend(["SELECT * FROM t;", "SELECT * FROM t EMIT CHANGES;"].map(|query| fixture.try_rows(query).unwrap_err()));
+    assert!(errors.iter().all(|error| error.contains(reason)), "{errors:?}");
+}
+
+#[test]
+fn a_large_value_that_an_update_has_not_repeated_is_kept() {
+    for (ty, value, placeholder) in [
+        ("STRING", json!("long"), json!(PLACEHOLDER)),
+        ("BYTES", json!("AQI="), json!(OTHER_PLACEHOLDERS[0])),
+        ("ARRAY<STRING>", json!(["a", "b"]), json!([PLACEHOLDER])),
+        ("ARRAY<INT>", json!([1, 2]), json!(PLACEHOLDER.as_bytes())),
+        ("MAP<STRING, STRING>", json!({"a": "b"}), json!({PLACEHOLDER: PLACEHOLDER})),
+    ] {
+        let mut fixture = with_table(Venue::Interactive, ty, 2);
+        send(&fixture, 1, Some(1), &update(0, value), None);
+        let first = rows(&mut fixture).remove(0);
+
+        for n in [1, 2] {
+            send(&fixture, 1, Some(1), &update(n, placeholder.clone()), None);
+        }
+        assert_eq!(rows(&mut fixture), [first.replace("1|0|", "1|2|")], "{ty}");
+    }
+}
+
+#[test]
+fn a_value_that_no_event_has_stops_the_queries_that_read_it() {
+    let mut fixture = with_table(Venue::Interactive, "STRING", 1);
+    send(&fixture, 0, Some(1), &update(0, "of an earlier row"), None);
+    send(&fixture, 0, Some(1), &json!({"op": "d"}), None);
+    send(&fixture, 0, Some(1), &update(1, PLACEHOLDER), None);
+
+    assert_all_stop(&mut fixture, "REPLICA IDENTITY FULL");
+    assert_eq!(fixture.rows("SELECT n FROM t;"), ["1"]);
+}
+
+#[test]
+fn a_truncation_deletes_the_earlier_rows() {
+    let mut fixture = with_table(Venue::Interactive, "STRING", 1);
+    for id in [1, 2] {
+        send(&fixture, 0, Some(id), &update(0, "old"), None);
+    }
+    send(&fixture, 0, None, &json!({"op": "t"}), None);
+    send(&fixture, 0, Some(2), &update(1, "new"), None);
+    assert_eq!(rows(&mut fixture), ["2|1|new"]);
+}
+
+#[test]
+fn each_truncation_of_a_replacement_deletes_only_the_rows_of_its_partition() {
+    let mut fixture = with_table(Venue::Interactive, "STRING", 2);
+    for id in 0..4 {
+        send(&fixture, id % 2, Some(id), &update(0, "old"), None);
+    }
+    for partition in 0..2 {
+        send(&fixture, partition, None, &json!({"op": "t"}), REPLACE);
+        send(&fixture, partition, Some(partition), &update(1, "new"), None);
+    }
+    // The snapshot has yet to reach this row.
+    send(&fixture, 1, Some(3), &update(2, PLACEHOLDER), REFILLING);
+    assert_eq!(rows(&mut fixture), ["0|1|new", "1|1|new"]);
+}
+
+#[test]
+fn a_plain_truncation_in_one_of_several_partitions_stops_the_queries() {
+    let mut fixture = with_table(Venue::Interactive, "STRING", 2);
+    send(&fixture, 1, Some(1), &update(0, "old"), None);
+    send(&fixture, 0, None, &json!({"op": "t"}), None);
+    assert_all_stop(&mut fixture, "--replace");
+
+    for partition in 0..2 {
+        send(&fixture, partition, None, &json!({"op": "t"}), REPLACE);
+    }
+    assert!(fixture.rows("SELECT * FROM t;").is_empty());
+}
+
+#[test]
+fn a_query_that_keeps_no_rows_stops_with_advice_that_works() {
+    for (id, event, expected) in [(Some(1), update(1, PLACEHOLDER), &["1|1|long"][..]), (None, json!({"op": "t"}), &[])] {
+        let mut fixture = with_table(Venue::QueriesFile, "STRING", 1);
+        send(&fixture, 0, Some(1), &update(0, "long"), None);
+        send(&fixture, 0, id, &event, None);
+
+        assert!(fixture.sandbox.take_stops()[0].contains(NO_ROWS_KEPT));
+        fixture.run(&format!("{};", &NO_ROWS_KEPT[NO_ROWS_KEPT.find("SET").unwrap()..]));
+        fixture.run("CREATE TABLE second WITH (VALUE_FORMAT='JSON') AS SELECT * FROM t;");
+        assert_eq!(fixture.rows("SELECT * FROM second;"), expected);
+    }
+}
+
+#[test]
+fn a_number_without_a_unit_is_refused_if_it_is_more_likely_in_microseconds() {
+    for (ms, is_read) in [
+        (1_792_800_000_000_i64, true),
+        (-2_208_988_800_000, true),
+        // 9999-12-31 and 3000-01-01.
+        (253_402_214_400_000, true),
+        (32_503_680_000_000, true),
+        // 1975-06-15, 1965-03-02 and 1970-06-01 in microseconds.
+        (172_022_400_000_000, false),
+        (-152_582_400_000_000, false),
+        (13_046_400_000_000, false),
+    ] {
+        let mut fixture = with_table(Venue::Interactive, "TIMESTAMP", 1);
+        send(&fixture, 0, Some(1), &update(0, ms), None);
+        assert_eq!(fixture.try_rows("SELECT v FROM t;").is_ok(), is_read, "{ms}");
+    }
+}

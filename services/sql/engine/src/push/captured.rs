@@ -1,0 +1,97 @@
+//! The rows of a push query's tables on Debezium's topics, which later events may repeat or delete.
+//!
+//! They are kept only while they fit into the query's memory. A larger table is still streamed, up to the first event
+//! that needs them.
+
+use std::collections::BTreeMap;
+
+use highwater_sql_expr::value::weight;
+use highwater_streams_engine::{CapturedChange, Error, Record, Result};
+
+use crate::codec::debezium::Event;
+use crate::topology::{Key, Row};
+
+const ENTRY_BYTES: usize = 100;
+const FORGOTTEN: &str = "the event needs earlier rows, which exceed half of highwater.query.memory.bytes. Use a persistent query";
+
+pub(super) struct CapturedRows {
+    /// By the index of their partition, and by key. `None` once they have exceeded `bytes_max`.
+    rows: Option<BTreeMap<usize, BTreeMap<Key, Row>>>,
+    bytes: usize,
+    bytes_max: usize,
+}
+
+impl CapturedRows {
+    pub fn new(bytes_max: usize) -> Self {
+        Self { rows: Some(BTreeMap::new()), bytes: 0, bytes_max }
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The updates that an event makes. Its topic has this many `partitions`.
+    pub fn apply(&mut self, index: usize, event: Record<Key, Event>, partitions: i32) -> Result<Vec<Record<Key, Option<Row>>>> {
+        let Record { key, value: event, timestamp } = event;
+        let Some(all) = &mut self.rows else {
+            return match event.change(&|| Err(Error::record(FORGOTTEN)), partitions)? {
+                CapturedChange::Row(row) => Ok(vec![Record::new(key, row, timestamp)]),
+                CapturedChange::Clear => Err(Error::record(FORGOTTEN)),
+            };
+        };
+
+        let rows = all.entry(index).or_default();
+        let change = event.change(&|| Ok(rows.get(&key).cloned()), partitions)?;
+        let mut updates = Vec::new();
+        match change {
+            CapturedChange::Row(row) => {
+                self.bytes -= rows.remove(&key).map_or(0, |old| bytes_of(&key, &old));
+                if let Some(row) = &row {
+                    self.bytes += bytes_of(&key, row);
+                    rows.insert(key.clone(), row.clone());
+                }
+                updates.push(Record::new(key, row, timestamp));
+            }
+            CapturedChange::Clear => {
+                for (key, old) in std::mem::take(rows) {
+                    self.bytes -= bytes_of(&key, &old);
+                    updates.push(Record::new(key, None, timestamp));
+                }
+            }
+        }
+
+        if self.bytes > self.bytes_max {
+            self.forget();
+        }
+        Ok(updates)
+    }
+
+    fn forget(&mut self) {
+        self.rows = None;
+        self.bytes = 0;
+    }
+}
+
+fn bytes_of(key: &Key, row: &Row) -> usize {
+    ENTRY_BYTES + key.as_ref().map_or(0, Vec::len) + row.0.iter().map(weight).sum::<usize>()
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_sql_expr::Value;
+
+    use super::*;
+    use crate::codec::debezium::PLACEHOLDER;
+
+    #[test]
+    fn a_table_that_exceeds_the_memory_fails_only_at_an_event_that_needs_its_rows() {
+        let update = |text: &str| Event::Update { row: Some(Row(vec![Value::String(text.to_owned())])), is_refilling: true };
+        for (bytes_max, is_kept) in [(1000, true), (10, false)] {
+            let mut rows = CapturedRows::new(bytes_max);
+            let mut succeeds = |event| rows.apply(0, Record::new(Some(vec![1]), event, 0), 1).is_ok();
+            assert!(succeeds(update("first")) && succeeds(update("second")));
+            assert_eq!(succeeds(update(PLACEHOLDER)), is_kept);
+            assert_eq!(succeeds(Event::Truncation { is_of_replacement: true }), is_kept);
+        }
+    }
+}
