@@ -182,7 +182,9 @@ impl Inner {
 
     async fn attempt(&self, query: &Query) -> Result<Rows> {
         let rows = self.ask_owners(query).await?;
-        if rows.is_empty() && let Some(everywhere) = query.in_all_partitions(&self.topology) {
+        if rows.is_empty()
+            && let Some(everywhere) = query.in_all_partitions(&self.topology)
+        {
             return self.ask_owners(&everywhere).await;
         }
         Ok(rows)

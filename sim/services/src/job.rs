@@ -27,6 +27,8 @@ use crate::Service;
 pub(crate) const OUTPUT: &str = "out";
 /// The random stream that decides about caches.
 const CACHES_STREAM: u64 = 63_900;
+/// The one that decides about partitioners and a re-created output.
+const OUTSIDE_STREAM: u64 = 63_850;
 
 /// One query with its circumstances.
 #[derive(Clone, Debug)]
@@ -55,6 +57,8 @@ pub(crate) struct Job {
     pub coalesces: bool,
     pub oddities: Oddities,
     pub partitions: i32,
+    /// The inputs whose keys are placed by librdkafka's partitioner.
+    crc32_inputs: &'static [&'static str],
     is_live: bool,
     intervention: Option<Intervention>,
 }
@@ -131,6 +135,7 @@ impl Job {
             coalesces: false,
             oddities: Oddities::default(),
             partitions: *rng.pick(&[1, 2, 2, 2, 3, 3, 3, 4]),
+            crc32_inputs: &[],
             is_live: rng.chance(500),
             intervention: None,
         };
@@ -167,6 +172,20 @@ impl Job {
     pub fn with_caches(self, seed: u64) -> Self {
         let mut rng = Stream::new(seed, Concern::Client, CACHES_STREAM);
         Self { combines: rng.chance(600), coalesces: rng.chance(250), ..self }
+    }
+
+    /// Draws another partitioner for the inputs that allow one, and whether the output of a SQL table is re-created.
+    pub fn with_outside_changes(mut self, service: Service, seed: u64) -> Self {
+        let mut rng = Stream::new(seed, Concern::Client, OUTSIDE_STREAM);
+        if self.replay.is_none() && rng.chance(250) {
+            self.crc32_inputs = self.inputs_with_any_partitioner();
+        }
+
+        let may_recreate = service != Service::Streams && !self.yields_stream() && rng.chance(200);
+        if let Some(intervention) = self.intervention.as_mut().filter(|_| may_recreate) {
+            intervention.change = Change::RecreateOutput(OUTPUT.to_owned());
+        }
+        self
     }
 
     /// Draws the input.
@@ -230,6 +249,30 @@ impl Job {
             None | Some(Replay::Windows) => self.query.inputs(),
             Some(Replay::Joins) => &["a", "b", "t"],
             Some(Replay::Processors) => &["a", "b", "t", "u"],
+        }
+    }
+
+    /// Whether its result is a stream in SQL.
+    pub fn yields_stream(&self) -> bool {
+        matches!(self.query, Query::Pairs(_) | Query::Lookup)
+            || matches!(self.query, Query::Sql(operator) if operator.yields_stream())
+    }
+
+    /// Keys that are repartitioned may have any partitioner. So may all others, if they have the same.
+    fn inputs_with_any_partitioner(&self) -> &'static [&'static str] {
+        let first = &self.inputs()[..1];
+        match self.query {
+            _ if self.repartitions_sources => first,
+            Query::Pairs(_) | Query::Lookup | Query::Chain if self.by == By::Reference => first,
+            Query::Totals
+            | Query::Windows { .. }
+            | Query::Sessions { .. }
+            | Query::Pairs(_)
+            | Query::Lookup
+            | Query::Chain
+            | Query::Tables(_)
+            | Query::Regrouped => self.inputs(),
+            Query::ForeignKey(_) | Query::Punctuated | Query::Rollup | Query::Sql(_) => &[],
         }
     }
 

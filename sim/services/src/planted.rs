@@ -100,6 +100,8 @@ pub enum Bug {
     NoSortGrace,
     /// SQL: a query with `latest` starts where its topics end when its tasks first run.
     LatestAtFirstRun,
+    /// SQL: a table's sink that is deleted and created again goes unnoticed.
+    RecreatedSink,
     /// SQL: a query skips a record that fails, although nobody has asked for that.
     SkipsUnasked,
 }
@@ -147,6 +149,7 @@ const IN_SQL: &[(Bug, sql::Bug)] = &[
     (Bug::TerminatedRunsOn, sql::Bug::TerminatedRunsOn),
     (Bug::NoSortGrace, sql::Bug::NoSortGrace),
     (Bug::LatestAtFirstRun, sql::Bug::LatestAtFirstRun),
+    (Bug::RecreatedSink, sql::Bug::RecreatedSink),
     (Bug::SkipsUnasked, sql::Bug::SkipsUnasked),
 ];
 

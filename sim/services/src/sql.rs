@@ -86,7 +86,8 @@ struct SlowEnvironment(Duration);
 
 pub(crate) fn tenant(service: Service, seed: u64, rng_seed: u64, bug: Option<Bug>) -> Box<dyn Tenant> {
     let mut rng = Stream::new(seed, Concern::Client, STREAM);
-    let job = Job::draw(service, &mut rng).with_caches(seed).with_oddities(service, seed);
+    let job =
+        Job::draw(service, &mut rng).with_caches(seed).with_outside_changes(service, seed).with_oddities(service, seed);
     let mut scenario = job.scenario(&mut rng);
 
     // The administrator needs to know which queries read an input.

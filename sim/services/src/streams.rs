@@ -31,7 +31,10 @@ struct Tumbling {
 
 pub(crate) fn tenant(seed: u64, rng_seed: u64, bug: Option<Bug>) -> Box<dyn Tenant> {
     let mut rng = rng::Stream::new(seed, Concern::Client, STREAM);
-    let job = Job::draw(Service::Streams, &mut rng).with_caches(seed).with_oddities(Service::Streams, seed);
+    let job = Job::draw(Service::Streams, &mut rng)
+        .with_caches(seed)
+        .with_outside_changes(Service::Streams, seed)
+        .with_oddities(Service::Streams, seed);
     let mut scenario = job.scenario(&mut rng);
 
     let builder = Builder::new();

@@ -42,7 +42,10 @@ pub use highwater_sql_expr::{Environment, Value};
 pub use highwater_sql_syntax::{Error, Piece, Result, Type};
 
 pub use self::access::{Authority, Owner, Permission};
-pub use self::batch::{Attribute, ChangeEvents, Comparison, CompletedRow, Decoder, Ends, Origin, RangeReader, Ranges, Relation, Restriction};
+pub use self::batch::{
+    Attribute, ChangeEvents, Comparison, CompletedRow, Decoder, Ends, Origin, RangeReader, Ranges, Relation,
+    Restriction,
+};
 pub use self::catalog::{Catalog, Change, PersistentQuery};
 pub use self::chains::Chain;
 pub use self::codec::Registry;

@@ -21,7 +21,9 @@ use highwater_serdes::{Data, SerdeError};
 use highwater_sql_expr::Value;
 use highwater_sql_syntax::ast::SourceKind;
 use highwater_sql_syntax::{Error, Result, fail};
-use highwater_streams_engine::{Culprit, RawRecord, Record, Sequencer, Settings as StreamsSettings, TestDriver, Topology};
+use highwater_streams_engine::{
+    Culprit, RawRecord, Record, Sequencer, Settings as StreamsSettings, TestDriver, Topology,
+};
 
 use self::captured::CapturedRows;
 use self::merge::{Merge, Taken};
@@ -173,7 +175,9 @@ impl<'a> PushQuery<'a> {
                 let limit = memory_bytes >> 20;
                 fail!("the push query's state exceeds {limit} MiB; a persistent query keeps its state on disk");
             }
-            reservation.resize(stats.state_bytes + self.captured.bytes() + self.progress.as_ref().map_or(0, Progress::bytes))?;
+            reservation.resize(
+                stats.state_bytes + self.captured.bytes() + self.progress.as_ref().map_or(0, Progress::bytes),
+            )?;
 
             let now = Instant(0) + Duration::from_millis(self.now_ms().unsigned_abs());
             self.observer.note_drops(now, || stats);
@@ -314,7 +318,8 @@ impl<'a> PushQuery<'a> {
         let scanner = &self.scanners[cursor.topic];
         let is_scattered = self.scattered_tables.contains(cursor.topic);
         let serialized = |Record { key, value, timestamp }: Record<Key, Option<Row>>| {
-            let row = if is_scattered { Some(scattered_change(value, cursor.partition, record.timestamp)) } else { value };
+            let row =
+                if is_scattered { Some(scattered_change(value, cursor.partition, record.timestamp)) } else { value };
             let value = row.map(|row| row.to_bytes().into());
             RawRecord { offset: record.offset, timestamp, key: key.map(Into::into), value, headers: Vec::new() }
         };

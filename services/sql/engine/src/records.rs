@@ -190,7 +190,8 @@ impl Reader {
         let Some(bytes) = &record.value else { return Ok(None) };
         let values = decode(&self.value, Part::Value, bytes)?;
         let Some(width) = self.debezium_width else { return Ok(Some(values)) };
-        debezium::row_after(values, width, self.value.has_schema(bytes)).map_err(|cause| RecordError::new(Some(Part::Value), cause))
+        debezium::row_after(values, width, self.value.has_schema(bytes))
+            .map_err(|cause| RecordError::new(Some(Part::Value), cause))
     }
 
     /// Whether a record is one of Debezium's truncations, which [`read`](Self::read) rejects.

@@ -45,7 +45,9 @@ pub use self::dsl::{
     WindowGrouped, WindowStore, Windowed, Windows,
 };
 #[doc(hidden)]
-pub use self::dsl::{Calendar, CapturedChange, CollectionId, ElementAggregate, Elements, Group, GroupOperator, Partial, RowChange};
+pub use self::dsl::{
+    Calendar, CapturedChange, CollectionId, ElementAggregate, Elements, Group, GroupOperator, Partial, RowChange,
+};
 pub use self::dsl::{Call, CallOutcome, Executor, RunningCall};
 #[doc(hidden)]
 pub use self::error::{Culprit, RecordPlace};

@@ -95,9 +95,15 @@ impl Generator<'_> {
     }
 
     fn placed(&self, topic: &str, key: String, value: Option<String>, timestamp: i64) -> InputRecord {
+        let partitions = self.job.partitions as usize;
+        let partition = if self.job.crc32_inputs.iter().copied().any(|input| input == topic) {
+            crc32fast::hash(key.as_bytes()) as usize % partitions
+        } else {
+            partition_of_key(key.as_bytes(), partitions)
+        };
         InputRecord {
             topic: topic.to_owned(),
-            partition: partition_of_key(key.as_bytes(), self.job.partitions as usize) as i32,
+            partition: partition as i32,
             record: RawRecord {
                 timestamp,
                 key: Some(key.into()),

@@ -195,9 +195,7 @@ fn result(job: &Job) -> String {
 }
 
 fn kind_of_result(job: &Job) -> &'static str {
-    let is_stream = matches!(job.query, Query::Pairs(_) | Query::Lookup)
-        || matches!(job.query, Query::Sql(operator) if operator.yields_stream());
-    if is_stream { "STREAM" } else { "TABLE" }
+    if job.yields_stream() { "STREAM" } else { "TABLE" }
 }
 
 fn lookup(job: &Job, values: &str) -> String {

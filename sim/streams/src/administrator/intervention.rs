@@ -25,6 +25,8 @@ pub struct Intervention {
 pub enum Change {
     /// This input is deleted and created again, and gets the rest of the live records.
     RecreateInput(String),
+    /// This output of a table in SQL is deleted and created again.
+    RecreateOutput(String),
     /// A partition of this input loses its records, perhaps also some that are not processed.
     TrimInput(String),
     /// An internal topic is deleted, and perhaps created again with the default configuration.
@@ -59,6 +61,9 @@ impl Administrator {
         let internal = self.pick_internal(&image)?;
         let (what, steps) = match change {
             Change::RecreateInput(name) => ("streams: an input is re-created", self.recreate_input(image.topic(name)?)),
+            Change::RecreateOutput(name) => {
+                ("sql: a sink is re-created", self.maybe_stopped(recreation(image.topic(name)?)))
+            }
             Change::TrimInput(name) => ("streams: an input is trimmed", self.trim_input(name)),
             Change::DeleteInternal => ("streams: an internal topic is deleted", self.delete_internal(internal)),
             Change::TrimInternal => ("streams: an internal topic is trimmed", self.trim_internal(internal)),

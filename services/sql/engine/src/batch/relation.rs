@@ -204,7 +204,11 @@ impl Relation {
     }
 
     /// What a scan of these columns needs if its records are Debezium's events.
-    pub fn change_events<'a>(&'a self, platform: &'a dyn Platform, columns: &[usize]) -> Result<Option<ChangeEvents<'a>>> {
+    pub fn change_events<'a>(
+        &'a self,
+        platform: &'a dyn Platform,
+        columns: &[usize],
+    ) -> Result<Option<ChangeEvents<'a>>> {
         ChangeEvents::of(platform, &self.source, columns)
     }
 

@@ -69,7 +69,8 @@ impl Executor<'_> {
         let mut completed = BTreeMap::new();
         if let Some(events) = events {
             let truncations = events.truncations();
-            last.by_key.retain(|_, (partition, record)| truncations.get(partition).is_none_or(|at| *at < record.offset));
+            last.by_key
+                .retain(|_, (partition, record)| truncations.get(partition).is_none_or(|at| *at < record.offset));
             for row in events.complete(&ranges, &conditions)? {
                 completed.insert((row.partition, row.record.offset), row.row);
                 last.add(row.key, row.partition, row.record)?;

@@ -139,7 +139,9 @@ pub(crate) fn is_placeholder(column: &Value) -> bool {
 
 fn seems_in_microseconds(column: &Value, has_units: bool) -> bool {
     match column {
-        Value::Timestamp(ms) if ms.unsigned_abs() >= IMPLAUSIBLE_MS.start => IMPLAUSIBLE_MS.contains(&ms.unsigned_abs()),
+        Value::Timestamp(ms) if ms.unsigned_abs() >= IMPLAUSIBLE_MS.start => {
+            IMPLAUSIBLE_MS.contains(&ms.unsigned_abs())
+        }
         Value::Timestamp(ms) if !has_units && !PLAUSIBLE_MS.contains(ms) => {
             // The first or the last day of a far year commonly stands for "always" or "never".
             let text = Text(column, &Type::Timestamp).to_string();

@@ -116,13 +116,22 @@ impl<'a> Conversion<'a> {
 
     /// Reads a column that is a `oneof` of the reader's `message`. Only its branches have numbers, so it is found by
     /// them. `None` for any other column, and if the writer has none of them.
-    fn read_oneof(self, parts: &[Value], written: &Model, message: &Model, name: &str, ty: &Type) -> Result<Option<Value>> {
+    fn read_oneof(
+        self,
+        parts: &[Value],
+        written: &Model,
+        message: &Model,
+        name: &str,
+        ty: &Type,
+    ) -> Result<Option<Value>> {
         let Type::Struct(fields) = ty else { return Ok(None) };
         let Kind::Struct(id) = written.kind else { return Ok(None) };
         let Some(reader) = self.reader else { return Ok(None) };
         let Some((wanted, _)) = reader.field(message, name) else { return Ok(None) };
         // Columns with the names of an earlier version are matched by those.
-        if branches_of(&reader.view, wanted).is_empty() || fields.iter().any(|(field, _)| reader.field(wanted, field).is_none()) {
+        if branches_of(&reader.view, wanted).is_empty()
+            || fields.iter().any(|(field, _)| reader.field(wanted, field).is_none())
+        {
             return Ok(None);
         }
 
@@ -187,7 +196,9 @@ impl<'a> Conversion<'a> {
     }
 
     fn default_of(self, wanted: Option<&Model>, ty: &Type) -> Result<Value> {
-        let Some((reader, wanted)) = self.reader.filter(|reader| !reader.is_only_for_oneofs).zip(wanted) else { return Ok(Value::Null) };
+        let Some((reader, wanted)) = self.reader.filter(|reader| !reader.is_only_for_oneofs).zip(wanted) else {
+            return Ok(Value::Null);
+        };
         let default = wanted.default.clone().unwrap_or(Value::Null);
         Self { writer: &reader.view, reader: None, ..self }.read_part(default, wanted, None, ty)
     }

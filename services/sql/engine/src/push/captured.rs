@@ -12,7 +12,8 @@ use crate::codec::debezium::Event;
 use crate::topology::{Key, Row};
 
 const ENTRY_BYTES: usize = 100;
-const FORGOTTEN: &str = "the event needs earlier rows, which exceed half of highwater.query.memory.bytes. Use a persistent query";
+const FORGOTTEN: &str =
+    "the event needs earlier rows, which exceed half of highwater.query.memory.bytes. Use a persistent query";
 
 pub(super) struct CapturedRows {
     /// By the index of their partition, and by key. `None` once they have exceeded `bytes_max`.
@@ -31,7 +32,12 @@ impl CapturedRows {
     }
 
     /// The updates that an event makes. Its topic has this many `partitions`.
-    pub fn apply(&mut self, index: usize, event: Record<Key, Event>, partitions: i32) -> Result<Vec<Record<Key, Option<Row>>>> {
+    pub fn apply(
+        &mut self,
+        index: usize,
+        event: Record<Key, Event>,
+        partitions: i32,
+    ) -> Result<Vec<Record<Key, Option<Row>>>> {
         let Record { key, value: event, timestamp } = event;
         let Some(all) = &mut self.rows else {
             return match event.change(&|| Err(Error::record(FORGOTTEN)), partitions)? {
@@ -85,7 +91,8 @@ mod tests {
 
     #[test]
     fn a_table_that_exceeds_the_memory_fails_only_at_an_event_that_needs_its_rows() {
-        let update = |text: &str| Event::Update { row: Some(Row(vec![Value::String(text.to_owned())])), is_refilling: true };
+        let update =
+            |text: &str| Event::Update { row: Some(Row(vec![Value::String(text.to_owned())])), is_refilling: true };
         for (bytes_max, is_kept) in [(1000, true), (10, false)] {
             let mut rows = CapturedRows::new(bytes_max);
             let mut succeeds = |event| rows.apply(0, Record::new(Some(vec![1]), event, 0), 1).is_ok();

@@ -15,7 +15,9 @@ use super::context::StatementContext;
 use super::declare::SourceDefiner;
 use super::define::Definition;
 use super::insert::writable;
-use super::{CAPTURED_ROWS_PROPERTY, COALESCE_PROPERTY, COMBINE_PROPERTY, OLD_ROWS_PROPERTY, PROPERTIES, Venue, replace};
+use super::{
+    CAPTURED_ROWS_PROPERTY, COALESCE_PROPERTY, COMBINE_PROPERTY, OLD_ROWS_PROPERTY, PROPERTIES, Venue, replace,
+};
 use crate::codec::is_native;
 use crate::explain::list;
 use crate::partitioning::{Partitioning, REPARTITION_PROPERTY};
@@ -166,8 +168,9 @@ impl<'a> QueryDefiner<'a> {
                 && let Operation::Scan(source, _) = &step.inputs[0].operation
                 && source.timestamp.is_some()
                 && (self.context.session.flag(REPARTITION_PROPERTY) == Some(true)
-                    || !self.context.session.is_queries_file() && Partitioning::of(source, self.context.catalog, self.context.platform)?
-                        == Partitioning::Scattered)
+                    || !self.context.session.is_queries_file()
+                        && Partitioning::of(source, self.context.catalog, self.context.platform)?
+                            == Partitioning::Scattered)
             {
                 topics.insert(source.topic.clone());
             }

@@ -143,7 +143,9 @@ impl Assembly<'_> {
             let events = self.builder.decoded(&source.topic, is_table, move |partition, record| {
                 Ok(scanner.read_event(partition, record).map_err(SerdeError::from)?)
             });
-            events.apply_captured(&format!("{name}-events"), |event, previous, partitions| event.change(previous, partitions))
+            events.apply_captured(&format!("{name}-events"), |event, previous, partitions| {
+                event.change(previous, partitions)
+            })
         } else {
             self.builder.decoded(&source.topic, is_table, move |partition, record| {
                 Ok(scanner.read(partition, record).map_err(SerdeError::from)?)
@@ -151,7 +153,8 @@ impl Assembly<'_> {
         };
 
         if is_scattered {
-            let changes = rows.map_with_origin(|row, partition, timestamp| Some(scattered::change(row, partition, timestamp)));
+            let changes =
+                rows.map_with_origin(|row, partition, timestamp| Some(scattered::change(row, partition, timestamp)));
             return Ok(scattered::last_rows(&changes, &format!("{name}-last")));
         }
         // A repartition merges a key's partitions by event time, so with a `TIMESTAMP` column an old row could win.

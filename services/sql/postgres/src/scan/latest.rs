@@ -74,7 +74,12 @@ pub(super) fn rows(scan: &Scan, context: Arc<TaskContext>) -> Result<SendableRec
     }
     let schema = schema_of(&columns);
     let truncations = Truncations::default();
-    let changes = Arc::new(Changes { truncations: truncations.clone(), scan: scan.clone(), columns, schema: Arc::clone(&schema) });
+    let changes = Arc::new(Changes {
+        truncations: truncations.clone(),
+        scan: scan.clone(),
+        columns,
+        schema: Arc::clone(&schema),
+    });
     let input = StreamingTableExec::try_new(Arc::clone(&schema), vec![changes], None, [], false, None)?;
 
     let order = [0, 1, 2].map(|index| {

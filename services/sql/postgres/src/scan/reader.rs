@@ -111,7 +111,12 @@ impl Readers {
 }
 
 /// The rows of a stream, or the changes of a table. They have `columns`, which begin with those of the scan.
-pub(super) fn batches(scan: Scan, columns: Vec<Column>, truncations: Truncations, context: &Arc<TaskContext>) -> SendableRecordBatchStream {
+pub(super) fn batches(
+    scan: Scan,
+    columns: Vec<Column>,
+    truncations: Truncations,
+    context: &Arc<TaskContext>,
+) -> SendableRecordBatchStream {
     let schema = schema_of(&columns);
     let context = Arc::clone(context);
     let batches = stream::once(async move { start(&scan, &columns, &truncations, &context) }).try_flatten();

@@ -173,7 +173,8 @@ impl Resumption<'_> {
         let Shared { graph, layout, settings, .. } = self.shared;
         for topic in &graph.table_outputs {
             if self.is_recreated(*topic, checkpoint) && !settings.has(Bug::OutputsByName) {
-                let problem = format!("topic {} was deleted and created again, and lacks the earlier rows", layout.names[*topic]);
+                let problem =
+                    format!("topic {} was deleted and created again, and lacks the earlier rows", layout.names[*topic]);
                 return Err(Error::diagnosed(Fault::OutputLost, Remedy::Reset, problem));
             }
         }

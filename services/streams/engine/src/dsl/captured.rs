@@ -93,7 +93,11 @@ mod tests {
     fn a_clearing_of_several_steps_deletes_every_row_once() {
         let builder = Builder::new();
         let sums = builder.stream::<i32, i32>("in").apply_captured::<i32>("sums", |event, previous, _| {
-            Ok(if event == 0 { CapturedChange::Clear } else { CapturedChange::Row(Some(event + previous()?.unwrap_or(0))) })
+            Ok(if event == 0 {
+                CapturedChange::Clear
+            } else {
+                CapturedChange::Row(Some(event + previous()?.unwrap_or(0)))
+            })
         });
         sums.to("out");
         let mut driver = TestDriver::new(&builder.build().unwrap()).unwrap();

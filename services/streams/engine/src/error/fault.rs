@@ -141,9 +141,9 @@ impl Remedy {
                 format!("keep its name, or delete its changelog topic, or run {reset}")
             }
             Self::RevertTopology => format!("it needs a new name, or run {reset}"),
-            Self::Reset if fault == Fault::KeysMisplaced => format!(
-                "`repartition` the inputs, and run {reset}. If equal keys need not meet, set check.keys=false"
-            ),
+            Self::Reset if fault == Fault::KeysMisplaced => {
+                format!("`repartition` the inputs, and run {reset}. If equal keys need not meet, set check.keys=false")
+            }
             Self::Reset => format!("stop all instances and run {reset}"),
         }
     }

@@ -91,7 +91,8 @@ impl Leftovers {
             }
             Self::Confirming(_, topic) => {
                 let Some(offsets) = group.decode_offsets(answer)? else { return Ok(()) };
-                let is_stable = offsets.topics.iter().flat_map(|listed| &listed.partitions).all(|row| row.error_code == 0);
+                let is_stable =
+                    offsets.topics.iter().flat_map(|listed| &listed.partitions).all(|row| row.error_code == 0);
                 if is_stable && let Some(change) = retyped_topics(shared, &offsets).get(&topic) {
                     return Err(misread(&topic, change));
                 }
@@ -146,7 +147,10 @@ fn maybe_list_topics(shared: Shared<'_>, group: OffsetFetchResponseGroup, reques
     let is_known = |listed: &OffsetFetchResponseTopics| {
         (0..layout.names.len()).any(|topic| layout.is_named(topic, &listed.name, listed.topic_id))
     };
-    if group.topics.iter().all(is_known) && removed_topics(shared, &group).is_empty() && retyped_topics(shared, &group).is_empty() {
+    if group.topics.iter().all(is_known)
+        && removed_topics(shared, &group).is_empty()
+        && retyped_topics(shared, &group).is_empty()
+    {
         return Leftovers::Reading(BTreeSet::new());
     }
 

@@ -35,12 +35,17 @@ impl Task {
                     changed = Some(String::from_utf8_lossy(key).into_owned());
                 }
                 checked += 1;
-                if changed.is_some() || checked == KEYS_MAX { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+                if changed.is_some() || checked == KEYS_MAX {
+                    ControlFlow::Break(())
+                } else {
+                    ControlFlow::Continue(())
+                }
             })?;
 
             if let Some(key) = changed {
                 let name = &spec.name;
-                let problem = format!("store {name} has the key {key:.SHOWN_CHARS_MAX$}, which its key type no longer finds");
+                let problem =
+                    format!("store {name} has the key {key:.SHOWN_CHARS_MAX$}, which its key type no longer finds");
                 return Err(Error::diagnosed(Fault::StoreChanged, Remedy::RevertTopology, problem));
             }
         }
@@ -53,7 +58,9 @@ fn own_key<'a>(store: &StoreSpec, stored: &'a [u8]) -> Option<&'a [u8]> {
     match store.shape {
         Shape::Window | Shape::Session => (stored.len() >= Slot::KEY_BYTES_MIN).then(|| Slot::of_key(stored).key),
         // The key is between its length and the version's time.
-        Shape::Plain if store.signature == "versioned" => stored.get(size_of::<u32>()..stored.len().checked_sub(size_of::<i64>())?),
+        Shape::Plain if store.signature == "versioned" => {
+            stored.get(size_of::<u32>()..stored.len().checked_sub(size_of::<i64>())?)
+        }
         Shape::Plain | Shape::Global => Some(stored),
     }
 }

@@ -272,12 +272,17 @@ fn a_task_stops_if_the_key_type_no_longer_finds_its_state() {
     }
 
     for is_windowed in [false, true] {
-        for (define, expected) in
-            [(count::<Customer> as fn(&Builder, bool), None), (count::<Regional> as fn(&Builder, bool), Some(crate::Fault::StoreChanged))]
-        {
+        for (define, expected) in [
+            (count::<Customer> as fn(&Builder, bool), None),
+            (count::<Regional> as fn(&Builder, bool), Some(crate::Fault::StoreChanged)),
+        ] {
             let mut old = Fixture::new(|builder, _| count::<Account>(builder, is_windowed));
             let value = Some(1_i64.to_be_bytes().to_vec().into());
-            old.task.inputs[0].extend(vec![RawRecord { key: Some(r#"{"id":1}"#.into()), value, ..RawRecord::default() }]);
+            old.task.inputs[0].extend(vec![RawRecord {
+                key: Some(r#"{"id":1}"#.into()),
+                value,
+                ..RawRecord::default()
+            }]);
             old.task.inputs[0].reach_end(1);
             old.run();
             old.state.seal(|_, _, _| {});

@@ -45,7 +45,9 @@ fn rows(fixture: &mut Fixture) -> Vec<String> {
 fn assert_all_stop(fixture: &mut Fixture, reason: &str) {
     let mut errors = fixture.sandbox.take_stops();
     assert_eq!(errors.len(), 1, "the persistent query stops");
-    errors.extend(["SELECT * FROM t;", "SELECT * FROM t EMIT CHANGES;"].map(|query| fixture.try_rows(query).unwrap_err()));
+    errors.extend(
+        ["SELECT * FROM t;", "SELECT * FROM t EMIT CHANGES;"].map(|query| fixture.try_rows(query).unwrap_err()),
+    );
     assert!(errors.iter().all(|error| error.contains(reason)), "{errors:?}");
 }
 
@@ -121,7 +123,8 @@ fn a_plain_truncation_in_one_of_several_partitions_stops_the_queries() {
 
 #[test]
 fn a_query_that_keeps_no_rows_stops_with_advice_that_works() {
-    for (id, event, expected) in [(Some(1), update(1, PLACEHOLDER), &["1|1|long"][..]), (None, json!({"op": "t"}), &[])] {
+    for (id, event, expected) in [(Some(1), update(1, PLACEHOLDER), &["1|1|long"][..]), (None, json!({"op": "t"}), &[])]
+    {
         let mut fixture = with_table(Venue::QueriesFile, "STRING", 1);
         send(&fixture, 0, Some(1), &update(0, "long"), None);
         send(&fixture, 0, id, &event, None);
