@@ -88,8 +88,8 @@ pub(crate) trait LocalReplicas {
     /// Moves the local start of a tiered replica over committed records.
     fn evict(&mut self, id: PartitionId, eviction: Eviction, out: &mut Outbox);
 
-    /// Lets a retention that waits for share groups delete a leader's records below an offset.
-    fn set_processed_end(&mut self, id: PartitionId, end: Offset);
+    /// Deletes a leader's expired records below an offset, which no share group needs at present.
+    fn expire_processed(&mut self, now: Now, id: PartitionId, end: Offset, out: &mut Outbox);
 
     /// Handles a failed read for a client, and returns the client's error. A scrub decides whether the log is damaged.
     fn handle_read_error(&mut self, id: PartitionId, error: io::Error, out: &mut Outbox) -> ErrorCode;
@@ -211,9 +211,18 @@ impl LocalReplicas for Partitions {
         }
     }
 
-    fn set_processed_end(&mut self, id: PartitionId, end: Offset) {
+    fn expire_processed(&mut self, now: Now, id: PartitionId, end: Offset, out: &mut Outbox) {
+        let Some(leader) = self.replicas.leaders.get_mut(&id) else { return };
+        leader.replica.processed_end = end;
+        if leader.state().tier.is_some() {
+            // Tiering deletes from the bucket, in its next step.
+            return;
+        }
+        self.apply_retention(now, id, out);
+
+        // By the next check, a reset or a redrive may need what is left.
         if let Some(leader) = self.replicas.leaders.get_mut(&id) {
-            leader.replica.processed_end = end;
+            leader.replica.processed_end = Offset(0);
         }
     }
 

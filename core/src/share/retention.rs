@@ -11,6 +11,7 @@ use highwater_wire::{AnyResponse, ErrorCode, ListShareProgressRequest};
 use crate::ids::{BrokerId, Offset, PartitionId, PartitionIndex, TopicId};
 use crate::log::AgeLimit;
 use crate::metadata::{Image, OFFSETS_TOPIC};
+use crate::outbox::Outbox;
 use crate::partition::LocalReplicas;
 use crate::rpc::{BrokerRpc, RpcPurpose};
 use crate::time::{Instant, Now, Reason};
@@ -58,7 +59,7 @@ impl ProgressSurvey {
     }
 
     /// Handles a broker's response. `None` if the request has failed.
-    pub fn handle_response(&mut self, response: Option<AnyResponse>, replicas: &mut dyn LocalReplicas) {
+    pub fn handle_response(&mut self, now: Now, response: Option<AnyResponse>, replicas: &mut dyn LocalReplicas, out: &mut Outbox) {
         match response {
             Some(AnyResponse::ListShareProgress(response)) if response.error_code == ErrorCode::None.code() => {
                 for row in response.partitions {
@@ -74,7 +75,7 @@ impl ProgressSurvey {
         self.responses_awaited -= 1;
         if self.responses_awaited == 0 {
             for (id, end) in std::mem::take(&mut self.processed_ends) {
-                replicas.set_processed_end(id, end);
+                replicas.expire_processed(now, id, end, out);
             }
         }
     }

@@ -42,8 +42,14 @@ impl SharePosition {
         self.pages.ranges()
     }
 
-    /// The first offset that a delivery or a redrive may still need; -1 before the first fetch.
+    /// The first offset that is neither finished nor dead; -1 before the first fetch.
     pub fn processed_end(&self) -> i64 {
+        let available = self.unfinished().find(|range| range.status == Status::Available as i8);
+        available.map_or(self.end_offset, |range| range.first)
+    }
+
+    /// The first offset that a delivery or a redrive may still need; -1 before the first fetch.
+    fn first_needed(&self) -> i64 {
         let is_needed = |range: &&StateRange| range.status == Status::Available as i8 || range.delivery_count > 0;
         self.unfinished().find(is_needed).map_or(self.end_offset, |range| range.first)
     }
@@ -71,7 +77,7 @@ pub(super) fn positions(known: &KnownGroups, id: &str) -> BTreeMap<PartitionId, 
 pub(super) fn progress(known: &KnownGroups) -> Vec<(PartitionId, i64)> {
     let all = known.groups.keys().flat_map(|id| positions(known, id));
     // Until a leader has chosen where a group starts, it may need any record.
-    all.map(|(partition, position)| (partition, position.processed_end().max(0))).collect()
+    all.map(|(partition, position)| (partition, position.first_needed().max(0))).collect()
 }
 
 pub(super) fn decide_reset(

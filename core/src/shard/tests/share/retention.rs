@@ -54,7 +54,10 @@ impl Group {
         for _ in 0..4 {
             self.wait(600_000);
         }
+        self.log_start()
+    }
 
+    fn log_start(&mut self) -> i64 {
         let partitions = vec![ListOffsetsPartition { timestamp: -2, ..Default::default() }];
         let topics = vec![ListOffsetsTopic { name: "t".into(), partitions }];
         let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
@@ -75,6 +78,23 @@ fn the_default_retention_waits_until_a_job_is_finished_even_if_it_is_dead() {
         group.acknowledge("a", &[(0, 0, kind)]);
         assert_eq!(group.log_start_after(0), log_start);
         assert_eq!(group.log_start_after(19), 1);
+    }
+}
+
+/// A survey had released the records, and the next retention check deleted them although a reset had followed.
+#[test]
+fn a_record_that_is_there_at_a_reset_stays() {
+    for minutes in 0..=10 {
+        let mut group = Group::with_waiting_job(&[]);
+        assert_eq!(group.log_start_after(10), 0);
+        assert_eq!(group.reset(1), ErrorCode::None);
+        for _ in 0..minutes {
+            group.wait(60_000);
+        }
+
+        let log_start = group.log_start();
+        assert_eq!(group.reset(log_start), ErrorCode::None);
+        assert_eq!(group.log_start_after(0), log_start, "after {minutes} minutes");
     }
 }
 
