@@ -59,7 +59,13 @@ impl ProgressSurvey {
     }
 
     /// Handles a broker's response. `None` if the request has failed.
-    pub fn handle_response(&mut self, now: Now, response: Option<AnyResponse>, replicas: &mut dyn LocalReplicas, out: &mut Outbox) {
+    pub fn handle_response(
+        &mut self,
+        now: Now,
+        response: Option<AnyResponse>,
+        replicas: &mut dyn LocalReplicas,
+        out: &mut Outbox,
+    ) {
         match response {
             Some(AnyResponse::ListShareProgress(response)) if response.error_code == ErrorCode::None.code() => {
                 for row in response.partitions {

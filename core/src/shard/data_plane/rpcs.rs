@@ -53,7 +53,9 @@ impl DataPlane {
             (RpcPurpose::DeadLetters(id), response) => {
                 subsystems.shares.handle_letters_response(now.mono, id, response.as_ref())
             }
-            (RpcPurpose::ShareProgress, response) => subsystems.share_progress.handle_response(now, response, partitions, out),
+            (RpcPurpose::ShareProgress, response) => {
+                subsystems.share_progress.handle_response(now, response, partitions, out)
+            }
             (RpcPurpose::RestorePoint(id), response) => {
                 self.with_restore_points(now, out, |points, host| points.handle_response(host, id, response));
             }

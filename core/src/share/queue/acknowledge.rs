@@ -104,6 +104,7 @@ impl Queue {
 
     /// Schedules the next delivery of a run that was taken from its lock, or gives up on it.
     fn fail_delivery(&mut self, now: Now, first: i64, run: Run) {
+        self.recovered = 0;
         if run.deliveries < self.config.deliveries_max {
             let backoff = self.config.backoff_after(run.deliveries);
             let due_ms = if backoff.is_zero() { 0 } else { wall_ms_after(now, backoff) };
@@ -172,6 +173,9 @@ impl Queue {
         match kind {
             AcknowledgeType::Accept | AcknowledgeType::Gap => {
                 self.counters.accepted += records;
+                if run.deliveries > self.halving_threshold() {
+                    self.recovered += records;
+                }
                 if self.config.orders_by_key && planted::is(Bug::ShareKeyFreedEarly) {
                     self.runs.free_key(now.mono, first, &mut run);
                 }

@@ -12,6 +12,7 @@ use crate::message::{Acquired, ShareBudget, ShareSessionId};
 use crate::planted::{self, Bug};
 use crate::share::journal::Entry;
 use crate::share::runs::{Owner, Run, State};
+use crate::share::suspicion::Suspicion;
 use crate::time::{Instant, Now};
 
 /// Fetches linger for at most this fraction of the locks.
@@ -19,6 +20,9 @@ const LINGERING_LOCKS_DIVISOR: i64 = 5;
 
 /// The shortest wait of a fetch that is cut short.
 const SHORT_WAIT_MIN: Duration = Duration::from_millis(2);
+
+/// So many records that kept failing must be accepted in a row, before an outage is taken for the cause.
+const RECOVERED_MIN: i64 = 8;
 
 /// The records that a fetch has locked so far.
 #[derive(Default)]
@@ -87,7 +91,7 @@ impl Queue {
         let mut selection = Selection::default();
         let share = self.fair_share(now.mono, owner, budget.records.min(self.pace.limit), is_contested);
         let mut allowed = share.min(self.free_locks());
-        let mut first_halvings = None;
+        let mut first_kind = None;
         let mut is_last = false;
 
         while selection.records < allowed
@@ -96,12 +100,14 @@ impl Queue {
         {
             // A suspect is delivered only with others of its partition that have failed as often.
             let halvings = self.halvings(&run);
-            let is_mixed = first_halvings.map_or(halvings > 0 && budget.is_used, |before| before != halvings);
+            let records_min = if halvings > 0 { self.halved_records_min(&run) } else { 1 };
+            let kind = (halvings, records_min);
+            let is_mixed = first_kind.map_or(halvings > 0 && budget.is_used, |before| before != kind);
             if is_mixed || !self.admit_suspect(now.mono, member, &run) {
                 break;
             }
-            if first_halvings.replace(halvings).is_none() {
-                allowed = (allowed >> halvings).max(1);
+            if first_kind.replace(kind).is_none() {
+                allowed = (allowed >> halvings).max(records_min.min(allowed));
             }
             allowed = allowed.min(run.suspicion.records_max());
 
@@ -115,7 +121,7 @@ impl Queue {
             }
         }
 
-        let is_suspect = first_halvings > Some(0) && selection.records > 0;
+        let is_suspect = first_kind.is_some_and(|(halvings, _)| halvings > 0) && selection.records > 0;
         is_last |= is_suspect || selection.records >= self.pace.limit;
         if is_last {
             budget.records = 0;
@@ -221,13 +227,24 @@ impl Queue {
     /// it starts at half the delivery limit, and the last delivery is of one record.
     fn halvings(&self, run: &Run) -> u32 {
         let limit = self.config.deliveries_max;
-        let threshold = (limit + 1) / 2;
-        match run.deliveries - threshold {
+        match run.deliveries - self.halving_threshold() {
             _ if run.suspicion.is_alone() => u32::BITS,
             ..0 => 0,
             _ if run.deliveries + 1 >= limit => u32::BITS,
             beyond => (beyond as u32 + 1).min(u32::BITS),
         }
+    }
+
+    /// The failed deliveries after which fetches are halved.
+    pub(super) fn halving_threshold(&self) -> i16 {
+        (self.config.deliveries_max + 1) / 2
+    }
+
+    /// The size below which a fetch is not halved. In an outage a whole backlog is released again and again, and would
+    /// then need a round trip for each record. So the size grows while such records are accepted.
+    fn halved_records_min(&self, run: &Run) -> i64 {
+        let was_only_released = run.suspicion == Suspicion::default();
+        if was_only_released && self.recovered >= RECOVERED_MIN { self.recovered } else { 1 }
     }
 }
 

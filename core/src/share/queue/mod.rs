@@ -63,6 +63,8 @@ pub(super) struct Queue {
     pub rivals: Rivals,
     pace: Pace,
     stagger: Stagger,
+    /// The records that were accepted at a halved delivery since the last failed one.
+    recovered: i64,
     /// The first offset that has not been looked at; `None` until the group's position is known.
     end: Option<i64>,
     /// Nothing is delivered until this is confirmed.
@@ -99,6 +101,7 @@ impl Queue {
             rivals: Rivals::default(),
             pace: Pace::new(),
             stagger: Stagger::new(partition),
+            recovered: 0,
             end: None,
             held_until: 0,
             skipped_below: 0,

@@ -78,6 +78,23 @@ fn the_last_delivery_of_a_record_has_no_other_and_then_it_is_dead() {
     assert_eq!(group.warnings(), [ShareWarning::Exhausted(0)]);
 }
 
+/// After an outage of ten seconds, a whole backlog was delivered one record at a time.
+#[test]
+fn last_deliveries_grow_while_they_succeed() {
+    let mut group = Group::new(&["share.delivery.count.limit=2"]);
+    group.produce(&"-".repeat(100));
+    assert_eq!(group.fetch("a", 100).len(), 100);
+    group.acknowledge("a", &[(0, 99, Release)]);
+
+    let mut sizes = Vec::new();
+    for kind in [[Accept; 10].as_slice(), &[Release, Accept]].concat() {
+        let records = group.fetch("a", 100);
+        sizes.push(records.len());
+        group.acknowledge("a", &[(records[0].0, records[records.len() - 1].0, kind)]);
+    }
+    assert_eq!(sizes, [1, 1, 1, 1, 1, 1, 1, 1, 8, 16, 32, 1]);
+}
+
 #[test]
 fn a_new_group_keeps_its_first_position_across_a_crash() {
     for reset in ["share.auto.offset.reset=latest", "share.auto.offset.reset=by_duration:PT1S"] {
