@@ -7,11 +7,9 @@
 
 pub mod acl;
 pub mod encryption;
-mod mapping;
 mod principal;
 pub mod sasl;
 mod secret;
 
-pub use mapping::MappingRules;
 pub use principal::Principal;
 pub use secret::{HIDDEN, Secret};

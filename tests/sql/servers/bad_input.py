@@ -14,7 +14,7 @@ STATEMENTS = {
     "SELECT " + "(" * 1000 + "1" + ")" * 1000 + ";": "levels",
     "SELECT " + "1 + " * 10_000 + "1;": "levels",
     "SELECT * FROM " + "(SELECT * FROM " * 1000 + "numbers" + ")" * 1000 + ";": "levels",
-    "SELECT REGEXP_EXTRACT('(a*)*\\1b(?=c)', '" + "a" * 50 + "');": "backtracking",
+    "SELECT REGEXP_EXTRACT('(a|aa)+\\1b', '" + "a" * 50 + "cb');": "backtracking",
     "SELECT 1 / 0;": "zero",
     "SELECT 2147483647 + 1;": "range",
     "SELECT LPAD('a', 2000000000, 'b');": "MiB",

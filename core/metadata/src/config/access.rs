@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_keys::{Reader, Refusal, Value};
+use highwater_security::Secret;
 use highwater_security::acl::Policy;
 use highwater_security::sasl::{BearerRules, Credential, Login, Mechanism, jaas_options};
-use highwater_security::{MappingRules, Secret};
 
 use super::access_keys::super_users;
 use super::listener::Listener;
+use super::mapping::MappingRules;
 use super::{Configs, TlsConfig, listener_keys};
 
 /// The authentication and authorization settings of a broker.

@@ -1,8 +1,10 @@
 //! The keys for authentication and authorization. Those that begin with `sasl.` or `ssl.` can also be set per listener.
 
 use highwater_keys::{Check, INT_MAX, Key, KeyType, check_word};
+use highwater_security::Principal;
 use highwater_security::sasl::{Mechanism, jaas_options};
-use highwater_security::{MappingRules, Principal};
+
+use super::mapping::MappingRules;
 
 /// The `authorizer.class.name` that enables ACLs.
 pub const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";

@@ -32,6 +32,7 @@ mod listener;
 mod listener_keys;
 mod log_keys;
 mod machines;
+mod mapping;
 mod quorum;
 mod remote;
 mod replication;
@@ -68,6 +69,7 @@ pub use machines::{
     CleanerConfig, ConsumerGroupConfig, CoordinatorTopicConfig, FetcherConfig, GroupConfig, MemberTimes,
     MigrationPolicy, TransactionConfig,
 };
+pub use mapping::MappingRules;
 pub use quorum::ListedNode;
 pub use remote::{REMOTE_ENABLE, REMOTE_URL, RemoteConfig, TierConfig, deletes_on_disable};
 pub use replication::ReplicationListener;

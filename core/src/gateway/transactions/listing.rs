@@ -15,7 +15,7 @@ use crate::gateway::call::Context;
 use crate::gateway::foreign_text::make_utf8;
 use crate::gateway::gather::Gather;
 use crate::metadata::TRANSACTIONS_TOPIC;
-use crate::pattern::Pattern;
+use crate::pattern::{Alphabet, Pattern};
 use crate::txn::{KnownTransactions, Status, TxnCall, TxnReply, TxnResponse, TxnState};
 
 /// States that Kafka has names for, and never lists.
@@ -128,7 +128,9 @@ fn select(
 
     let mut rows: Vec<_> = match request.transactional_id_pattern.as_deref() {
         None | Some("") => rows.collect(),
-        Some(pattern) => Pattern::new(pattern)?.select(rows, |row| &row.transactional_id)?,
+        Some(pattern) => Pattern::compile(pattern, Alphabet::Unicode)
+            .map_err(|_| ErrorCode::InvalidRegularExpression)?
+            .select(rows, |row| &row.transactional_id)?,
     };
     // Only Highwater's clients ask for the coverage. They need the exact ids to describe the transactions.
     if !request.wants_coverage {

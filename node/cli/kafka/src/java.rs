@@ -1,7 +1,7 @@
 //! What shows of Java in the tools' output: exceptions, numbers, patterns and the order of hash tables.
 
-use fancy_regex::Regex;
 use highwater_metadata::config::describe::java_double;
+use highwater_regex::Regex;
 use highwater_wire::ErrorCode;
 
 use crate::error::{Result, failed};
@@ -37,14 +37,15 @@ pub struct Pattern(Regex);
 
 impl Pattern {
     pub fn new(text: &str) -> Result<Self> {
-        // Compiled alone first, since `a)|(b` would escape from the anchors.
-        let anchored = Regex::new(text).and_then(|_| Regex::new(&format!("^(?:{text})$")));
-        anchored.map(Self).map_err(|_| failed(format!("{text} is an invalid regex.")))
+        Regex::new(text).map(Self).map_err(|error| match error {
+            highwater_regex::Error::Invalid(_) => failed(format!("{text} is an invalid regex.")),
+            error => failed(format!("{text}: {error}.")),
+        })
     }
 
     /// A name that exhausts the limit on backtracking does not match.
     pub fn matches(&self, name: &str) -> bool {
-        self.0.is_match(name).unwrap_or(false)
+        self.0.matches(name).unwrap_or(false)
     }
 }
 

@@ -59,7 +59,9 @@ pub(crate) struct Renamer {
 impl Renamer {
     pub fn new(config: &Config, pattern_key: &str, replacement_key: &str) -> Result<Self> {
         let replacement = possibly_empty(config, replacement_key)?.to_owned();
-        Ok(Self { pattern: pattern(config, pattern_key)?, replacement, known: BTreeMap::new() })
+        let pattern = pattern(config, pattern_key)?;
+        pattern.check_groups_of(&replacement).map_err(|error| error.about(replacement_key))?;
+        Ok(Self { pattern, replacement, known: BTreeMap::new() })
     }
 
     /// The new name, if the whole of `name` matches.

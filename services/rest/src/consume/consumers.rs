@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_client_machine::TopicPartition;
-use highwater_coordinator::pattern::Pattern;
+use highwater_coordinator::pattern::{Alphabet, Pattern};
 use highwater_http::{Response, percent};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -85,8 +85,8 @@ pub(super) async fn subscribe(call: Call) -> Outcome {
     let action = match (topics, topic_pattern) {
         (Some(topics), Some(_)) if !topics.is_empty() => return Err(exclusive()),
         (_, Some(pattern)) => {
-            let invalid = |_| Failure::new(422, "The topic_pattern is not a regular expression, or is too large.");
-            Action::SubscribeByPattern(Box::new(Pattern::new(&pattern).map_err(invalid)?))
+            let invalid = |error| Failure::new(422, format!("The topic_pattern is refused: {error}."));
+            Action::SubscribeByPattern(Box::new(Pattern::compile(&pattern, Alphabet::Ascii).map_err(invalid)?))
         }
         (Some(topics), None) if topics.is_empty() => Action::Unsubscribe,
         (Some(topics), None) => check_count(topics.len()).map(|()| Action::Subscribe(topics))?,

@@ -217,7 +217,11 @@ fn compile_call(function: &'static Function, expr: &Expr, context: &Context, is_
     let mut evaluate: Evaluate = match function.body {
         Body::Lazy(evaluate) => return Ok(Node::Lazy(evaluate, args)),
         Body::Strict(evaluate) | Body::Lenient(evaluate) => Box::new(evaluate),
-        Body::Regex(inputs, prepare, evaluate) => prepared(expr, &about, inputs, prepare, evaluate)?,
+        Body::Like(prepare, evaluate) => prepared(expr, &about, &[1, 2], prepare, evaluate)?,
+        Body::Regex(operands, evaluate) => match operands.constant(&expr.args)? {
+            Some(regex) => Box::new(move |args| evaluate(args, &regex)),
+            None => Box::new(move |args| evaluate(args, &operands.of_row(args)?)),
+        },
         Body::Timed(purpose, evaluate) => {
             prepared(expr, &about, &[1, 2], pattern_compiler(&expr.args, purpose), evaluate)?
         }

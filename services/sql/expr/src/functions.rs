@@ -2,6 +2,7 @@
 
 mod collections;
 mod json;
+mod json_path;
 mod numbers;
 mod operators;
 mod patterns;
@@ -9,10 +10,11 @@ mod text;
 mod time;
 mod url;
 
-use fancy_regex::Regex;
+use highwater_regex::Regex;
 use highwater_sql_syntax::Result;
 
 pub(crate) use self::numbers::calculate;
+pub(crate) use self::patterns::Operands;
 pub(crate) use self::time::pattern_compiler;
 use crate::compile::{Args, Frame};
 use crate::{Compiled, DateFormat, Expr, Purpose, Value};
@@ -48,8 +50,11 @@ pub(crate) enum Body {
     Lenient(fn(&Args<'_>) -> Result<Value>),
     /// It evaluates its arguments itself.
     Lazy(fn(&[Compiled], Frame<'_>) -> Result<Value>),
-    /// Strict, with a regular expression that is made of the arguments at these indexes.
-    Regex(&'static [usize], fn(&Args<'_>) -> Result<Regex>, fn(&Args<'_>, &Regex) -> Result<Value>),
+    /// Strict, with a pattern of `LIKE` as the second argument and maybe its escape as the third. The first function
+    /// compiles them.
+    Like(fn(&Args<'_>) -> Result<Regex>, fn(&Args<'_>, &Regex) -> Result<Value>),
+    /// Strict, with a regular expression of Java.
+    Regex(Operands, fn(&Args<'_>, &Regex) -> Result<Value>),
     /// Strict, with a time pattern as the second argument and maybe a zone as the third.
     Timed(Purpose, fn(&Args<'_>, &DateFormat) -> Result<Value>),
 }
@@ -67,8 +72,12 @@ impl Function {
 
     /// Refuses the constants of a new call with which it cannot work. The calls of a stored plan are not checked.
     pub(crate) fn check_constants(&self, args: &[Expr]) -> Result<()> {
-        let Body::Timed(purpose, _) = self.body else { return Ok(()) };
-        time::check_pattern(args, purpose)
+        match self.body {
+            Body::Timed(purpose, _) => time::check_pattern(args, purpose),
+            Body::Regex(operands, _) => operands.check(args).map(drop),
+            Body::Strict(_) if self.name == "EXTRACTJSONFIELD" => json_path::check(args),
+            Body::Strict(_) | Body::Lenient(_) | Body::Lazy(_) | Body::Like(..) => Ok(()),
+        }
     }
 
     /// Whether two calls with the same arguments may differ.

@@ -24,6 +24,7 @@ use crate::group::draft::{Draft, Seen, Soft};
 use crate::group::request::{Client, GroupResponse};
 use crate::group::timers::GroupTimer;
 use crate::group::{GroupId, MemberId};
+use crate::pattern::{Alphabet, Pattern};
 
 /// From this version on, a member generates its own id (KIP-1082).
 const CLIENT_GENERATED_IDS: i16 = 1;
@@ -51,7 +52,14 @@ pub(in crate::group) fn decide_heartbeat(draft: &mut Draft<'_>, heartbeat: &Hear
     });
     let response = outcome.unwrap_or_else(|error| {
         draft.discard();
-        error_response(error)
+        let mut response = error_response(error);
+        if error == ErrorCode::InvalidRegularExpression
+            && let Some(regex) = &heartbeat.request.subscribed_topic_regex
+            && let Err(reason) = Pattern::compile(regex, Alphabet::Ascii)
+        {
+            response.error_message = Some(reason.to_string());
+        }
+        response
     });
     draft.reply(heartbeat.origin, GroupResponse::ConsumerGroupHeartbeat(response));
 }

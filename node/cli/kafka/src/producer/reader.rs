@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use fancy_regex::Regex;
+use highwater_regex::Regex;
 
 use crate::error::{self, usage};
 use crate::flags::Arguments;
@@ -50,7 +50,7 @@ impl LineReader {
         let reader = Self {
             headers_delimiter: settings.take_boolean("parse.headers", false).then_some(headers_delimiter),
             headers_separator: Regex::new(&headers_separator)
-                .map_err(|error| usage(format!("headers.separator is not a regular expression: {error}")))?,
+                .map_err(|error| usage(format!("headers.separator is refused: {error}")))?,
             header_key_separator,
             key_separator: settings.take_boolean("parse.key", false).then_some(key_separator),
             null_marker,
@@ -86,7 +86,7 @@ impl LineReader {
 
     fn parse_headers(&self, field: &[u8]) -> Result<Headers, String> {
         let text = str::from_utf8(field).map_err(|_| "has headers that are not UTF-8")?;
-        let pairs: Result<Vec<_>, _> = self.headers_separator.split(text).collect();
+        let pairs = self.headers_separator.split(text);
         let mut pairs = pairs.map_err(|error| format!("has headers that cannot be split: {error}"))?;
         // Java's `split` drops empty strings at the end.
         while pairs.last() == Some(&"") {

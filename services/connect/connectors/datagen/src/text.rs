@@ -12,7 +12,7 @@ const PATTERN_BYTES_MAX: usize = 4096;
 const NESTING_MAX: u32 = 32;
 /// How many different counts `*` and `+` have, unless a length is given.
 const OPEN_REPETITIONS: usize = 16;
-/// A class with more characters, such as `.` or `\d`, is limited to printable ASCII if it has any.
+/// A class with more characters, such as `.` or `\D`, is limited to printable ASCII if it has any.
 const SMALL_CLASS_MAX: usize = 256;
 
 pub(crate) struct Text {
@@ -38,7 +38,10 @@ impl Text {
         if pattern.len() > PATTERN_BYTES_MAX {
             return Err(Error::config(format_args!("regex is longer than {PATTERN_BYTES_MAX} bytes")));
         }
-        let hir = ParserBuilder::new().nest_limit(NESTING_MAX).build().parse(pattern).map_err(Error::config)?;
+        let translated = highwater_regex::translate(pattern).map_err(Error::config)?;
+        let hir = ParserBuilder::new().nest_limit(NESTING_MAX).build().parse(&translated).map_err(|_| {
+            Error::config("regex is nested too deeply, or has look-around, an atomic group or a backreference")
+        })?;
         let root = Node::new(&hir, lengths.as_ref().map_or(OPEN_REPETITIONS, |lengths| lengths.end))?;
         Ok(Self { root, lengths })
     }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use fancy_regex::Regex;
 use highwater_connect_api::{Config, Error, Pattern, Problem, Properties, Result};
 use mongodb::bson::{Bson, Document};
 
@@ -21,8 +20,8 @@ pub(crate) enum Renamer {
 /// Replaces every match of `pattern` in the names of the fields whose path matches `paths`.
 pub(crate) struct Substitution {
     paths: Pattern,
-    pattern: Regex,
-    template: String,
+    pattern: Pattern,
+    replacement: String,
 }
 
 impl Renamer {
@@ -35,10 +34,10 @@ impl Renamer {
         let mut substitutions = Vec::new();
         for [paths, pattern, replacement] in entries(config, REGEXP, ["regexp", "pattern", "replace"])? {
             let paths = Pattern::new(&paths).map_err(|error| Problem::new(REGEXP, error))?;
-            let pattern = Regex::new(&pattern).map_err(|error| Problem::new(REGEXP, error))?;
-            let template = template(&replacement, pattern.captures_len())
-                .ok_or_else(|| Problem::new(REGEXP, "a replacement may refer only to existing groups from $0 to $9"))?;
-            substitutions.push(Substitution { paths, pattern, template });
+            let pattern = Pattern::new(&pattern).map_err(|error| Problem::new(REGEXP, error))?;
+            // A trial finds the mistakes in the replacement.
+            pattern.replace_all("", &replacement).map_err(|error| Problem::new(REGEXP, error))?;
+            substitutions.push(Substitution { paths, pattern, replacement });
         }
         Ok(Self::Substitutions(substitutions))
     }
@@ -73,9 +72,9 @@ impl Renamer {
         match self {
             Self::Mapping(names) => Ok(names.get(path).cloned().unwrap_or(name)),
             Self::Substitutions(substitutions) => {
-                for Substitution { paths, pattern, template } in substitutions {
+                for Substitution { paths, pattern, replacement } in substitutions {
                     if paths.matches(path) {
-                        name = pattern.try_replacen(&name, 0, template.as_str()).map_err(Error::data)?.into_owned();
+                        name = pattern.replace_all(&name, replacement)?;
                     }
                 }
                 Ok(name)
@@ -97,24 +96,4 @@ fn entries<const N: usize>(config: &Config, key: &str, names: [&str; N]) -> Chec
         return Err(invalid());
     }
     Ok(objects.iter().map(|object| names.map(|name| object[name].clone())).collect())
-}
-
-/// Translates a replacement from Java's syntax into the library's.
-fn template(replacement: &str, group_count: usize) -> Option<String> {
-    let mut template = String::new();
-    let mut characters = replacement.chars();
-    while let Some(character) = characters.next() {
-        match character {
-            '$' => {
-                let group = characters.next()?.to_digit(10).filter(|group| (*group as usize) < group_count)?;
-                template.push_str(&format!("${{{group}}}"));
-            }
-            '\\' => match characters.next()? {
-                '$' => template.push_str("$$"),
-                escaped => template.push(escaped),
-            },
-            plain => template.push(plain),
-        }
-    }
-    Some(template)
 }

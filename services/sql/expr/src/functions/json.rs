@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use highwater_sql_syntax::{DEPTH_MAX, Error, Result, Type, fail};
+use highwater_sql_syntax::{Error, Result, Type};
 use serde_json::value::RawValue;
 
 use super::Body::Lenient;
-use super::{Function, count, function, strict, string, strings};
+use super::{Function, count, function, json_path, strict, string, strings};
 use crate::Value;
 use crate::compile::Args;
 use crate::json::{self, Times, compact};
@@ -15,7 +15,12 @@ use crate::value::compare;
 type Object<'a> = BTreeMap<String, &'a RawValue>;
 
 pub(super) const TABLE: &[Function] = &[
-    strict("EXTRACTJSONFIELD", "STRING, STRING -> STRING", "The text at a path such as `'$.items[0].name'`.", extract),
+    strict(
+        "EXTRACTJSONFIELD",
+        "STRING, STRING -> STRING",
+        "The text at a path such as `'$.items[0].name'`. With `[*]`, a JSON array of all that the path selects.",
+        json_path::extract,
+    ),
     function(
         "IS_JSON_STRING",
         "STRING -> BOOLEAN",
@@ -46,37 +51,12 @@ pub(super) const TABLE: &[Function] = &[
     strict("JSON_CONCAT", "STRING... -> STRING", "Merges objects. Anything else is joined into one array.", concat),
 ];
 
-fn items(text: &str) -> Option<Vec<&RawValue>> {
+pub(super) fn items(text: &str) -> Option<Vec<&RawValue>> {
     serde_json::from_str(text).ok()
 }
 
-fn object(text: &str) -> Option<Object<'_>> {
+pub(super) fn object(text: &str) -> Option<Object<'_>> {
     serde_json::from_str(text).ok()
-}
-
-fn extract(args: &Args<'_>) -> Result<Value> {
-    let Some(mut path) = args.text(1).strip_prefix('$') else { fail!("a path starts with $") };
-    let mut found = serde_json::from_str::<&RawValue>(args.text(0)).ok();
-    for _ in 0..DEPTH_MAX {
-        let Some(current) = found.filter(|value| value.get() != "null") else { return Ok(Value::Null) };
-        if path.is_empty() {
-            return json::text_of(current).and_then(string);
-        }
-
-        let (step, rest) = first_step(path).ok_or_else(|| Error::new("the path is malformed"))?;
-        let by_index = || items(current.get())?.get(step.parse::<usize>().ok()?).copied();
-        found = object(current.get()).and_then(|mut object| object.remove(step)).or_else(by_index);
-        path = rest;
-    }
-    fail!("a path has at most {DEPTH_MAX} steps")
-}
-
-/// `.name`, `[0]` or `["name"]`, and the rest.
-fn first_step(path: &str) -> Option<(&str, &str)> {
-    match path.strip_prefix('.') {
-        Some(rest) => Some(rest.split_at(rest.find(['.', '[']).unwrap_or(rest.len()))),
-        None => path.strip_prefix('[')?.split_once(']').map(|(step, rest)| (step.trim_matches(['"', '\'']), rest)),
-    }
 }
 
 fn contains(args: &Args<'_>) -> Result<Value> {

@@ -2,11 +2,12 @@
 //!
 //! An expression must match the whole name. It runs as a lazy DFA: each state is built on first use, and after that a
 //! character costs one step. An expression that needs too many states is rejected, which bounds the work while still
-//! allowing long expressions. Topic names are ASCII, and so are classes like `\w`.
-
-mod re2;
+//! allowing long expressions. The syntax is RE2's, as in Kafka.
 
 use highwater_base::limits::{REGEX_BYTES_MAX, REGEX_PROGRAM_BYTES_MAX, REGEX_STATES_BYTES_MAX};
+use highwater_regex::Error;
+use highwater_regex::re2;
+pub use highwater_regex::re2::Alphabet;
 use highwater_wire::ErrorCode;
 use regex_automata::hybrid::dfa::DFA;
 use regex_automata::nfa::thompson::{self, WhichCaptures};
@@ -17,16 +18,24 @@ use regex_automata::{Anchored, Input, MatchKind};
 pub struct Pattern(DFA);
 
 impl Pattern {
+    /// An expression for topic names, which are ASCII.
+    ///
     /// # Errors
     /// The expression is invalid or too large.
     pub fn new(pattern: &str) -> Result<Self, ErrorCode> {
+        Self::compile(pattern, Alphabet::Ascii).map_err(|_| ErrorCode::InvalidRegularExpression)
+    }
+
+    /// An expression for names of an alphabet.
+    ///
+    /// # Errors
+    /// The expression is invalid or too large.
+    pub fn compile(pattern: &str, alphabet: Alphabet) -> Result<Self, Error> {
         if pattern.len() > REGEX_BYTES_MAX {
-            return Err(ErrorCode::InvalidRegularExpression);
+            return Err(Error::TooLarge);
         }
 
-        let translated = re2::translate(pattern)?;
-        re2::check_flags(&translated)?;
-
+        let translated = re2::translate(pattern, alphabet)?;
         let program = thompson::Config::new()
             .utf8(false)
             .which_captures(WhichCaptures::None)
@@ -39,11 +48,11 @@ impl Pattern {
 
         DFA::builder()
             .configure(states)
-            .syntax(syntax::Config::new().unicode(false).utf8(false).nest_limit(re2::NESTING_MAX))
+            .syntax(syntax::Config::new().utf8(false))
             .thompson(program)
             .build(&translated)
             .map(Self)
-            .map_err(|_| ErrorCode::InvalidRegularExpression)
+            .map_err(|_| Error::TooLarge)
     }
 
     /// The items whose whole names match.
@@ -105,7 +114,9 @@ mod tests {
             (&hundreds.join("|"), hundreds[499].as_str(), "company"),
             ("(?i)ORDERS-.*", "orders-eu", "order"),
             ("[a-z0-9-]{1,200}", "orders-eu", "orders.eu"),
-            (r"\pL+", "orders", "orders-eu"),
+            (r"\pL{1,249}", "orders", "orders-eu"),
+            (r"[\w-.]+eu", "shop.orders-eu", "shop.orders"),
+            (r"[a-c&&x]+", "ax", "ay"),
         ] {
             let compiled = Pattern::new(pattern).unwrap_or_else(|_| panic!("{pattern:.40} is refused"));
             assert_eq!(compiled.select([name, other].into_iter(), |name| name), Ok(vec![name]), "{pattern:.40}");

@@ -3,9 +3,9 @@
 //! Mapping rules are separated by commas, and the first that matches the whole subject applies.
 //! `RULE:^CN=([^,]*),OU=shop$/$1/L` maps `CN=Alice,OU=shop` to `alice`; `DEFAULT` keeps any subject unchanged.
 //!
-//! Source: KIP-371. Deliberately absent: look-around and back-references, which Java's expressions have.
+//! Source: KIP-371.
 
-use regex_lite::{Captures, Regex};
+use highwater_regex::{Regex, Replacement};
 
 /// The parsed value of `ssl.principal.mapping.rules`.
 #[derive(Clone, Debug)]
@@ -17,7 +17,7 @@ pub struct MappingRules {
 #[derive(Clone, Debug)]
 enum Rule {
     Default,
-    Replace { pattern: Regex, replacement: String, case: Case },
+    Replace { pattern: Regex, replacement: Replacement, case: Case },
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -48,9 +48,10 @@ impl MappingRules {
         Ok(Self { text: text.to_owned(), rules })
     }
 
-    /// The user that a subject stands for; none if no rule matches.
+    /// The user that a subject stands for; none if no rule matches. A rule that takes too much work ends the search, since
+    /// a later one might name another user.
     pub fn user_of(&self, subject: &str) -> Option<String> {
-        self.rules.iter().find_map(|rule| rule.apply(subject))
+        self.rules.iter().find_map(|rule| rule.apply(subject).transpose())?.ok()
     }
 }
 
@@ -74,19 +75,22 @@ impl Rule {
             Some(("U", rest)) => (Case::Upper, rest),
             _ => (Case::Kept, rest),
         };
-        let pattern = Regex::new(&format!("^(?:{pattern})$"))
-            .map_err(|error| format!("holds the pattern {pattern:?}, which cannot be used: {error}"))?;
-        Ok((Self::Replace { pattern, replacement: replacement.to_owned(), case }, rest))
+
+        let unusable = |error| format!("holds the pattern {pattern:?}, which cannot be used: {error}");
+        let regex = Regex::new(pattern).map_err(unusable)?;
+        let replacement = Replacement::with_literal_dollars(replacement, &regex).map_err(unusable)?;
+        Ok((Self::Replace { pattern: regex, replacement, case }, rest))
     }
 
-    fn apply(&self, subject: &str) -> Option<String> {
-        let Self::Replace { pattern, replacement, case } = self else { return Some(subject.to_owned()) };
-        let user = expand(replacement, &pattern.captures(subject)?);
-        Some(match case {
+    fn apply(&self, subject: &str) -> Result<Option<String>, highwater_regex::Error> {
+        let Self::Replace { pattern, replacement, case } = self else { return Ok(Some(subject.to_owned())) };
+        let Some(found) = pattern.match_whole(subject)? else { return Ok(None) };
+        let user: String = replacement.parts(&found).collect();
+        Ok(Some(match case {
             Case::Kept => user,
             Case::Lower => user.to_lowercase(),
             Case::Upper => user.to_uppercase(),
-        })
+        }))
     }
 }
 
@@ -99,23 +103,6 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
         is_end
     })?;
     Some((&text[..at], &text[at + 1..]))
-}
-
-/// Fills in `$1` to `$9` as Java does: the library would read `$1_admin` as the name of a group.
-fn expand(replacement: &str, groups: &Captures<'_>) -> String {
-    let (mut text, mut letters) = (String::new(), replacement.chars().peekable());
-    while let Some(letter) = letters.next() {
-        let number = letters.peek().and_then(|digit| digit.to_digit(10)).map(|number| number as usize);
-        match (letter, number.filter(|number| *number < groups.len())) {
-            ('\\', _) => text.extend(letters.next()),
-            ('$', Some(number)) => {
-                text.push_str(groups.get(number).map_or("", |group| group.as_str()));
-                letters.next();
-            }
-            _ => text.push(letter),
-        }
-    }
-    text
 }
 
 #[cfg(test)]
@@ -135,6 +122,9 @@ mod tests {
         check("RULE:CN=a/x/", "CN=admin", None);
         check("RULE:CN=a|CN=b/x/", "CN=ab", None);
         check(r"RULE:CN=(.*)\/(.*)/$1_at\/$2$3/", "CN=a/b", Some("a_at/b$3"));
+        check(r"RULE:^CN=(?!root)(?<name>[\w-.]+)$/${name}/", "CN=a-b.c", Some("a-b.c"));
+        check(r"RULE:^CN=(?!root)(?<name>[\w-.]+)$/${name}/", "CN=root", None);
+        check(r"RULE:(a|aa)+\1b/x/,DEFAULT", &("a".repeat(50) + "cb"), None);
     }
 
     #[test]
