@@ -25,7 +25,6 @@ mod merge;
 mod outlet;
 mod plan;
 mod report;
-mod skipping;
 #[cfg(test)]
 mod tests;
 mod throttle;

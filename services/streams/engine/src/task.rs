@@ -418,7 +418,6 @@ impl Task {
             input.outliers.observe(time, time_max, now.mono).unwrap_or(-1)
         };
         input.time = input.time.max(reached);
-        input.processed += 1;
         self.has_backlog = cx.has_backlog;
 
         if let Some(key) = record.key.as_ref().filter(|_| input.key_sample.is_checked() && !cx.is_filtered) {

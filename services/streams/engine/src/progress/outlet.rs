@@ -10,7 +10,6 @@ use std::time::Duration;
 use highwater_base::time::{Instant, Now};
 
 use super::report::LaneId;
-use super::skipping::Skipping;
 use super::{ChannelId, Ledger, Lineage, Positions, Report};
 use crate::context::{Output, Shared};
 use crate::topology::{Graph, NodeId};
@@ -31,7 +30,6 @@ pub(crate) struct Outlet {
     /// The highest timestamp after the last such record, or -1.
     pub ahead_time: i64,
     pub written_at: Instant,
-    pub skipping: Skipping,
     has_unreported_records: bool,
     reported: Vec<Report>,
     reported_at: Instant,
@@ -49,7 +47,6 @@ impl Outlet {
             written_time: -1,
             ahead_time: -1,
             written_at: now,
-            skipping: Skipping::default(),
             has_unreported_records: false,
             reported: Vec::new(),
             reported_at: now,

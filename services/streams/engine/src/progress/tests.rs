@@ -408,7 +408,7 @@ fn the_records_of_a_single_lane_are_not_buffered() {
 }
 
 #[test]
-fn a_partition_with_only_unreadable_records_does_not_hold_back_for_good() {
+fn a_partition_with_only_unreadable_records_holds_back_until_it_is_idle() {
     let mut app = gathering();
     app.write("in", 0, &[10]);
     let mut round = || {
@@ -416,8 +416,8 @@ fn a_partition_with_only_unreadable_records_does_not_hold_back_for_good() {
         app.wait(IDLE / 2);
         app.run(&[FAST, SLOW, READER])
     };
-    assert!((0..14).all(|_| round().is_empty()));
-    assert!((0..4).any(|_| round() == [10]));
+    assert!((0..20).all(|_| round().is_empty()));
+    assert_eq!(app.pause(), [10]);
 }
 
 #[test]

@@ -37,8 +37,6 @@ pub(crate) struct Input {
     pub key_sample: KeySample,
     /// The highest timestamp that was processed since the task has started, apart from outliers, or -1.
     pub time: i64,
-    /// The records that were processed since then, and not skipped.
-    pub processed: u64,
     /// The offset after the records that were taken, once it is known.
     pub position: Option<i64>,
     /// The first record that was taken, and is needed again after a restart.
@@ -73,7 +71,6 @@ impl Input {
             outliers: Outliers::default(),
             key_sample: KeySample::new(shared, topic),
             time: -1,
-            processed: 0,
             position,
             retained: None,
             fetched: position,

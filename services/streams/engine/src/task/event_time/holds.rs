@@ -53,7 +53,7 @@ impl Task {
 
     /// The time of its inputs after which all that is pending for an outlet, here or upstream, has been emitted.
     pub(super) fn held_until(&self, outlet: &Outlet, shared: Shared<'_>, state: &mut State) -> Result<Option<i64>> {
-        if outlet.skipping.is_lasting() || !self.can_hold(&shared.graph.channels[outlet.channel], shared) {
+        if !self.can_hold(&shared.graph.channels[outlet.channel], shared) {
             return Ok(None);
         }
         let lineage = outlet.lineage(shared.graph);

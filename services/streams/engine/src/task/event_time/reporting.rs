@@ -29,7 +29,6 @@ impl Task {
     /// Asks for a commit if the task has news for its readers or its peers, although it has taken no step.
     pub fn review_progress(&mut self, shared: Shared<'_>, state: &mut State, now: Instant) -> Result<()> {
         self.age_horizons(shared, now);
-        self.observe_skipping(shared, now);
         if self.is_dirty || self.inputs.iter().any(|input| input.position.is_none()) {
             return Ok(());
         }
@@ -59,7 +58,6 @@ impl Task {
             merge.check();
             merge.save(state)?;
         }
-        self.observe_skipping(shared, now);
         for place in 0..self.event_time.outlets.len() {
             let reports = self.reports(&self.event_time.outlets[place], shared, state)?;
             self.event_time.outlets[place].publish(reports, ledger, now);
@@ -87,8 +85,7 @@ impl Task {
 
         // Only its records show the time of such a writer, so it would hold its readers back for as long as it filters.
         let idle = shared.settings.partition_idle.unwrap_or_default();
-        let is_silent = lineage.is_retimed && outlet.is_silent(self.active_at, idle);
-        if is_silent || outlet.skipping.is_lasting() {
+        if lineage.is_retimed && outlet.is_silent(self.active_at, idle) {
             caught_up = caught_up.map(|_| Positions::default());
         }
 
@@ -166,19 +163,5 @@ impl Task {
     fn time_for_peers(&self, shared: Shared<'_>) -> i64 {
         let times = self.event_time.outlets.iter().map(|outlet| self.input_time(outlet.lineage(shared.graph)));
         times.fold(self.event_time.committed_time, i64::max)
-    }
-
-    /// Watches for inputs that advance without a processed record. An input with a progress topic is exempt, since its
-    /// writers' time advances all the same.
-    fn observe_skipping(&mut self, shared: Shared<'_>, now: Instant) {
-        let idle = shared.settings.partition_idle.unwrap_or_default();
-        for place in 0..self.event_time.outlets.len() {
-            let inputs = || self.inputs_of(self.event_time.outlets[place].lineage(shared.graph));
-            if inputs().all(|(input, _)| self.merge_of(input).is_none()) {
-                let position = inputs().filter_map(|(_, input)| input.position).fold(0, i64::wrapping_add);
-                let processed = inputs().map(|(_, input)| input.processed).sum();
-                self.event_time.outlets[place].skipping.observe(position, processed, idle, now);
-            }
-        }
     }
 }
