@@ -177,7 +177,7 @@ fn a_bad_configuration_is_named_before_anything_starts() {
         ("application.id", "../up", "application.id must have"),
         ("bootstrap.servers", "", "bootstrap.servers is required"),
         ("state.memory.bytes", "64m", "state.memory.bytes: must be a whole number of bytes"),
-        ("processing.exception.handler", "dead-letter", "needs errors.dead.letter.queue.topic.name"),
+        ("errors.dead.letter.queue.topic.name", "dead letters", "is no valid name for a topic"),
         ("application.server", "0.0.0.0:0", "own address"),
         ("application.server", "192.0.2.1:0", "needs application.server.secret"),
     ] {
