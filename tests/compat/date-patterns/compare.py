@@ -101,6 +101,8 @@ def why_we_fail(case, java_ms, error):
         if len(re.findall("E+|e+|c+", letters)) > 1 or (re.search("[ahK]", letters) and re.search("[Hk]", letters)):
             return "two hours or days of the week that differ"
         return "AM or PM without an hour" if "[" in letters and "a" in letters else None
+    if reads_names and case.zone == "Asia/Shanghai" and "CDT" in case.input.upper():
+        return "the name of a summer time that the pattern's zone no longer has"
     if reads_names and java_ms < STABLE_SINCE_MS and re.search("[A-Z]T|time", case.input, re.IGNORECASE):
         return "the name of a zone that had another offset"
     if re.search(r"\dE-?\d|٢|\d{8}", case.input):
