@@ -163,7 +163,7 @@ mod tests {
     #[test]
     fn the_expanded_size_follows_the_memory_unless_larger_requests_are_configured() {
         for (request_bytes_max, shard_memory_bytes, expected_mib) in
-            [("104857600", 0, 48), ("1000000", GIB, 64), ("104857600", 2 * GIB, 100), ("209715200", 0, 200)]
+            [("104857600", 0, 48), ("2000000", GIB, 64), ("104857600", 2 * GIB, 100), ("209715200", 0, 200)]
         {
             let pairs = [("socket.request.max.bytes", request_bytes_max, "the test")];
             let mut config = BrokerConfig::from_pairs(pairs).unwrap();
