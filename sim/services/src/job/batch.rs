@@ -11,6 +11,9 @@ use super::{By, Job, JoinKind, Query};
 /// A later timestamp is from a clock that is ahead of the brokers', and moves no time.
 const PRESENT_MS: i64 = 1_000_000;
 
+/// The key of the group NULL in SQL's format KAFKA.
+const NULL_KEY: &[u8] = b"\xffNULL";
+
 /// An input record. Those of one partition are in the order of its log.
 #[derive(Clone, Copy)]
 pub(crate) struct Event<'a> {
@@ -50,6 +53,18 @@ struct Aggregate {
 type WindowUpdate<'a> = ((&'a str, i64), Aggregate);
 
 pub(crate) fn result(job: &Job, events: &[Event<'_>]) -> Vec<Row> {
+    let mut rows = rows_of_query(job, events);
+
+    // The keys of `sql-operators` are delimited, where NULL is an empty field.
+    if job.oddities.has_null_group && !matches!(job.query, Query::Sql(_)) {
+        for row in rows.iter_mut().filter(|row| !row.key.starts_with(b"k")) {
+            row.key = [NULL_KEY, &row.key].concat();
+        }
+    }
+    rows
+}
+
+fn rows_of_query(job: &Job, events: &[Event<'_>]) -> Vec<Row> {
     let facts = stream(events, "a", job.by);
     match job.query {
         Query::Totals => running_totals(&facts),

@@ -13,6 +13,8 @@ const STREAM: u64 = 63_901;
 const SKEW_MS: i64 = 1_800_000;
 /// The time of a filtered record. It would close the windows of all others.
 const FILTERED_MS: i64 = 9_000;
+/// The references that stand for NULL, if a job has that group.
+const NULL_REFERENCES: [&str; 2] = ["k0,", "k1,"];
 /// Two of these overflow a BIGINT.
 const LARGE: i64 = 1 << 62;
 
@@ -22,6 +24,8 @@ pub(crate) struct Oddities {
     has_fast_clock: bool,
     has_filtered_outlier: bool,
     pub(super) has_large_values: bool,
+    /// Some references are empty, which SQL reads as NULL.
+    pub(super) has_null_group: bool,
     /// The statement has no `GRACE PERIOD`, and relies on the default.
     pub omits_grace: bool,
     pub(super) pause: Option<Pause>,
@@ -47,6 +51,7 @@ impl Job {
             has_filtered_outlier: (is_aggregate || is_over) && rng.chance(400),
             has_large_values: is_aggregate && service == Service::Sql && rng.chance(400) && self.fails_at_source(),
             omits_grace: can_omit_grace && rng.chance(500),
+            has_null_group: false,
             pause: None,
         };
         if is_join && !self.oddities.omits_grace && rng.chance(500) {
@@ -61,6 +66,8 @@ impl Job {
             };
             let omits_grace = self.oddities.omits_grace;
             self.oddities = Oddities { pause: Some(pause), omits_grace, ..Oddities::default() };
+        } else {
+            self.oddities.has_null_group = service != Service::Streams && self.groups_by_reference() && rng.chance(500);
         }
         self
     }
@@ -71,6 +78,21 @@ impl Job {
             && matches!(self.query, Query::Windows { is_final: true, .. } | Query::Sessions { is_final: true });
         let is_hopping = matches!(self.query, Query::Windows { overlap: 2.., .. });
         self.by == By::Key && !self.repartitions_sources && !is_combined && !is_hopping
+    }
+
+    fn groups_by_reference(&self) -> bool {
+        let groups = match self.query {
+            Query::Sql(operator) => matches!(
+                operator,
+                Operator::Union
+                    | Operator::LastRow
+                    | Operator::TopOfStream
+                    | Operator::JoinOfWindows
+                    | Operator::AggregateOfWindows
+            ),
+            query => matches!(query, Query::Totals | Query::Windows { .. } | Query::Sessions { .. }),
+        };
+        self.query == Query::Regrouped || groups && self.by == By::Reference
     }
 
     /// Whether a pause can make records late, and their dead letters tell what the result must be.
@@ -105,6 +127,13 @@ impl Oddities {
                 continue;
             }
             burst.records.insert(0, added);
+        }
+
+        let values = bursts.iter_mut().flat_map(|burst| &mut burst.records).filter_map(|input| input.record.value.as_mut());
+        for value in values.filter(|_| self.has_null_group) {
+            if NULL_REFERENCES.iter().any(|reference| value.starts_with(reference.as_bytes())) {
+                *value = value.slice("k0".len()..);
+            }
         }
     }
 }

@@ -186,7 +186,7 @@ fn result(job: &Job) -> String {
         Query::Chain => aggregation(&format!("{OWNERS} WINDOW TUMBLING (SIZE {size}{grace})"), "owner", true),
         Query::Tables(kind) => format!("{} ON t.k = u.k", join("t", kind, "u", "k")),
         Query::ForeignKey(kind) => format!("{} ON t.r = u.k", join("t", kind, "u", "k")),
-        Query::Regrouped => format!("SELECT r, {AGGREGATE} FROM t GROUP BY r HAVING COUNT(*) > 0"),
+        Query::Regrouped => format!("SELECT r, {AGGREGATE} FROM t GROUP BY r"),
         Query::Sql(operator) => operators::select(job, operator),
         Query::Punctuated | Query::Rollup => unreachable!("they are not drawn for SQL"),
     };

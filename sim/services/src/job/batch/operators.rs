@@ -88,7 +88,8 @@ fn join_of_windows(job: &Job, lefts: &[Fact<'_>], rights: &[Fact<'_>]) -> Vec<Ro
     let rights = tumbling(job, rights);
     let mut rows = Vec::new();
     for ((key, start), left) in tumbling(job, lefts) {
-        if let Some(right) = rights.get(&(key, start)) {
+        // An empty key is NULL, which equals nothing.
+        if let Some(right) = rights.get(&(key, start)).filter(|_| !key.is_empty()) {
             rows.push(table_row(format!("{key},{start}"), format!("{},{}", left.sum, right.sum)));
         }
     }

@@ -36,7 +36,7 @@ pub(super) fn select(job: &Job, operator: Operator) -> String {
             top("p, place, n", "PARTITION BY p ORDER BY n % 7 DESC", "(SELECT k, n, n % 2 AS p FROM t)", 2)
         }
         Operator::TopOfWindows => top("w, place, amount", "PARTITION BY w ORDER BY total DESC", &windows("a"), 2),
-        Operator::Extremes => "SELECT n % 2, MIN(n), MAX(n % 7) FROM t GROUP BY n % 2 HAVING COUNT(*) > 0".to_owned(),
+        Operator::Extremes => "SELECT n % 2, MIN(n), MAX(n % 7) FROM t GROUP BY n % 2".to_owned(),
         Operator::JoinOfWindows => {
             let sides = format!("{} x JOIN {} y", windows("a"), windows("b"));
             format!("SELECT x.g, x.w, x.amount, y.amount FROM {sides} ON x.g = y.g AND x.w = y.w")
