@@ -16,7 +16,7 @@ use super::conditions::Conditions;
 use crate::plan::{Aggregation, Operation, Step};
 use crate::source::Slot;
 use crate::topology::{self, Accumulators, Key, RESULT_STORE};
-use crate::{Catalog, PersistentQuery, Plan, Platform, Source};
+use crate::{Catalog, ON_ERROR, PersistentQuery, Plan, Platform, Source};
 
 /// With more keys, the topic is read instead.
 const KEYS_MAX: usize = 1000;
@@ -62,7 +62,9 @@ impl Plan {
 
 /// Whether the state of a table's query gives the rows that the query has left in its topic.
 fn agrees_with_topic(query: &PersistentQuery, plan: &Plan) -> bool {
-    if query.has_older_results {
+    // A result that the user has skipped is deleted from the topic, and stays in the state.
+    let may_have_skipped = query.properties.contains_key(ON_ERROR) || !query.skipped_records.is_empty();
+    if query.has_older_results || may_have_skipped && plan.root.has_retractions() {
         return false;
     }
     plan.last_aggregation().is_none_or(|(_, _, after)| after.iter().all(|step| is_repeatable(&step.operation)))
