@@ -60,8 +60,6 @@ STRUCTS = ["t.p", "t.p«->¦.»z", "«STRUCT¦struct_pack»(x := {any}, y := {de
 VALUES = ["{any}"] * 20 + STRUCTS
 AGGREGATES = ["COUNT(*)", "COUNT({any})", "@COUNT_DISTINCT({int})", "@COUNT_DISTINCT({any})", "@SUM({int})",
               "SUM({double})", "AVG({int})", "MIN({any})", "MAX({any})", "(@SUM({int}) + COUNT(*))", "SUM({decimal})"]
-# The sum of INT is INT in a persistent query, as in ksqlDB, and BIGINT in a plain one.
-PERSISTENT = [form.replace("@SUM({int})", "@SUM(CAST({int} AS BIGINT))") for form in AGGREGATES]
 KEYS = ["t.g", "t.s", "t.a % 3", "t.a > 0", "t.born", "t.p«->¦.»y"]
 
 
@@ -119,13 +117,12 @@ class Generator:
         source = self.source(["", "", "JOIN u ON t.g = u.g", "LEFT JOIN u ON t.g = u.g"])
         key = self.random.choice(KEYS)
         having = self.random.choice([0, 0, 5, 20])
-        # A persistent query drops the rows whose group is NULL.
-        return Query(f"SELECT {key} AS k, {', '.join(self.columns(PERSISTENT))} FROM {source} WHERE {self.where()} "
-                     f"AND ({key}) IS NOT NULL GROUP BY {key} HAVING COUNT(*) > {having}", kind="TABLE")
+        return Query(f"SELECT {key} AS k, {', '.join(self.columns(AGGREGATES))} FROM {source} WHERE {self.where()} "
+                     f"GROUP BY {key} HAVING COUNT(*) > {having}", kind="TABLE")
 
     def windows(self) -> Query:
         key = self.random.choice(KEYS)
-        where = f"WHERE {self.where()} AND ({key}) IS NOT NULL"
+        where = f"WHERE {self.where()}"
         size = self.random.choice([3, 7, 20, 60])
         advance = self.random.choice([2, 3]) if size < 20 else 15
         window, rows = self.random.choice([
@@ -134,7 +131,7 @@ class Generator:
             (f"SESSION ({size} SECONDS", sessions(key, where, size * 1000)),
         ])
         return Query(f"SELECT {key} AS k, WINDOWSTART AS began, WINDOWEND AS ended, "
-                     f"{', '.join(self.columns(PERSISTENT))} "
+                     f"{', '.join(self.columns(AGGREGATES))} "
                      f"FROM «t WINDOW {window}, GRACE PERIOD 0 SECONDS)¦{rows} t» {where} "
                      f"GROUP BY {key}«¦, began, ended»", kind="TABLE")
 

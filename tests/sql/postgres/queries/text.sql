@@ -72,7 +72,7 @@ select regexp_replace('abc', 'b*', 'X', 'g'), regexp_replace(note, '', '-', 'g')
 select regexp_replace('Mrs X', 'Mr|Mrs', ''), regexp_replace('<a><b>', '<.*?>', '')
 select substring('1.5' from '\d+|\d+\.\d+') -- refused
 select substring('ab12c' from '.*?(\d+)') -- refused
-select substring('abc' from 'a?(?:abc)?') -- differs: the first match is not the longest => a
+select substring('abc' from 'a?(?:abc)?') -- refused
 select regexp_replace('a b', 'a b', '', 'x') -- refused
 select regexp_match(mail, '(\w+)@(z)?'), regexp_match(mail, 'ORG', 'i'), (regexp_match(mail, '@(.*)'))[1] from buyers
 select regexp_match('a', 'a', 'g')

@@ -97,21 +97,13 @@ fn every_dropped_record_is_shown_and_logged() {
     fixture.produce("S", 0, None, Some(b"{"));
 
     let shown = fixture.run("SHOW QUERIES;");
-    for reason in ["late", "null_key", "null_value", "unreadable", "failed"] {
+    for reason in ["late", "null_value", "unreadable", "failed"] {
         assert_eq!(shown["queries"][0]["droppedRecords"][reason], json!(1), "{reason}");
     }
-    assert!(shown["warnings"][0]["message"].as_str().unwrap().contains("late 1, null key 1"));
+    assert!(shown["warnings"][0]["message"].as_str().unwrap().contains("late 1, null value 1"));
 
     let logged = fixture.rows("SELECT * FROM KSQL_PROCESSING_LOG;");
-    assert!(logged.len() == 5 && logged[2].contains("max.record.bytes"), "{logged:?}");
-}
-
-#[test]
-fn a_row_of_a_table_without_a_group_is_dropped_once() {
-    let mut fixture = Fixture::default();
-    fixture.run("CREATE TABLE r (id INT PRIMARY KEY, g INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);");
-    fixture.run("CREATE TABLE t AS SELECT g, COUNT(*) FROM r GROUP BY g; INSERT INTO r VALUES (1, NULL), (1, 2);");
-    assert_eq!(fixture.status_of("T").counts.dropped_by_reason()["null_key"], 1);
+    assert!(logged.len() == 4 && logged[2].contains("max.record.bytes"), "{logged:?}");
 }
 
 #[test]
@@ -137,7 +129,8 @@ fn a_variable_can_be_redefined_at_the_limit() {
 #[test]
 fn the_hash_of_the_state_changes_only_with_its_meaning() {
     let hash = |select: &str| {
-        let mut fixture = with_stream();
+        let mut fixture = Fixture::at(crate::Venue::QueriesFile);
+        fixture.run("CREATE STREAM s (k STRING, n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);");
         fixture.run(&format!("CREATE TABLE t AS SELECT k, {select} GROUP BY k;"));
         fixture.query_of("T").plan().unwrap().state_hash().unwrap()
     };

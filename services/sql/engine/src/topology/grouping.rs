@@ -79,3 +79,6 @@ impl Grouping {
         Ok(self.parts.key_encoding.row_key_of(&parts))
     }
 }
+
+#[cfg(test)]
+mod tests;

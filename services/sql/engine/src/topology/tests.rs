@@ -95,35 +95,56 @@ fn the_first_rows_and_the_extremes_of_a_table_are_right_after_every_change() {
     }
 }
 
-/// Such an update failed behind the repartition, so its old row stayed, and its own row was later taken out.
+/// Such a row counted as deleted.
 #[test]
-fn a_row_that_is_too_large_to_rank_counts_as_deleted() {
+fn a_row_that_is_too_large_to_rank_stops_the_query() {
     let mut fixture = fixture("TABLE texts (k STRING PRIMARY KEY, v STRING) WITH (VALUE_FORMAT='JSON', PARTITIONS=1)");
     fixture.run(
         "CREATE TABLE e AS SELECT 1 AS g, COUNT(*) AS c, MIN(v) AS v FROM texts GROUP BY 1;
          CREATE TABLE r AS SELECT * FROM (SELECT k, ROW_NUMBER() OVER (ORDER BY v) AS n FROM texts) WHERE n <= 2;
-         INSERT INTO texts VALUES ('1', 'a'), ('2', 'b'), ('3', 'c');",
+         INSERT INTO texts VALUES ('1', 'a'), ('2', 'b'), ('3', 'c'), ('1', LPAD('', 400000, 'z'));",
     );
-    for (bytes, extremes, first) in
-        [(400_000, "2|b", ["2", "3"]), (1, "3|b", ["2", "3"]), (600_000, "2|b", ["2", "3"]), (0, "3|", ["1", "2"])]
-    {
-        fixture.run(&format!("INSERT INTO texts VALUES ('1', LPAD('', {bytes}, 'z'));"));
-        assert_eq!(fixture.rows("SELECT c, v FROM e;"), [extremes], "{bytes}");
-        assert_eq!(fixture.rows("SELECT k FROM r ORDER BY n;"), first, "{bytes}");
-    }
-    assert_eq!(["E", "R"].map(|sink| fixture.status_of(sink).counts.errors()), [2, 2]);
+    assert!(fixture.has_stopped("E") && fixture.has_stopped("R"));
+    assert_eq!(fixture.rows("SELECT c, v FROM e;"), ["3|a"]);
+    assert_eq!(fixture.rows("SELECT k FROM r ORDER BY n;"), ["1", "2"]);
+
+    fixture.run(&format!("ALTER QUERY {} ON ERROR SKIP;", fixture.query_of("E").id));
+    fixture.run("INSERT INTO texts VALUES ('1', 'd');");
+    assert_eq!(fixture.rows("SELECT c, v FROM e;"), ["3|b"]);
 }
 
 #[test]
-fn a_result_that_is_too_large_for_the_sink_is_deleted_until_it_fits_again() {
-    let mut fixture = fixture("TABLE e AS SELECT 1 AS g, SUM(x) AS x, LPAD('', SUM(x), 'z') FROM t GROUP BY 1");
-    fixture.run(&format!("CREATE {};", TOP.replace('*', "n, x, LPAD('', x, 'z')")));
+fn a_result_that_is_too_large_for_the_sink_stops_the_query_or_is_deleted_on_request() {
+    for (on_error, while_large, afterwards) in [("stop", &["1"][..], ["1"]), ("skip", &[], ["2"])] {
+        let mut fixture = fixture(LAG);
+        fixture.run(&format!(
+            "SET 'highwater.on.error' = '{on_error}';
+             CREATE TABLE e AS SELECT 1 AS g, SUM(x) AS x, LPAD('', CAST(SUM(x) AS INT), 'z') FROM t GROUP BY 1;
+             CREATE {};",
+            TOP.replace('*', "n, x, LPAD('', x, 'z')").replace("TABLE r", "TABLE top")
+        ));
 
-    for (length, expected) in [(1, &["1"][..]), (2_000_000, &[]), (2, &["2"])] {
-        fixture.run(&format!("INSERT INTO t VALUES ('1', {length});"));
-        assert_eq!(fixture.rows("SELECT x FROM e;"), expected);
-        assert_eq!(fixture.rows("SELECT x FROM r;"), expected);
+        for (length, expected) in [(1, &["1"][..]), (2_000_000, while_large), (2, &afterwards)] {
+            fixture.run(&format!("INSERT INTO t VALUES ('1', {length});"));
+            assert_eq!(fixture.rows("SELECT x FROM e;"), expected);
+            assert_eq!(fixture.rows("SELECT x FROM top;"), expected);
+        }
+        assert_eq!(fixture.has_stopped("E"), on_error == "stop");
     }
+}
+
+#[test]
+fn a_lookup_has_the_rows_of_the_topic() {
+    let mut fixture = fixture("TABLE r AS SELECT x, COUNT(*) AS n FROM s GROUP BY x");
+    fixture.run("INSERT INTO s VALUES (1); INSERT INTO r VALUES (2, 5);");
+    assert_eq!(fixture.rows("SELECT n FROM r WHERE x IN (1, 2) ORDER BY x;"), ["1", "5"]);
+
+    fixture.run(
+        "SET 'highwater.on.error' = 'skip';
+         CREATE TABLE e AS SELECT 1 AS g, LPAD('', MAX(x), 'z') AS v FROM t GROUP BY 1;
+         INSERT INTO t VALUES ('1', 2000000);",
+    );
+    assert_eq!(fixture.rows("SELECT g FROM e WHERE g = 1;"), [""; 0]);
 }
 
 #[test]

@@ -19,6 +19,7 @@ SELECT COUNT(*) FROM items;
 SELECT * FROM dearest;
 --> OP | PRICE
 --> buy | 2.50
+--> null | 2.56
 SELECT id, price FROM items EMIT CHANGES;
 --> ID | PRICE
 --> 1 | 1.50

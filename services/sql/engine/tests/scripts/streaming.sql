@@ -55,6 +55,7 @@ SELECT * FROM hourly ORDER BY windowstart, customer;
 --> ann | 1 | 0 | 2000 | 1
 --> ann | 1 | 2000 | 4000 | 1
 --> bob | 0 | 2000 | 4000 | 1
+--> null | 0 | 4000 | 6000 | 1
 --> dee | 1 | 24000 | 26000 | 1
 SELECT * FROM located WHERE name = 'bob';
 --> NAME | COUNTRY
@@ -78,8 +79,7 @@ EXPLAIN ANALYZE CTAS_STRICT_8;
 CREATE OR REPLACE TABLE totals AS SELECT customer, 'x' AS note, SUM(amount) * 2 AS twice FROM orders GROUP BY customer HAVING COUNT(*) > 0;
 SELECT * FROM totals WHERE customer = 'bob';
 --> CUSTOMER | NOTE | TWICE
---> bob | x | 6
-CREATE OR REPLACE TABLE totals AS SELECT customer, MAX(amount) AS twice FROM orders GROUP BY customer;
---> error: line 1:25: the query's state cannot be kept. It has Aggregate SUM(AMOUNT), COUNT(*) by CUSTOMER, over rows of (CUSTOMER STRING, AMOUNT INTEGER); the new query needs Aggregate MAX(AMOUNT) by CUSTOMER, over rows of (CUSTOMER STRING, AMOUNT INTEGER). Drop it, or use another name
--->   CREATE OR REPLACE TABLE totals AS SELECT customer, MAX(amount) AS twice FROM orders GROUP BY customer;
+CREATE OR REPLACE TABLE totals AS SELECT customer, COUNT(*) AS twice FROM orders GROUP BY customer;
+--> error: line 1:25: the query's state cannot be kept. It has Aggregate SUM(CAST(AMOUNT AS BIGINT)), COUNT(*) by CUSTOMER, over rows of (CUSTOMER STRING, AMOUNT INTEGER); the new query needs Aggregate COUNT(*) by CUSTOMER, over rows of (CUSTOMER STRING). Drop it, or use another name
+-->   CREATE OR REPLACE TABLE totals AS SELECT customer, COUNT(*) AS twice FROM orders GROUP BY customer;
 -->                           ^^^^^^

@@ -75,10 +75,12 @@ SELECT item, price FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY item ORDER BY
 --> ITEM | PRICE
 --> hat | 5
 --> hat | 7
+--> null | 1
 --> cup | 2
 --> hat | null (deleted)
 --> hat | 3
 --> cup | null (deleted)
+--> null | null (deleted)
 SELECT w, price FROM (
   SELECT *, rowtime / 100 * 100 AS w, ROW_NUMBER() OVER (PARTITION BY rowtime / 100 * 100 ORDER BY price DESC) AS n FROM bids
 ) WHERE n = 1 EMIT CHANGES;

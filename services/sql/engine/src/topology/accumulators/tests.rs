@@ -9,7 +9,7 @@ use highwater_streams_engine::RawRecord;
 
 use super::*;
 use crate::fixture::Fixture;
-use crate::{Observer, Platform as _};
+use crate::{Observer, Platform as _, Venue};
 
 const CALLS: &str = "COUNT_DISTINCT(v) a, COLLECT_LIST(v) b, COLLECT_SET(v) c, HISTOGRAM(v) d, TOPK(v, 20) e,
     TOPKDISTINCT(v, 20) f, EARLIEST_BY_OFFSET(v, 20) g, LATEST_BY_OFFSET(v, 20) h, COUNT(*) i";
@@ -161,4 +161,50 @@ fn a_large_inline_state_moves_out_with_its_next_record() {
         assert!(states.to_bytes().len() < 20);
     }
     assert_eq!(stored.load(states, &store).unwrap().0, [Value::Int64(5001)]);
+}
+
+#[test]
+fn a_collection_has_all_values_unless_the_user_has_set_a_limit() {
+    let lengths = "ARRAY_LENGTH(COLLECT_LIST(v)), ARRAY_LENGTH(COLLECT_SET(v)), ARRAY_LENGTH(MAP_KEYS(HISTOGRAM(v)))";
+    let limits = "SET 'ksql.functions.collect_list.limit' = '3'; SET 'ksql.functions.collect_set.limit' = '200';";
+    for (settings, expected) in [("", "x|1500|1200|1200"), (limits, "x|3|200|1200")] {
+        let mut fixture = with_stream();
+        let select = format!("SELECT k, {lengths} FROM s WINDOW TUMBLING (SIZE 1 SECOND)");
+        fixture.run(&format!("{settings} CREATE TABLE t AS {select} GROUP BY k EMIT FINAL;"));
+        for number in 0..1500 {
+            fixture.produce("S", 0, Some("x"), Some(format!(r#"{{"v":"{}"}}"#, number % 1200).as_bytes()));
+        }
+        insert(&mut fixture, "later", 60_000, "''");
+
+        assert_eq!(fixture.rows("SELECT k, ksql_col_0, ksql_col_1, ksql_col_2 FROM t;"), [expected]);
+        assert_eq!(fixture.rows(&format!("{select} WHERE k = 'x' GROUP BY k;")), [expected]);
+    }
+}
+
+#[test]
+fn a_collection_that_fills_its_record_or_its_memory_stops_the_query() {
+    for (rest, rows) in [("GROUP BY k", 2), ("WINDOW TUMBLING (SIZE 1 SECOND) GROUP BY k EMIT FINAL", 112)] {
+        let mut fixture = with_stream();
+        fixture.run(&format!("CREATE TABLE t AS SELECT k, COLLECT_LIST(LPAD(v, 600000, '0')) FROM s {rest};"));
+        for _ in 0..rows {
+            assert!(!fixture.has_stopped("T"));
+            insert(&mut fixture, "x", 0, "'1'");
+        }
+        assert!(fixture.has_stopped("T"), "{rest}");
+    }
+}
+
+#[test]
+fn a_sum_of_integers_is_wide_unless_the_query_must_keep_its_types() {
+    for (venue, expected) in [(Venue::Interactive, "3000000000"), (Venue::QueriesFile, "2000000000")] {
+        let mut fixture = Fixture::at(venue);
+        fixture.run(
+            "CREATE STREAM s (n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);
+             CREATE TABLE t AS SELECT 1 AS g, SUM(n) AS total FROM s GROUP BY 1;",
+        );
+        fixture.produce_values("S", [r#"{"n":1000000000}"#; 3]);
+
+        assert_eq!(fixture.rows("SELECT total FROM t;"), [expected]);
+        assert_eq!(fixture.has_stopped("T"), venue == Venue::QueriesFile);
+    }
 }
