@@ -129,7 +129,8 @@ impl Oddities {
             burst.records.insert(0, added);
         }
 
-        let values = bursts.iter_mut().flat_map(|burst| &mut burst.records).filter_map(|input| input.record.value.as_mut());
+        let values =
+            bursts.iter_mut().flat_map(|burst| &mut burst.records).filter_map(|input| input.record.value.as_mut());
         for value in values.filter(|_| self.has_null_group) {
             if NULL_REFERENCES.iter().any(|reference| value.starts_with(reference.as_bytes())) {
                 *value = value.slice("k0".len()..);

@@ -36,7 +36,10 @@ fn make_older(fixture: &Fixture) {
 #[test]
 fn null_is_a_group_in_every_key_format_and_window() {
     let keys = ["KAFKA", "JSON", "DELIMITED", "AVRO", "JSON_SR"].into_iter().flat_map(|format| {
-        ["a", "b", "a, b"].into_iter().filter(move |key| format != "KAFKA" || key.len() == 1).map(move |key| (format, key))
+        ["a", "b", "a, b"]
+            .into_iter()
+            .filter(move |key| format != "KAFKA" || key.len() == 1)
+            .map(move |key| (format, key))
     });
     for (format, key) in keys {
         for input in ["t", "s", "s WINDOW TUMBLING (SIZE 1 SECOND)", "s WINDOW SESSION (1 SECOND)"] {
@@ -55,7 +58,9 @@ fn null_is_a_group_in_every_key_format_and_window() {
 fn a_key_that_would_be_read_as_another_stops_the_query() {
     for (format, key) in [("KAFKA", "c"), ("PROTOBUF", "a"), ("PROTOBUF", "a, b")] {
         let mut fixture = fixture();
-        fixture.run(&format!("CREATE TABLE r WITH (KEY_FORMAT='{format}') AS SELECT {key}, SUM(n) FROM s GROUP BY {key};"));
+        fixture.run(&format!(
+            "CREATE TABLE r WITH (KEY_FORMAT='{format}') AS SELECT {key}, SUM(n) FROM s GROUP BY {key};"
+        ));
         fill(&mut fixture);
         assert!(fixture.has_stopped("R"), "{format} {key}");
     }
@@ -149,7 +154,9 @@ fn an_older_query_stops_at_a_null_group() {
 
 #[test]
 fn a_group_is_deleted_with_its_last_row() {
-    for calls in ["COUNT(*)", "SUM(n)", "COUNT(n), AVG(n)", "MIN(n)", "COUNT_DISTINCT(n), ARRAY_LENGTH(COLLECT_LIST(n))"] {
+    for calls in
+        ["COUNT(*)", "SUM(n)", "COUNT(n), AVG(n)", "MIN(n)", "COUNT_DISTINCT(n), ARRAY_LENGTH(COLLECT_LIST(n))"]
+    {
         let mut fixture = fixture();
         let select = format!("SELECT a, {calls} FROM t GROUP BY a");
         fixture.run(&format!("CREATE TABLE r AS {select};"));
