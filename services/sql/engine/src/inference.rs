@@ -455,10 +455,10 @@ mod tests {
             ("`e`", r#"{"E":1}"#, r#"{"e":"x","E":2}"#, "null"),
             ("s->`e`, s->`E`", r#"{"s":{"E":1,"e":2}}"#, r#"{"s":{"e":0,"E":0}}"#, "2|1"),
             ("a", r#"{"a":1,"unused":0.5}"#, r#"{"a":2,"unused":1}"#, "1"),
-            ("a", "not JSON", r#"{"a":2}"#, "2"),
         ];
         for (items, first, others, expected) in cases {
             assert_eq!(select(items, first, others).as_deref(), Ok(expected), "{first}");
         }
+        assert!(select("a", "not JSON", r#"{"a":2}"#).unwrap_err().contains("offset 0 of t-0"));
     }
 }

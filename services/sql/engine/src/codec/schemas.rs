@@ -232,6 +232,8 @@ impl Schemas {
             _ => FieldAliases::new(),
         };
         let has_dropped_columns = match written_with {
+            // Inferred columns are those of any record, so others may lack them.
+            _ if self.format.inferred.is_some() => false,
             Some(SchemaRef::Id(id)) if model::lacks_field(view, view.root(), &self.read) => {
                 !self.precedes_columns(*id)?
             }

@@ -4,6 +4,8 @@ use serde_json::json;
 use crate::Platform as _;
 use crate::fixture::Fixture;
 
+const SKIP: &str = "SET 'highwater.on.error' = 'skip';";
+
 /// Registers a schema for the topic `t`, and returns a payload with its id.
 fn framed(fixture: &Fixture, language: SchemaType, schema: &dyn ToString, payload: &[u8]) -> Vec<u8> {
     let parsed = ParsedSchema::parse(language, &schema.to_string(), &[]).unwrap();
@@ -11,7 +13,9 @@ fn framed(fixture: &Fixture, language: SchemaType, schema: &dyn ToString, payloa
     [&[0], &id.to_be_bytes()[..], payload].concat()
 }
 
+/// The rows of the readable records.
 fn read(fixture: &mut Fixture, columns: &str, format: &str) -> Vec<String> {
+    fixture.run(SKIP);
     fixture
         .run(&format!("DROP STREAM IF EXISTS s; CREATE STREAM s {columns} WITH (KAFKA_TOPIC='t', FORMAT='{format}');"));
     fixture.rows("SELECT * FROM s;")
@@ -184,13 +188,14 @@ fn the_keys_of_a_map_have_their_logical_type() {
     assert_eq!(fixture.rows("SELECT payload->n[7] FROM t;"), ["b"]);
 }
 
-/// Declares a stream with the first schema, and reads a record of the second.
+/// Declares a stream with the first schema, and reads a record of the second, unless that is unreadable.
 fn read_after_change(language: SchemaType, [old, new]: [String; 2], payload: &[u8]) -> Vec<String> {
     let mut fixture = Fixture::default();
     framed(&fixture, language, &old, &[]);
     fixture.produce_values("t", [framed(&fixture, language, &new, payload)]);
 
     let format = if language == SchemaType::Avro { "AVRO" } else { "PROTOBUF" };
+    fixture.run(SKIP);
     fixture.run(&format!("CREATE STREAM s WITH (KAFKA_TOPIC='t', VALUE_FORMAT='{format}', VALUE_SCHEMA_ID=1);"));
     fixture.rows("SELECT * FROM s;")
 }
@@ -216,8 +221,13 @@ fn protobuf_goes_by_number_unless_a_converter_has_renumbered_its_fields() {
     // Each field has its number as its value.
     let payload = [0, 8, 1, 16, 2, 24, 3];
 
-    for (new, expected) in [("ba", "1|2"), ("xba", "1|2"), ("axb", "1|2"), ("b", "null|1"), ("xab", "2|3")] {
-        assert_eq!(read_after_change(SchemaType::Protobuf, ["ab", new].map(schema), &payload), [expected], "{new}");
+    let read = |new| read_after_change(SchemaType::Protobuf, ["ab", new].map(schema), &payload);
+    assert_eq!(read("xy"), ["1|2"]);
+    assert_eq!(read("xab"), ["2|3"]);
+
+    // A name and a number disagree, or a column is gone.
+    for new in ["ba", "xba", "axb", "b"] {
+        assert_eq!(read(new), [""; 0], "{new}");
     }
 }
 
@@ -264,7 +274,7 @@ fn a_field_whose_name_and_number_disagree_is_unreadable() {
 
     fixture.run("CREATE STREAM s WITH (KAFKA_TOPIC='t', VALUE_FORMAT='PROTOBUF', VALUE_SCHEMA_ID=1);");
     let error = fixture.try_rows("SELECT * FROM s;").unwrap_err();
-    assert!(error.contains("the name PRICE for another field"), "{error}");
+    assert!(error.contains("the name price for another field"), "{error}");
 }
 
 /// Regression: the branches were matched by name, so the value was NULL or in the wrong field.

@@ -90,10 +90,11 @@ SELECT TRANSFORM(a, x => TRANSFORM(a, y => ARRAY_LENGTH(a))) FROM (SELECT GENERA
 --> error: the expression handles more than 64 MiB for one row
 SELECT (SELECT EXPLODE(ARRAY[1, 2]));
 --> error: a subquery in the place of a value has returned more than one row
--- A streaming query goes on, and logs.
+-- A persistent query stops and logs, and continues after a statement.
 CREATE STREAM ratios AS SELECT id, 10 / id AS ratio FROM orders;
 CREATE STREAM raw (line STRING) WITH (kafka_topic='orders', value_format='kafka');
 INSERT INTO orders (id) VALUES (0), (5);
+ALTER QUERY csas_ratios_3 SKIP RECORD 'orders' PARTITION 0 OFFSET 0;
 INSERT INTO raw VALUES ('{"amount": ');
 SELECT * FROM ratios;
 --> ID | RATIO

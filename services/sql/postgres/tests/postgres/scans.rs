@@ -95,11 +95,11 @@ fn a_table_has_the_last_record_of_each_key() {
 }
 
 #[test]
-fn an_unreadable_update_leaves_the_row_before_it() {
+fn an_unreadable_update_does_not_bring_back_the_row_before_it() {
     let fixture = Fixture::new("TABLE t (k STRING PRIMARY KEY, n INT)");
     fixture.produce(0, 0, "k", r#"{"n":1}"#);
     fixture.produce(0, 0, "k", "junk");
-    fixture.check("select * from t", "k|1");
+    assert_eq!(fixture.run("select * from t").unwrap_err().state, SqlState::DATA_EXCEPTION);
 }
 
 #[test]
