@@ -285,12 +285,16 @@ fn declare(script: &str, mut session: Session, brokers: &Brokers) -> highwater_s
             Statement::Create(_)
                 | Statement::InsertSelect { .. }
                 | Statement::CreateType { .. }
+                | Statement::Handle(..)
                 | Statement::Set(..)
                 | Statement::Define(..)
                 | Statement::Assert(_)
         );
         if !is_declaration {
-            fail!("line {}: a queries file has only CREATE, INSERT ... SELECT, SET, DEFINE and ASSERT", piece.line);
+            fail!(
+                "line {}: a queries file has only CREATE, INSERT ... SELECT, SET, DEFINE, ASSERT, and ALTER QUERY for errors",
+                piece.line
+            );
         }
 
         session.execute(brokers, piece, &[], &mut Discard(None))?;
