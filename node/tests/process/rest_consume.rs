@@ -221,7 +221,7 @@ fn a_subscriber_skips_only_the_records_from_before_its_group() {
     successor.ok("DELETE", Value::Null);
 
     produce(&fixture, "4\n5\n");
-    fixture.lines(&["topic", "delete-records", "t", "--partition", "0", "--before", "2", "--yes"]);
+    fixture.lines(&["topic", "delete-records", "t", "--partition", "0", "--before", "2"]);
     let overtaken = client.create("g", json!({"format": "json"}));
     overtaken.ok("POST /subscription", json!({"topics": ["t"]}));
     assert_eq!(values(&overtaken.take(1)), json!([5]));
