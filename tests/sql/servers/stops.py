@@ -9,6 +9,7 @@ from sql_server import SqlServer, declare
 
 SCRIPT = declare("sales", "shop STRING, n INT") + """
 CREATE STREAM shares AS SELECT shop, 100 / n AS share FROM sales;
+CREATE TABLE totals AS SELECT shop, SUM(100 / n) AS total FROM sales GROUP BY shop;
 CREATE STREAM shops AS SELECT shop FROM sales;
 """
 UNREADABLE, FAILING = b'{"shop": "a", "n": 2.5}', b'{"shop": "a", "n": 0}'
@@ -50,7 +51,12 @@ def two_servers_stop_and_continue():
         # The other query does not read the column, and the stopped one does not start over and over.
         one.wait_for_rows("SELECT COUNT(*) FROM shops;", [[5]])
         time.sleep(5)
-        assert one.log().count("the query has failed") == 1 and one.get("/ready").ok, one.log()
+        assert one.log().count(f"{query['id']}: the query has failed") == 1 and one.get("/ready").ok, one.log()
+
+        # A lookup reads the topic of a stopped query.
+        began = time.monotonic()
+        assert one.rows("SELECT total FROM totals WHERE shop = 'a';") == one.rows("SELECT total FROM totals;")
+        assert time.monotonic() - began < 10
 
         other.run(query["continueWith"])
         stop_at(other, 3)

@@ -55,7 +55,7 @@ impl Workers {
         caller.authorize_lately(&sink.topic, Access::Read)
     }
 
-    /// Repeats a lookup while its partition is unavailable, until the timeout or until this server stops.
+    /// Repeats a lookup while its partition is unavailable, until the timeout, or until this server or the query stops.
     pub(super) fn look_up_with_retries(
         &self,
         caller: &Brokers,
@@ -67,6 +67,9 @@ impl Workers {
             let outcome = self.attempt(caller, query, lookup);
             let is_unavailable = outcome.as_ref().is_err_and(|error| error.kind() == ErrorKind::Unavailable);
             if !is_unavailable || Instant::now() >= deadline || self.threads[0].is_closed() {
+                return outcome;
+            }
+            if self.status(query).culprit.is_some() {
                 return outcome;
             }
             std::thread::sleep(RETRY_PAUSE);

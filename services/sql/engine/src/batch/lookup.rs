@@ -121,7 +121,13 @@ pub(super) fn look_up(
             continue;
         }
 
-        let Some(mut found) = lookup.find(&parts, &key)? else { return Ok(None) };
+        let mut found = match lookup.find(&parts, &key) {
+            Ok(Some(found)) => found,
+            Ok(None) => return Ok(None),
+            // A query that has stopped before a record runs no task, and its topic has all that it has committed.
+            Err(_) if platform.status(&query.id).culprit.is_some() => return Ok(None),
+            Err(error) => return Err(error),
+        };
         if let [only] = sink.values[..]
             && !source.value.is_wrapped(1)
         {
