@@ -14,13 +14,18 @@ use crate::date_format::{DateFormat, ParseError};
 const CENTURY_START_YEARS: i64 = 80;
 /// The year in which the Gregorian calendar begins, without ten of its days.
 const CHANGE_YEAR: i64 = 1582;
+const FIRST_GREGORIAN_DAY: Date = Date { year: CHANGE_YEAR, month: 10, day: 15 };
+/// The last whole year of 64-bit milliseconds.
+const YEAR_MAX: i64 = 292_278_993;
 /// The ways to give a day together with a day of the week.
 const WEEKS: [Field; 3] = [WeekOfMonth, WeekdayInMonth, WeekOfYear];
 
 pub(in crate::date_format) fn resolve(format: &DateFormat, fields: &Fields) -> Result<i64, ParseError> {
     let year_field = if fields.rank(WeekYear) > fields.rank(YearOfEra) { WeekYear } else { YearOfEra };
-    let may_be_before_christ = fields.get(Era) == Some(0) || fields.get(YearOfEra).is_some_and(|year| year < 1);
-    if year_field == WeekYear && may_be_before_christ {
+
+    // Java takes the era of a week's year from the other fields, even if they overflow.
+    let has_odd_year = fields.get(YearOfEra).is_some_and(|year| !(1..=YEAR_MAX).contains(&year));
+    if year_field == WeekYear && (has_odd_year || fields.get(Era) == Some(0)) {
         return Err(ParseError::Unresolvable);
     }
 
@@ -65,11 +70,11 @@ fn resolve_in(format: &DateFormat, fields: &Fields, year_field: Field, year: i64
     named.is_none_or(|zone| zone.has_todays_offset(epoch_ms)).then_some(epoch_ms).ok_or(ParseError::Unresolvable)
 }
 
-/// Whether the fields of `year` have led to a day in or across the short year, other than by naming that day.
+/// Whether the fields of `year` have led to a day of the other calendar, or in the short year to one that they do not name.
 fn crosses_calendars(year: i64, days: i64, fields: &Fields) -> bool {
     let date = Calendar::Hybrid.date(days);
-    if year != CHANGE_YEAR && date.year != CHANGE_YEAR {
-        return (year < CHANGE_YEAR) != (date.year < CHANGE_YEAR);
+    if year != CHANGE_YEAR {
+        return (year < CHANGE_YEAR) != (days < Calendar::Hybrid.lenient_days(FIRST_GREGORIAN_DAY));
     }
     date != Date { year, month: fields.get(Month).unwrap_or(1), day: fields.get(Day).unwrap_or(1) }
 }
