@@ -81,6 +81,7 @@ SELECT item, price FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY item ORDER BY
 --> hat | 3
 --> cup | null (deleted)
 --> null | null (deleted)
+--> error: offset 6 of BIDS-0: its timestamp 40 is late for groups top-1; lengthen its grace period or its time to live. To leave such records out, run SET 'highwater.on.error' = 'skip';
 SELECT w, price FROM (
   SELECT *, rowtime / 100 * 100 AS w, ROW_NUMBER() OVER (PARTITION BY rowtime / 100 * 100 ORDER BY price DESC) AS n FROM bids
 ) WHERE n = 1 EMIT CHANGES;
@@ -88,6 +89,7 @@ SELECT w, price FROM (
 --> 0 | 5
 --> 0 | 7
 --> 200 | 3
+--> error: offset 6 of BIDS-0: its timestamp 40 is late for groups top-1; lengthen its grace period or its time to live. To leave such records out, run SET 'highwater.on.error' = 'skip';
 SET 'highwater.state.ttl.ms' = '0';
 --> error: highwater.state.ttl.ms must be a positive number of milliseconds
 SELECT * FROM (SELECT ROW_NUMBER() OVER (ORDER BY price) AS n FROM bids) WHERE n < 3 OR n = 9 EMIT CHANGES;

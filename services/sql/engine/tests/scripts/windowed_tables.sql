@@ -56,6 +56,7 @@ SELECT page, SUM(n) AS total FROM (
 --> b | 1
 --> b | 2
 --> b | 3
+--> error: offset 7 of VIEWS-0: its timestamp 400 is late for table windows-1; lengthen its grace period or its time to live. To leave such records out, run SET 'highwater.on.error' = 'skip';
 -- A join by foreign key keeps old windows, since their partners may still change.
 CREATE TABLE titles (page STRING PRIMARY KEY, title STRING) WITH (value_format='json', partitions=1);
 INSERT INTO titles (rowtime, page, title) VALUES (50000, 'a', 'Home');

@@ -76,7 +76,7 @@ impl Context<'_> {
         let what = if topic.is_some() { self.describe(subject) } else { "a result".to_owned() };
         let message = format!("{what}: its timestamp {time} is late for {operator}");
         if settings.on_late == Policy::Fail || settings.dead_letter_topic.is_none() {
-            let error = Error::record(format_args!("{message}; a longer grace period would cover it"));
+            let error = Error::record(format_args!("{message}; lengthen its grace period or its time to live"));
             return Err(error.caused_by(self.culprit(subject)));
         }
 
