@@ -193,9 +193,10 @@ impl Job {
         let mut live = input::draw(self, rng);
         let (_closing, others) = live.split_last_mut().expect("there is a closing burst");
         self.oddities.add_to(others, rng);
-        if let Some(pause) = self.oddities.pause {
-            pause.apply(&mut live, rng);
-        }
+
+        // Amid faults an application seldom gets far enough ahead of a paused producer.
+        let after_pause = self.oddities.pause.map(|pause| pause.apply(&mut live, rng));
+        let reserve = after_pause.filter(|_| rng.chance(700)).unwrap_or(0);
 
         let backlog_bursts = if self.is_live { rng.skewed(1, live.len() as u64 / 2) as usize - 1 } else { live.len() };
         let backlog = live.drain(..backlog_bursts).flat_map(|burst| burst.records).collect();
@@ -216,6 +217,7 @@ impl Job {
             inputs: self.inputs().iter().map(|topic| (*topic).to_owned()).collect(),
             backlog,
             live,
+            reserve,
             outputs: [(OUTPUT.to_owned(), self.comparison())].into(),
             has_slow_closures: self.cost >= Duration::from_millis(30),
             intervention: self.intervention.clone(),

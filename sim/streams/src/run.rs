@@ -70,6 +70,9 @@ impl<W: Workload> Run<W> {
         if scenario.intervention.is_none() && stream(2 + INSTANCES).chance(500) {
             producer.reserve = scenario.live.len() / 3;
         }
+        if scenario.reserve > 0 {
+            producer.reserve = scenario.reserve;
+        }
 
         Self {
             instances: (0..INSTANCES).map(instance).collect(),
@@ -174,6 +177,9 @@ impl<W: Workload> Run<W> {
             host.require(host.now() < self.busy_at + PATIENCE, "SameOutput", || difference.clone());
             self.obstacle = difference;
         } else {
+            if !self.administrator.dead_letter_topics().is_empty() {
+                host.count("streams: a run has dead letters");
+            }
             self.phase = Phase::Stopping;
         }
     }

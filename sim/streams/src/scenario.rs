@@ -47,6 +47,8 @@ pub struct Scenario {
     pub backlog: Vec<InputRecord>,
     /// The records that are written afterwards.
     pub live: Vec<Burst>,
+    /// How many of the last bursts wait until the faults have ended, and all instances are idle. With 0 it is drawn.
+    pub reserve: usize,
     /// The output topics, and how each is compared.
     pub outputs: BTreeMap<String, Comparison>,
     /// More topics that must exist.

@@ -29,9 +29,10 @@ struct Letter {
 }
 
 impl Pause {
-    /// Moves the partition's records of some bursts behind the last of those, which may be the closing one.
-    pub fn apply(self, bursts: &mut Vec<Burst>, rng: &mut Stream) {
-        let start = rng.index(bursts.len());
+    /// Moves the partition's records of some bursts behind the last of those, which may be the closing one. Returns
+    /// the number of bursts from there on.
+    pub fn apply(self, bursts: &mut Vec<Burst>, rng: &mut Stream) -> usize {
+        let start = rng.index(bursts.len() / 2);
         let end = if rng.chance(400) { bursts.len() } else { start + 1 + rng.index(bursts.len() - start) };
 
         let mut buffered = Vec::new();
@@ -39,6 +40,7 @@ impl Pause {
             buffered.extend(burst.records.extract_if(.., |input| self.is_of(&input.topic, input.partition)));
         }
         bursts.insert(end, Burst { pause: Duration::from_millis(rng.between(1_000, 4_000)), records: buffered });
+        bursts.len() - end
     }
 
     fn is_of(self, topic: &str, partition: i32) -> bool {

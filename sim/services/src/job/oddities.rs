@@ -64,7 +64,8 @@ impl Job {
                 topic: self.inputs()[rng.index(self.inputs().len())],
                 partition: rng.index(self.partitions as usize) as i32,
             };
-            let omits_grace = self.oddities.omits_grace;
+            self.is_live = true;
+            let omits_grace = self.oddities.omits_grace && (is_over || self.grace_ms == 0);
             self.oddities = Oddities { pause: Some(pause), omits_grace, ..Oddities::default() };
         } else {
             self.oddities.has_null_group = service != Service::Streams && self.groups_by_reference() && rng.chance(500);
@@ -103,7 +104,7 @@ impl Job {
             Query::Sessions { .. } => is_repartitioned && self.grace_ms > 0,
             query => matches!(query, Query::Pairs(_) | Query::Sql(Operator::Rows | Operator::Range)),
         };
-        self.is_live && has_rule
+        has_rule && (self.partitions > 1 || self.inputs().len() > 1)
     }
 }
 
