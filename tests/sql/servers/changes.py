@@ -61,12 +61,17 @@ def dropped_records_are_reported(broker: Broker, server: SqlServer) -> None:
                "WINDOW TUMBLING (SIZE 1 SECOND, GRACE PERIOD 0 SECONDS) GROUP BY g;")
     write(broker, "clicks", 0, [{"g": 1, "t": 5000}])
     server.wait_for_rows("SELECT n FROM seconds;", [[1]])
-    write(broker, "clicks", 0, [{"t": 5000}] + [{"g": 1, "t": 0}] * 500)
+    write(broker, "clicks", 0, [{"g": 1, "t": time} for time in range(500)])
 
     wait_for("the metric", lambda: 'reason="late"} 500' in server.get("/metrics").text)
-    assert "late 500, null key 1" in shell("--server", server.url, "-e", "SHOW QUERIES").stderr
+    warning = shell("--server", server.url, "-e", "SHOW QUERIES").stderr
+    assert "late 500" in warning, warning
+    (print_letters,) = re.findall(r"PRINT '\S+' FROM BEGINNING", warning)
+    letters = [json.loads(row[-1]) for row in server.rows(f"{print_letters} LIMIT 500;")]
+    assert sorted(letter["ROWTIME"] for letter in letters) == list(range(500)), letters[:3]
+
     count = "REGEXP_EXTRACT('dropped ([0-9]+)', message->recordProcessingError->errorMessage, 1)"
-    server.wait_for_rows(f"SELECT SUM(CAST({count} AS INT)) FROM ksql_processing_log;", [[501]])
+    server.wait_for_rows(f"SELECT SUM(CAST({count} AS INT)) FROM ksql_processing_log;", [[500]])
 
 
 def the_advice_for_a_deleted_topic_works(broker: Broker, admin: AdminClient, server: SqlServer) -> None:

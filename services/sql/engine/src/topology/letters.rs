@@ -1,6 +1,7 @@
 //! Makes the dead letters of a query's internal topics readable.
 //!
-//! Behind a repartition a row has only the columns in use, in their stored form. Its dead letter has them as JSON.
+//! Behind a repartition a row has only the columns in use, in their stored form. Its dead letter has them as JSON,
+//! with its time.
 
 use std::collections::BTreeMap;
 
@@ -66,19 +67,25 @@ impl RowLetters {
 impl LetterFormat for RowLetters {
     fn value_of(&self, repartition: &str, record: &RawRecord) -> Option<Vec<u8>> {
         let value = record.value.as_deref()?;
-        let (fields, values) = match self.0.get(repartition)? {
-            Content::Rows(fields) => (fields, Row::decode(value).ok()?.0),
+        let mut text = Vec::new();
+        match self.0.get(repartition)? {
+            Content::Rows(fields) => {
+                // Some operators append values of their own, which have no field.
+                let mut values = Row::decode(value).ok()?.0.get(..fields.len())?.to_vec();
+                let mut fields = fields.clone();
+                if fields.iter().all(|(name, _)| name != "ROWTIME") {
+                    fields.push(("ROWTIME".to_owned(), Type::BigInt));
+                    values.push(Value::Int64(record.timestamp));
+                }
+                json::write_object(&fields, &values, Times::Numbers, &mut text);
+            }
             Content::Partials { fields, group_types, calls } => {
                 let partial = Partial::<Row>::decode(value).ok()?;
                 let group = parts_of(&record.key.as_deref().map(<[u8]>::to_vec), group_types);
-                (fields, calls.finish(group, Some([partial.first, partial.last]), &partial.aggregate?.0))
+                let values = calls.finish(group, Some([partial.first, partial.last]), &partial.aggregate?.0);
+                json::write_object(fields, &values, Times::Numbers, &mut text);
             }
-        };
-
-        // Some operators append values of their own, which have no field.
-        let values: &[Value] = values.get(..fields.len())?;
-        let mut text = Vec::new();
-        json::write_object(fields, values, Times::Numbers, &mut text);
+        }
         Some(text)
     }
 }
@@ -199,7 +206,7 @@ mod tests {
     #[test]
     fn a_late_row_behind_a_repartition_has_the_columns_in_use() {
         let statement = format!("CREATE TABLE r AS SELECT g, AVG(n) FROM a {WINDOW} GROUP BY g EMIT FINAL;");
-        assert_eq!(letters(&statement, &[("A", 9000), ("A", 7)]), [r#"{"G":"shop","N":7}"#]);
+        assert_eq!(letters(&statement, &[("A", 9000), ("A", 7)]), [r#"{"G":"shop","N":7,"ROWTIME":7}"#]);
 
         let statement = "CREATE STREAM r AS SELECT n, LAG(n) OVER (PARTITION BY g ORDER BY ROWTIME) FROM a;";
         let found = letters(statement, &[("A", 8), ("A", 9000), ("A", 7)]);
@@ -220,7 +227,7 @@ mod tests {
             format!("CREATE STREAM r AS SELECT a.g, a.n, b.n FROM a LEFT JOIN b WITHIN 1 SECOND {grace} ON a.g = b.g;")
         };
         assert!(letters(&statement(""), &records).is_empty());
-        assert_eq!(letters(&statement("GRACE PERIOD 1 SECOND"), &records), [r#"{"G":"shop","N":7}"#]);
+        assert_eq!(letters(&statement("GRACE PERIOD 1 SECOND"), &records), [r#"{"G":"shop","N":7,"ROWTIME":7}"#]);
     }
 
     #[test]

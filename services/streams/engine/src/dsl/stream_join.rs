@@ -384,7 +384,7 @@ impl<K: Data, L: Data, R: Data, W: Clone + 'static> Closing for Join<K, L, R, W>
         let Some(format) = &graph.letter_format else { return value };
 
         let side = if entry.key.first() == Some(&LEFT) { "left" } else { "right" };
-        let record = RawRecord { value: Some(value.clone()), ..RawRecord::default() };
+        let record = RawRecord { timestamp: entry.time, value: Some(value.clone()), ..RawRecord::default() };
         format.value_of(&format!("{}-{side}", self.name), &record).map_or(value, Bytes::from)
     }
 }
