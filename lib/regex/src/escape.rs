@@ -52,6 +52,11 @@ impl Scanner<'_> {
             Some('{') => self.take_until("}")?.to_owned(),
             letter => String::from_iter(letter),
         };
+        // RE2/J then adds only K and S of the capitals.
+        if !self.is_java() && self.flags.ignores_case && name.trim_start_matches('^') == "Ll" {
+            return Err(Error::unsupported(r"\p{Ll} under the flag i"));
+        }
+
         let (set, is_negated) = match (self.dialect, name.strip_prefix('^')) {
             (Dialect::Java, _) => (named::java_property(&name, self.flags), is_negated),
             (Dialect::Re2, Some(name)) => (named::re2_property(name), !is_negated),

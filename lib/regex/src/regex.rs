@@ -273,6 +273,7 @@ mod tests {
             ("(?P<name>a)", "", "(?P is neither"),
             ("(|a)+", "", "may prefer to be empty"),
             ("(?<=a+)b", "", "look-behind"),
+            ("(?<=$(a|bc))", "", "in a look-behind of varying length"),
             ("(a*)+", "$1", "group 1 cannot be read"),
             ("(a)", "$2", "no group 2"),
             ("a", "\\", "ends in a backslash"),

@@ -6,7 +6,7 @@
 //!
 //! Where that can change the match, the pattern is refused. Where it can change only a group, reading that group is.
 
-use fancy_regex::{Expr, LookAround};
+use fancy_regex::{Assertion, Expr, LookAround};
 
 use crate::{Error, Result};
 
@@ -53,7 +53,7 @@ fn visit(expr: &Expr, mut place: Place, groups: &mut Unreadable) -> Result<()> {
         Expr::AtomicGroup(_) if place.is_in_look_behind => {
             return Err(Error::unsupported("an atomic group or a possessive quantifier in a look-behind"));
         }
-        Expr::LookAround(body, kind) => place = inside_look_around(place, body, *kind),
+        Expr::LookAround(body, kind) => place = inside_look_around(place, body, *kind)?,
         // Java makes each round of `(a*b?){2}+` atomic, and the library only all of them.
         Expr::AtomicGroup(body) if matches!(&**body, Expr::Repeat { child, lo: 2.., .. } if !is_fixed(child)) => {
             return Err(Error::unsupported("a possessive count above 1 on a group with choices"));
@@ -75,14 +75,20 @@ fn visit(expr: &Expr, mut place: Place, groups: &mut Unreadable) -> Result<()> {
     expr.children_iter().try_for_each(|child| visit(child, place, groups))
 }
 
-fn inside_look_around(mut place: Place, body: &Expr, kind: LookAround) -> Place {
+fn inside_look_around(mut place: Place, body: &Expr, kind: LookAround) -> Result<Place> {
     place.keeps_groups = true;
     place.is_optional |= matches!(kind, LookAround::LookAheadNeg | LookAround::LookBehindNeg);
     place.is_in_look_behind = matches!(kind, LookAround::LookBehind | LookAround::LookBehindNeg);
     if place.is_in_look_behind && !is_fixed(body) {
+        // The library gets these wrong, unless they are in an alternative of fixed length, as in `(?<=\b|,)`.
+        let looks_around = |part: &Expr| matches!(part, Expr::LookAround(..) | Expr::Assertion(Assertion::EndText));
+        let alternatives = if let Expr::Alt(alternatives) = body { alternatives } else { std::slice::from_ref(body) };
+        if alternatives.iter().any(|it| !is_fixed(it) && it.has_descendant_or_self(looks_around)) {
+            return Err(Error::unsupported(format_args!(r"$, \b or look-around {IN_LOOK_BEHIND}")));
+        }
         place.unreadable = Some(IN_LOOK_BEHIND);
     }
-    place
+    Ok(place)
 }
 
 fn visit_repetition(repetition: &Expr, mut place: Place, groups: &mut Unreadable) -> Result<()> {

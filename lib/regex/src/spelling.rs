@@ -51,7 +51,8 @@ impl Spelling {
             match (token, self) {
                 (Token::Character(_), Self::Outline) => pattern.push('.'),
                 (Token::Character(set), Self::Plain | Self::Exact) => push_set(&mut pattern, set),
-                (Token::Anchor(_), Self::Outline) => pattern.push('^'),
+                (Token::Anchor(Anchor::Same(r"\A")), Self::Outline) => pattern.push('^'),
+                (Token::Anchor(_), Self::Outline) => pattern.push('$'),
                 (Token::Anchor(anchor), Self::Plain) => pattern += plain(*anchor),
                 (Token::Anchor(anchor), Self::Exact) => pattern += &exact(*anchor),
                 (Token::LineBreak { .. }, Self::Outline) => pattern += r"\R",

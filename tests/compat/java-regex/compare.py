@@ -27,7 +27,8 @@ def readable(result: str) -> str:
 
 
 def verdicts(command: list[str], cases: list[Case]) -> list[str]:
-    lines = ["\t".join(map(encode, [case.dialect, case.pattern, case.replacement, *case.texts])) + "\n" for case in cases]
+    rows = [[case.dialect, case.pattern, case.replacement, *case.texts] for case in cases]
+    lines = ["\t".join(map(encode, row)) + "\n" for row in rows]
     output = subprocess.run(command, input="".join(lines), stdout=subprocess.PIPE, text=True, check=True).stdout
     return output.split("\n")[:-1]
 
@@ -43,8 +44,9 @@ def agrees(theirs: str, ours: str) -> bool:
     """We may refuse a replacement, or the reading of a group, which shows as a question mark."""
     their_words = theirs.split(" ")
     our_words = ours.split(" ")
-    is_equal = len(their_words) == len(our_words) and all(our in (their, "?") for their, our in zip(their_words, our_words))
-    return is_equal or ours == "refused"
+    if len(their_words) != len(our_words):
+        return ours == "refused"
+    return all(our in (their, "?", "refused") for their, our in zip(their_words, our_words, strict=True))
 
 
 def difference(case: Case, theirs: str, ours: str) -> str | None:

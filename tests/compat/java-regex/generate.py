@@ -5,16 +5,20 @@ from dataclasses import dataclass
 
 COMMON = "aaabbbcAB1_ -."
 RARE = "kKsSiIzZ09$<>&[]^{}#,\\\t\n\n\r\x0b\x0c\x1c\x85\xa0\u2028éÉßµÿıİſ\u212aσςΣǅжЖ中٣²\u0301\u203f€😀"
-ESCAPES = r"\d \D \w \W \s \S \t \n \r \f \a \. \- \< \> \& \[ \] \\ \$ \x41 \x{e9} \x{1F600} \v \pL \PL \p{Lu} \p{Ll}".split()
-ESCAPES += r"\p{Nd} \p{P} \p{Mn} \p{Sc} \p{Z} \p{C} \Qa.\E \Q]^\E \Q\E \0141 \012".split()
-NAMES = """Lower Upper ASCII Alpha Digit Alnum Punct Graph Print Blank Cntrl XDigit Space IsAlphabetic IsLetter IsLowercase
-IsUppercase IsTitlecase IsPunctuation IsControl IsWhite_Space IsDigit IsHex_Digit IsAssigned IsIdeographic IsWord IsAlpha
-IsAlnum IsPunct IsGraph IsPrint IsBlank IsLower IsASCII IsL IsLu IsLatin IsGreek IsHan sc=Cyrillic script=Latn gc=Lu Lt LC LD
-L1 all InGreek InBasicLatin InLatin-1Supplement InCombiningDiacriticalMarks InCJK_Unified_Ideographs blk=Cyrillic InEmoticons
-javaLowerCase javaUpperCase javaWhitespace javaLetterOrDigit javaSpaceChar javaISOControl javaDigit Greek alpha""".split()
+ESCAPES = r"\d \D \w \W \s \S \t \n \r \f \a \. \- \< \> \& \[ \] \\ \$ \x41 \x{e9} \x{1F600} \v".split()
+ESCAPES += r"\pL \PL \p{Lu} \p{Ll} \p{Nd} \p{P} \p{Mn} \p{Sc} \p{Z} \p{C} \Qa.\E \Q]^\E \Q\E \0141 \012".split()
+NAMES = """
+Lower Upper ASCII Alpha Digit Alnum Punct Graph Print Blank Cntrl XDigit Space IsAlphabetic IsLetter IsLowercase
+IsUppercase IsTitlecase IsPunctuation IsControl IsWhite_Space IsDigit IsHex_Digit IsAssigned IsIdeographic IsWord
+IsAlpha IsAlnum IsPunct IsGraph IsPrint IsBlank IsLower IsASCII IsL IsLu IsLatin IsGreek IsHan sc=Cyrillic script=Latn
+gc=Lu Lt LC LD L1 all InGreek InBasicLatin InLatin-1Supplement InCombiningDiacriticalMarks InCJK_Unified_Ideographs
+blk=Cyrillic InEmoticons javaLowerCase javaUpperCase javaWhitespace javaLetterOrDigit javaSpaceChar javaISOControl
+javaDigit Greek alpha
+""".split()
 OWN_ESCAPES = {
     "java": r"\h \H \V \e \cJ \u00e9 \uD83D\uDE00 \0 \y".split(),
-    "re2": r"\p{Greek} \p{^Latin} \P{^Lu} \p{Any} \141 \0 \1 \h \e [[:alpha:]] [[:^upper:]] [[:word:][:punct:]]".split(),
+    "re2": r"\p{Greek} \p{^Latin} \P{^Lu} \p{Any} \141 \0 \1 \h \e".split()
+    + "[[:alpha:]] [[:^upper:]] [[:word:][:punct:]]".split(),
 }
 ANCHORS = r"^ ^ $ $ \b \b \B \A \z \Z".split()
 QUANTIFIERS = "* * * + + + ? ? ? {2} {1} {0} {0,1} {0,2} {1,2} {2,} {2,3}".split()

@@ -183,3 +183,20 @@ fn split(args: &Args<'_>, regex: &Regex) -> Result<Value> {
     }
     strings(regex.split(args.text(0)).map_err(Error::new)?)
 }
+
+#[cfg(test)]
+mod tests {
+    use highwater_sql_syntax::Type;
+
+    use super::*;
+    use crate::Op;
+
+    #[test]
+    fn a_stored_plan_keeps_a_pattern_that_a_new_statement_may_not_have() {
+        let args = [Expr { op: Op::Literal(Some(r"(?P<name>\w+)".into())), ty: Type::String, args: Vec::new() }];
+        assert!(Operands::Extract.check(&args).is_err());
+
+        let regex = Operands::Extract.constant(&args).expect("the plan opens").expect("the pattern is constant");
+        assert_eq!(regex.matches("Zoë"), Ok(true));
+    }
+}
