@@ -81,4 +81,4 @@ with w as (select id from sales where id > $1 order by id limit $2) select * fro
 with w as (select id from sales where id > $1 order by id limit 2) select * from w a, w b -- parameters: ["1"]
 with w as (select id from sales limit 0) select count(*) from w a, w b
 with recursive w as (select id from sales order by id limit 3), r(n) as (select min(id) from w union all select n + 1 from r join w on id = n) select * from r
-select (with w as (select id from sales s where s.buyer = b.buyer order by id limit 1) select x.id + y.id from w x, w y) from buyers b
+select (with w as (select id from sales s where s.buyer = b.buyer order by id limit 1) select x.id + y.id from w x, w y) from buyers b -- refused

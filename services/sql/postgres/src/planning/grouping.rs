@@ -45,7 +45,7 @@ impl Binder<'_> {
         let used = self.columns_after_grouping(results.chain(&having));
         self.add_dependent_keys(&used, &mut keys, &mut sets);
 
-        let keys = self.key_columns(stage, keys)?;
+        let keys = self.key_columns(stage, keys, sets.len() > 1 || self.calls_grouping())?;
         let plan = self.aggregation(stage, &keys, &sets)?;
         let varying = keys.into_iter().filter(|(key, _)| key.as_literal().is_none() || sets.len() > 1);
         *stage = Stage { keys: varying.collect(), ..Stage::new(plan) };
@@ -136,16 +136,16 @@ impl Binder<'_> {
         }
     }
 
-    /// Pairs each key with a column of the stage that has its value.
-    fn key_columns(&mut self, stage: &mut Stage, keys: Vec<Expr>) -> Result<Vec<(Expr, Expr)>> {
+    /// Pairs each key with a column of the stage that has its value. With `has_sets`, intervals and `jsonb` get a copy,
+    /// since their equal values will be made the same, and aggregates must see them as they were.
+    fn key_columns(&mut self, stage: &mut Stage, keys: Vec<Expr>, has_sets: bool) -> Result<Vec<(Expr, Expr)>> {
         self.expand_sets(stage, keys.clone(), false)?;
         let mut pairs = Vec::new();
         let mut computed = Vec::new();
         for key in keys {
             let mut column = self.compute(stage, key.clone())?;
-            // Aggregates must see the values of an interval or `jsonb` as they were before equal ones are merged.
             let is_inexact = self.scope.inexact_keys.iter().any(|value| value.expr == key);
-            if column.try_as_col().is_none() || is_inexact {
+            if column.try_as_col().is_none() || has_sets && is_inexact {
                 let name = self.new_name("key");
                 computed.push(column.alias(&name));
                 column = ident(name);
@@ -158,11 +158,7 @@ impl Binder<'_> {
 
     /// Groups intervals and `jsonb` by their sort keys. Returns the aggregates that pick a value for each such key.
     fn merge_equal_keys(&mut self, stage: &mut Stage, keys: &[(Expr, Expr)], groups: &mut [Expr]) -> Result<Vec<Expr>> {
-        let calls_grouping = self.scope.deferred.iter().any(|(_, deferred)| {
-            let Deferred::Aggregate(Expr::AggregateFunction(call)) = deferred else { return false };
-            call.func.name() == "grouping"
-        });
-
+        let calls_grouping = self.calls_grouping();
         let mut picks = Vec::new();
         for (key, column) in keys {
             let Some(value) = self.scope.inexact_keys.iter().find(|value| value.expr == *key) else { continue };
@@ -180,6 +176,13 @@ impl Binder<'_> {
             picks.push(first_value(column.clone(), Vec::new()).alias(nodes::name_of(column)));
         }
         Ok(picks)
+    }
+
+    fn calls_grouping(&self) -> bool {
+        self.scope.deferred.iter().any(|(_, deferred)| {
+            let Deferred::Aggregate(Expr::AggregateFunction(call)) = deferred else { return false };
+            call.func.name() == "grouping"
+        })
     }
 
     fn aggregation(&mut self, stage: &mut Stage, keys: &[(Expr, Expr)], sets: &Sets) -> Result<LogicalPlan> {
