@@ -6,7 +6,7 @@ import re
 import subprocess
 
 from confluent_kafka import Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewPartitions
+from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
 from harness import Broker, wait_for
 from sql_server import SqlServer, declare, shell
 
@@ -85,6 +85,12 @@ def the_advice_for_a_deleted_topic_works(broker: Broker, admin: AdminClient, ser
         write(broker, "moves", 0, [{"g": 1, "n": 1}])
         server.run(advice_for(server, "SUMS", "DROP [^;]*;") + create)
         server.wait_for_rows("SELECT n FROM sums;", [[total]])
+
+    # The query went on in a new topic, which lacked the rows of all keys that did not change.
+    admin.delete_topics(["SUMS"])["SUMS"].result()
+    admin.create_topics([NewTopic("SUMS", 1, config={"cleanup.policy": "compact"})])["SUMS"].result()
+    server.run(advice_for(server, "SUMS", "created again.*(DROP [^;]*;)") + create)
+    server.wait_for_rows("SELECT n FROM sums;", [[3]])
 
     admin.delete_topics(["moves"])["moves"].result()
     command = advice_for(server, "SUMS", "`highwater (topic create [^`]*)`")

@@ -204,7 +204,8 @@ def a_key_has_its_windows_past_their_retention(server: SqlServer) -> None:
 def a_lookup_agrees_with_a_scan(server: SqlServer) -> None:
     """A lookup evaluated the present select list again, and so returned values that the topic never had."""
     def define(name: str, items: str) -> None:
-        server.run(f"CREATE OR REPLACE TABLE {name} AS SELECT page, {items} FROM visits GROUP BY page;")
+        server.run(f"""SET 'highwater.replace.keep.rows' = 'true';
+            CREATE OR REPLACE TABLE {name} AS SELECT page, {items} FROM visits GROUP BY page;""")
         server.wait_for_rows(f"SELECT page FROM {name} WHERE n = 2;", [["home"]])
 
     define("plain", "COUNT(*) AS n")

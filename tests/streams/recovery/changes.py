@@ -186,6 +186,16 @@ def removed_repartition(app: Application) -> None:
 
 
 @case
+def changed_repartition(app: Application) -> None:
+    """Any eight bytes are a number, so the unread record was taken for one."""
+    app.run("shuffle", "a:x", "a:x")
+    app.write("a:12345678", "shuffle-repartition")
+    app.start("shuffle-lengths").expect_failure("its types were <string, string>, and are <string, u64> now")
+    app.run("shuffle", "a:y", "a:x a:12345678 a:y")
+    app.run("shuffle-lengths", "a:xyz", "a:x a:12345678 a:y a:3")
+
+
+@case
 def removed_buffer(app: Application) -> None:
     """The second partition is never idle, so the record of the first waits for it."""
     cli("topic", "alter", f"{app.name}-in", "--partitions", 2)

@@ -111,6 +111,11 @@ fn topology(application: &str, config: &Config) -> Result<Topology> {
                 grouped.reduce("last", |_, new| new);
             }
         }
+        "shuffle" => builder.stream::<String, String>(input).repartition("shuffle", None).to(output),
+        "shuffle-lengths" => {
+            let lengths = builder.stream::<String, String>(input).map_values(|_, text| text.len());
+            lengths.repartition("shuffle", None).map_values(|_, length| length.to_string()).to(output);
+        }
         "count-floats" => {
             let grouped = builder.stream::<String, String>(input).group_by_key();
             grouped.aggregate("totals", 0.0, |_, _, count: f64| count + 1.0).to(output);

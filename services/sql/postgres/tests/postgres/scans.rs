@@ -1,6 +1,8 @@
 use std::sync::Arc;
 
+use highwater_sql_engine::Platform as _;
 use highwater_sql_postgres::{Context, SqlState};
+use highwater_streams_engine::RawRecord;
 
 use crate::{Fixture, rows_of};
 
@@ -142,4 +144,29 @@ fn conditions_on_pseudocolumns_limit_what_is_read() {
 fn an_error_names_the_column_that_needs_quotes() {
     let error = Fixture::new("STREAM s (`userId` INT)").run("SELECT userId FROM s").unwrap_err();
     assert!(error.message.contains(r#"did you mean "userId""#), "{error}");
+}
+
+#[test]
+fn debeziums_truncations_and_unrepeated_values_are_applied() {
+    let fixture = Fixture::new("STREAM other (n INT)");
+    fixture.declare(
+        "CREATE TABLE posts (id INT PRIMARY KEY, n INT, body STRING) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='DEBEZIUM_JSON')",
+    );
+    let update = |partition, id: i32, n: i32, body: &str| {
+        let event = format!(r#"{{"op":"u","after":{{"n":{n},"body":"{body}"}}}}"#);
+        fixture.produce(partition, 0, &format!(r#"{{"id":{id}}}"#), &event);
+    };
+    update(0, 1, 0, "gone");
+    update(1, 2, 0, "long");
+    update(1, 2, 1, "__debezium_unavailable_value");
+    fixture.check("select * from posts order by id", "1|0|gone;2|1|long");
+
+    let headers = vec![("__highwater.replace".to_owned(), None)];
+    let truncation = RawRecord { value: Some(r#"{"op":"t"}"#.into()), headers, ..RawRecord::default() };
+    fixture.sandbox.produce("t", vec![(0, truncation)]).unwrap();
+    fixture.check("select * from posts", "2|1|long");
+
+    update(0, 1, 2, "__debezium_unavailable_value");
+    assert!(fixture.run("select * from posts").unwrap_err().message.contains("REPLICA IDENTITY FULL"));
+    fixture.check("select body from posts where id = 2", "long");
 }
