@@ -30,7 +30,7 @@ use self::merge::{Merge, Taken};
 use self::progress::Progress;
 use crate::chains::needs_order;
 use crate::partitioning::Partitioning;
-use crate::plan::{Operation, Step};
+use crate::plan::Operation;
 use crate::planner::StreamingPlan;
 use crate::records::RecordError;
 use crate::source::KeyWindow;
