@@ -83,7 +83,9 @@ SELECT CAST(100 AS DECIMAL(2, 0));
 SELECT REGEXP_EXTRACT('(a|aa)+\1b', LPAD('', 50, 'a') + 'cb' + LPAD('', 50, 'a'));
 --> error: REGEXP_EXTRACT: the regular expression needs too much backtracking
 SELECT REGEXP_EXTRACT('(a{1000}){1000}', 'a');
---> error: the regular expression is too large
+--> error: line 1:8: the regular expression is too large
+-->   SELECT REGEXP_EXTRACT('(a{1000}){1000}', 'a');
+-->          ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^
 SELECT LPAD('', 2000000000, 'a');
 --> error: LPAD: the expression handles more than 64 MiB for one row
 SELECT TRANSFORM(a, x => TRANSFORM(a, y => ARRAY_LENGTH(a))) FROM (SELECT GENERATE_SERIES(1, 10000) AS a);
