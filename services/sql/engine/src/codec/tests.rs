@@ -283,12 +283,12 @@ fn a_renamed_oneof_and_its_branches_are_found_by_their_numbers() {
     let schema = |oneof: &str| format!(r#"syntax = "proto3"; message R {{ oneof {oneof} }}"#);
     let old = schema("paid { int32 cash = 1; int32 card = 2; }");
     for (new, columns, id, field) in [
-        ("paid { int32 coins = 1; int32 card = 2; }", "", 2, "paid->coins"),
-        ("paid { int32 card = 1; int32 cash = 2; }", "", 2, "paid->card"),
-        ("means { int32 cash = 1; int32 card = 2; }", "", 2, "means->cash"),
-        ("means { int32 coins = 1; int32 card = 2; }", "", 1, "paid->cash"),
-        ("paid { int32 cash = 1; int32 card = 2; int32 voucher = 3; }", "", 2, "paid->cash"),
-        ("means { int32 coins = 1; int32 card = 2; }", "(means STRUCT<coins INT, card INT>)", 0, "means->coins"),
+        ("paid { int32 coins = 1; int32 card = 2; }", "", 2, "paid_0->coins"),
+        ("paid { int32 card = 1; int32 cash = 2; }", "", 2, "paid_0->card"),
+        ("means { int32 cash = 1; int32 card = 2; }", "", 2, "means_0->cash"),
+        ("means { int32 coins = 1; int32 card = 2; }", "", 1, "paid_0->cash"),
+        ("paid { int32 cash = 1; int32 card = 2; int32 voucher = 3; }", "", 2, "paid_0->cash"),
+        ("means { int32 coins = 1; int32 card = 2; }", "(means_0 STRUCT<coins INT, card INT>)", 0, "means_0->coins"),
     ] {
         // Each version has a record with a value in field 1.
         let mut fixture = Fixture::default();

@@ -40,7 +40,7 @@ fn a_table_is_replaced_only_if_it_keeps_one_definition_or_the_user_accepts_two()
     fixture.run(&define("-SUM(n)"));
     assert_eq!(fixture.rows("SELECT * FROM t;"), ["a|-1"]);
 
-    fixture.run(&error[error.find("SET").unwrap()..]);
+    fixture.run(&error[error.find("SET").unwrap()..error.find('\n').unwrap()]);
     fixture.run(&(define("SUM(n)") + "INSERT INTO s (k, n) VALUES ('b', 1);"));
     assert_eq!(fixture.rows("SELECT * FROM t;"), ["a|-1", "b|1"]);
 }

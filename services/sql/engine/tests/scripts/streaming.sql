@@ -76,6 +76,7 @@ EXPLAIN ANALYZE CTAS_STRICT_8;
 -->     Scan stream ORDERS (ID)  [in 6, out 6]
 --> These are the counts of this server, which runs 0 tasks with a lag of 0.
 -- CREATE OR REPLACE keeps the state if it can.
+SET 'highwater.replace.keep.rows' = 'true';
 CREATE OR REPLACE TABLE totals AS SELECT customer, 'x' AS note, SUM(amount) * 2 AS twice FROM orders GROUP BY customer HAVING COUNT(*) > 0;
 SELECT * FROM totals WHERE customer = 'bob';
 --> CUSTOMER | NOTE | TWICE

@@ -60,6 +60,7 @@ SELECT * FROM spans WHERE team IN ('red', 'blue');
 --> blue | bob | 7
 --> red | ann | 1
 -- A replacement may filter, and may not change the state.
+SET 'highwater.replace.keep.rows' = 'true';
 CREATE OR REPLACE TABLE best AS SELECT * FROM (
   SELECT *, ROW_NUMBER() OVER (PARTITION BY item ORDER BY price DESC) AS n FROM bids WHERE price > 0) WHERE n <= 2;
 CREATE OR REPLACE TABLE best AS
