@@ -45,7 +45,17 @@ impl Intervention {
     /// The steps from the start of the instances up to the change.
     pub(super) fn prelude(&self, scenario: &Scenario) -> Vec<Step> {
         let intervene = Step::Intervene(self.change.clone());
-        if let Change::RecreateInput(topic) | Change::TrimInput(topic) = &self.change {
+        let awaited = match &self.change {
+            Change::RecreateInput(topic) | Change::TrimInput(topic) => Some(topic),
+            // An output that is still empty would lose nothing.
+            Change::RecreateOutput(_) => scenario.inputs.first(),
+            Change::DeleteInternal
+            | Change::TrimInternal
+            | Change::ReconfigureInternal
+            | Change::ResetOffsets
+            | Change::Reset => None,
+        };
+        if let Some(topic) = awaited {
             let allow = Step::Allow(scenario.live.len() / 5);
             let committed = Step::AwaitCommitted(topic.clone());
             return vec![allow, Step::Sleep(self.after), Step::AwaitProducer, committed, intervene];
