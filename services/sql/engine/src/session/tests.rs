@@ -103,7 +103,7 @@ fn every_dropped_record_is_shown_and_logged() {
     assert!(shown["warnings"][0]["message"].as_str().unwrap().contains("late 1, null value 1"));
 
     let logged = fixture.rows("SELECT * FROM KSQL_PROCESSING_LOG;");
-    assert!(logged.len() == 4 && logged[2].contains("max.record.bytes"), "{logged:?}");
+    assert!(logged.len() == 4 && logged[1].contains("max.record.bytes"), "{logged:?}");
 }
 
 #[test]

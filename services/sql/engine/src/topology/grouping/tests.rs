@@ -35,7 +35,7 @@ fn make_older(fixture: &Fixture) {
 
 #[test]
 fn null_is_a_group_in_every_key_format_and_window() {
-    let keys = ["KAFKA", "JSON", "DELIMITED", "AVRO", "JSON_SR"].into_iter().flat_map(|format| {
+    let keys = ["KAFKA", "JSON", "DELIMITED", "AVRO", "JSON_SR", "PROTOBUF"].into_iter().flat_map(|format| {
         ["a", "b", "a, b"]
             .into_iter()
             .filter(move |key| format != "KAFKA" || key.len() == 1)
@@ -56,14 +56,10 @@ fn null_is_a_group_in_every_key_format_and_window() {
 
 #[test]
 fn a_key_that_would_be_read_as_another_stops_the_query() {
-    for (format, key) in [("KAFKA", "c"), ("PROTOBUF", "a"), ("PROTOBUF", "a, b")] {
-        let mut fixture = fixture();
-        fixture.run(&format!(
-            "CREATE TABLE r WITH (KEY_FORMAT='{format}') AS SELECT {key}, SUM(n) FROM s GROUP BY {key};"
-        ));
-        fill(&mut fixture);
-        assert!(fixture.has_stopped("R"), "{format} {key}");
-    }
+    let mut fixture = fixture();
+    fixture.run("CREATE TABLE r WITH (KEY_FORMAT='KAFKA') AS SELECT c, SUM(n) FROM s GROUP BY c;");
+    fill(&mut fixture);
+    assert!(fixture.has_stopped("R"));
 }
 
 #[test]
