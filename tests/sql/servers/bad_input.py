@@ -33,7 +33,7 @@ def records_get_a_line_in_the_log(broker, server):
     produce(broker.bootstrap, "numbers", [(None, value) for value in values])
     server.wait_for_rows("SELECT share FROM shares;", [[20]])
     server.wait_for_rows("SELECT message->type, COUNT(*) FROM ksql_processing_log GROUP BY 1 ORDER BY 1;",
-                         [[0, 2], [1, 1]])
+                         [[0, 2], [1, 2]])
 
 
 def clients_that_do_not_read_hold_nothing_up(broker, server):

@@ -28,9 +28,10 @@ SELECT id, price FROM items EMIT CHANGES;
 --> 2 | null (deleted)
 --> 3 | 2.56
 INSERT INTO raw VALUES ('{"id":4}', '{"id":4,"price":1}');
+--> CTAS_DEAREST_3: the query has stopped, and has lost nothing: the record at offset 5 of items-0: the value: it has no field op, so it is no change event of Debezium. To skip this record, run ALTER QUERY `CTAS_DEAREST_3` SKIP RECORD 'items' PARTITION 0 OFFSET 5; To move all that fails to the query's dead-letter topic, run ALTER QUERY `CTAS_DEAREST_3` ON ERROR DEAD LETTER;
 SELECT id FROM items WHERE id = 4;
 --> ID
---> warning: 1 records could not be read, and were skipped. The first: offset 5 of items-0: the value: it has no field op, so it is no change event of Debezium
+--> error: offset 5 of items-0: the value: it has no field op, so it is no change event of Debezium. To leave such records out, run SET 'highwater.on.error' = 'skip';
 CREATE STREAM events (k STRUCT<`id` INT> KEY, `after` STRUCT<`id` INT, `name` STRING>, `op` STRING)
   WITH (kafka_topic='users', format='avro', partitions=2);
 INSERT INTO events VALUES (STRUCT(`id` := 1), STRUCT(`id` := 1, `name` := 'ann'), 'c'),
@@ -58,4 +59,4 @@ CREATE TABLE times (id INT PRIMARY KEY, made TIMESTAMP) WITH (kafka_topic='items
 INSERT INTO raw VALUES ('{"id":5}', '{"after":{"made":1792800000000000},"op":"c"}');
 SELECT made FROM times WHERE id = 5;
 --> MADE
---> warning: 1 records could not be read, and were skipped. The first: offset 6 of items-0: the value: a timestamp seems to be in microseconds: declare it as BIGINT, or write events with schemas
+--> error: offset 6 of items-0: the value: a timestamp seems to be in microseconds: declare it as BIGINT, or write events with schemas. To leave such records out, run SET 'highwater.on.error' = 'skip';

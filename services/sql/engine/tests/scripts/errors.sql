@@ -96,18 +96,20 @@ SELECT (SELECT EXPLODE(ARRAY[1, 2]));
 CREATE STREAM ratios AS SELECT id, 10 / id AS ratio FROM orders;
 CREATE STREAM raw (line STRING) WITH (kafka_topic='orders', value_format='kafka');
 INSERT INTO orders (id) VALUES (0), (5);
+--> CSAS_RATIOS_3: the query has stopped, and has lost nothing: the record at offset 0 of orders-0: /: division by zero. To skip this record, run ALTER QUERY `CSAS_RATIOS_3` SKIP RECORD 'orders' PARTITION 0 OFFSET 0; To move all that fails to the query's dead-letter topic, run ALTER QUERY `CSAS_RATIOS_3` ON ERROR DEAD LETTER;
 ALTER QUERY csas_ratios_3 SKIP RECORD 'orders' PARTITION 0 OFFSET 0;
 INSERT INTO raw VALUES ('{"amount": ');
 SELECT * FROM ratios;
 --> ID | RATIO
---> 0 | null
 --> 5 | 2
 --> null | null
 SELECT logger, message->recordProcessingError->errorMessage FROM ksql_processing_log WHERE message->type = 1;
 --> LOGGER | ERRORMESSAGE
 --> processing.CSAS_RATIOS_3 | /: division by zero
+--> processing.CSAS_RATIOS_3 | /: division by zero
+--> processing.CSAS_RATIOS_3 | source has dropped 1 records: failed (the query's last error: the record at offset 0 of orders-0: /: division by zero)
 SELECT amount FROM orders;
 --> AMOUNT
 --> null
 --> null
---> warning: 1 records could not be read, and were skipped. The first: offset 2 of orders-0: the value: EOF while parsing a value at line 1 column 11
+--> error: offset 2 of orders-0: the value: EOF while parsing a value at line 1 column 11. To leave such records out, run SET 'highwater.on.error' = 'skip';

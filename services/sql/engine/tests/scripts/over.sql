@@ -25,13 +25,16 @@ SELECT * FROM numbered;
 --> ID | N
 --> 7 | 1
 --> 10 | 1
--- A large value and an overflow leave no trace after their frame.
+-- A large value leaves no trace after its frame, and an overflow is an error.
 CREATE STREAM wide (d DOUBLE, n BIGINT) WITH (value_format='json', partitions=1);
 INSERT INTO wide (rowtime, d, n) VALUES (1, 1e30, 9223372036854775807), (2, 1, 1), (3, 2, 2), (4, 0, 0);
-SELECT SUM(d) OVER (ORDER BY rowtime ROWS 1 PRECEDING GRACE PERIOD 0 SECONDS), SUM(n) OVER (ORDER BY rowtime ROWS 1 PRECEDING) FROM wide EMIT CHANGES;
---> 1.0E30 | 9223372036854775807
---> 1.0E30 | null
---> 3.0 | 3
+SELECT SUM(d) OVER (ORDER BY rowtime ROWS 1 PRECEDING GRACE PERIOD 0 SECONDS) FROM wide EMIT CHANGES;
+--> 1.0E30
+--> 1.0E30
+--> 3.0
+SELECT SUM(n) OVER (ORDER BY rowtime ROWS 1 PRECEDING GRACE PERIOD 0 SECONDS) FROM wide EMIT CHANGES;
+--> 9223372036854775807
+--> error: offset 2 of WIDE-0: a result of groups over-1 in partition 0: SUM(N) is out of range. To leave such records out, run SET 'highwater.on.error' = 'skip';
 -- The first row, and again after the time to live.
 SET 'highwater.state.ttl.ms' = '2000';
 SELECT id, g FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY g ORDER BY t GRACE PERIOD 0 SECONDS) AS n FROM s) WHERE n = 1 EMIT CHANGES;
@@ -39,6 +42,7 @@ SELECT id, g FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY g ORDER BY t GRACE 
 --> 1 | a
 --> 4 | null
 --> 7 | a
+--> error: offset 8 of S-0: its timestamp 8000 is late for groups over-1; lengthen its grace period or its time to live. To leave such records out, run SET 'highwater.on.error' = 'skip';
 EXPLAIN SELECT AVG(x) OVER (PARTITION BY g ORDER BY t RANGE 1 MINUTE PRECEDING) FROM s EMIT CHANGES;
 --> Project AVG(CAST(X AS DOUBLE)) RANGE 60000 ms
 -->   Over AVG(CAST(X AS DOUBLE)) RANGE 60000 ms for each G ordered by T and then ROWTIME, ROWPARTITION, ROWOFFSET, grace period 5000 ms, time to live 2000 ms
