@@ -86,6 +86,8 @@ fn the_default_retention_waits_until_a_job_is_finished_even_if_it_is_dead() {
 fn a_record_that_is_there_at_a_reset_stays() {
     for minutes in 0..=10 {
         let mut group = Group::with_waiting_job(&[]);
+        group.heartbeat(0);
+        group.heartbeat(-1);
         assert_eq!(group.log_start_after(10), 0);
         assert_eq!(group.reset(1), ErrorCode::None);
         for _ in 0..minutes {
