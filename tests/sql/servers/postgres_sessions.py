@@ -227,7 +227,8 @@ def a_lookup_agrees_with_a_scan(server: SqlServer) -> None:
     for condition in ("", "WHERE page = 'home'"):
         server.wait_for_rows(f"SELECT n FROM bare {condition};", [])
 
-    assert "lookup by key may miss" in str(server.run("INSERT INTO plain VALUES ('other', 1);"))
+    server.run("INSERT INTO plain VALUES ('other', 1);")
+    assert server.rows("SELECT n FROM plain WHERE page = 'other';") == [[1]]
 
 
 def main() -> None:
