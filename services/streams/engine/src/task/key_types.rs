@@ -19,8 +19,13 @@ const SHOWN_CHARS_MAX: usize = 100;
 impl Task {
     pub(super) fn check_key_types(&self, shared: Shared<'_>, state: &State) -> Result<()> {
         let Shared { graph, settings, .. } = shared;
+        // Version 0.1.0 wrote a hash map in the order of its insertions, which decoding does not bring back.
+        if !settings.checks_keys || settings.has_legacy_keys {
+            return Ok(());
+        }
+
         for store in &graph.parts[self.id.part].stores {
-            let Some(reencode) = graph.key_encoders.get(store).filter(|_| settings.checks_keys) else { continue };
+            let Some(reencode) = graph.key_encoders.get(store) else { continue };
             let spec = &graph.stores[*store];
 
             let mut checked = 0;
