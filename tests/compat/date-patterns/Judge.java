@@ -9,12 +9,24 @@ import java.time.temporal.*;
 import java.util.*;
 import java.util.concurrent.Callable;
 
-/** Java's side: one line out for each case on standard input, as in the example `date_patterns`. */
+/** Java's side: one line out for each case on standard input, as in the example `date_patterns`. Or its zones. */
 public class Judge {
     public static void main(String[] args) throws IOException {
         var in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         try (var out = new PrintWriter(System.out, false, StandardCharsets.UTF_8)) {
+            if (args.length > 0) {
+                listZones(out);
+                return;
+            }
             for (String line; (line = in.readLine()) != null; ) out.println(outcome(line.split("\u001f", -1)));
+        }
+    }
+
+    /** A line for each zone: its id and its four names. */
+    static void listZones(PrintWriter out) {
+        for (String[] zone : DateFormatSymbols.getInstance(Locale.US).getZoneStrings()) {
+            boolean isInDatabase = ZoneId.getAvailableZoneIds().contains(zone[0]) && !zone[0].startsWith("SystemV");
+            if (isInDatabase) out.println(String.join("|", Arrays.copyOf(zone, 5)));
         }
     }
 

@@ -6,15 +6,11 @@ import random
 import re
 import subprocess
 import sys
-from pathlib import Path
 from typing import NamedTuple
 
 import generate
 from generate import FORMATTER, JODA, SIMPLE
 
-NAMES = Path(__file__).parents[3] / "lib/calendar/zoned/src/date_format/zone_names.txt"
-# Four names, and the ids of their zones.
-ZONES = [(line.split("|")[:4], line.split("|")[4].split()) for line in NAMES.read_text().splitlines()]
 # Why we may refuse a pattern that Java takes.
 REFUSALS = ["version of Java", "does not pad", "year of the week", "h or K", "without a full date", "is ambiguous",
             "cannot parse what it prints", "no field", "field " + "S" * 16]
@@ -24,10 +20,11 @@ READABLE = {
     "America/Halifax", "America/Juneau", "Pacific/Honolulu", "Europe/Paris", "Europe/Bucharest",
     "Africa/Johannesburg", "Asia/Hong_Kong", "Asia/Seoul", "Asia/Tokyo", "Australia/Sydney", "Pacific/Auckland",
 }
-# Since 1984, none of them has had another offset.
+# We must print the names of these. For any other zone we print Java's, or fail.
+NAMED = READABLE | {"GMT", "Etc/GMT+5", "Europe/Berlin", "Asia/Kolkata", "Asia/Shanghai", *generate.OFFSET_ZONES}
+# Since 1984, none of the readable zones has had another offset.
 STABLE_SINCE_MS = 441_763_200_000
 CHRIST_MS = -62_135_769_600_000
-JODA_ALIASES = {"MET", "America/Santa_Isabel", "Asia/Choibalsan", "Pacific/Enderbury", "Pacific/Johnston"}
 
 
 class Case(NamedTuple):
@@ -45,6 +42,17 @@ def outcomes(command, cases):
     return output.decode().split("\n")[:-1]
 
 
+def java_command() -> list[str]:
+    return ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", sys.argv[2], "Judge.java"]
+
+
+@functools.cache
+def java_zones() -> dict[str, list[str]]:
+    """The names of every zone, by its id."""
+    lines = subprocess.check_output([*java_command(), "zones"], text=True).splitlines()
+    return {zone: names for zone, *names in (line.split("|") for line in sorted(lines))}
+
+
 def printing_cases(count):
     dialects = random.choices([FORMATTER, SIMPLE, JODA], [6, 3, 1], k=count)
     patterns = [(dialect, generate.pattern(dialect)) for dialect in dialects]
@@ -60,12 +68,11 @@ def printing_cases(count):
 
 
 def printing_only_cases():
-    """Patterns that give no instant, and the names of every zone in January and July of 2021."""
+    """Patterns that give no instant, and the names of every zone in winter, in summer and at some time."""
     cases = [Case(FORMATTER, "print", pattern, "UTC", "0", is_common=True) for pattern in generate.COMMON_IN_PRINT]
-    for _, zones in ZONES:
-        for zone in zones:
-            for instant in ["1610000000000", "1626000000000"]:
-                cases += [Case(dialect, "print", "z zzzz", zone, instant, True) for dialect in generate.COMMON]
+    for zone in java_zones():
+        for instant in ["1610000000000", "1626000000000", str(generate.recent_instant())]:
+            cases += [Case(dialect, "print", "z zzzz", zone, instant, zone in NAMED) for dialect in generate.COMMON]
     return cases
 
 
@@ -84,8 +91,8 @@ def parsing_cases(java, printing):
 
 @functools.cache
 def unreadable_names():
-    readable = {name for names, zones in ZONES if READABLE.intersection(zones) for name in names}
-    every = {name for names, _ in ZONES for name in names}
+    readable = {name for zone in READABLE for name in java_zones()[zone]}
+    every = {name for names in java_zones().values() for name in names}
     # Java also reads names without a season, such as PT, and Honolulu's for a summer time that it does not have.
     others = every - readable | {re.sub("[SD]T$", "T", name) for name in every} - readable | {"HDT"}
     return re.compile("|".join(map(re.escape, others)), re.IGNORECASE)
@@ -101,6 +108,8 @@ def why_we_fail(case, java_ms, error):
         if len(re.findall("E+|e+|c+", letters)) > 1 or (re.search("[ahK]", letters) and re.search("[Hk]", letters)):
             return "two hours or days of the week that differ"
         return "AM or PM without an hour" if "[" in letters and "a" in letters else None
+    if reads_names and case.zone not in NAMED and re.search("[A-Z]T|time", case.input, re.IGNORECASE):
+        return "a name that the pattern's zone may have too"
     if reads_names and case.zone == "Asia/Shanghai" and "CDT" in case.input.upper():
         return "the name of a summer time that the pattern's zone no longer has"
     if reads_names and java_ms < STABLE_SINCE_MS and re.search("[A-Z]T|time", case.input, re.IGNORECASE):
@@ -120,10 +129,6 @@ def why_we_fail(case, java_ms, error):
 
 def differing_data(case, java):
     """Where the results differ because the two sides have other facts."""
-    if case.zone == "Africa/Windhoek":
-        return "other data: Java calls Namibia's time WAT, which it has not been since 2017"
-    if case.dialect == JODA and case.zone in JODA_ALIASES:
-        return "other data: Joda-Time replaces a retired id"
     if case[:2] == (SIMPLE, "print") and "Y" in case.pattern and int(case.input) < CHRIST_MS:
         return "other data: before Christ, Java's year of a week contradicts its week"
     is_old = case.purpose == "parse" and java.startswith("ok ") and int(java[3:]) < STABLE_SINCE_MS
@@ -145,14 +150,17 @@ def verdict(case, java, ours):
         return "both fail"
     if our_kind == "refused":
         return next((f"we refuse: {reason}" for reason in REFUSALS if reason in ours), None)
-    reason = why_we_fail(case, int(java[3:]), ours) if case.purpose == "parse" else None
+    if case.purpose == "print":
+        is_unnamed = case.zone not in NAMED and "cannot print the name" in ours
+        return "we fail: the name of an uncommon zone" if is_unnamed else None
+    reason = why_we_fail(case, int(java[3:]), ours)
     return reason and f"we fail: {reason}"
 
 
 def main():
-    program, jars, count, seed = sys.argv[1:]
+    program, _, count, seed = sys.argv[1:]
     random.seed(int(seed))
-    java = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", jars, "Judge.java"]
+    java = java_command()
     printing = printing_cases(int(count))
     cases = printing + printing_only_cases() + parsing_cases(java, printing)
 

@@ -30,7 +30,9 @@ fn outcome(case: &str) -> Result<String, Box<dyn Error>> {
         Err(error) => return Ok(format!("refused {error}")),
     };
     Ok(match purpose {
-        Purpose::Print => format!("ok {}", format.format(input.parse()?)),
+        Purpose::Print => {
+            format.format(input.parse()?).map_or_else(|error| format!("failed {error}"), |text| format!("ok {text}"))
+        }
         Purpose::Parse => format.parse(input).map_or_else(|error| format!("failed {error}"), |ms| format!("ok {ms}")),
     })
 }

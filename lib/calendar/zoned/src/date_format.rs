@@ -98,6 +98,14 @@ enum Flaw {
     NoField,
 }
 
+/// A pattern prints the name of a time zone, which only common zones have here.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("z cannot print the name of the time zone {id}; write {alternatives}")]
+pub struct UnnamedZone {
+    id: String,
+    alternatives: &'static str,
+}
+
 /// Why a text cannot be read with a pattern.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseError {
@@ -150,12 +158,18 @@ impl DateFormat {
     }
 
     /// The text for milliseconds since the Unix epoch.
-    pub fn format(&self, epoch_ms: i64) -> String {
+    ///
+    /// # Errors
+    /// The pattern has `z`, and the zone's names are not known. That does not depend on the instant.
+    pub fn format(&self, epoch_ms: i64) -> Result<String, UnnamedZone> {
         print::print(self, epoch_ms, Brackets::Sections)
     }
 
     /// The same, with the square brackets around optional sections.
-    pub fn format_with_brackets(&self, epoch_ms: i64) -> String {
+    ///
+    /// # Errors
+    /// As for [`format`](Self::format).
+    pub fn format_with_brackets(&self, epoch_ms: i64) -> Result<String, UnnamedZone> {
         print::print(self, epoch_ms, Brackets::Text)
     }
 
@@ -198,7 +212,9 @@ impl DateFormat {
         }
 
         // Optional sections may be alternatives, which are all printed but never read together.
-        let reads_from = |printer: &Self| SAMPLES_MS.iter().any(|sample| self.parse(&printer.format(*sample)).is_ok());
+        let reads_from = |printer: &Self| {
+            SAMPLES_MS.iter().any(|sample| printer.format(*sample).is_ok_and(|text| self.parse(&text).is_ok()))
+        };
         let is_readable = reads_from(self) || reads_from(&self.without_sections());
         resolve::strict::missing(&self.fields()).or((!is_readable).then_some(Flaw::Unreadable))
     }

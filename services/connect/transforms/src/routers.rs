@@ -111,7 +111,8 @@ impl Transform for TimestampRouter {
     fn apply(&mut self, mut record: Record) -> Result<Option<Record>> {
         let timestamp = record.timestamp.ok_or_else(|| Error::data("the record has no timestamp"))?;
         let topic = self.topic_format.replace("${topic}", &record.topic);
-        record.topic = topic.replace("${timestamp}", &self.timestamp_format.format(timestamp)).into();
+        let time = self.timestamp_format.format(timestamp).map_err(Error::data)?;
+        record.topic = topic.replace("${timestamp}", &time).into();
         Ok(Some(record))
     }
 }

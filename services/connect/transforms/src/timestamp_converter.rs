@@ -157,7 +157,7 @@ impl Conversion {
 
         let too_far = |_| Error::data("the date is out of range").with_remedy("Check unix.precision.");
         *value = match self.target {
-            Kind::String => Value::String(self.format()?.format(epoch_ms)),
+            Kind::String => Value::String(self.format()?.format(epoch_ms).map_err(Error::data)?),
             Kind::Int64 => Value::Int64(rescale(epoch_ms, MILLISECOND_NS, self.unit_ns)),
             Kind::Date => Value::Date(epoch_ms.div_euclid(DAY_MS).try_into().map_err(too_far)?),
             Kind::Time => Value::Time(epoch_ms.rem_euclid(DAY_MS) as i32),

@@ -47,9 +47,24 @@ impl NamedZone {
         Names::of(self.id())
     }
 
-    /// Its name at an instant, or its id if it has none.
-    pub fn name(&self, epoch_ms: i64, length: Length) -> &str {
-        self.names().map_or(self.id(), |names| names.get(self.is_daylight(epoch_ms), length))
+    /// Whether it is an offset, such as `GMT+2` or `Etc/GMT-2`, rather than a region.
+    pub fn is_offset(&self) -> bool {
+        self.offset_id.is_some() || self.id().starts_with("Etc/GMT")
+    }
+
+    /// Appends its name at an instant. Returns `None` for a region whose names we lack.
+    pub fn write_name(&self, text: &mut String, epoch_ms: i64, length: Length, dialect: Dialect) -> Option<()> {
+        if let Some(names) = self.names() {
+            text.push_str(names.get(self.is_daylight(epoch_ms), length));
+        } else if let Some(id) = &self.offset_id {
+            text.push_str(id);
+        } else {
+            let offset_s =
+                Some(self.offset_s(epoch_ms, dialect)).filter(|offset_s| self.is_offset() && *offset_s != 0)?;
+            text.push_str(if dialect == Dialect::Joda { "" } else { "GMT" });
+            OffsetStyle::ID.write(text, offset_s);
+        }
+        Some(())
     }
 
     pub fn offset_s(&self, epoch_ms: i64, dialect: Dialect) -> i64 {

@@ -5,9 +5,8 @@ use std::fmt::Write;
 use highwater_calendar::DAY_MS;
 
 use super::field::{Field, Local};
-use super::offset::OffsetStyle;
 use super::part::{Brackets, Number, Part, Sign};
-use super::{DateFormat, Dialect};
+use super::{DateFormat, Dialect, UnnamedZone};
 
 struct Printer<'a> {
     format: &'a DateFormat,
@@ -17,7 +16,7 @@ struct Printer<'a> {
     local: Local,
 }
 
-pub(super) fn print(format: &DateFormat, epoch_ms: i64, brackets: Brackets) -> String {
+pub(super) fn print(format: &DateFormat, epoch_ms: i64, brackets: Brackets) -> Result<String, UnnamedZone> {
     let offset_s = format.zone.offset_s(epoch_ms, format.dialect);
     let local = Local::new(format.dialect, epoch_ms.div_euclid(DAY_MS), epoch_ms.rem_euclid(DAY_MS) + offset_s * 1000);
     let printer = Printer { format, brackets, epoch_ms, offset_s, local };
@@ -26,18 +25,18 @@ pub(super) fn print(format: &DateFormat, epoch_ms: i64, brackets: Brackets) -> S
     let mut width = 0_usize;
     for part in &format.parts {
         let start = text.len();
-        printer.write(&mut text, part);
+        printer.write(&mut text, part)?;
 
         for _ in text.len() - start..width {
             text.insert(start, ' ');
         }
         width = if let Part::Pad(width) = part { *width } else { 0 };
     }
-    text
+    Ok(text)
 }
 
 impl Printer<'_> {
-    fn write(&self, text: &mut String, part: &Part) {
+    fn write(&self, text: &mut String, part: &Part) -> Result<(), UnnamedZone> {
         let DateFormat { zone, dialect, .. } = self.format;
         match *part {
             Part::Literal(ref literal) => text.push_str(literal),
@@ -67,16 +66,23 @@ impl Printer<'_> {
             }
             Part::Offset(style) => style.write(text, self.offset_s),
             Part::ZoneId => text.push_str(zone.id()),
-            Part::ZoneName(_)
-                if *dialect == Dialect::Joda && zone.id().starts_with("Etc/GMT") && self.offset_s != 0 =>
-            {
-                OffsetStyle::ID.write(text, self.offset_s);
+            Part::ZoneName(length) => {
+                zone.write_name(text, self.epoch_ms, length, *dialect).ok_or_else(|| self.unnamed_zone())?;
             }
-            Part::ZoneName(length) => text.push_str(zone.name(self.epoch_ms, length)),
             Part::Open if self.brackets == Brackets::Text => text.push('['),
             Part::Close if self.brackets == Brackets::Text => text.push(']'),
             Part::Pad(_) | Part::Open | Part::Close => {}
         }
+        Ok(())
+    }
+
+    fn unnamed_zone(&self) -> UnnamedZone {
+        let alternatives = match self.format.dialect {
+            Dialect::DateTimeFormatter => "VV for its id, or XXX for its offset",
+            Dialect::SimpleDateFormat => "XXX for its offset",
+            Dialect::Joda => "ZZZ for its id, or ZZ for its offset",
+        };
+        UnnamedZone { id: self.format.zone.id().to_owned(), alternatives }
     }
 }
 

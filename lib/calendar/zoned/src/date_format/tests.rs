@@ -10,7 +10,7 @@ const NOON: i64 = 1_593_604_800_000;
 const HOUR_MS: i64 = 3_600_000;
 
 fn print(dialect: Dialect, pattern: &str, zone: &str, epoch_ms: i64) -> String {
-    DateFormat::new(pattern, dialect, Purpose::Print).unwrap().in_zone_named(zone).unwrap().format(epoch_ms)
+    DateFormat::new(pattern, dialect, Purpose::Print).unwrap().in_zone_named(zone).unwrap().format(epoch_ms).unwrap()
 }
 
 fn parse(dialect: Dialect, pattern: &str, zone: &str, text: &str) -> Option<i64> {
@@ -30,12 +30,40 @@ fn each_dialect_prints_its_own_meaning() {
             "+0530 +0530 +0530 GMT+5:30 Asia/Kolkata India Standard Time",
         ),
         (DateTimeFormatter, "ppH[:mm] z", "GMT+2", " 1:04 GMT+02:00"),
-        (DateTimeFormatter, "z", "Europe/Dublin", "GMT"),
+        (DateTimeFormatter, "z", "Etc/GMT+5", "GMT-05:00"),
+        (DateTimeFormatter, "VV XXX", "Europe/Dublin", "Europe/Dublin Z"),
         (SimpleDateFormat, "EEE, d MMMM yy h 'o''clock' a z X", "UTC", "Mon, 30 December 24 11 o'clock PM UTC Z"),
         (Joda, "'day'=dd/'hour'=HH ZZ", "Asia/Kolkata", "day=31/hour=04 +05:30"),
     ];
     for (dialect, pattern, zone, expected) in cases {
         assert_eq!(print(dialect, pattern, zone, INSTANT), expected, "{pattern}");
+    }
+}
+
+#[test]
+fn the_name_of_an_uncommon_zone_is_an_error() {
+    let cases = [
+        (DateTimeFormatter, "VV for its id, or XXX for its offset"),
+        (SimpleDateFormat, "XXX for its offset"),
+        (Joda, "ZZZ for its id, or ZZ for its offset"),
+    ];
+    for (dialect, alternatives) in cases {
+        let format = DateFormat::new("HH z", dialect, Purpose::Print).unwrap().in_zone_named("Asia/Taipei").unwrap();
+        assert_eq!(format.format(NOON), Err(UnnamedZone { id: "Asia/Taipei".into(), alternatives }));
+    }
+}
+
+/// Java reads `CST` as the time of the pattern's own zone, if that has the name.
+#[test]
+fn a_name_that_the_own_zone_may_have_is_not_read_as_another() {
+    let cases = [
+        ("UTC", "2020-07-01 06 CST", Some(NOON)),
+        ("Asia/Shanghai", "2020-07-01 20 CST", Some(NOON)),
+        ("Asia/Taipei", "2020-07-01 20 CST", None),
+        ("Asia/Taipei", "2020-07-01 12 UTC", Some(NOON)),
+    ];
+    for (zone, text, expected) in cases {
+        assert_eq!(parse(SimpleDateFormat, "yyyy-MM-dd HH z", zone, text), expected, "{zone}: {text}");
     }
 }
 
@@ -130,7 +158,7 @@ fn a_pattern_that_cannot_work_is_refused() {
 #[test]
 fn a_stored_pattern_keeps_its_meaning() {
     let format = DateFormat::stored("YYYY-MM-ddd #HH] 'open").unwrap();
-    assert_eq!(format.format(INSTANT), "2024-12-30 #23] open");
+    assert_eq!(format.format(INSTANT).unwrap(), "2024-12-30 #23] open");
 
     let format = DateFormat::stored("YYYY-MM-dd hh:mm").unwrap();
     assert_eq!(format.parse("2020-07-01 12:00"), Ok(NOON));
@@ -139,6 +167,6 @@ fn a_stored_pattern_keeps_its_meaning() {
 #[test]
 fn brackets_may_be_text() {
     let format = DateFormat::stored("[dd/MMM/yyyy:HH Z]").unwrap();
-    assert_eq!(format.format_with_brackets(NOON), "[01/Jul/2020:12 +0000]");
+    assert_eq!(format.format_with_brackets(NOON).unwrap(), "[01/Jul/2020:12 +0000]");
     assert_eq!(format.parse("[01/Jul/2020:12 +0000]"), Ok(NOON));
 }

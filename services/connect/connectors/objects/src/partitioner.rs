@@ -51,9 +51,11 @@ impl Partitioner {
         let format = DateFormat::new(&pattern, Dialect::Joda, Purpose::Print)
             .map_err(|error| Problem::new("path.format", error))?;
         let zone = zone(config)?;
-        names::check(&format.format(0))
-            .map_err(|_| Problem::new("path.format", "must give a path without . and .."))?;
-        Ok(Self::Time { format: format.in_zone(zone.clone()), zone, duration_ms })
+        let format = format.in_zone(zone.clone());
+
+        let sample = format.format(0).map_err(|error| Problem::new("path.format", error))?;
+        names::check(&sample).map_err(|_| Problem::new("path.format", "must give a path without . and .."))?;
+        Ok(Self::Time { format, zone, duration_ms })
     }
 
     pub(crate) fn needs_time(&self) -> bool {
@@ -65,7 +67,7 @@ impl Partitioner {
         match self {
             Self::Default => _ = write!(out, "partition={}", origin.partition.index),
             Self::Time { format, zone, duration_ms } => {
-                out.push_str(&format.format(round_down(time_ms, *duration_ms, zone)));
+                out.push_str(&format.format(round_down(time_ms, *duration_ms, zone)).map_err(Error::data)?);
             }
             Self::Fields(fields) => {
                 for (index, field) in fields.iter().enumerate() {

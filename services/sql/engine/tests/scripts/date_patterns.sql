@@ -23,3 +23,12 @@ SELECT PARSE_TIMESTAMP(ts, CONCAT('hh', ':mm')) FROM mail;
 --> error: PARSE_TIMESTAMP: the date pattern "hh:mm" cannot be parsed: it has an hour from h or K, or an a, without the other; write H for 24 hours
 SELECT PARSE_DATE('2020-7-1', 'yyyy-MM-dd');
 --> error: PARSE_DATE: '2020-7-1': the text does not fit the date pattern
+-- Only common zones have names.
+SELECT TIMESTAMPTOSTRING(0, 'z', 'America/Los_Angeles'), TIMESTAMPTOSTRING(0, 'VV XXX', 'Asia/Taipei');
+--> PST | Asia/Taipei +08:00
+CREATE STREAM named AS SELECT FORMAT_TIMESTAMP(FROM_UNIXTIME(ROWTIME), 'z', 'Asia/Taipei') AS z FROM mail;
+--> error: line 1:31: z cannot print the name of the time zone Asia/Taipei; write VV for its id, or XXX for its offset
+-->   CREATE STREAM named AS SELECT FORMAT_TIMESTAMP(FROM_UNIXTIME(ROWTIME), 'z', 'Asia/Taipei') AS z FROM mail;
+-->                                 ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^
+SELECT TIMESTAMPTOSTRING(ROWTIME, 'z', CONCAT('Asia/', 'Taipei')) FROM mail;
+--> error: TIMESTAMPTOSTRING: z cannot print the name of the time zone Asia/Taipei; write VV for its id, or XXX for its offset

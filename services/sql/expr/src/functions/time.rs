@@ -84,10 +84,18 @@ pub(super) const TABLE: &[Function] = &[
     strict("TIMESUB", SHIFTED_TIME, "Subtracts from a time.", |args| shift(args, -1)),
 ];
 
-/// Refuses a constant pattern that cannot serve its purpose.
+/// Refuses a constant pattern that cannot serve its purpose, or cannot print the name of a constant zone.
 pub(super) fn check_pattern(args: &[Expr], purpose: Purpose) -> Result<()> {
     let Some(pattern) = constant_pattern(args) else { return Ok(()) };
-    DateFormat::new(&pattern, Dialect::DateTimeFormatter, purpose).map(drop).map_err(Error::new)
+    let pattern = DateFormat::new(&pattern, Dialect::DateTimeFormatter, purpose).map_err(Error::new)?;
+
+    if purpose == Print
+        && let Some(Value::String(zone)) = args.get(2).and_then(Expr::value)
+        && let Ok(pattern) = pattern.in_zone_named(&zone)
+    {
+        pattern.format(0).map_err(Error::new)?;
+    }
+    Ok(())
 }
 
 /// What compiles the pattern of a call. A constant one was checked with its statement, maybe by an earlier release.
@@ -129,7 +137,8 @@ fn format_days(args: &Args<'_>, pattern: &DateFormat) -> Result<Value> {
 
 fn format_at(args: &Args<'_>, pattern: &DateFormat, ms: i64) -> Result<Value> {
     let prints_brackets = args.about.environment.prints_brackets();
-    Ok(Value::String(if prints_brackets { pattern.format_with_brackets(ms) } else { pattern.format(ms) }))
+    let text = if prints_brackets { pattern.format_with_brackets(ms) } else { pattern.format(ms) };
+    text.map(Value::String).map_err(Error::new)
 }
 
 fn parse(args: &Args<'_>, pattern: &DateFormat) -> Result<Value> {

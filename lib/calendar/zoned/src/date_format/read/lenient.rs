@@ -96,7 +96,10 @@ fn read_zone<'a>(fields: &mut Fields, own: &NamedZone, text: &'a str) -> Option<
         Some(rest) => (0, rest),
         None if text.starts_with(['+', '-']) => OffsetStyle::RFC_822.read(text)?,
         None => {
-            let mut candidates = own.names().map(|names| (own.id(), names)).into_iter().chain(Names::readable());
+            // A region whose names we lack may share one with another, as Taipei shares `CST` with Chicago.
+            let knows_own = own.names().is_some() || own.is_offset();
+            let others = Names::readable().filter(|(id, _)| knows_own || *id == "UTC");
+            let mut candidates = own.names().map(|names| (own.id(), names)).into_iter().chain(others);
             let (id, (is_daylight, rest)) = candidates.find_map(|(id, names)| {
                 Some((id, names.read(text, Length::Full).or_else(|| names.read(text, Length::Short))?))
             })?;

@@ -130,7 +130,7 @@ impl StrictPattern {
         let wall_clock_ms = self.local.parse(text).ok()?;
 
         // A field that has carried over is printed as another number.
-        let printed = self.local.format(wall_clock_ms);
+        let printed = self.local.format(wall_clock_ms).ok()?;
         let is_exact = numbers(&printed).zip(numbers(text)).all(|(printed, given)| printed == given);
         (is_exact || self.has_inner_zone).then_some(ParsedTime { epoch_ms, wall_clock_ms })
     }
