@@ -70,7 +70,7 @@ WORDS = [
 def field(letter):
     usual = {"y": [4, 4, 4, 2, 1], "u": [4, 4, 1], "Y": [4, 4, 2], "M": [2, 2, 1, 3, 4], "E": [3, 4],
              "S": [3, 3, 1, 6, 9], "V": [2], "O": [1, 4], "D": [3, 1], "G": [1, 4], "z": [1, 3, 4], "X": [1, 2, 3],
-             "x": [1, 2, 3, 4, 5], "Z": [1, 2, 4, 5]} | dict.fromkeys("aWcAnNg", [1])
+             "x": [1, 2, 3, 4, 5], "Z": [1, 2, 4, 5]} | {single: [1] for single in "aWcAnNg"}
     return letter * (choice(usual.get(letter, [2, 2, 1])) if random() < 0.9 else choice([1, 2, 3, 4, 5, 5, 6, 10, 19]))
 
 
