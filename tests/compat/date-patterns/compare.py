@@ -105,6 +105,10 @@ def why_we_fail(case, java_ms, error):
     if reads_names and unreadable_names().search(case.input):
         return "another name of a zone"
     if case.dialect == FORMATTER:
+        if "out of range" in error and "d" in letters and re.search("29|3[01]", case.input):
+            return "a day that its month lacks"
+        if "out of range" in error and "w" in letters and re.search("5[34]", case.input):
+            return "a week that its year lacks"
         if len(re.findall("E+|e+|c+", letters)) > 1 or (re.search("[ahK]", letters) and re.search("[Hk]", letters)):
             return "two hours or days of the week that differ"
         return "AM or PM without an hour" if "[" in letters and "a" in letters else None

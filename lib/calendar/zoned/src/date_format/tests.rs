@@ -91,7 +91,7 @@ fn date_time_formatter_reads_strictly() {
         ("yyyy-MM-dd HH z", "2020-07-01 05 IST", None),
         ("yyMMddHHmmssSSS", "200701120000001", Some(NOON + 1)),
         ("YYYY-'W'ww-e HH", "2020-W27-4 12", Some(NOON)),
-        ("yyyy-MM-dd HH", "2020-06-31 24", Some(NOON - 12 * HOUR_MS)),
+        ("yyyy-MM-dd HH", "2020-06-30 24", Some(NOON - 12 * HOUR_MS)),
         ("yyyy-MM-dd", "2020-7-1", None),
         ("yyyy-MM-dd", "2020-07-01 ", None),
         ("HH:mm[:ss[.SSS]][XXX]", "00:01", Some(60_000)),
@@ -101,6 +101,18 @@ fn date_time_formatter_reads_strictly() {
     for (pattern, text, expected) in cases {
         assert_eq!(parse(DateTimeFormatter, pattern, "UTC", text), expected, "{pattern}: {text}");
     }
+}
+
+/// Java takes the last day of the month, or the last week of the year.
+#[test]
+fn a_date_that_does_not_exist_is_an_error() {
+    for text in ["2020-02-30", "2021-02-29", "2020-04-31"] {
+        assert_eq!(parse(DateTimeFormatter, "yyyy-MM-dd", "UTC", text), None, "{text}");
+    }
+    assert_eq!(parse(DateTimeFormatter, "yyyy-MM-dd", "UTC", "2020-02-29"), Some(1_582_934_400_000));
+
+    assert_eq!(parse(DateTimeFormatter, "YYYY-ww-e", "UTC", "2021-53-1"), None);
+    assert_eq!(parse(DateTimeFormatter, "YYYY-ww-e", "UTC", "2022-53-1"), Some(1_671_926_400_000));
 }
 
 #[test]

@@ -32,3 +32,6 @@ CREATE STREAM named AS SELECT FORMAT_TIMESTAMP(FROM_UNIXTIME(ROWTIME), 'z', 'Asi
 -->                                 ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^
 SELECT TIMESTAMPTOSTRING(ROWTIME, 'z', CONCAT('Asia/', 'Taipei')) FROM mail;
 --> error: TIMESTAMPTOSTRING: z cannot print the name of the time zone Asia/Taipei; write VV for its id, or XXX for its offset
+-- Java would read the last day of the month.
+SELECT PARSE_DATE('2020-02-30', 'yyyy-MM-dd');
+--> error: PARSE_DATE: '2020-02-30': the fields of the date are out of range, incomplete or contradictory

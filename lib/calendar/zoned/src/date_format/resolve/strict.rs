@@ -1,5 +1,6 @@
-//! Resolves as `DateTimeFormatter` does by default: every field is in its range, and agrees with the others. But a day
-//! up to 31 that its month lacks is the month's last, and 24:00 is the start of the next day.
+//! Resolves as `DateTimeFormatter` does by default: every field is in its range, and agrees with the others, and 24:00 is
+//! the start of the next day. But a day that its month lacks, or a week that its year lacks, is an error.
+//! Java would take the last one, which alters the value.
 
 use highwater_calendar::{Calendar, DAY_MS, Date};
 
@@ -105,15 +106,15 @@ fn resolve_date(fields: &mut Fields) -> Option<i64> {
 
 fn take_date(fields: &mut Fields) -> Option<i64> {
     if let Some([year, month, day]) = take_all(fields, [Year, Month, Day]) {
-        let last = first_day(year, month + 1) - 1;
-        Some(last.min(first_day(year, month) + day - 1))
+        Calendar::Gregorian.days(Date { year, month, day })
     } else if let Some([year, day]) = take_all(fields, [Year, DayOfYear]) {
         day_of_year(year, day)
     } else if let Some(day) = fields.take(ModifiedJulianDay) {
         Some(day - EPOCH_JULIAN_DAY)
     } else if let Some([year, week, weekday]) = take_all(fields, [WeekYear, WeekOfYear, Weekday]) {
         let last_week = week_start(first_day(year + 1, 1)) - 7;
-        Some(last_week.min(week_start(first_day(year, 1)) + 7 * (week - 1)) + weekday - 1)
+        let start = week_start(first_day(year, 1)) + 7 * (week - 1);
+        (start <= last_week).then_some(start + weekday - 1)
     } else {
         let [year, month, week, weekday] = take_all(fields, [Year, Month, WeekOfMonth, Weekday])?;
         Some(week_start(first_day(year, month)) + 7 * (week - 1) + weekday - 1)
