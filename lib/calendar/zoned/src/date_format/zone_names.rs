@@ -103,7 +103,12 @@ static READABLE: [Names; 17] = [
 ];
 
 /// Names that are read only by a pattern in their own zone. Java takes `IST` for Abidjan, and `CST` for Chicago.
-static AMBIGUOUS: [Names; 2] = [
+static AMBIGUOUS: [Names; 3] = [
+    Names {
+        standard: ["GMT", "Greenwich Mean Time"],
+        daylight: ["BST", "British Summer Time"],
+        ids: &["Europe/London"],
+    },
     Names {
         standard: ["IST", "India Standard Time"],
         daylight: ["IDT", "India Daylight Time"],
