@@ -54,7 +54,8 @@ impl Application {
         let existing: Vec<_> =
             graph.topics.iter().map(|topic| (topic.role == TopicRole::External).then_some(2)).collect();
 
-        let keys = [("application.id", "app"), ("deserialization.exception.handler", "skip")];
+        // The tests write one key to all partitions.
+        let keys = [("application.id", "app"), ("deserialization.exception.handler", "skip"), ("check.keys", "false")];
         let mut application = Self {
             layout: Layout::plan(graph, Layout::names(graph, "app"), &existing).unwrap(),
             settings: Settings::parse(&keys.map(|(key, value)| (key.to_owned(), value.to_owned())).into()).unwrap(),
