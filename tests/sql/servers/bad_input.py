@@ -1,4 +1,4 @@
-"""Bad input fails its statement, or is skipped on request with a line in the processing log, and another query goes on."""
+"""Bad input fails its statement, or is skipped on request with a line in the processing log. Others go on."""
 
 import json
 import socket

@@ -70,7 +70,8 @@ def two_servers_stop_and_continue():
 
         query = query_of(one)
         assert query["state"] == "RUNNING", query
-        assert [letter.value() for letter in consume(broker.bootstrap, query["deadLetterTopic"])] == [FAILING, UNREADABLE]
+        letters = consume(broker.bootstrap, query["deadLetterTopic"])
+        assert [letter.value() for letter in letters] == [FAILING, UNREADABLE]
         assert one.rows(f"PRINT '{query['deadLetterTopic']}' FROM BEGINNING LIMIT 1;")[0][-1] == FAILING.decode()
 
 
