@@ -171,7 +171,8 @@ def closed_windows_stay_closed(app: Application) -> None:
 
     cli("topic", "delete", f"{app.name}-shuffle-repartition-progress")
     follow_advice(app.start("minutes"), "shuffle-repartition-progress was deleted")
-    assert {topic for topic in topics() if topic.startswith(app.name)} == {f"{app.name}-in", f"{app.name}-out"}
+    kept = {f"{app.name}-{suffix}" for suffix in ("in", "out", "dead-letters")}
+    assert {topic for topic in topics() if topic.startswith(app.name)} == kept
 
 
 @case
