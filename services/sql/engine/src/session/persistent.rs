@@ -320,10 +320,12 @@ impl<'a> QueryDefiner<'a> {
         self.context.platform.authorize(&sink.topic, Access::Write)?;
         self.authorizer.authorize_schemas(sink)?;
 
-        // A replacement keeps what `ALTER QUERY` has decided.
+        // A replacement keeps what `ALTER QUERY` has decided. Only the session's own key takes precedence.
         let old = self.context.catalog.queries.get(&id);
-        let on_error =
-            old.and_then(|old| old.properties.get(ON_ERROR)).map(|value| (ON_ERROR.to_owned(), value.clone()));
+        let on_error = old
+            .and_then(|old| old.properties.get(ON_ERROR))
+            .filter(|value| !value.is_empty() && !self.context.session.properties.contains_key(ON_ERROR))
+            .map(|value| (ON_ERROR.to_owned(), value.clone()));
         let properties = PROPERTIES
             .into_iter()
             .filter_map(|key| Some((key.to_owned(), self.context.session.property(key)?.clone())));
@@ -343,7 +345,7 @@ impl<'a> QueryDefiner<'a> {
             sink: sink.name.clone(),
             owns_sink,
             is_paused: false,
-            properties: on_error.into_iter().chain(properties).collect(),
+            properties: properties.chain(on_error).collect(),
             skipped_records: old.map(|old| old.skipped_records.clone()).unwrap_or_default(),
             has_older_results: false,
             plan_version: PLAN_VERSION,

@@ -1,7 +1,7 @@
 use serde_json::json;
 
 use crate::fixture::Fixture;
-use crate::{Platform as _, QueryStatus};
+use crate::{ON_ERROR, Platform as _, QueryStatus, Session, Settings, Venue};
 
 fn with_stream() -> Fixture {
     let mut fixture = Fixture::default();
@@ -46,9 +46,27 @@ fn a_table_is_replaced_only_if_it_keeps_one_definition_or_the_user_accepts_two()
 }
 
 #[test]
+fn a_replacement_keeps_the_handling_of_errors_unless_its_session_sets_one() {
+    let create = "CREATE OR REPLACE STREAM copy AS SELECT * FROM s;";
+    for of_server in ["", "skip"] {
+        let mut fixture = with_stream();
+        let properties = [(ON_ERROR.to_owned(), of_server.to_owned())].into();
+        fixture.session = Session::new(Settings { venue: Venue::Interactive, properties, ..Settings::default() });
+        fixture.run(create);
+
+        let id = fixture.query_of("COPY").id;
+        fixture.run(&format!("ALTER QUERY {id} ON ERROR DEAD LETTER; {create}"));
+        assert_eq!(fixture.query_of("COPY").properties[ON_ERROR], "dead-letter");
+
+        fixture.run(&format!("SET '{ON_ERROR}' = 'stop'; {create}"));
+        assert_eq!(fixture.query_of("COPY").properties[ON_ERROR], "stop");
+    }
+}
+
+#[test]
 fn a_queries_file_commits_the_definition_of_a_table_unless_the_user_accepts_two() {
     let hash = |settings: &str, sum: &str| {
-        let mut fixture = Fixture::at(crate::Venue::QueriesFile);
+        let mut fixture = Fixture::at(Venue::QueriesFile);
         fixture.run("CREATE STREAM s (k STRING, n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);");
         fixture.run(&format!("{settings} CREATE TABLE t AS SELECT k, {sum} n FROM s GROUP BY k;"));
         let query = fixture.query_of("T");
@@ -129,7 +147,7 @@ fn a_variable_can_be_redefined_at_the_limit() {
 #[test]
 fn the_hash_of_the_state_changes_only_with_its_meaning() {
     let hash = |select: &str| {
-        let mut fixture = Fixture::at(crate::Venue::QueriesFile);
+        let mut fixture = Fixture::at(Venue::QueriesFile);
         fixture.run("CREATE STREAM s (k STRING, n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);");
         fixture.run(&format!("CREATE TABLE t AS SELECT k, {select} GROUP BY k;"));
         fixture.query_of("T").plan().unwrap().state_hash().unwrap()
