@@ -18,6 +18,9 @@ use crate::{Owner, Plan, Source};
 /// The most parts of a type. Named types could otherwise double in size with each statement.
 pub(crate) const TYPE_PARTS_MAX: usize = 4000;
 
+/// The most topics for which a catalog remembers a query that has ended.
+const ENDED_RESULTS_MAX: usize = 10_000;
+
 /// The result of a sequence of [`Change`]s.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Catalog {
@@ -38,6 +41,8 @@ pub struct Catalog {
     /// The topics of `sinks`, for as long as any source has them. Each has a progress topic, in which its writers
     /// report their event time.
     pub written_topics: BTreeSet<String>,
+    /// By the topic of its sink: the result hash of the last query that has ended. That of a stream has none.
+    pub(crate) ended_results: BTreeMap<String, Option<u32>>,
 }
 
 /// A query that writes to a stream or a table until it is terminated.
@@ -128,7 +133,7 @@ impl Catalog {
                     }
                 }
                 Change::PutQuery(query) => self.put_query(query),
-                Change::DropQuery(id) => _ = self.queries.remove(&id),
+                Change::DropQuery(id) => self.drop_query(&id),
                 Change::Pause(id, is_paused) => {
                     if let Some(query) = self.queries.get_mut(&id) {
                         Arc::make_mut(query).is_paused = is_paused;
@@ -163,6 +168,17 @@ impl Catalog {
         self.sinks.insert(query.sink.clone());
         self.written_topics.extend(self.sources.get(&query.sink).map(|sink| sink.topic.clone()));
         self.queries.insert(query.id.clone(), Arc::new(query));
+    }
+
+    fn drop_query(&mut self, id: &str) {
+        let Some(query) = self.queries.remove(id).filter(|query| query.owns_sink) else { return };
+        let Ok(plan) = query.plan() else { return };
+        let Some(sink) = &plan.sink else { return };
+
+        if self.ended_results.len() == ENDED_RESULTS_MAX {
+            self.ended_results.pop_first();
+        }
+        self.ended_results.insert(sink.source.topic.clone(), plan.result_hash());
     }
 
     fn check(&self) {

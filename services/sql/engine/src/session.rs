@@ -70,7 +70,7 @@ const SET_LIMIT_PROPERTY: &str = "ksql.functions.collect_set.limit";
 const COMBINE_PROPERTY: &str = "highwater.combine.rows";
 /// Whether a new query stores the rows of the tables on Debezium's topics.
 const CAPTURED_ROWS_PROPERTY: &str = "highwater.debezium.keep.rows";
-/// Whether a table's query may be replaced although the old one's rows stay.
+/// Whether a table may get another query although the old one's rows stay.
 const OLD_ROWS_PROPERTY: &str = "highwater.replace.keep.rows";
 /// Whether a query's aggregations emit only the last update of a key before each commit.
 const COALESCE_PROPERTY: &str = "highwater.coalesce.updates";

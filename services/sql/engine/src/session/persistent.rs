@@ -85,7 +85,10 @@ impl<'a> QueryDefiner<'a> {
         query.has_older_results = mixes_rows || old_query.is_some_and(|old| old.has_older_results);
         if new_topic.is_none() && old_query.is_none() {
             let warning = self.reuse_warning(&sink.source)?;
-            query.has_older_results |= warning.is_some();
+            if warning.is_some() {
+                self.check_ended_query(&sink.source, &plan).map_err(|error| error.at(name.span))?;
+                query.has_older_results = true;
+            }
             warnings.extend(warning);
         }
 
@@ -275,6 +278,28 @@ impl<'a> QueryDefiner<'a> {
             }
         }
         Ok(false)
+    }
+
+    /// Fails if the records in the topic of a new table are the results of another definition, unless that is accepted.
+    fn check_ended_query(&self, sink: &Source, plan: &Plan) -> Result<()> {
+        let catalog = self.context.catalog;
+        let is_different = catalog.ended_results.get(&sink.topic).is_some_and(|hash| *hash != plan.result_hash());
+        let is_accepted = self.context.session.flag(OLD_ROWS_PROPERTY) == Some(true);
+        if sink.kind != SourceKind::Table || !is_different || is_accepted {
+            return Ok(());
+        }
+
+        let deletion = if catalog.sources.contains_key(&sink.name) {
+            format!("DROP TABLE {} DELETE TOPIC;", Quoted(&sink.name))
+        } else {
+            format!("`highwater topic delete {}`", sink.topic)
+        };
+        fail!(
+            "the table would mix the rows of two definitions, since the topic {} has those of an earlier query. To \
+             compute all rows again, set another KAFKA_TOPIC, or run {deletion} first. To keep the old ones, run SET \
+             '{OLD_ROWS_PROPERTY}' = 'true';",
+            sink.topic
+        )
     }
 
     /// A warning if the topic of a new query's sink has records.

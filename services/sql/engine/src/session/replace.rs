@@ -22,7 +22,7 @@ impl Plan {
     }
 
     /// A hash of how the rows of its sink are computed, if that is a table. It is stored like the hash of its state.
-    pub(super) fn result_hash(&self) -> Option<u32> {
+    pub(crate) fn result_hash(&self) -> Option<u32> {
         self.sink.as_ref().filter(|sink| sink.source.kind == SourceKind::Table)?;
         let steps = self.root.steps().into_iter().filter(|step| step.operation != Operation::Repartition);
         let columns = self.columns.iter().map(|(name, ty)| format!("{name} {ty}"));

@@ -46,6 +46,30 @@ fn a_table_is_replaced_only_if_it_keeps_one_definition_or_the_user_accepts_two()
 }
 
 #[test]
+fn the_topic_of_an_ended_query_takes_another_definition_only_if_the_user_accepts_two() {
+    let define = |sum| format!("CREATE OR REPLACE TABLE t AS SELECT k, {sum} n FROM s GROUP BY k;");
+    for (end, advice) in [("DROP TABLE t;", "topic delete T`"), ("TERMINATE ALL;", "DELETE TOPIC;")] {
+        let mut fixture = with_stream();
+        for _ in 0..3 {
+            fixture.run(&define("SUM(n)"));
+            assert_eq!(fixture.rows("SELECT * FROM t;"), ["a|1"]);
+            fixture.run(end);
+        }
+
+        let error = fixture.try_rows(&define("-SUM(n)")).unwrap_err();
+        assert!(error.contains("two definitions") && error.contains(advice), "{error}");
+
+        fixture.run(&(define("SUM(n)") + "DROP TABLE t DELETE TOPIC;" + &define("-SUM(n)")));
+        assert_eq!(fixture.rows("SELECT * FROM t;"), ["a|-1"]);
+
+        fixture.run(end);
+        fixture.run(&error[error.find("SET").unwrap()..error.find('\n').unwrap()]);
+        fixture.run(&define("2 * SUM(n)"));
+        assert_eq!(fixture.rows("SELECT * FROM t;"), ["a|2"]);
+    }
+}
+
+#[test]
 fn a_replacement_keeps_the_handling_of_errors_unless_its_session_sets_one() {
     let create = "CREATE OR REPLACE STREAM copy AS SELECT * FROM s;";
     for of_server in ["", "skip"] {
