@@ -214,12 +214,13 @@ impl Runner {
         let line = format!("the query has failed, and starts again in {} s: {why}", pause.as_secs());
         out.lines.push((Level::Warn, line));
 
-        // A task with deleted input moves to another member and takes a while to fail there, so all would look healthy.
-        let has_lost_input = self.error.as_ref().and_then(Error::fault) == Some(Fault::RecordsDeleted);
+        // A task with such input moves to another member and takes a while to fail there, so all would look healthy.
+        let fault = self.error.as_ref().and_then(Error::fault);
+        let has_bad_input = matches!(fault, Some(Fault::RecordsDeleted | Fault::KeysMisplaced));
         let restart_at = now + pause;
         let held_until = match culprit {
             Some(_) => restart_at + STOP_HOLD,
-            None if has_lost_input => restart_at + PAUSE_MAX,
+            None if has_bad_input => restart_at + PAUSE_MAX,
             None => now,
         };
 

@@ -32,7 +32,7 @@ use self::calls::Calls;
 use self::event_time::EventTime;
 pub(crate) use self::input::Input;
 use self::order::Choice;
-pub(crate) use self::partitioners::{KeyHomes, Placement};
+pub(crate) use self::partitioners::{KeyHomes, MisplacedInput, Placement};
 pub(crate) use self::queue::memory_of;
 use self::timers::{Tick, parse_tick};
 use crate::checkpoint::Checkpoint;
@@ -75,7 +75,7 @@ pub(crate) struct Task {
     /// Whether an operator with a clock gets timestamps that a processor has chosen, which may be in the future.
     has_retimed_clock: bool,
     /// Whether the keys in its stores were compared with their types.
-    are_key_types_checked: bool,
+    are_keys_checked: bool,
 }
 
 impl Task {
@@ -99,7 +99,7 @@ impl Task {
             is_dirty: false,
             has_advanced: false,
             is_waiting: false,
-            are_key_types_checked: false,
+            are_keys_checked: false,
             unfinished_tick: None,
             has_backlog: true,
             waiting_since: None,
@@ -136,9 +136,10 @@ impl Task {
             return Ok(false);
         }
 
-        if !self.are_key_types_checked {
+        if !self.are_keys_checked {
+            self.check_committed_placements()?;
             self.check_key_types(shared, state)?;
-            self.are_key_types_checked = true;
+            self.are_keys_checked = true;
         }
 
         state.time_max = if self.has_retimed_clock { i64::MAX } else { shared.settings.time_max(now.wall) };

@@ -6,6 +6,9 @@
 //! * The partitioner of an input is *proven*, and no single partitioner explains the keys of all those topics. That of
 //!   a repartition is known. Another is proven by more distinct keys than could fit it by chance.
 //!
+//! A thread's keys are only in memory, so the member rolls back and commits the finding before it stops. Whoever runs
+//! the task next then stops too.
+//!
 //! Deliberately absent: a comparison of keys between threads, which would need a topic.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +19,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Task;
 use crate::context::{Context, Shared};
+use crate::layout::TaskId;
 use crate::topology::{TopicId, TopicRole};
 use crate::{Error, Fault, Remedy, Result};
 
@@ -25,6 +29,8 @@ const CRC32: u8 = 2;
 /// Each key is placed by one of the two, though perhaps not all by the same.
 const EITHER: u8 = 4;
 const PROVEN: u8 = 8;
+/// A key of the input has stopped the task.
+const MISPLACED: u8 = 16;
 
 /// A partitioner is proven if another one would place the same keys alike with at most this probability.
 const CHANCE_MAX: f64 = 1.0 / 65_536.0;
@@ -52,6 +58,13 @@ pub(crate) struct KeySample {
 /// The partition in which a thread has seen a key, by the index of its co-partitioned topics and its hash.
 #[derive(Default)]
 pub(crate) struct KeyHomes(BTreeMap<(usize, u64), i32>);
+
+/// The input of a task that has had a misplaced key.
+#[derive(Clone, Copy)]
+pub(crate) struct MisplacedInput {
+    task: TaskId,
+    input: usize,
+}
 
 impl KeySample {
     pub(super) fn new(shared: Shared<'_>, topic: TopicId) -> Self {
@@ -168,7 +181,34 @@ impl Task {
                 own.partition,
                 names.join(" and ")
             );
+            cx.out.misplaced_input = Some(MisplacedInput { task: self.id, input });
             return Err(Error::diagnosed(Fault::KeysMisplaced, Remedy::Reset, problem));
+        }
+        Ok(())
+    }
+
+    /// Adds a misplaced key to its next commit. Returns false if another task has had it, or it cannot commit yet.
+    pub fn maybe_mark_misplaced(&mut self, misplaced: MisplacedInput) -> bool {
+        if misplaced.task != self.id || self.inputs.iter().any(|input| input.position.is_none()) {
+            return false;
+        }
+        let Some(input) = self.inputs.get_mut(misplaced.input) else { return false };
+
+        input.key_sample.placement.0 |= MISPLACED;
+        self.is_dirty = true;
+        true
+    }
+
+    /// Fails if a misplaced key has stopped it in an earlier run.
+    pub(super) fn check_committed_placements(&self) -> Result<()> {
+        for input in &self.inputs {
+            if input.key_sample.is_checked() && input.key_sample.placement.has(MISPLACED) {
+                let problem = format!(
+                    "a key of {} has shown a second partitioner, so equal keys would miss each other",
+                    input.partition
+                );
+                return Err(Error::diagnosed(Fault::KeysMisplaced, Remedy::Reset, problem));
+            }
         }
         Ok(())
     }
