@@ -54,6 +54,9 @@ pub(crate) struct Layout {
     /// Whether the `SUM` of `INT` in a `GROUP BY` is a `BIGINT`.
     #[serde(default)]
     pub widens_sums: bool,
+    /// Whether its state cannot be from a version that went on with NULL where an expression failed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_no_failed_rows: bool,
     #[serde(default)]
     pub null_groups: NullGroups,
     /// Whether the rows for final results are combined where they can be. A repartition then has partial aggregates.

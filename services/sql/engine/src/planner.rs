@@ -122,6 +122,7 @@ impl<'a> Planner<'a> {
                 key_encoding: KeyEncoding::Canonical,
                 column_rules: ColumnRules::Revised,
                 widens_sums: true,
+                has_no_failed_rows: true,
                 null_groups: NullGroups::Always,
                 disorder_ms: DISORDER_MS,
                 keeps_outer_rows: true,

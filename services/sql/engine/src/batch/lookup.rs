@@ -67,7 +67,15 @@ fn agrees_with_topic(query: &PersistentQuery, plan: &Plan) -> bool {
     if query.has_older_results || may_have_skipped && plan.root.has_retractions() {
         return false;
     }
-    plan.last_aggregation().is_none_or(|(_, _, after)| after.iter().all(|step| is_repeatable(&step.operation)))
+
+    let agrees = |operation: &Operation| is_repeatable(operation) && !(may_have_skipped && can_fail(operation));
+    plan.last_aggregation().is_none_or(|(_, _, after)| after.iter().all(|step| agrees(&step.operation)))
+}
+
+/// Whether a step does more than pick columns.
+fn can_fail(operation: &Operation) -> bool {
+    let Operation::Project(columns) = operation else { return true };
+    columns.iter().any(|column| matches!(column.op, Op::Call(_)))
 }
 
 /// Whether a filter or a projection has the same result each time that a lookup evaluates it.

@@ -126,6 +126,44 @@ fn a_skipped_update_of_a_table_leaves_its_previous_row_in_an_aggregate() {
 }
 
 #[test]
+fn a_record_stays_in_its_group_if_an_expression_over_the_aggregates_is_skipped() {
+    for rest in [
+        "GROUP BY k",
+        "GROUP BY k HAVING 100 / SUM(n) > 0",
+        "WINDOW TUMBLING (SIZE 1 SECOND) GROUP BY k",
+        "WINDOW SESSION (1 SECOND) GROUP BY k",
+    ] {
+        let mut fixture = Fixture::default();
+        fixture.run(&format!(
+            "{SOURCE} CREATE TABLE t AS SELECT k, COUNT(*) c, 100 / SUM(n) share FROM s {rest};
+             INSERT INTO s (ROWTIME, k, n) VALUES (0, 'a', 10), (0, 'a', -10);"
+        ));
+        follow_advice(&mut fixture);
+        assert!(fixture.rows("SELECT c FROM t;").is_empty(), "{rest}");
+        assert!(fixture.rows("SELECT c FROM t WHERE k = 'a';").is_empty(), "{rest}");
+
+        fixture.run("INSERT INTO s (ROWTIME, k, n) VALUES (0, 'a', 20);");
+        assert_eq!(fixture.rows("SELECT c, share FROM t;"), ["3|5"], "{rest}");
+    }
+}
+
+#[test]
+fn a_row_leaves_its_group_if_an_expression_over_the_aggregates_is_skipped() {
+    let shares = "SELECT k, 100 / SUM(n) share FROM r GROUP BY k";
+    let nested = format!("SELECT k, COUNT(*) * SUM(share) share FROM ({shares}) shares GROUP BY k");
+    for select in [shares, &nested] {
+        let mut fixture = Fixture::default();
+        fixture.run(&format!(
+            "CREATE TABLE r (id INT PRIMARY KEY, k STRING, n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);
+             CREATE TABLE t AS {select};
+             INSERT INTO r VALUES (1, 'a', 10), (2, 'a', 0), (1, 'b', 50), (3, 'a', 20);"
+        ));
+        follow_advice(&mut fixture);
+        assert_eq!(fixture.rows("SELECT k, share FROM t ORDER BY k;"), ["a|5", "b|2"], "{select}");
+    }
+}
+
+#[test]
 fn plain_and_push_queries_fail_unless_the_session_skips() {
     for (bad, query) in [
         (UNREADABLE, "SELECT 100 / n FROM s;"),

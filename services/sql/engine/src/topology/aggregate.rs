@@ -50,7 +50,7 @@ impl Assembly<'_> {
         };
 
         let grouping = self.grouping(step, &aggregation.group)?;
-        Ok(match (rows, aggregation.window) {
+        let results = match (rows, aggregation.window) {
             (Flow::Table(table), None) => aggregator.over_table(table, grouping),
             (rows, None) => aggregator.over_stream(&grouping.with_null_groups(&rows.into_stream()?).group_by_key()),
             (rows, Some(window)) => {
@@ -58,7 +58,12 @@ impl Assembly<'_> {
                 let rows = rows.into_stream()?.filter(move |_, row| observer.require_value(row.as_ref()).is_some());
                 aggregator.windowed(&grouping.with_null_groups(&rows).group_by_key(), window)
             }
-        })
+        };
+
+        // A record is not at fault for an expression over its group's results, so it must stay in the state. A final
+        // result fails alone anyway, and has no earlier row to delete.
+        let has_accepted_failures = !self.plan.layout.has_no_failed_rows;
+        Ok(if aggregation.is_final { results } else { results.with_failing_rows(has_accepted_failures) })
     }
 }
 

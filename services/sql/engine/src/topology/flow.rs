@@ -62,6 +62,16 @@ impl Flow {
         }
     }
 
+    /// See [`Table::with_failing_rows`].
+    pub fn with_failing_rows(self, has_accepted_failures: bool) -> Self {
+        match self {
+            Self::Changes(..) => self,
+            Self::Table(table) => Self::Table(table.with_failing_rows(has_accepted_failures)),
+            Self::Windows(table, zoned) => Self::Windows(table.with_failing_rows(has_accepted_failures), zoned),
+            Self::Sessions(table) => Self::Sessions(table.with_failing_rows(has_accepted_failures)),
+        }
+    }
+
     /// A table's functions are also called for old values and lookups, so its rows are counted on a branch.
     pub fn counted(self, observer: StepObserver) -> Self {
         match &self {

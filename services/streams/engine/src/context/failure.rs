@@ -183,6 +183,33 @@ impl Context<'_> {
         self.shared.graph.tally.ignoring_failures(compute)
     }
 
+    /// Computes a table's new row. If SQL reports a failure and the handler skips it, there is no row.
+    #[inline]
+    pub fn row_or_skip<T>(&mut self, node: NodeId, compute: impl FnOnce() -> Option<T>) -> Result<Option<T>> {
+        // Without a record, the row is a unit of failure already.
+        if self.origin.is_none() {
+            return Ok(compute());
+        }
+        // What has failed so far is not this row's fault.
+        self.shared.graph.tally.take_failure()?;
+
+        let row = compute();
+        match self.shared.graph.tally.take_failure() {
+            Ok(()) => Ok(row),
+            Err(error) => self.skip_result(node, error).map(|()| None),
+        }
+    }
+
+    /// Computes what [`row_or_skip`](Self::row_or_skip) has returned for a table's old row.
+    #[inline]
+    pub fn old_row_unless_skipped<T>(&self, compute: impl FnOnce() -> Option<T>) -> Result<Option<T>> {
+        self.shared.graph.tally.take_failure()?;
+
+        let row = compute();
+        let has_failed = self.shared.graph.tally.take_failure().is_err();
+        Ok(row.filter(|_| !has_failed))
+    }
+
     /// Counts the current record as dropped, and reports it if the topology asks for that.
     pub fn drop_record(&mut self, node: NodeId, reason: DropReason) -> Result<()> {
         let (topic, record) = self.origin.unzip();

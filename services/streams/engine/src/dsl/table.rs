@@ -47,6 +47,8 @@ pub struct Table<K, V> {
     pub(super) row_store: Option<StoreId>,
     /// The flags of this table and of the tables up to its stores.
     pub(super) old_values: Vec<OldValues>,
+    /// What fails with a function that filters or maps its rows.
+    pub(super) failures: Failures,
 }
 
 /// A table that every thread has in full. See [`Builder::global_table`].
@@ -85,6 +87,16 @@ pub(super) struct Change<V> {
 #[derive(Clone, Default)]
 pub(super) struct OldValues(Arc<AtomicBool>);
 
+/// The unit of failure of a derived table's function.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Failures {
+    OfRecord,
+    /// See [`Table::with_failing_rows`].
+    OfRow {
+        has_accepted_failures: bool,
+    },
+}
+
 /// What a derived table does with a change that has neither a new row nor an old one.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum EmptyChanges {
@@ -121,6 +133,16 @@ impl<K: Data, V: Data> Table<K, V> {
         })
     }
 
+    /// For SQL: the same table, but if a later filter or map reports a failure, only that row fails. Skipping it deletes
+    /// the row, and keeps what the record has done to this table.
+    ///
+    /// With `has_accepted_failures`, an earlier version may have passed failing rows on, so they are still taken back.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_failing_rows(&self, has_accepted_failures: bool) -> Self {
+        Self { failures: Failures::OfRow { has_accepted_failures }, ..self.clone() }
+    }
+
     /// The updates. `None` is a deletion.
     pub fn to_stream(&self) -> Stream<K, Option<V>> {
         self.changes.then("to_stream", &[], |cx, node, Record { key, value, timestamp }| {
@@ -155,7 +177,14 @@ impl<K: Data, V: Data> Table<K, V> {
         lookup: Lookup<K, V>,
         old: OldValues,
     ) -> Self {
-        Self { changes, lookup, stores: vec![store], row_store: None, old_values: vec![old] }
+        Self {
+            changes,
+            lookup,
+            stores: vec![store],
+            row_store: None,
+            old_values: vec![old],
+            failures: Failures::OfRecord,
+        }
     }
 
     /// A table whose rows are the entries of a plain store.
@@ -188,16 +217,25 @@ impl<K: Data, V: Data> Table<K, V> {
         let mut old_values = self.old_values.clone();
         old_values.push(own_old_values.clone());
 
+        let failures = self.failures;
         let changes = self.changes.then(name, &[], move |cx, node, Record { key, value: change, timestamp }| {
-            let new = change.new.and_then(|row| map(&key, row));
-            let old = change.old.filter(|_| own_old_values.are_wanted());
-            let old = cx.of_old_row(|| old.and_then(|row| map(&key, row)));
+            let map_new = || change.new.and_then(|row| map(&key, row));
+            let new = match failures {
+                Failures::OfRecord => map_new(),
+                Failures::OfRow { .. } => cx.row_or_skip(node, map_new)?,
+            };
+
+            let map_old = || change.old.filter(|_| own_old_values.are_wanted()).and_then(|row| map(&key, row));
+            let old = match failures {
+                Failures::OfRecord | Failures::OfRow { has_accepted_failures: true } => cx.of_old_row(map_old),
+                Failures::OfRow { has_accepted_failures: false } => cx.old_row_unless_skipped(map_old)?,
+            };
             if empty_changes == EmptyChanges::Dropped && new.is_none() && old.is_none() {
                 return Ok(());
             }
             cx.forward(node, Record::new(key, Change { new, old, is_latest: change.is_latest }, timestamp))
         });
-        Table { changes, lookup, stores: self.stores.clone(), row_store: None, old_values }
+        Table { changes, lookup, stores: self.stores.clone(), row_store: None, old_values, failures }
     }
 }
 

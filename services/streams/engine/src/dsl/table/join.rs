@@ -82,7 +82,14 @@ impl<K: Data, V: Data> Table<K, V> {
         let right = other.side(self, right_unmatched, old_values.clone(), flipped);
 
         let stores = [&self.stores[..], &other.stores].concat();
-        Table { changes: left.merge(&right), lookup, stores, row_store: None, old_values: vec![old_values] }
+        Table {
+            changes: left.merge(&right),
+            lookup,
+            stores,
+            row_store: None,
+            old_values: vec![old_values],
+            failures: super::Failures::OfRecord,
+        }
     }
 
     fn joined_lookup<R: Data, W: Data>(&self, other: &Table<K, R>, join: Joiner<V, R, W>) -> Lookup<K, W> {
