@@ -5,7 +5,8 @@
 //! too large: it becomes a *collection*, which has an entry for each *element*.
 //!
 //! A group of a table is deleted with its last row. Unless a call is `COUNT(*)`, the number of its rows follows the
-//! states. A group that an earlier release has stored lacks that number, and stays.
+//! states. A group that an earlier release has stored lacks that number, and stays. Last comes an array with an
+//! [`ExactSum`] for each call, if one adds up the doubles of a table.
 
 use std::borrow::Cow;
 
@@ -16,6 +17,7 @@ use highwater_streams_engine::{self as streams, CollectionId, ElementAggregate, 
 use smallvec::SmallVec;
 
 use super::collection::{Collection, Entries};
+use super::exact_sum::ExactSum;
 use super::{Row, extreme};
 use crate::observer::StepObserver;
 use crate::plan::Call;
@@ -144,12 +146,13 @@ impl StoredAccumulators {
     /// For calls that cannot grow.
     pub fn update_inline(&self, mut states: Row, row: Option<Row>, sign: i64) -> Row {
         let Some(row) = row else { return states };
-        for (call, state) in self.calls.0.iter().zip(&mut states.0) {
+        let mut sums = self.take_exact_sums(&mut states);
+        for (index, (call, state)) in self.calls.0.iter().zip(&mut states.0).enumerate() {
             if let Some(args) = self.arguments(call, &row.0, sign) {
-                self.update_call(call, state, &args, sign);
+                self.update_call(call, state, sums.get_mut(index), &args, sign);
             }
         }
-        self.count_row(&mut states, sign);
+        self.finish_row(&mut states, sums, sign);
         states
     }
 
@@ -161,11 +164,42 @@ impl StoredAccumulators {
         states
     }
 
-    fn update_call(&self, call: &Accumulator, state: &mut Value, args: &[Cow<'_, Value>], sign: i64) {
+    fn update_call(
+        &self,
+        call: &Accumulator,
+        state: &mut Value,
+        stored_sum: Option<&mut Value>,
+        args: &[Cow<'_, Value>],
+        sign: i64,
+    ) {
+        let stored_sum = stored_sum.filter(|_| call.sums_doubles());
+        let exact_sum = stored_sum.as_deref().and_then(|stored| ExactSum::of(state, stored));
+
         if call.aggregate.update(state, args, sign, &call.call.ty).is_err() && !self.is_over_table {
             self.fail_as_overflow(call);
         }
         call.apply_limit(state);
+
+        if let Some((mut sum, stored)) = exact_sum.zip(stored_sum)
+            && let Some(Value::Float64(term)) = args.first().map(|arg| &**arg)
+        {
+            sum.add(*term, sign as f64);
+            *stored = sum.store(state);
+        }
+    }
+
+    /// Removes the stored [`ExactSum`] of each call from a group's states. Empty if no call needs one.
+    fn take_exact_sums(&self, states: &mut Row) -> Vec<Value> {
+        let calls = &self.calls.0;
+        if !self.is_over_table || !calls.iter().any(Accumulator::sums_doubles) {
+            return Vec::new();
+        }
+
+        let follows_calls = states.0.len() > calls.len();
+        match states.0.pop_if(|last| follows_calls && matches!(last, Value::Array(_))) {
+            Some(Value::Array(sums)) => sums,
+            _ => self.calls.initial(),
+        }
     }
 
     fn merge_states(&self, call: &Accumulator, state: &mut Value, later: Value) {
@@ -185,9 +219,13 @@ impl StoredAccumulators {
         self.calls.0.iter().position(counts_rows).unwrap_or(self.calls.0.len())
     }
 
-    fn count_row(&self, states: &mut Row, sign: i64) {
+    /// Updates what follows the states of the calls.
+    fn finish_row(&self, states: &mut Row, exact_sums: Vec<Value>, sign: i64) {
         if let Some(Value::Int64(rows)) = states.0.get_mut(self.calls.0.len()) {
             *rows += sign;
+        }
+        if !exact_sums.is_empty() {
+            states.0.push(Value::Array(exact_sums));
         }
     }
 
@@ -203,7 +241,9 @@ impl StoredAccumulators {
     }
 
     fn apply(&self, states: &mut Row, row: &Row, sign: i64, store: &mut dyn Elements) -> streams::Result<()> {
-        for (call, state) in self.calls.0.iter().zip(&mut states.0).filter(|(call, _)| !call.call.keeps_values) {
+        let mut sums = self.take_exact_sums(states);
+        let calls = self.calls.0.iter().zip(&mut states.0).enumerate();
+        for (index, (call, state)) in calls.filter(|(_, (call, _))| !call.call.keeps_values) {
             let Some(args) = self.arguments(call, &row.0, sign) else { continue };
             if call.aggregate.ignores(&args) {
                 continue;
@@ -213,11 +253,11 @@ impl StoredAccumulators {
                 collection.add(&args[0], sign, store)?;
                 *state = collection.into_state();
             } else {
-                self.update_call(call, state, &args, sign);
+                self.update_call(call, state, sums.get_mut(index), &args, sign);
                 self.maybe_move_out(call, state, store)?;
             }
         }
-        self.count_row(states, sign);
+        self.finish_row(states, sums, sign);
         Ok(())
     }
 
@@ -351,6 +391,10 @@ impl Accumulator {
 
     fn arguments<'a>(&'a self, row: &'a [Value]) -> Result<SmallVec<[Cow<'a, Value>; 2]>> {
         self.args.iter().map(|arg| arg.eval(row)).collect::<Result<_>>().map_err(|error| self.about(&error))
+    }
+
+    fn sums_doubles(&self) -> bool {
+        self.call.ty == Type::Double && matches!(self.aggregate.name, "SUM" | "AVG")
     }
 
     /// Cuts an inline list or set to the limit that the user has set.

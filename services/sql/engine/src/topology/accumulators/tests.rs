@@ -208,3 +208,19 @@ fn a_sum_of_integers_is_wide_unless_the_query_must_keep_its_types() {
         assert_eq!(fixture.has_stopped("T"), venue == Venue::QueriesFile);
     }
 }
+
+#[test]
+fn a_corrected_double_leaves_no_error_in_the_sum_of_a_table() {
+    for other_call in ["COUNT(*)", "COUNT(v)", "MAX(v)"] {
+        let mut fixture = Fixture::default();
+        fixture.run(&format!(
+            "CREATE TABLE r (id INT PRIMARY KEY, g INT, v DOUBLE) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);
+             CREATE TABLE t AS SELECT g, {other_call} other, SUM(v) total, AVG(v) mean FROM r GROUP BY g;
+             INSERT INTO r VALUES (1, 1, 19.75), (2, 2, 0.1), (3, 1, NULL), (2, 1, 1e18), (2, 1, 5.0);"
+        ));
+        for test in ["g > 0", "g = 1"] {
+            let rows = fixture.rows(&format!("SELECT total, mean FROM t WHERE {test};"));
+            assert_eq!(rows, ["24.75|12.375"], "{other_call} {test}");
+        }
+    }
+}
