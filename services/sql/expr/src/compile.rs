@@ -121,6 +121,9 @@ impl Compiled {
             Op::Subquery(index) => Node::Constant(context.subqueries.get(*index).ok_or_else(malformed)?.clone()),
             Op::Lambda => return Self::compile(expr.args.first().ok_or_else(malformed)?, context, is_tested),
             Op::Variable(index) => Node::Variable(*index),
+            Op::Call(_) if let Some(strict) = without_internal_null_test(expr) => {
+                return Self::compile(&strict, context, is_tested);
+            }
             Op::Call(name) => {
                 let Some(function) = Function::named(name) else { fail!("this version has no function {name}") };
                 compile_call(function, expr, context, is_tested)?
@@ -204,6 +207,21 @@ impl Compiled {
         let result = self.owned(Frame { variables: &variables, ..frame })?;
         frame.charge(weight(&result)).map(|()| result)
     }
+}
+
+/// Rewrites the argument of `TOPK(a, b, k)`, in which the planner and not the author tests `a` with `IS NULL`, so that a
+/// failed conversion stays a failure. Plans keep that form, since a replacement must have the same calls as a stored plan.
+fn without_internal_null_test(expr: &Expr) -> Option<Expr> {
+    let (Type::Struct(fields), [test, null, packed]) = (&expr.ty, &expr.args[..]) else { return None };
+    let is_packed = expr.is_call("CASE") && fields.first().is_some_and(|(name, _)| name == "sort_col");
+    if !is_packed || !test.is_call("IS NULL") {
+        return None;
+    }
+
+    let rank = test.args.first()?;
+    let operands = vec![rank.clone(), Expr::literal(&Value::Null, rank.ty.clone())];
+    let has_rank = Expr::apply("IS DISTINCT FROM", Type::Boolean, operands);
+    Some(Expr::apply("CASE", expr.ty.clone(), vec![has_rank, packed.clone(), null.clone()]))
 }
 
 fn compile_call(function: &'static Function, expr: &Expr, context: &Context, is_tested: bool) -> Result<Node> {

@@ -183,3 +183,22 @@ fn plain_and_push_queries_fail_unless_the_session_skips() {
 fn a_push_query_shows_the_rows_before_an_unreadable_record() {
     assert_eq!(with_bad_record(UNREADABLE, SUMS).rows("SELECT n FROM s EMIT CHANGES LIMIT 1;"), ["10"]);
 }
+
+#[test]
+fn the_null_tests_of_the_planner_hide_no_failed_conversion() {
+    let join = "SELECT * FROM s FULL JOIN other WITHIN 1 SECOND ON CAST(s.k AS INT) = other.id";
+    for (kind, select) in [("TABLE", "SELECT n, TOPK(CAST(k AS INT), n, 2) top FROM s GROUP BY n"), ("STREAM", join)] {
+        let mut fixture = Fixture::default();
+        fixture.run(&format!(
+            "{SOURCE} CREATE STREAM other (id INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);
+             CREATE {kind} t AS {select};
+             INSERT INTO s VALUES ('7', 1), (NULL, 1);"
+        ));
+        assert!(!fixture.has_stopped("T"), "{select}");
+
+        fixture.run("INSERT INTO s VALUES ('seven', 1);");
+        assert!(fixture.has_stopped("T"), "{select}");
+        let error = fixture.try_rows(&format!("{select};")).unwrap_err();
+        assert!(error.contains("'seven' is not a value of INTEGER"), "{error}");
+    }
+}
