@@ -3,6 +3,8 @@
 import json
 import time
 
+from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 from harness import Broker, wait_for
 from servers import consume, produce
 from sql_server import SqlServer, declare
@@ -98,10 +100,67 @@ def a_rejected_result_is_skipped_by_the_key_of_ksqldb():
             expect_shares(server, 1, 2)
 
 
+def write_compressed(broker, value, timestamp):
+    keys = {"bootstrap.servers": broker.bootstrap, "compression.type": "zstd", "message.max.bytes": 5_000_000}
+    producer = Producer(keys)
+    producer.produce("sales", value, key=b"a", timestamp=timestamp)
+    assert producer.flush(30) == 0
+
+
+def set_limit(broker, topic, limit):
+    entry = ConfigEntry("max.message.bytes", str(limit), incremental_operation=AlterConfigOpType.SET)
+    resource = ConfigResource("topic", topic, incremental_configs=[entry])
+    admin = AdminClient({"bootstrap.servers": broker.bootstrap})
+    admin.incremental_alter_configs([resource])[resource].result()
+
+
+def a_large_dead_letter_is_whole_or_stops_the_query():
+    """The source takes the record only because it is compressed. Its letter was truncated to 1 KiB."""
+    large = json.dumps({"n": 0, "note": "x" * 1_500_000}).encode()
+    now = int(time.time() * 1000)
+    late = now - 3_600_000
+    script = declare("sales", "shop STRING KEY, n INT") + """
+    CREATE TABLE late AS SELECT shop, SUM(n) FROM sales WINDOW TUMBLING (SIZE 1 SECOND, GRACE PERIOD 1 SECOND)
+        GROUP BY shop;
+    SET 'highwater.on.error' = 'dead-letter';
+    CREATE STREAM shares AS SELECT 100 / n AS share FROM sales;
+    """
+    with Broker() as broker, SqlServer(broker) as server:
+        server.run(script)
+        write_compressed(broker, good(1), now)
+        write_compressed(broker, large, late)
+
+        sinks = ["LATE", "SHARES"]
+        wait_for("letters", lambda: all(query_of(server, sink)["deadLetterTopic"] for sink in sinks), 60)
+        topics = [query_of(server, sink)["deadLetterTopic"] for sink in sinks]
+
+        def are_whole(count):
+            letters = [consume(broker.bootstrap, topic) for topic in topics]
+            return all([letter.value() for letter in found] == [large] * count for found in letters)
+
+        def has_stopped(sink):
+            return "raising its max.message.bytes" in str(query_of(server, sink)["problems"])
+
+        wait_for("whole letters", lambda: are_whole(1), 60)
+        for topic in topics:
+            set_limit(broker, topic, 5000)
+        write_compressed(broker, large, late)
+        write_compressed(broker, good(2), now)
+        for sink in sinks:
+            wait_for(f"a stop of {sink}", lambda sink=sink: has_stopped(sink), 60)
+        expect_shares(server, 100)
+
+        for topic in topics:
+            set_limit(broker, topic, 2_000_000)
+        expect_shares(server, 100, 50)
+        wait_for("the second letters", lambda: are_whole(2), 60)
+
+
 def main():
     two_servers_stop_and_continue()
     a_headless_server_continues_by_its_file_or_its_keys()
     a_rejected_result_is_skipped_by_the_key_of_ksqldb()
+    a_large_dead_letter_is_whole_or_stops_the_query()
     print("queries stopped before bad records, and continued")
 
 

@@ -49,6 +49,7 @@ impl ErrorHandling {
 
         settings.on_unreadable = self.unreadable.map_or(settings.on_unreadable, possible);
         settings.on_failure = self.failed.map_or(settings.on_failure, possible);
+        settings.truncates_letters = !self.writes_dead_letters();
         settings.skips_unwritable = self.skips_unwritable;
         if !has_topic && self.failed == Some(Policy::Skip) {
             settings.on_late = Policy::Skip;

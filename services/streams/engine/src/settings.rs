@@ -200,6 +200,8 @@ pub struct Settings {
     pub on_late: Policy,
     /// `None` in a push query of SQL, which therefore fails at a late record.
     pub dead_letter_topic: Option<Arc<str>>,
+    /// Whether the letter of a failed record is truncated if the brokers reject the whole. Otherwise the member stops.
+    pub truncates_letters: bool,
     /// For SQL: whether a record is skipped if its result is too large or rejected, although `on_failure` is to fail.
     pub skips_unwritable: bool,
     /// For SQL: the records that are skipped if they fail, although their policy is to fail.
@@ -292,6 +294,7 @@ impl Settings {
             on_failure: policy(keys, "processing.exception.handler"),
             on_late: policy(keys, "late.record.handler"),
             dead_letter_topic: Some(dead_letter_topic(keys, application)?),
+            truncates_letters: true,
             skips_unwritable: false,
             skipped_records: Vec::new(),
             commits_before_failure: false,

@@ -264,7 +264,7 @@ impl Context<'_> {
         match self.policy(subject, reason) {
             Policy::Fail => return Err(error.caused_by(self.culprit(subject))),
             Policy::Skip => {}
-            Policy::DeadLetter => self.keep_as_dead_letter(subject, &message, Headers::new())?,
+            Policy::DeadLetter => self.keep_as_dead_letter(subject, reason, &message, Headers::new())?,
         }
         self.out.skipped = Some(message);
 
@@ -294,14 +294,22 @@ impl Context<'_> {
     pub(super) fn keep_as_dead_letter(
         &mut self,
         subject: Subject<'_>,
+        reason: DropReason,
         message: &str,
         more_headers: Headers,
     ) -> Result<()> {
         let settings = self.shared.settings;
         let Some(topic) = &settings.dead_letter_topic else { return Ok(()) };
         let headers = [self.error_headers(subject, message), more_headers].concat();
-        if let Err(why) = self.write_dead_letter(topic, subject, headers) {
-            fail!(Topic, "{message}; its dead letter cannot be written to topic {topic}: {why}");
+
+        // Late records become letters by default, so nobody has agreed to lose a part of one.
+        let may_truncate = settings.truncates_letters && reason != DropReason::Late;
+        if let Err(why) = self.write_dead_letter(topic, subject, headers, may_truncate) {
+            fail!(
+                Topic,
+                "{message}; its dead letter cannot be written to topic {topic}: {why}. Nothing is lost: let that topic \
+                 take the letter, a large one by raising its max.message.bytes"
+            );
         }
         Ok(())
     }
@@ -314,12 +322,13 @@ impl Context<'_> {
         }
     }
 
-    /// Writes the original bytes, or their start if the brokers reject the whole. Returns why they reject that too.
+    /// Writes the original bytes, or else their start if that is allowed. Returns why the brokers reject the letter.
     fn write_dead_letter(
         &mut self,
         topic: &Arc<str>,
         subject: Subject<'_>,
         error_headers: Headers,
+        may_truncate: bool,
     ) -> Result<(), String> {
         let Fetched { key, value, headers, .. } = subject.record.clone();
         let own_headers = headers.len();
@@ -330,7 +339,10 @@ impl Context<'_> {
             letter.value = Some(value.into());
         }
 
-        if self.out.rejections.screen(&letter, None).is_some() {
+        if let Some(why) = self.out.rejections.screen(&letter, None) {
+            if !may_truncate {
+                return Err(why);
+            }
             letter.key = letter.key.as_ref().map(excerpt);
             letter.value = letter.value.as_ref().map(excerpt);
             letter.headers.drain(..own_headers);

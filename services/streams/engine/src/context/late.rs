@@ -81,7 +81,7 @@ impl Context<'_> {
         }
 
         let headers = vec![error_header("timestamp", &record.timestamp), error_header("records", &records)];
-        self.keep_as_dead_letter(subject, &message, headers)
+        self.keep_as_dead_letter(subject, DropReason::Late, &message, headers)
     }
 }
 

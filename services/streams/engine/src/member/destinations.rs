@@ -2,7 +2,7 @@
 //!
 //! The producer creates no topic, since it would bring a deleted changelog back with the brokers' defaults. It waits for
 //! a missing one. So the member asks about the topics of records that are not acknowledged promptly, which lets the
-//! brokers auto-create them. The dead-letter topic is created in any case, like other outputs.
+//! brokers auto-create them. The dead-letter topic is created in any case, and with a size limit of its own.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,6 +27,9 @@ const REQUEST_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a topic may be unknown, since a broker's metadata can be behind.
 const MISSING_TIMEOUT: Duration = Duration::from_secs(3);
 const CREATE_TIMEOUT_MS: i32 = 10_000;
+/// An input's limit is for compressed bytes, so its records can be far larger. This is within the brokers' default
+/// for the size of a request.
+const LETTER_LIMIT: (&str, &str) = ("max.message.bytes", "67108864");
 
 /// Checks that the computed and dead-letter topics exist.
 #[derive(Default)]
@@ -40,6 +43,8 @@ pub(super) struct Destinations {
     creating: Option<CommandId>,
     /// Why the dead-letter topic cannot be created.
     creation_error: Option<ErrorCode>,
+    /// Whether the brokers have refused [`LETTER_LIMIT`]. The topic then gets their default.
+    is_limit_refused: bool,
     unknown_since: BTreeMap<Arc<str>, Instant>,
 }
 
@@ -79,8 +84,12 @@ impl Destinations {
 
         let declared = &shared.layout.names;
         let in_use = transaction.destinations.iter().filter(|topic| !declared.contains(topic));
-        let mut request = admin::topics::describe(in_use.chain(missing.keys()));
-        request.allow_auto_topic_creation = self.may_auto_create;
+        let topics: Vec<_> = in_use.chain(missing.keys()).collect();
+
+        // The brokers would create the dead-letter topic with their default limit.
+        let has_computed = topics.iter().any(|topic| Some(*topic) != self.dead_letter_topic.as_ref());
+        let mut request = admin::topics::describe(topics);
+        request.allow_auto_topic_creation = self.may_auto_create && (has_computed || self.creation_error.is_some());
         self.describing = Some(requests.call(Target::Any, request));
     }
 
@@ -128,7 +137,8 @@ impl Destinations {
             return Some("the topic does not exist".to_owned());
         }
         if self.creating.is_none() {
-            let topics = vec![admin::topics::new_topic(topic, -1, self.replication_factor, [])];
+            let limit = (!self.is_limit_refused).then_some(LETTER_LIMIT);
+            let topics = vec![admin::topics::new_topic(topic, -1, self.replication_factor, limit)];
             let request = admin::topics::create(topics, CREATE_TIMEOUT_MS);
             self.creating = Some(requests.call(Target::Controller, request));
         }
@@ -141,6 +151,11 @@ impl Destinations {
         let code = ErrorCode::try_from(result.error_code).unwrap_or(ErrorCode::UnknownServerError);
         if code == ErrorCode::None {
             out.lines.push((Level::Info, format!("created topic {}", result.name)));
+        }
+
+        if matches!(code, ErrorCode::PolicyViolation | ErrorCode::InvalidConfig) && !self.is_limit_refused {
+            self.is_limit_refused = true;
+            return;
         }
 
         // Another member has been faster, or brokers are down.
