@@ -123,7 +123,7 @@ def a_large_dead_letter_is_whole_or_stops_the_query():
     CREATE TABLE late AS SELECT shop, SUM(n) FROM sales WINDOW TUMBLING (SIZE 1 SECOND, GRACE PERIOD 1 SECOND)
         GROUP BY shop;
     SET 'highwater.on.error' = 'dead-letter';
-    CREATE STREAM shares AS SELECT 100 / n AS share FROM sales;
+    CREATE STREAM shares AS SELECT shop, 100 / n AS share FROM sales;
     """
     with Broker() as broker, SqlServer(broker) as server:
         server.run(script)
