@@ -63,7 +63,9 @@ impl Plan {
 /// Whether the state of a table's query gives the rows that the query has left in its topic.
 fn agrees_with_topic(query: &PersistentQuery, plan: &Plan) -> bool {
     // A result that the user has skipped is deleted from the topic, and stays in the state.
-    let may_have_skipped = query.properties.contains_key(ON_ERROR) || !query.skipped_records.is_empty();
+    // Even `stop` may have followed another choice. The key is empty if the server had none when the query was created.
+    let has_chosen = query.properties.get(ON_ERROR).is_some_and(|choice| !choice.is_empty());
+    let may_have_skipped = has_chosen || !query.skipped_records.is_empty();
     if query.has_older_results || may_have_skipped && plan.root.has_retractions() {
         return false;
     }
