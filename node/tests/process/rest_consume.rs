@@ -228,6 +228,19 @@ fn a_subscriber_skips_only_the_records_from_before_its_group() {
 }
 
 #[test]
+fn a_subscriber_reads_a_topic_that_is_created_again_from_its_start() {
+    let (fixture, client) = start("1", "1\n");
+    let consumer = client.create("g", json!({"format": "json"}));
+    consumer.ok("POST /subscription", json!({"topics": ["t"]}));
+    until(|| consumer.get("/records") == json!([]) && consumer.committed() == 1);
+
+    fixture.lines(&["topic", "delete", "t"]);
+    fixture.lines(&["topic", "create", "t", "--partitions", "1"]);
+    produce(&fixture, "2\n");
+    assert_eq!(values(&consumer.take(1)), json!([2]));
+}
+
+#[test]
 fn a_request_whose_caller_has_gone_takes_no_records() {
     let (fixture, client) = start("1", "");
     let consumer = client.subscribe("g", true);

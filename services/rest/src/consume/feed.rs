@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::ops::Bound;
 use std::pin::pin;
+use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -27,7 +28,9 @@ use highwater_wire::records::Record;
 use super::backlog::Backlog;
 use super::cluster::{Boundary, Cluster, Commits, Partitions};
 use super::fetcher::{FetchEvent, Fetcher};
+use super::history::History;
 use super::settings::Settings;
+use crate::Proxy;
 use crate::failure::Failure;
 use crate::session::{CALL_TIMEOUT, client_config};
 
@@ -43,7 +46,8 @@ pub(super) struct Feed {
     fetcher: Fetcher,
     reset: Boundary,
     /// If set, the only assigned partitions that `reset` applies to. The others begin at their start.
-    history: Option<Partitions>,
+    history: Option<History>,
+    proxy: Rc<Proxy>,
     phase: Phase,
     partitions: BTreeMap<TopicPartition, Partition>,
     /// The partition that was read last.
@@ -103,6 +107,7 @@ impl Feed {
             fetcher: Fetcher::new(&cluster.proxy, &cluster.caller, &config),
             reset: settings.reset,
             history: None,
+            proxy: Rc::clone(&cluster.proxy),
             phase: Phase::Standalone,
             partitions: BTreeMap::new(),
             reading: None,
@@ -124,7 +129,7 @@ impl Feed {
         self.partitions.keys().cloned().collect()
     }
 
-    pub(super) fn join(&mut self, group: String, topics: Vec<String>, history: Option<Partitions>) {
+    pub(super) fn join(&mut self, group: String, topics: Vec<String>, history: Option<History>) {
         assert!(self.phase == Phase::Standalone && self.partitions.is_empty(), "only a new feed joins a group");
         self.phase = Phase::Joining;
         self.history = history;
@@ -374,9 +379,10 @@ impl Feed {
         self.phase = Phase::Member;
         self.is_dormant = false;
 
+        let image = self.proxy.host.image();
         let mut operations = Vec::new();
         for (partition, committed) in partitions {
-            let is_new = self.history.as_ref().is_some_and(|history| !history.contains(&partition));
+            let is_new = self.history.as_ref().is_some_and(|history| !history.includes(&partition, &image));
             let reset = match self.reset {
                 Boundary::End if !is_new => Position::Latest,
                 Boundary::Start | Boundary::End => Position::Earliest,

@@ -7,12 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use highwater_base::ids::{PartitionIndex, TopicId};
 use highwater_client_machine::TopicPartition;
+use highwater_metadata::Image;
 
-use super::cluster::{Cluster, Partitions};
+use super::cluster::Cluster;
 use crate::failure::Failure;
 
 /// The topics that a group had not read when an instance subscribed, each with its id and its partition count then.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct History(BTreeMap<String, (TopicId, usize)>);
 
 impl History {
@@ -33,15 +34,10 @@ impl History {
         Ok(Self(unread))
     }
 
-    /// The partitions that start at their end.
-    pub(super) fn partitions(&self, cluster: &Cluster) -> Partitions {
-        let image = cluster.proxy.host.image();
-        let mut partitions = Partitions::new();
-        for (name, &(id, count)) in &self.0 {
-            if image.topic(name).is_some_and(|topic| topic.id == id) {
-                partitions.extend((0..).take(count).map(|index| TopicPartition::new(name, PartitionIndex(index))));
-            }
-        }
-        partitions
+    /// Whether a partition was there at the subscription, and so starts at its end.
+    pub(super) fn includes(&self, partition: &TopicPartition, image: &Image) -> bool {
+        let Some(&(id, count)) = self.0.get(&partition.topic) else { return false };
+        let is_same_topic = image.topic(&partition.topic).is_some_and(|topic| topic.id == id);
+        is_same_topic && usize::try_from(partition.index.0).is_ok_and(|index| index < count)
     }
 }

@@ -220,8 +220,7 @@ impl Instance {
     async fn rejoin(&mut self) {
         self.stop().await;
         if !self.topics.is_empty() {
-            let history = self.history.as_ref().map(|history| history.partitions(&self.cluster));
-            self.feed.join(self.group.clone(), self.topics.iter().cloned().collect(), history);
+            self.feed.join(self.group.clone(), self.topics.iter().cloned().collect(), self.history.clone());
         }
     }
 
