@@ -333,11 +333,12 @@ await check(async () => {
       await run("DROP STREAM tea DELETE TOPIC;", "removed for all users");
       await admin.click("Run");
       await admin.sees("was dropped");
-      await run(
-        "CREATE TABLE nobody AS SELECT NULLIF(item, item) AS k, COUNT(*) FROM orders GROUP BY NULLIF(item, item);",
-        /\d null key/,
-      );
-      await platform.send(`${platform.console}api/sql`, "POST", { sql: "DROP TABLE nobody DELETE TOPIC;" });
+      await run("CREATE STREAM ratios AS SELECT 1 / (quantity - quantity) AS r FROM orders;", "Stopped at a record");
+      const [stopped] = (await admin.rows("queries")).find((row) => row[0].startsWith("CSAS_RATIOS"));
+      await admin.click("Skip record", stopped);
+      await admin.sees(`${stopped} continues.`);
+      await run(`ALTER QUERY ${stopped} ON ERROR SKIP;`, /\d\d failed/);
+      await platform.send(`${platform.console}api/sql`, "POST", { sql: "DROP STREAM ratios DELETE TOPIC;" });
     },
 
     async "users, ACLs and quotas are managed, and a denial is explained"() {
