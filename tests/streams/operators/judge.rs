@@ -32,8 +32,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let number = |index: usize| words[index].parse().map(Duration::from_millis);
         let builder = Builder::new();
         define(&builder, words[0], Numbers { size: number(1)?, second: number(2)?, grace: number(3)? });
-        let (mut driver, mut steps) =
-            (TestDriver::with_config(&builder.build()?, [("late.record.handler", "skip")])?, Vec::new());
+
+        // Kafka Streams drops late records, and those whose group is null.
+        let skipping = [("late.record.handler", "skip"), ("processing.exception.handler", "skip")];
+        let mut driver = TestDriver::with_config(&builder.build()?, skipping)?;
+        let mut steps = Vec::new();
         for record in &words[4..] {
             let parts: Vec<_> = record.split(',').collect();
             let [key, value] = [parts[1], parts[2]].map(|word| (word != "-").then(|| word.to_owned()));
