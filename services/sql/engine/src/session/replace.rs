@@ -26,7 +26,15 @@ impl Plan {
         self.sink.as_ref().filter(|sink| sink.source.kind == SourceKind::Table)?;
         let steps = self.root.steps().into_iter().filter(|step| step.operation != Operation::Repartition);
         let columns = self.columns.iter().map(|(name, ty)| format!("{name} {ty}"));
-        Some(crc32fast::hash(list(steps.map(Step::to_string).chain(columns)).as_bytes()))
+
+        // A source that is only renamed gives the same rows.
+        let describe = |step: &Step| match &step.operation {
+            Operation::Scan(source, _) => {
+                format!("Scan {} {} ({})", source.kind.noun(), source.topic, list(column_names(step)))
+            }
+            _ => step.to_string(),
+        };
+        Some(crc32fast::hash(list(steps.map(describe).chain(columns)).as_bytes()))
     }
 }
 
