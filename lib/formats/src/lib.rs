@@ -11,6 +11,7 @@ pub mod delimited;
 pub mod framing;
 pub mod json;
 pub mod json_schema;
+mod meaning;
 pub mod model;
 mod parsed;
 pub mod protobuf;

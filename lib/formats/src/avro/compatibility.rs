@@ -10,7 +10,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::graph::{Field, Graph, Logical, Named, Node, NodeId, Primitive, Record, Shape, Union};
-use crate::{CLOSURE_BYTES_MAX, INCOMPATIBILITIES_MAX, Incompatibility};
+use super::to_connect::text;
+use crate::{CLOSURE_BYTES_MAX, INCOMPATIBILITIES_MAX, Incompatibility, meaning};
 
 /// The budget of one comparison, in bytes of names looked up. Only types that meet many different types exhaust it.
 const COST_MAX: usize = 8 * CLOSURE_BYTES_MAX;
@@ -171,11 +172,10 @@ impl<'a> Comparison<'a> {
             let writer = &self.writer[pair.writer];
             if let Some(ours) = meaning_beside(reader, writer)
                 && let Some(theirs) = meaning_beside(writer, reader)
-                && ours != theirs
+                && meaning::differs(&ours, &theirs)
             {
                 let path = if path.is_empty() { "/" } else { &path };
-                let message = format!("the reader's {ours} misreads the writer's {theirs}");
-                found.push(Incompatibility { rule: "LOGICAL_TYPE_MISMATCH", path: path.into(), message });
+                found.push(meaning::mismatch(path, &ours, &theirs));
             }
             pending.extend(self.conditions(pair).into_iter().rev().map(|condition| (path.len(), condition)));
         }
@@ -366,13 +366,12 @@ fn readers(writer: Primitive) -> &'static [Primitive] {
 }
 
 /// What the values of a type with a logical type mean. A decimal's precision only bounds them.
-fn meaning(node: &Node) -> Option<String> {
+fn logical_meaning(node: &Node) -> Option<String> {
     if let Some(Logical::Decimal { scale, .. }) = node.logical {
         return Some(format!("decimal with scale {scale}"));
     }
 
-    let (_, name) = node.properties.iter().find(|(key, _)| key == "logicalType")?;
-    let name = name.as_str()?;
+    let name = text(&node.properties, "logicalType")?;
     // The codecs take these for their underlying types, but newer readers know them.
     let is_newer = matches!(
         (&node.shape, name),
@@ -384,13 +383,15 @@ fn meaning(node: &Node) -> Option<String> {
     (node.logical.is_some() || is_newer).then(|| name.to_owned())
 }
 
-/// The same, where text has a meaning beside bytes with a logical type: Avro promotes one to the other unchanged.
+/// The same, or else the time type that Connect's converter names. Text has a meaning beside bytes with a logical type:
+/// Avro promotes one to the other unchanged.
 fn meaning_beside(node: &Node, other: &Node) -> Option<String> {
     let is_text_beside_bytes = matches!(
         (&node.shape, &other.shape),
         (Shape::Primitive(Primitive::String), Shape::Primitive(Primitive::Bytes))
     );
-    meaning(node).or_else(|| is_text_beside_bytes.then(|| "string".to_owned()))
+    let temporal = text(&node.properties, "connect.name").filter(|name| meaning::is_temporal(name));
+    logical_meaning(node).or_else(|| temporal.or(is_text_beside_bytes.then_some("string")).map(str::to_owned))
 }
 
 fn size(reader: usize, writer: usize) -> Option<Condition> {

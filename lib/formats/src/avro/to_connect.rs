@@ -69,6 +69,6 @@ fn property<'a>(properties: &'a Properties, name: &str) -> Option<&'a Json> {
     properties.iter().find(|(key, _)| key == name).map(|(_, value)| value)
 }
 
-fn text<'a>(properties: &'a Properties, name: &str) -> Option<&'a str> {
+pub(super) fn text<'a>(properties: &'a Properties, name: &str) -> Option<&'a str> {
     property(properties, name)?.as_str()
 }

@@ -62,6 +62,30 @@ fn round_trip(encoding: &Encoding, value: &Value) -> Result<(Arc<Schema>, Value)
     Ok((Arc::clone(decoding.schema()), decoding.decode(&payload)?))
 }
 
+/// A captured column goes from `DATETIME(3)` to `DATETIME(6)`. Both are 64-bit integers, and only their names differ.
+#[test]
+fn a_column_that_changes_its_unit_is_incompatible_in_every_language() {
+    for language in SchemaType::ALL {
+        let table = |name: &str| {
+            let mut builder = SchemaBuilder::default();
+            let row = builder.declare("shop.Value");
+            builder.define(row, vec![Field::new("at", named(name, Kind::Int64))]);
+            let schema = builder.finish(Kind::Struct(row).into());
+            Encoding::derive(language, &schema, Options::default()).unwrap().target().clone()
+        };
+        let rules = |reader: &str, writer: &str| -> Vec<&'static str> {
+            table(reader).check_reads(&table(writer)).iter().map(|found| found.rule).collect()
+        };
+        let micros = "io.debezium.time.MicroTimestamp";
+
+        assert_eq!(rules(micros, "io.debezium.time.Timestamp"), ["LOGICAL_TYPE_MISMATCH"], "{language}");
+        assert_eq!(rules(micros, "time-micros"), ["LOGICAL_TYPE_MISMATCH"], "{language}");
+        for harmless in [micros, "timestamp-micros", "com.example.Created"] {
+            assert!(rules(micros, harmless).is_empty(), "{language}: {harmless}");
+        }
+    }
+}
+
 #[test]
 fn an_envelope_keeps_its_names_types_and_values_in_every_language() {
     let (schema, value) = envelope();

@@ -10,6 +10,7 @@
 mod arrays;
 mod combined;
 mod equality;
+mod meanings;
 mod objects;
 mod scalars;
 mod written;
@@ -42,17 +43,10 @@ pub(super) fn check(reader: &Graph, writer: &Graph, is_lenient: bool) -> Vec<Inc
         equalities: BTreeMap::new(),
         patterns: BTreeMap::new(),
     };
-    let Ok(findings) = comparison.compare_with(Graph::ROOT, [Graph::ROOT]) else {
+    comparison.incompatibilities().unwrap_or_else(|TooComplex| {
         let message = format!("the comparison needs more than {STEPS_MAX} steps or {NESTING_MAX} levels");
-        return vec![Incompatibility { rule: "COMPARISON_TOO_COMPLEX", path: "#".to_owned(), message }];
-    };
-
-    let report = |finding: &Rc<Finding>| Incompatibility {
-        rule: finding.rule,
-        path: reader.path(finding.node) + &finding.step,
-        message: finding.message.clone(),
-    };
-    findings.0.iter().map(report).collect()
+        vec![Incompatibility { rule: "COMPARISON_TOO_COMPLEX", path: "#".to_owned(), message }]
+    })
 }
 
 /// The comparison has reached one of its limits.
@@ -110,6 +104,20 @@ struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
+    fn incompatibilities(&mut self) -> Bounded<Vec<Incompatibility>> {
+        let findings = self.compare_with(Graph::ROOT, [Graph::ROOT])?;
+        if findings.is_empty() {
+            return self.logical_changes();
+        }
+
+        let report = |finding: &Rc<Finding>| Incompatibility {
+            rule: finding.rule,
+            path: self.reader.path(finding.node) + &finding.step,
+            message: finding.message.clone(),
+        };
+        Ok(findings.0.iter().map(report).collect())
+    }
+
     fn charge(&mut self, steps: usize) -> Bounded<()> {
         self.steps += steps;
         if self.steps > STEPS_MAX || self.nesting > NESTING_MAX { Err(TooComplex) } else { Ok(()) }

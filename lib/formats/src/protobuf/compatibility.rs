@@ -12,7 +12,8 @@ use prost_reflect::{Cardinality, FileDescriptor, Kind, MessageDescriptor, OneofD
 
 use super::edition::Features;
 use super::field::{Field, type_name};
-use crate::{INCOMPATIBILITIES_MAX, Incompatibility};
+use super::to_connect::{NAME, params};
+use crate::{INCOMPATIBILITIES_MAX, Incompatibility, meaning};
 
 pub(super) fn check(reader: &FileDescriptor, writer: &FileDescriptor) -> Vec<Incompatibility> {
     let mut comparison = Comparison::default();
@@ -134,6 +135,14 @@ impl Comparison {
         if is_numeric && is_repeated(reader) != is_repeated(writer) {
             self.report("FIELD_NUMERIC_LABEL_CHANGED", path, difference());
         }
+
+        if self.found.len() < INCOMPATIBILITIES_MAX
+            && let Some(ours) = temporal_name(reader)
+            && let Some(theirs) = temporal_name(writer)
+            && meaning::differs(&ours, &theirs)
+        {
+            self.found.push(meaning::mismatch(path, &ours, &theirs));
+        }
     }
 
     /// Returns the rule that the types break. If they are messages of one name, those are compared later.
@@ -235,6 +244,11 @@ fn is_delimited(field: &Field) -> bool {
 
 fn is_repeated(field: &Field) -> bool {
     field.cardinality() == Cardinality::Repeated
+}
+
+/// The time type that Connect's converter names in the field's options.
+fn temporal_name(field: &Field) -> Option<String> {
+    params(&field.options(), "confluent.field_meta").remove(NAME).filter(|name| meaning::is_temporal(name))
 }
 
 fn describe(field: &Field) -> String {

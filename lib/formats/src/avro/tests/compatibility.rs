@@ -138,6 +138,8 @@ fn a_logical_type_is_incompatible_only_if_its_values_change_their_meaning() {
     };
     let long = |name: &str| format!("{{'type':'long','logicalType':'{name}'}}");
     let millis = long("timestamp-millis");
+    let debezium = |ty: &str, name: &str| format!("{{'type':'{ty}','connect.name':'io.debezium.time.{name}'}}");
+    let connect = "{'type':'long','connect.name':'org.apache.kafka.connect.data.Timestamp'}";
 
     for (old, new) in [
         (decimal(9, 2), decimal(9, 4)),
@@ -149,8 +151,25 @@ fn a_logical_type_is_incompatible_only_if_its_values_change_their_meaning() {
         (millis.clone(), long("timestamp-nanos")),
         (long("timestamp-nanos"), long("local-timestamp-nanos")),
         (millis.clone(), format!("{},'double'", long("timestamp-micros"))),
+        (debezium("long", "MicroTimestamp"), millis.clone()),
+        (debezium("long", "MicroTimestamp"), connect.to_owned()),
+        (debezium("int", "Date"), debezium("long", "Timestamp")),
+        (debezium("int", "Time"), debezium("long", "MicroTime")),
+        (debezium("int", "Year"), debezium("int", "Date")),
+        (debezium("string", "ZonedTime"), debezium("string", "ZonedTimestamp")),
     ] {
         assert_eq!(changes(&old, &new), ["LOGICAL_TYPE_MISMATCH /fields/1/type"], "{old} to {new}");
+    }
+    for (old, new) in [
+        (debezium("long", "Timestamp"), millis.clone()),
+        (debezium("long", "Timestamp"), connect.to_owned()),
+        (debezium("long", "MicroTimestamp"), long("local-timestamp-micros")),
+        (debezium("long", "MicroTime"), long("time-micros")),
+        (debezium("string", "IsoTimestamp"), debezium("string", "ZonedTimestamp")),
+        (debezium("long", "Timestamp"), "{'type':'long','connect.name':'com.example.Created'}".to_owned()),
+    ] {
+        assert!(changes(&old, &new).is_empty(), "{old} to {new}");
+        assert!(changes(&new, &old).is_empty(), "{new} to {old}");
     }
     assert!(changes(&decimal(9, 2), &decimal(12, 2)).is_empty());
     assert!(changes("'long'", &millis).is_empty());
