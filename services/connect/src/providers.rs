@@ -177,7 +177,7 @@ impl Providers {
                 .with_remedy("Give the connector a variable of its own."));
         }
 
-        let is_allowed = allowlist.map_or(is_operators, |pattern| pattern.matches(name));
+        let is_allowed = allowlist.map_or(Ok(is_operators), |pattern| pattern.matches(name))?;
         if !is_allowed {
             return Err(Error::config("this worker does not allow the variable")
                 .with_remedy("Add it to the provider's param.allowlist.pattern in the worker's file."));

@@ -43,9 +43,9 @@ impl Pattern {
         })
     }
 
-    /// A name that exhausts the limit on backtracking does not match.
-    pub fn matches(&self, name: &str) -> bool {
-        self.0.matches(name).unwrap_or(false)
+    /// Fails if the name exhausts the limit on backtracking.
+    pub fn matches(&self, name: &str) -> Result<bool> {
+        self.0.matches(name).map_err(|error| failed(format!("cannot match {name}: {error}.")))
     }
 }
 

@@ -1,5 +1,7 @@
 //! Regular expressions as Java's configurations use them.
 
+use std::sync::{Arc, OnceLock};
+
 use highwater_regex::{Regex, Replacement};
 
 use crate::{Error, Result};
@@ -9,7 +11,12 @@ const PATTERN_BYTES_MAX: usize = 64 * 1024;
 
 /// A regular expression of Java, whose matching takes bounded work.
 #[derive(Clone, Debug)]
-pub struct Pattern(Regex);
+pub struct Pattern {
+    regex: Regex,
+    source: Arc<str>,
+    /// The first error of [`Self::selects`]. Clones share it.
+    failure: Arc<OnceLock<Error>>,
+}
 
 impl Pattern {
     /// Compiles a pattern.
@@ -17,7 +24,9 @@ impl Pattern {
         if pattern.len() > PATTERN_BYTES_MAX {
             return Err(Error::config(format_args!("the pattern is longer than {PATTERN_BYTES_MAX} bytes")));
         }
-        Regex::new(pattern).map(Self).map_err(Error::config)
+
+        let regex = Regex::new(pattern).map_err(Error::config)?;
+        Ok(Self { regex, source: pattern.into(), failure: Arc::default() })
     }
 
     /// Compiles a pattern that ignores the case of ASCII letters, as with Java's `CASE_INSENSITIVE`.
@@ -25,15 +34,42 @@ impl Pattern {
         Self::new(&format!("(?i){pattern}"))
     }
 
-    /// Whether the whole text matches, as in Java's `Matcher.matches`. A match that takes too much work fails.
-    pub fn matches(&self, text: &str) -> bool {
-        self.0.matches(text).unwrap_or(false)
+    /// Whether the whole name matches, as in Java's `Matcher.matches`. Too much work is an error that quotes the name.
+    pub fn matches(&self, name: &str) -> Result<bool> {
+        self.regex.matches(name).map_err(|error| {
+            Error::config(format_args!("cannot match {name:.250} with {:.250}: {error}", self.source))
+                .with_remedy("Simplify the pattern.")
+        })
+    }
+
+    /// Whether one of the names matches.
+    pub fn matches_any(&self, names: impl IntoIterator<Item = impl AsRef<str>>) -> Result<bool> {
+        for name in names {
+            if self.matches(name.as_ref())? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// [`Self::matches`] as a predicate, for filters that are consulted in many places. An error is deferred: call
+    /// [`Self::check`] before anything that depends on the result is written or sent.
+    pub fn selects(&self, name: &str) -> bool {
+        self.matches(name).unwrap_or_else(|error| {
+            self.failure.get_or_init(|| error);
+            false
+        })
+    }
+
+    /// Fails if a call of [`Self::selects`] has failed.
+    pub fn check(&self) -> Result<()> {
+        self.failure.get().cloned().map_or(Ok(()), Err)
     }
 
     /// Refuses a replacement that reads a group which Java may fill differently. As in Java, other mistakes show only
     /// when the replacement is used.
     pub fn check_groups_of(&self, replacement: &str) -> Result<()> {
-        match Replacement::new(replacement, &self.0) {
+        match Replacement::new(replacement, &self.regex) {
             Err(error @ highwater_regex::Error::UnreadableGroup(..)) => Err(Error::config(error)),
             _ => Ok(()),
         }
@@ -41,16 +77,16 @@ impl Pattern {
 
     /// Java's `Matcher.replaceFirst`: the replacement refers to groups by `$1` or `${name}`, and escapes with `\`.
     pub fn replace_first(&self, text: &str, replacement: &str) -> Result<String> {
-        self.0.replace_first(text, &self.replacement(replacement)?).map_err(Error::data)
+        self.regex.replace_first(text, &self.replacement(replacement)?).map_err(Error::data)
     }
 
     /// Java's `Matcher.replaceAll`.
     pub fn replace_all(&self, text: &str, replacement: &str) -> Result<String> {
-        self.0.replace_all(text, &self.replacement(replacement)?).map_err(Error::data)
+        self.regex.replace_all(text, &self.replacement(replacement)?).map_err(Error::data)
     }
 
     fn replacement(&self, replacement: &str) -> Result<Replacement> {
-        Replacement::new(replacement, &self.0).map_err(Error::config)
+        Replacement::new(replacement, &self.regex).map_err(Error::config)
     }
 }
 
@@ -60,11 +96,24 @@ mod tests {
 
     #[test]
     fn the_whole_text_must_match() {
-        let matches = |pattern, text| Pattern::new(pattern).unwrap().matches(text);
+        let matches = |pattern, text| Pattern::new(pattern).unwrap().matches(text).unwrap();
         assert!(matches("a|ab", "ab") && !matches("a", "ab"));
         assert!(matches("(?!_).*", "orders") && !matches("(?!_).*", "_schemas"));
         assert!(matches(r"\Qa.b\E\d", "a.b1") && !matches(r"\Qa.b\E\d", "axb1"));
         assert!(matches(r"[\w-.]+", "shop.orders-1") && !matches(r"\w+", "Zoë"));
+    }
+
+    #[test]
+    fn too_much_backtracking_is_an_error_at_once_or_at_the_check() {
+        let pattern = Pattern::new(r"(a|aa)+\1b").unwrap();
+        let name = format!("{}cb", "a".repeat(50));
+        let error = pattern.matches(&name).unwrap_err();
+        assert!(error.cause.contains(&name) && error.cause.ends_with("too much backtracking"), "{error}");
+
+        assert!(pattern.selects("aab"));
+        assert_eq!(pattern.check(), Ok(()));
+        pattern.selects(&name);
+        assert_eq!(pattern.check(), Err(error));
     }
 
     #[test]

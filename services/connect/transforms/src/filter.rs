@@ -68,6 +68,6 @@ struct TopicNameMatches(Pattern);
 
 impl Predicate for TopicNameMatches {
     fn test(&mut self, record: &Record) -> Result<bool> {
-        Ok(self.0.matches(&record.topic))
+        self.0.matches(&record.topic)
     }
 }

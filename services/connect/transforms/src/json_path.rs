@@ -114,7 +114,7 @@ impl<'a> Evaluation<'a> {
             Condition::Not(condition) => !self.holds(condition, current)?,
             Condition::Exists(path) => has_value(&self.follow(path, current)?),
             Condition::Matches(operand, pattern) => {
-                self.value(operand, current)?.is_some_and(|json| matches_pattern(&json, pattern))
+                self.value(operand, current)?.map_or(Ok(false), |json| matches_pattern(&json, pattern))?
             }
             Condition::Compares(left, operator, right) => {
                 let Some(left) = self.value(left, current)? else { return Ok(false) };
@@ -182,11 +182,19 @@ fn add_descendants<'a>(json: &'a Json, found: &mut Vec<&'a Json>) {
     }
 }
 
-fn matches_pattern(json: &Json, pattern: &Pattern) -> bool {
+fn matches_pattern(json: &Json, pattern: &Pattern) -> Result<bool> {
+    // The pattern's own error would quote the record's value.
+    let matches = |text: &str| {
+        pattern.matches(text).map_err(|_| Error::data("the regular expression needs too much backtracking"))
+    };
+
     match json {
-        Json::String(text) => pattern.matches(text),
-        Json::Number(_) | Json::Bool(_) => pattern.matches(&json.to_string()),
-        Json::Array(items) => items.iter().any(|item| matches_pattern(item, pattern)),
-        Json::Null | Json::Object(_) => false,
+        Json::String(text) => matches(text),
+        Json::Number(_) | Json::Bool(_) => matches(&json.to_string()),
+        Json::Array(items) => {
+            let mut outcomes = items.iter().map(|item| matches_pattern(item, pattern));
+            outcomes.find(|outcome| *outcome != Ok(false)).unwrap_or(Ok(false))
+        }
+        Json::Null | Json::Object(_) => Ok(false),
     }
 }

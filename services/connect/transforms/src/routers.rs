@@ -70,7 +70,7 @@ impl Renamer {
             return Ok(known.clone());
         }
 
-        let renamed = if self.pattern.matches(name) {
+        let renamed = if self.pattern.matches(name)? {
             Some(Arc::from(self.pattern.replace_first(name, &self.replacement)?))
         } else {
             None

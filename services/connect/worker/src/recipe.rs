@@ -274,6 +274,9 @@ impl Recipe {
     }
 
     /// A sink's topics. A pattern never selects the connector's own dead letters, or the workers' topics.
+    ///
+    /// A subscription cannot fail, so it includes a topic for which the pattern needs too much work.
+    /// [`Self::check_subscribed`] rejects that topic before it is read.
     pub fn topics(&self) -> Result<Topics, Problem> {
         let dead_letters = self.dead_letter_topic();
         match (self.directed.list("topics"), self.directed.optional("topics.regex").unwrap_or_default()) {
@@ -287,11 +290,21 @@ impl Recipe {
                 let own = self.settings.storage_topics().into_iter().chain(dead_letters);
                 let excluded: Vec<_> = own.map(str::to_owned).collect();
                 Ok(Topics::Matching(Arc::new(move |topic| {
-                    pattern.matches(topic) && !excluded.iter().any(|own| own == topic)
+                    pattern.matches(topic).unwrap_or(true) && !excluded.iter().any(|own| own == topic)
                 })))
             }
             _ => Err(Problem::new("topics.regex", "must not be set together with topics")),
         }
+    }
+
+    /// Fails if `topics.regex` needs too much work for one of the topics.
+    pub fn check_subscribed<'a>(&self, topics: impl IntoIterator<Item = &'a str>) -> Result<(), Error> {
+        let Some(pattern) = self.directed.optional("topics.regex") else { return Ok(()) };
+        let pattern = Pattern::new(pattern)?;
+        for topic in topics {
+            pattern.matches(topic).map_err(|error| error.about("topics.regex"))?;
+        }
+        Ok(())
     }
 
     pub fn dead_letter_topic(&self) -> Option<&str> {

@@ -109,6 +109,7 @@ impl Trial<'_> {
         let session = recipe.session(self.host, Role::Consumer, &[("allow.auto.create.topics", "false")])?;
         let request = admin::topics::list();
         let partitions = subscribed(&recipe.topics()?, session.call(Target::Any, request).await?.topics);
+        recipe.check_subscribed(partitions.iter().map(|partition| partition.topic.as_str()))?;
         let mut unfinished: std::collections::BTreeSet<_> = partitions.iter().cloned().collect();
         if partitions.is_empty() {
             return Err(Error::config("none of the connector's topics exists"));

@@ -120,13 +120,20 @@ impl Printer {
 
         match self.options.source.clone() {
             Source::Topic(topic) => self.consumer.subscribe(&[&topic])?,
-            Source::Matching(pattern) => self.consumer.subscribe_matching(move |topic| pattern.matches(topic))?,
+            Source::Matching(pattern) => {
+                // A subscription cannot fail, so an error is reported with the topic's first record.
+                self.consumer.subscribe_matching(move |topic| pattern.matches(topic).unwrap_or(true))?;
+            }
             Source::Partition(topic, partition, start) => self.consumer.seek(&topic, partition, start)?,
         }
         Ok(cluster)
     }
 
     fn print(&self, message: &Message) -> Result<()> {
+        if let Source::Matching(pattern) = &self.options.source {
+            pattern.matches(&message.topic)?;
+        }
+
         let timestamp_type = self.timestamp_types.get(&message.topic).map_or(CREATE_TIME, String::as_str);
         match self.options.formatter.format(message, timestamp_type) {
             Ok(line) => {

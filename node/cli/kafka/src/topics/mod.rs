@@ -86,7 +86,11 @@ async fn select(cluster: &mut Cluster, arguments: &Arguments) -> Result<Topics> 
     } else if let Some(text) = arguments.value("topic") {
         // Kafka's tool also takes a list with commas, and quotes that no shell has removed.
         let pattern = Pattern::new(text.trim().replace(',', "|").replace(' ', "").trim_matches(['"', '\'']))?;
-        topics.retain(|name, _| pattern.matches(name));
+        for (name, topic) in std::mem::take(&mut topics) {
+            if pattern.matches(&name)? {
+                topics.insert(name, topic);
+            }
+        }
         format!("Topic '{text}'")
     } else {
         return Ok(topics);

@@ -2,7 +2,7 @@
 //!
 //! A *namespace* is PostgreSQL's schema or MySQL's database. A *qualified name* is `NAMESPACE.TABLE`.
 
-use highwater_connect_api::{Config, Pattern, Problem, SourcePartition, Warnings};
+use highwater_connect_api::{Config, Error, Pattern, Problem, SourcePartition, Warnings};
 
 use crate::filter::{Filter, patterns};
 
@@ -74,6 +74,18 @@ impl Common {
         self.tables.excludes(table)
     }
 
+    /// Fails if a pattern has needed too much work for a name. Nothing that was read since may be sent then.
+    pub fn check_filters(&self) -> Result<(), Error> {
+        for filter in [&self.namespaces, &self.tables, &self.columns, &self.snapshot_tables] {
+            filter.check()?;
+        }
+        for (table, columns) in &self.keys {
+            table.check()?;
+            columns.iter().try_for_each(Pattern::check)?;
+        }
+        Ok(())
+    }
+
     /// Whether a transform would drop a table's truncation, or could send it to a topic that other tables share.
     pub fn diverts_truncations(&self) -> bool {
         let properties = self.config.properties();
@@ -116,7 +128,7 @@ impl Common {
 
     /// The patterns of `message.key.columns` for a qualified name.
     pub fn key_columns(&self, table: &str) -> Option<&[Pattern]> {
-        self.keys.iter().find(|(pattern, _)| pattern.matches(table)).map(|(_, columns)| &columns[..])
+        self.keys.iter().find(|(pattern, _)| pattern.selects(table)).map(|(_, columns)| &columns[..])
     }
 
     /// Joins the parts, and replaces the characters that a topic's name cannot have.

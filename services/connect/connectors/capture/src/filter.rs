@@ -2,9 +2,9 @@
 
 use std::convert::identity;
 
-use highwater_connect_api::{Config, Pattern, Problem};
+use highwater_connect_api::{Config, Error, Pattern, Problem};
 
-/// An include list and an exclude list. Case is ignored.
+/// An include list and an exclude list. Case is ignored. Its verdicts hold only if [`Filter::check`] passes afterwards.
 #[derive(Default)]
 pub struct Filter {
     include: Vec<Pattern>,
@@ -29,7 +29,7 @@ impl Filter {
 
     /// Whether the exclude list has a name.
     pub fn excludes(&self, name: &str) -> bool {
-        self.exclude.iter().any(|pattern| pattern.matches(name))
+        self.exclude.iter().any(|pattern| pattern.selects(name))
     }
 
     /// Whether a column is allowed. A list applies to it under any of the names that it and its table have had.
@@ -41,8 +41,13 @@ impl Filter {
 
     /// Whether a name passes both lists.
     pub fn allows(&self, name: &str) -> bool {
-        let is_in = |patterns: &[Pattern]| patterns.iter().any(|pattern| pattern.matches(name));
+        let is_in = |patterns: &[Pattern]| patterns.iter().any(|pattern| pattern.selects(name));
         (self.include.is_empty() || is_in(&self.include)) && !is_in(&self.exclude)
+    }
+
+    /// Fails if a pattern has needed too much work for a name.
+    pub fn check(&self) -> Result<(), Error> {
+        self.include.iter().chain(&self.exclude).try_for_each(Pattern::check)
     }
 }
 

@@ -67,7 +67,7 @@ fn values_obey_their_properties() {
     for (ty, expected) in cases {
         let pattern = Pattern::new(expected).unwrap();
         for value in values(&ty, 30).unwrap() {
-            assert!(pattern.matches(&format!("{value:?}")), "{ty}: {value:?}");
+            assert!(pattern.matches(&format!("{value:?}")).unwrap(), "{ty}: {value:?}");
         }
     }
 }

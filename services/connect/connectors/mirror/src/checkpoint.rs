@@ -166,6 +166,7 @@ impl CheckpointTask {
 
         let mut groups = self.source.groups().await?;
         groups.retain(|group, _| self.groups.selects(group));
+        self.groups.check()?;
         self.warnings.retain(WarningKind::Other, |subject| {
             subject.strip_prefix("group ").is_none_or(|group| groups.contains_key(group))
         });
@@ -176,6 +177,7 @@ impl CheckpointTask {
     async fn sync(&mut self, group: &str, coordinator: BrokerId) -> Result<Vec<Step>> {
         let mut offsets = self.source.offsets(group, Some(coordinator), &self.round.source).await?;
         offsets.retain(|source, _| self.topics.selects(&source.topic) && !self.naming.is_excluded(&source.topic));
+        self.topics.check()?;
 
         let copies = offsets.keys().map(|partition| self.copy_of(partition));
         let unknown: BTreeSet<_> = copies.filter(|copy| !self.round.log_starts.contains_key(copy)).collect();

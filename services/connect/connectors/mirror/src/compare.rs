@@ -127,13 +127,14 @@ impl Comparison<'_> {
         // A topic must not pass as its own copy.
         self.source.listing.is_also(&self.target.listing, &self.naming)?;
 
-        let topics = self.select(topics);
+        let topics = self.select(topics)?;
         let partitions: Vec<_> = topics.iter().flat_map(|topic| self.source.partitions(topic)).collect();
         self.report.compared.partitions_total = partitions.len();
         self.positions = partitions.iter().map(|partition| (partition.clone(), Vec::new())).collect();
         let ends = self.source.ends(&partitions).await?;
 
         self.read_groups(groups).await?;
+        groups.check()?;
         self.compare_schemas().await?;
         for topic in &topics {
             self.compare_topic(topic, &ends).await?;
@@ -147,7 +148,7 @@ impl Comparison<'_> {
         Ok(self.report)
     }
 
-    fn select(&mut self, filter: &Filter) -> Vec<String> {
+    fn select(&mut self, filter: &Filter) -> Result<Vec<String>> {
         let mut selected = Vec::new();
         let topics = self.source.listing.topics.keys();
         for topic in topics.filter(|topic| !self.naming.is_excluded(topic) && !self.naming.is_heartbeats(topic)) {
@@ -161,7 +162,7 @@ impl Comparison<'_> {
         if selected.is_empty() {
             self.report.differ("records", "topics", "none is selected; check this key and the ACLs in the source");
         }
-        selected
+        filter.check().map(|()| selected)
     }
 
     /// Collects the groups' offsets, which are checked together with the records.
@@ -256,6 +257,7 @@ impl Comparison<'_> {
             let key = row.name.as_str();
             let message = format!("{key} is {wanted} in the source and {current} in the copy");
             let matters = self.rules.copies(row) || key == TIMESTAMP_TYPE || settings::keeps_less(key, current, wanted);
+            self.rules.check()?;
             // The target's registry may have created its topic, with settings of its own.
             if matters && remote != SCHEMAS_TOPIC {
                 self.report.differ("settings", topic, message);

@@ -3,7 +3,7 @@
 //! An *alias* is a cluster's configured name. The default policy copies `orders` from the cluster `a` to `a.orders`, so
 //! a name shows which clusters a topic has passed. The identity policy keeps the name.
 
-use highwater_connect_api::{Config, Pattern, Problem};
+use highwater_connect_api::{Config, Error, Pattern, Problem};
 
 use crate::keys::IDENTITY_POLICY;
 
@@ -112,8 +112,14 @@ impl Filter {
         pattern.map_err(|error| Problem::new(key, error))
     }
 
+    /// The verdict holds only if [`Self::check`] passes afterwards.
     pub fn selects(&self, name: &str) -> bool {
-        let matches = |pattern: &Option<Pattern>| pattern.as_ref().is_some_and(|pattern| pattern.matches(name));
+        let matches = |pattern: &Option<Pattern>| pattern.as_ref().is_some_and(|pattern| pattern.selects(name));
         matches(&self.include) && !matches(&self.exclude)
+    }
+
+    /// Fails if a pattern has needed too much work for a name.
+    pub fn check(&self) -> Result<(), Error> {
+        self.include.iter().chain(&self.exclude).try_for_each(Pattern::check)
     }
 }

@@ -114,6 +114,7 @@ impl Replicas {
             let has_share = || self.share.partitions(name, topic.leaders.len()).next().is_some();
             self.selects(name) && !is_own_copy && has_share()
         });
+        self.filter.check()?;
 
         if !self.is_trial {
             for (name, topic) in &source.topics {
@@ -159,6 +160,7 @@ impl Replicas {
         match target.topics.get(&remote) {
             None => {
                 let settings = self.rules.settings(&self.source.describe(topic).await?);
+                self.rules.check()?;
                 self.target.create(&remote, partitions, self.replication_factor, settings).await?;
             }
             Some(copy) if copy.leaders.len() < partitions => self.target.grow(&remote, partitions).await?,
@@ -194,6 +196,7 @@ impl Replicas {
         }
 
         let mut applied = self.rules.changes(&source, &copy);
+        self.rules.check()?;
         self.target.configure(remote, &applied).await?;
 
         // Asking for a permission that the owner lacks would pause the connector, so a warning has to do.

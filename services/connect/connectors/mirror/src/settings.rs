@@ -114,13 +114,18 @@ impl ConfigRules {
         (is_wanted && !self.excludes(row)) || self.inherits(row)
     }
 
+    /// Fails if `config.properties.exclude` has needed too much work for a key. No result may be used then.
+    pub fn check(&self) -> Result<()> {
+        self.exclude.as_ref().map_or(Ok(()), Pattern::check)
+    }
+
     fn inherits(&self, row: &Row) -> bool {
         let is_essential = self.defaults == Defaults::Essential && INHERITED_KEYS.contains(&row.name.as_str());
         is_essential && row.config_source != SET_ON_TOPIC && !self.excludes(row)
     }
 
     fn excludes(&self, row: &Row) -> bool {
-        row.read_only || row.is_sensitive || self.exclude.as_ref().is_some_and(|pattern| pattern.matches(&row.name))
+        row.read_only || row.is_sensitive || self.exclude.as_ref().is_some_and(|pattern| pattern.selects(&row.name))
     }
 }
 

@@ -73,7 +73,7 @@ impl Renamer {
             Self::Mapping(names) => Ok(names.get(path).cloned().unwrap_or(name)),
             Self::Substitutions(substitutions) => {
                 for Substitution { paths, pattern, replacement } in substitutions {
-                    if paths.matches(path) {
+                    if paths.matches(path)? {
                         name = pattern.replace_all(&name, replacement)?;
                     }
                 }

@@ -95,7 +95,7 @@ impl Shared {
         let names: Vec<_> = captured.iter().map(ToString::to_string).collect();
         for text in self.settings.common.config.list("table.include.list") {
             let pattern = Pattern::ignoring_case(text.trim());
-            if pattern.is_ok_and(|pattern| names.iter().any(|name| pattern.matches(name))) {
+            if pattern.and_then(|pattern| pattern.matches_any(&names)) == Ok(true) {
                 self.context.warnings.clear(WarningKind::UncapturedTable, text);
             } else {
                 let message =

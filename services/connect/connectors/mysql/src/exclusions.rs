@@ -48,7 +48,7 @@ pub async fn check_reset(settings: &Settings, access: &Access) -> Result<()> {
     let columns = Connection::open(settings, access).await?.query(COLUMNS).await?;
     for entry in entries {
         let pattern = Pattern::ignoring_case(entry.trim())?;
-        if !columns.iter().any(|column| pattern.matches(&column.text(0))) {
+        if !pattern.matches_any(columns.iter().map(|column| column.text(0)))? {
             return Err(Error::config(format_args!("{entry} of {KEY} matches nothing")).with_remedy(
                 "If the column or its table was renamed, list the new name. Otherwise remove the entry.",
             ));

@@ -178,7 +178,7 @@ fn key_columns(common: &Common, table: &str, definition: &TableDefinition) -> Re
     let mut key = Vec::new();
     for pattern in patterns {
         for (index, column) in definition.columns.iter().enumerate() {
-            if pattern.matches(&column.name) && !key.contains(&index) {
+            if pattern.selects(&column.name) && !key.contains(&index) {
                 key.push(index);
             }
         }

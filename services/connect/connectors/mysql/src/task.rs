@@ -104,6 +104,8 @@ impl Capture {
             offsets.push(SourceOffset { partition, offset: Some(self.offset.print()) });
         }
 
+        self.shared.settings.common.check_filters()?;
+
         let is_partial = self.stream.as_ref().is_some_and(Stream::is_in_transaction);
         let ms = self.stream.as_ref().filter(|_| self.offset.snapshot.is_none()).map(Stream::lag_ms);
         let lag = Lag { ms, ..Lag::default() };

@@ -121,7 +121,9 @@ pub async fn tables(connection: &mut Connection, settings: &Settings, scope: Sco
     };
 
     let rows = connection.query(&sql).await?;
-    rows.iter().filter(|row| settings.common.captures(row.text(1), row.text(2))).map(listed).collect()
+    let tables = rows.iter().filter(|row| settings.common.captures(row.text(1), row.text(2))).map(listed).collect();
+    settings.common.check_filters()?;
+    tables
 }
 
 /// The OIDs of those of `tables` that have more than `bytes`, with their partitions, in ascending order.
@@ -143,7 +145,7 @@ pub fn missing(settings: &Settings, tables: &[Listed]) -> Result<Vec<(String, Er
     let mut missing = Vec::new();
     for entry in settings.config.list("table.include.list") {
         let pattern = Pattern::ignoring_case(entry)?;
-        if (is_plain(entry) || tables.is_empty()) && !tables.iter().any(|table| pattern.matches(&table.to_string())) {
+        if (is_plain(entry) || tables.is_empty()) && !pattern.matches_any(tables.iter().map(ToString::to_string))? {
             let remedy = "Add the table, or correct table.include.list, whose entries are SCHEMA.TABLE. A partitioned \
                           table needs publish.via.partition.root.";
             let problem = Error::config(format_args!("the database has no table {entry} to capture"));

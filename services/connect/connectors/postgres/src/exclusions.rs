@@ -84,7 +84,7 @@ async fn unmatched(connection: &mut Connection, settings: &Settings, key: &str, 
     let rows = connection.query(&format!("SELECT {names} {FROM_TABLES}")).await?;
     for entry in entries {
         let pattern = Pattern::ignoring_case(entry)?;
-        if !rows.iter().any(|row| pattern.matches(row.text(0))) {
+        if !pattern.matches_any(rows.iter().map(|row| row.text(0)))? {
             let remedy = "Start it with the schema. After a rename, list the new name before you reset the offsets.";
             return Ok(Some(Error::config(format_args!("{entry} of {key} matches nothing")).with_remedy(remedy)));
         }

@@ -262,6 +262,7 @@ async fn create(connection: &mut Connection, settings: &Settings, is_first: bool
 async fn remove_uncaptured(connection: &mut Connection, settings: &Settings) -> Result<()> {
     for (schema, table) in listed(connection, &settings.publication).await?.values() {
         if !settings.common.captures(schema, table) {
+            settings.common.check_filters()?;
             let [publication, schema, table] = [&settings.publication, schema, table].map(|name| quote(name));
             connection.query(&format!("ALTER PUBLICATION {publication} DROP TABLE ONLY {schema}.{table}")).await?;
         }

@@ -173,9 +173,10 @@ async fn set_identities(shared: &mut Shared) -> Result<Problems> {
 
     for table in catalog::tables(connection, settings, shared.publications.candidates()).await? {
         let name = table.to_string();
-        let Some((_, identity)) = settings.identities.iter().find(|(pattern, _)| pattern.matches(&name)) else {
-            continue;
-        };
+        let found = settings.identities.iter().find(|(pattern, _)| pattern.selects(&name));
+        settings.identities.iter().try_for_each(|(pattern, _)| pattern.check())?;
+        let Some((_, identity)) = found else { continue };
+
         let (differing, clause) = identity_change(&table, identity);
         for row in connection.query(&differing).await? {
             let sql = format!("ALTER TABLE ONLY {} REPLICA IDENTITY {clause}", row.text(0));

@@ -231,6 +231,9 @@ impl Capture {
             offsets.push(SourceOffset { partition, offset: Some(self.offset.print()) });
         }
 
+        self.shared.settings.common.check_filters()?;
+        self.shared.settings.messages.check()?;
+
         let is_partial = matches!(self.offset.partial, Some(Partial::Counted { .. }));
         let lag = Lag { records: None, bytes: self.retained_bytes, ms: self.lag_ms() };
         Ok(SourceBatch { records: batch.records, unreadable: batch.unreadable, offsets, has_more, is_partial, lag })

@@ -179,6 +179,7 @@ impl Reader<'_> {
         // The group's leader may be any client, and may assign topics that this task has not subscribed to.
         let names: BTreeSet<_> = partitions.iter().map(|partition| partition.topic.as_str()).collect();
         self.run.recipe.require(names.iter().map(|name| Need::topic(AclOperation::Read, name)).collect()).await?;
+        self.run.recipe.check_subscribed(names.iter().copied())?;
 
         let topic_ids = self.admin().topic_ids(&Vec::from_iter(names)).await?;
         let epochs = self.admin().leader_epochs(&partitions).await?;

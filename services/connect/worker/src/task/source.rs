@@ -296,7 +296,7 @@ impl Writer<'_> {
         if recipe.settings.storage_topics().contains(&&**topic) {
             return Err(Error::config(format_args!("topic {topic} holds the workers' state, and takes no records")));
         }
-        if let Some(wanted) = self.rules.topic(topic).filter(|_| recipe.settings.creates_topics) {
+        if let Some(wanted) = self.rules.topic(topic)?.filter(|_| recipe.settings.creates_topics) {
             self.authorize_creation(topic).await?;
             self.admin()?.ensure_topic(&wanted).await?;
         } else if self.may_auto_create() {

@@ -1,6 +1,6 @@
 //! The topics that a source's records go to, and how they are created (KIP-158).
 
-use highwater_connect_api::{Config, Pattern, Problem, Properties, with_prefix};
+use highwater_connect_api::{Config, Error, Pattern, Problem, Properties, with_prefix};
 
 use crate::StorageTopic;
 
@@ -46,10 +46,16 @@ impl TopicRules {
     }
 
     /// How to create a topic; `None` if that is left to the broker.
-    pub fn topic(&self, name: &str) -> Option<StorageTopic> {
-        let any = |patterns: &[Pattern]| patterns.iter().any(|pattern| pattern.matches(name));
-        let group = self.groups.iter().find(|group| any(&group.include) && !any(&group.exclude))?;
-        Some(StorageTopic { name: name.to_owned(), ..group.topic.clone() })
+    pub fn topic(&self, name: &str) -> Result<Option<StorageTopic>, Error> {
+        let any = |patterns: &[Pattern]| patterns.iter().any(|pattern| pattern.selects(name));
+        for group in &self.groups {
+            let is_selected = any(&group.include) && !any(&group.exclude);
+            group.include.iter().chain(&group.exclude).try_for_each(Pattern::check)?;
+            if is_selected {
+                return Ok(Some(StorageTopic { name: name.to_owned(), ..group.topic.clone() }));
+            }
+        }
+        Ok(None)
     }
 }
 
@@ -103,9 +109,10 @@ mod tests {
             ("compacted.exclude", ".*log"),
             ("compacted.cleanup.policy", "compact"),
         ];
-        let topic = |name| rules(&keys).unwrap().topic(name).map(|topic| (topic.partitions, topic.configs.len()));
+        let topic =
+            |name| rules(&keys).unwrap().topic(name).unwrap().map(|topic| (topic.partitions, topic.configs.len()));
         assert_eq!([topic("db.users"), topic("db.log"), topic("other")], [Some((3, 1)), Some((3, 0)), Some((3, 0))]);
-        assert!(rules(&[]).unwrap().topic("other").is_none());
+        assert!(rules(&[]).unwrap().topic("other").unwrap().is_none());
         assert_eq!(rules(&[("default.partitions", "0")]).err().unwrap().key, "topic.creation.default.partitions");
     }
 }

@@ -134,7 +134,8 @@ pub fn matching<'a>(pattern: &str, tables: &'a [String]) -> Result<Vec<&'a Strin
     }
 
     let pattern = Pattern::ignoring_case(&unquoted)?;
-    Ok(tables.iter().filter(|table| pattern.matches(table)).collect())
+    let matching = tables.iter().filter(|table| pattern.selects(table)).collect();
+    pattern.check().map(|()| matching)
 }
 
 fn parse_json<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T> {

@@ -103,6 +103,7 @@ impl<'a> Listing<'a> {
             }
         }
 
+        self.settings.pattern.check()?;
         self.warnings.retain(WarningKind::StalledInput, |name| self.blocked.contains(name));
         self.settings.order.keep_first(&mut candidates);
         Ok(candidates)
@@ -118,7 +119,7 @@ impl<'a> Listing<'a> {
     fn inspect(&mut self, path: PathBuf, metadata: &Metadata) -> Option<Candidate> {
         let relative = path.strip_prefix(&self.settings.input_folder).ok()?.to_string_lossy();
         let name = relative.strip_suffix(CLAIM_SUFFIX).unwrap_or(&relative).to_owned();
-        let is_selected = self.settings.pattern.matches(name.rsplit('/').next()?);
+        let is_selected = self.settings.pattern.selects(name.rsplit('/').next()?);
         if !is_selected || name.ends_with(&self.settings.marker_suffix) {
             return None;
         }

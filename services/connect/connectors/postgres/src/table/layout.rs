@@ -133,11 +133,11 @@ impl<'a> Layout<'a> {
 
     /// The key that `message.key.columns` names, in the order of its patterns.
     fn custom_key(&self, patterns: &[Pattern]) -> (Vec<usize>, Option<KeyProblem>) {
-        let position = |index| patterns.iter().position(|pattern| self.names(index).any(|name| pattern.matches(name)));
+        let position = |index| patterns.iter().position(|pattern| self.names(index).any(|name| pattern.selects(name)));
         let mut key: Vec<_> = self.indexes().filter(|index| position(*index).is_some()).collect();
         key.sort_by_key(|index| position(*index));
 
-        let is_found = |pattern: &Pattern| key.iter().any(|index| self.names(*index).any(|name| pattern.matches(name)));
+        let is_found = |pattern: &Pattern| key.iter().any(|index| self.names(*index).any(|name| pattern.selects(name)));
         if !patterns.iter().all(is_found) {
             let problem = "lacks a column of message.key.columns, so its records have no key";
             return (Vec::new(), Some((problem, "Correct that key.")));

@@ -102,7 +102,7 @@ impl Order {
         let identity = if primary.is_empty() { columns.iter().collect() } else { primary.clone() };
         let digest = (timestamp.is_some() && counter.is_none()).then(|| (identity.len(), digest(dialect, &identity)));
 
-        let first = settings.timestamp_columns.of(names).first().and_then(|name| find(columns, name).ok());
+        let first = settings.timestamp_columns.of(names)?.first().and_then(|name| find(columns, name).ok());
         let is_local = first.is_some_and(|column| matches!(column.class, Class::Timestamp { is_zoned: false, .. }));
         Ok(Self { dialect, timestamp, is_local, counter: counter.map(|column| reference(dialect, column)), digest })
     }
@@ -210,7 +210,7 @@ fn counter_column<'a>(
         return Ok(integer_key.filter(|_| settings.uses_timestamp));
     }
 
-    match settings.counter_column.of(names).first() {
+    match settings.counter_column.of(names)?.first() {
         Some(name) => find(columns, name).map(Some),
         None if integer_key.is_some() => Ok(integer_key),
         None => Err(Error::config("it has no primary key of one integer").with_remedy("Set incrementing.column.name.")),
@@ -225,7 +225,7 @@ fn timestamp(
     is_checked: bool,
 ) -> Result<(String, TimeZone)> {
     let chosen =
-        settings.timestamp_columns.of(names).iter().map(|name| find(columns, name)).collect::<Result<Vec<_>>>()?;
+        settings.timestamp_columns.of(names)?.iter().map(|name| find(columns, name)).collect::<Result<Vec<_>>>()?;
     let are_all = |zoned| {
         chosen.iter().all(|column| matches!(column.class, Class::Timestamp { is_zoned, .. } if is_zoned == zoned))
     };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use highwater_connect_api::{Access, Config, Importance, Key, KeyType, Pattern, Problem};
+use highwater_connect_api::{Access, Config, Error, Importance, Key, KeyType, Pattern, Problem};
 use jiff::tz::TimeZone;
 
 use crate::dialect::Dialect;
@@ -266,9 +266,13 @@ impl ColumnChoice {
     }
 
     /// The columns of the table that goes by these names.
-    pub fn of(&self, names: &[String]) -> &[String] {
-        let mapped = self.mapping.iter().find(|(pattern, _)| names.iter().any(|name| pattern.matches(name)));
-        mapped.map_or(&self.default, |(_, columns)| columns)
+    pub fn of(&self, names: &[String]) -> Result<&[String], Error> {
+        for (pattern, columns) in &self.mapping {
+            if pattern.matches_any(names)? {
+                return Ok(columns);
+            }
+        }
+        Ok(&self.default)
     }
 }
 

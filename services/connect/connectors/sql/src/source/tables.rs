@@ -57,7 +57,7 @@ fn report_unused_exclusions(tables: &[TableName], settings: &Settings, warnings:
     let filter = &settings.filter;
     let names: Vec<_> = tables.iter().flat_map(|table| qualified_names(table, settings)).collect();
     let names_match = filter.unlisted.iter().all(|entry| tables.iter().any(|table| is_named(table, entry, settings)));
-    let patterns_match = filter.excluded.iter().all(|pattern| names.iter().any(|name| pattern.matches(name)));
+    let patterns_match = filter.excluded.iter().all(|pattern| pattern.matches_any(&names) == Ok(true));
 
     for (key, all_match) in [("table.blacklist", names_match), ("table.exclude.list", patterns_match)] {
         if all_match {
@@ -96,6 +96,7 @@ fn filter(mut tables: Vec<TableName>, settings: &Settings) -> Result<Vec<TableNa
     }
 
     tables.retain(|table| is_included(table, settings) && !is_excluded(table, settings));
+    filter.included.iter().chain(&filter.excluded).try_for_each(Pattern::check)?;
     tables.sort();
 
     check_distinct_topics(&tables, settings)?;
@@ -125,7 +126,7 @@ fn is_included(table: &TableName, settings: &Settings) -> bool {
     }
 
     let qualified = qualified_names(table, settings);
-    let matches = |pattern: &Pattern| qualified.iter().any(|name| pattern.matches(name));
+    let matches = |pattern: &Pattern| qualified.iter().any(|name| pattern.selects(name));
     let takes_all = filter.listed.is_empty() && filter.included.is_empty();
     let is_matched = is_in_scope(table, settings) && (takes_all || filter.included.iter().any(matches));
     is_matched && !table.name.starts_with(OFFSETS_TABLE)
@@ -133,7 +134,7 @@ fn is_included(table: &TableName, settings: &Settings) -> bool {
 
 fn is_excluded(table: &TableName, settings: &Settings) -> bool {
     let filter = &settings.filter;
-    let is_matched = |name: &String| filter.excluded.iter().any(|pattern| pattern.matches(name));
+    let is_matched = |name: &String| filter.excluded.iter().any(|pattern| pattern.selects(name));
     filter.unlisted.iter().any(|entry| is_named(table, entry, settings))
         || qualified_names(table, settings).iter().any(is_matched)
 }
