@@ -39,8 +39,10 @@ pub enum ShareRequest {
     Release(ShareMember, Option<ShareSessionId>),
     /// Make finished or dead records of this partition available again.
     Redrive(PartitionId, RedriveRecordsRequest),
-    /// Describe the records from these offsets on, or from these timestamps on where they are positive.
-    DescribeBacklog(Vec<(PartitionId, Offset, i64)>),
+    /// Choose where the group starts in these partitions, and respond once that is durable.
+    Start(GroupId, Vec<PartitionId>),
+    /// Describe the records from these offsets on.
+    DescribeBacklog(Vec<(PartitionId, Offset)>),
 }
 
 /// The acknowledgements of one request.
@@ -104,6 +106,8 @@ pub enum ShareResponse {
     Fetch(Vec<(PartitionId, Result<Acquired, ErrorCode>)>),
     /// The result for each partition.
     Acknowledge(Vec<(PartitionId, ErrorCode)>),
+    /// The result for each partition, in order.
+    Start(Vec<ErrorCode>),
     /// What has been redriven.
     Redrive(Result<RedriveRecordsResponse, ErrorCode>),
     /// The result for each partition, in order.
@@ -121,6 +125,7 @@ impl ShareRequest {
                 ShareResponse::Acknowledge(request.partitions.into_iter().map(|(id, _)| (id, error)).collect())
             }
             Self::Redrive(..) => ShareResponse::Redrive(Err(error)),
+            Self::Start(_, partitions) => ShareResponse::Start(vec![error; partitions.len()]),
             Self::DescribeBacklog(rows) => {
                 ShareResponse::DescribeBacklog(vec![
                     Backlog { error_code: error.code(), ..Default::default() };

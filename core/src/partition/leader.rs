@@ -137,6 +137,11 @@ impl Leader {
         self.high_watermark() >= self.epoch_start || planted::is(Bug::EndToldTooEarly)
     }
 
+    /// The log end offset when this leader epoch began.
+    pub(crate) fn epoch_start(&self) -> Offset {
+        self.epoch_start
+    }
+
     /// The partition's latest state in the metadata.
     pub(crate) fn state(&self) -> &PartitionState {
         &self.replica.state

@@ -7,16 +7,9 @@ use highwater_wire::records::BatchHeader;
 
 use super::{CLOCK_SKEW_MS_MAX, Host};
 use crate::ids::{Offset, PartitionId};
-use crate::log::TimestampAnswer;
 
-/// With a positive `timestamp`, the log counts as beginning with the first record that is at least so new.
-pub(super) fn describe(host: &mut Host<'_>, id: PartitionId, start: Offset, timestamp: i64) -> Backlog {
+pub(super) fn describe(host: &mut Host<'_>, id: PartitionId, start: Offset) -> Backlog {
     let failure = |error: ErrorCode| Backlog { error_code: error.code(), ..Default::default() };
-    let log_start = match log_start(host, id, timestamp) {
-        Ok(offset) => offset,
-        Err(error) => return failure(error),
-    };
-    let start = if timestamp > 0 { log_start } else { start };
     let tiered_timestamp = tiered_timestamp(host, id, start);
     let replica = match host.replicas.serving_leader(id) {
         Ok(leader) if leader.is_caught_up() => &leader.replica,
@@ -30,7 +23,7 @@ pub(super) fn describe(host: &mut Host<'_>, id: PartitionId, start: Offset, time
         let local_timestamp = replica.log.first_timestamp(disk, start, end, timestamp_max)?;
         Ok(Backlog {
             error_code: ErrorCode::None.code(),
-            log_start_offset: log_start.0,
+            log_start_offset: replica.start_offset().0,
             end_offset: end.0,
             oldest_timestamp_ms: tiered_timestamp
                 .filter(|timestamp| *timestamp <= timestamp_max)
@@ -39,23 +32,6 @@ pub(super) fn describe(host: &mut Host<'_>, id: PartitionId, start: Offset, time
         })
     });
     backlog.unwrap_or_else(|error| failure(host.replicas.handle_read_error(id, error, host.out)))
-}
-
-fn log_start(host: &mut Host<'_>, id: PartitionId, timestamp: i64) -> Result<Offset, ErrorCode> {
-    let replica = &host.replicas.serving_leader(id)?.replica;
-    if timestamp <= 0 {
-        return Ok(replica.start_offset());
-    }
-
-    let end = replica.high_watermark;
-    let found = match host.replicas.find_timestamp(host.now.mono, id, timestamp) {
-        Ok(Ok(TimestampAnswer::Search(search))) => search.run(),
-        Ok(Ok(TimestampAnswer::NotFound)) => Ok(None),
-        Ok(Err(_)) => return Err(ErrorCode::OffsetNotAvailable),
-        Err(error) => Err(error),
-    };
-    let found = found.map_err(|error| host.replicas.handle_read_error(id, error, host.out))?;
-    Ok(found.map_or(end, |record| record.offset.min(end)))
 }
 
 /// The first timestamp of the batch at `start`, if that is in tiered storage. The first call only loads it.

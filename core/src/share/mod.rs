@@ -9,7 +9,7 @@
 //! | `queue` | the decisions for one share partition, over its `runs`, `journal` and `chunks` |
 //! | `pace`, `suspicion` | how many records a fetch gets, by the speed of the members and by the past of the records |
 //! | `fetches` | fetches that wait for records or for a leadership check |
-//! | `updates` | acknowledgements and redrives that wait to be stored |
+//! | `updates` | acknowledgements, redrives and starts that wait to be stored |
 //! | `writer` | requests to the coordinators |
 //! | `reader` | jobs that read the log, and the memory of their chunks |
 //! | `letters` | dead letters |
@@ -52,7 +52,7 @@ use self::updates::Update;
 use self::writer::Writer;
 use crate::event::{Event, ShareEvent, ShareWarning};
 use crate::group::GroupId;
-use crate::ids::{JobId, PartitionId};
+use crate::ids::{JobId, LeaderEpoch, PartitionId};
 use crate::measure::ShareMeasures;
 use crate::message::{PartitionResponse, ShareMember, ShareRequest, ShareResponse, ShareSessionId};
 use crate::metadata::{Checked, Image};
@@ -113,14 +113,16 @@ struct Hosted {
     queue: Checked<Queue>,
     /// 0 until the state is loaded.
     state_id: i64,
-    /// When the group began to read the partition, if it has no position yet; 0 if that is unknown.
-    began_ms: i64,
+    /// Until it has a start offset: the leader epoch after which the group owes all records, if there is one.
+    owed_after: Option<LeaderEpoch>,
     /// The fetches that wait for records.
     waiting: BTreeSet<RequestId>,
     /// The fetches that have records of this queue, and wait for a leadership check.
     unconfirmed: BTreeSet<RequestId>,
     /// The updates that wait for the coordinator, each with its row.
     updates: VecDeque<(Mark, RequestId, usize)>,
+    /// The updates that wait for a start offset, each with its row.
+    starts: Vec<(RequestId, usize)>,
     /// The job in progress, if its result is still wanted.
     job: Option<JobId>,
     cache_misses: u8,
@@ -163,9 +165,9 @@ impl SharePartitions {
             ShareRequest::Acknowledge(request) => self.acknowledge(host, caller, &request),
             ShareRequest::Release(member, session) => self.release(host, &member, session),
             ShareRequest::Redrive(partition, request) => self.redrive(host, caller, partition, &request),
+            ShareRequest::Start(group, partitions) => self.start(host, caller, &group, &partitions),
             ShareRequest::DescribeBacklog(starts) => {
-                let describe = |(id, start, timestamp)| backlog::describe(host, id, start, timestamp);
-                let backlogs = starts.into_iter().map(describe).collect();
+                let backlogs = starts.into_iter().map(|(id, start)| backlog::describe(host, id, start)).collect();
                 respond(caller, ShareResponse::DescribeBacklog(backlogs), host.out);
             }
         }
@@ -316,7 +318,8 @@ impl SharePartitions {
         for &number in hosted.waiting.iter().chain(&hosted.unconfirmed) {
             self.fail_fetch(host, number, id.0, error);
         }
-        for (_, number, row) in hosted.updates {
+        let updates = hosted.updates.into_iter().map(|(_, number, row)| (number, row));
+        for (number, row) in updates.chain(hosted.starts) {
             self.complete_row(host, number, row, error.unwrap_or(ErrorCode::InvalidRecordState));
         }
     }
@@ -351,6 +354,7 @@ impl SharePartitions {
 
         self.maybe_write_letters(host, id);
         self.maybe_read(host, id);
+        self.maybe_confirm_start(id);
         self.maybe_schedule_write(host.now.mono, id);
         self.account_for(host, id);
     }
@@ -401,10 +405,11 @@ impl Hosted {
             group: group.clone(),
             queue: Checked::new(Queue::new(Arc::clone(host.image.share_config(group)), partition)),
             state_id: 0,
-            began_ms: 0,
+            owed_after: None,
             waiting: BTreeSet::new(),
             unconfirmed: BTreeSet::new(),
             updates: VecDeque::new(),
+            starts: Vec::new(),
             job: None,
             cache_misses: 0,
             has_demand: false,

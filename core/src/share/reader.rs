@@ -7,6 +7,7 @@ use std::ops::Range;
 use highwater_wire::{ErrorCode, Isolation};
 
 use super::{Host, Hosted, QueueId, SharePartitions};
+use crate::config::OffsetReset;
 use crate::disk::CacheMiss;
 use crate::ids::{JobId, Offset};
 use crate::job::{CHUNK_BYTES, ChunkRead, Job, ShareJob, ShareJobOutput};
@@ -74,7 +75,7 @@ impl SharePartitions {
             return;
         }
         let wanted = hosted.wanted_offsets(host, id);
-        if wanted.is_none() && (hosted.queue.is_started() || !hosted.is_fetched()) {
+        if wanted.is_none() && !hosted.needs_start() {
             hosted.has_demand = false;
             return;
         }
@@ -125,12 +126,19 @@ impl SharePartitions {
         for number in hosted.waiting.clone() {
             self.fail_fetch(host, number, id.0, Some(code));
         }
+        for (number, row) in std::mem::take(&mut self.hosted(id).starts) {
+            self.complete_row(host, number, row, code);
+        }
     }
 }
 
 impl Hosted {
     fn is_fetched(&self) -> bool {
         self.has_demand || !self.waiting.is_empty()
+    }
+
+    fn needs_start(&self) -> bool {
+        !self.queue.is_started() && (self.is_fetched() || !self.starts.is_empty())
     }
 
     /// The visible offsets that a dead letter or a fetch needs next.
@@ -220,25 +228,38 @@ impl Hosted {
         })
     }
 
-    /// Applies `share.auto.offset.reset` as of the time when the group began, or returns the job that is needed for it.
+    /// Applies `share.auto.offset.reset`, or returns the job that is needed for it.
     fn plan_start(&mut self, host: &mut Host<'_>, id: QueueId) -> Result<Option<ShareJob>, ErrorCode> {
-        let leader = host.replicas.expect_leader(id.0);
-        let end = leader.replica.visible_end(self.queue.config.isolation);
-        let start = match self.queue.config.offset_reset.start_timestamp(self.began_ms, host.now.wall.0) {
-            None => leader.replica.start_offset(),
-            Some(_) if !leader.is_caught_up() => return Ok(None),
-            Some(i64::MAX) => end,
-            Some(timestamp) => match host.replicas.find_timestamp(host.now.mono, id.0, timestamp) {
-                Ok(Ok(TimestampAnswer::Search(search))) => return Ok(Some(ShareJob::FindStart(search, end))),
-                Ok(Ok(TimestampAnswer::NotFound)) => end,
-                Ok(Err(Miss::Pending)) => return Ok(None),
-                Ok(Err(Miss::Failed)) => return Err(ErrorCode::KafkaStorageError),
-                Err(error) => return Err(host.replicas.handle_read_error(id.0, error, host.out)),
-            },
+        let end = self.latest_start(host, id);
+        let start = match self.queue.config.offset_reset {
+            OffsetReset::Earliest => host.replicas.expect_leader(id.0).replica.start_offset(),
+            OffsetReset::Latest => end,
+            OffsetReset::ByDuration(age_ms) => {
+                let timestamp = host.now.wall.0.saturating_sub(age_ms).max(0);
+                match host.replicas.find_timestamp(host.now.mono, id.0, timestamp) {
+                    Ok(Ok(TimestampAnswer::Search(search))) => return Ok(Some(ShareJob::FindStart(search, end))),
+                    Ok(Ok(TimestampAnswer::NotFound)) => end,
+                    Ok(Err(Miss::Pending)) => return Ok(None),
+                    Ok(Err(Miss::Failed)) => return Err(ErrorCode::KafkaStorageError),
+                    Err(error) => return Err(host.replicas.handle_read_error(id.0, error, host.out)),
+                }
+            }
         };
 
-        self.queue.restart_at(start.0);
+        self.queue.restart_at(start.min(end).0);
         Ok(None)
+    }
+
+    /// The highest offset at which the group may start.
+    fn latest_start(&self, host: &Host<'_>, id: QueueId) -> Offset {
+        let leader = host.replicas.expect_leader(id.0);
+        let visible_end = leader.replica.visible_end(self.queue.config.isolation);
+        let has_open_transaction = visible_end < leader.replica.high_watermark;
+
+        // A new leader's high watermark may lag for long, and a subscription must not wait for that.
+        let end = if has_open_transaction { visible_end } else { visible_end.max(leader.epoch_start()) };
+        let owed = self.owed_after.and_then(|epoch| leader.replica.end_offset_for_epoch(epoch));
+        owed.map_or(end, |(_, first_owed)| first_owed.min(end))
     }
 }
 

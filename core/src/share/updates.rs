@@ -1,4 +1,4 @@
-//! Acknowledgements and redrives, whose responses wait until the coordinator has stored their changes.
+//! Acknowledgements, redrives and starts, whose responses wait until the coordinator has stored their changes.
 //!
 //! A change that times out stays in its journal, and may still take effect.
 
@@ -9,6 +9,7 @@ use highwater_wire::{ErrorCode, RedriveRecordsRequest, RedriveRecordsResponse};
 
 use super::journal::{Entry, Mark};
 use super::{Host, QueueId, RequestId, SharePartitions, Timer, respond};
+use crate::group::GroupId;
 use crate::ids::PartitionId;
 use crate::message::{ShareAcknowledgements, ShareResponse};
 use crate::partition::Caller;
@@ -24,12 +25,18 @@ pub(super) struct Update {
     rows: Vec<(PartitionId, ErrorCode)>,
     waiting: usize,
     deadline: Instant,
-    /// Present for a redrive, which has one row.
-    redriven: Option<RedriveRecordsResponse>,
+    kind: Kind,
 }
 
-/// A partition of a request, and the mark that it waits for.
-type Row = (PartitionId, Result<(QueueId, Mark), ErrorCode>);
+enum Kind {
+    Acknowledge,
+    /// It has one row.
+    Redrive(RedriveRecordsResponse),
+    Start,
+}
+
+/// A partition of a request, and the mark that it waits for. Without one, it waits for the queue's start offset.
+type Row = (PartitionId, Result<(QueueId, Option<Mark>), ErrorCode>);
 
 impl SharePartitions {
     pub(super) fn acknowledge(&mut self, host: &mut Host<'_>, caller: Caller, request: &ShareAcknowledgements) {
@@ -37,10 +44,10 @@ impl SharePartitions {
         let mut apply = |partition, batches: &[AcknowledgementBatch]| {
             host.replicas.serving_leader(partition)?;
             let id = self.find(&member.group, partition).ok_or(ErrorCode::InvalidRecordState)?;
-            Ok((id, self.touch(id).queue.acknowledge(host.now, &member.id, batches, *is_closing)?))
+            Ok((id, Some(self.touch(id).queue.acknowledge(host.now, &member.id, batches, *is_closing)?)))
         };
         let rows = partitions.iter().map(|(partition, batches)| (*partition, apply(*partition, batches))).collect();
-        self.begin_update(host, caller, rows, None);
+        self.begin_update(host, caller, rows, Kind::Acknowledge);
     }
 
     pub(super) fn redrive(
@@ -68,9 +75,33 @@ impl SharePartitions {
             }
 
             // Even if nothing has changed, the caller must learn whether the group exists.
-            (id, queue.journal.push(Entry::Probe))
+            (id, Some(queue.journal.push(Entry::Probe)))
         });
-        self.begin_update(host, caller, vec![(partition, awaited)], Some(response));
+        self.begin_update(host, caller, vec![(partition, awaited)], Kind::Redrive(response));
+    }
+
+    pub(super) fn start(&mut self, host: &mut Host<'_>, caller: Caller, group: &GroupId, partitions: &[PartitionId]) {
+        let mut rows = Vec::new();
+        for &partition in partitions {
+            let opened = self.open(host, group, partition);
+            rows.push((partition, opened.map(|id| (id, None))));
+        }
+        self.begin_update(host, caller, rows, Kind::Start);
+    }
+
+    /// Once a queue has a start offset, lets the rows that have waited for one wait until it is stored.
+    pub(super) fn maybe_confirm_start(&mut self, id: QueueId) {
+        let hosted = self.queues.get_mut(&id).expect("it is advancing");
+        hosted.starts.retain(|(number, _)| self.updates.contains_key(number));
+        if hosted.starts.is_empty() || !hosted.queue.is_started() {
+            return;
+        }
+
+        // The queue may be older than a reset, which only a request to the coordinator reveals.
+        let mark = hosted.queue.journal.push(Entry::Probe);
+        for (number, row) in std::mem::take(&mut hosted.starts) {
+            hosted.updates.push_back((mark, number, row));
+        }
     }
 
     /// Completes the rows whose changes a queue has stored, and forgets those that have timed out.
@@ -93,32 +124,28 @@ impl SharePartitions {
     }
 
     pub(super) fn finish_update(&mut self, host: &mut Host<'_>, number: RequestId) {
-        let Update { caller, rows, deadline, redriven, .. } = self.updates.remove(&number).expect("it ends once");
+        let Update { caller, rows, deadline, kind, .. } = self.updates.remove(&number).expect("it ends once");
         self.timers.remove(&(deadline, Timer::Update(number)));
-        let response = match redriven {
-            None => ShareResponse::Acknowledge(rows),
-            Some(response) if rows[0].1 == ErrorCode::None => ShareResponse::Redrive(Ok(response)),
-            Some(_) => ShareResponse::Redrive(Err(rows[0].1)),
+        let response = match kind {
+            Kind::Acknowledge => ShareResponse::Acknowledge(rows),
+            Kind::Redrive(response) if rows[0].1 == ErrorCode::None => ShareResponse::Redrive(Ok(response)),
+            Kind::Redrive(_) => ShareResponse::Redrive(Err(rows[0].1)),
+            Kind::Start => ShareResponse::Start(rows.into_iter().map(|(_, result)| result).collect()),
         };
         respond(caller, response, host.out);
     }
 
-    fn begin_update(
-        &mut self,
-        host: &mut Host<'_>,
-        caller: Caller,
-        rows: Vec<Row>,
-        redriven: Option<RedriveRecordsResponse>,
-    ) {
+    fn begin_update(&mut self, host: &mut Host<'_>, caller: Caller, rows: Vec<Row>, kind: Kind) {
         let number = self.next_number();
         let deadline = host.now.mono + STORE_WAIT_MAX;
         let pending = rows.iter().map(|(partition, _)| (*partition, ErrorCode::RequestTimedOut)).collect();
-        self.updates.insert(number, Update { caller, rows: pending, waiting: rows.len(), deadline, redriven });
+        self.updates.insert(number, Update { caller, rows: pending, waiting: rows.len(), deadline, kind });
         self.timers.insert((deadline, Timer::Update(number)));
 
         for (row, (_, awaited)) in rows.into_iter().enumerate() {
             match awaited {
-                Ok((id, mark)) if !self.queues[&id].queue.journal.is_confirmed(mark) => {
+                Ok((id, None)) => self.touch(id).starts.push((number, row)),
+                Ok((id, Some(mark))) if !self.queues[&id].queue.journal.is_confirmed(mark) => {
                     self.hosted(id).updates.push_back((mark, number, row));
                 }
                 Ok(_) => self.complete_row(host, number, row, ErrorCode::None),

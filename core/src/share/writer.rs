@@ -167,15 +167,15 @@ impl SharePartitions {
         self.sequence = self.sequence.max(state.sequence);
         let hosted = self.touch(id);
         hosted.state_id = state.state_id;
-        hosted.began_ms = state.began_ms;
+        let end_epoch = Some(LeaderEpoch(state.end_epoch)).filter(|epoch| epoch.0 >= 0);
         if state.end_offset < 0 {
+            hosted.owed_after = end_epoch;
             return;
         }
 
         // After an unclean election or a restore, offsets that the group has finished are given to other records.
         let replica = &host.replicas.expect_leader(id.0).replica;
-        let epoch = Some(LeaderEpoch(state.end_epoch))
-            .filter(|epoch| epoch.0 >= 0 && !planted::is(Bug::ShareTruncationIgnored));
+        let epoch = end_epoch.filter(|_| !planted::is(Bug::ShareTruncationIgnored));
         let epoch_end = epoch.and_then(|epoch| replica.end_offset_for_epoch(epoch)).map(|(_, end)| end);
         let end = state.end_offset.min(epoch_end.unwrap_or(replica.log.end_offset()).max(replica.start_offset()).0);
         hosted.queue.load(host.now, end, &state.unfinished);

@@ -115,6 +115,7 @@ macro_rules! with_apis {
             TakeRestorePoint = 10017, take_restore_point, TakeRestorePointRequest, TakeRestorePointResponse, Brokers -> Broker;
             IdentifyBroker = 10018, identify_broker, IdentifyBrokerRequest, IdentifyBrokerResponse, Clients -> Broker;
             ListShareProgress = 10019, list_share_progress, ListShareProgressRequest, ListShareProgressResponse, Brokers -> Broker;
+            StartSharePartitions = 10020, start_share_partitions, StartSharePartitionsRequest, StartSharePartitionsResponse, Brokers -> Broker;
         }
     };
 }

@@ -139,19 +139,6 @@ impl ShareGroupConfig {
 }
 
 impl OffsetReset {
-    /// The timestamp of the first record for a group that began at `began_ms`, or begins now if that is 0. `None` for
-    /// the start of the log.
-    pub fn start_timestamp(self, began_ms: i64, now_ms: i64) -> Option<i64> {
-        let timestamp = match (self, began_ms) {
-            (Self::Earliest, _) => return None,
-            (Self::Latest, 0) => i64::MAX,
-            (Self::Latest, _) => began_ms,
-            (Self::ByDuration(age_ms), 0) => now_ms.saturating_sub(age_ms),
-            (Self::ByDuration(age_ms), _) => began_ms.saturating_sub(age_ms),
-        };
-        Some(timestamp.max(0))
-    }
-
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let reset = match text {
             "latest" => Some(Self::Latest),

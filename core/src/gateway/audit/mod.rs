@@ -144,6 +144,7 @@ impl Audit {
             Envelope ActAs AlterPartition BrokerRegistration BrokerHeartbeat AllocateProducerIds RaftMessages
             AlterRemoteStorage
             JoinQuorum ProbeNode UpdateShareState DescribeBacklog ListShareProgress TakeRestorePoint IdentifyBroker
+            StartSharePartitions
         }
     }
 

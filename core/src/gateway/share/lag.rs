@@ -115,11 +115,10 @@ impl LagCall {
         }
 
         for (leader, positions) in by_leader {
-            let starts = positions.iter().map(|((number, id), (row, position, _))| BacklogStart {
+            let starts = positions.iter().map(|((_, id), (row, ..))| BacklogStart {
                 topic_id: Uuid(id.topic.0),
                 partition_index: id.index.0,
                 start_offset: row.active_offset.max(0),
-                start_timestamp_ms: start_timestamp(context, &self.groups[*number].group_id, position).unwrap_or(0),
             });
             let request = DescribeBacklogRequest { partitions: starts.collect() };
             let ticket = context.ask_backlog(leader, request);
@@ -193,13 +192,8 @@ fn subscribed_partitions<'g>(group: &'g GroupRow, positions: &Positions) -> Vec<
     rows.filter(|(id, _)| positions.contains_key(id)).collect()
 }
 
-/// The timestamp at which the first fetch would start, if there has been none.
-fn start_timestamp(context: &Context<'_>, group: &str, position: &SharePosition) -> Option<i64> {
-    let reset = context.image.share_config(group).offset_reset;
-    reset.start_timestamp(position.began_ms, context.now.wall.0).filter(|_| position.end_offset < 0)
-}
-
 /// Counts the unfinished records. Those that the log no longer has are dead, even if no leader has stored that yet.
+/// Until the group has a start offset, it may owe any record.
 fn measure(row: PartitionRow, position: &SharePosition, gaps: &Gaps, backlog: &Backlog) -> PartitionRow {
     let mut row = PartitionRow { lag: 0, oldest_timestamp_ms: backlog.oldest_timestamp_ms, ..row };
 

@@ -1,11 +1,12 @@
-//! Highwater's own requests to the leaders of share partitions: RedriveRecords and DescribeBacklog.
+//! Highwater's own requests to the leaders of share partitions: RedriveRecords, DescribeBacklog and
+//! StartSharePartitions.
 
 use highwater_security::acl::Operation;
 use highwater_wire::describe_backlog::Backlog;
 use highwater_wire::redrive_records::OFFSETS_MAX;
 use highwater_wire::{
     AnyResponse, DescribeBacklogRequest, DescribeBacklogResponse, ErrorCode, RedriveRecordsRequest,
-    RedriveRecordsResponse,
+    RedriveRecordsResponse, StartSharePartitionsRequest, StartSharePartitionsResponse,
 };
 
 use super::{admit, partition_id};
@@ -19,6 +20,7 @@ use crate::message::{ShareRequest, ShareResponse};
 pub(in crate::gateway) enum LedCall {
     Redrive(Option<Result<RedriveRecordsResponse, ErrorCode>>),
     Backlog(Gather<Backlog>),
+    Start(Gather<ErrorCode>),
 }
 
 impl LedCall {
@@ -43,7 +45,7 @@ impl LedCall {
     pub fn describe_backlog(context: &mut Context<'_>, request: &DescribeBacklogRequest) -> Self {
         let starts = request.partitions.iter().enumerate().map(|(index, row)| {
             let id = partition_id(row.topic_id, row.partition_index);
-            (index, id, (id, Offset(row.start_offset), row.start_timestamp_ms))
+            (index, id, (id, Offset(row.start_offset)))
         });
         let mut backlogs = Gather::new(request.partitions.len());
         for (shard, (indexes, starts)) in by_owner(starts, context.shards) {
@@ -52,10 +54,24 @@ impl LedCall {
         Self::Backlog(backlogs)
     }
 
+    pub fn start(context: &mut Context<'_>, request: &StartSharePartitionsRequest) -> Self {
+        let partitions = request.partitions.iter().enumerate().map(|(index, row)| {
+            let id = partition_id(row.topic_id, row.partition_index);
+            (index, id, id)
+        });
+        let mut results = Gather::new(request.partitions.len());
+        for (shard, (indexes, partitions)) in by_owner(partitions, context.shards) {
+            let start = ShareRequest::Start(request.group_id.as_str().into(), partitions);
+            results.expect(context.ask(shard, start.into()), indexes);
+        }
+        Self::Start(results)
+    }
+
     pub fn place(&mut self, ticket: Ticket, response: ShareResponse) {
         match (self, response) {
             (Self::Redrive(result), ShareResponse::Redrive(response)) => *result = Some(response),
             (Self::Backlog(backlogs), ShareResponse::DescribeBacklog(rows)) => backlogs.place(ticket, rows),
+            (Self::Start(results), ShareResponse::Start(rows)) => results.place(ticket, rows),
             (_, response) => unreachable!("not an answer to what was asked: {response:?}"),
         }
     }
@@ -64,6 +80,7 @@ impl LedCall {
         match self {
             Self::Redrive(result) => result.is_some(),
             Self::Backlog(backlogs) => backlogs.is_complete(),
+            Self::Start(results) => results.is_complete(),
         }
     }
 
@@ -75,6 +92,10 @@ impl LedCall {
             }
             Self::Redrive(Some(Ok(response))) => response.into(),
             Self::Backlog(backlogs) => DescribeBacklogResponse { partitions: backlogs.finish() }.into(),
+            Self::Start(results) => {
+                let error = results.finish().into_iter().find(|result| *result != ErrorCode::None);
+                StartSharePartitionsResponse { error_code: error.unwrap_or(ErrorCode::None).code() }.into()
+            }
         }
     }
 }

@@ -42,6 +42,7 @@ macro_rules! any_share_request {
             | AnyRequest::DescribeBacklog(_)
             | AnyRequest::ListShareProgress(_)
             | AnyRequest::RedriveRecords(_)
+            | AnyRequest::StartSharePartitions(_)
     };
 }
 pub(super) use any_share_request;
@@ -81,6 +82,7 @@ impl ShareWork {
             AnyRequest::DescribeBacklog(request) => Self::Led(LedCall::describe_backlog(context, &request)),
             AnyRequest::ListShareProgress(request) => Self::Progress(progress::begin(context, request)),
             AnyRequest::RedriveRecords(request) => Self::Led(LedCall::redrive(context, request)),
+            AnyRequest::StartSharePartitions(request) => Self::Led(LedCall::start(context, &request)),
             request => Self::Coordinated(CoordinatedCall::begin(context, request).into()),
         }
     }

@@ -69,7 +69,7 @@ fn denial_codes(api: ApiKey, version: i16) -> &'static [ErrorCode] {
         }
         AlterPartition | Envelope | BrokerRegistration | BrokerHeartbeat | AlterRemoteStorage | AllocateProducerIds
         | RaftMessages | JoinQuorum | ProbeNode | ActAs | AdmitNode | UpdateShareState | DescribeBacklog
-        | ListShareProgress | TakeRestorePoint => {
+        | ListShareProgress | StartSharePartitions | TakeRestorePoint => {
             unreachable!("only nodes are served {api}")
         }
     }

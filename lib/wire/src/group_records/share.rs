@@ -100,9 +100,6 @@ pub struct TopicPartitionsInfo {
     pub topic_name: String,
     /// The partitions.
     pub partitions: Vec<i32>,
-    /// When the group began to read the topic, in milliseconds since the Unix epoch; 0 if that is unknown.
-    #[field(tag = 10_000, ignorable, own)]
-    pub began_ms: i64,
 }
 
 /// A topic.
@@ -138,11 +135,9 @@ pub struct SharePartitionValue {
     pub sequence: i64,
     /// All records from this offset on are unfinished; -1 until a leader has chosen where the group starts.
     pub end_offset: i64,
-    /// The leader epoch in which that offset was set; -1 after a reset.
+    /// The leader epoch in which that offset was set; -1 after a reset. Without an offset: the epoch in which the
+    /// partition had no leader when the group subscribed, or -1. The group owes all records of later epochs.
     pub end_epoch: i32,
-    /// The time as of which a leader chooses where the group starts; 0 if that is unknown, or once it has chosen.
-    #[field(tag = 0)]
-    pub began_ms: i64,
 }
 
 /// The key of a page of unfinished records.

@@ -19,9 +19,6 @@ pub struct BacklogStart {
     pub partition_index: i32,
     /// The offset of the first unfinished record.
     pub start_offset: i64,
-    /// If positive, the log is described as if it began with the first record whose timestamp is at least this.
-    #[field(tag = 0)]
-    pub start_timestamp_ms: i64,
 }
 
 /// The response to [`DescribeBacklogRequest`].

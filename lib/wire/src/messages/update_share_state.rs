@@ -81,16 +81,14 @@ pub struct StateResult {
     pub sequence: i64,
     /// All records from this offset on are unfinished; -1 if the leader must choose where the group starts.
     pub end_offset: i64,
-    /// The leader epoch in which that offset was set; -1 after a reset.
+    /// The leader epoch in which that offset was set; -1 after a reset. Without an offset: the epoch in which the
+    /// partition had no leader when the group subscribed, or -1. The group owes all records of later epochs.
     pub end_epoch: i32,
     /// The unfinished records below that offset, in order.
     pub unfinished: Vec<StateRange>,
     /// Those of the silent members that are no longer in the group.
     #[field(tag = 0)]
     pub removed_members: Vec<String>,
-    /// The time as of which the leader chooses where the group starts; 0 for the present.
-    #[field(tag = 1)]
-    pub began_ms: i64,
 }
 
 /// The durable status of a record. Locks are not durable.

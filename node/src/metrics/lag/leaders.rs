@@ -69,7 +69,6 @@ impl Leaders {
             topic_id: Uuid(id.topic.0),
             partition_index: id.index.0,
             start_offset: offset.0,
-            start_timestamp_ms: 0,
         };
         let mut calls = Vec::new();
         for (leader, places) in by_leader(image, places, |(id, _)| *id) {

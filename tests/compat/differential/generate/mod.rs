@@ -243,6 +243,7 @@ impl Draw<'_> {
             | ApiKey::UpdateShareState
             | ApiKey::DescribeBacklog
             | ApiKey::ListShareProgress
+            | ApiKey::StartSharePartitions
             | ApiKey::RedriveRecords
             | ApiKey::UpdateFeatures
             | ApiKey::AddRaftVoter

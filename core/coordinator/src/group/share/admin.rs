@@ -26,8 +26,6 @@ pub struct SharePosition {
     pub leader_epoch: i32,
     /// All records from this offset on are unfinished; -1 before the first fetch.
     pub end_offset: i64,
-    /// Before the first fetch, when the group began to read the partition; 0 if that is unknown.
-    pub began_ms: i64,
     pages: Pages,
 }
 
@@ -66,9 +64,9 @@ pub(super) fn positions(known: &KnownGroups, id: &str) -> BTreeMap<PartitionId, 
     let position = |partition| {
         // Only a successor has none.
         let value = group.position(partition).unwrap_or_else(|| unstored_position(0));
-        let SharePartitionValue { state_id, leader_epoch, end_offset, began_ms, .. } = value;
+        let SharePartitionValue { state_id, leader_epoch, end_offset, .. } = value;
         let pages = known.share_pages.get(&state_id).cloned().unwrap_or_default();
-        (partition, SharePosition { leader_epoch, end_offset, began_ms, pages })
+        (partition, SharePosition { leader_epoch, end_offset, pages })
     };
     let topics = group.topics.keys().filter_map(|topic| known.image.topic_by_id(*topic));
     topics.chain(group.successors(&known.image)).flat_map(Topic::partition_ids).map(position).collect()
@@ -104,8 +102,7 @@ pub(super) fn decide_reset(
 
     for ((&partition, &end_offset), state_id) in offsets.iter().zip(new_state_ids(entropy)) {
         let before = share.group.position(partition).expect("its topic is listed");
-        let began_ms = if end_offset < 0 { share.began_ms() } else { 0 };
-        let after = SharePartitionValue { state_id, end_offset: end_offset.max(-1), end_epoch: -1, began_ms, ..before };
+        let after = SharePartitionValue { state_id, end_offset: end_offset.max(-1), end_epoch: -1, ..before };
         share.record(position_record(id, partition, Some(after)));
     }
     schedule_sweep(draft);

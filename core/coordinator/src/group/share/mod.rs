@@ -21,7 +21,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use highwater_base::ids::{PartitionId, PartitionIndex, TopicId};
-use highwater_metadata::features::is_upgrade_complete;
 use highwater_metadata::{Image, Topic};
 use highwater_wire::group_records::{
     ShareGroupCurrentMemberAssignmentValue, ShareGroupMemberMetadataValue, ShareGroupMetadataKey,
@@ -122,11 +121,8 @@ impl ShareGroup {
         }
 
         // All records of a partition that was added later are new to the group, whatever `share.auto.offset.reset` says.
-        let topic = self.topics.get(&id.topic)?;
-        if topic.partitions.last() < Some(&id.index.0) {
-            return Some(unstored_position(0));
-        }
-        Some(SharePartitionValue { began_ms: topic.began_ms, ..unstored_position(-1) })
+        let was_added = self.topics.get(&id.topic)?.partitions.last() < Some(&id.index.0);
+        Some(unstored_position(if was_added { 0 } else { -1 }))
     }
 
     /// The names of the topics that the group reads, or has read until they were deleted.
@@ -190,11 +186,6 @@ impl<'d, 'c> GroupDraft<'d, 'c> {
         self.record(GroupRecord::ShareGroupMetadata(key, Some(value)));
     }
 
-    /// The time to store for partitions that the group begins to read now; 0 while a leader might ignore it.
-    fn began_ms(&self) -> i64 {
-        if is_upgrade_complete(self.draft.coordinator.image()) { self.draft.now.wall.0 } else { 0 }
-    }
-
     /// Lists those of the topics that are new to the group.
     fn add_topics<'t>(&mut self, topics: impl IntoIterator<Item = &'t Topic>) {
         let is_new = |topic: &&Topic| !self.group.topics.contains_key(&topic.id);
@@ -207,7 +198,6 @@ impl<'d, 'c> GroupDraft<'d, 'c> {
             } else {
                 (0..topic.partition_count() as i32).collect()
             },
-            began_ms: self.began_ms(),
         };
 
         let added: Vec<_> = topics.into_iter().filter(is_new).map(describe).collect();

@@ -84,10 +84,10 @@ fn load(draft: &Draft<'_>, position: &mut SharePartitionValue, new_state_id: i64
     if position.state_id == 0 {
         position.state_id = new_state_id;
     }
-    let SharePartitionValue { state_id, sequence, end_offset, end_epoch, began_ms, .. } = *position;
+    let SharePartitionValue { state_id, sequence, end_offset, end_epoch, .. } = *position;
     let pages = draft.coordinator.known().share_pages.get(&state_id);
     let unfinished = pages.into_iter().flat_map(Pages::ranges).copied().collect();
-    StateResult { state_id, sequence, end_offset, end_epoch, unfinished, began_ms, ..Default::default() }
+    StateResult { state_id, sequence, end_offset, end_epoch, unfinished, ..Default::default() }
 }
 
 fn change(draft: &mut Draft<'_>, position: &mut SharePartitionValue, changes: &[StateRange]) -> Result<(), ErrorCode> {
@@ -116,7 +116,6 @@ fn apply(
     if status == Status::Restart {
         pages.replace(change.first..i64::MAX, None, touched);
         position.end_offset = change.first;
-        position.began_ms = 0;
         position.end_epoch = position.leader_epoch;
         return Ok(());
     }
