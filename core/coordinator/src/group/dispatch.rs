@@ -239,6 +239,7 @@ fn decide_timeout(draft: &mut Draft<'_>) {
     match key {
         TimerKey::Sweep(sweep) => offsets::decide_sweep(draft, *sweep),
         TimerKey::SharePages => share::sweep_pages(draft),
+        TimerKey::Absence(id) => draft.soft(Soft::AbsenceExpired(GroupId::clone(id))),
         TimerKey::Group(id, GroupTimer::Session(member)) if is_share_group(draft, id) => {
             share::decide_expiry(draft, id, member);
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_base::ids::Offset;
+use highwater_base::ids::{Offset, TopicId};
 use highwater_base::limits::REBALANCE_REASON_BYTES_MAX;
 use highwater_base::time::{Instant, Now, WallMs};
 use highwater_metadata::Image;
@@ -37,6 +37,10 @@ pub enum Soft {
     Seen(GroupId, Seen),
     /// A consumer group has lost a member, maybe its last.
     Left(GroupId, WallMs),
+    /// A group has lost its last member, and has no offset in these topics of its subscription.
+    AbsenceBegan(GroupId, Arc<[TopicId]>),
+    /// Those topics are no longer remembered.
+    AbsenceExpired(GroupId),
     /// A rebalance has begun.
     Rebalanced(GroupId, Rebalance),
     /// An event to report.

@@ -71,12 +71,14 @@ impl KnownGroups {
         })
     }
 
-    /// The partitions in which a group has no offset, of the topics that it subscribes to or has other offsets in.
+    /// The partitions in which a group has no offset, of the topics that it subscribes to or has other offsets in. A
+    /// subscription outlasts the restarts of a crash loop.
     pub fn uncommitted(&self) -> impl Iterator<Item = (&str, PartitionId)> {
         self.groups.iter().flat_map(|(id, group)| {
             let committed: BTreeSet<_> = group.offsets.positions(&self.image).map(|(partition, _)| partition).collect();
             let subscribed = group.subscriptions().filter_map(|name| Some(self.image.topic(name)?.id));
-            let topics: BTreeSet<_> = committed.iter().map(|partition| partition.topic).chain(subscribed).collect();
+            let mut topics: BTreeSet<_> = committed.iter().map(|partition| partition.topic).chain(subscribed).collect();
+            topics.extend(group.absence.lagging_topics());
 
             let partitions = topics.into_iter().filter_map(|topic| self.image.topic_by_id(topic));
             let partitions = partitions.flat_map(Topic::partition_ids);

@@ -16,6 +16,7 @@ use highwater_wire::group_records::{GroupMetadataValue, SharePageKey, SharePageV
 use highwater_wire::records::ControlType;
 use rpds::RedBlackTreeMapSync as Map;
 
+use super::absence::Absence;
 use super::classic::{ClassicGroup, State};
 use super::consumer::{ConsumerGroup, MemberState};
 use super::draft::{Draft, Seen, Soft};
@@ -60,6 +61,8 @@ pub(super) struct Group {
     pub seen: Option<Seen>,
     /// For a consumer group: since when it may have been empty. The log does not record when the last member left.
     pub empty_since: WallMs,
+    /// The topics without an offset that it subscribed to when it last became empty.
+    pub absence: Absence,
     /// The last rebalance that began on this coordinator.
     pub last_rebalance: Option<Rebalance>,
     /// The last reported status.
@@ -373,6 +376,11 @@ impl StateMachine for GroupCoordinator {
             Soft::SweptUpTo(sweep, None) => drop(self.swept_up_to.remove(&sweep)),
             Soft::Seen(id, seen) => self.change(&id, |group| group.seen = Some(seen)),
             Soft::Left(id, at) => self.change(&id, |group| group.empty_since = at),
+            Soft::AbsenceBegan(id, topics) => self.change(&id, |group| group.absence.begin(topics)),
+            Soft::AbsenceExpired(id) => self.change(&id, |group| {
+                let has_members = group.has_members();
+                group.absence.expire(has_members);
+            }),
             Soft::Rebalanced(id, rebalance) => self.change(&id, |group| group.last_rebalance = Some(rebalance)),
             Soft::Event(event) => self.events.push(event),
         }

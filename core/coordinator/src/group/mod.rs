@@ -14,6 +14,7 @@
 //! Sources: KIP-62, KIP-211 (offset expiry), KIP-345, KIP-394, KIP-496, KIP-848, and the behaviour of Kafka 4.3.
 //! Deliberately absent: streams groups.
 
+mod absence;
 mod classic;
 mod consumer;
 mod dispatch;

@@ -14,6 +14,8 @@ pub enum TimerKey {
     Sweep(Sweep),
     /// A sweep of the pages that no share group uses any more.
     SharePages,
+    /// The end of the time for which a group's last subscription is remembered.
+    Absence(GroupId),
     /// A timer of one group.
     Group(GroupId, GroupTimer),
 }
@@ -50,6 +52,7 @@ impl TimerKey {
             Self::Sweep(Sweep::Deleted) => "topics may have been deleted",
             Self::Sweep(Sweep::Expired) => "offsets may have expired",
             Self::SharePages => "a share group's state was reset or deleted",
+            Self::Absence(_) => "a group without commits may have left for good",
             Self::Group(_, GroupTimer::Join) => "a rebalance ends without the members that are missing",
             Self::Group(_, GroupTimer::Sync) => "members have not fetched their assignments",
             Self::Group(_, GroupTimer::Session(_)) => "a member's session ends",

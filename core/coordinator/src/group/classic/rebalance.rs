@@ -6,9 +6,9 @@ use highwater_base::planted::{self, Bug};
 use highwater_wire::ErrorCode;
 
 use super::{Classic, Initial, State};
-use crate::group::MemberId;
 use crate::group::request::{GroupResponse, sync_error};
 use crate::group::timers::GroupTimer;
+use crate::group::{MemberId, absence};
 
 /// How long a new member may wait for its first generation.
 pub(super) const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
@@ -110,6 +110,7 @@ impl Classic<'_, '_> {
     }
 
     fn become_empty(&mut self) {
+        absence::maybe_begin(self.draft, &self.id);
         self.next_generation(State::Empty);
         self.record();
     }

@@ -7,7 +7,7 @@ use crate::group::SESSION_EXPIRED;
 use crate::group::draft::Draft;
 use crate::group::event::GroupEvent;
 use crate::group::timers::GroupTimer;
-use crate::group::{GroupId, MemberId};
+use crate::group::{GroupId, MemberId, absence};
 
 /// Handles an expired deadline of a member of a consumer group.
 pub(in crate::group) fn decide_timeout(draft: &mut Draft<'_>, id: &GroupId, timer: &GroupTimer) {
@@ -57,8 +57,9 @@ impl Consumer<'_, '_> {
         }
         self.bump_epoch(&why);
 
-        // Targets are computed during a heartbeat, and an empty group gets none.
         if self.group.member_count() == 0 {
+            absence::maybe_begin(self.draft, &self.id);
+            // Targets are computed during a heartbeat, and an empty group gets none.
             self.record_target_epoch(self.group.epoch);
         }
     }

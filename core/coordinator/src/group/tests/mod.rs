@@ -4,6 +4,7 @@
 //! After every step the coordinator's invariants are checked, and a new coordinator that replays the log must reach the
 //! same durable state.
 
+mod absence;
 mod consumer_groups;
 mod failover;
 mod joining;
