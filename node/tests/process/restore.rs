@@ -152,8 +152,24 @@ fn search(broker: &Broker, from: &str) -> Vec<i64> {
     offsets
 }
 
+/// The offsets of the records that the REST proxy reads in the topic `t`, or its status if it fails.
+fn read(broker: &Broker, offset: i64) -> Result<Vec<i64>, String> {
+    let mut stream = TcpStream::connect(broker.registry_url().replace("http://", "")).unwrap();
+    let head = format!("GET /topics/t/partitions/0/records?offset={offset} HTTP/1.1\r\nHost: localhost");
+    write!(stream, "{head}\r\nConnection: close\r\n\r\n").unwrap();
+
+    let mut response = String::new();
+    stream.take(1 << 14).read_to_string(&mut response).unwrap();
+    let status = response.split(' ').nth(1).unwrap();
+    if status != "200" {
+        return Err(status.to_owned());
+    }
+    let rows = response.split(r#""offset":"#).skip(1);
+    Ok(rows.map(|row| row.split(',').next().unwrap().parse().unwrap()).collect())
+}
+
 #[test]
-fn lag_and_the_consoles_search_skip_the_gap_of_a_restore() {
+fn lag_and_readers_over_http_skip_the_gap_of_a_restore() {
     let old = Fixture::over(tempfile::tempdir().unwrap(), &[]);
     old.lines(&["topic", "create", "t", "-p", "1"]);
     old.produce("a\nb\n", &["t"]);
@@ -169,6 +185,9 @@ fn lag_and_the_consoles_search_skip_the_gap_of_a_restore() {
     }
 
     let new = Fixture::over(data, &[]);
+    assert_eq!(read(&new.broker, 1000), Ok(vec![]), "the gap has no record behind it yet");
+    assert_eq!(read(&new.broker, i64::MAX), Err("416".to_owned()));
+
     new.produce("c\n", &["t"]);
     let offset = new.json(&["consume", "t", "--from", "earliest", "-e"])[2]["offset"].as_i64().unwrap();
     assert!(offset > 1 << 32);
@@ -176,4 +195,7 @@ fn lag_and_the_consoles_search_skip_the_gap_of_a_restore() {
     for from in ["oldest", "newest"] {
         assert_eq!(search(&new.broker, from), [0, 1, offset], "from the {from}");
     }
+    assert_eq!(read(&new.broker, 1000), Ok(vec![offset]));
+    assert_eq!(read(&new.broker, -2), Ok(vec![1, offset]));
+    assert_eq!(read(&new.broker, -10), Ok(vec![0, 1, offset]));
 }

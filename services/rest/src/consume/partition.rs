@@ -8,6 +8,7 @@
 //! Sources: the HTML standard, section 9.2 (server-sent events).
 
 use std::future::poll_fn;
+use std::ops::Range;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use highwater_base::ids::{Offset, PartitionIndex};
 use highwater_client_machine::{Event, Isolation, Operation, OutOfRange, Position, TopicPartition};
 use highwater_fair_pool::FairPool;
 use highwater_http::{Response, Stream, StreamError};
-use highwater_metadata::lag::RECORDS_END;
+use highwater_metadata::lag::{self, GapSearch, RECORDS_END};
 use highwater_wire::records::Record;
 use serde::Serialize;
 use serde_json::json;
@@ -69,7 +70,7 @@ struct Query {
 enum Start {
     Beginning,
     Offset(i64),
-    /// This many offsets before the end.
+    /// This many offsets before the end, not counting the gaps of restores.
     BeforeEnd(u64),
     Timestamp(i64),
 }
@@ -198,7 +199,9 @@ impl Query {
             Start::BeforeEnd(distance) => {
                 // A transactional log ends with a marker, which is no record.
                 let records_end = look_up(RECORDS_END).await?.min(log_end);
-                records_end.saturating_sub_unsigned(distance).max(log_start)
+                let is_distant = lag::may_include_gap(records_end.saturating_sub(log_start));
+                let gaps = if is_distant { self.gaps(&cluster).await? } else { Vec::new() };
+                count_back(records_end, distance, &gaps).max(log_start)
             }
             Start::Timestamp(timestamp) => {
                 Some(look_up(timestamp).await?).filter(|offset| *offset >= 0).unwrap_or(log_end)
@@ -207,7 +210,10 @@ impl Query {
             Start::Offset(offset) => {
                 // An offset behind an open transaction exists, although it cannot be read yet.
                 let high_watermark = look_up_as(Boundary::End.timestamp(), Isolation::ReadUncommitted).await?;
-                if !(log_start..=high_watermark).contains(&offset) {
+                // After a restore, the next record goes to the end of a gap, and readers inside the gap wait for it.
+                let gaps = if offset > high_watermark { self.gaps(&cluster).await? } else { Vec::new() };
+                let last_valid = gaps.first().map_or(high_watermark, |gap| gap.end.max(high_watermark));
+                if !(log_start..=last_valid).contains(&offset) {
                     let range = format!("the partition starts at {log_start} and ends at {high_watermark}");
                     return Err(Failure::new(416, format_args!("Offset {offset} is out of range: {range}.")));
                 }
@@ -217,6 +223,21 @@ impl Query {
 
         let end = if self.is_following { i64::MAX } else { log_end };
         Ok((start, self.end_offset.map_or(end, |offset| offset.min(end))))
+    }
+
+    /// The gaps that restores have left in the partition, the highest first.
+    async fn gaps(&self, cluster: &Cluster) -> Result<Vec<Range<i64>>, Failure> {
+        let partitions = Partitions::from([self.partition.clone()]);
+        let mut search = GapSearch::new([self.partition.clone()]);
+        while let Some(timestamp) = search.next_timestamp() {
+            match cluster.list_offsets(&partitions, timestamp, self.isolation).await {
+                Ok(found) => search.add(found.into_iter().map(|(partition, offset)| (partition, offset.0))),
+                // A leader that has not been upgraded rejects the timestamp, and has no gaps.
+                Err(failure) if failure.status == 400 => break,
+                Err(failure) => return Err(failure),
+            }
+        }
+        Ok(search.gaps(&self.partition))
     }
 
     fn fetcher(&self, call: &Call, start: i64) -> Fetcher {
@@ -432,6 +453,18 @@ impl From<StreamError> for Interruption {
     }
 }
 
+/// The offset at `distance` before `end`, not counting `gaps`, of which the highest comes first.
+fn count_back(end: i64, distance: u64, gaps: &[Range<i64>]) -> i64 {
+    let mut start = end.saturating_sub_unsigned(distance);
+    for gap in gaps {
+        let gap_end = gap.end.min(end);
+        if start < gap_end && gap.start < gap_end {
+            start = start.saturating_sub(gap_end - gap.start);
+        }
+    }
+    start
+}
+
 fn non_negative(call: &Call, name: &str) -> Result<Option<i64>, Failure> {
     match call.arguments.long(name) {
         Some(..0) => Err(invalid(name, "at least 0")),
@@ -441,4 +474,20 @@ fn non_negative(call: &Call, name: &str) -> Result<Option<i64>, Failure> {
 
 fn invalid(name: &str, expected: &str) -> Failure {
     Failure::new(400, format_args!("{name} must be {expected}."))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counting_back_skips_the_gaps_of_all_restores() {
+        let gaps = [1003..2000, 10..1000];
+        for (end, distance, start) in
+            [(2002, 2, 2000), (2002, 3, 1002), (2002, 5, 1000), (2002, 6, 9), (1003, 4, 9), (2000, 1, 1002), (8, 2, 6)]
+        {
+            assert_eq!(count_back(end, distance, &gaps), start, "{distance} before {end}");
+        }
+        assert!(count_back(2002, u64::MAX, &gaps) < 0);
+    }
 }

@@ -153,7 +153,9 @@ fn sweep_group(
         remove(draft, id, topic, partition);
     }
 
-    let is_abandoned = !group.has_members() && !group.absence.is_recent() && group.classic.as_ref().is_none_or(ClassicGroup::is_abandoned);
+    let is_abandoned = !group.has_members()
+        && !group.absence.is_recent()
+        && group.classic.as_ref().is_none_or(ClassicGroup::is_abandoned);
     if expires && left == 0 && is_abandoned && pending.of_group(id).next().is_none() {
         let Some(bytes) = work.bytes.checked_sub(id.len()) else { return false };
         work.bytes = bytes;

@@ -3,7 +3,8 @@
 use super::*;
 
 /// The steps by which a member joins and leaves, in each protocol.
-const PROTOCOLS: [(&str, &str); 2] = [("join NAME v=3 topics=events", "leave NAME"), ("beat NAME topics=events", "bye NAME")];
+const PROTOCOLS: [(&str, &str); 2] =
+    [("join NAME v=3 topics=events", "leave NAME"), ("beat NAME topics=events", "bye NAME")];
 
 /// A coordinator that sweeps often, so that no group survives by chance.
 fn runner() -> script::Runner {
