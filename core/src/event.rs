@@ -427,7 +427,8 @@ pub enum AccessEvent {
     },
     /// The cluster has ACLs or users, and this node does not enforce them.
     Unenforced,
-    /// A request that may change something is in progress. Only a node with an audit topic reports this.
+    /// A request that may change something waits for [`Input::AuditSynced`](crate::Input::AuditSynced). Only a node
+    /// with an audit topic reports this.
     ChangeBegan {
         /// Names the request within its shard.
         call: u64,

@@ -88,6 +88,9 @@ pub enum Input {
     Activity(Vec<Arc<ActivitySample>>),
     /// The response to one of [`Outbox::validations`].
     Validated(Ticket, Vec<Verdict>),
+    /// The audit records of the changes that have [begun](crate::event::AccessEvent::ChangeBegan) up to this call are
+    /// durable, or the driver has given up waiting for that.
+    AuditSynced(u64),
     /// The result of one of [`Outbox::store`].
     Stored(StoreId, Box<StoreResult>),
     /// The time of `poll_timeout` has come.

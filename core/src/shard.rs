@@ -360,6 +360,7 @@ impl Machine for Shard {
             Input::SigningKeys { listener, keys } => self.gateway.set_signing_keys(listener, keys),
             Input::Validator(validator) => self.gateway.set_validator(validator),
             Input::Validated(ticket, verdicts) => self.gateway.handle_validated(now, ticket, verdicts, out),
+            Input::AuditSynced(call) => self.gateway.handle_audit_synced(call, out),
             Input::Stored(id, result) => self.data.handle(now, DataInput::Stored(id, *result), out),
             Input::Timeout => {
                 self.gateway.handle_timeout(now, out);

@@ -1,5 +1,6 @@
 //! The core's events as audit records.
 
+mod durability;
 mod spool;
 
 use std::net::IpAddr;
@@ -14,10 +15,20 @@ use highwater_security::acl::reserved::AUDIT_TOPIC;
 use highwater_security::sasl::Failure;
 use highwater_wire::{ApiKey, ErrorCode};
 
+pub use self::durability::Durability;
 pub use self::spool::open_journal;
 
 /// The client id with which a node acts for those who invite and revoke services.
 pub const PLATFORM_CLIENT_ID: &str = "platform";
+
+/// A broker's audit log. Its clones are the same log.
+#[derive(Clone, Debug)]
+pub struct AuditLog {
+    /// Takes the records.
+    pub journal: SharedJournal,
+    /// What a change waits for once it has begun in the journal.
+    pub durability: Durability,
+}
 
 /// Records an event, if it belongs in the audit log.
 pub fn record(journal: &SharedJournal, shard: ShardId, event: &AccessEvent) {
@@ -57,6 +68,13 @@ pub fn record(journal: &SharedJournal, shard: ShardId, event: &AccessEvent) {
     }
 }
 
+/// The record that stands for a change if the broker crashes before its outcome is known.
+pub fn interrupted(attempt: Record) -> Record {
+    let separator = if attempt.detail.is_empty() { "" } else { ": " };
+    let detail = format!("the broker crashed during the request{separator}{}", attempt.detail);
+    attempt.with_detail(detail)
+}
+
 /// The service has logged its records itself. It cannot pass them off as a broker's.
 fn accept_report(journal: &SharedJournal, service: &Principal, peer: IpAddr, records: &[String]) {
     for json in records {
@@ -93,9 +111,8 @@ fn of_change(requester: &Requester, change: &Change) -> Record {
 }
 
 fn of_interrupted(requester: &Requester, change: &Change) -> Record {
-    let separator = if change.detail.is_empty() { "" } else { ": " };
-    let detail = format!("the broker crashed during the request{separator}{}", change.detail);
-    of_request(requester, Outcome::Unknown).on(change.resource_type, &change.resource).with_detail(detail)
+    let attempt = of_request(requester, Outcome::Unknown).on(change.resource_type, &change.resource);
+    interrupted(attempt.with_detail(&change.detail))
 }
 
 fn outcome_of(change: &Change) -> Outcome {

@@ -29,6 +29,7 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 use crate::acceptor::{Acceptor, Bound};
+use crate::audit::{AuditLog, Durability};
 use crate::connection::{ConnectionCounts, ResponseBudget};
 use crate::disk::{Descriptors, DiskWaits, Storage};
 use crate::disk_watch::DiskWatch;
@@ -91,12 +92,14 @@ pub async fn run<T: Storage, C: Machine + 'static, S: Machine + 'static, O: Open
 ) -> io::Result<Exit> {
     let mut signals = Signals::listen()?;
     let (validations, validation_requests) = mpsc::channel(VALIDATION_REQUESTS_MAX);
+    let durability = Durability::new(setup.log.clone());
     // Under madsim there are no services, and so nothing writes to the topic.
     let journal = match cfg!(not(madsim)) && setup.config.has_audit_topic() {
-        true => crate::audit::open_journal(&setup.root, &setup.log)?,
+        true => crate::audit::open_journal(&setup.root, durability.clone(), &setup.log)?,
         false => Journal::new(setup.log.clone(), false),
     };
-    let (mut broker, inboxes) = Broker::new(&setup, journal, validations);
+    let audit = AuditLog { journal: SharedJournal::new(journal), durability };
+    let (mut broker, inboxes) = Broker::new(&setup, audit, validations);
     #[cfg(madsim)]
     drop(validation_requests);
     #[cfg(not(madsim))]
@@ -132,7 +135,7 @@ pub async fn run<T: Storage, C: Machine + 'static, S: Machine + 'static, O: Open
     }
 
     let exit = broker.serve(setup, &mut signals).await;
-    broker.audit.lock().close();
+    broker.audit.journal.lock().close();
     Ok(exit)
 }
 
@@ -144,7 +147,7 @@ struct Broker {
     /// For all connections to other nodes but those of the quorum.
     dialer: Dialer,
     validations: mpsc::Sender<(ShardId, ValidationRequest)>,
-    audit: SharedJournal,
+    audit: AuditLog,
     progress: Progress,
     acceptor: Rc<Acceptor>,
     accepting: Vec<AbortHandle>,
@@ -188,7 +191,7 @@ impl Failure {
 impl Broker {
     fn new(
         setup: &Setup,
-        journal: Journal,
+        audit: AuditLog,
         validations: mpsc::Sender<(ShardId, ValidationRequest)>,
     ) -> (Self, Vec<Inbox>) {
         let (senders, receivers): (Vec<InboxSender>, Vec<Inbox>) = (0..=setup.data_shards).map(|_| inbox()).unzip();
@@ -214,7 +217,7 @@ impl Broker {
         let dialer = if setup.config.identifies_itself() { dialer.with_routes(images.subscribe()) } else { dialer };
 
         let broker = Self {
-            audit: SharedJournal::new(journal),
+            audit,
             acceptor,
             connection_counts: ConnectionCounts::new(senders.len()),
             response_budget: ResponseBudget::default(),
@@ -276,6 +279,7 @@ impl Broker {
             },
             validations: self.validations.clone(),
             store: setup.store.clone(),
+            durability: self.audit.durability.clone(),
             clock: setup.clock,
             connections: ConnectionConfig {
                 request_bytes_max: setup.config.socket_request_max_bytes,
@@ -288,7 +292,7 @@ impl Broker {
                 backlog_percent: setup.config.fetch_backlog_disk_percent,
                 counts: self.connection_counts.clone(),
                 responses: self.response_budget.clone(),
-                audit: self.audit.clone(),
+                audit: self.audit.journal.clone(),
             },
             log: setup.log.new(slog::o!("shard" => id.0)),
         };
@@ -390,14 +394,14 @@ impl Broker {
 
     async fn stop(&mut self, data_shards: u16) -> Result<(), Failure> {
         // The audit topic may need this broker as a replica.
-        let is_flushed = self.audit.flush().await;
+        let is_flushed = self.audit.journal.flush().await;
         self.inboxes[0].send(Message::Input(Input::Leave));
         self.reach(|progress| progress.has_left).await?;
         self.accepting.iter().for_each(AbortHandle::abort);
 
         // Clients were served during the handover.
         if is_flushed {
-            self.audit.flush().await;
+            self.audit.journal.flush().await;
         }
 
         self.inboxes[1..].iter().for_each(|inbox| inbox.send(Message::Input(Input::Stop)));

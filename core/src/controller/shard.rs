@@ -807,6 +807,7 @@ impl Machine for ControllerShard {
             | Input::Activity(_)
             | Input::Stored(..)
             | Input::Validated(..)
+            | Input::AuditSynced(_)
             | Input::JobDone { .. }
             | Input::WalWritten(..) => {
                 unreachable!("the controller has no connections, no jobs and no WAL")

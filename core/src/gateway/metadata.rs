@@ -109,6 +109,11 @@ impl MetadataCall {
         !self.creating.is_empty()
     }
 
+    /// The topics whose creation it waits for.
+    pub(super) fn creating(&self) -> &[String] {
+        &self.creating
+    }
+
     /// When the request stops waiting for the controller; `None` if it does not wait.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.wait.map(|(Wait::Creation(until) | Wait::Leader(until))| until)

@@ -6,7 +6,7 @@
 //! 2. `deferred` and `backpressure` may delay it, for a quota or under overload.
 //! 3. `work` dispatches it to the handler of its API, such as `produce`.
 //! 4. The handler sends requests to other shards, each with a *ticket* that leads the response back to the call.
-//!    Meanwhile `waiting` counts the call's memory.
+//!    Meanwhile `waiting` counts the call's memory. `audit` holds those of a change until its record is durable.
 //! 5. Once the handler is complete, `Gateway::finish` charges the quotas, and `connection` sends the response.
 //!
 //! Invariants, asserted by [`Gateway::check`]:
@@ -65,7 +65,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use api_versions::{advertised, served};
-use audit::Audit;
+use audit::{Audit, WriteAhead};
 use authentication::Authenticator;
 pub use authentication::{ListenerAccounts, identify};
 use authorization::Denials;
@@ -140,6 +140,7 @@ pub struct Gateway {
     bytes_in_progress: usize,
     /// Bytes of the calls whose sender is gone.
     orphan_bytes: usize,
+    write_ahead: WriteAhead,
     backpressure: Backpressure,
     waiting: WaitingCalls,
     /// Responses to the shard itself that it has not taken yet.
@@ -153,6 +154,8 @@ struct Call {
     caller: Caller,
     work: Work,
     audit: Option<Audit>,
+    /// Whether the driver keeps an audit record of it in case of a crash.
+    is_announced: bool,
     /// The deadline under which the call is entered in `Gateway::deadlines`.
     deadline: Option<Instant>,
 }
@@ -203,6 +206,7 @@ impl Gateway {
             activity: Vec::new(),
             bytes_in_progress: 0,
             orphan_bytes: 0,
+            write_ahead: WriteAhead::default(),
             own_answers: Vec::new(),
             stopping: false,
         }
@@ -452,17 +456,19 @@ impl Gateway {
     fn begin(&mut self, now: Now, sender: Sender, caller: Caller, request: AnyRequest, out: &mut Outbox) {
         let id = self.next_call;
         self.next_call = CallId(id.0 + 1);
-        let mut audit = self.begin_audit(&caller, &request);
+        let audit = self.begin_audit(&caller, &request);
 
+        let first_message = out.shards.len();
         let mut context = self.context(now, id, &caller, out);
         let begun = Work::begin(&mut context, request);
         let denials = context.denials;
         match begun {
             Ok(work) => {
-                if let Some(audit) = audit.as_mut().filter(|_| !work.is_complete()) {
-                    audit.announce(id, &caller, out);
-                }
-                let call = Box::new(Call { sender, caller, work, audit, deadline: None });
+                let has_effects = out.shards.len() > first_message || !work.is_complete();
+                let is_announced = has_effects && self.announce(id, &caller, audit.as_ref(), &work, out);
+                self.write_ahead.maybe_hold(&caller, first_message, out);
+
+                let call = Box::new(Call { sender, caller, work, audit, is_announced, deadline: None });
                 self.waiting.maybe_insert(id, &call);
                 self.finish_or_park(now, id, call, denials, out);
             }
@@ -510,9 +516,11 @@ impl Gateway {
     /// Advances a call, and responds if that completes it.
     fn advance(&mut self, now: Now, id: CallId, out: &mut Outbox, step: impl FnOnce(&mut Work, &mut Context<'_>)) {
         let mut call = self.calls.remove(&id).expect("tickets and deadlines end with their call");
+        let first_message = out.shards.len();
         let mut context = self.context(now, id, &call.caller, out);
         step(&mut call.work, &mut context);
         let denials = context.denials;
+        self.write_ahead.maybe_hold(&call.caller, first_message, out);
 
         let sender = call.sender;
         self.finish_or_park(now, id, call, denials, out);
@@ -540,12 +548,15 @@ impl Gateway {
         }
 
         self.waiting.remove(id);
-        let Call { sender, caller, work, audit, deadline } = *call;
+        let Call { sender, caller, work, audit, is_announced, deadline } = *call;
         assert!(deadline.is_none(), "a complete call waits for nothing");
         let mut context = Context { denials, ..self.context(now, id, &caller, out) };
         let completion = work.end(&mut context);
         let denials = context.denials;
         self.end_audit(audit, &caller, &completion.outcome, out);
+        if is_announced {
+            audit::withdraw(id, out);
+        }
         self.finish(now, sender, &caller, completion, denials, out);
     }
 

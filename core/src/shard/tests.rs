@@ -35,6 +35,7 @@ macro_rules! ask {
     }};
 }
 
+mod audit;
 mod authentication;
 mod authorization;
 mod backpressure;
@@ -80,6 +81,8 @@ struct World {
     halt: Option<Halt>,
     /// Jobs that run when a test says so, if it wants to say so.
     held_jobs: Option<Vec<(JobId, Job)>>,
+    /// Whether audit records become durable only when a test says so.
+    holds_audit: bool,
     /// Whether no controller is active.
     lacks_controller: bool,
     /// Whether the last request to the controller claimed to be forwarded by another broker.
@@ -122,6 +125,7 @@ impl World {
             flow: Vec::new(),
             halt: None,
             held_jobs: None,
+            holds_audit: false,
             lacks_controller: false,
             was_forwarded: None,
             last_asker: None,
@@ -183,6 +187,10 @@ impl World {
     }
 
     fn deliver(&mut self) {
+        let begun = self.out.events.iter().rev().find_map(|event| match event {
+            Event::Access(crate::event::AccessEvent::ChangeBegan { call, .. }) => Some(*call),
+            _ => None,
+        });
         self.events.append(&mut self.out.events);
         self.flow.extend(self.out.flow.drain(..).map(|(_, flow)| flow));
         self.halt = self.halt.take().or(self.out.halt.take());
@@ -192,6 +200,9 @@ impl World {
             let (answered, response) = AnyResponse::decode_frame(&frame.slice(4..), api, version).unwrap();
             assert_eq!(answered, correlation_id, "answers come in the order of requests");
             self.answers.push(response);
+        }
+        if let Some(call) = begun.filter(|_| !self.holds_audit) {
+            self.handle(Input::AuditSynced(call));
         }
         let jobs = std::mem::take(&mut self.out.jobs);
         if let Some(held) = &mut self.held_jobs {

@@ -1,7 +1,7 @@
 //! The file that keeps the audit records of changes until the topic has them.
 //!
 //! Each line is `[id, record]`, or `[id, null]` for a removal. A line is written at once, so that it survives the
-//! process. A thread syncs it, so that no shard waits for the device, and rewrites the file when it has grown.
+//! process. A thread syncs it, so that only the change waits for the device, and rewrites the file when it has grown.
 //!
 //! Invariants:
 //! * A line begins with its line break, so a torn one is skipped and spoils no other.
@@ -21,6 +21,8 @@ use std::time::Duration;
 use highwater_audit::{Journal, Record, Store};
 use slog::{Logger, info, warn};
 
+use super::Durability;
+
 /// The file's name in the data directory.
 const FILE: &str = ".audit";
 /// Its name while it is rewritten.
@@ -37,6 +39,7 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 struct Spool {
     state: Arc<Mutex<State>>,
     wake: SyncSender<()>,
+    durability: Durability,
 }
 
 #[derive(Debug, Default)]
@@ -56,14 +59,16 @@ struct State {
 struct Syncer {
     directory: PathBuf,
     state: Arc<Mutex<State>>,
+    durability: Durability,
     log: Logger,
 }
 
-/// The journal of a node with an audit topic. It has the records that the node's last run has left.
+/// The journal of a node with an audit topic. It has the records that the node's last run has left, and reports
+/// its syncs to `durability`.
 ///
 /// # Errors
 /// The file cannot be read, or the thread cannot be spawned.
-pub fn open_journal(directory: &Path, log: &Logger) -> io::Result<Journal> {
+pub fn open_journal(directory: &Path, durability: Durability, log: &Logger) -> io::Result<Journal> {
     let path = directory.join(FILE);
     let bytes = match fs::read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
@@ -77,9 +82,10 @@ pub fn open_journal(directory: &Path, log: &Logger) -> io::Result<Journal> {
     let state = Arc::new(Mutex::new(state));
 
     let (wake, woken) = mpsc::sync_channel(1);
-    let syncer = Syncer { directory: directory.to_owned(), state: Arc::clone(&state), log: log.clone() };
+    let spool = Spool { state: Arc::clone(&state), wake, durability: durability.clone() };
+    let syncer = Syncer { directory: directory.to_owned(), state, durability, log: log.clone() };
     thread::Builder::new().name("audit-sync".to_owned()).spawn(move || syncer.run(&woken))?;
-    Ok(Journal::with_store(log.clone(), Box::new(Spool { state, wake }), records))
+    Ok(Journal::with_store(log.clone(), Box::new(spool), records))
 }
 
 impl Store for Spool {
@@ -91,6 +97,7 @@ impl Store for Spool {
         let line = line(id, Some(record));
         state.append(&line);
         state.keep(id, line);
+        self.durability.note_written(state.next_id);
 
         // A full channel has a wake-up already.
         let _ = self.wake.try_send(());
@@ -150,6 +157,8 @@ impl Syncer {
                         "cannot write {}, so a crash would lose the waiting audit records: {}", FILE, error
                     );
                 }
+                self.durability.note_failed();
+
                 let mut state = lock(&self.state);
                 state.file = None;
                 state.tail = None;
@@ -166,6 +175,7 @@ impl Syncer {
     fn sync(&self, has_synced_name: &mut bool) -> io::Result<()> {
         let state = lock(&self.state);
         let current = state.file.clone().filter(|_| state.file_bytes <= 2 * state.lines_bytes + SLACK_BYTES_MAX);
+        let end = state.next_id;
         drop(state);
 
         let file = match current {
@@ -181,6 +191,7 @@ impl Syncer {
             File::open(&self.directory)?.sync_all()?;
             *has_synced_name = true;
         }
+        self.durability.note_synced(end);
         Ok(())
     }
 
@@ -234,6 +245,10 @@ mod tests {
         Record::new(Interface::Kafka, &Principal::user("alice"), address, "DeleteTopics", outcome).on("Topic", topic)
     }
 
+    fn journal_in(directory: &Path) -> Journal {
+        open_journal(directory, Durability::new(log()), &log()).unwrap()
+    }
+
     /// What a node finds that starts now.
     fn recovered(directory: &Path) -> Vec<(String, Outcome)> {
         let records = State::default().replay(&fs::read(directory.join(FILE)).unwrap());
@@ -243,7 +258,7 @@ mod tests {
     #[test]
     fn a_change_is_stored_from_its_beginning_until_it_is_delivered() {
         let directory = tempfile::tempdir().unwrap();
-        let mut journal = open_journal(directory.path(), &log()).unwrap();
+        let mut journal = journal_in(directory.path());
         journal.begin_request(1, (1, 7), vec![record("orders", Outcome::Unknown)]);
         journal.record(1, record("secrets", Outcome::Denied));
         assert_eq!(recovered(directory.path()), [("orders".to_owned(), Outcome::Unknown)]);
@@ -253,7 +268,7 @@ mod tests {
         assert_eq!(journal.next_batch().len(), 2);
         assert_eq!(recovered(directory.path()), [("orders".to_owned(), Outcome::Succeeded)]);
 
-        let mut restarted = open_journal(directory.path(), &log()).unwrap();
+        let mut restarted = journal_in(directory.path());
         assert_eq!(restarted.next_batch()[0].time_ms, 2);
         assert_eq!(restarted.next_batch(), []);
         assert_eq!(recovered(directory.path()), []);
@@ -265,7 +280,7 @@ mod tests {
         let whole = line(4, Some(&record("before", Outcome::Succeeded)));
         fs::write(directory.path().join(FILE), whole + "\n[4,nu\0\0").unwrap();
 
-        open_journal(directory.path(), &log()).unwrap().record(1, record("after", Outcome::Succeeded));
+        journal_in(directory.path()).record(1, record("after", Outcome::Succeeded));
         let topics: Vec<_> = recovered(directory.path()).into_iter().map(|(topic, _)| topic).collect();
         assert_eq!(topics, ["before", "after"]);
     }
@@ -274,8 +289,10 @@ mod tests {
     fn a_file_that_has_failed_or_grown_is_rewritten_with_the_waiting_records() {
         let directory = tempfile::tempdir().unwrap();
         let state = Arc::new(Mutex::new(State::default()));
-        let syncer = Syncer { directory: directory.path().to_owned(), state: Arc::clone(&state), log: log() };
-        let mut spool = Spool { state, wake: mpsc::sync_channel(1).0 };
+        let durability = Durability::new(log());
+        let mut spool =
+            Spool { state: Arc::clone(&state), wake: mpsc::sync_channel(1).0, durability: durability.clone() };
+        let syncer = Syncer { directory: directory.path().to_owned(), state, durability, log: log() };
         spool.add(&record("waiting", Outcome::Succeeded));
         syncer.sync(&mut false).unwrap();
 

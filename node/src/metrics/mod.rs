@@ -20,7 +20,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use highwater_audit_shared::SharedJournal;
 use highwater_client::Clock;
 use highwater_core::config::BrokerConfig;
 use highwater_core::measure::{Gauge, Measures};
@@ -36,6 +35,7 @@ use self::in_sync::InSync;
 use self::lag::{LagMeter, Leaders};
 use self::shares::{ShareLags, ShareTotals};
 use self::table::Scrape;
+use crate::audit::AuditLog;
 use crate::broker::Setup;
 use crate::host;
 use crate::listeners;
@@ -75,7 +75,7 @@ pub fn serve(
     is_serving: &Arc<AtomicBool>,
     issuers: Issuers,
     rest_rejections: Arc<Rejections>,
-    audit: SharedJournal,
+    audit: AuditLog,
     dialer: Dialer,
 ) -> io::Result<()> {
     if setup.config.http.console.is_some() {
@@ -121,7 +121,7 @@ struct Observed {
     is_serving: Arc<AtomicBool>,
     issuers: Issuers,
     rest_rejections: Arc<Rejections>,
-    audit: SharedJournal,
+    audit: AuditLog,
     store: Store,
     lags: LagMeter,
     share_totals: RefCell<ShareTotals>,

@@ -5,7 +5,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
-use highwater_audit_shared::SharedJournal;
 use highwater_client_machine::admin::share_groups::Backlog;
 use highwater_core::disk::space::{SpaceLevel, SpaceReport};
 use highwater_core::ids::{PartitionId, TopicId};
@@ -19,6 +18,7 @@ use highwater_rest::Rejections;
 use super::lag::Lag;
 use super::series::Series;
 use super::shares::{ShareLag, ShareTotals};
+use crate::audit::AuditLog;
 
 /// One row of the table.
 pub struct Metric {
@@ -54,7 +54,7 @@ pub(super) struct Scrape<'a> {
     pub(super) share_lags: &'a [ShareLag],
     pub(super) share_totals: &'a ShareTotals,
     pub(super) rest_rejections: &'a Rejections,
-    pub(super) audit: &'a SharedJournal,
+    pub(super) audit: &'a AuditLog,
     pub(super) store: &'a Store,
     pub(super) with_partitions: bool,
 }
@@ -608,13 +608,19 @@ pub const METRICS: &[Metric] = &[
         scrape.gauge(out, Gauge::ShareSessions)
     }),
     gauge("highwater_audit_records_pending", &[], "Audit records that wait for the audit topic.", |scrape, out| {
-        out.put(&[], scrape.audit.lock().pending());
+        out.put(&[], scrape.audit.journal.lock().pending());
     }),
     counter(
         "highwater_audit_records_dropped_total",
         &[],
         "Audit records that were logged, but will not reach the audit topic.",
-        |scrape, out| out.put(&[], scrape.audit.lock().dropped()),
+        |scrape, out| out.put(&[], scrape.audit.journal.lock().dropped()),
+    ),
+    counter(
+        "highwater_audit_unsynced_changes_total",
+        &[],
+        "Changes that went on before their audit records were durable, because the disk failed or hung.",
+        |scrape, out| out.put(&[], scrape.audit.durability.unsynced_changes()),
     ),
     counter(
         "highwater_store_requests_total",

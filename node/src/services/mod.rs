@@ -38,6 +38,7 @@ use self::oidc::SignIn;
 use self::platform::{Directory, PlatformApi};
 use self::registry::RegistryHandle;
 use self::rest::ProxyHost;
+use crate::audit::AuditLog;
 use crate::broker::Setup;
 use crate::disk::Descriptors;
 use crate::host;
@@ -64,7 +65,7 @@ pub fn serve(
     images: Images,
     validations: ValidationRequests,
     issuers: &Issuers,
-    audit: &SharedJournal,
+    audit: &AuditLog,
     dialer: Dialer,
 ) -> io::Result<Arc<Rejections>> {
     tokio::task::spawn_local(crate::administrator::follow_brokers(
@@ -115,7 +116,7 @@ pub fn serve(
         warnings: Arc::default(),
     };
 
-    let audit = audit.clone();
+    let audit = audit.journal.clone();
     tokio::task::spawn_local(audit.clone().keep_summing());
     if config.has_audit_topic() {
         audit_topic::start(host.clone(), audit.clone())?;

@@ -4,6 +4,7 @@
 
 mod backlog;
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io;
@@ -12,7 +13,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use highwater_audit_shared::SharedJournal;
 use highwater_client::Clock;
 use highwater_core::Input as ShardInput;
 use highwater_core::ids::{ShardId, Ticket};
@@ -27,6 +27,7 @@ use tokio::time::Instant;
 
 use self::backlog::Backlog;
 use super::connections::{Brokers, Connections, own_address};
+use crate::audit::{self, AuditLog};
 use crate::host;
 use crate::repeats::Repeats;
 use crate::shard::{Message, ValidationRequests, sleep_until};
@@ -36,6 +37,9 @@ const REQUESTS_MAX: usize = 64;
 
 /// The wait after a panic, which may recur while the topic is read.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
+
+/// Stands for the registry where the audit journal names a request by its shard.
+const AUDIT_SHARD: u16 = u16::MAX;
 
 /// A request, and where its response goes.
 type Asked = (Request, oneshot::Sender<Response>);
@@ -60,7 +64,9 @@ struct Surroundings {
     caller_gone: Arc<Notify>,
     brokers: Brokers,
     clock: Clock,
-    audit: SharedJournal,
+    audit: AuditLog,
+    /// The journal keeps the changes that a panic has interrupted, so their ids are not used again.
+    last_request: Rc<Cell<u64>>,
 }
 
 struct Queues {
@@ -79,7 +85,6 @@ struct Driver {
     waiting: BTreeMap<RequestId, oneshot::Sender<Response>>,
     validating: BTreeMap<RequestId, (ShardId, Ticket)>,
     jobs: JoinSet<Box<JobOutcome>>,
-    next_request: u64,
     bad_records: Repeats,
 }
 
@@ -90,7 +95,7 @@ impl RegistryHandle {
         validations: ValidationRequests,
         has_listener: bool,
         clock: Clock,
-        audit: SharedJournal,
+        audit: AuditLog,
     ) -> io::Result<Self> {
         let (sender, requests) = mpsc::channel(REQUESTS_MAX);
         let handle = Self { requests: sender, caller_gone: Arc::default() };
@@ -102,7 +107,7 @@ impl RegistryHandle {
             }
 
             let queues = Rc::new(Mutex::new(Queues { requests, validations }));
-            let surroundings = Surroundings { queues, caller_gone, brokers, clock, audit };
+            let surroundings = Surroundings { queues, caller_gone, brokers, clock, audit, last_request: Rc::default() };
             while tokio::task::spawn_local(Driver::new(surroundings.clone()).run()).await.is_err() {
                 error!(surroundings.brokers.log, "the schema registry has failed, and starts again");
                 tokio::time::sleep(RESTART_DELAY).await;
@@ -152,7 +157,6 @@ impl Driver {
             waiting: BTreeMap::new(),
             validating: BTreeMap::new(),
             jobs: JoinSet::new(),
-            next_request: 0,
             bad_records,
         }
     }
@@ -169,7 +173,7 @@ impl Driver {
         let clock = self.surroundings.clock;
         loop {
             registry.handle(clock.now(), input, &mut out);
-            self.deliver(&mut out);
+            self.deliver(&mut out).await;
             let deadline = registry.poll_timeout().map(|at| clock.deadline(at));
             input = self.next(deadline).await?;
         }
@@ -212,8 +216,8 @@ impl Driver {
 
     /// Gives a request its id. Returns `None` if the caller has gone already.
     fn accept(&mut self, arrival: Arrival) -> Option<Input> {
-        self.next_request += 1;
-        let id = RequestId(self.next_request);
+        let id = RequestId(self.surroundings.last_request.get() + 1);
+        self.surroundings.last_request.set(id.0);
         match arrival {
             Arrival::Request(asked) => {
                 let (request, sender) = *asked;
@@ -230,7 +234,11 @@ impl Driver {
         }
     }
 
-    fn deliver(&mut self, out: &mut Outbox) {
+    async fn deliver(&mut self, out: &mut Outbox) {
+        // First, so that no response leaves before its audit record is stored.
+        let has_new_change = !out.begun_changes.is_empty();
+        self.report(out);
+
         for (id, response) in out.responses.drain(..) {
             let _ = self.waiting.remove(&id).expect("a request gets one response").send(response);
         }
@@ -249,18 +257,33 @@ impl Driver {
         if let Some(job) = out.job.take() {
             self.jobs.spawn_blocking(|| job.run());
         }
-        for event in out.events.drain(..) {
-            self.log(event);
+
+        // The effects may have the change's append.
+        if has_new_change {
+            self.surroundings.audit.durability.wait().await;
         }
         for effect in out.effects.drain(..) {
             self.connections.perform(effect);
         }
     }
 
+    fn report(&self, out: &mut Outbox) {
+        let journal = &self.surroundings.audit.journal;
+        for (id, attempt) in out.begun_changes.drain(..) {
+            journal.begin_request((AUDIT_SHARD, id.0), vec![audit::interrupted(attempt)]);
+        }
+        for event in out.events.drain(..) {
+            self.log(event);
+        }
+        for id in out.ended_changes.drain(..) {
+            journal.lock().end_request((AUDIT_SHARD, id.0));
+        }
+    }
+
     fn log(&self, event: Event) {
         let log = &self.surroundings.brokers.log;
         match event {
-            Event::Audit(record) => self.surroundings.audit.record(*record),
+            Event::Audit(record) => self.surroundings.audit.journal.record(*record),
             Event::Loaded { end } => info!(log, "schemas loaded"; "end_offset" => end.0),
             Event::Reloading { reason } => warn!(log, "reading the topic _schemas again: {}", reason),
             Event::BadRecord { offset, reason } => {

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_client::Clock;
-use highwater_core::event::Event;
+use highwater_core::event::{AccessEvent, Event};
 use highwater_core::ids::{JobId, ShardId};
 use highwater_core::measure::{Gauge, Measures};
 use highwater_core::message::ShardMessage;
@@ -50,6 +50,7 @@ pub use self::peers::PeerConnections;
 use self::sync_worker::SyncWorkers;
 use self::wal_worker::WalWorkers;
 use crate::affinity::Affinity;
+use crate::audit::Durability;
 use crate::connection::memory_of;
 use crate::disk::{MakeDurable, OverwriteDurably, ShardStorage, WalRing};
 use crate::events;
@@ -103,6 +104,8 @@ pub struct ShardContext {
     pub validations: mpsc::Sender<(ShardId, ValidationRequest)>,
     /// Where it sends the requests of tiered storage.
     pub store: Store,
+    /// What its changes wait for.
+    pub durability: Durability,
     /// The process's clocks.
     pub clock: Clock,
     /// How it connects to other nodes.
@@ -300,10 +303,13 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
 
     /// Carries out what the machine has decided.
     fn deliver(&mut self) -> Option<Halt> {
-        // First, so that no change and no response leaves the shard before its audit record is stored.
+        // First, so that no response leaves the shard before its audit record is stored.
         for event in &self.out.events {
             if let Event::Access(event) = event {
                 crate::audit::record(&self.context.connections.audit, self.context.id, event);
+            }
+            if let Event::Access(AccessEvent::ChangeBegan { call, .. }) = event {
+                self.start_audit_wait(*call);
             }
         }
         for request in self.out.syncs.drain(..) {
@@ -383,6 +389,15 @@ impl<M: Machine, S: MakeDurable, O: OverwriteDurably> Shard<M, S, O> {
         let inbox = self.context.peers[usize::from(self.context.id.0)].clone();
         tokio::task::spawn_blocking(move || {
             inbox.send(Message::Input(Input::JobDone { job: id, output: job.run().into() }));
+        });
+    }
+
+    fn start_audit_wait(&self, call: u64) {
+        let inbox = self.context.peers[usize::from(self.context.id.0)].clone();
+        let durability = self.context.durability.clone();
+        tokio::task::spawn_local(async move {
+            durability.wait().await;
+            inbox.send(Message::Input(Input::AuditSynced(call)));
         });
     }
 

@@ -84,6 +84,7 @@ impl Machine for Echo {
             | Input::Activity(_)
             | Input::Stored(..)
             | Input::Validated(..)
+            | Input::AuditSynced(_)
             | Input::Shard(..)
             | Input::WalWritten(..)
             | Input::JobDone { .. }

@@ -106,6 +106,10 @@ pub struct Outbox {
     pub validator: Option<Arc<Validator>>,
     /// What an operator should know.
     pub events: Vec<Event>,
+    /// The audit records of changes whose outcome is open. They must be durable before `effects` are performed.
+    pub begun_changes: Vec<(RequestId, highwater_audit::Record)>,
+    /// The begun changes whose outcome is in `events`.
+    pub ended_changes: Vec<RequestId>,
 }
 
 /// What an operator should know.
@@ -195,8 +199,11 @@ impl Registry {
 
         let answered = out.responses[earlier_responses..].iter().map(|(id, response)| (*id, Some(response)));
         for (id, response) in cancelled.into_iter().chain(answered) {
-            let record = self.attempts.remove(&id).and_then(|attempt| attempt.end(response));
-            out.events.extend(record.map(Box::new).map(Event::Audit));
+            let Some(attempt) = self.attempts.remove(&id) else { continue };
+            if attempt.has_begun_change() {
+                out.ended_changes.push(id);
+            }
+            out.events.extend(attempt.end(response).map(Box::new).map(Event::Audit));
         }
     }
 
@@ -457,7 +464,7 @@ impl Registry {
             let decision = pending.decide(&self.replica, &mut self.cache, &context)?;
             let id = pending.id;
             if !decision.records.is_empty() {
-                return Some(self.step_towards_append(now, id, decision));
+                return Some(self.step_towards_append(now, id, decision, out));
             }
 
             if !is_confirmed {
@@ -471,7 +478,7 @@ impl Registry {
     }
 
     /// The append of a decision, or a step that must precede it. After such a step the call is decided again.
-    fn step_towards_append(&mut self, now: Now, id: RequestId, decision: Decision) -> Step {
+    fn step_towards_append(&mut self, now: Now, id: RequestId, decision: Decision, out: &mut Outbox) -> Step {
         if self.topic().is_none() {
             return Step::Create;
         }
@@ -479,7 +486,9 @@ impl Registry {
             return Step::ListGroups(broker);
         }
 
-        self.attempts.get_mut(&id).expect("every call has an attempt").has_records = true;
+        if let Some(record) = self.attempts.get_mut(&id).expect("every call has an attempt").begin_change() {
+            out.begun_changes.push((id, record));
+        }
         self.append = Some(self.replica.prepare(id, decision.records, decision.response, now.wall));
         self.append_step()
     }

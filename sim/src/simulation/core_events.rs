@@ -4,7 +4,7 @@ use highwater_core::Input;
 use highwater_core::controller::ControllerEvent;
 use highwater_core::controller::quorum::{QuorumEvent, Role};
 use highwater_core::disk::space::SpaceLevel;
-use highwater_core::event::{Event as CoreEvent, IntegrityEvent};
+use highwater_core::event::{AccessEvent, Event as CoreEvent, IntegrityEvent};
 use highwater_core::group::GroupEvent;
 use highwater_core::ids::ShardId;
 use highwater_core::metadata::OFFSETS_TOPIC;
@@ -117,6 +117,9 @@ impl CoreEvents {
                 env.outcome.branch("retired keys erased");
                 let broker = &env.brokers[index];
                 self.retired_keys.judge_erasure(index, *offset, broker, &env.damage_rng, &mut env.oracle);
+            }
+            CoreEvent::Access(AccessEvent::ChangeBegan { call, .. }) => {
+                env.push_input(index, shard, Input::AuditSynced(*call));
             }
             CoreEvent::Controller(_) | CoreEvent::Access(_) | CoreEvent::SlowRequest { .. } => {}
             CoreEvent::DiskHangs { .. } => env.outcome.branch("hung disk detected"),

@@ -72,6 +72,11 @@ impl<'a> Changes<'a> {
         self.changes.push(change);
     }
 
+    /// Whether no row has been added.
+    pub(super) fn is_empty(&self) -> bool {
+        self.changes.is_empty()
+    }
+
     /// The name of a topic that a row gives by name or by id.
     pub(super) fn topic_name(&self, name: &str, id: Uuid) -> String {
         match self.image.topic_by_id(TopicId(id.0)) {

@@ -5,7 +5,7 @@
 //! Invariants:
 //! * [`Audit::of`] names every API, so a new one does not compile until it is decided whether it is audited.
 //! * A request is reported even if its client disconnects before the response.
-//! * A request that has to wait is announced in the outbox that has its first effects, so that a crash cannot hide it.
+//! * A request is announced before it has any effect, so that a crash cannot hide it: see `write_ahead`.
 //! * No change holds a secret, nor an error message, which may quote one.
 //!
 //! Deliberately absent: denied parts of a request, which `authorization` reports.
@@ -18,6 +18,7 @@ mod groups;
 mod history;
 mod orphans;
 mod topics;
+mod write_ahead;
 
 use std::sync::Arc;
 
@@ -26,10 +27,10 @@ use highwater_wire::{AnyRequest, AnyResponse};
 use self::changes::Changes;
 pub(super) use self::history::History;
 pub(super) use self::topics::report_automatic;
+pub(super) use self::write_ahead::{WriteAhead, withdraw};
 use super::Gateway;
-use super::call::{CallId, Caller, Context, Outcome};
+use super::call::{Caller, Context, Outcome};
 use crate::config::CONSOLE_CLIENT_ID;
-use crate::event::{AccessEvent, Event};
 use crate::metadata::Image;
 use crate::outbox::Outbox;
 
@@ -38,8 +39,6 @@ pub(super) struct Audit {
     /// The metadata when it began, which still names what the request deletes.
     image: Arc<Image>,
     list: Box<ListChanges>,
-    /// The call, if its beginning has been reported.
-    announced: Option<CallId>,
 }
 
 type ListChanges = dyn Fn(Option<&AnyResponse>, &mut Changes<'_>) + Send;
@@ -87,7 +86,7 @@ impl Audit {
                             Some(AnyResponse::$api(response)) => $list(&request, response, changes),
                             _ => $list(&request, &Default::default(), changes),
                         });
-                        Some(Self { image: Arc::clone(image), list, announced: None })
+                        Some(Self { image: Arc::clone(image), list })
                     })+
                     $(AnyRequest::$other(_))|+ => None,
                 }
@@ -148,29 +147,12 @@ impl Audit {
         }
     }
 
-    /// Reports the changes that the request may be about to make.
-    pub(super) fn announce(&mut self, id: CallId, caller: &Caller, out: &mut Outbox) {
-        if !self.image.broker_config().has_audit_topic() {
-            return;
-        }
-
-        let mut changes = Changes::new(&self.image, false);
-        (self.list)(None, &mut changes);
-        let began = AccessEvent::ChangeBegan { call: id.0, requester: caller.requester(), changes: changes.finish() };
-        out.events.push(Event::Access(began));
-        self.announced = Some(id);
-    }
-
     /// Reports the request's changes. Without an outcome, it is unknown whether they were made.
     fn report(self, caller: &Caller, outcome: Option<&Outcome>, out: &mut Outbox) {
         let response = outcome.and_then(Outcome::response);
         let mut changes = Changes::new(&self.image, response.is_some());
         (self.list)(response, &mut changes);
         changes.report(caller, out);
-
-        if let Some(CallId(call)) = self.announced {
-            out.events.push(Event::Access(AccessEvent::ChangeEnded { call }));
-        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Lets a change run to its end after its client has disconnected, so that its outcome is still reported.
 
+use super::withdraw;
 use crate::gateway::call::{CallId, Caller};
 use crate::gateway::{Call, Gateway, Sender};
 use crate::outbox::Outbox;
@@ -46,6 +47,9 @@ impl Gateway {
 
         if let Some(audit) = call.audit {
             audit.report(&call.caller, None, out);
+        }
+        if call.is_announced {
+            withdraw(id, out);
         }
     }
 }

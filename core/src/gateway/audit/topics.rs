@@ -37,14 +37,22 @@ pub(in crate::gateway) fn report_automatic(
     names: &[String],
     response: Option<&CreateTopicsResponse>,
 ) {
+    let mut changes = Changes::new(context.image, response.is_some());
+    create_automatically(names, response, &mut changes);
+    changes.report(context.caller, context.out);
+}
+
+pub(super) fn create_automatically(
+    names: &[String],
+    response: Option<&CreateTopicsResponse>,
+    changes: &mut Changes<'_>,
+) {
     let rows = response.into_iter().flat_map(|response| &response.topics);
     let codes = Codes::new(rows.map(|row| (&row.name, row.error_code)));
 
-    let mut changes = Changes::new(context.image, response.is_some());
     for name in names.iter().filter(|name| codes.of(name) != ErrorCode::TopicAlreadyExists.code()) {
         changes.add(TOPIC, name, codes.of(name), "automatic creation");
     }
-    changes.report(context.caller, context.out);
 }
 
 pub(super) fn grow(request: &CreatePartitionsRequest, response: &CreatePartitionsResponse, changes: &mut Changes<'_>) {

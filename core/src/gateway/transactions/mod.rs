@@ -113,6 +113,11 @@ impl TransactionsCall {
         matches!(self.asked, Asked::Init(_)) && !self.awaits_producer_id
     }
 
+    /// The transactional id for which it starts a producer, if it does.
+    pub(super) fn initialized_id(&self) -> Option<&str> {
+        if let Asked::Init(request) = &self.asked { request.transactional_id.as_deref() } else { None }
+    }
+
     /// The response to a complete request.
     pub(super) fn end(self, context: &mut Context<'_>) -> AnyResponse {
         // Versions before KIP-588 do not know PRODUCER_FENCED.

@@ -15,7 +15,7 @@ pub(crate) struct Attempt {
     record: Record,
     is_write: bool,
     /// Whether its records have been prepared for the topic. Registering a known schema has none.
-    pub(crate) has_records: bool,
+    has_records: bool,
 }
 
 impl Attempt {
@@ -36,6 +36,17 @@ impl Attempt {
             record.detail = arguments(call).join(", ");
         }
         Self { record, is_write: call.is_write(), has_records: false }
+    }
+
+    /// Notes that its records are about to be appended. The first time, it returns what a crash should leave behind.
+    pub(crate) fn begin_change(&mut self) -> Option<Record> {
+        let had_records = std::mem::replace(&mut self.has_records, true);
+        (!had_records).then(|| self.record.clone())
+    }
+
+    /// Whether [`begin_change`](Self::begin_change) was called.
+    pub(crate) fn has_begun_change(&self) -> bool {
+        self.has_records
     }
 
     /// The record of a change, a failed change or a denial. A cancelled call has no response.
