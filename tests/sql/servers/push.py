@@ -36,8 +36,23 @@ def expect_full_windows(rows: Iterable[list[int]], windows: int) -> None:
     assert found == [[300]] * windows, found
 
 
+def disorder_and_a_paused_producer_make_no_row_late(broker: Broker, server: SqlServer) -> None:
+    server.run(declare("jittery", "who INT", 2))
+    counts = "SELECT COUNT(*) FROM jittery WINDOW TUMBLING (SIZE 1 SECOND) GROUP BY who EMIT FINAL LIMIT 3;"
+    rows = start(server, counts, "latest")
+
+    producer = Producer({"bootstrap.servers": broker.bootstrap})
+    for partition, times in enumerate([(900, 1010, 990, 20_000, 21_000), (500,)]):
+        for ms in times:
+            producer.produce("jittery", json.dumps({"who": ms // 1000}), partition=partition, timestamp=START_MS + ms)
+        assert producer.flush(60) == 0
+        time.sleep(2)
+    assert list(rows) == [[3], [1], [1]]
+
+
 def main() -> None:
     with Broker() as broker, SqlServer(broker) as server:
+        disorder_and_a_paused_producer_make_no_row_late(broker, server)
         server.run(declare("clicks", "who INT", 4))
         write(broker, range(0, WINDOWS * 1000, 10))
         server.run("CREATE STREAM moved AS SELECT who, 1 AS one FROM clicks PARTITION BY who;")

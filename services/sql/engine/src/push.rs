@@ -34,7 +34,7 @@ use crate::plan::Operation;
 use crate::planner::StreamingPlan;
 use crate::records::RecordError;
 use crate::source::KeyWindow;
-use crate::topics::{self, Subscription};
+use crate::topics::{self, Cursor, Subscription};
 use crate::topology::{Key, RESULT_TOPIC, Row, Scanner, parts_of, scattered_change};
 use crate::{Counts, ErrorHandling, ON_ERROR, Observer, Output, Plan, Platform, Polled, Session};
 
@@ -62,6 +62,10 @@ struct PushQuery<'a> {
     /// `None` unless the order of records that persistent queries write matters.
     progress: Option<Progress<'a>>,
     driver: TestDriver,
+    /// See [`Plan::delay_ms`].
+    delay_ms: u32,
+    /// Whether the delay may keep windows open that the records so far would have closed.
+    is_delaying: bool,
     observer: Arc<Observer>,
     /// The rows that the limit still allows.
     rows_left: u64,
@@ -111,6 +115,8 @@ impl<'a> PushQuery<'a> {
         let mut laid_out = plan.clone();
         laid_out.layout.scattered_tables.clone_from(&scattered_tables);
         let (topology, observer) = laid_out.topology("transient", platform.services(), None)?;
+        let delay_ms = plan.delay_ms();
+        let topology = topology.with_delay(delay_ms);
 
         let mut scanners = BTreeMap::new();
         for step in plan.root.steps() {
@@ -124,7 +130,7 @@ impl<'a> PushQuery<'a> {
             }
         }
 
-        let (subscription, merge) = subscribe(plan, extent, platform)?;
+        let (subscription, mut merge) = subscribe(plan, extent, platform)?;
         let progress = match platform.server().filter(|_| plan.root.steps().into_iter().any(needs_order)) {
             Some(server) => Progress::open(server, plan, &subscription, extent)?,
             None => None,
@@ -134,6 +140,9 @@ impl<'a> PushQuery<'a> {
         let has_repartition = plan.root.origins().contains(&None) || progress.is_some() || !scattered_tables.is_empty();
         let partitions = subscription.partitions.iter().map(|cursor| cursor.partition + 1).max();
         let tasks = partitions.filter(|_| depends_on_time(plan) && !has_repartition).unwrap_or(1);
+
+        // Only partitions that share a task can make each other's records late.
+        merge.set_idle_time(plan.partition_idle_ms().filter(|_| has_repartition));
 
         let mut driver = driver(&topology, "in-memory", |_| tasks)?;
         handling.apply(driver.settings_mut());
@@ -149,6 +158,8 @@ impl<'a> PushQuery<'a> {
             merge,
             progress,
             driver,
+            delay_ms,
+            is_delaying: false,
             observer,
             rows_left,
             skips_unreadable: handling.skips_unreadable(),
@@ -166,8 +177,10 @@ impl<'a> PushQuery<'a> {
                 return Err(error);
             }
             let is_complete = extent == Extent::UpToNow && self.merge.is_at_end() && self.progress.is_none();
-            if !has_processed && (is_complete || !self.fetch(extent)?) {
-                break;
+            if !has_processed && self.is_delaying && self.has_input_paused() {
+                self.settle(output)?;
+            } else if !has_processed && (is_complete || !self.fetch(extent)?) {
+                return self.finish(output);
             }
 
             let stats = self.driver.stats();
@@ -187,11 +200,34 @@ impl<'a> PushQuery<'a> {
         Ok(())
     }
 
+    /// Whether the sources have not grown for twice the delay, which ends it in a persistent query too.
+    fn has_input_paused(&self) -> bool {
+        self.merge.is_quiet_for(2 * self.delay_ms) && self.progress.as_ref().is_none_or(|progress| progress.bytes() == 0)
+    }
+
+    /// Shows the results that only the delay has kept back.
+    fn settle(&mut self, output: &mut dyn Output) -> Result<()> {
+        self.is_delaying = false;
+        self.driver.settle().map_err(|error| explain_failure(&error, "at a pause of the input"))?;
+        self.show_results(output)
+    }
+
+    /// Shows what is left when no more records will come.
+    fn finish(&mut self, output: &mut dyn Output) -> Result<()> {
+        self.merge.stop_holding();
+        while self.rows_left > 0 && self.process_slice(output)? {}
+        if self.is_delaying && self.rows_left > 0 {
+            self.settle(output)?;
+        }
+        Ok(())
+    }
+
     /// Returns false if nothing more will come.
     fn fetch(&mut self, extent: Extent) -> Result<bool> {
         let awaits_writers =
             self.progress.as_ref().is_some_and(|progress| progress.bytes() > 0 || !self.merge.is_empty());
-        if self.merge.needs_ends(self.now_ms()) || awaits_writers && self.merge.may_read_ends(self.now_ms()) {
+        let watches_ends = awaits_writers || self.is_delaying;
+        if self.merge.needs_ends(self.now_ms()) || watches_ends && self.merge.may_read_ends(self.now_ms()) {
             self.read_ends(extent)?;
             return Ok(true);
         }
@@ -347,33 +383,33 @@ impl<'a> PushQuery<'a> {
             let Some(Taken { index, record, is_shown }) = self.merge.take() else { return Ok(count > 0) };
             self.review_pause(index);
 
+            let Cursor { topic, partition, .. } = self.subscription.partitions[index];
             let offset = record.offset;
-            self.driver.append(self.subscription.partitions[index].topic, None, record).map_err(Error::new)?;
-            self.driver.run().map_err(|error| self.explain_failure(&error, index, offset))?;
+            self.driver.append(topic, None, record).map_err(Error::new)?;
+            let outcome = self.driver.run();
+            outcome.map_err(|error| explain_failure(&error, &format!("offset {offset} of {topic}-{partition}")))?;
+            self.is_delaying = self.delay_ms > 0;
 
-            let results = self.driver.read_all().remove(RESULT_TOPIC).filter(|_| is_shown);
-            for result in results.unwrap_or_default() {
-                self.show(&result, output)?;
-                if self.rows_left == 0 {
-                    return Ok(true);
-                }
+            if is_shown {
+                self.show_results(output)?;
+            } else {
+                self.driver.read_all();
+            }
+            if self.rows_left == 0 {
+                return Ok(true);
             }
         }
         Ok(true)
     }
 
-    /// The driver has partitions and offsets of its own, so its place of a record is replaced by the real one.
-    fn explain_failure(&self, error: &highwater_streams_engine::Error, index: usize, offset: i64) -> Error {
-        let problem = error.problem();
-        let cause = match error.culprit() {
-            Some(Culprit::Record(_)) => problem.split_once(": ").map_or(problem, |(_, cause)| cause),
-            Some(Culprit::Result) => problem,
-            None => return Error::new(error),
-        };
-
-        let cursor = &self.subscription.partitions[index];
-        let advice = format!("To leave such records out, run SET '{ON_ERROR}' = 'skip';");
-        Error::new(format_args!("offset {offset} of {}-{}: {cause}. {advice}", cursor.topic, cursor.partition))
+    fn show_results(&mut self, output: &mut dyn Output) -> Result<()> {
+        for result in self.driver.read_all().remove(RESULT_TOPIC).unwrap_or_default() {
+            if self.rows_left == 0 {
+                break;
+            }
+            self.show(&result, output)?;
+        }
+        Ok(())
     }
 
     fn show(&mut self, result: &RawRecord, output: &mut dyn Output) -> Result<()> {
@@ -408,6 +444,17 @@ impl<'a> PushQuery<'a> {
     fn now_ms(&self) -> i64 {
         self.platform.services().environment.now_ms()
     }
+}
+
+/// The driver has partitions and offsets of its own, so its place of a record is replaced by the real one.
+fn explain_failure(error: &highwater_streams_engine::Error, place: &str) -> Error {
+    let problem = error.problem();
+    let cause = match error.culprit() {
+        Some(Culprit::Record(_)) => problem.split_once(": ").map_or(problem, |(_, cause)| cause),
+        Some(Culprit::Result) => problem,
+        None => return Error::new(error),
+    };
+    Error::new(format_args!("{place}: {cause}. To leave such records out, run SET '{ON_ERROR}' = 'skip';"))
 }
 
 fn subscribe<'a>(plan: &'a Plan, extent: Extent, platform: &'a dyn Platform) -> Result<(Subscription<'a>, Merge)> {

@@ -291,6 +291,19 @@ impl TestDriver {
         Ok(())
     }
 
+    /// Closes the windows that only [the delay](Topology::with_delay) keeps open, as after a pause of all sources.
+    #[doc(hidden)]
+    pub fn settle(&mut self) -> Result<()> {
+        // The results of one task must reach the next while that still has its delay.
+        for index in 0..self.tasks.len() {
+            let graph = &*self.topology.0;
+            let shared = Shared { graph, layout: &self.layout, settings: &self.settings, globals: None };
+            self.tasks[index].0.settle(shared);
+            self.run()?;
+        }
+        Ok(())
+    }
+
     /// Advances each input that reads a channel to the highest event time that a writer of the channel has reached.
     fn propagate_event_time(&mut self) -> Result<()> {
         let shared = Shared { graph: &self.topology.0, layout: &self.layout, settings: &self.settings, globals: None };

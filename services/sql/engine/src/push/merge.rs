@@ -7,6 +7,7 @@
 //! * No record is taken while a partition with an empty queue is known to have more, or its writers are behind it.
 //! * If order matters, a record is taken only when every partition has one, or when the partitions' ends were read at
 //!   least [`HOLD_MS`] after it was written. An older record that is written later than that may be late.
+//! * With an idle time, a record also waits until every partition has reached its time, or has not grown for that long.
 
 use std::collections::VecDeque;
 
@@ -19,6 +20,8 @@ pub(super) struct Merge {
     inputs: Vec<Input>,
     /// Whether the result depends on the order between partitions, as with windows and joins.
     is_ordered: bool,
+    /// For how long a partition that has stopped growing still holds back later records of the others.
+    idle_ms: Option<u32>,
     ends_read_at_ms: Option<i64>,
 }
 
@@ -36,6 +39,10 @@ struct Input {
     shown_from: i64,
     /// The lowest timestamp to expect after the queue, if its writers report their progress.
     next_time: Option<i64>,
+    /// The highest timestamp that was taken.
+    time: Option<i64>,
+    /// The time of the last reading that found it longer, or else that of the first.
+    grown_at_ms: Option<i64>,
 }
 
 /// The next record.
@@ -47,12 +54,21 @@ pub(super) struct Taken {
 
 impl Merge {
     pub fn new(is_ordered: bool) -> Self {
-        Self { inputs: Vec::new(), is_ordered, ends_read_at_ms: None }
+        Self { inputs: Vec::new(), is_ordered, idle_ms: None, ends_read_at_ms: None }
+    }
+
+    pub fn set_idle_time(&mut self, idle_ms: Option<u32>) {
+        self.idle_ms = idle_ms;
+    }
+
+    /// Lets the held records pass, since no others will come.
+    pub fn stop_holding(&mut self) {
+        self.is_ordered = false;
     }
 
     /// Adds a partition. The earlier one wins a tie of times.
     pub fn add_input(&mut self, next: i64, end: i64, shown_from: i64) {
-        self.inputs.push(Input { queue: VecDeque::new(), next, end, held_from: end, shown_from, next_time: None });
+        self.inputs.push(Input { next, end, held_from: end, shown_from, ..Input::default() });
     }
 
     pub fn input_count(&self) -> usize {
@@ -73,6 +89,9 @@ impl Merge {
     pub fn handle_ends(&mut self, ends: &[i64], now_ms: i64) {
         assert_eq!(ends.len(), self.inputs.len(), "the ends of all partitions are read together");
         for (input, end) in self.inputs.iter_mut().zip(ends) {
+            if *end > input.end || input.grown_at_ms.is_none() {
+                input.grown_at_ms = Some(now_ms);
+            }
             input.held_from = input.end;
             input.end = input.end.max(*end);
         }
@@ -111,6 +130,13 @@ impl Merge {
         self.inputs.iter().all(|input| input.next >= input.end)
     }
 
+    /// Whether all records were taken, and the readings show that no partition has grown for this long.
+    pub fn is_quiet_for(&self, period_ms: u32) -> bool {
+        // Records beyond the end have come after the last reading.
+        let is_quiet = |input: &Input| input.next == input.end && self.has_rested(input, period_ms);
+        self.is_empty() && self.inputs.iter().all(is_quiet)
+    }
+
     pub fn take(&mut self) -> Option<Taken> {
         if self.inputs.iter().any(|input| input.queue.is_empty() && input.next < input.end) {
             return None;
@@ -125,7 +151,9 @@ impl Merge {
             return None;
         }
 
-        let record = self.inputs[index].queue.pop_front()?;
+        let input = &mut self.inputs[index];
+        let record = input.queue.pop_front()?;
+        input.time = input.time.max(Some(time));
         Some(Taken { index, record, is_shown })
     }
 
@@ -136,9 +164,22 @@ impl Merge {
     }
 
     fn is_held(&self, input: &Input) -> bool {
-        self.is_ordered
-            && input.queue.front().is_some_and(|head| head.offset >= input.held_from)
-            && self.inputs.iter().any(|other| other.queue.is_empty())
+        let Some(head) = input.queue.front().filter(|head| self.is_ordered && head.offset >= input.shown_from) else {
+            return false;
+        };
+        let mut empty = self.inputs.iter().filter(|other| other.queue.is_empty());
+        empty.any(|other| head.offset >= input.held_from || self.may_have_paused(other, head.timestamp))
+    }
+
+    /// Whether a partition is behind a time and not idle yet, while no writer reports how far it has got.
+    fn may_have_paused(&self, input: &Input, time: i64) -> bool {
+        let is_behind = input.next_time.is_none() && input.time < Some(time);
+        is_behind && self.idle_ms.is_some_and(|idle_ms| !self.has_rested(input, idle_ms))
+    }
+
+    fn has_rested(&self, input: &Input, period_ms: u32) -> bool {
+        let readings = self.ends_read_at_ms.zip(input.grown_at_ms);
+        readings.is_some_and(|(read_at, grown_at)| read_at.abs_diff(grown_at) >= u64::from(period_ms))
     }
 
     fn check(&self) {
@@ -195,6 +236,40 @@ mod tests {
         merge.handle_ends(&[1, 1, 0], 1000);
         assert_eq!(times(&mut merge), [10, 20]);
         assert!(!merge.needs_ends(9000));
+    }
+
+    #[test]
+    fn a_paused_producer_is_waited_for_until_its_partition_is_idle() {
+        let mut merge = with_ends(true, &[1, 0]);
+        merge.set_idle_time(Some(5000));
+        fetch(&mut merge, 0, &[20]);
+        for now_ms in [0, 500, 4000] {
+            assert!(merge.take().is_none() && merge.needs_ends(now_ms));
+            merge.handle_ends(&[1, 0], now_ms);
+        }
+
+        fetch(&mut merge, 1, &[10]);
+        merge.handle_ends(&[1, 1], 4500);
+        merge.handle_ends(&[1, 1], 9000);
+        assert_eq!(times(&mut merge), [10]);
+        merge.handle_ends(&[1, 1], 9500);
+        assert_eq!(times(&mut merge), [20]);
+    }
+
+    #[test]
+    fn only_a_reading_shows_that_the_input_is_quiet() {
+        let mut merge = with_ends(true, &[0]);
+        merge.handle_ends(&[0], 0);
+        merge.handle_ends(&[0], 10_000);
+        assert!(merge.is_quiet_for(10_000));
+
+        fetch(&mut merge, 0, &[20]);
+        assert_eq!(times(&mut merge), [20]);
+        for now_ms in [10_500, 20_000, 20_500] {
+            assert!(!merge.is_quiet_for(10_000));
+            merge.handle_ends(&[1], now_ms);
+        }
+        assert!(merge.is_quiet_for(10_000));
     }
 
     #[test]

@@ -62,6 +62,12 @@ impl Task {
         }
     }
 
+    /// Settles all that it has processed. For the test driver, whose caller knows when the sources are quiet.
+    pub fn settle(&mut self, shared: Shared<'_>) {
+        self.event_time.settling.settled = self.inputs.iter().map(|input| input.time).fold(0, i64::max);
+        self.start_clocks(shared);
+    }
+
     /// `None` if it has input left, or has settled.
     fn standstill(&self, shared: Shared<'_>) -> Option<Standstill> {
         let lineages = || self.event_time.clocks.iter().map(|(node, _)| &shared.graph.lineages[*node]);
