@@ -202,7 +202,8 @@ impl<'a> PushQuery<'a> {
 
     /// Whether the sources have not grown for twice the delay, which ends it in a persistent query too.
     fn has_input_paused(&self) -> bool {
-        self.merge.is_quiet_for(2 * self.delay_ms) && self.progress.as_ref().is_none_or(|progress| progress.bytes() == 0)
+        self.merge.is_quiet_for(2 * self.delay_ms)
+            && self.progress.as_ref().is_none_or(|progress| progress.bytes() == 0)
     }
 
     /// Shows the results that only the delay has kept back.

@@ -13,6 +13,7 @@ mod date_format;
 mod date_parse;
 mod date_parts;
 mod date_template;
+mod groups;
 mod intervals;
 mod json;
 mod json_build;

@@ -4,7 +4,7 @@
 //! where the extent of a match counts:
 //! * Alternatives of plain text are tried longest first.
 //! * A match fails if an automaton finds a longer one at its start, or for a non-greedy pattern a shorter one.
-//! * A match fails if the other alternatives give a longer group in reverse order.
+//! * A [`Divider`] finds the groups. It ignores lookarounds and back references, so with those both must agree.
 //! * A pattern with both greedy and non-greedy quantifiers is rejected.
 
 use std::cell::{OnceCell, RefCell};
@@ -16,10 +16,11 @@ use std::str::Chars;
 use fancy_regex::{Captures, Regex, RegexBuilder};
 use regex_automata::{Anchored, Input, MatchKind, meta};
 
+use super::groups::{Divider, Spans};
 use crate::{Error, Result, SqlState};
 
 const SOURCE_BYTES_MAX: usize = 32 << 10;
-const PROGRAM_BYTES_MAX: usize = 8 << 20;
+pub(super) const PROGRAM_BYTES_MAX: usize = 8 << 20;
 const BACKTRACK_MAX: usize = 1_000_000;
 const DEPTH_MAX: usize = 50;
 
@@ -28,8 +29,10 @@ pub(super) struct Pattern {
     source: String,
     flags: String,
     regex: Regex,
-    /// The same with its alternatives in reverse order.
-    reversed: Option<Regex>,
+    /// Is set if the library's groups may not be those of PostgreSQL.
+    divider: Option<Divider>,
+    /// Whether [`Form::Relaxed`] matches more.
+    is_relaxed: bool,
     has_mixed_greed: bool,
     /// Is set if the first match may not be the one that PostgreSQL takes.
     extents: Option<Extents>,
@@ -46,8 +49,7 @@ struct Extents {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Form {
-    Forward,
-    Reversed,
+    Exact,
     /// Without lookarounds, and with a group's pattern for each back reference. It matches at least the same texts.
     Relaxed,
 }
@@ -69,7 +71,7 @@ struct Translator<'a> {
     choices: usize,
     has_greedy: bool,
     has_lazy: bool,
-    has_back_reference: bool,
+    is_in_lookaround: bool,
 }
 
 impl PatternCache {
@@ -89,15 +91,18 @@ impl Pattern {
         }
 
         let mut translator = Translator::new(source, flags)?;
-        let backward = Translator { form: Form::Reversed, ..translator.clone() }.alternatives(0)?;
         let relaxed = Translator { form: Form::Relaxed, ..translator.clone() }.alternatives(0)?;
-        let forward = translator.alternatives(0)?;
-        let is_reversible = backward != forward && !translator.has_back_reference;
+        let exact = translator.alternatives(0)?;
+        let regex = translator.build(&exact)?;
+        let has_groups = !translator.groups.is_empty();
+        let divider =
+            if has_groups { Divider::new(&relaxed, translator.library_flags(), translator.has_lazy)? } else { None };
         Ok(Self {
             source: source.to_owned(),
             flags: flags.to_owned(),
-            regex: translator.build(&forward)?,
-            reversed: is_reversible.then(|| translator.build(&backward)).transpose()?,
+            regex,
+            divider,
+            is_relaxed: relaxed != exact,
             has_mixed_greed: translator.has_greedy && translator.has_lazy,
             extents: (translator.choices > 1).then(|| Extents {
                 source: translator.with_flags(&relaxed),
@@ -136,14 +141,21 @@ impl Pattern {
         {
             return Err(unsupported("an earlier choice that matches less or more than a later one"));
         }
-
-        if let Some(reversed) = self.reversed.as_ref().filter(|_| captures.len() > 1)
-            && let Some(other) = reversed.captures_from_pos(text, start).map_err(invalid)?
-            && has_longer_group(&other, &captures)
-        {
-            return Err(unsupported("an alternative that matches more than an earlier one"));
-        }
         Ok(Some(captures))
+    }
+
+    /// The texts of the groups of a match, by their numbers.
+    pub fn groups<'t>(&self, text: &'t str, captures: &Captures<'t, str>) -> Result<Vec<Option<&'t str>>> {
+        let mut spans: Spans = (0..captures.len()).map(|number| captures.get(number).map(|it| it.range())).collect();
+        if let Some(divider) = &self.divider {
+            let whole = captures.get(0).expect("group 0 is the match");
+            let divided = divider.divide(text, whole.range(), spans.len())?;
+            if self.is_relaxed && divided != spans {
+                return Err(unsupported("an ambiguous group beside a lookaround or a back reference"));
+            }
+            spans = divided;
+        }
+        Ok(spans.into_iter().map(|span| span.map(|span| &text[span])).collect())
     }
 }
 
@@ -168,13 +180,13 @@ impl<'a> Translator<'a> {
             rest: source.chars(),
             ignores_case: false,
             is_multiline: false,
-            form: Form::Forward,
+            form: Form::Exact,
             groups: Vec::new(),
             copied_bytes: 0,
             choices: 0,
             has_greedy: false,
             has_lazy: false,
-            has_back_reference: false,
+            is_in_lookaround: false,
         };
         for flag in flags.chars().filter(|flag| *flag != 'g').chain(embedded.chars()) {
             match flag {
@@ -186,10 +198,14 @@ impl<'a> Translator<'a> {
         Ok(translator)
     }
 
-    fn with_flags(&self, translated: &str) -> String {
+    fn library_flags(&self) -> String {
         let case = if self.ignores_case { "i" } else { "" };
         let lines = if self.is_multiline { "m" } else { "s" };
-        format!("(?{case}{lines}:{translated})")
+        format!("{case}{lines}")
+    }
+
+    fn with_flags(&self, translated: &str) -> String {
+        format!("(?{}:{translated})", self.library_flags())
     }
 
     fn build(&self, translated: &str) -> Result<Regex> {
@@ -199,7 +215,6 @@ impl<'a> Translator<'a> {
 
     /// Translates up to the end of the group, or of the pattern at depth 0.
     fn alternatives(&mut self, depth: usize) -> Result<String> {
-        let groups_before = self.groups.len();
         let mut branches = Vec::new();
         let mut branch = String::new();
         loop {
@@ -219,10 +234,6 @@ impl<'a> Translator<'a> {
             branches.sort_by_key(|branch| Reverse(branch.chars().count()));
         } else if branches.len() > 1 {
             self.choices += branches.len();
-            // Reversing the alternatives must not renumber their groups.
-            if self.form == Form::Reversed && self.groups.len() == groups_before {
-                branches.reverse();
-            }
         }
         Ok(branches.join("|"))
     }
@@ -246,23 +257,25 @@ impl<'a> Translator<'a> {
         if depth > DEPTH_MAX {
             return Err(invalid(format_args!("it has more than {DEPTH_MAX} levels")));
         }
-        let kind = ["?:", "?=", "?!", "?<=", "?<!"].into_iter().find(|kind| self.take(kind)).unwrap_or_default();
+        let kind = ["?:", "?=", "?!", "?<=", "?<!"].into_iter().find(|kind| self.take(kind));
+        // In PostgreSQL, the parentheses within a lookaround do not capture.
+        let kind = kind.unwrap_or(if self.is_in_lookaround { "?:" } else { "" });
+        let is_lookaround = !matches!(kind, "" | "?:");
         self.reject_quantifier()?;
 
         let number = self.groups.len();
         if kind.is_empty() {
             self.groups.push(String::new());
         }
+        let was_in_lookaround = self.is_in_lookaround;
+        self.is_in_lookaround |= is_lookaround;
         let inner = self.alternatives(depth)?;
+        self.is_in_lookaround = was_in_lookaround;
         if kind.is_empty() && number < 9 {
             self.groups[number].clone_from(&inner);
         }
 
-        Ok(match (self.form, kind) {
-            (Form::Forward | Form::Reversed, _) => format!("({kind}{inner})"),
-            (Form::Relaxed, "" | "?:") => format!("(?:{inner})"),
-            (Form::Relaxed, _) => "(?:)".to_owned(),
-        })
+        Ok(if is_lookaround && self.form == Form::Relaxed { "(?:)".to_owned() } else { format!("({kind}{inner})") })
     }
 
     fn quantifier(&mut self, text: String) -> Result<String> {
@@ -314,7 +327,6 @@ impl<'a> Translator<'a> {
             return self.character_escape();
         }
 
-        self.has_back_reference = true;
         match self.rest.next() {
             Some(digit @ '1'..='9') if !self.is_at_digit() => self.back_reference(digit),
             _ => Err(unsupported("an octal escape")),
@@ -330,7 +342,9 @@ impl<'a> Translator<'a> {
         if self.copied_bytes > PROGRAM_BYTES_MAX {
             return Err(invalid("its back references are too complex"));
         }
-        Ok(format!("(?:{group})"))
+
+        // The copy must not add groups. Every parenthesis in a translation is one, since `literal` escapes the others.
+        Ok(format!("(?:{})", group.replace("(?:", "(").replace('(', "(?:")))
     }
 
     fn character_escape(&mut self) -> Result<String> {
@@ -371,13 +385,6 @@ impl<'a> Translator<'a> {
     }
 }
 
-/// Whether two matches have the same extent, and the first group in which they differ ends later in `one`.
-fn has_longer_group(one: &Captures<'_, str>, other: &Captures<'_, str>) -> bool {
-    let end = |captures: &Captures<'_, str>, number| captures.get(number).map(|group| group.end());
-    let differing = (0..one.len()).find(|number| end(one, *number) != end(other, *number));
-    differing.is_some_and(|number| end(one, number) > end(other, number))
-}
-
 fn named_class(name: &str) -> Result<String> {
     let members = match name {
         "alpha" => r"\p{Alphabetic}",
@@ -400,7 +407,7 @@ fn literal(character: char) -> String {
     format!("\\x{{{:x}}}", u32::from(character))
 }
 
-fn invalid(reason: impl Display) -> Error {
+pub(super) fn invalid(reason: impl Display) -> Error {
     SqlState::INVALID_REGULAR_EXPRESSION.error(format_args!("invalid regular expression: {reason}"))
 }
 

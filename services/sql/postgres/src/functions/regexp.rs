@@ -68,13 +68,19 @@ fn whole<'t>(captures: &Captures<'t, str>) -> Match<'t> {
     captures.get(0).expect("group 0 is the match")
 }
 
-fn group<'t>(captures: &Captures<'t, str>, number: usize) -> Option<&'t str> {
-    captures.get(number).map(|group| group.as_str())
+/// The groups, or the whole match if the pattern has none.
+fn groups<'t>(pattern: &Pattern, text: &'t str, captures: &Captures<'t, str>) -> Result<Vec<Option<&'t str>>> {
+    let mut groups = pattern.groups(text, captures)?;
+    if groups.len() > 1 {
+        groups.remove(0);
+    }
+    Ok(groups)
 }
 
-/// The groups, or the whole match if the pattern has none.
-fn groups<'t>(captures: &Captures<'t, str>) -> impl ExactSizeIterator<Item = Option<&'t str>> {
-    (usize::from(captures.len() > 1)..captures.len()).map(|number| group(captures, number))
+/// The first group of the first match.
+fn first_group<'a>(pattern: &Pattern, text: &'a str) -> Result<Value<'a>> {
+    let Some(captures) = pattern.find(text, 0)? else { return Ok(Value::Null) };
+    Ok(groups(pattern, text, &captures)?[0].into())
 }
 
 fn count<'a>(row: &Row<'a>) -> Result<Value<'a>> {
@@ -89,21 +95,22 @@ fn nth_match<'a>(row: &Row<'a>) -> Result<Value<'a>> {
     for (number, captures) in pattern(row, 4)?.matches(row.text(0), start).enumerate() {
         let captures = captures?;
         if number == wanted {
-            return Ok(group(&captures, 0).into());
+            return Ok(Some(whole(&captures).as_str()).into());
         }
     }
     Ok(Value::Null)
 }
 
 fn substring<'a>(row: &Row<'a>) -> Result<Value<'a>> {
-    let captures = pattern(row, 2)?.find(row.text(0), 0)?;
-    Ok(captures.and_then(|captures| groups(&captures).next()).into())
+    let pattern = pattern(row, 2)?;
+    first_group(&pattern, row.text(0))
 }
 
 fn first_match<'a>(row: &Row<'a>) -> Result<Value<'a>> {
-    let Some(captures) = pattern(row, 2)?.find(row.text(0), 0)? else { return Ok(Value::Null) };
+    let pattern = pattern(row, 2)?;
+    let Some(captures) = pattern.find(row.text(0), 0)? else { return Ok(Value::Null) };
     let mut texts = Texts::new();
-    for group in groups(&captures) {
+    for group in groups(&pattern, row.text(0), &captures)? {
         texts.push(group)?;
     }
     Ok(texts.into())
@@ -114,10 +121,10 @@ fn all_matches<'a>(row: &Row<'a>) -> Result<Value<'a>> {
     let mut texts = Texts::new();
     let mut lengths = Vec::new();
     for captures in pattern.matches(row.text(0), 0).take(limit) {
-        let captures = captures?;
+        let groups = groups(&pattern, row.text(0), &captures?)?;
         row.reserve(size_of_val(lengths.as_slice()))?;
-        lengths.push(groups(&captures).len());
-        for group in groups(&captures) {
+        lengths.push(groups.len());
+        for group in groups {
             texts.push(group)?;
         }
     }
@@ -130,6 +137,7 @@ fn all_matches<'a>(row: &Row<'a>) -> Result<Value<'a>> {
 fn replace<'a>(row: &Row<'a>) -> Result<Value<'a>> {
     let (pattern, limit) = global_pattern(row, 3)?;
     let text = row.text(0);
+    let uses_groups = row.text(2).as_bytes().windows(2).any(|pair| matches!(pair, [b'\\', b'1'..=b'9']));
 
     let mut result = String::new();
     let mut copied = 0;
@@ -138,19 +146,21 @@ fn replace<'a>(row: &Row<'a>) -> Result<Value<'a>> {
         // References to empty groups take time without adding to the result.
         row.reserve(count * row.text(2).len())?;
         row.append(&mut result, &text[copied..whole(&captures).start()])?;
-        append_replacement(row, &mut result, &captures)?;
+        let groups = if uses_groups { pattern.groups(text, &captures)? } else { vec![Some(whole(&captures).as_str())] };
+        append_replacement(row, &mut result, &groups)?;
         copied = whole(&captures).end();
     }
     row.append(&mut result, &text[copied..])?;
     Ok(result.into())
 }
 
-fn append_replacement(row: &Row<'_>, result: &mut String, captures: &Captures<'_, str>) -> Result<()> {
+fn append_replacement(row: &Row<'_>, result: &mut String, groups: &[Option<&str>]) -> Result<()> {
+    let group = |number: usize| groups.get(number).copied().flatten();
     let mut rest = row.text(2);
     while let Some((literal, escaped)) = rest.split_once('\\') {
         let (inserted, length) = match escaped.bytes().next() {
-            Some(digit @ b'1'..=b'9') => (group(captures, usize::from(digit - b'0')), 1),
-            Some(b'&') => (group(captures, 0), 1),
+            Some(digit @ b'1'..=b'9') => (group(usize::from(digit - b'0')), 1),
+            Some(b'&') => (group(0), 1),
             next => (Some("\\"), usize::from(next == Some(b'\\'))),
         };
         row.append(result, literal)?;
@@ -219,7 +229,8 @@ fn similar_substring<'a>(row: &Row<'a>) -> Result<Value<'a>> {
             return Err(SqlState::FEATURE_NOT_SUPPORTED.error(message));
         }
     };
-    Ok(row.patterns.compile(&source, "")?.find(text, 0)?.and_then(|captures| group(&captures, 1)).into())
+    let pattern = row.patterns.compile(&source, "")?;
+    first_group(&pattern, text)
 }
 
 /// Translates a `SIMILAR TO` pattern into regular expressions, one for each part between escaped double quotes.
