@@ -128,8 +128,8 @@ def the_advice_for_a_trimmed_input_keeps_the_results(broker: Broker, server: Sql
     server.wait_for_rows("SELECT n FROM sold;", [[33]])
 
 
-def a_stop_at_a_misplaced_key_outlasts_a_restart(broker: Broker, server: SqlServer) -> None:
-    """Only the stopped member knew the partitions of the keys, so the next one went on with two sums for a key."""
+def a_misplaced_key_stops_its_query_across_restarts(broker: Broker, server: SqlServer) -> None:
+    """Only a member's memory had the partitions of its keys, so the next one went on with two sums for a key."""
     def pay(partitioner: str, amount: int) -> None:
         producer = Producer({"bootstrap.servers": broker.bootstrap, "partitioner": partitioner})
         for key in range(6):
@@ -142,11 +142,13 @@ def a_stop_at_a_misplaced_key_outlasts_a_restart(broker: Broker, server: SqlServ
     server.run(create)
     server.wait_for_rows("SELECT n FROM paid;", [[1]] * 6)
 
+    server.kill()
     pay("consistent_random", 10)
+    server.start()
     advice_for(server, "PAID", "miss each other")
     server.kill()
     server.start()
-    advice = advice_for(server, "PAID", "has shown a second partitioner.*(SET [^;]*;).*(DROP [^;]*;)")
+    advice = advice_for(server, "PAID", "miss each other.*(SET [^;]*;).*(DROP [^;]*;)")
     assert [10] not in server.rows("SELECT n FROM paid;")
 
     server.run("".join(advice) + create)
@@ -202,7 +204,7 @@ def main() -> None:
         dropped_records_are_reported(broker, server)
         the_advice_for_a_deleted_topic_works(broker, admin, server)
         the_advice_for_a_trimmed_input_keeps_the_results(broker, server)
-        a_stop_at_a_misplaced_key_outlasts_a_restart(broker, server)
+        a_misplaced_key_stops_its_query_across_restarts(broker, server)
         a_dropped_table_leaves_no_internal_topic(admin, server)
         a_trimmed_input_stays_reported_while_its_task_moves(broker, admin, server)
     print("queries followed their topics")

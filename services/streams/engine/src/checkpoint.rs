@@ -60,7 +60,7 @@ pub(crate) struct Checkpoint {
     /// See [`Settings::result_hash`](crate::Settings::result_hash).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result_hash: Option<u32>,
-    /// By input: the partitioners that explain its keys, if a store depends on that.
+    /// By input: where its keys are, if a store depends on that.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub placements: BTreeMap<String, Placement>,
     /// The encodings of the keys and values of the repartitions that it writes, by their names without the prefix.
@@ -154,14 +154,24 @@ impl Checkpoint {
         serde_json::from_str(metadata).ok()
     }
 
-    /// The metadata of an offset. What does not fit is left to the checkpoint log, beginning with ids and types.
+    /// The metadata of an offset. What does not fit is left to the checkpoint log, beginning with listed keys.
     pub fn print(&self) -> String {
         let whole = self.to_json();
         if whole.len() <= METADATA_BYTES_MAX {
             return whole;
         }
 
-        let mut brief = Self { topics: BTreeMap::new(), written_types: BTreeMap::new(), ..self.clone() };
+        let mut brief = self.clone();
+        for placement in brief.placements.values_mut() {
+            placement.keys.clear();
+        }
+        let printed = brief.to_json();
+        if printed.len() <= METADATA_BYTES_MAX {
+            return printed;
+        }
+
+        brief.topics.clear();
+        brief.written_types.clear();
         for mark in brief.stores.values_mut() {
             mark.types = None;
         }
@@ -194,7 +204,7 @@ impl Checkpoint {
         }
 
         for (name, placement) in &other.placements {
-            self.placements.entry(name.clone()).or_insert(*placement);
+            self.placements.entry(name.clone()).or_insert_with(|| placement.clone());
         }
 
         for (name, mark) in &other.stores {

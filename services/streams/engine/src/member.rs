@@ -20,6 +20,7 @@ mod diagnosis;
 mod group;
 mod leftovers;
 mod offsets;
+mod placements;
 mod prefetch;
 mod probe;
 mod progress;
@@ -55,6 +56,7 @@ use self::destinations::Destinations;
 use self::diagnosis::Diagnosis;
 use self::group::Group;
 use self::leftovers::Leftovers;
+use self::placements::PeerPlacements;
 use self::prefetch::Fetching;
 use self::progress::Inquiries;
 pub use self::protocol::{Endpoint, Routes};
@@ -104,6 +106,7 @@ pub struct Member {
     diagnosis: Diagnosis,
     stalls: Stalls,
     inquiries: Inquiries,
+    placements: PeerPlacements,
     leftovers: Leftovers,
     checkpoint_log: CheckpointLog,
     replicas: Replicas,
@@ -149,6 +152,7 @@ impl Member {
             folder: StateFolder::new(directory),
             requests: Requests::default(),
             inquiries: Inquiries::default(),
+            placements: PeerPlacements::default(),
             leftovers: Leftovers::Due(Instant(0)),
             checkpoint_log: CheckpointLog::default(),
             layout: None,
@@ -245,6 +249,9 @@ impl Member {
             if may_continue {
                 self.scheduler.wake(now.mono);
             }
+        } else if self.placements.waits_for(id) {
+            let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
+            self.placements.handle_response(now.mono, id, answer.as_ref(), shared, &mut self.output.key_homes)?;
         } else if self.destinations.waits_for(id) {
             self.handle_destinations(now, id, answer.as_ref(), out);
         } else if self.diagnosis.waits_for(id) {

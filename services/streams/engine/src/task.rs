@@ -32,7 +32,7 @@ use self::calls::Calls;
 use self::event_time::EventTime;
 pub(crate) use self::input::Input;
 use self::order::Choice;
-pub(crate) use self::partitioners::{KeyHomes, MisplacedInput, Placement};
+pub(crate) use self::partitioners::{KeyHomes, Placement};
 pub(crate) use self::queue::memory_of;
 use self::timers::{Tick, parse_tick};
 use crate::checkpoint::Checkpoint;
@@ -76,6 +76,8 @@ pub(crate) struct Task {
     has_retimed_clock: bool,
     /// Whether the keys in its stores were compared with their types.
     are_keys_checked: bool,
+    /// See [`take_new_placements`](Self::take_new_placements).
+    are_placements_compared: bool,
 }
 
 impl Task {
@@ -100,6 +102,7 @@ impl Task {
             has_advanced: false,
             is_waiting: false,
             are_keys_checked: false,
+            are_placements_compared: false,
             unfinished_tick: None,
             has_backlog: true,
             waiting_since: None,
@@ -119,8 +122,10 @@ impl Task {
             self.deviations.clone_from(&checkpoint.deviations);
         }
         for input in &mut self.inputs {
-            if let Some(placement) = checkpoint.placements.get(&input.partition.topic) {
-                input.key_sample.placement = *placement;
+            if let Some(placement) = &mut input.placement
+                && let Some(committed) = checkpoint.placements.get(&input.partition.topic)
+            {
+                placement.clone_from(committed);
             }
             if let Some(time) = checkpoint.ahead.get(&input.partition.topic) {
                 input.outliers.note_ahead(*time, now);
@@ -137,7 +142,6 @@ impl Task {
         }
 
         if !self.are_keys_checked {
-            self.check_committed_placements()?;
             self.check_key_types(shared, state)?;
             self.are_keys_checked = true;
         }
@@ -421,7 +425,7 @@ impl Task {
         input.time = input.time.max(reached);
         self.has_backlog = cx.has_backlog;
 
-        if let Some(key) = record.key.as_ref().filter(|_| input.key_sample.is_checked() && !cx.is_filtered) {
+        if let Some(key) = record.key.as_ref().filter(|_| input.placement.is_some() && !cx.is_filtered) {
             self.check_placement(index, key, &mut cx)?;
         }
         if time > time_max && !is_filtered {

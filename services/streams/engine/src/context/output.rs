@@ -16,7 +16,7 @@ use super::late::Lateness;
 use crate::progress::Authors;
 use crate::rejections::Rejections;
 use crate::state::Blob;
-use crate::task::{KeyHomes, MisplacedInput};
+use crate::task::KeyHomes;
 use crate::topology::{Graph, NodeId, TopicId};
 use crate::{Deviations, DropReason, Error};
 
@@ -38,10 +38,6 @@ pub(crate) struct Output {
     pub destinations: BTreeSet<Arc<str>>,
     pub rejections: Rejections,
     pub key_homes: KeyHomes,
-    /// Set if the current step fails at a misplaced key.
-    pub misplaced_input: Option<MisplacedInput>,
-    /// The last such input and its error, with which the member is to stop once the task runs again.
-    pub misplaced_stop: Option<(MisplacedInput, Error)>,
     pub processed: u64,
     pub dropped: Drops,
     /// The error of the last record that was skipped.

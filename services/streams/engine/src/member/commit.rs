@@ -63,8 +63,10 @@ impl Member {
         }
 
         let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
-        let is_acknowledged = self.writer.transaction.in_flight.is_empty();
-        if is_acknowledged && self.writer.maybe_commit(shared, &self.client, &mut self.requests).is_none() {
+        self.placements.maybe_ask(now.mono, shared, &self.client, &mut self.requests);
+
+        let is_ready = self.writer.transaction.in_flight.is_empty() && self.placements.allow_commit();
+        if is_ready && self.writer.maybe_commit(shared, &self.client, &mut self.requests).is_none() {
             self.roll_back(now);
         }
         self.release(now);
@@ -237,6 +239,10 @@ impl Member {
             let pace = task.seal_progress(shared, &mut replica.state, &mut self.writer.transaction.ledger, now.mono)?;
             let changed = log_changes(shared, task, &mut replica.state, &mut self.output);
 
+            if task.take_new_placements() {
+                self.placements.note_sealed(shared, *id);
+            }
+
             let committed = replica.snapshot(shared, pace);
             if let Some(record) = LoggedCommit::record(shared, *id, &committed, &changed) {
                 self.output.push(record);
@@ -254,6 +260,7 @@ impl Member {
         let transaction = std::mem::take(&mut self.writer.transaction);
         self.stats.note_commit(now.mono, &self.topology.0, &transaction.dropped, out);
         self.pace_commits(now.mono);
+        self.placements.note_commit();
 
         if sealed.iter().any(|sealed| sealed.has_advanced) {
             self.diagnosis.relax(now.mono, &mut self.output.rejections);

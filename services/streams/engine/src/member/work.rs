@@ -49,12 +49,6 @@ impl Member {
             return Ok(());
         }
 
-        if let Some(error) = self.maybe_mark_misplaced() {
-            self.stop(now, Ok(()));
-            self.shutdown.end_with(error);
-            return Ok(());
-        }
-
         let steps = self.settings.slice.0.min(self.steps_left_in_transaction());
         let mut budget = Budget { start: self.settings.driver.elapsed(), steps };
         self.output.rejections.wall_ms = now.wall.0;
@@ -132,17 +126,6 @@ impl Member {
         }
     }
 
-    /// Returns the error of a misplaced key if the next commit will record it.
-    fn maybe_mark_misplaced(&mut self) -> Option<Error> {
-        let (misplaced, error) = self.output.misplaced_stop.as_ref()?;
-        for (task, _) in self.replicas.running() {
-            if task.maybe_mark_misplaced(*misplaced) {
-                return Some(error.clone());
-            }
-        }
-        None
-    }
-
     fn may_work(&self, now: Instant) -> bool {
         if self.shutdown.has_begun()
             || self.is_full()
@@ -169,12 +152,6 @@ impl Member {
                 self.stats.note_retry(now.mono, "step", &error, out);
                 self.roll_back(now);
                 self.pause_until(now.mono + RETRY_PAUSE);
-                Ok(false)
-            }
-            Err(error) if self.output.misplaced_input.is_some() => {
-                self.output.misplaced_stop = self.output.misplaced_input.take().map(|input| (input, error));
-                self.output.reached_failure = None;
-                self.roll_back(now);
                 Ok(false)
             }
             Err(error) if self.may_commit_before(&error) => {

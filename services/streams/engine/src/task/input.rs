@@ -7,7 +7,7 @@ use highwater_client_machine::TopicPartition;
 use highwater_wire::records::Record as Fetched;
 
 use super::outliers::Outliers;
-use super::partitioners::KeySample;
+use super::partitioners::Placement;
 use super::queue::Queue;
 use crate::Result;
 use crate::context::{Shared, TIME_MAX, catching};
@@ -34,7 +34,8 @@ pub(crate) struct Input {
     /// Whether the first record is ahead of the wall clock, once it was read.
     is_head_ahead: bool,
     pub outliers: Outliers,
-    pub key_sample: KeySample,
+    /// `None` if its keys are not checked.
+    pub placement: Option<Placement>,
     /// The highest timestamp that was processed since the task has started, apart from outliers, or -1.
     pub time: i64,
     /// The offset after the records that were taken, once it is known.
@@ -69,7 +70,7 @@ impl Input {
             successors: VecDeque::new(),
             is_head_ahead: false,
             outliers: Outliers::default(),
-            key_sample: KeySample::new(shared, topic),
+            placement: Placement::of(shared, topic),
             time: -1,
             position,
             retained: None,

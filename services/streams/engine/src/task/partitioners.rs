@@ -1,15 +1,18 @@
-//! Stops a task whose inputs have equal keys in different partitions, so that they would miss each other in a store.
+//! Stops an application whose inputs have equal keys in different partitions, so that they would miss each other in a
+//! store.
 //!
 //! Streams and Java's producer hash keys with murmur2, and librdkafka by default with CRC-32. Any partitioner works if
-//! all topics that reach a store have it, so a key outside its murmur2 partition is no error by itself. Two things are:
-//! * One thread has seen the same key in two partitions.
-//! * The partitioner of an input is *proven*, and no single partitioner explains the keys of all those topics. That of
-//!   a repartition is known. Another is proven by more distinct keys than could fit it by chance.
+//! all topics that reach a store have it, so a key outside its murmur2 partition is no error by itself.
 //!
-//! A thread's keys are only in memory, so the member rolls back and commits the finding before it stops. Whoever runs
-//! the task next then stops too.
+//! Each input partition commits a [`Placement`], which covers every key that it has had: it lists them until they are
+//! too many to fit those partitioners by chance. Its partitioner is then *proven*, as that of a repartition is from the
+//! start. The placements of the topics that reach a store conflict in two cases:
+//! * They list a key in two partitions.
+//! * One is proven, and no single partitioner explains them all.
 //!
-//! Deliberately absent: a comparison of keys between threads, which would need a topic.
+//! A member compares those of its own tasks at each change, and those of other members when it commits.
+//!
+//! Deliberately absent: more than the first keys of another partitioner. To keep them all is to repartition.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +22,6 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Task;
 use crate::context::{Context, Shared};
-use crate::layout::TaskId;
 use crate::topology::{TopicId, TopicRole};
 use crate::{Error, Fault, Remedy, Result};
 
@@ -29,88 +31,65 @@ const CRC32: u8 = 2;
 /// Each key is placed by one of the two, though perhaps not all by the same.
 const EITHER: u8 = 4;
 const PROVEN: u8 = 8;
-/// A key of the input has stopped the task.
-const MISPLACED: u8 = 16;
 
 /// A partitioner is proven if another one would place the same keys alike with at most this probability.
 const CHANCE_MAX: f64 = 1.0 / 65_536.0;
-/// The distinct keys that an input remembers. The proof of `EITHER` in two partitions takes 39.
-const KEYS_MAX: usize = 64;
-/// The keys whose partitions a thread remembers.
-const HOMES_MAX: usize = 4096;
+/// The keys that a topic's partitions list together, since all offsets of a commit must fit one batch.
+const TOPIC_KEYS: usize = 1024;
+/// The bounds of each partition's share. The proof of `EITHER` takes 39 keys in two partitions, and 8 in eight.
+const KEYS_MIN: usize = 8;
+const KEYS_MAX: usize = 40;
+/// The bits of a key's hash that are kept.
+const HASH_MASK: u64 = (1 << 48) - 1;
 
-/// The partitioners that explain all keys of an input partition so far. Checkpoints store it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub(crate) struct Placement(u8);
-
-/// What the keys of an input partition show about their partitioner.
-pub(crate) struct KeySample {
-    pub placement: Placement,
-    /// The indexes of its topic's sets in `Graph::co_partitioned`. Empty if its keys are not checked.
-    groups: Vec<usize>,
-    /// The hashes of its first keys since the task has started.
-    keys: BTreeSet<u64>,
-    /// Whether `placement` was compared with those of the other inputs since it last changed.
-    is_compared: bool,
+/// What the keys of an input partition show about their partitioner. Checkpoints store it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Placement {
+    /// The partitioners that explain all keys so far, and whether that is proven.
+    bits: u8,
+    /// The hashes of its first keys. Empty once it is proven.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub keys: BTreeSet<u64>,
 }
 
-/// The partition in which a thread has seen a key, by the index of its co-partitioned topics and its hash.
+/// The placements that a thread knows, merged for each set in `Graph::co_partitioned`.
 #[derive(Default)]
-pub(crate) struct KeyHomes(BTreeMap<(usize, u64), i32>);
+pub(crate) struct KeyHomes(BTreeMap<usize, Homes>);
 
-/// The input of a task that has had a misplaced key.
-#[derive(Clone, Copy)]
-pub(crate) struct MisplacedInput {
-    task: TaskId,
-    input: usize,
-}
-
-impl KeySample {
-    pub(super) fn new(shared: Shared<'_>, topic: TopicId) -> Self {
-        let Shared { graph, layout, settings, .. } = shared;
-        let is_external = graph.topics[topic].role == TopicRole::External;
-        let is_checked = is_external && settings.checks_keys && !graph.trusts_placement && layout.partitions[topic] > 1;
-
-        let groups = (0..graph.co_partitioned.len()).filter(|group| graph.co_partitioned[*group].contains(&topic));
-        Self {
-            placement: Placement(if is_external { MURMUR2 | CRC32 | EITHER } else { MURMUR2 | EITHER | PROVEN }),
-            groups: if is_checked { groups.collect() } else { Vec::new() },
-            keys: BTreeSet::new(),
-            is_compared: false,
-        }
-    }
-
-    #[inline]
-    pub fn is_checked(&self) -> bool {
-        !self.groups.is_empty()
-    }
-
-    /// Returns the key's hash if it is new among those that the sample remembers.
-    fn add(&mut self, key: &[u8], partition: usize, partitions: usize) -> Option<u64> {
-        let before = self.placement;
-        self.placement.narrow(key, partition, partitions);
-        self.is_compared &= self.placement == before;
-        if self.placement.has(PROVEN) || self.keys.len() == KEYS_MAX {
-            return None;
-        }
-
-        let hash = xxh3_64(key);
-        if !self.keys.insert(hash) {
-            return None;
-        }
-        if std::iter::repeat_n(self.placement.chance(partitions), self.keys.len()).product::<f64>() <= CHANCE_MAX {
-            self.placement.0 |= PROVEN;
-            self.is_compared = false;
-        }
-        Some(hash)
-    }
+struct Homes {
+    /// The partitioners that explain all placements.
+    common: u8,
+    is_proven: bool,
+    /// By the hash of a key.
+    partitions: BTreeMap<u64, i32>,
 }
 
 impl Placement {
+    /// That of a topic without keys so far. `None` if its keys are not checked.
+    pub(super) fn of(shared: Shared<'_>, topic: TopicId) -> Option<Self> {
+        is_checked(shared, topic).then(|| Self { bits: MURMUR2 | CRC32 | EITHER, keys: BTreeSet::new() })
+    }
+
+    /// Returns whether the key has changed it.
+    fn add(&mut self, key: &[u8], partition: usize, partitions: usize) -> bool {
+        let before = self.bits;
+        self.narrow(key, partition, partitions);
+
+        let has_space = || self.keys.len() < (TOPIC_KEYS / partitions).clamp(KEYS_MIN, KEYS_MAX);
+        if self.has(PROVEN) || !has_space() || !self.keys.insert(xxh3_64(key) & HASH_MASK) {
+            return self.bits != before;
+        }
+
+        if std::iter::repeat_n(self.chance(partitions), self.keys.len()).product::<f64>() <= CHANCE_MAX {
+            self.bits |= PROVEN;
+            self.keys.clear();
+        }
+        true
+    }
+
     /// Whether it has any of these bits.
-    fn has(self, bits: u8) -> bool {
-        self.0 & bits != 0
+    fn has(&self, bits: u8) -> bool {
+        self.bits & bits != 0
     }
 
     /// Rules out the partitioners that put a key elsewhere. The usual case needs one hash.
@@ -119,18 +98,18 @@ impl Placement {
         let fits_crc32 = || crc32fast::hash(key) as usize % partitions == partition;
 
         if self.has(MURMUR2) && !fits_murmur2() {
-            self.0 &= !MURMUR2;
+            self.bits &= !MURMUR2;
         }
         if self.has(CRC32) && !fits_crc32() {
-            self.0 &= !CRC32;
+            self.bits &= !CRC32;
         }
         if !self.has(MURMUR2 | CRC32) && self.has(EITHER) && !fits_murmur2() && !fits_crc32() {
-            self.0 &= !EITHER;
+            self.bits &= !EITHER;
         }
     }
 
     /// The probability that a key of an unrelated partitioner fits it.
-    fn chance(self, partitions: usize) -> f64 {
+    fn chance(&self, partitions: usize) -> f64 {
         let one = 1.0 / partitions as f64;
         if self.has(MURMUR2 | CRC32) {
             one
@@ -143,12 +122,55 @@ impl Placement {
 }
 
 impl KeyHomes {
-    /// Returns another partition that has had the key.
-    fn add(&mut self, group: usize, hash: u64, partition: i32) -> Option<i32> {
-        if self.0.len() < HOMES_MAX {
-            self.0.entry((group, hash)).or_insert(partition);
+    /// Fails if a partition's placement conflicts with an earlier one. `offset` is that of the key that has changed it.
+    pub fn add(
+        &mut self,
+        shared: Shared<'_>,
+        (topic, partition): (TopicId, i32),
+        placement: &Placement,
+        offset: Option<i64>,
+    ) -> Result<()> {
+        let Shared { graph, layout, .. } = shared;
+        if !is_checked(shared, topic) {
+            return Ok(());
         }
-        self.0.get(&(group, hash)).copied().filter(|home| *home != partition)
+
+        for (group, topics) in graph.co_partitioned.iter().enumerate().filter(|(_, topics)| topics.contains(&topic)) {
+            let has_repartition = topics.iter().any(|topic| graph.topics[*topic].role != TopicRole::External);
+            let homes = self.0.entry(group).or_insert_with(|| Homes::new(has_repartition));
+            let Some(conflict) = homes.add(partition, placement) else { continue };
+
+            let key = offset.map_or_else(|| "a key".to_owned(), |offset| format!("the key at offset {offset}"));
+            let names: Vec<_> = topics.iter().map(|topic| &*layout.names[*topic]).collect();
+            let problem = format!(
+                "{key} of {} {conflict}, so equal keys of {} would miss each other",
+                layout.partition(topic, partition),
+                names.join(" and ")
+            );
+            return Err(Error::diagnosed(Fault::KeysMisplaced, Remedy::Reset, problem));
+        }
+        Ok(())
+    }
+}
+
+impl Homes {
+    fn new(has_repartition: bool) -> Self {
+        let common = if has_repartition { MURMUR2 } else { MURMUR2 | CRC32 };
+        Self { common, is_proven: has_repartition, partitions: BTreeMap::new() }
+    }
+
+    /// Describes the conflict, if there is one.
+    fn add(&mut self, partition: i32, placement: &Placement) -> Option<String> {
+        for key in &placement.keys {
+            let home = *self.partitions.entry(*key).or_insert(partition);
+            if home != partition {
+                return Some(format!("is also in partition {home}"));
+            }
+        }
+
+        self.common &= placement.bits;
+        self.is_proven |= placement.has(PROVEN);
+        (self.is_proven && self.common == 0).then(|| "shows a second partitioner".to_owned())
     }
 }
 
@@ -157,71 +179,33 @@ impl Task {
     /// error aborts the transaction with that record's results.
     pub(super) fn check_placement(&mut self, input: usize, key: &[u8], cx: &mut Context<'_>) -> Result<()> {
         let Shared { graph, layout, .. } = cx.shared;
-        let own = &mut self.inputs[input];
-        let source = graph.source(own.source.expect("only a source has keys"));
+        let input = &mut self.inputs[input];
+        let Some(placement) = &mut input.placement else { return Ok(()) };
+
+        let source = graph.source(input.source.expect("only a source has keys"));
         let hashed = &key[..key.len().saturating_sub(source.unpartitioned_bytes)];
-        let new_key = own.key_sample.add(hashed, self.id.partition as usize, layout.partitions[own.topic] as usize);
-        if std::mem::replace(&mut own.key_sample.is_compared, true) && new_key.is_none() {
+        if !placement.add(hashed, self.id.partition as usize, layout.partitions[input.topic] as usize) {
             return Ok(());
         }
 
-        let own = &self.inputs[input];
-        for group in &own.key_sample.groups {
-            let topics = &graph.co_partitioned[*group];
-            let cause = match new_key.and_then(|hash| cx.out.key_homes.add(*group, hash, self.id.partition)) {
-                Some(other) => format!("is also in partition {other}"),
-                None if self.has_two_partitioners(topics) => "shows a second partitioner".to_owned(),
-                None => continue,
-            };
-
-            let names: Vec<_> = topics.iter().map(|topic| &*layout.names[*topic]).collect();
-            let offset = cx.origin.map_or(-1, |(_, record)| record.offset);
-            let problem = format!(
-                "the key at offset {offset} of {} {cause}, so equal keys of {} would miss each other",
-                own.partition,
-                names.join(" and ")
-            );
-            cx.out.misplaced_input = Some(MisplacedInput { task: self.id, input });
-            return Err(Error::diagnosed(Fault::KeysMisplaced, Remedy::Reset, problem));
-        }
-        Ok(())
+        self.are_placements_compared = false;
+        let offset = cx.origin.map(|(_, record)| record.offset);
+        cx.out.key_homes.add(cx.shared, (input.topic, self.id.partition), placement, offset)
     }
 
-    /// Adds a misplaced key to its next commit. Returns false if another task has had it, or it cannot commit yet.
-    pub fn maybe_mark_misplaced(&mut self, misplaced: MisplacedInput) -> bool {
-        if misplaced.task != self.id || self.inputs.iter().any(|input| input.position.is_none()) {
-            return false;
-        }
-        let Some(input) = self.inputs.get_mut(misplaced.input) else { return false };
-
-        input.key_sample.placement.0 |= MISPLACED;
-        self.is_dirty = true;
-        true
+    /// Whether it has placements that are new since its start or the last call, to be compared with those of its peers.
+    pub fn take_new_placements(&mut self) -> bool {
+        let are_compared = std::mem::replace(&mut self.are_placements_compared, true);
+        !are_compared && self.inputs.iter().any(|input| input.placement.is_some())
     }
+}
 
-    /// Fails if a misplaced key has stopped it in an earlier run.
-    pub(super) fn check_committed_placements(&self) -> Result<()> {
-        for input in &self.inputs {
-            if input.key_sample.is_checked() && input.key_sample.placement.has(MISPLACED) {
-                let problem = format!(
-                    "a key of {} has shown a second partitioner, so equal keys would miss each other",
-                    input.partition
-                );
-                return Err(Error::diagnosed(Fault::KeysMisplaced, Remedy::Reset, problem));
-            }
-        }
-        Ok(())
-    }
-
-    fn has_two_partitioners(&self, topics: &BTreeSet<TopicId>) -> bool {
-        let mut common = MURMUR2 | CRC32;
-        let mut is_proven = false;
-        for input in self.inputs.iter().filter(|input| topics.contains(&input.topic)) {
-            common &= input.key_sample.placement.0;
-            is_proven |= input.key_sample.placement.has(PROVEN);
-        }
-        is_proven && common == 0
-    }
+fn is_checked(Shared { graph, layout, settings, .. }: Shared<'_>, topic: TopicId) -> bool {
+    settings.checks_keys
+        && !graph.trusts_placement
+        && graph.topics[topic].role == TopicRole::External
+        && layout.partitions[topic] > 1
+        && graph.co_partitioned.iter().any(|topics| topics.contains(&topic))
 }
 
 #[cfg(test)]
@@ -296,5 +280,36 @@ mod tests {
     #[test]
     fn a_topic_that_changes_its_partitioner_stops_its_aggregation() {
         assert!(stops(JOIN, true, &[("left", LIBRDKAFKA, 0..400), ("left", JAVA, 395..400)]));
+    }
+
+    /// The committed placement of each partition that has had these keys.
+    fn committed(keys: Range<i64>, place: Partitioner, partitions: usize) -> Vec<Placement> {
+        let mut placements = vec![Placement { bits: MURMUR2 | CRC32 | EITHER, keys: BTreeSet::new() }; partitions];
+        for key in keys.map(i64::to_be_bytes) {
+            placements[place(&key)].add(&key, place(&key), partitions);
+        }
+        serde_json::from_str(&serde_json::to_string(&placements).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn committed_placements_conflict_with_any_of_their_keys_in_another_partition() {
+        // However many keys the two known partitioners have placed, and the first ones of another.
+        for (place, counts) in [(JAVA, 1..120), (LIBRDKAFKA, 1..120), (CUSTOM, 1..60)] {
+            for count in counts {
+                let earlier = committed(0..count, place, 4);
+                for key in 0..count {
+                    let mut homes = Homes::new(false);
+                    for (partition, placement) in (0..).zip(&earlier) {
+                        assert_eq!(homes.add(partition, placement), None, "{count} keys");
+                    }
+
+                    let key = key.to_be_bytes();
+                    let elsewhere = (place(&key) + 1) % 4;
+                    let mut placement = earlier[elsewhere].clone();
+                    placement.add(&key, elsewhere, 4);
+                    assert!(homes.add(elsewhere as i32, &placement).is_some(), "{key:?} of {count} keys");
+                }
+            }
+        }
     }
 }
