@@ -29,7 +29,6 @@ use self::captured::CapturedRows;
 use self::merge::{Merge, Taken};
 use self::progress::Progress;
 use crate::chains::needs_order;
-use crate::partitioning::Partitioning;
 use crate::plan::Operation;
 use crate::planner::StreamingPlan;
 use crate::records::RecordError;
@@ -58,6 +57,9 @@ struct PushQuery<'a> {
     captured: CapturedRows,
     /// See [`Layout::scattered_tables`](crate::plan::Layout::scattered_tables).
     scattered_tables: BTreeSet<String>,
+    /// Whether it passes on a table's changes without state. A key may be in two partitions, so they are merged by their
+    /// record timestamps, and not by a `TIMESTAMP` column.
+    is_in_record_order: bool,
     merge: Merge,
     /// `None` unless the order of records that persistent queries write matters.
     progress: Option<Progress<'a>>,
@@ -155,6 +157,7 @@ impl<'a> PushQuery<'a> {
             scanners,
             captured: CapturedRows::new(memory_bytes / 2),
             scattered_tables,
+            is_in_record_order: planned.kind == SourceKind::Table && !keeps_tables(plan),
             merge,
             progress,
             driver,
@@ -355,6 +358,7 @@ impl<'a> PushQuery<'a> {
         let scanner = &self.scanners[cursor.topic];
         let is_scattered = self.scattered_tables.contains(cursor.topic);
         let serialized = |Record { key, value, timestamp }: Record<Key, Option<Row>>| {
+            let timestamp = if self.is_in_record_order { record.timestamp } else { timestamp };
             let row =
                 if is_scattered { Some(scattered_change(value, cursor.partition, record.timestamp)) } else { value };
             let value = row.map(|row| row.to_bytes().into());
@@ -486,14 +490,15 @@ fn subscribe<'a>(plan: &'a Plan, extent: Extent, platform: &'a dyn Platform) -> 
     Ok((Subscription::new(platform, topics)?, merge))
 }
 
-/// The topics of the tables whose `TIMESTAMP` column could make an old record of another partition win.
+/// The topics of the stored tables whose `TIMESTAMP` column could make an old record of another partition win.
 fn scattered_tables(plan: &Plan, platform: &dyn Platform) -> Result<BTreeSet<String>> {
     let mut topics = BTreeSet::new();
     for source in plan.root.sources() {
         if source.kind == SourceKind::Table
             && source.timestamp.is_some()
             && source.window.is_none()
-            && Partitioning::of(source, &platform.catalog(), platform)? == Partitioning::Scattered
+            && keeps_tables(plan)
+            && topics::partition_count(platform, &source.topic)? > 1
         {
             topics.insert(source.topic.clone());
         }

@@ -118,7 +118,32 @@ fn a_timestamp_column_does_not_decide_between_the_partitions_of_a_key() {
 
     assert_eq!(fixture.rows("SELECT * FROM t;"), ["moved|5"]);
     assert_eq!(fixture.rows("SELECT * FROM copy;"), ["moved|5"]);
-    assert!(!fixture.rows("SELECT * FROM t EMIT CHANGES;").iter().any(|row| row.ends_with("900")));
+    assert_eq!(fixture.rows("SELECT * FROM t WHERE at > 0 EMIT CHANGES;"), ["moved|5"]);
+}
+
+/// Such a table was merged by its column if all keys of a sample were in the partitions of one partitioner.
+#[test]
+fn a_push_query_ends_with_the_newer_row_of_a_key_whose_old_partition_no_sample_shows() {
+    let mut fixture = Fixture::default();
+    fixture.run(
+        "CREATE TABLE t (id STRING PRIMARY KEY, at BIGINT) WITH (VALUE_FORMAT='JSON', PARTITIONS=4, TIMESTAMP='at');",
+    );
+
+    let home = JAVA("moved");
+    let other = (home + 1) % 4;
+    let neighbour = (0..40).map(|number| format!("key {number}")).find(|key| JAVA(key) == other).unwrap();
+    let padding = vec![(other, 1, neighbour.as_str(), 1); 1000];
+    let records = [&padding[..], &[(other, 1, "moved", 900), (home, 2, "moved", 5)], &padding[..]].concat();
+    for (partition, timestamp, key, at) in records {
+        let value = Some(format!(r#"{{"at":{at}}}"#).into());
+        let record = RawRecord { timestamp, key: Some(key.to_owned().into()), value, ..RawRecord::default() };
+        fixture.sandbox.produce("T", vec![(partition as i32, record)]).unwrap();
+    }
+
+    for condition in ["", "WHERE at > 1"] {
+        let rows = fixture.rows(&format!("SELECT id, at, ROWTIME written FROM t {condition} EMIT CHANGES;"));
+        assert_eq!(rows.iter().rfind(|row| row.starts_with("moved")).unwrap(), "moved|5|5", "{condition}");
+    }
 }
 
 #[test]
