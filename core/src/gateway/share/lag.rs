@@ -171,6 +171,7 @@ fn describe_topic(
             partition_index,
             start_offset: position.map_or(-1, SharePosition::start_offset),
             active_offset: position.map_or(-1, active_offset),
+            first_letter_offset: position.and_then(SharePosition::first_letter).unwrap_or(-1),
             leader_epoch: position.map_or(0, |position| position.leader_epoch),
             error_code,
             error_message,

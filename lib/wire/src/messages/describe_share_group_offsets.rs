@@ -94,4 +94,7 @@ pub struct DescribeShareGroupOffsetsResponsePartition {
     /// As the start offset, but past the records that only wait for a redrive; -1 if it is unknown.
     #[field(versions = 0.., tag = 10_003, default = -1, ignorable, own)]
     pub active_offset: i64,
+    /// The first failed record whose dead letter is pending, which a reset must not skip; -1 if there is none.
+    #[field(versions = 0.., tag = 10_004, default = -1, ignorable, own)]
+    pub first_letter_offset: i64,
 }

@@ -78,7 +78,11 @@ pub async fn run(
     let coordinator = find_coordinator(&mut session, options, group).await?;
     let is_share = creates_share_group || share::find(&mut session, options, &coordinator, group).await?.is_some();
     let old = if is_share {
-        admin::share_groups::start_offsets(&share::offsets(&mut session, options, &coordinator, group).await?)
+        let offsets = share::offsets(&mut session, options, &coordinator, group).await?;
+        if dry_run && matches!(to, Destination::Position(_)) {
+            share::check_reset(&offsets, &new)?;
+        }
+        admin::share_groups::start_offsets(&offsets)
     } else {
         committed(&mut session, options, &coordinator, group).await?
     };

@@ -94,6 +94,21 @@ pub async fn reset(
     }
 }
 
+/// Fails if the coordinator would reject the reset because it skips a pending dead letter.
+pub fn check_reset(group: &DescribeShareGroupOffsetsResponseGroup, targets: &Targets) -> Result<(), CliError> {
+    for (topic, row) in share_groups::rows(group) {
+        let Some(&target) = targets.get(&(topic.to_owned(), row.partition_index)) else { continue };
+        if (0..target).contains(&row.first_letter_offset) {
+            return Err(CliError::Failed(format!(
+                "cannot reset the offsets of group {}: the reset would drop pending dead letters, from offset {} of \
+                 {topic}-{}; redrive them first, or delete the group's offsets",
+                group.group_id, row.first_letter_offset, row.partition_index
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// The rows for the result of [`offsets`], sorted.
 pub fn partition_rows(group: &DescribeShareGroupOffsetsResponseGroup) -> Vec<PartitionRow> {
     let now_ms = Clock::start().now().wall.0;
@@ -146,4 +161,28 @@ fn format_age(ms: i64) -> String {
 
 fn omitted(group: &str) -> CliError {
     CliError::Failed(format!("the broker's response omits group {group}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use highwater_wire::describe_share_group_offsets::{
+        DescribeShareGroupOffsetsResponsePartition as Partition, DescribeShareGroupOffsetsResponseTopic as Topic,
+    };
+
+    use super::*;
+
+    #[test]
+    fn a_dry_run_fails_only_if_the_reset_skips_a_letter() {
+        let partitions = vec![
+            Partition { partition_index: 0, first_letter_offset: 5, ..Default::default() },
+            Partition { partition_index: 1, ..Default::default() },
+        ];
+        let topics = vec![Topic { topic_name: "jobs".into(), partitions, ..Default::default() }];
+        let group = DescribeShareGroupOffsetsResponseGroup { topics, ..Default::default() };
+
+        for (partition, target, is_allowed) in [(0, 5, true), (0, 6, false), (1, 6, true)] {
+            let targets = Targets::from([(("jobs".to_owned(), partition), target)]);
+            assert_eq!(check_reset(&group, &targets).is_ok(), is_allowed, "partition {partition} to {target}");
+        }
+    }
 }

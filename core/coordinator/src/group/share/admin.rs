@@ -46,6 +46,12 @@ impl SharePosition {
         available.map_or(self.end_offset, |range| range.first)
     }
 
+    /// The offset of the first record that has failed, and whose dead letter is pending.
+    pub fn first_letter(&self) -> Option<i64> {
+        let is_letter = |range: &&StateRange| range.status != Status::Available as i8 && range.delivery_count > 0;
+        self.unfinished().find(is_letter).map(|range| range.first)
+    }
+
     /// The first offset that a delivery or a redrive may still need; -1 before the first fetch.
     fn first_needed(&self) -> i64 {
         let is_needed = |range: &&StateRange| range.status == Status::Available as i8 || range.delivery_count > 0;
@@ -54,8 +60,7 @@ impl SharePosition {
 
     /// Whether a reset to an offset would drop the letter of a record that has failed, and not deliver that again.
     fn has_letters_below(&self, offset: i64) -> bool {
-        let mut skipped = self.unfinished().take_while(|range| offset < 0 || range.first < offset);
-        skipped.any(|range| range.status != Status::Available as i8 && range.delivery_count > 0)
+        self.first_letter().is_some_and(|first| offset < 0 || first < offset)
     }
 }
 

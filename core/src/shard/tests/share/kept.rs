@@ -128,6 +128,7 @@ fn a_reset_may_deliver_the_record_of_a_letter_again_but_not_pass_it() {
     group.heartbeat(-1);
 
     assert_eq!(group.reset(1), ErrorCode::PolicyViolation);
+    assert_eq!(group.offsets().first_letter_offset, 0);
     assert_eq!(group.offsets().pending_dead_letters, 1);
     assert_eq!(group.reset(0), ErrorCode::None);
     assert_eq!([group.fetch("b", 9), group.fetch("b", 9)].concat(), [(0, 1), (1, 1)]);
