@@ -46,11 +46,13 @@ struct Reading {
 impl PeerPlacements {
     /// Holds back the commit of a task with new placements.
     pub fn note_sealed(&mut self, shared: Shared<'_>, task: TaskId) {
-        let input = widest_input(shared.graph, shared.layout, task);
-        for partition in 0..shared.layout.partitions[input] {
-            self.before_commit.unasked.insert((input, partition));
-            self.sealed.insert((input, partition));
-        }
+        self.before_commit.unasked.extend(peers_of(shared, task));
+        self.sealed.extend(peers_of(shared, task));
+    }
+
+    /// The task's previous owner may have ended between its commit and the comparison after it.
+    pub fn note_start(&mut self, shared: Shared<'_>, task: TaskId) {
+        self.after_commit.unasked.extend(peers_of(shared, task));
     }
 
     pub fn allow_commit(&self) -> bool {
@@ -109,6 +111,12 @@ impl Reading {
     fn waits_for(&self, id: CommandId) -> bool {
         self.request.as_ref().is_some_and(|(asked, _)| *asked == id)
     }
+}
+
+/// A partition for each task of a sub-topology.
+fn peers_of(Shared { graph, layout, .. }: Shared<'_>, task: TaskId) -> Partitions {
+    let input = widest_input(graph, layout, task);
+    (0..layout.partitions[input]).map(|partition| (input, partition)).collect()
 }
 
 fn request_for(Shared { layout, settings, .. }: Shared<'_>, partitions: &Partitions) -> OffsetFetchRequest {
