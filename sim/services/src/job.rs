@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use highwater_sim::rng::{Concern, Stream};
-use highwater_streams_engine::RawRecord;
+use highwater_streams_engine::{Fault, RawRecord};
 use highwater_streams_sim::internal::{Change, Comparison, InputRecord, Intervention, Scenario};
 
 use self::batch::{Event, Row};
@@ -59,6 +59,8 @@ pub(crate) struct Job {
     pub partitions: i32,
     /// The inputs whose keys are placed by librdkafka's partitioner.
     crc32_inputs: &'static [&'static str],
+    /// Whether the last record is also sent to a second partition, as by another partitioner.
+    misplaces_key: bool,
     is_live: bool,
     intervention: Option<Intervention>,
 }
@@ -136,6 +138,7 @@ impl Job {
             oddities: Oddities::default(),
             partitions: *rng.pick(&[1, 2, 2, 2, 3, 3, 3, 4]),
             crc32_inputs: &[],
+            misplaces_key: false,
             is_live: rng.chance(500),
             intervention: None,
         };
@@ -185,14 +188,22 @@ impl Job {
         if let Some(intervention) = self.intervention.as_mut().filter(|_| may_recreate) {
             intervention.change = Change::RecreateOutput(OUTPUT.to_owned());
         }
+
+        let is_checked = service == Service::Streams && self.is_direct() && self.partitions > 1;
+        self.misplaces_key = is_checked && self.replay.is_none() && self.intervention.is_none() && rng.chance(400);
         self
     }
 
     /// Draws the input.
     pub fn scenario(&self, rng: &mut Stream) -> Scenario {
         let mut live = input::draw(self, rng);
-        let (_closing, others) = live.split_last_mut().expect("there is a closing burst");
+        let (closing, others) = live.split_last_mut().expect("there is a closing burst");
         self.oddities.add_to(others, rng);
+        if self.misplaces_key {
+            let mut copy = closing.records.last().expect("it has a record for each key").clone();
+            copy.partition = (copy.partition + 1) % self.partitions;
+            closing.records.push(copy);
+        }
 
         // Amid faults an application seldom gets far enough ahead of a paused producer.
         let after_pause = self.oddities.pause.map(|pause| pause.apply(&mut live, rng));
@@ -221,6 +232,7 @@ impl Job {
             outputs: [(OUTPUT.to_owned(), self.comparison())].into(),
             has_slow_closures: self.cost >= Duration::from_millis(30),
             intervention: self.intervention.clone(),
+            stop: self.misplaces_key.then_some(Fault::KeysMisplaced),
             ..Scenario::default()
         };
 

@@ -38,6 +38,8 @@ pub struct Run<W: Workload> {
     rng: Stream,
     phase: Phase,
     is_healed: bool,
+    /// Whether an application has ended with the scenario's `stop`.
+    has_stopped: bool,
     /// What has kept the run from its end at the last review.
     obstacle: String,
     /// When a review has last found work to be done.
@@ -85,6 +87,7 @@ impl<W: Workload> Run<W> {
             rng,
             phase: Phase::Preparing,
             is_healed: false,
+            has_stopped: false,
             obstacle: String::new(),
             busy_at: SimTime(0),
             review_at: SimTime(0),
@@ -126,6 +129,10 @@ impl<W: Workload> Run<W> {
                 self.instances[INSTANCES - 1].start_at = host.now() + Duration::from_millis(self.rng.skewed(1, 4_000));
                 self.fault_at = host.now() + Duration::from_millis(700);
                 self.phase = Phase::Processing;
+            }
+            Phase::Processing | Phase::Reading if self.has_stopped && self.is_healed => {
+                host.count("streams: an application stops at its input, as it must");
+                self.phase = Phase::Stopping;
             }
             Phase::Processing if is_quiet && self.producer.reserve > 0 => {
                 let key = self.producer.acknowledged.last().and_then(|input| input.record.key.as_deref());
@@ -185,6 +192,10 @@ impl<W: Workload> Run<W> {
     }
 
     fn compare(&self) -> Result<(), String> {
+        if let Some(fault) = self.scenario.stop {
+            return Err(format!("no application has stopped with {fault:?}"));
+        }
+
         let mut inputs = self.administrator.departed.clone();
         for topic in &self.scenario.inputs {
             inputs.extend(self.consumer.records(topic));
@@ -230,7 +241,11 @@ impl<W: Workload> Run<W> {
                 instance.delete_state();
             }
             for (application, error) in instance.run(is_wanted, &mut self.workload, host) {
-                self.administrator.handle_error(&application, &error, host);
+                if self.scenario.stop.is_some() && error.fault() == self.scenario.stop {
+                    self.has_stopped = true;
+                } else {
+                    self.administrator.handle_error(&application, &error, host);
+                }
             }
         }
     }

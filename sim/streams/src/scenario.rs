@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use highwater_client_machine::partition_of_key;
 use highwater_sim::rng::Stream;
-use highwater_streams_engine::{Deviations, RawRecord, Settings};
+use highwater_streams_engine::{Deviations, Fault, RawRecord, Settings};
 
 use crate::CHAOS;
 use crate::administrator::Intervention;
@@ -59,6 +59,8 @@ pub struct Scenario {
     pub has_slow_closures: bool,
     /// What the administrator does unasked.
     pub intervention: Option<Intervention>,
+    /// The fault with which the input must stop an application. No output is compared then.
+    pub stop: Option<Fault>,
     /// Judges the counts of dropped records.
     pub count_check: Option<CountCheck>,
     /// By output: judges the dead letters.
