@@ -34,6 +34,7 @@ const OUTSIDE_STREAM: u64 = 63_850;
 #[derive(Clone, Debug)]
 pub(crate) struct Job {
     pub query: Query,
+    is_sql: bool,
     /// What its windows and joins of streams go by.
     pub by: By,
     /// The size of a window, the gap of a session, or the reach of a join.
@@ -124,6 +125,7 @@ impl Job {
     pub fn draw(service: Service, rng: &mut Stream) -> Self {
         let mut job = Self {
             query: Query::draw(service, rng),
+            is_sql: service != Service::Streams,
             by: if rng.chance(800) { By::Reference } else { By::Key },
             size_ms: *rng.pick(&[40, 60, 100]),
             grace_ms: *rng.pick(&[0, 0, 15, 40]),

@@ -68,7 +68,7 @@ def dropped_records_are_reported(broker: Broker, server: SqlServer) -> None:
     assert "late 500" in warning, warning
     (print_letters,) = re.findall(r"PRINT '\S+' FROM BEGINNING", warning)
     letters = [json.loads(row[-1]) for row in server.rows(f"{print_letters} LIMIT 500;")]
-    assert sorted(letter["ROWTIME"] for letter in letters) == list(range(500)), letters[:3]
+    assert sorted(letter["t"] for letter in letters) == list(range(500)), letters[:3]
 
     count = "REGEXP_EXTRACT('dropped ([0-9]+)', message->recordProcessingError->errorMessage, 1)"
     server.wait_for_rows(f"SELECT SUM(CAST({count} AS INT)) FROM ksql_processing_log;", [[500]])

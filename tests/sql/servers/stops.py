@@ -73,8 +73,8 @@ def two_servers_stop_and_continue():
         query = query_of(one)
         assert query["state"] == "RUNNING", query
         letters = consume(broker.bootstrap, query["deadLetterTopic"])
-        assert [letter.value() for letter in letters] == [FAILING, UNREADABLE]
-        assert one.rows(f"PRINT '{query['deadLetterTopic']}' FROM BEGINNING LIMIT 1;")[0][-1] == FAILING.decode()
+        assert [letter.value() for letter in letters] == [UNREADABLE, FAILING, UNREADABLE]
+        assert one.rows(f"PRINT '{query['deadLetterTopic']}' FROM BEGINNING LIMIT 1;")[0][-1] == UNREADABLE.decode()
 
 
 def a_headless_server_continues_by_its_file_or_its_keys():

@@ -77,6 +77,9 @@ pub(crate) struct Layout {
     /// Whether it stores the rows of tables on Debezium's topics, for truncations and for values that are not repeated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_captured_rows: bool,
+    /// Whether the rows in its repartitions name their source records, which are then their dead letters.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub traces_sources: bool,
 }
 
 /// Which of a query's groups may have NULL in their key. A row of any other such group fails.

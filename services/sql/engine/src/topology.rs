@@ -88,6 +88,9 @@ impl Plan {
             assembly.builder.trust_placement();
         }
         assembly.builder.set_letter_format(RowLetters::of(&self.root, &assembly.context)?);
+        if self.layout.traces_sources {
+            assembly.builder.trace_sources();
+        }
         if let Some(idle) = idle {
             assembly.builder.advance_time_when_idle(idle);
         }

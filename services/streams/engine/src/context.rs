@@ -5,6 +5,8 @@
 mod failure;
 mod late;
 mod output;
+mod pending;
+mod sources;
 
 use std::sync::Arc;
 
@@ -20,6 +22,8 @@ pub use self::failure::{DropReason, Dropped};
 pub use self::late::LetterFormat;
 use self::output::parts_bytes;
 pub(crate) use self::output::{Drops, Output, payload_bytes};
+pub(crate) use self::pending::PendingLetter;
+pub(crate) use self::sources::{SourceKey, SourcePlace, SourcePlaces, Traced};
 use crate::error::fail;
 use crate::layout::Layout;
 use crate::state::{Blob, State};

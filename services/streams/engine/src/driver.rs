@@ -17,7 +17,7 @@ use highwater_client_machine::{OutgoingRecord, partition_of_key};
 use highwater_serdes::{Data, Topic, Writable};
 pub use highwater_wire::records::Record as RawRecord;
 
-use crate::context::{Output, Shared};
+use crate::context::{Output, Shared, SourceKey};
 use crate::error::fail;
 use crate::layout::Layout;
 use crate::state::State;
@@ -53,6 +53,8 @@ pub struct TestDriver {
     out: Output,
     /// What was written to each topic and not read yet.
     written: BTreeMap<Arc<str>, Vec<RawRecord>>,
+    /// The records of the traced topics, for dead letters.
+    sources: BTreeMap<SourceKey, RawRecord>,
     now: Now,
 }
 
@@ -131,6 +133,7 @@ impl TestDriver {
             globals,
             out: Output::default(),
             written: BTreeMap::new(),
+            sources: BTreeMap::new(),
             now,
         })
     }
@@ -252,6 +255,9 @@ impl TestDriver {
 
         // The record gets the next offset of its partition, unless it brings a higher one.
         let offset = input.fetched.unwrap_or(0).max(record.offset);
+        if graph.traced_sources.contains(&topic_id) {
+            self.sources.insert((topic_id, partition, offset), record.clone());
+        }
         input.extend(vec![RawRecord { offset, ..record }]);
         input.reach_end(offset + 1);
         Ok(true)
@@ -340,6 +346,11 @@ impl TestDriver {
                 task.flush(shared, state, &mut self.out, self.now)?;
             }
             if has_stepped || needs_flush {
+                for pending in std::mem::take(&mut self.out.letters) {
+                    let letter =
+                        pending.complete(self.sources.get(&pending.source), shared, &mut self.out.rejections)?;
+                    self.out.push(letter);
+                }
                 crate::member::log_changes(shared, task, state, &mut self.out);
                 state.commit_without_disk();
                 return Ok(true);

@@ -176,6 +176,13 @@ impl Builder {
         self.0.borrow_mut().graph.letter_format = Some(Box::new(format));
     }
 
+    /// For SQL: the dead letter of a row behind a repartition is its source record. This changes the format of the
+    /// repartitions, and must precede them.
+    #[doc(hidden)]
+    pub fn trace_sources(&self) {
+        self.0.borrow_mut().graph.is_traced = true;
+    }
+
     /// For SQL, whose rows are made of all parts of a record and its partition. The keys count as unchanged.
     #[doc(hidden)]
     pub fn decoded<K: Data, V: Clone + 'static>(

@@ -19,6 +19,7 @@ mod destinations;
 mod diagnosis;
 mod group;
 mod leftovers;
+mod letters;
 mod offsets;
 mod placements;
 mod prefetch;
@@ -56,6 +57,7 @@ use self::destinations::Destinations;
 use self::diagnosis::Diagnosis;
 use self::group::Group;
 use self::leftovers::Leftovers;
+use self::letters::SourceReader;
 use self::placements::PeerPlacements;
 use self::prefetch::Fetching;
 use self::progress::Inquiries;
@@ -103,6 +105,7 @@ pub struct Member {
     group: Group,
     writer: Writer,
     destinations: Destinations,
+    source_reader: SourceReader,
     diagnosis: Diagnosis,
     stalls: Stalls,
     inquiries: Inquiries,
@@ -141,6 +144,7 @@ impl Member {
         Self {
             topics: Topics::new(&topology.0, &settings),
             destinations: Destinations::new(may_auto_create, &settings),
+            source_reader: SourceReader::default(),
             diagnosis: Diagnosis::default(),
             stalls: Stalls::default(),
             client_clock: ClientClock::new(&settings),
@@ -254,6 +258,8 @@ impl Member {
             self.placements.handle_response(now.mono, id, answer.as_ref(), shared, &mut self.output.key_homes)?;
         } else if self.destinations.waits_for(id) {
             self.handle_destinations(now, id, answer.as_ref(), out);
+        } else if self.source_reader.waits_for(id) {
+            self.handle_sources(now.mono, answer.as_ref(), out)?;
         } else if self.diagnosis.waits_for(id) {
             self.diagnosis.handle_topic_config(answer.as_ref(), &mut self.output.rejections);
         } else {
@@ -335,6 +341,7 @@ impl Member {
             self.review_progress(now)?;
             self.review_diagnosis(now);
             self.review_transaction(now, out)?;
+            self.review_letters(now.mono);
             self.review_destinations(now.mono);
             self.review_group();
             self.review_offsets(now);
@@ -353,9 +360,10 @@ impl Member {
     fn is_full(&self) -> bool {
         let budget = self.settings.memory_bytes;
         let state = self.replicas.state_bytes();
+        let unsent = self.output.bytes + self.writer.transaction.letters.bytes;
         state.iter().sum::<usize>() > budget / 2
             || state[0] > budget / 8
-            || self.output.bytes + self.client.buffered_bytes(self.writer.handle) >= budget / 8
+            || unsent + self.client.buffered_bytes(self.writer.handle) >= budget / 8
     }
 
     fn stop_on_error(&mut self, now: Now, outcome: Result<()>) {

@@ -75,6 +75,10 @@ pub(crate) struct Graph {
     pub dropped: Option<TopicId>,
     pub tally: Arc<Tally>,
     pub letter_format: Option<Box<dyn LetterFormat>>,
+    /// Whether the records of its repartitions name their source records.
+    pub is_traced: bool,
+    /// The external topics that it then reads, sorted by name.
+    pub traced_sources: Vec<TopicId>,
     /// After how long without a record stream time follows the wall clock.
     pub idle_ms: Option<i64>,
     /// How far the clocks of the stores stay behind stream time while records arrive.
@@ -208,8 +212,20 @@ impl Graph {
         }
         self.plan_progress(&Links::default());
         self.plan_caches();
+        self.plan_tracing();
         self.plan_checkpoint_log();
         Ok(Topology(Arc::new(self)))
+    }
+
+    /// A topology without a repartition has nothing to trace.
+    fn plan_tracing(&mut self) {
+        if !self.is_traced || self.repartition_types.is_empty() {
+            return;
+        }
+        let inputs = self.parts.iter().flat_map(|part| self.inputs(part));
+        let mut sources: Vec<_> = inputs.filter(|topic| self.topics[*topic].role == TopicRole::External).collect();
+        sources.sort_by_key(|topic| &self.topics[*topic].name);
+        self.traced_sources = sources;
     }
 
     /// Adds a topic. An external one is added once.

@@ -1,5 +1,5 @@
 //! A producer that pauses, and the rule for the records that this makes late: the output and the dead letters together
-//! equal the batch evaluation.
+//! equal the batch evaluation. In SQL, each letter is a record of a source.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -56,8 +56,13 @@ pub(super) fn reconcile(
     outcome: &mut Outcome,
 ) -> Result<(), String> {
     let late: Vec<_> = letters.iter().filter(|letter| header(letter, "records").is_some()).collect();
-    let events = events(inputs);
+    if job.is_sql {
+        for letter in &late {
+            check_whole(letter, inputs)?;
+        }
+    }
 
+    let events = events(inputs);
     let Some(pause) = job.oddities.pause else {
         let found = late.iter().filter_map(|letter| header(letter, "records")?.parse::<u64>().ok()).sum();
         let expected =
@@ -83,6 +88,23 @@ pub(super) fn reconcile(
         reconcile_pairs(job, kind, inputs, &numbers, outcome)?;
     }
     Ok(())
+}
+
+/// Checks that a letter names a record of a source, and has all of it.
+fn check_whole(letter: &RawRecord, inputs: &[InputRecord]) -> Result<(), String> {
+    let number = |name| header(letter, name)?.parse::<i64>().ok();
+    let place = (header(letter, "topic"), number("partition"), number("offset"));
+    let is_named =
+        |input: &&InputRecord| place == (Some(&*input.topic), Some(input.partition.into()), Some(input.record.offset));
+    let Some(InputRecord { record, .. }) = inputs.iter().find(is_named) else {
+        return Err(format!("a dead letter names no record of a source: {letter:?}"));
+    };
+
+    let is_whole = letter.key == record.key
+        && letter.value == record.value
+        && letter.headers.starts_with(&record.headers)
+        && number("timestamp") == Some(record.timestamp);
+    if is_whole { Ok(()) } else { Err(format!("the dead letter of {record:?} is {letter:?}")) }
 }
 
 /// A late record is still joined with the partners that are left, and these then do not count as unmatched.
@@ -123,16 +145,8 @@ impl Letter {
             return number_in(str::from_utf8(value).ok()?).map(single);
         }
 
-        // The letters of SQL are JSON, and those of Streams have the bytes of the repartition.
-        let is_partial = topic.ends_with("-partials-repartition");
-        if let Ok(row) = serde_json::from_slice::<BTreeMap<String, serde_json::Value>>(value) {
-            let field = |name: &str| row.get(name)?.as_i64();
-            if !is_partial {
-                return field("N").map(single);
-            }
-            let times = field("FIRST_ROWTIME").zip(field("LAST_ROWTIME"));
-            Some(Self { count: field("COUNT(*)")? as usize, sum: field("SUM(N)")?, times })
-        } else if is_partial {
+        // The letters of Streams have the bytes of the repartition.
+        if topic.ends_with("-partials-repartition") {
             let partial = Partial::<(i64, i64)>::decode(value).ok()?;
             let (count, sum) = partial.aggregate?;
             Some(Self { count: count as usize, sum, times: Some((partial.first, partial.last)) })

@@ -98,7 +98,7 @@ fn excused(
 
     let mut places = BTreeSet::new();
     for letter in letters.iter().filter(|letter| letter.topic == topic).map(|letter| &letter.record) {
-        // The others are late records behind a repartition.
+        // The others are results, which no single record has caused.
         let Some((place, original)) = origin_of(letter).and_then(|place| by_place.get_key_value(&place)) else {
             continue;
         };

@@ -28,6 +28,13 @@ fn follow_advice(fixture: &mut Fixture) {
     fixture.run(statement);
 }
 
+#[track_caller]
+fn check_only_letter(fixture: &mut Fixture, value: &str) {
+    let topic = shown(fixture)["deadLetterTopic"].as_str().unwrap().to_owned();
+    let letters = fixture.rows(&format!("PRINT '{topic}' FROM BEGINNING;"));
+    assert!(letters.len() == 1 && letters[0].ends_with(value), "{letters:?}");
+}
+
 #[test]
 fn a_query_stops_before_a_bad_record_and_its_advice_skips_only_that() {
     for bad in [UNREADABLE, FAILING] {
@@ -40,6 +47,7 @@ fn a_query_stops_before_a_bad_record_and_its_advice_skips_only_that() {
         follow_advice(&mut fixture);
         assert_eq!(shown(&mut fixture)["state"], "RUNNING");
         assert_eq!(fixture.rows("SELECT total FROM t;"), ["15"]);
+        check_only_letter(&mut fixture, bad);
 
         fixture.produce_values("S", [bad]);
         assert_eq!(shown(&mut fixture)["stoppedAt"]["offset"], 3);
@@ -54,10 +62,7 @@ fn a_dead_letter_has_the_whole_record_of_the_source() {
 
         fixture.run("ALTER QUERY CTAS_T_2 ON ERROR DEAD LETTER;");
         assert_eq!(fixture.rows("SELECT total FROM t;"), ["15"]);
-
-        let topic = shown(&mut fixture)["deadLetterTopic"].as_str().unwrap().to_owned();
-        let letters = fixture.rows(&format!("PRINT '{topic}' FROM BEGINNING;"));
-        assert!(letters.len() == 1 && letters[0].ends_with(bad), "{letters:?}");
+        check_only_letter(&mut fixture, bad);
     }
 }
 

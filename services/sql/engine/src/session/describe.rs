@@ -124,7 +124,8 @@ impl<'a> Describer<'a> {
     fn used_dead_letter_topic(&self, query: &PersistentQuery, status: &QueryStatus) -> Option<String> {
         let has_late = status.counts.deviations.dropped_by_reason().contains_key(&DropReason::Late);
         let is_set = self.session.error_handling_with(&query.properties).is_ok_and(ErrorHandling::writes_dead_letters);
-        (has_late || is_set).then(|| handling::letters_of(self.platform, query))
+        let has_skipped = !query.skipped_records.is_empty();
+        (has_late || is_set || has_skipped).then(|| handling::letters_of(self.platform, query))
     }
 
     fn dropped_warning(&self, query: &PersistentQuery, status: &QueryStatus) -> Option<String> {

@@ -152,6 +152,7 @@ impl<'a> QueryDefiner<'a> {
         if old.is_none() {
             // A query of a queries file may have rows in its repartition already.
             planned.plan.layout.combines_rows = session.flag(COMBINE_PROPERTY).unwrap_or(!session.is_queries_file());
+            planned.plan.layout.traces_sources = !session.is_queries_file();
             planned.plan.layout.combines_sums = session.flag(COMBINE_PROPERTY).unwrap_or(false);
             planned.plan.layout.scattered_tables = self.scattered_tables(&planned.plan)?;
 

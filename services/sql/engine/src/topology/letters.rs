@@ -1,7 +1,7 @@
-//! Makes the dead letters of a query's internal topics readable.
+//! Makes the dead letter of a row readable that has no source record.
 //!
-//! Behind a repartition a row has only the columns in use, in their stored form. Its dead letter has them as JSON,
-//! with its time.
+//! That is an unmatched row of a join, a row whose record has been deleted, or a row behind a repartition that does not
+//! [name its source](crate::plan::Layout::traces_sources). Its letter has the columns in use as JSON, with its time.
 
 use std::collections::BTreeMap;
 
@@ -173,68 +173,4 @@ fn unique(mut fields: Fields) -> Fields {
 }
 
 #[cfg(test)]
-mod tests {
-    use highwater_streams_engine::{RawRecord, TestDriver};
-
-    use crate::fixture::Fixture;
-    use crate::{Platform as _, Venue};
-
-    const WINDOW: &str = "WINDOW TUMBLING (SIZE 1 SECOND)";
-
-    /// The dead letters of a query, for records of the topics `A` and `B` with their timestamps.
-    fn letters(statement: &str, records: &[(&str, i64)]) -> Vec<String> {
-        let mut fixture = Fixture::at(Venue::Interactive);
-        for name in ["a", "b"] {
-            fixture.run(&format!(
-                "CREATE STREAM {name} (g STRING, n INT, x INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);"
-            ));
-        }
-        fixture.run(statement);
-        let (topology, _) =
-            fixture.query_of("R").plan().unwrap().topology("R", fixture.sandbox.services(), None).unwrap();
-
-        let mut driver = TestDriver::new(&topology).unwrap();
-        for &(topic, timestamp) in records {
-            let value = Some(format!(r#"{{"g":"shop","n":{timestamp},"x":0}}"#).into());
-            driver.append(topic, None, RawRecord { timestamp, value, ..RawRecord::default() }).unwrap();
-            driver.run().unwrap();
-        }
-        let letters = driver.read_all().remove("test-dead-letters").unwrap_or_default();
-        letters.iter().map(|letter| String::from_utf8_lossy(letter.value.as_deref().unwrap()).into_owned()).collect()
-    }
-
-    #[test]
-    fn a_late_row_behind_a_repartition_has_the_columns_in_use() {
-        let statement = format!("CREATE TABLE r AS SELECT g, AVG(n) FROM a {WINDOW} GROUP BY g EMIT FINAL;");
-        assert_eq!(letters(&statement, &[("A", 9000), ("A", 7)]), [r#"{"G":"shop","N":7,"ROWTIME":7}"#]);
-
-        let statement = "CREATE STREAM r AS SELECT n, LAG(n) OVER (PARTITION BY g ORDER BY ROWTIME) FROM a;";
-        let found = letters(statement, &[("A", 8), ("A", 9000), ("A", 7)]);
-        assert!(matches!(&found[..], [row] if row.contains(r#""G":"shop","N":7"#)), "{found:?}");
-    }
-
-    #[test]
-    fn late_rows_that_were_combined_have_their_aggregates() {
-        let statement = format!("CREATE TABLE r AS SELECT g, COUNT(*), MAX(n) FROM a {WINDOW} GROUP BY g EMIT FINAL;");
-        let expected = r#"{"G":"shop","FIRST_ROWTIME":7,"LAST_ROWTIME":7,"COUNT(*)":1,"MAX(N)":7}"#;
-        assert_eq!(letters(&statement, &[("A", 9000), ("A", 7)]), [expected]);
-    }
-
-    #[test]
-    fn an_outer_join_without_a_grace_period_keeps_its_rows_for_late_partners() {
-        let records = [("B", 8), ("B", 60_000), ("A", 7)];
-        let statement = |grace| {
-            format!("CREATE STREAM r AS SELECT a.g, a.n, b.n FROM a LEFT JOIN b WITHIN 1 SECOND {grace} ON a.g = b.g;")
-        };
-        assert!(letters(&statement(""), &records).is_empty());
-        assert_eq!(letters(&statement("GRACE PERIOD 1 SECOND"), &records), [r#"{"G":"shop","N":7,"ROWTIME":7}"#]);
-    }
-
-    #[test]
-    fn an_unmatched_row_that_is_late_for_the_next_window_is_readable() {
-        let join = "a LEFT JOIN b WITHIN (3 SECONDS, 3 SECONDS) ON a.n = b.n";
-        let statement = format!("CREATE TABLE r AS SELECT a.n, AVG(a.x) FROM {join} {WINDOW} GROUP BY a.n EMIT FINAL;");
-        let records = [("A", 7), ("A", 3000), ("B", 3000), ("A", 9000)];
-        assert!(matches!(&letters(&statement, &records)[..], [row] if row.contains(r#""N":7"#)));
-    }
-}
+mod tests;

@@ -12,7 +12,7 @@ SELECT windowstart, mean FROM closed;
 --> 0 | 1.0
 PRINT 'CTAS_CLOSED_3-dead-letters' FROM BEGINNING;
 --> ROWTIME | PARTITION | OFFSET | KEY | VALUE
---> 1970-01-01T00:00:00.000 | 0 | 0 | null | {"ID":3,"SITE":"shop","ROWTIME":200}
+--> 1970-01-01T00:00:00.000 | 0 | 0 | null | {"ID":3,"SITE":"shop"}
 -- A push query has no dead letters.
 SELECT site, COUNT(*) AS n FROM clicks WINDOW TUMBLING (SIZE 1 SECOND) GROUP BY site EMIT FINAL;
 --> SITE | N

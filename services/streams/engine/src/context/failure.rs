@@ -13,7 +13,8 @@ use highwater_serdes::{Data, Json, Topic};
 use highwater_wire::records::Record as Fetched;
 use serde::{Deserialize, Serialize};
 
-use super::{Context, Headers, Record};
+use super::pending::LetterCause;
+use super::{Context, Headers, PendingLetter, Record, SourceKey};
 use crate::error::fail;
 use crate::settings::Policy;
 use crate::topology::{NodeId, TopicId};
@@ -151,9 +152,11 @@ impl Context<'_> {
 
         let cached_input = self.out.cached_input.take();
         let outer_lateness = self.out.lateness.take();
+        let outer_sources = self.out.result_sources.replace(std::mem::take(&mut self.out.cached_sources));
         let headers = if settings.may_skip() { self.headers.clone() } else { Headers::new() };
         let outcome = if settings.may_skip() { self.undone_on_error(emit) } else { self.checked(emit) };
         let lateness = std::mem::replace(&mut self.out.lateness, outer_lateness);
+        self.out.result_sources = outer_sources;
 
         let Err(error) = outcome else {
             let Some(lateness) = lateness else { return Ok(()) };
@@ -272,16 +275,22 @@ impl Context<'_> {
         self.report(subject, reason)
     }
 
-    fn policy(&self, Subject { topic, record, .. }: Subject<'_>, reason: DropReason) -> Policy {
+    fn policy(&self, subject: Subject<'_>, reason: DropReason) -> Policy {
         let settings = self.shared.settings;
-        let policy = if reason == DropReason::Unreadable { settings.on_unreadable } else { settings.on_failure };
+        let handler = if reason == DropReason::Unreadable { settings.on_unreadable } else { settings.on_failure };
+        match handler {
+            Policy::Fail if reason == DropReason::Rejected && settings.skips_unwritable => Policy::Skip,
+            Policy::Fail if self.is_listed(subject) => Policy::DeadLetter,
+            policy => policy,
+        }
+    }
 
-        let is_listed = topic.is_some_and(|topic| {
+    /// Whether the user has named the record, to get past it.
+    fn is_listed(&self, Subject { topic, record, .. }: Subject<'_>) -> bool {
+        topic.is_some_and(|topic| {
             let name = &self.shared.layout.names[topic];
-            settings.skipped_records.iter().any(|place| place.is_at(name, self.partition, record.offset))
-        });
-        let is_excepted = is_listed || reason == DropReason::Rejected && settings.skips_unwritable;
-        if policy == Policy::Fail && is_excepted { Policy::Skip } else { policy }
+            self.shared.settings.skipped_records.iter().any(|place| place.is_at(name, self.partition, record.offset))
+        })
     }
 
     pub(super) fn culprit(&self, Subject { topic, record, .. }: Subject<'_>) -> Culprit {
@@ -300,26 +309,46 @@ impl Context<'_> {
     ) -> Result<()> {
         let settings = self.shared.settings;
         let Some(topic) = &settings.dead_letter_topic else { return Ok(()) };
-        let headers = [self.error_headers(subject, message), more_headers].concat();
+        let (record, sources) = self.shared.untrace(subject.topic, subject.record);
+        let subject = Subject { record: &record, ..subject };
+        let is_late = reason == DropReason::Late;
 
-        // Late records become letters by default, so nobody has agreed to lose a part of one.
-        let may_truncate = settings.truncates_letters && reason != DropReason::Late;
-        if let Err(why) = self.write_dead_letter(topic, subject, headers, may_truncate) {
-            fail!(
-                Topic,
-                "{message}; its dead letter cannot be written to topic {topic}: {why}. Nothing is lost: let that topic \
-                 take the letter, a large one by raising its max.message.bytes"
-            );
+        if !sources.is_empty() {
+            let row = self.formatted(subject).map(Bytes::from).or_else(|| record.value.clone());
+            let message = message[..message.floor_char_boundary(EXCERPT_BYTES)].to_owned();
+            self.await_sources(sources, LetterCause { topic: Arc::clone(topic), message, is_late, row });
+            return Ok(());
         }
-        Ok(())
+
+        // Without a handler that asks for letters, nobody has agreed to lose a part of one.
+        let may_truncate = settings.truncates_letters && !is_late && !self.is_listed(subject);
+        let headers = [self.error_headers(subject, message), more_headers].concat();
+        let outcome = self.write_dead_letter(topic, subject, headers, may_truncate);
+        outcome.map_err(|why| unwritable_letter(message, topic, &why))
+    }
+
+    /// Leaves a letter for each source record to the member, which fetches them.
+    fn await_sources(&mut self, sources: Vec<SourceKey>, cause: LetterCause) {
+        let cause = Arc::new(cause);
+        for source in sources {
+            let letter = PendingLetter { source, cause: Arc::clone(&cause) };
+            self.out.bytes += letter.bytes();
+            self.out.letters.push(letter);
+        }
     }
 
     pub(super) fn describe(&self, Subject { node, topic, record }: Subject<'_>) -> String {
         let partition = self.partition;
-        match topic.map(|topic| &self.shared.layout.names[topic]) {
-            Some(topic) => format!("the record at offset {} of {topic}-{partition}", record.offset),
-            None => format!("a result of {} in partition {partition}", self.shared.graph.nodes[node].name),
-        }
+        let names = &self.shared.layout.names;
+        let Some(input) = topic else {
+            return format!("a result of {} in partition {partition}", self.shared.graph.nodes[node].name);
+        };
+
+        let own = format!("the record at offset {} of {}-{partition}", record.offset, names[input]);
+        let (_, sources) = self.shared.untrace(topic, record);
+        let Some(&(source, source_partition, offset)) = sources.first() else { return own };
+        let others = if sources.len() > 1 { " and later records" } else { "" };
+        format!("{own}, which comes from offset {offset} of {}-{source_partition}{others}", names[source])
     }
 
     /// Writes the original bytes, or else their start if that is allowed. Returns why the brokers reject the letter.
@@ -411,6 +440,15 @@ pub(crate) fn catching<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
         let message = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
         fail!(Record, "an operator has panicked: {}", message.unwrap_or_default())
     })
+}
+
+/// The error for a letter that the brokers reject. `message` says what has happened to its record.
+pub(super) fn unwritable_letter(message: &str, topic: &str, why: &str) -> Error {
+    let problem = format!(
+        "{message}; its dead letter cannot be written to topic {topic}: {why}. Nothing is lost: let that topic take the \
+         letter, a large one by raising its max.message.bytes"
+    );
+    Error::new(ErrorKind::Topic, problem)
 }
 
 /// A result with its key and its value, if they are known.

@@ -12,7 +12,7 @@ use crate::settings::Policy;
 use crate::topology::{NodeId, TopicId};
 use crate::{Bug, DropReason, Error, Result};
 
-/// For SQL: makes the dead letters of repartitions readable.
+/// For SQL: makes a dead letter readable that has a repartition's record, for lack of a source record.
 pub trait LetterFormat: Send + Sync {
     /// The value of a record's dead letter, which then has no key. With `None` the letter has the record's
     /// bytes. The name is that of `Stream::repartition`; the sides of a join are `NAME-left` and `NAME-right`.

@@ -13,6 +13,7 @@ use highwater_client_machine::{OutgoingRecord, PackedRecord, PackedRecords};
 use highwater_wire::records::{Record as Fetched, RecordParts};
 
 use super::late::Lateness;
+use super::{PendingLetter, SourcePlaces};
 use crate::progress::Authors;
 use crate::rejections::Rejections;
 use crate::state::Blob;
@@ -26,7 +27,9 @@ pub(crate) type Drops = BTreeMap<(NodeId, DropReason), u64>;
 #[derive(Default)]
 pub(crate) struct Output {
     pub records: PackedRecords,
-    /// Roughly the memory of `records`.
+    /// The dead letters that lack their source records.
+    pub letters: Vec<PendingLetter>,
+    /// Roughly the memory of `records` and `letters`.
     pub bytes: usize,
     /// The lanes of those `records` that go to a channel.
     pub authors: Authors,
@@ -52,6 +55,10 @@ pub(crate) struct Output {
     pub(super) lateness: Option<Lateness>,
     /// The input record of the cached entry that is about to be forwarded, if that may be late.
     pub cached_input: Option<Box<(TopicId, Fetched)>>,
+    /// The source records of the cached entry that is about to be forwarded.
+    pub cached_sources: SourcePlaces,
+    /// Those of the result that is being forwarded, if one is. The input record is then not its source.
+    pub(super) result_sources: Option<SourcePlaces>,
     /// What the current step has dropped.
     pub(super) step_drops: Vec<(NodeId, DropReason)>,
     pub scratch: Vec<u8>,
@@ -64,6 +71,7 @@ pub(crate) struct Output {
 #[derive(Clone, Copy)]
 pub(super) struct Extent {
     records: usize,
+    letters: usize,
     bytes: usize,
     overtaken: usize,
     calls: usize,
@@ -110,6 +118,9 @@ impl Output {
     /// Forgets work that will be repeated.
     pub fn discard(&mut self) {
         self.take_packed();
+        self.letters.clear();
+        self.cached_sources.clear();
+        self.result_sources = None;
         self.calls.clear();
         self.lateness = None;
         self.step_drops.clear();
@@ -137,6 +148,7 @@ impl Output {
     pub(super) fn extent(&self) -> Extent {
         Extent {
             records: self.records.len(),
+            letters: self.letters.len(),
             bytes: self.bytes,
             overtaken: self.overtaken.len(),
             calls: self.calls.len(),
@@ -146,6 +158,7 @@ impl Output {
 
     pub(super) fn truncate(&mut self, extent: Extent) {
         self.records.truncate(extent.records);
+        self.letters.truncate(extent.letters);
         self.bytes = extent.bytes;
         self.overtaken.truncate(extent.overtaken);
         self.calls.truncate(extent.calls);

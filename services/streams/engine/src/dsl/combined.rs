@@ -161,16 +161,17 @@ impl<K: Data, V: Clone + 'static, A: Data> Merging<K, V, A> {
         is_final: bool,
     ) -> Stream<K, Partial<A>> {
         let copies = windowing.overlap();
-        let of_records = Combiner { windowing, is_final, copies, add: Arc::clone(&self.add) };
+        let of_records = Combiner { windowing, is_final, copies, keeps_sources: false, add: Arc::clone(&self.add) };
         let Some(unplaced) = grouped.unplaced.as_ref().filter(|_| is_final) else {
             return of_records.attach(name, &(grouped.keyed)(name), Partial::of_record);
         };
 
-        let partials = Combiner { copies: 1, ..of_records }.attach(name, unplaced, Partial::of_record);
+        let before_repartition = Combiner { copies: 1, keeps_sources: true, ..of_records };
+        let partials = before_repartition.attach(name, unplaced, Partial::of_record);
         let placed = partials.repartition(&format!("{name}-partials"), None);
 
         // Each upstream task sends its own part of a pane or session.
-        let of_partials = Combiner { windowing, is_final, copies, add: Arc::clone(&self.merge) };
+        let of_partials = Combiner { windowing, is_final, copies, keeps_sources: false, add: Arc::clone(&self.merge) };
         of_partials.attach(name, &placed, |partial, _| partial)
     }
 }

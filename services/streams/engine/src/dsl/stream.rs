@@ -6,7 +6,7 @@ use std::sync::Arc;
 use highwater_serdes::{Data, Topic, Writable};
 
 use super::{Builder, GlobalTable, Grouped, Table, table};
-use crate::context::Context;
+use crate::context::{Context, Traced};
 use crate::error::fail;
 use crate::settings::is_topic_name;
 use crate::topology::{NodeId, StoreId, TopicId};
@@ -350,9 +350,29 @@ impl<K: Data, V: Data> Stream<K, V> {
 
     pub(super) fn through(&self, name: &str, partitions: Option<i32>, is_table: bool) -> Self {
         let id = self.builder.typed_repartition::<K, V>(name, partitions);
+        if self.builder.0.borrow().graph.is_traced {
+            return self.through_traced(id, is_table);
+        }
+
         let topic = Topic::internal();
         self.sink(id, &[], move |cx, _, record| cx.emit(id, &topic, &record));
         self.builder.source(id, Topic::internal(), is_table)
+    }
+
+    /// Passes each record through a repartition with the places of its source records.
+    fn through_traced(&self, id: TopicId, is_table: bool) -> Self {
+        let written = Topic::<K, Traced<V>>::internal();
+        let read = written.clone();
+        self.sink(id, &[], move |cx, _, Record { key, value, timestamp }| {
+            let value = Traced { sources: cx.sources(), value };
+            cx.emit(id, &written, &Record { key, value, timestamp })
+        });
+
+        self.builder.decoding(id, is_table, move |_, record| {
+            let key = read.decode_key(record.key.as_deref())?;
+            let traced = read.decode_value(record.value.as_deref())?;
+            Ok(Record::new(key, traced.value, record.timestamp))
+        })
     }
 
     fn looking_up<T: Data, W: Clone + 'static>(

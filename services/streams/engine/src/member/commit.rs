@@ -65,7 +65,9 @@ impl Member {
         let shared = shared_of(&self.topology, self.layout.as_ref(), &self.settings);
         self.placements.maybe_ask(now.mono, shared, &self.client, &mut self.requests);
 
-        let is_ready = self.writer.transaction.in_flight.is_empty() && self.placements.allow_commit();
+        let transaction = &self.writer.transaction;
+        let is_ready =
+            transaction.in_flight.is_empty() && transaction.letters.is_empty() && self.placements.allow_commit();
         if is_ready && self.writer.maybe_commit(shared, &self.client, &mut self.requests).is_none() {
             self.roll_back(now);
         }

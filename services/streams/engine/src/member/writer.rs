@@ -18,9 +18,10 @@ use highwater_client_machine::{
 };
 
 use super::Requests;
+use super::letters::PendingLetters;
 use super::replica::Committed;
 use crate::checkpoint::Checkpoint;
-use crate::context::{Drops, Output, Shared};
+use crate::context::{Drops, Output, Shared, payload_bytes};
 use crate::layout::TaskId;
 use crate::progress::Ledger;
 use crate::topology::StoreId;
@@ -60,6 +61,7 @@ pub(super) struct Transaction {
     pub ledger: Ledger,
     /// Its computed and dead-letter topics.
     pub destinations: BTreeSet<Arc<str>>,
+    pub letters: PendingLetters,
     /// Copies of its records, while rejections are traced.
     pub copies: Vec<OutgoingRecord>,
     pub copied_bytes: usize,
@@ -141,11 +143,24 @@ impl Writer {
     pub fn send(&mut self, output: &mut Output, requests: &mut Requests) {
         self.transaction.ledger.note_sent(std::mem::take(&mut output.authors));
         self.transaction.destinations.append(&mut output.destinations);
+        for letter in output.letters.drain(..) {
+            self.transaction.letters.add(letter);
+        }
         if output.rejections.is_tracing {
             self.transaction.copies.extend(output.records.unpack());
             self.transaction.copied_bytes += output.bytes;
         }
         self.produce_packed(output.take_packed(), requests);
+    }
+
+    /// Sends dead letters that have waited for their source records.
+    pub fn send_letters(&mut self, letters: Vec<OutgoingRecord>, keeps_copies: bool, requests: &mut Requests) {
+        self.transaction.destinations.extend(letters.first().map(|letter| Arc::clone(&letter.topic)));
+        if keeps_copies {
+            self.transaction.copies.extend_from_slice(&letters);
+            self.transaction.copied_bytes += letters.iter().map(payload_bytes).sum::<usize>();
+        }
+        self.produce(letters, requests);
     }
 
     pub fn produce(&mut self, records: Vec<OutgoingRecord>, requests: &mut Requests) {
@@ -233,6 +248,9 @@ impl Writer {
         let Transaction { in_flight, ends, has_records, .. } = &self.transaction;
         assert!(self.has_started() || !has_records, "records are sent only after earlier producers are fenced");
         assert!(*has_records || in_flight.is_empty() && ends.is_empty(), "no offset is of an earlier transaction");
+
+        let is_writable = matches!(self.phase, Phase::Open | Phase::Draining(_));
+        assert!(is_writable || self.transaction.letters.is_empty(), "a transaction commits with all its letters");
     }
 }
 

@@ -7,6 +7,7 @@
 //! * A partial aggregate takes the place of its first record in the stream, with the stream time of that place.
 //! * A later record joins it only if that record is not late, and so has the same effect at the earlier place.
 //! * A record that may be late stays alone, and keeps its input record for a dead letter.
+//! * Before a repartition, a partial aggregate has the place of the source record of each of its records, or of none.
 //! * A flush ends at the stream time of the last record, if necessary with an empty partial aggregate.
 
 use std::time::Duration;
@@ -17,13 +18,15 @@ use highwater_wire::records::Record as Fetched;
 use super::Partial;
 use super::panes::{Pane, Panes};
 use crate::cache::{Cache, Cached, encoded_len};
-use crate::context::Context;
+use crate::context::{Context, SourcePlace, SourcePlaces};
 use crate::dsl::grouped::Fold;
 use crate::topology::{NodeId, TopicId};
 use crate::{Bug, Record, Result, Sessions, Stream};
 
 /// A partial aggregate that is larger, with its key, takes no more records. If it then fails for its size, few are lost.
 const PARTIAL_BYTES_MAX: usize = 4 << 10;
+/// The most places in a partial aggregate. They are copied for each record that may have to be undone.
+const SOURCES_MAX: usize = 256;
 /// What a partial aggregate takes in a store or in the output, besides its key and its value.
 const COPY_BYTES: usize = 100;
 
@@ -33,6 +36,8 @@ pub(super) struct Combiner<K, V, A> {
     pub is_final: bool,
     /// How many entries or records a flush writes for each partial aggregate.
     pub copies: usize,
+    /// Whether the partial aggregates pass a repartition, behind which any of them may be late.
+    pub keeps_sources: bool,
     pub add: Fold<K, V, A>,
 }
 
@@ -54,6 +59,7 @@ struct Accumulator<A> {
     may_be_late: bool,
     /// The input record of one that may be late.
     origin: Option<Box<(TopicId, Fetched)>>,
+    sources: SourcePlaces,
 }
 
 impl<K: Data, V: 'static, A: Data> Combiner<K, V, A> {
@@ -85,6 +91,7 @@ impl<K: Data, V: 'static, A: Data> Combiner<K, V, A> {
     fn cache(&self, cx: &mut Context<'_>, node: NodeId, record: Record<K, Partial<V>>) -> Result<()> {
         let Record { key, value: input, timestamp } = record;
         let pane = self.windowing.pane_of(input.first);
+        let source = if self.keeps_sources { cx.source() } else { None };
         let id = &mut cx.out.scratch;
         id.clear();
         id.extend_from_slice(&pane.start.to_be_bytes());
@@ -103,17 +110,23 @@ impl<K: Data, V: 'static, A: Data> Combiner<K, V, A> {
             stream_time < pane.late_from
                 && !earlier.may_be_late
                 && earlier.has_space_for(&input)
+                && earlier.sources.is_empty() == source.is_none()
                 && self.windowing.continues(&earlier.partial, input.first, stream_time)
         });
         if let Some((place, _)) = joined {
-            return cache.update(place, time, |accumulator| self.add_to(accumulator, &key, input, id));
+            return cache.update(place, time, |accumulator| {
+                accumulator.sources.extend(source);
+                self.add_to(accumulator, &key, input, id)
+            });
         }
 
         let may_be_late = self.windowing.may_be_late(input.first, stream_time);
         let origin = cx.origin.filter(|_| may_be_late).map(|(topic, record)| Box::new((topic, record.clone())));
         let partial = input.map(|value| (self.add)(&key, value, None));
         let bytes = id.len() + encoded_len(partial.aggregate.as_ref(), id)?;
-        cache.push(id, key, Accumulator { partial, time, bytes, copies: self.copies, may_be_late, origin }, time);
+        let sources = source.into_iter().collect();
+        let accumulator = Accumulator { partial, time, bytes, copies: self.copies, may_be_late, origin, sources };
+        cache.push(id, key, accumulator, time);
         Ok(())
     }
 
@@ -176,13 +189,15 @@ impl Windowing {
 
 impl<A> Accumulator<A> {
     fn has_space_for<V>(&self, input: &Partial<V>) -> bool {
-        (1..=u16::MAX - input.records).contains(&self.partial.records) && self.bytes <= PARTIAL_BYTES_MAX
+        (1..=u16::MAX - input.records).contains(&self.partial.records)
+            && self.bytes <= PARTIAL_BYTES_MAX
+            && self.sources.len() < SOURCES_MAX
     }
 }
 
 impl<K: Data, A: Data> Cached<K> for Accumulator<A> {
     fn bytes(&self) -> usize {
-        self.copies * (COPY_BYTES + self.bytes)
+        self.copies * (COPY_BYTES + self.bytes) + self.sources.len() * size_of::<SourcePlace>()
     }
 
     fn flush(cache: Cache<K, Self>, cx: &mut Context<'_>, node: NodeId, start: Duration) -> Result<()> {
@@ -192,12 +207,13 @@ impl<K: Data, A: Data> Cached<K> for Accumulator<A> {
         // Behind a processor, the windows may be ahead of the task's stream time.
         let is_retimed = cx.shared.graph.lineages[node].is_retimed;
         let overtakes = cx.shared.settings.has(Bug::PartialsOvertake);
-        for (key, Accumulator { partial, time, may_be_late, origin, .. }) in cache.entries {
+        for (key, Accumulator { partial, time, may_be_late, origin, sources, .. }) in cache.entries {
             let time = if overtakes { partial.last } else { time };
             let further_records = partial.records.saturating_sub(1);
             let record = Record::new(key, partial, time);
 
             cx.out.cached_input = origin;
+            cx.out.cached_sources = sources;
             if !cx.flush_entry(node, record, |partial| partial.aggregate.as_ref(), may_be_late || is_retimed, start)? {
                 cx.out.repeat_last_drop(further_records.into());
             }
