@@ -33,6 +33,8 @@ pub enum RpcPurpose {
     DeadLetters(QueueId),
     /// A leader asks coordinators how far their share groups have got, for its retention.
     ShareProgress,
+    /// A leader is asked to choose a share group's start offsets. With a ticket, a call of the gateway waits for that.
+    ShareStart(Option<Ticket>),
     /// The gateway asks a leader for the backlog of share groups.
     Backlog(Ticket),
     /// The coordinator of restore points asks a leader for a step.

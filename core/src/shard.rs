@@ -308,7 +308,7 @@ impl Shard {
             }
             match self.rpc_sender.take_completed(&mut self.gateway) {
                 None => return,
-                Some((RpcPurpose::Backlog(ticket), response)) => {
+                Some((RpcPurpose::Backlog(ticket) | RpcPurpose::ShareStart(Some(ticket)), response)) => {
                     self.gateway.handle_share(now, ticket, ShareInput::Broker(response.map(Box::new)), out);
                 }
                 Some((RpcPurpose::LeaderSurvey(broker), response)) => {

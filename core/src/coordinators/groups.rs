@@ -79,6 +79,11 @@ impl HostedCoordinators {
         self.groups.by_partition.get(&id).is_some_and(|hosting| !hosting.is_live())
     }
 
+    /// Whether [`Self::known_groups`] omits a coordinator.
+    pub(crate) fn is_loading_any_groups(&self) -> bool {
+        self.groups.by_partition.len() > self.known_groups().count()
+    }
+
     /// Applies the marker at `offset` to the partition's group coordinator, if it has one.
     pub(crate) fn note_marker(&mut self, id: PartitionId, offset: Offset, end: &TransactionEnd, out: &mut Outbox) {
         let Some(Hosting { hosted, .. }) = self.groups.by_partition.get_mut(&id) else { return };

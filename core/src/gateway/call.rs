@@ -10,7 +10,7 @@ use highwater_security::Principal;
 use highwater_security::sasl::Identity;
 use highwater_wire::describe_activity::ActivitySample;
 use highwater_wire::list_groups::Coverage;
-use highwater_wire::{ActAsResponse, AnyResponse, ApiKey, DescribeBacklogRequest, IdentifyBrokerResponse, Piece};
+use highwater_wire::{ActAsResponse, AnyResponse, ApiKey, DescribeBacklogRequest, StartSharePartitionsRequest, IdentifyBrokerResponse, Piece};
 
 use super::authentication::Authenticator;
 use super::authorization::Denials;
@@ -306,6 +306,12 @@ impl<'a> Context<'a> {
         let ticket = self.tickets.issue(self.call);
         self.rpcs.push(BrokerRpc { to, request: request.into(), purpose: RpcPurpose::Backlog(ticket) });
         ticket
+    }
+
+    /// Asks a leader, which may be this broker, to choose a share group's start offsets. The response comes to this call.
+    pub(super) fn ask_start(&mut self, to: BrokerId, request: StartSharePartitionsRequest) {
+        let ticket = self.tickets.issue(self.call);
+        self.rpcs.push(BrokerRpc { to, request: request.into(), purpose: RpcPurpose::ShareStart(Some(ticket)) });
     }
 
     /// The partitions of a topic that this broker leads.

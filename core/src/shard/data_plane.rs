@@ -108,6 +108,7 @@ impl DataPlane {
             subsystems.coordinators.poll_timeout().filter(|_| !partitions.is_stopping()),
             subsystems.shares.poll_timeout(),
             subsystems.share_progress.poll_timeout().filter(|_| !partitions.is_stopping()),
+            subsystems.share_starts.poll_timeout().filter(|_| !partitions.is_stopping()),
             subsystems.tiering.poll_timeout(partitions.cache()).filter(|_| partitions.is_ready()),
             subsystems.restore_points.poll_timeout(),
         ])
@@ -224,6 +225,10 @@ impl DataPlane {
         }
         if is_due(self.subsystems.share_progress.poll_timeout()) && !self.partitions.is_stopping() {
             self.subsystems.share_progress.handle_timeout(now, self.subsystems.image.as_deref(), &mut self.partitions);
+        }
+        if is_due(self.subsystems.share_starts.poll_timeout()) && !self.partitions.is_stopping() {
+            let Subsystems { share_starts, image, coordinators, .. } = &mut self.subsystems;
+            share_starts.handle_timeout(now.mono, image.as_deref(), coordinators);
         }
 
         self.partitions.compact_and_scrub(now, out);

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use highwater_wire::{
     AddPartitionsToTxnRequest, AnyResponse, DescribeBacklogRequest, InitProducerIdRequest, ListShareProgressRequest,
-    MetadataRequest, ProduceRequest, TakeRestorePointRequest, UpdateShareStateRequest, WriteTxnMarkersRequest,
+    MetadataRequest, ProduceRequest, StartSharePartitionsRequest, TakeRestorePointRequest, UpdateShareStateRequest, WriteTxnMarkersRequest,
 };
 
 use crate::gateway::Gateway;
@@ -66,7 +66,8 @@ impl RpcSender {
         }
 
         let lane = match purpose {
-            RpcPurpose::Verification(_) => 0,
+            // A start waits for requests of the lane of share groups, as a verification does for markers.
+            RpcPurpose::Verification(_) | RpcPurpose::ShareStart(_) => 0,
             RpcPurpose::Markers(_) => 1,
             RpcPurpose::ShareState(..)
             | RpcPurpose::ShareProgress
@@ -126,6 +127,7 @@ impl RpcSender {
                     RpcPurpose::Markers(_) => answer.decode::<WriteTxnMarkersRequest>().map(Into::into),
                     RpcPurpose::ShareState(..) => answer.decode::<UpdateShareStateRequest>().map(Into::into),
                     RpcPurpose::ShareProgress => answer.decode::<ListShareProgressRequest>().map(Into::into),
+                    RpcPurpose::ShareStart(_) => answer.decode::<StartSharePartitionsRequest>().map(Into::into),
                     RpcPurpose::DeadLetters(_) => answer.decode::<ProduceRequest>().map(Into::into),
                     RpcPurpose::RestorePoint(_) => answer.decode::<TakeRestorePointRequest>().map(Into::into),
                     RpcPurpose::Backlog(_) => answer.decode::<DescribeBacklogRequest>().map(Into::into),

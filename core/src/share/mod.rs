@@ -14,6 +14,7 @@
 //! | `reader` | jobs that read the log, and the memory of their chunks |
 //! | `letters` | dead letters |
 //! | `retention` | which expired records no share group needs |
+//! | `starts` | start offsets that no subscription waits for |
 //!
 //! Invariants, asserted by [`SharePartitions::check`]:
 //! * Only partitions that are led here have queues.
@@ -30,6 +31,7 @@ mod reader;
 mod retention;
 mod runs;
 mod stagger;
+mod starts;
 mod suspicion;
 mod updates;
 mod warnings;
@@ -47,6 +49,7 @@ use self::letters::Letters;
 use self::queue::Queue;
 use self::reader::Reads;
 pub(crate) use self::retention::ProgressSurvey;
+pub(crate) use self::starts::MissingStarts;
 use self::suspicion::Rivals;
 use self::updates::Update;
 use self::writer::Writer;
@@ -320,7 +323,10 @@ impl SharePartitions {
         }
         let updates = hosted.updates.into_iter().map(|(_, number, row)| (number, row));
         for (number, row) in updates.chain(hosted.starts) {
-            self.complete_row(host, number, row, error.unwrap_or(ErrorCode::InvalidRecordState));
+            match error {
+                Some(error) => self.complete_row(host, number, row, error),
+                None => self.handle_outdated_row(host, &hosted.group, number, row),
+            }
         }
     }
 

@@ -123,6 +123,19 @@ impl SharePartitions {
         }
     }
 
+    /// Handles a row whose queue has ended because its state was reset. A start continues with the new state.
+    pub(super) fn handle_outdated_row(&mut self, host: &mut Host<'_>, group: &GroupId, number: RequestId, row: usize) {
+        let Some(Update { kind: Kind::Start, rows, .. }) = self.updates.get(&number) else {
+            return self.complete_row(host, number, row, ErrorCode::InvalidRecordState);
+        };
+
+        let (partition, _) = rows[row];
+        match self.open(host, group, partition) {
+            Ok(id) => self.touch(id).starts.push((number, row)),
+            Err(error) => self.complete_row(host, number, row, error),
+        }
+    }
+
     pub(super) fn finish_update(&mut self, host: &mut Host<'_>, number: RequestId) {
         let Update { caller, rows, deadline, kind, .. } = self.updates.remove(&number).expect("it ends once");
         self.timers.remove(&(deadline, Timer::Update(number)));

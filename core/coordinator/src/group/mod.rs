@@ -38,7 +38,7 @@ use highwater_wire::{Uuid, text};
 pub use known::KnownGroups;
 pub use machine::GroupCoordinator;
 pub use request::{Client, CommitKind, GroupCall, GroupClientRequest, GroupRequest, GroupResponse};
-pub use share::{SHARE_PROTOCOL, ShareCall, SharePosition, ShareReply};
+pub use share::{SHARE_PROTOCOL, ShareCall, SharePosition, ShareReply, StartRequests};
 
 /// A group's name.
 pub type GroupId = Arc<str>;

@@ -1,4 +1,6 @@
 //! The requests that only a share group's coordinator serves.
+//!
+//! A subscription or a reset may also wait for leaders, which choose the group's start offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,13 +23,20 @@ use crate::gateway::call::Context;
 use crate::gateway::foreign_text::make_utf8;
 use crate::gateway::gather::Gather;
 use crate::gateway::topics::TopicRef;
-use crate::group::{ShareCall, ShareReply};
-use crate::ids::TopicId;
+use crate::group::{ShareCall, ShareReply, StartRequests};
+use crate::ids::{Ticket, TopicId};
+
+/// How often one heartbeat asks the leaders, which may change meanwhile.
+const START_ATTEMPTS_MAX: u8 = 2;
 
 /// A request in progress.
 pub(in crate::gateway) struct CoordinatedCall {
-    pub(super) replies: Gather<CoordinatorReply>,
+    replies: Gather<CoordinatorReply>,
     asked: Asked,
+    starts_awaited: usize,
+    start_attempts: u8,
+    /// The heartbeat to repeat once the leaders have responded.
+    postponed: Option<ShareGroupHeartbeatRequest>,
 }
 
 /// What must be kept of the request.
@@ -46,10 +55,7 @@ impl CoordinatedCall {
         let (operation, (asked, call)) = match request {
             AnyRequest::ShareGroupDescribe(request) => {
                 let calls = request.group_ids.iter().map(|id| Ok(ShareCall::Describe(id.clone()))).collect();
-                return Self {
-                    replies: ask_coordinators(context, Operation::Describe, calls),
-                    asked: Asked::Describe(request),
-                };
+                return Self::new(ask_coordinators(context, Operation::Describe, calls), Asked::Describe(request));
             }
             AnyRequest::ShareGroupHeartbeat(request) => {
                 (Operation::Read, (Asked::Heartbeat, heartbeat(context, request)))
@@ -62,7 +68,36 @@ impl CoordinatedCall {
             request => unreachable!("{} is not for a share group's coordinator", request.key()),
         };
 
-        Self { replies: ask_coordinators(context, operation, vec![call]), asked }
+        Self::new(ask_coordinators(context, operation, vec![call]), asked)
+    }
+
+    pub fn handle_reply(&mut self, context: &mut Context<'_>, ticket: Ticket, mut reply: CoordinatorReply) {
+        if let Ok(ShareReply::Reset(starts)) = &mut reply {
+            self.ask_leaders(context, std::mem::take(starts));
+        }
+        if let Ok(ShareReply::Unstarted(heartbeat, starts)) = reply {
+            if self.start_attempts < START_ATTEMPTS_MAX {
+                self.postponed = Some(heartbeat);
+                self.ask_leaders(context, starts);
+            }
+            // Clients retry after this error, and keep their coordinator.
+            reply = Err(ErrorCode::CoordinatorLoadInProgress);
+        }
+        self.replies.place(ticket, vec![reply]);
+    }
+
+    /// Handles the end of a request to a leader. The coordinator knows best whether it has succeeded.
+    pub fn handle_start(&mut self, context: &mut Context<'_>) {
+        self.starts_awaited -= 1;
+        if self.starts_awaited == 0
+            && let Some(heartbeat) = self.postponed.take()
+        {
+            self.replies = ask_coordinators(context, Operation::Read, vec![Ok(ShareCall::Heartbeat(heartbeat))]);
+        }
+    }
+
+    pub fn is_complete(&self) -> bool {
+        self.replies.is_complete() && self.starts_awaited == 0
     }
 
     pub fn end(self, context: &mut Context<'_>) -> AnyResponse {
@@ -82,6 +117,18 @@ impl CoordinatedCall {
             }
             (Asked::Delete(topics), Ok(ShareReply::DeleteTopics(removed))) => deleted(topics, &removed).into(),
             (_, reply) => unreachable!("not an answer to what was asked: {reply:?}"),
+        }
+    }
+
+    fn new(replies: Gather<CoordinatorReply>, asked: Asked) -> Self {
+        Self { replies, asked, starts_awaited: 0, start_attempts: 0, postponed: None }
+    }
+
+    fn ask_leaders(&mut self, context: &mut Context<'_>, starts: StartRequests) {
+        self.start_attempts += 1;
+        self.starts_awaited = starts.len();
+        for (leader, request) in starts {
+            context.ask_start(leader, request);
         }
     }
 }

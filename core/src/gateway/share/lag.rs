@@ -100,7 +100,7 @@ impl LagCall {
                 Err(error) => (&Positions::new(), *error),
             };
             let group = describe_group(context, requested, positions, error);
-            for (id, row) in subscribed_partitions(&group, positions) {
+            for (id, row) in started_partitions(&group) {
                 if let Some(leader) = context.image.partition(id).and_then(|partition| partition.leader)
                     && let Some(topic) = context.image.topic_by_id(id.topic)
                 {
@@ -118,7 +118,7 @@ impl LagCall {
             let starts = positions.iter().map(|((_, id), (row, ..))| BacklogStart {
                 topic_id: Uuid(id.topic.0),
                 partition_index: id.index.0,
-                start_offset: row.active_offset.max(0),
+                start_offset: row.active_offset,
             });
             let request = DescribeBacklogRequest { partitions: starts.collect() };
             let ticket = context.ask_backlog(leader, request);
@@ -185,23 +185,20 @@ fn describe_topic(
     }
 }
 
-fn subscribed_partitions<'g>(group: &'g GroupRow, positions: &Positions) -> Vec<(PartitionId, &'g PartitionRow)> {
-    let rows = group
-        .topics
-        .iter()
-        .flat_map(|topic| topic.partitions.iter().map(|row| (partition_id(topic.topic_id, row.partition_index), row)));
-    rows.filter(|(id, _)| positions.contains_key(id)).collect()
+fn started_partitions(group: &GroupRow) -> impl Iterator<Item = (PartitionId, &PartitionRow)> {
+    group.topics.iter().flat_map(|topic| {
+        let started = topic.partitions.iter().filter(|row| row.start_offset >= 0);
+        started.map(|row| (partition_id(topic.topic_id, row.partition_index), row))
+    })
 }
 
 /// Counts the unfinished records. Those that the log no longer has are dead, even if no leader has stored that yet.
-/// Until the group has a start offset, it may owe any record.
 fn measure(row: PartitionRow, position: &SharePosition, gaps: &Gaps, backlog: &Backlog) -> PartitionRow {
     let mut row = PartitionRow { lag: 0, oldest_timestamp_ms: backlog.oldest_timestamp_ms, ..row };
 
     // A log without records reports the end 0.
     let end = backlog.end_offset.max(backlog.log_start_offset);
-    let first_unread = if position.end_offset < 0 { backlog.log_start_offset } else { position.end_offset };
-    let parts = gaps.divide(first_unread..end).into_iter().filter(|(_, is_gap)| !is_gap);
+    let parts = gaps.divide(position.end_offset..end).into_iter().filter(|(_, is_gap)| !is_gap);
     let unread: Vec<_> = parts.map(|(offsets, _)| StateRange::new(offsets, Status::Available)).collect();
     for range in position.unfinished().chain(&unread) {
         let is_available = range.status == Status::Available as i8;

@@ -93,7 +93,8 @@ impl ShareWork {
             (Self::Delivery(call), ShareInput::Partitions(response)) => {
                 call.handle_partitions(context, ticket, response)
             }
-            (Self::Coordinated(call), ShareInput::Coordinator(reply)) => call.replies.place(ticket, vec![reply]),
+            (Self::Coordinated(call), ShareInput::Coordinator(reply)) => call.handle_reply(context, ticket, reply),
+            (Self::Coordinated(call), ShareInput::Broker(_)) => call.handle_start(context),
             (Self::Lag(call), ShareInput::Coordinator(reply)) => call.handle_positions(context, ticket, reply),
             (Self::Lag(call), ShareInput::Broker(response)) => call.handle_backlogs(ticket, response.as_deref()),
             (Self::Led(call), ShareInput::Partitions(response)) => call.place(ticket, response),
@@ -105,7 +106,7 @@ impl ShareWork {
     pub fn is_complete(&self) -> bool {
         match self {
             Self::Delivery(call) => call.is_complete(),
-            Self::Coordinated(call) => call.replies.is_complete(),
+            Self::Coordinated(call) => call.is_complete(),
             Self::Lag(call) => call.is_complete(),
             Self::Led(call) => call.is_complete(),
             Self::Progress(replies) => replies.is_complete(),

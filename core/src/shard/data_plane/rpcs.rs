@@ -14,6 +14,7 @@ impl DataPlane {
     pub(crate) fn poll_rpcs(&mut self, now: Now, out: &mut Outbox) -> Vec<BrokerRpc> {
         let mut rpcs = self.subsystems.shares.take_rpcs();
         self.subsystems.share_progress.poll_rpcs(&mut rpcs);
+        self.subsystems.share_starts.poll_rpcs(&mut rpcs);
         self.subsystems.restore_points.poll_rpcs(&mut rpcs);
         if !self.partitions.is_stopping() {
             self.deliver_markers(now, &mut rpcs, out);
@@ -56,6 +57,7 @@ impl DataPlane {
             (RpcPurpose::ShareProgress, response) => {
                 subsystems.share_progress.handle_response(now, response, partitions, out)
             }
+            (RpcPurpose::ShareStart(_), _) => subsystems.share_starts.handle_response(now.mono),
             (RpcPurpose::RestorePoint(id), response) => {
                 self.with_restore_points(now, out, |points, host| points.handle_response(host, id, response));
             }

@@ -15,7 +15,7 @@ use crate::partition::{Assignment, Hooks, LocalReplicas, PartitionsConfig};
 use crate::replicated::Origin;
 use crate::restore_points::RestorePoints;
 use crate::secret::Secret;
-use crate::share::{ProgressSurvey, SharePartitions};
+use crate::share::{MissingStarts, ProgressSurvey, SharePartitions};
 use crate::tiering::Tiering;
 use crate::time::{Instant, Now};
 
@@ -27,6 +27,7 @@ pub(super) struct Subsystems {
     pub(super) coordinators: HostedCoordinators,
     pub(super) shares: SharePartitions,
     pub(super) share_progress: ProgressSurvey,
+    pub(super) share_starts: MissingStarts,
     pub(super) tiering: Tiering,
     pub(super) restore_points: RestorePoints,
 }
@@ -38,6 +39,7 @@ impl Subsystems {
             coordinators: HostedCoordinators::new(Arc::clone(&config.groups), config.transactions, seed),
             shares: SharePartitions::default(),
             share_progress: ProgressSurvey::new(config.retention_check_interval, now),
+            share_starts: MissingStarts::default(),
             tiering: Tiering::new(&config, Secret::ObjectNames.stream(seed), now),
             restore_points: RestorePoints::new(Secret::RestorePoints.stream(seed)),
             config,
@@ -56,6 +58,7 @@ impl Hooks for Subsystems {
         self.image = Some(Arc::clone(image));
         self.coordinators.adopt(image);
         self.shares.adopt(image);
+        self.share_starts.schedule(now.mono);
         for &id in changed {
             self.tiering.assign(now.mono, id, assigned.get(&id).is_some_and(|assigned| assigned.state.tier.is_some()));
         }
@@ -63,6 +66,7 @@ impl Hooks for Subsystems {
 
     fn handle_epoch_begun(&mut self, now: Now, id: PartitionId, replicas: &mut dyn LocalReplicas, out: &mut Outbox) {
         self.coordinators.begin(now, id, replicas, out);
+        self.share_starts.schedule(now.mono);
     }
 
     fn handle_epoch_ended(&mut self, id: PartitionId, _replicas: &dyn LocalReplicas, out: &mut Outbox) {

@@ -11,7 +11,7 @@ use highwater_wire::group_records::{ShareGroupMetadataKey, SharePageKey, SharePa
 use highwater_wire::update_share_state::{StateRange, Status};
 use highwater_wire::{ErrorCode, GroupRecord};
 
-use super::{GroupDraft, Pages, find, new_state_ids, position_record, unstored_position};
+use super::{GroupDraft, Pages, StartRequests, find, new_state_ids, position_record, unstored_position};
 use crate::group::KnownGroups;
 use crate::group::draft::{Draft, Soft};
 use crate::group::timers::TimerKey;
@@ -24,13 +24,13 @@ const SWEPT_PAGES_MAX: usize = 500;
 pub struct SharePosition {
     /// The leader epoch of the last writer.
     pub leader_epoch: i32,
-    /// All records from this offset on are unfinished; -1 before the first fetch.
+    /// All records from this offset on are unfinished; -1 until the group has a start offset.
     pub end_offset: i64,
     pages: Pages,
 }
 
 impl SharePosition {
-    /// The offset of the first unfinished record; -1 before the first fetch.
+    /// The offset of the first unfinished record; -1 until the group has a start offset.
     pub fn start_offset(&self) -> i64 {
         self.unfinished().next().map_or(self.end_offset, |range| range.first)
     }
@@ -40,7 +40,7 @@ impl SharePosition {
         self.pages.ranges()
     }
 
-    /// The first offset that is neither finished nor dead; -1 before the first fetch.
+    /// The first offset that is neither finished nor dead; -1 until the group has a start offset.
     pub fn processed_end(&self) -> i64 {
         let available = self.unfinished().find(|range| range.status == Status::Available as i8);
         available.map_or(self.end_offset, |range| range.first)
@@ -52,7 +52,7 @@ impl SharePosition {
         self.unfinished().find(is_letter).map(|range| range.first)
     }
 
-    /// The first offset that a delivery or a redrive may still need; -1 before the first fetch.
+    /// The first offset that a delivery or a redrive may still need; -1 until the group has a start offset.
     fn first_needed(&self) -> i64 {
         let is_needed = |range: &&StateRange| range.status == Status::Available as i8 || range.delivery_count > 0;
         self.unfinished().find(is_needed).map_or(self.end_offset, |range| range.first)
@@ -88,7 +88,7 @@ pub(super) fn decide_reset(
     entropy: u128,
     id: &str,
     offsets: &BTreeMap<PartitionId, i64>,
-) -> Result<(), ErrorCode> {
+) -> Result<StartRequests, ErrorCode> {
     let image = draft.coordinator.image();
     let current = positions(draft.coordinator.known(), id);
     let mut share = GroupDraft::existing_or_new(draft, id)?;
@@ -103,15 +103,18 @@ pub(super) fn decide_reset(
     // The gateway may have learned of a topic first.
     let ids: BTreeSet<TopicId> = offsets.keys().map(|partition| partition.topic).collect();
     let topics: Option<Vec<&Topic>> = ids.into_iter().map(|topic| image.topic_by_id(topic)).collect();
-    share.add_topics(topics.ok_or(ErrorCode::CoordinatorLoadInProgress)?);
+    let topics = topics.ok_or(ErrorCode::CoordinatorLoadInProgress)?;
+    share.add_topics(topics.iter().copied());
 
     for ((&partition, &end_offset), state_id) in offsets.iter().zip(new_state_ids(entropy)) {
         let before = share.group.position(partition).expect("its topic is listed");
         let after = SharePartitionValue { state_id, end_offset: end_offset.max(-1), end_epoch: -1, ..before };
         share.record(position_record(id, partition, Some(after)));
     }
+
+    let starts = share.start_topics(&topics);
     schedule_sweep(draft);
-    Ok(())
+    Ok(starts)
 }
 
 /// Returns those of the topics for which the group had state.

@@ -1,5 +1,7 @@
 //! Heartbeats of share groups. Partitions are not exclusive, so a member takes its new assignment without revoking.
 
+use std::collections::BTreeMap;
+
 use highwater_base::ids::TopicId;
 use highwater_metadata::Image;
 use highwater_wire::group_records::{
@@ -10,7 +12,7 @@ use highwater_wire::share_group_describe::{self as described, DescribedGroup};
 use highwater_wire::share_group_heartbeat::Assignment;
 use highwater_wire::{ErrorCode, GroupRecord, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
-use super::{GroupDraft, Member, assignor, find};
+use super::{GroupDraft, Member, ShareReply, StartRequests, assignor, find};
 use crate::group::draft::Draft;
 use crate::group::timers::GroupTimer;
 use crate::group::{Client, GroupEvent, KnownGroups, MemberId, SESSION_EXPIRED};
@@ -22,7 +24,7 @@ pub(super) fn decide_heartbeat(
     draft: &mut Draft<'_>,
     client: &Client,
     request: &ShareGroupHeartbeatRequest,
-) -> Result<ShareGroupHeartbeatResponse, ErrorCode> {
+) -> Result<ShareReply, ErrorCode> {
     validate(request)?;
     let mut share = match request.member_epoch {
         JOINING => GroupDraft::existing_or_new(draft, &request.group_id)?,
@@ -34,23 +36,29 @@ pub(super) fn decide_heartbeat(
     let response = ShareGroupHeartbeatResponse { member_id: Some(id.to_string()), ..Default::default() };
     if request.member_epoch == LEAVING {
         share.remove_member(&id, "the member left");
-        return Ok(ShareGroupHeartbeatResponse { member_epoch: LEAVING, ..response });
+        return Ok(ShareReply::Heartbeat(ShareGroupHeartbeatResponse { member_epoch: LEAVING, ..response }));
+    }
+
+    let starts = share.start_subscription(request);
+    if !starts.is_empty() {
+        share.maybe_renew_session(&id);
+        return Ok(ShareReply::Unstarted(request.clone(), starts));
     }
 
     share.update_subscription(client, request);
     let has_changed = share.update_assignment(&id, request.member_epoch);
-    let times = share.draft.coordinator.image().share_config(&share.id).times;
-    share.draft.set_timer(&share.id, GroupTimer::Session(id.clone()), times.session_timeout);
+    share.maybe_renew_session(&id);
 
     // A member repeats its subscription after an error, when it may have missed an assignment.
     let needs_assignment = has_changed || request.subscribed_topic_names.is_some();
     let current = &share.group.members[&id].assignment;
-    Ok(ShareGroupHeartbeatResponse {
+    let times = share.draft.coordinator.image().share_config(&share.id).times;
+    Ok(ShareReply::Heartbeat(ShareGroupHeartbeatResponse {
         member_epoch: current.member_epoch,
         heartbeat_interval_ms: i32::try_from(times.heartbeat_interval.as_millis()).unwrap_or(i32::MAX),
         assignment: needs_assignment.then(|| Assignment { topic_partitions: current.assigned_partitions.clone() }),
         ..response
-    })
+    }))
 }
 
 /// Removes a member whose session has expired.
@@ -80,6 +88,27 @@ impl GroupDraft<'_, '_> {
             // The previous epoch means that the last response was lost.
             (epoch, Some(known)) if [known.member_epoch, known.previous_member_epoch].contains(&epoch) => Ok(()),
             (_, Some(_)) => Err(ErrorCode::FencedMemberEpoch),
+        }
+    }
+
+    fn start_subscription(&mut self, request: &ShareGroupHeartbeatRequest) -> StartRequests {
+        let image = self.draft.coordinator.image();
+        let named = request.subscribed_topic_names.iter().flatten().filter_map(|name| image.topic(name));
+
+        // A request may repeat a name.
+        let mut by_name = BTreeMap::new();
+        for topic in named {
+            by_name.insert(&*topic.name, topic);
+        }
+        let topics: Vec<_> = by_name.into_values().collect();
+        self.start_topics(&topics)
+    }
+
+    /// Renews a session, unless its member has yet to join.
+    fn maybe_renew_session(&mut self, id: &MemberId) {
+        if self.group.members.contains_key(id) {
+            let times = self.draft.coordinator.image().share_config(&self.id).times;
+            self.draft.set_timer(&self.id, GroupTimer::Session(id.clone()), times.session_timeout);
         }
     }
 

@@ -15,6 +15,7 @@ mod assignor;
 mod membership;
 mod pages;
 mod request;
+mod start;
 mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,6 +37,7 @@ pub(super) use self::membership::decide_expiry;
 pub(super) use self::pages::Pages;
 pub use self::request::{ShareCall, ShareReply};
 pub(super) use self::request::{decide, read};
+pub use self::start::StartRequests;
 use super::draft::Draft;
 use super::{GroupId, KnownGroups, MemberId, Standing};
 
@@ -54,7 +56,7 @@ pub(super) struct ShareGroup {
     topics: Arc<BTreeMap<TopicId, TopicPartitionsInfo>>,
     /// Topics that the group has read until they were deleted, the latest last.
     deleted_topics: Arc<[TopicInfo]>,
-    /// Only the partitions that a leader has loaded, or that were reset.
+    /// Only the partitions that a leader has loaded, that were reset, or that had no leader at the subscription.
     positions: Map<PartitionId, SharePartitionValue>,
 }
 

@@ -9,7 +9,7 @@ use highwater_wire::{
     UpdateShareStateResponse,
 };
 
-use super::{SharePosition, admin, membership, state};
+use super::{SharePosition, StartRequests, admin, membership, state};
 use crate::group::draft::Draft;
 use crate::group::{Client, KnownGroups};
 
@@ -37,6 +37,8 @@ pub enum ShareCall {
 pub enum ShareReply {
     /// The member's epoch and assignment.
     Heartbeat(ShareGroupHeartbeatResponse),
+    /// The heartbeat must be repeated after these requests, which give the group its start offsets.
+    Unstarted(ShareGroupHeartbeatRequest, StartRequests),
     /// The result for each partition.
     UpdateState(UpdateShareStateResponse),
     /// The group.
@@ -45,8 +47,8 @@ pub enum ShareReply {
     Positions(BTreeMap<PartitionId, SharePosition>),
     /// For each group and partition, the offset below which no record waits for a delivery or an acknowledgement.
     Progress(Vec<(PartitionId, i64)>),
-    /// The offsets are set.
-    Reset,
+    /// The offsets are set. The requests are for the partitions of their topics that are left without one.
+    Reset(StartRequests),
     /// The topics for which the group had state.
     DeleteTopics(BTreeSet<TopicId>),
 }
@@ -83,11 +85,9 @@ pub(in crate::group) fn decide(
     call: &ShareCall,
 ) -> Result<ShareReply, ErrorCode> {
     let decided = match call {
-        ShareCall::Heartbeat(request) => {
-            membership::decide_heartbeat(draft, client, request).map(ShareReply::Heartbeat)
-        }
+        ShareCall::Heartbeat(request) => membership::decide_heartbeat(draft, client, request),
         ShareCall::UpdateState(request) => state::decide_update(draft, entropy, request).map(ShareReply::UpdateState),
-        ShareCall::Reset(id, offsets) => admin::decide_reset(draft, entropy, id, offsets).map(|()| ShareReply::Reset),
+        ShareCall::Reset(id, offsets) => admin::decide_reset(draft, entropy, id, offsets).map(ShareReply::Reset),
         ShareCall::DeleteTopics(id, topics) => admin::decide_delete(draft, id, topics).map(ShareReply::DeleteTopics),
         ShareCall::Describe(_) | ShareCall::Positions(_) | ShareCall::Progress => {
             unreachable!("reads need no decision")

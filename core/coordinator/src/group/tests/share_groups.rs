@@ -1,5 +1,8 @@
 //! The membership of share groups, and the fencing and removal of their state.
 
+use highwater_base::ids::BrokerId;
+use highwater_metadata::features::{CapabilityLevel, METADATA_FEATURE};
+use highwater_metadata::record::FeatureRecord;
 use highwater_wire::update_share_state::{StateRange, StateResult, StateUpdate, Status};
 use highwater_wire::{ErrorCode, JoinGroupRequest, ShareGroupHeartbeatRequest, UpdateShareStateRequest, Uuid};
 
@@ -98,6 +101,33 @@ fn delayed_writes_and_earlier_leaders_are_fenced() {
     let loaded = update(&mut world, 1, StateUpdate { leader_epoch: 4, ..load });
     assert_eq!((loaded.end_offset, loaded.unfinished), (9, vec![StateRange::new(5..7, Status::Available)]));
     assert_eq!(update(&mut world, 4, first).error_code, ErrorCode::FencedLeaderEpoch.code());
+}
+
+#[test]
+fn a_member_joins_only_when_the_leaders_have_stored_all_start_offsets() {
+    let mut world = World::new(GroupConfig::default());
+    let level = CapabilityLevel::OWN.0.into();
+    world.change_image(&[Record::Feature(FeatureRecord { name: METADATA_FEATURE.into(), level })]);
+    let topic_id = Uuid(world.create_topic("t", 2).0);
+    let request = ShareGroupHeartbeatRequest {
+        group_id: "g".into(),
+        member_id: "a".into(),
+        subscribed_topic_names: Some(vec!["t".into(), "t".into()]),
+        ..Default::default()
+    };
+
+    for partition_index in 0..2 {
+        let reply = call(&mut world, ShareCall::Heartbeat(request.clone()));
+        let Ok(ShareReply::Unstarted(_, starts)) = reply else { panic!("{reply:?}") };
+        let [(BrokerId(1), start)] = &starts[..] else { panic!("{starts:?}") };
+        assert!(start.partitions.iter().map(|row| row.partition_index).eq(partition_index..2), "{start:?}");
+
+        let load = StateUpdate { topic_id, partition_index, ..Default::default() };
+        let state_id = update(&mut world, 1, load.clone()).state_id;
+        let changes = vec![StateRange::new(5..5, Status::Restart)];
+        update(&mut world, 2, StateUpdate { state_id, changes, ..load });
+    }
+    assert_eq!(heartbeat(&mut world, "a", 0), Ok(vec![0, 1]));
 }
 
 #[test]

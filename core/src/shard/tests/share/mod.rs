@@ -4,6 +4,7 @@ mod delivery;
 mod kept;
 mod letters;
 mod retention;
+mod start;
 mod waiting;
 mod workers;
 
