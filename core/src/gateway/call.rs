@@ -10,7 +10,10 @@ use highwater_security::Principal;
 use highwater_security::sasl::Identity;
 use highwater_wire::describe_activity::ActivitySample;
 use highwater_wire::list_groups::Coverage;
-use highwater_wire::{ActAsResponse, AnyResponse, ApiKey, DescribeBacklogRequest, StartSharePartitionsRequest, IdentifyBrokerResponse, Piece};
+use highwater_wire::{
+    ActAsResponse, AnyResponse, ApiKey, DescribeBacklogRequest, IdentifyBrokerResponse, Piece,
+    StartSharePartitionsRequest,
+};
 
 use super::authentication::Authenticator;
 use super::authorization::Denials;

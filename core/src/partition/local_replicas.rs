@@ -88,7 +88,7 @@ pub(crate) trait LocalReplicas {
     /// Moves the local start of a tiered replica over committed records.
     fn evict(&mut self, id: PartitionId, eviction: Eviction, out: &mut Outbox);
 
-    /// Deletes a leader's expired records below an offset, which no share group needs at present.
+    /// Deletes an untiered leader's expired records below an offset, which no share group needs at present.
     fn expire_processed(&mut self, now: Now, id: PartitionId, end: Offset, out: &mut Outbox);
 
     /// Handles a failed read for a client, and returns the client's error. A scrub decides whether the log is damaged.
@@ -214,10 +214,6 @@ impl LocalReplicas for Partitions {
     fn expire_processed(&mut self, now: Now, id: PartitionId, end: Offset, out: &mut Outbox) {
         let Some(leader) = self.replicas.leaders.get_mut(&id) else { return };
         leader.replica.processed_end = end;
-        if leader.state().tier.is_some() {
-            // Tiering deletes from the bucket, in its next step.
-            return;
-        }
         self.apply_retention(now, id, out);
 
         // By the next check, a reset or a redrive may need what is left.

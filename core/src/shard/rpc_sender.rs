@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 
 use highwater_wire::{
     AddPartitionsToTxnRequest, AnyResponse, DescribeBacklogRequest, InitProducerIdRequest, ListShareProgressRequest,
-    MetadataRequest, ProduceRequest, StartSharePartitionsRequest, TakeRestorePointRequest, UpdateShareStateRequest, WriteTxnMarkersRequest,
+    MetadataRequest, ProduceRequest, StartSharePartitionsRequest, TakeRestorePointRequest, UpdateShareStateRequest,
+    WriteTxnMarkersRequest,
 };
 
 use crate::gateway::Gateway;

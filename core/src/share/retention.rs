@@ -11,10 +11,12 @@ use highwater_wire::{AnyResponse, ErrorCode, ListShareProgressRequest};
 use crate::ids::{BrokerId, Offset, PartitionId, PartitionIndex, TopicId};
 use crate::log::AgeLimit;
 use crate::metadata::{Image, OFFSETS_TOPIC};
-use crate::outbox::Outbox;
 use crate::partition::LocalReplicas;
 use crate::rpc::{BrokerRpc, RpcPurpose};
 use crate::time::{Instant, Now, Reason};
+
+/// The pause before a survey whose result could not be applied is repeated.
+const REPEAT_DELAY: Duration = Duration::from_secs(1);
 
 /// A shard's periodic survey of the progress of all share groups.
 pub(crate) struct ProgressSurvey {
@@ -58,14 +60,9 @@ impl ProgressSurvey {
         rpcs.append(&mut self.rpcs);
     }
 
-    /// Handles a broker's response. `None` if the request has failed.
-    pub fn handle_response(
-        &mut self,
-        now: Now,
-        response: Option<AnyResponse>,
-        replicas: &mut dyn LocalReplicas,
-        out: &mut Outbox,
-    ) {
+    /// Handles a broker's response; `None` if the request has failed. After the last one, returns the offsets below
+    /// which retention may delete. They hold only now, since a reset or a redrive may follow.
+    pub fn handle_response(&mut self, response: Option<AnyResponse>) -> BTreeMap<PartitionId, Offset> {
         match response {
             Some(AnyResponse::ListShareProgress(response)) if response.error_code == ErrorCode::None.code() => {
                 for row in response.partitions {
@@ -79,17 +76,16 @@ impl ProgressSurvey {
         }
 
         self.responses_awaited -= 1;
-        if self.responses_awaited == 0 {
-            for (id, end) in std::mem::take(&mut self.processed_ends) {
-                replicas.expire_processed(now, id, end, out);
-            }
-        }
+        if self.responses_awaited == 0 { std::mem::take(&mut self.processed_ends) } else { BTreeMap::new() }
+    }
+
+    /// Brings the next survey forward.
+    pub fn repeat_soon(&mut self, now: Instant) {
+        self.due = self.due.min(now + REPEAT_DELAY);
     }
 }
 
 /// The end of the expired records in each partition that has any, and whose retention waits for share groups.
-///
-/// A survey releases no more than these, since a group may be created or reset before later ones expire.
 fn expired_ends(now: Now, image: &Image, replicas: &dyn LocalReplicas) -> BTreeMap<PartitionId, Offset> {
     let mut ends = BTreeMap::new();
     // Letters stay up to the limit, since no group reads them before the first redrive.

@@ -27,6 +27,7 @@ pub(super) enum Pressure {
 }
 
 /// Decides which of the oldest extents have expired.
+#[derive(Clone)]
 pub(super) struct Expiry {
     limit: AgeLimit,
     /// If retention waits for share groups: the limit for the records from `processed_end` on.
@@ -76,11 +77,16 @@ impl Expiry {
         Self {
             limit: retention(host, config),
             limit_for_jobs: limit_for_jobs.map(|limit| host.replicas.leaps().extended(host.now.wall, limit)),
-            processed_end: replica.processed_end.0,
+            processed_end: 0,
             now: host.now.wall,
             start: pointer.start,
             bytes,
         }
+    }
+
+    /// The same, if no share group needs the records below an offset.
+    pub fn with_processed_end(self, end: Offset) -> Self {
+        Self { processed_end: end.0, ..self }
     }
 
     /// Whether the oldest extent that is left has expired. If so, it no longer counts.

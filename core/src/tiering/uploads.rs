@@ -231,6 +231,32 @@ impl Tiering {
         }
     }
 
+    /// Moves the log start offset over the expired records below `end`, which no share group needs at present. A later
+    /// upload drops their extents: by then, a reset or a redrive may need the records that are left.
+    ///
+    /// # Errors
+    /// The manifest is not in memory.
+    pub fn expire_processed(&mut self, host: &mut Host<'_>, id: PartitionId, end: Offset) -> Result<(), Miss> {
+        self.follow_image(host, id);
+        let Some(led) = self.uploads.led.get(&id) else { return Ok(()) };
+        let replica = &host.replicas.expect_leader(id).replica;
+        let Some((tier, pointer)) = replica.state.tier.as_ref().zip(replica.pointer()) else { return Ok(()) };
+
+        if !pointer.has_records() {
+            let limit = policy::retention(host, &tier.config);
+            self.raise_start(id, replica.log.aged_end(limit, host.now.wall, end.min(replica.high_watermark)));
+            return Ok(());
+        }
+
+        let expiry = Expiry::new(host, replica, &tier.config, pointer, led.failed_bytes).with_processed_end(end);
+        if expiry.clone().take(&pointer.manifest.oldest) {
+            let pointer = Arc::clone(pointer);
+            let trial = Upload::begin(host.now.mono, 0, &pointer, expiry, host.replicas.cache_mut())?;
+            self.raise_start(id, trial.expired_end);
+        }
+        Ok(())
+    }
+
     /// Begins uploads as far as the memory and the quota allow.
     pub(super) fn begin_uploads(&mut self, host: &mut Host<'_>) {
         while self.free_extents(host) > 0

@@ -3,8 +3,10 @@
 use highwater_wire::AnyResponse;
 
 use super::DataPlane;
+use crate::ids::{Offset, PartitionId};
 use crate::outbox::Outbox;
 use crate::partition::LocalReplicas;
+use crate::remote::cache::Miss;
 use crate::rpc::{BrokerRpc, RpcPurpose};
 use crate::time::Now;
 
@@ -55,7 +57,9 @@ impl DataPlane {
                 subsystems.shares.handle_letters_response(now.mono, id, response.as_ref())
             }
             (RpcPurpose::ShareProgress, response) => {
-                subsystems.share_progress.handle_response(now, response, partitions, out)
+                for (id, end) in subsystems.share_progress.handle_response(response) {
+                    self.expire_processed(now, id, end, out);
+                }
             }
             (RpcPurpose::ShareStart(_), _) => subsystems.share_starts.handle_response(now.mono),
             (RpcPurpose::RestorePoint(id), response) => {
@@ -64,6 +68,20 @@ impl DataPlane {
             (RpcPurpose::Backlog(_) | RpcPurpose::LeaderSurvey(_) | RpcPurpose::ProducerIds, _) => {
                 unreachable!("the data plane has not sent it")
             }
+        }
+    }
+
+    /// Deletes a leader's expired records below an offset, which no share group needs at present.
+    fn expire_processed(&mut self, now: Now, id: PartitionId, end: Offset, out: &mut Outbox) {
+        let Self { partitions, subsystems } = self;
+        if partitions.leader(id).is_none_or(|leader| leader.state().tier.is_none()) {
+            return partitions.expire_processed(now, id, end, out);
+        }
+
+        let outcome =
+            subsystems.with_tiering(now, partitions, out, |tiering, host| tiering.expire_processed(host, id, end));
+        if outcome == Some(Err(Miss::Pending)) {
+            subsystems.share_progress.repeat_soon(now.mono);
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Tiered storage on one broker, with a bucket in memory. Each batch of the topic `t` has one record and its own segment.
 
+mod jobs;
 mod restore;
 
 use highwater_wire::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
