@@ -311,7 +311,7 @@ impl<'a> Context<'a> {
         ticket
     }
 
-    /// Asks a leader, which may be this broker, to choose a share group's start offsets. The response comes to this call.
+    /// Asks a leader, which may be this broker, for a share group's start offsets. The response comes to this call.
     pub(super) fn ask_start(&mut self, to: BrokerId, request: StartSharePartitionsRequest) {
         let ticket = self.tickets.issue(self.call);
         self.rpcs.push(BrokerRpc { to, request: request.into(), purpose: RpcPurpose::ShareStart(Some(ticket)) });

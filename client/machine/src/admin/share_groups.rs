@@ -35,7 +35,7 @@ pub struct Backlog {
 }
 
 impl Backlog {
-    /// Reads one of the [`rows`]. `None` before the group's first fetch, and if the leader has not responded.
+    /// Reads one of the [`rows`]. `None` without a start offset, and if the leader has not responded.
     pub fn of(row: &DescribeShareGroupOffsetsResponsePartition, now_ms: i64) -> Option<Self> {
         let has_age = row.lag > 0 && row.oldest_timestamp_ms >= 0;
         (row.lag >= 0).then_some(Self {
@@ -58,8 +58,8 @@ pub fn describe_offsets(groups: impl IntoIterator<Item = impl AsRef<str>>) -> De
     DescribeShareGroupOffsetsRequest { groups: strings(groups).into_iter().map(group).collect() }
 }
 
-/// The result for each partition without an error, with the name of its topic. The start offset is negative before the
-/// group's first fetch.
+/// The result for each partition without an error, with the name of its topic. The start offset is negative until a
+/// leader has chosen it.
 pub fn rows(
     group: &DescribeShareGroupOffsetsResponseGroup,
 ) -> impl Iterator<Item = (&str, &DescribeShareGroupOffsetsResponsePartition)> {

@@ -15,7 +15,7 @@ use crate::coordinator::call_with_retries;
 use crate::error::{CliError, error_of};
 use crate::options::ClientOptions;
 
-/// A partition of a share group. Values are missing until the group has a start offset there, and while its leader does not respond.
+/// A partition of a share group. Values are missing while its leader does not respond.
 #[derive(Serialize)]
 pub struct PartitionRow {
     topic: String,
