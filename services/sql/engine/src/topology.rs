@@ -7,6 +7,7 @@ mod accumulators;
 mod aggregate;
 mod collection;
 mod evaluator;
+mod exact_moments;
 mod exact_sum;
 mod extreme;
 mod flow;

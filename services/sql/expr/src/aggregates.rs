@@ -334,7 +334,10 @@ impl Aggregate {
             (Kind::List | Kind::Set | Kind::Earliest | Kind::Latest | Kind::Top { .. }, _) => {
                 Value::Array(parts.to_vec())
             }
-            (Kind::Deviation, _) if count > 1.0 => Value::Float64((xx.max(0.0) / (count - 1.0)).sqrt()),
+            // Unlike `max`, `clamp` keeps NaN.
+            (Kind::Deviation, _) if count > 1.0 => {
+                Value::Float64((xx.clamp(0.0, f64::INFINITY) / (count - 1.0)).sqrt())
+            }
             (Kind::Correlation, _) if count > 1.0 => Value::Float64(xy / (xx * yy).sqrt()),
             (Kind::Sum | Kind::Average | Kind::Deviation | Kind::Correlation, _) => Value::Null,
         }

@@ -6,7 +6,7 @@
 //!
 //! A group of a table is deleted with its last row. Unless a call is `COUNT(*)`, the number of its rows follows the
 //! states. A group that an earlier release has stored lacks that number, and stays. Last comes an array with an
-//! [`ExactSum`] for each call, if one adds up the doubles of a table.
+//! [`ExactSum`] or [`ExactMoments`] for each call, if one adds up the doubles of a table.
 
 use std::borrow::Cow;
 
@@ -17,6 +17,7 @@ use highwater_streams_engine::{self as streams, CollectionId, ElementAggregate, 
 use smallvec::SmallVec;
 
 use super::collection::{Collection, Entries};
+use super::exact_moments::ExactMoments;
 use super::exact_sum::ExactSum;
 use super::{Row, extreme};
 use crate::observer::StepObserver;
@@ -46,6 +47,13 @@ struct Accumulator {
     call: Call,
     /// How the state grows, and its limit on elements. `None` if it has a fixed size.
     growth: Option<(Growth, i64)>,
+}
+
+/// The unrounded form of a call's state.
+#[expect(clippy::large_enum_variant, reason = "it lives for one update")]
+enum Exact {
+    Sum(ExactSum),
+    Moments(ExactMoments),
 }
 
 impl Accumulators {
@@ -173,22 +181,23 @@ impl StoredAccumulators {
         sign: i64,
     ) {
         let stored_sum = stored_sum.filter(|_| call.sums_doubles());
-        let exact_sum = stored_sum.as_deref().and_then(|stored| ExactSum::of(state, stored));
+        let exact = stored_sum.as_deref().and_then(|stored| Exact::of(call, state, stored));
 
         if call.aggregate.update(state, args, sign, &call.call.ty).is_err() && !self.is_over_table {
             self.fail_as_overflow(call);
         }
         call.apply_limit(state);
 
-        if let Some((mut sum, stored)) = exact_sum.zip(stored_sum)
-            && let Some(Value::Float64(term)) = args.first().map(|arg| &**arg)
+        // A call with one argument has it as both x and y. If either is NULL, the row has had no effect.
+        if let Some((exact, stored)) = exact.zip(stored_sum)
+            && let Some(Value::Float64(x)) = args.first().map(|arg| &**arg)
+            && let Some(Value::Float64(y)) = args.last().map(|arg| &**arg)
         {
-            sum.add(*term, sign as f64);
-            *stored = sum.store(state);
+            *stored = exact.update(state, [*x, *y], sign as f64);
         }
     }
 
-    /// Removes the stored [`ExactSum`] of each call from a group's states. Empty if no call needs one.
+    /// Removes the stored [`Exact`] of each call from a group's states. Empty if no call needs one.
     fn take_exact_sums(&self, states: &mut Row) -> Vec<Value> {
         let calls = &self.calls.0;
         if !self.is_over_table || !calls.iter().any(Accumulator::sums_doubles) {
@@ -394,7 +403,7 @@ impl Accumulator {
     }
 
     fn sums_doubles(&self) -> bool {
-        self.call.ty == Type::Double && matches!(self.aggregate.name, "SUM" | "AVG")
+        self.call.ty == Type::Double && matches!(self.aggregate.name, "SUM" | "AVG" | "STDDEV_SAMPLE" | "CORRELATION")
     }
 
     /// Cuts an inline list or set to the limit that the user has set.
@@ -456,6 +465,30 @@ impl Accumulator {
             self.inline_state(&collection, &fetch(&collection)?)?
         };
         Ok(())
+    }
+}
+
+impl Exact {
+    fn of(call: &Accumulator, state: &Value, stored: &Value) -> Option<Self> {
+        if matches!(call.aggregate.name, "SUM" | "AVG") {
+            ExactSum::of(state, stored).map(Self::Sum)
+        } else {
+            ExactMoments::of(state, stored).map(Self::Moments)
+        }
+    }
+
+    /// Applies a row, corrects the state that has taken it already, and returns what to store beside that.
+    fn update(self, state: &mut Value, row: [f64; 2], sign: f64) -> Value {
+        match self {
+            Self::Sum(mut sum) => {
+                sum.add(row[0], sign);
+                sum.store(state)
+            }
+            Self::Moments(mut moments) => {
+                moments.add(row, sign);
+                moments.store(state)
+            }
+        }
     }
 }
 

@@ -50,18 +50,44 @@ impl ExactSum {
         }
     }
 
+    /// Adds the product of two doubles, or takes it out with a `sign` of -1. It is exact unless it underflows.
+    pub fn add_product(&mut self, one: f64, other: f64, sign: f64) {
+        let product = one * other;
+        self.add(product, sign);
+        if product.is_finite() {
+            self.add(one.mul_add(other, -product), sign);
+        }
+    }
+
+    /// Adds another sum, multiplied by `factor`.
+    pub fn add_multiple(&mut self, sum: &Self, factor: f64) {
+        for term in sum.terms() {
+            self.add_product(term, factor, 1.0);
+        }
+    }
+
+    /// Doubles that add up to it.
+    pub fn terms(&self) -> impl Iterator<Item = f64> {
+        let kinds = [f64::INFINITY, f64::NEG_INFINITY, f64::NAN].into_iter().zip(self.non_finite);
+        let non_finite = kinds.filter(|(_, count)| *count > 0.0).map(|(kind, _)| kind);
+        self.small.0.iter().copied().chain(self.large.0.iter().map(|part| part * UNIT)).chain(non_finite)
+    }
+
     /// Corrects the sum in a call's state, and returns what to store beside it.
     pub fn store(self, state: &mut Value) -> Value {
         let Value::Array(parts) = state else { return Value::Null };
         if let [_, sum] = &mut parts[..] {
             *sum = Value::Float64(self.rounded());
         }
+        self.encode()
+    }
 
+    pub fn encode(&self) -> Value {
         let array = |numbers: &[f64]| Value::Array(numbers.iter().copied().map(Value::Float64).collect());
         Value::Array(vec![array(&self.non_finite), array(&self.large.0), array(&self.small.0)])
     }
 
-    fn decode(stored: &Value) -> Option<Self> {
+    pub fn decode(stored: &Value) -> Option<Self> {
         let Value::Array(parts) = stored else { return None };
         let [non_finite, large, small] = &parts[..] else { return None };
         Some(Self {
@@ -71,7 +97,7 @@ impl ExactSum {
         })
     }
 
-    fn rounded(&self) -> f64 {
+    pub fn rounded(&self) -> f64 {
         match self.non_finite.map(|count| count > 0.0) {
             [false, false, false] => {}
             [true, false, false] => return f64::INFINITY,
@@ -132,7 +158,7 @@ fn two_sum(one: f64, other: f64) -> (f64, f64) {
     (sum, (one - (sum - share)) + (other - share))
 }
 
-fn doubles(array: &Value) -> Option<Vec<f64>> {
+pub(super) fn doubles(array: &Value) -> Option<Vec<f64>> {
     let Value::Array(parts) = array else { return None };
     parts.iter().map(|part| if let Value::Float64(number) = part { Some(*number) } else { None }).collect()
 }

@@ -224,3 +224,28 @@ fn a_corrected_double_leaves_no_error_in_the_sum_of_a_table() {
         }
     }
 }
+
+#[test]
+fn a_corrected_double_leaves_no_error_in_the_moments_of_a_table() {
+    for other_call in ["COUNT(*)", "SUM(x)", "MAX(x)"] {
+        let mut fixture = Fixture::default();
+        let calls = format!("{other_call} other, STDDEV_SAMPLE(x) spread, CORRELATION(x, y) fit");
+        fixture.run(&format!(
+            "CREATE TABLE r (id INT PRIMARY KEY, g INT, x DOUBLE, y DOUBLE) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);
+             CREATE TABLE t AS SELECT g, {calls} FROM r GROUP BY g;
+             INSERT INTO r VALUES (1, 1, 1e9, 5), (2, 1, 1000000000.5, 4), (3, 1, NULL, 1), (4, 1, 1e18, NULL);
+             INSERT INTO r VALUES (4, 1, 0.1, 1e30), (4, 1, 1000000001, 3);"
+        ));
+        for test in ["g > 0", "g = 1"] {
+            let rows = fixture.rows(&format!("SELECT spread, fit / 2 FROM t WHERE {test};"));
+            assert_eq!(rows, ["0.5|-0.5"], "{other_call} {test}");
+        }
+    }
+}
+
+#[test]
+fn the_deviation_of_nan_is_not_zero() {
+    let mut fixture = with_stream();
+    fixture.run("INSERT INTO s VALUES ('a', '1'), ('a', 'NaN');");
+    assert_eq!(fixture.rows("SELECT STDDEV_SAMPLE(CAST(v AS DOUBLE)) FROM s;"), ["NaN"]);
+}
