@@ -1,7 +1,7 @@
 //! The table of aggregate functions.
 //!
-//! A state is a [`Value`] that starts as NULL, so stores can hold it. Its shape is part of the stored format. A sum of
-//! integers that overflows goes on as a decimal, since the next change of a table's row may bring it back into range.
+//! A state is a [`Value`] that starts as NULL, so stores can hold it. Its shape is part of the stored format. A sum
+//! that overflows goes on as a wider decimal, since the next change of a table's row may bring it back into range.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -320,6 +320,7 @@ impl Aggregate {
             (Kind::Count, _) => Value::Int64(value::integer(state).unwrap_or(0)),
             (Kind::CountDistinct, _) => Value::Int64(value::integer(state).unwrap_or(parts.len() as i64)),
             (Kind::Sum, [_, Value::Decimal(_)]) if matches!(args[0].ty, Type::Int | Type::BigInt) => Value::Null,
+            (Kind::Sum, [_, Value::Decimal(sum)]) if decimal::is_too_wide(sum) => Value::Null,
             (Kind::Sum, [_, sum]) => sum.clone(),
             (Kind::Average, [Value::Int64(count), sum]) => Value::Float64(double(sum) / *count as f64),
             (Kind::Histogram, _) => {
@@ -434,10 +435,15 @@ fn add_to_sum(state: &mut Value, count: i64, amount: &Value, subtracts: bool, ty
 
             match total {
                 Ok(total) => *sum = total,
-                Err(error) => {
-                    let carried = decimal::calculate(operator, sum, amount, &CARRIED).ok().filter(|_| is_integer);
-                    *sum = carried.unwrap_or(Value::Null);
+                Err(error) if is_integer => {
+                    *sum = decimal::calculate(operator, sum, amount, &CARRIED).unwrap_or(Value::Null);
                     return Err(error);
+                }
+                Err(error) => {
+                    *sum = decimal::add_wide(sum, amount, subtracts).unwrap_or(Value::Null);
+                    if !matches!(sum, Value::Decimal(sum) if !decimal::is_too_wide(sum)) {
+                        return Err(error);
+                    }
                 }
             }
         }

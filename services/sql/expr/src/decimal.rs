@@ -2,6 +2,7 @@
 
 pub(crate) use highwater_formats::model::Decimal;
 use highwater_sql_syntax::{DECIMAL_DIGITS_MAX, Error, Result, Type};
+use num_bigint::BigInt;
 
 use crate::Value;
 
@@ -104,6 +105,19 @@ pub(crate) fn calculate(operator: char, one: &Value, other: &Value, ty: &Type) -
         _ => (aligned().map(|(a, b)| a.checked_sub(b))?, common),
     };
     fit((unscaled.ok_or_else(overflow)?, scale), ty)
+}
+
+/// Adds or subtracts decimals of one scale. The result may be [too wide](is_too_wide) for any type.
+pub(crate) fn add_wide(one: &Value, other: &Value, subtracts: bool) -> Option<Value> {
+    let (Value::Decimal(one), Value::Decimal(other)) = (one, other) else { return None };
+    let [a, b] = [one, other].map(|number| BigInt::from_signed_bytes_be(&number.to_be_bytes()));
+    let total = if subtracts { a - b } else { a + b };
+    Decimal::from_be_bytes(&total.to_signed_bytes_be(), one.scale()).ok().map(Value::Decimal)
+}
+
+pub(crate) fn is_too_wide(number: &Decimal) -> bool {
+    let end = POWERS_OF_TEN[usize::from(DECIMAL_DIGITS_MAX)].unsigned_abs();
+    number.unscaled().is_none_or(|unscaled| unscaled.unsigned_abs() >= end)
 }
 
 /// Multiplies by a power of ten, and rounds.

@@ -165,6 +165,9 @@ impl Lookup<'_> {
 
         let mut found = Vec::new();
         for Entry { bounds, row: states } in groups {
+            if calls.has_overflowed(&states.0) {
+                return Ok(None);
+            }
             let key = calls.finish(parts.clone(), bounds, &[]);
             found.push((key, calls.finish(parts.clone(), bounds, &states.0)));
         }

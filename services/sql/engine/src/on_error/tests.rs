@@ -156,7 +156,8 @@ fn a_record_stays_in_its_group_if_an_expression_over_the_aggregates_is_skipped()
 fn a_row_leaves_its_group_if_an_expression_over_the_aggregates_is_skipped() {
     let shares = "SELECT k, 100 / SUM(n) share FROM r GROUP BY k";
     let nested = format!("SELECT k, COUNT(*) * SUM(share) share FROM ({shares}) shares GROUP BY k");
-    for select in [shares, &nested] {
+    let failing_argument = "SELECT k, SUM(100 / total) share FROM (SELECT k, SUM(n) total FROM r GROUP BY k) sums GROUP BY k";
+    for select in [shares, &nested, failing_argument] {
         let mut fixture = Fixture::default();
         fixture.run(&format!(
             "CREATE TABLE r (id INT PRIMARY KEY, k STRING, n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);
@@ -165,6 +166,27 @@ fn a_row_leaves_its_group_if_an_expression_over_the_aggregates_is_skipped() {
         ));
         follow_advice(&mut fixture);
         assert_eq!(fixture.rows("SELECT k, share FROM t ORDER BY k;"), ["a|5", "b|2"], "{select}");
+    }
+}
+
+#[test]
+fn a_sum_of_a_table_is_right_again_after_its_overflow_was_skipped() {
+    for (ty, large) in [("BIGINT", i64::MAX.to_string()), ("DECIMAL(38, 0)", "9".repeat(38))] {
+        let mut fixture = Fixture::default();
+        let large = format!("CAST('{large}' AS {ty})");
+        fixture.run(&format!(
+            "CREATE TABLE r (id INT PRIMARY KEY, k STRING, n {ty}) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);
+             CREATE TABLE t AS SELECT k, COUNT(*) c, SUM(n) total FROM r GROUP BY k;
+             INSERT INTO r VALUES (1, 'a', 10), (2, 'a', 5), (2, 'a', {large}), (3, 'a', {large});"
+        ));
+        for _ in 0..2 {
+            follow_advice(&mut fixture);
+            assert!(fixture.rows("SELECT total FROM t;").is_empty(), "{ty}");
+        }
+
+        fixture.run("INSERT INTO r VALUES (2, 'a', 1), (3, 'a', 2);");
+        follow_advice(&mut fixture);
+        assert_eq!(fixture.rows("SELECT c, total FROM t;"), ["3|13"], "{ty}");
     }
 }
 

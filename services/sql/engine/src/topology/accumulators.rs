@@ -82,9 +82,9 @@ impl Accumulators {
         row.to_bytes().len().max(largest * extremes.count())
     }
 
-    /// Whether one is a sum that can overflow.
-    pub fn has_exact_sums(&self) -> bool {
-        self.0.iter().any(|call| call.call.name == "SUM" && call.call.ty != Type::Double)
+    /// Whether a sum is out of range.
+    pub fn has_overflowed(&self, states: &[Value]) -> bool {
+        self.0.iter().zip(states).any(|(call, state)| call.aggregate.has_overflowed(state, &call.call.args))
     }
 
     /// Adds a row to the states of a plain SELECT, and returns by how many bytes they can have grown. A call with
@@ -142,7 +142,7 @@ impl StoredAccumulators {
         Row(states)
     }
 
-    /// Fails the record if it leaves a table's sum out of range. That can also be so in the middle of an update.
+    /// Fails if a table's sum is out of range. Its state is wider, so it is right again once rows have left.
     pub fn check_sums(&self, states: &Row) {
         for (call, state) in self.calls.0.iter().zip(&states.0) {
             if call.aggregate.has_overflowed(state, &call.call.args) {

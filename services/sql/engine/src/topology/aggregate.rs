@@ -24,6 +24,8 @@ struct Aggregator {
     /// Whether rows are combined before they reach their windows. That coalesces updates too.
     combines: bool,
     coalesces: bool,
+    /// Whether an earlier version may have passed on results that fail.
+    has_accepted_failures: bool,
     zoned: Option<Arc<ZonedWindows>>,
 }
 
@@ -40,8 +42,10 @@ impl Assembly<'_> {
             (Some(window), Some(zone)) => Some(Arc::new(ZonedWindows::new(window.shape, zone)?)),
             _ => None,
         };
+        let has_accepted_failures = !self.plan.layout.has_no_failed_rows;
         let aggregator = Aggregator {
             zoned,
+            has_accepted_failures,
             store: step.store_name(&self.plan.root),
             group_types: types_of(&aggregation.group),
             stored: Arc::new(stored),
@@ -62,7 +66,6 @@ impl Assembly<'_> {
 
         // A record is not at fault for an expression over its group's results, so it must stay in the state. A final
         // result fails alone anyway, and has no earlier row to delete.
-        let has_accepted_failures = !self.plan.layout.has_no_failed_rows;
         Ok(if aggregation.is_final { results } else { results.with_failing_rows(has_accepted_failures) })
     }
 }
@@ -79,17 +82,14 @@ impl Assembly<'_> {
         }
 
         let evaluator = self.evaluator(step, &computed)?;
-        let check = move |_: &Key, row: &Option<Row>| {
-            if let Some(row) = row {
-                evaluator.values(row);
-            }
-        };
         Ok(match rows {
-            Flow::Table(table) => {
-                _ = table.to_stream().peek(check);
-                Flow::Table(table)
-            }
+            Flow::Table(table) => Flow::Table(table.checked(move |row| _ = evaluator.values(row))),
             Flow::Changes(changes, kind) if matches!(input.operation, Operation::Rekey { .. }) => {
+                let check = move |_: &Key, row: &Option<Row>| {
+                    if let Some(row) = row {
+                        evaluator.values(row);
+                    }
+                };
                 Flow::Changes(changes.peek(check), kind)
             }
             rows => rows,
@@ -104,8 +104,7 @@ impl Aggregator {
             table = without_oversized(&table, stored.observer.clone(), move |row| stored.calls.ranked_bytes(row));
         }
 
-        grouping.check(&table);
-        let grouped = table.group_by(move |_, row| (grouping.key(&row), Some(row)));
+        let grouped = grouping.checked(&table).group_by(move |_, row| (grouping.key(&row), Some(row)));
         if self.stored.calls.can_grow() {
             let states = grouped.aggregate_elements(&self.store, self.stored.clone());
             return self.results_of_table(states);
@@ -123,15 +122,12 @@ impl Aggregator {
     }
 
     fn results_of_table(self, states: Table<Key, Row>) -> Flow {
-        if self.stored.calls.has_exact_sums() {
-            let stored = Arc::clone(&self.stored);
-            _ = states.to_stream().peek(move |_, states| {
-                if let Some(states) = states {
-                    stored.check_sums(states);
-                }
-            });
-        }
-        Flow::Table(self.maybe_coalesced(states).map_values(move |key, states| self.finish(key, None, &states)))
+        // Only the result fails for an overflow. If the update were skipped, the state would keep the old row for good.
+        let states = self.maybe_coalesced(states).with_failing_rows(self.has_accepted_failures);
+        Flow::Table(states.map_values(move |key, states| {
+            self.stored.check_sums(&states);
+            self.finish(key, None, &states)
+        }))
     }
 
     fn over_stream(self, grouped: &Grouped<Key, Option<Row>>) -> Flow {

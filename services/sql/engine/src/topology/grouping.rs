@@ -35,19 +35,15 @@ impl Grouping {
         self.parts.observer.ok(self.try_key(row)).flatten()
     }
 
-    /// The key of a table's new or old row, which is null if the row is in no group. See [`check`](Self::check).
+    /// The key of a table's new or old row, which is null if the row is in no group. See [`checked`](Self::checked).
     pub fn key(&self, row: &Row) -> Key {
         self.try_key(row).ok().flatten()
     }
 
     /// Fails each update of a table whose new row can be in no group.
-    pub fn check(&self, table: &Table<Key, Row>) {
+    pub fn checked(&self, table: &Table<Key, Row>) -> Table<Key, Row> {
         let grouping = self.clone();
-        _ = table.to_stream().peek(move |_, row| {
-            if let Some(row) = row {
-                grouping.key_of_new(row);
-            }
-        });
+        table.checked(move |row| _ = grouping.key_of_new(row))
     }
 
     /// Gives a stream's rows with NULL in their group a key. All others must have that of their group already.

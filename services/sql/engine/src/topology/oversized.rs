@@ -18,15 +18,15 @@ pub(super) fn without_oversized(
     observer: StepObserver,
     bytes_of: impl Fn(&Row) -> usize + Clone + Send + Sync + 'static,
 ) -> Table<Key, Row> {
-    // The function of `filter` also gets old rows, so the new ones are checked on a branch.
     let bytes_of_new = bytes_of.clone();
-    _ = table.to_stream().peek(move |_, row| {
-        if let Some(bytes) = row.as_ref().map(&bytes_of_new).filter(|bytes| *bytes > ROW_BYTES_MAX) {
+    let checked = table.checked(move |row| {
+        let bytes = bytes_of_new(row);
+        if bytes > ROW_BYTES_MAX {
             observer.fail(&format_args!(
                 "the row needs {bytes} bytes, and Top-N, MIN and MAX of a table take {ROW_BYTES_MAX}; select smaller \
                  columns"
             ));
         }
     });
-    table.filter(move |_, row| bytes_of(row) <= ROW_BYTES_MAX)
+    checked.filter(move |_, row| bytes_of(row) <= ROW_BYTES_MAX)
 }

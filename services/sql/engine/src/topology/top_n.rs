@@ -63,9 +63,7 @@ impl Assembly<'_> {
 
 impl Ranking {
     fn over_table(self: Arc<Self>, name: &str, table: &Table<Key, Row>) -> Table<Key, Row> {
-        if !self.top.has_number_in_key() {
-            self.grouping.check(table);
-        }
+        let table = if self.top.has_number_in_key() { table.clone() } else { self.grouping.checked(table) };
 
         let sorter = Arc::clone(&self);
         let positioned = table.map_values(move |key, row| sorter.with_position(key, row));

@@ -143,6 +143,26 @@ impl<K: Data, V: Data> Table<K, V> {
         Self { failures: Failures::OfRow { has_accepted_failures }, ..self.clone() }
     }
 
+    /// Passes each new row to a function of SQL, which may report a failure as those of `filter` may.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn checked(&self, check: impl Fn(&V) + Send + Sync + 'static) -> Self {
+        if self.failures != Failures::OfRecord {
+            return self.filter(move |_, row| {
+                check(row);
+                true
+            });
+        }
+
+        // The whole record fails, so old rows need no check.
+        _ = self.to_stream().peek(move |_, row| {
+            if let Some(row) = row {
+                check(row);
+            }
+        });
+        self.clone()
+    }
+
     /// The updates. `None` is a deletion.
     pub fn to_stream(&self) -> Stream<K, Option<V>> {
         self.changes.then("to_stream", &[], |cx, node, Record { key, value, timestamp }| {
