@@ -19,7 +19,7 @@ use crate::state::{Entry, Shape, Slot};
 use crate::topology::{NodeId, StoreId};
 use crate::{Record, Result};
 
-/// Sessions: a key's records with at most a gap between them. One is closed and forgotten once stream time is more than the
+/// Sessions: a key's records with at most a gap between them. One is closed once stream time is more than the
 /// gap and the grace period past its end.
 ///
 /// # Examples
@@ -242,7 +242,7 @@ impl<K: Data, V: 'static, A: Data> Aggregation<K, V, A> {
         let start = near.iter().map(|session| session.extra).fold(partial.first, i64::min);
         let end = near.iter().map(|session| session.time).fold(partial.last, i64::max);
         let extends_back = near.iter().all(|session| session.extra > partial.first);
-        if end < first_open || extends_back && self.may_reach_closed(cx, partial.first, first_open) {
+        if end < first_open || extends_back && self.may_reach_closed(cx, &bytes, partial.first, first_open)? {
             return partial.drop_as_late(cx, node);
         }
 
@@ -267,11 +267,22 @@ impl<K: Data, V: 'static, A: Data> Aggregation<K, V, A> {
         self.update(cx, node, Session { key, start, end }, Change::new(Some(new), old))
     }
 
-    /// Whether a record is beyond the grace period, and so may belong to a session that has closed and is forgotten.
-    /// Without any grace, that would hold for each record that is out of order. Those start new sessions instead.
-    fn may_reach_closed(&self, cx: &Context<'_>, time: i64, first_open: i64) -> bool {
-        let has_grace = self.sessions.grace > 0 || cx.shared.graph.delay_ms > 0;
-        has_grace && !cx.skips_late() && (time - self.sessions.gap).max(0) < first_open
+    /// Whether a record is within the gap of a closed session, or of one that may have been forgotten.
+    fn may_reach_closed(&self, cx: &Context<'_>, key: &[u8], time: i64, first_open: i64) -> Result<bool> {
+        let reach = (time - self.sessions.gap).max(0);
+        if cx.skips_late() || reach >= first_open {
+            return Ok(false);
+        }
+        if reach < first_open - self.retention(cx) {
+            return Ok(true);
+        }
+        Ok(find_sessions(cx, self.store, key, reach, time)?.iter().any(|session| session.time < first_open))
+    }
+
+    /// How long a closed session is kept. Without a grace period, each record that is out of order could otherwise
+    /// belong to a forgotten one. The store of final results can only have those that are not yet emitted.
+    fn retention(&self, cx: &Context<'_>) -> i64 {
+        if self.sessions.grace > 0 || self.is_final || cx.skips_late() { 0 } else { self.sessions.gap }
     }
 
     fn update(&self, cx: &mut Context<'_>, node: NodeId, session: Session<K>, change: Change<A>) -> Result<()> {
@@ -284,7 +295,8 @@ impl<K: Data, V: 'static, A: Data> Aggregation<K, V, A> {
         let closed = if self.is_final {
             self.close_before(cx, node, (self.store, first_open), |_| Ok(true))?
         } else {
-            expire(cx, self.store, first_open)?
+            let first_kept = first_open - self.retention(cx);
+            expire(cx, self.store, first_kept)?
         };
         self.fold.release(cx, self.store, &closed)
     }

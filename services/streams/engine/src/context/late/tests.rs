@@ -149,6 +149,25 @@ fn a_record_beyond_the_grace_period_starts_no_session_beside_a_closed_one() {
 }
 
 #[test]
+fn without_a_grace_period_only_skipping_starts_a_session_beside_a_closed_one() {
+    // The session at 10 has closed. Of the two records that are out of order, only the first is within its gap.
+    for (handler, is_final, expected) in
+        [(None, false, &["19"][..]), (None, true, &["19", "21"][..]), (Some("skip"), false, &[][..])]
+    {
+        let mut driver = driver(handler, |_, words| {
+            let sessions = words.group_by_key().sessions(Sessions::with_gap(TEN));
+            let sessions = if is_final { sessions.final_results() } else { sessions };
+            sessions.count("counts").to("out");
+        });
+        pipe(&mut driver, "in", &[10, 25, 19, 21]);
+
+        let letters = driver.read_all().remove(LETTERS).unwrap_or_default();
+        let values: Vec<_> = letters.into_iter().filter_map(|letter| letter.value).collect();
+        assert_eq!(values, expected, "{handler:?} {is_final}");
+    }
+}
+
+#[test]
 fn a_punctuation_that_is_late_stops_the_application() {
     let mut driver = driver(None, |builder, words| {
         let store = builder.window_store("recent", TEN);
