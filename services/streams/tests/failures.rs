@@ -207,13 +207,57 @@ fn a_record_without_a_group_stops_an_aggregation_unless_it_is_skipped() {
     for aggregation in aggregations {
         let builder = Builder::new();
         aggregation(&builder);
-        let topology = builder.build().unwrap();
-
-        let error = TestDriver::new(&topology).unwrap().pipe("in", 1_i64, 1_i64, 0).unwrap_err();
-        assert!(error.to_string().contains("offset 0 of in-0: its group is null"), "{error}");
-
-        let mut driver = TestDriver::with_config(&topology, [("processing.exception.handler", "skip")]).unwrap();
-        pipe(&mut driver, [1], 0);
-        assert_eq!(drops(&driver), [(DropReason::NullKey, 1)]);
+        check_null(builder, "offset 0 of in-0: its group is null", DropReason::NullKey);
     }
+}
+
+#[test]
+fn a_record_without_a_value_stops_an_aggregation_or_a_join_unless_it_is_skipped() {
+    type Values = Stream<i64, Option<i64>>;
+    let operators: [fn(&Builder, &Values); 4] = [
+        |_, values| _ = values.group_by_key().count("counts"),
+        |builder, values| _ = values.join_table("join", &builder.table::<i64, i64>("rows"), |_, row| row),
+        |builder, values| _ = values.left_join_table("join", &builder.table::<i64, i64>("rows"), |_, row| row),
+        |builder, values| {
+            let window = JoinWindow::between(SECOND, SECOND);
+            _ = values.join("join", &builder.stream::<i64, i64>("other"), window, |_, other| other);
+        },
+    ];
+
+    for operator in operators {
+        let builder = Builder::new();
+        operator(&builder, &builder.stream::<i64, i64>("in").map_values(|_, _| None::<i64>));
+        check_null(builder, "its value is null", DropReason::NullValue);
+    }
+}
+
+#[test]
+fn a_row_without_a_key_stops_a_table_unless_it_is_skipped() {
+    let builder = Builder::new();
+    _ = builder.stream::<i64, i64>("in").map(|_, value| (None::<i64>, Some(value))).to_table("rows");
+    check_null(builder, "a table's row has no key", DropReason::NullKey);
+}
+
+#[test]
+fn a_row_without_a_key_stops_a_global_table_unless_it_is_skipped() {
+    let builder = Builder::new();
+    let rows = builder.global_table::<Option<i64>, i64>("rows");
+    _ = builder.stream::<i64, i64>("in").join_global(&rows, |key, _| Some(*key), |_, row| row);
+    let topology = builder.build().unwrap();
+
+    for (handler, is_taken) in [("fail", false), ("skip", true)] {
+        let mut driver = TestDriver::with_config(&topology, [("processing.exception.handler", handler)]).unwrap();
+        assert_eq!(driver.pipe("rows", None::<i64>, 1_i64, 0).is_ok(), is_taken);
+    }
+}
+
+#[track_caller]
+fn check_null(builder: Builder, message: &str, reason: DropReason) {
+    let topology = builder.build().unwrap();
+    let error = TestDriver::new(&topology).unwrap().pipe("in", 1_i64, 1_i64, 0).unwrap_err();
+    assert!(error.to_string().contains(message), "{error}");
+
+    let mut driver = TestDriver::with_config(&topology, [("processing.exception.handler", "skip")]).unwrap();
+    pipe(&mut driver, [1], 0);
+    assert_eq!(drops(&driver), [(reason, 1)]);
 }

@@ -205,7 +205,7 @@ impl Reader {
         self.key_width > 0 || self.window.is_some()
     }
 
-    /// The key of a table's record, if it has one. This fails for Debezium's truncation, which has none.
+    /// The key of a table's record. Only a deletion may have none: this fails for a row, and for Debezium's truncation.
     pub fn table_key(&self, record: &RawRecord) -> Result<Option<Vec<Value>>> {
         let key = self.key(record.key.as_deref())?;
         if !key.iter().all(is_null) || self.has_null_group(record) {
@@ -214,7 +214,7 @@ impl Reader {
         if self.debezium_width.is_some() {
             self.values(record)?;
         }
-        Ok(None)
+        check_keyless(record).map(|()| None)
     }
 
     /// For a table's record whose key's columns are all NULL: whether it is the row for NULL, or just lacks a key.
@@ -336,6 +336,14 @@ impl Writer {
         }
         Ok(Some(bytes))
     }
+}
+
+/// Fails for a table's record without a key, unless it is a deletion, which has no row to delete.
+pub(crate) fn check_keyless(record: &RawRecord) -> Result<()> {
+    if record.value.is_none() {
+        return Ok(());
+    }
+    Err(RecordError::new(Some(Part::Key), SerdeError::new("it is NULL, and a table's row needs one")))
 }
 
 impl RecordError {

@@ -230,6 +230,12 @@ impl Assembly<'_> {
         })))
     }
 
+    /// The records of a stream that have a value. The others are no rows, as in a plain SELECT, and Streams would fail them.
+    fn rows_of(&self, step: &Step, input: Flow) -> Result<Changes> {
+        let observer = self.observer_of(step);
+        Ok(input.into_stream()?.filter(move |_, row| observer.require_value(row.as_ref()).is_some()))
+    }
+
     /// Like [`step`](Self::step), and a table has a store.
     fn stored(&self, step: &Step) -> Result<Flow> {
         Ok(self.with_store(step, self.step(step)?))

@@ -34,6 +34,7 @@ use crate::{Policy, Result, Settings};
 pub(crate) const TIME_MAX: i64 = 253_402_300_799_999;
 /// The most entries that an operator closes in one step. The rest waits for later steps, with commits in between.
 pub(crate) const CLOSE_MAX: usize = 1000;
+const NULL_VALUE: &str = "its value is null: give it one, or filter it out";
 
 pub(crate) type Headers = Vec<(String, Option<Bytes>)>;
 
@@ -154,21 +155,45 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Drops a record whose key or value is null, and returns whether it has.
-    pub fn drops_null(&mut self, node: NodeId, is_key_null: bool, is_value_null: bool) -> Result<bool> {
-        let reason = if is_key_null { DropReason::NullKey } else { DropReason::NullValue };
-        if is_key_null || is_value_null { self.drop_record(node, reason).map(|()| true) } else { Ok(false) }
-    }
-
-    /// Like [`drops_null`](Self::drops_null), for an aggregation. Its result would lack a value without a key, so such a
-    /// record fails.
+    /// Whether an aggregation cannot take a record, which then fails.
     #[inline]
     pub fn lacks_group(&mut self, node: NodeId, is_key_null: bool, is_value_null: bool) -> Result<bool> {
-        if is_key_null && !is_value_null && self.shared.settings.on_failure != Policy::Skip {
-            self.failure = DropReason::NullKey;
-            fail!(Record, "its group is null: give it a key, or filter it out");
+        if is_key_null {
+            self.fail_for_null(node, DropReason::NullKey, "its group is null: give it a key, or filter it out")?;
+        } else if is_value_null {
+            self.fail_for_null(node, DropReason::NullValue, NULL_VALUE)?;
         }
-        self.drops_null(node, is_key_null, is_value_null)
+        Ok(is_key_null || is_value_null)
+    }
+
+    /// Whether a join cannot take a record. One without a key has no partner, so it has no result unless its side is
+    /// preserved. Any other fails if it has no value.
+    #[inline]
+    pub fn cannot_join(&mut self, node: NodeId, has_no_result: bool, is_value_null: bool) -> Result<bool> {
+        if has_no_result {
+            self.drop_record(node, DropReason::NullKey)?;
+        } else if is_value_null {
+            self.fail_for_null(node, DropReason::NullValue, NULL_VALUE)?;
+        }
+        Ok(has_no_result || is_value_null)
+    }
+
+    /// Fails a table's record without a key. A deletion is only counted, since there is no such row.
+    pub fn handle_keyless_row(&mut self, node: NodeId, is_deletion: bool) -> Result<()> {
+        if is_deletion {
+            return self.drop_record(node, DropReason::NullKey);
+        }
+        self.fail_for_null(node, DropReason::NullKey, "a table's row has no key: give it one, or filter it out")
+    }
+
+    /// If failures are skipped, only this operator drops the record, as in Kafka Streams.
+    #[cold]
+    fn fail_for_null(&mut self, node: NodeId, reason: DropReason, message: &str) -> Result<()> {
+        if self.shared.settings.on_failure == Policy::Skip {
+            return self.drop_record(node, reason);
+        }
+        self.failure = reason;
+        fail!(Record, "{message}")
     }
 
     /// The bytes of a key that is not null.

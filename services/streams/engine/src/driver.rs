@@ -242,6 +242,9 @@ impl TestDriver {
 
         // A global table has no task, so its records go straight to its store.
         if let Some(store) = graph.global_stores().find(|store| graph.stores[*store].topic == topic_id) {
+            if record.key.is_none() && record.value.is_some() {
+                self.settings.check_keyless_global(topic)?;
+            }
             let Some(key) = &record.key else { return Ok(true) };
             return self.globals.restore(store, key, record.value.as_deref(), record.timestamp).map(|()| true);
         }

@@ -285,7 +285,7 @@ impl Member {
         let Some(replica) = reader.and_then(|task| self.replicas.get_mut(&task)) else { return Ok(()) };
         self.scheduler.wake(now.mono);
         self.fetching.note_received(now.mono);
-        replica.handle_fetch(now.mono, event, &self.topology.0, &mut self.stats, out)
+        replica.handle_fetch(now.mono, event, &self.topology.0, &self.settings, &mut self.stats, out)
     }
 
     fn reader_of(&self, partition: &TopicPartition) -> Option<TaskId> {

@@ -320,6 +320,15 @@ impl Settings {
         self.on_failure != Policy::Fail || self.skips_unwritable || !self.skipped_records.is_empty()
     }
 
+    /// Fails for a global table's row without a key, unless failures are handled. Every instance reads it, outside any
+    /// transaction, so it gets no dead letter.
+    pub(crate) fn check_keyless_global(&self, place: &str) -> Result<()> {
+        if self.on_failure == Policy::Fail {
+            fail!(Record, "{place}: a global table's row has no key. To go on, set processing.exception.handler=skip");
+        }
+        Ok(())
+    }
+
     /// The highest timestamp that advances stream time.
     #[inline]
     pub(crate) fn time_max(&self, wall: WallMs) -> i64 {

@@ -207,6 +207,50 @@ fn plain_and_push_queries_fail_unless_the_session_skips() {
 }
 
 #[test]
+fn a_row_of_a_table_without_a_key_fails_every_query() {
+    let mut fixture = Fixture::default();
+    fixture.run(
+        "CREATE TABLE r (k STRING PRIMARY KEY, n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);
+         CREATE TABLE t AS SELECT n, COUNT(*) c FROM r GROUP BY n;",
+    );
+    let row = Some(br#"{"n":7}"#.as_slice());
+    for (key, value) in [(None, None), (None, row), (Some("a"), row)] {
+        fixture.produce("R", 0, key, value);
+    }
+
+    assert_eq!(shown(&mut fixture)["stoppedAt"], json!({"topic": "R", "partition": 0, "offset": 1}));
+    follow_advice(&mut fixture);
+    assert_eq!(fixture.rows("SELECT c FROM t;"), ["1"]);
+
+    for query in ["SELECT k FROM r;", "SELECT k FROM r WHERE n > 0 EMIT CHANGES;"] {
+        fixture.run("SET 'highwater.on.error' = 'stop';");
+        let error = fixture.try_rows(query).unwrap_err();
+        assert!(error.contains("offset 1 of R-0: the key: it is NULL"), "{error}");
+
+        fixture.run("SET 'highwater.on.error' = 'skip';");
+        assert_eq!(fixture.rows(query), ["a"]);
+    }
+}
+
+#[test]
+fn a_record_without_a_value_is_no_row_of_a_stream() {
+    let mut fixture = Fixture::default();
+    fixture.run(
+        "CREATE STREAM s (k STRING KEY, n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);
+         CREATE STREAM other (k STRING KEY, n INT) WITH (VALUE_FORMAT='JSON', PARTITIONS=1);
+         CREATE TABLE counts AS SELECT k, COUNT(*) c FROM s GROUP BY k;
+         CREATE STREAM found AS SELECT s.k, c FROM s LEFT JOIN counts ON s.k = counts.k;
+         CREATE STREAM pairs AS SELECT s.k, s.n FROM s LEFT JOIN other WITHIN 1 SECOND ON s.k = other.k;",
+    );
+    fixture.produce("S", 0, Some("a"), None);
+
+    for sink in ["COUNTS", "FOUND", "PAIRS"] {
+        assert!(!fixture.has_stopped(sink), "{sink}");
+        assert!(fixture.rows(&format!("SELECT * FROM {sink};")).is_empty(), "{sink}");
+    }
+}
+
+#[test]
 fn a_push_query_shows_the_rows_before_an_unreadable_record() {
     assert_eq!(with_bad_record(UNREADABLE, SUMS).rows("SELECT n FROM s EMIT CHANGES LIMIT 1;"), ["10"]);
 }

@@ -56,11 +56,12 @@ impl Assembly<'_> {
         let grouping = self.grouping(step, &aggregation.group)?;
         let results = match (rows, aggregation.window) {
             (Flow::Table(table), None) => aggregator.over_table(table, grouping),
-            (rows, None) => aggregator.over_stream(&grouping.with_null_groups(&rows.into_stream()?).group_by_key()),
-            (rows, Some(window)) => {
-                let observer = self.observer_of(step);
-                let rows = rows.into_stream()?.filter(move |_, row| observer.require_value(row.as_ref()).is_some());
-                aggregator.windowed(&grouping.with_null_groups(&rows).group_by_key(), window)
+            (rows, window) => {
+                let grouped = grouping.with_null_groups(&self.rows_of(step, rows)?).group_by_key();
+                match window {
+                    Some(window) => aggregator.windowed(&grouped, window),
+                    None => aggregator.over_stream(&grouped),
+                }
             }
         };
 

@@ -42,10 +42,10 @@ impl Assembly<'_> {
             }
             (Flow::Table(left), Flow::Table(right), None) => Flow::Table(joiner.tables(&left, &right)),
             (left, Flow::Table(right), None) => {
-                Flow::stream(joiner.stream_with_table(&name, &left.into_stream()?, &right))
+                Flow::stream(joiner.stream_with_table(&name, &self.rows_of(step, left)?, &right))
             }
             (left, right, Some(within)) => {
-                Flow::stream(joiner.streams(&name, &left.into_stream()?, &right.into_stream()?, within))
+                Flow::stream(joiner.streams(&name, &self.rows_of(step, left)?, &self.rows_of(step, right)?, within))
             }
             (_, _, None) => fail!("the plan has a join that a streaming query cannot have"),
         })

@@ -17,7 +17,7 @@ use super::{Assembly, Changes, Flow, Key, KeyEncoding, Row, scattered};
 use crate::codec::debezium::{self, Event, NO_ROWS_KEPT, is_placeholder};
 use crate::observer::{Stage, StepObserver};
 use crate::plan::Step;
-use crate::records::{Reader, RecordError};
+use crate::records::{Reader, RecordError, check_keyless};
 use crate::selection::Selection;
 use crate::source::Part;
 use crate::{Services, Source};
@@ -76,14 +76,19 @@ impl Scanner {
     #[inline]
     fn read_row(&self, partition: i32, record: &RawRecord) -> Result<Record<Key, Option<Row>>, RecordError> {
         let decoded = self.reader.read(partition, record).map_err(|error| self.logged(partition, record, error))?;
-        self.observer.count();
 
         // A key of several columns is null only if all of them are.
         let keeps_nulls = true;
         let mut key = self.key_encoding.key_of(&decoded.key, keeps_nulls);
-        if key.is_none() && self.is_table && self.reader.has_null_group(record) {
-            key = self.key_encoding.row_key_of(&decoded.key);
+        if key.is_none() && self.is_table {
+            if self.reader.has_null_group(record) {
+                key = self.key_encoding.row_key_of(&decoded.key);
+            } else {
+                check_keyless(record).map_err(|error| self.logged(partition, record, error))?;
+            }
         }
+
+        self.observer.count();
         Ok(Record::new(key, decoded.row.map(Row), decoded.timestamp))
     }
 

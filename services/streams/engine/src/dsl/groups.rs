@@ -24,7 +24,7 @@ use super::{GroupedTable, Stream, Table, millis};
 use crate::context::{CLOSE_MAX, Context, TIME_MAX};
 use crate::state::{Blob, Shape, Slot, end_of_prefix, join, key_prefix};
 use crate::topology::{NodeId, StoreId};
-use crate::{Bug, Record, Result};
+use crate::{DropReason, Bug, Record, Result};
 
 /// Turns the changes of a group into results.
 #[expect(clippy::missing_errors_doc, reason = "each passes on the errors of `Group`")]
@@ -185,8 +185,9 @@ impl<K: Data, V: Data> Groups<K, V> {
 
     fn handle(&self, cx: &mut Context<'_>, node: NodeId, record: Record<K, Change<V>>) -> Result<()> {
         let Record { key, value: change, timestamp: time } = record;
-        if cx.drops_null(node, key.is_null(), false)? {
-            return Ok(());
+        // SQL gives each row a key, so only a deletion can lack one.
+        if key.is_null() {
+            return cx.drop_record(node, DropReason::NullKey);
         }
         let watermark = self.watermark(cx, time);
         if self.expiries.is_some() && self.operator.expiry(&key, time) < watermark {

@@ -388,7 +388,7 @@ impl<K: Data, V: Data> Stream<K, V> {
             &format!("join {name}"),
             &table.stores,
             move |cx, node, Record { key, value, timestamp }| {
-                if cx.drops_null(node, key.is_null() && !is_left, value.is_null())? {
+                if cx.cannot_join(node, key.is_null() && !is_left, value.is_null())? {
                     return Ok(());
                 }
                 let found = if key.is_null() { None } else { lookup(cx, &key, Some(timestamp))? };
@@ -409,7 +409,7 @@ impl<K: Data, V: Data> Stream<K, V> {
         self.builder.assert_same(&table.builder);
         let (store, topic) = (table.store, table.topic.clone());
         self.then(&format!("join {}", topic.name()), &[], move |cx, node, Record { key, value, timestamp }| {
-            if cx.drops_null(node, false, value.is_null())? {
+            if cx.cannot_join(node, false, value.is_null())? {
                 return Ok(());
             }
 

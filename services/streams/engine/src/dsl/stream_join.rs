@@ -226,12 +226,13 @@ impl<K: Data, L: Data, R: Data, W: Clone + 'static> Join<K, L, R, W> {
             self.close(cx, node, time, |cx| self.has_no_result(cx, side, &key, time))?;
         }
 
+        let is_preserved = self.preserved[usize::from(side)];
         if !key.is_null() {
             self.expire(cx, self.stores[usize::from(side)], time)?;
-        } else if self.preserved[usize::from(side)] && !is_null {
+        } else if is_preserved && !is_null {
             return self.emit(cx, node, Record::new(key, single, time));
         }
-        if cx.drops_null(node, key.is_null(), is_null)? {
+        if cx.cannot_join(node, key.is_null() && !is_preserved, is_null)? {
             return Ok(());
         }
         self.join_and_keep(cx, node, side, Record::new(key, single, time))

@@ -275,8 +275,8 @@ pub(super) fn stored<K: Data, V: Data>(updates: &Stream<K, Option<V>>, name: &st
 
     let changes = updates.then(&format!("table {name}"), &[store], move |cx, node, record| {
         let Record { key, value, timestamp } = record;
-        if cx.drops_null(node, key.is_null(), false)? {
-            return Ok(());
+        if key.is_null() {
+            return cx.handle_keyless_row(node, value.is_null());
         }
 
         let store_key = cx.bytes(&key)?;
@@ -299,8 +299,8 @@ pub(super) fn versioned<K: Data, V: Data>(
 
     let changes = updates.then(&format!("table {name}"), &[store], move |cx, node, record| {
         let Record { key, value, timestamp } = record;
-        if cx.drops_null(node, key.is_null(), false)? {
-            return Ok(());
+        if key.is_null() {
+            return cx.handle_keyless_row(node, value.is_null());
         }
 
         let old = versions.get(cx, &key, None)?.map(|(row, _)| row);

@@ -24,8 +24,8 @@ impl<K: Data, V: Data> Stream<K, Option<V>> {
         let changes: Stream<K, Change<V>> =
             updates.then(&format!("table {name}"), &[store], move |cx, node, record| {
                 let Record { key, value, timestamp } = record;
-                if cx.drops_null(node, key.is_null(), false)? {
-                    return Ok(());
+                if key.is_null() {
+                    return cx.handle_keyless_row(node, value.is_null());
                 }
                 let bytes = cx.bytes(&key)?;
                 let slot = Slot { key: &bytes, time: expiry_of_update(&key), extra: 0 };

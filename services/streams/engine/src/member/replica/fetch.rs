@@ -21,7 +21,7 @@ use crate::member::{Outbox, RETRY_PAUSE, Requests, Stats};
 use crate::state::Shape;
 use crate::task::Input;
 use crate::topology::Graph;
-use crate::{Bug, DropReason, Error, Fault, Remedy, Result};
+use crate::{Bug, DropReason, Error, Fault, Remedy, Result, Settings};
 
 impl Replica {
     /// Handles the result of a fetch.
@@ -30,12 +30,13 @@ impl Replica {
         now: Instant,
         event: Event,
         graph: &Graph,
+        settings: &Settings,
         stats: &mut Stats,
         out: &mut Outbox,
     ) -> Result<()> {
         match event {
             Event::Fetched { partition, records, .. } if self.assigned.contains_key(&partition) => {
-                self.handle_records(&partition, records, stats)
+                self.handle_records(&partition, records, graph, settings, stats)
             }
             Event::ReachedEnd { partition, offset } if self.assigned.contains_key(&partition) => {
                 self.handle_end(&partition, offset.0);
@@ -88,7 +89,7 @@ impl Replica {
         }
     }
 
-    fn handle_records(&mut self, partition: &TopicPartition, records: Vec<Fetched>, stats: &mut Stats) -> Result<()> {
+    fn handle_records(&mut self, partition: &TopicPartition, records: Vec<Fetched>, graph: &Graph, settings: &Settings, stats: &mut Stats) -> Result<()> {
         if let Role::Running(task) = &mut self.role {
             find_input(&mut task.inputs, partition).extend(records);
             return Ok(());
@@ -99,6 +100,9 @@ impl Replica {
             if let Some(key) = &record.key {
                 self.state.restore(feed.store, key, record.value.as_deref(), record.timestamp)?;
             } else {
+                if graph.stores[feed.store].shape == Shape::Global && record.value.is_some() {
+                    settings.check_keyless_global(&format!("offset {} of {partition}", record.offset))?;
+                }
                 *stats.dropped.entry((partition.topic.clone(), DropReason::NullKey)).or_default() += 1;
                 stats.deviations.count_dropped(&partition.topic, DropReason::NullKey);
             }
