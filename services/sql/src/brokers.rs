@@ -149,6 +149,10 @@ impl Platform for Brokers {
         self.cluster.is_suspended(query)
     }
 
+    fn skips_results(&self) -> bool {
+        self.cluster.skips_results()
+    }
+
     fn look_up(&self, query: &str, lookup: &Query) -> Result<Rows> {
         self.cluster.look_up(self, query, lookup)
     }

@@ -57,6 +57,10 @@ pub(crate) trait Cluster: Send + Sync {
         false
     }
 
+    fn skips_results(&self) -> bool {
+        false
+    }
+
     fn look_up(&self, _caller: &Brokers, query: &str, _lookup: &Query) -> Result<Rows> {
         fail!("the query {query} does not run")
     }
@@ -73,6 +77,8 @@ pub(crate) struct Workers {
     own: Weak<Self>,
     context: Arc<Context>,
     service_id: String,
+    /// Whether the server's keys let queries go on without a result.
+    skips_results: bool,
     /// A random number that identifies this process among the servers.
     instance: u64,
     threads: Vec<tokio::sync::mpsc::Sender<Request<Worker>>>,
@@ -228,6 +234,10 @@ impl Cluster for Workers {
 
     fn is_suspended(&self, query: &str) -> bool {
         self.rounds.borrow().denial(query).is_some()
+    }
+
+    fn skips_results(&self) -> bool {
+        self.skips_results
     }
 
     fn look_up(&self, caller: &Brokers, query: &str, lookup: &Query) -> Result<Rows> {

@@ -56,6 +56,11 @@ impl ErrorHandling {
         }
     }
 
+    /// Whether a query goes on without a result that it cannot write.
+    pub fn skips_results(self) -> bool {
+        self.skips_unwritable || self.failed.is_some_and(|policy| policy != Policy::Fail)
+    }
+
     pub(crate) fn skips_unreadable(self) -> bool {
         self.unreadable == Some(Policy::Skip)
     }

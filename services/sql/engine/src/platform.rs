@@ -33,6 +33,10 @@ pub trait Platform {
     fn is_suspended(&self, _query: &str) -> bool {
         false
     }
+    /// Whether the server's keys let persistent queries go on without a result that they cannot write.
+    fn skips_results(&self) -> bool {
+        false
+    }
     /// Reads a store of a persistent query, on whichever server has the key.
     fn look_up(&self, query: &str, lookup: &Query) -> Result<Rows>;
     /// Adds to the processing log.

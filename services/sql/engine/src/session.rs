@@ -39,7 +39,9 @@ use crate::batch;
 use crate::partitioning::REPARTITION_PROPERTY;
 use crate::planner::{Mode, Planner};
 use crate::push::{self, Extent};
-use crate::{Columns, Entity, ErrorHandling, FAIL_ON_UNREADABLE, FAIL_ON_UNWRITABLE, ON_ERROR, Output, Platform};
+use crate::{
+    Columns, ERROR_KEYS, Entity, ErrorHandling, FAIL_ON_UNREADABLE, FAIL_ON_UNWRITABLE, ON_ERROR, Output, Platform,
+};
 
 /// The properties that a session may set. Streams gets them for the persistent queries that it creates.
 pub const PROPERTIES: [&str; 17] = [
@@ -257,6 +259,11 @@ impl Session {
     fn property(&self, key: &str) -> Option<&String> {
         let of_server = &self.settings.properties;
         self.properties.get(key).or(of_server.get(&format!("ksql.streams.{key}"))).or(of_server.get(key))
+    }
+
+    /// The value that a new query keeps. It follows the server's handling of errors, which can change.
+    fn stored_property(&self, key: &str) -> Option<&String> {
+        if ERROR_KEYS.contains(&key) { self.properties.get(key) } else { self.property(key) }
     }
 
     fn flag(&self, property: &str) -> Option<bool> {

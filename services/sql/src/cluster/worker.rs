@@ -14,7 +14,7 @@ use highwater_http_access::Listeners;
 use highwater_program::failure::{Failure, invalid};
 use highwater_program::terminal::sanitize::one_line;
 use highwater_sql_cluster::{self as cluster, Decision, Folders, Node};
-use highwater_sql_engine::{Catalog, Change, QueryStatus, Services};
+use highwater_sql_engine::{Catalog, Change, ErrorHandling, QueryStatus, Services};
 use highwater_streams::internal::{
     Activity, Folder, REQUESTS_MAX, Request, STACK_BYTES, StateDir, Thread, Watchdog, runtime,
 };
@@ -139,6 +139,7 @@ impl Launch<'_> {
             own: own.clone(),
             context: Arc::clone(context),
             service_id,
+            skips_results: ErrorHandling::parse(&config.streams_keys()).is_ok_and(ErrorHandling::skips_results),
             instance,
             threads,
             catalog,

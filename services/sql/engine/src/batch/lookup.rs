@@ -16,7 +16,7 @@ use super::conditions::Conditions;
 use crate::plan::{Aggregation, Operation, Step};
 use crate::source::Slot;
 use crate::topology::{self, Accumulators, Key, RESULT_STORE};
-use crate::{Catalog, ON_ERROR, PersistentQuery, Plan, Platform, Source};
+use crate::{Catalog, FAIL_ON_UNWRITABLE, ON_ERROR, PersistentQuery, Plan, Platform, Source};
 
 /// With more keys, the topic is read instead.
 const KEYS_MAX: usize = 1000;
@@ -61,23 +61,16 @@ impl Plan {
 }
 
 /// Whether the state of a table's query gives the rows that the query has left in its topic.
-fn agrees_with_topic(query: &PersistentQuery, plan: &Plan) -> bool {
-    // A result that the user has skipped is deleted from the topic, and stays in the state.
-    // Even `stop` may have followed another choice. The key is empty if the server had none when the query was created.
-    let has_chosen = query.properties.get(ON_ERROR).is_some_and(|choice| !choice.is_empty());
-    let may_have_skipped = has_chosen || !query.skipped_records.is_empty();
+fn agrees_with_topic(platform: &dyn Platform, query: &PersistentQuery, plan: &Plan) -> bool {
+    // A result that could not be written is deleted from the topic, and stays in the state.
+    // Even `stop` may have followed another choice.
+    let has_chosen = [ON_ERROR, FAIL_ON_UNWRITABLE].into_iter().any(|key| query.properties.contains_key(key));
+    let may_have_skipped = has_chosen || platform.skips_results() || !query.skipped_records.is_empty();
     if query.has_older_results || may_have_skipped && plan.root.has_retractions() {
         return false;
     }
 
-    let agrees = |operation: &Operation| is_repeatable(operation) && !(may_have_skipped && can_fail(operation));
-    plan.last_aggregation().is_none_or(|(_, _, after)| after.iter().all(|step| agrees(&step.operation)))
-}
-
-/// Whether a step does more than pick columns.
-fn can_fail(operation: &Operation) -> bool {
-    let Operation::Project(columns) = operation else { return true };
-    columns.iter().any(|column| matches!(column.op, Op::Call(_)))
+    plan.last_aggregation().is_none_or(|(_, _, after)| after.iter().all(|step| is_repeatable(&step.operation)))
 }
 
 /// Whether a filter or a projection has the same result each time that a lookup evaluates it.
@@ -115,7 +108,7 @@ pub(super) fn look_up(
     let Some(sink) = &plan.sink else { return Ok(None) };
     let has_store = sink.is_materialized || plan.last_aggregation().is_some();
     if !has_store
-        || !agrees_with_topic(query, &plan)
+        || !agrees_with_topic(platform, query, &plan)
         || !slots.iter().all(|slot| matches!(slot, Slot::Key(_) | Slot::Value(_)))
     {
         return Ok(None);
@@ -151,6 +144,7 @@ pub(super) fn look_up(
 
 impl Lookup<'_> {
     /// `None` if the elements of an aggregate cannot be read: they are too many for a lookup, or keep changing.
+    /// Also if a result fails: only the topic tells whether it was skipped, or an earlier release has written NULL.
     fn find(&self, parts: &Row, key: &Key) -> Result<Option<Vec<Found>>> {
         let Some((step, aggregation, after)) = self.plan.last_aggregation() else {
             let stored = self.read(RESULT_STORE, key, None)?;
@@ -172,7 +166,8 @@ impl Lookup<'_> {
             found.push((key, calls.finish(parts.clone(), bounds, &states.0)));
         }
         for step in after {
-            self.apply(&step.operation, &mut found)?;
+            let Some(results) = self.apply(&step.operation, found)? else { return Ok(None) };
+            found = results;
         }
         Ok(Some(found))
     }
@@ -228,18 +223,24 @@ impl Lookup<'_> {
         self.platform.look_up(self.query, &query.map_err(Error::new)?)
     }
 
-    /// Repeats a filter or a projection. It fails only for a state that an earlier release has written as NULL.
-    fn apply(&self, operation: &Operation, found: &mut Vec<Found>) -> Result<()> {
+    /// Repeats a filter or a projection. `None` if it fails for a row.
+    fn apply(&self, operation: &Operation, found: Vec<Found>) -> Result<Option<Vec<Found>>> {
+        let mut results = Vec::new();
         if let Operation::Filter(test) = operation {
             let test = Compiled::new(test, self.context)?;
-            found.retain(|(_, row)| test.holds(row).unwrap_or(false));
+            for (key, row) in found {
+                let Ok(holds) = test.holds(&row) else { return Ok(None) };
+                results.extend(holds.then_some((key, row)));
+            }
         } else if let Operation::Project(columns) = operation {
             let columns = Compiled::all(columns, self.context)?;
-            for (_, row) in found {
-                *row = columns.iter().map(|column| column.eval(row).map_or(Value::Null, Cow::into_owned)).collect();
+            for (key, row) in found {
+                let values = columns.iter().map(|column| column.eval(&row).map(Cow::into_owned));
+                let Ok(values) = values.collect::<Result<Row>>() else { return Ok(None) };
+                results.push((key, values));
             }
         }
-        Ok(())
+        Ok(Some(results))
     }
 }
 

@@ -156,7 +156,8 @@ fn a_record_stays_in_its_group_if_an_expression_over_the_aggregates_is_skipped()
 fn a_row_leaves_its_group_if_an_expression_over_the_aggregates_is_skipped() {
     let shares = "SELECT k, 100 / SUM(n) share FROM r GROUP BY k";
     let nested = format!("SELECT k, COUNT(*) * SUM(share) share FROM ({shares}) shares GROUP BY k");
-    let failing_argument = "SELECT k, SUM(100 / total) share FROM (SELECT k, SUM(n) total FROM r GROUP BY k) sums GROUP BY k";
+    let failing_argument =
+        "SELECT k, SUM(100 / total) share FROM (SELECT k, SUM(n) total FROM r GROUP BY k) sums GROUP BY k";
     for select in [shares, &nested, failing_argument] {
         let mut fixture = Fixture::default();
         fixture.run(&format!(

@@ -350,11 +350,11 @@ impl<'a> QueryDefiner<'a> {
         let old = self.context.catalog.queries.get(&id);
         let on_error = old
             .and_then(|old| old.properties.get(ON_ERROR))
-            .filter(|value| !value.is_empty() && !self.context.session.properties.contains_key(ON_ERROR))
+            .filter(|_| !self.context.session.properties.contains_key(ON_ERROR))
             .map(|value| (ON_ERROR.to_owned(), value.clone()));
         let properties = PROPERTIES
             .into_iter()
-            .filter_map(|key| Some((key.to_owned(), self.context.session.property(key)?.clone())));
+            .filter_map(|key| Some((key.to_owned(), self.context.session.stored_property(key)?.clone())));
         let owner = self
             .context
             .catalog

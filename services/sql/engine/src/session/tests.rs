@@ -77,6 +77,7 @@ fn a_replacement_keeps_the_handling_of_errors_unless_its_session_sets_one() {
         let properties = [(ON_ERROR.to_owned(), of_server.to_owned())].into();
         fixture.session = Session::new(Settings { venue: Venue::Interactive, properties, ..Settings::default() });
         fixture.run(create);
+        assert_eq!(fixture.query_of("COPY").properties.get(ON_ERROR), None, "the server's key can change");
 
         let id = fixture.query_of("COPY").id;
         fixture.run(&format!("ALTER QUERY {id} ON ERROR DEAD LETTER; {create}"));

@@ -24,7 +24,7 @@ use super::{GroupedTable, Stream, Table, millis};
 use crate::context::{CLOSE_MAX, Context, TIME_MAX};
 use crate::state::{Blob, Shape, Slot, end_of_prefix, join, key_prefix};
 use crate::topology::{NodeId, StoreId};
-use crate::{DropReason, Bug, Record, Result};
+use crate::{Bug, DropReason, Record, Result};
 
 /// Turns the changes of a group into results.
 #[expect(clippy::missing_errors_doc, reason = "each passes on the errors of `Group`")]

@@ -89,7 +89,14 @@ impl Replica {
         }
     }
 
-    fn handle_records(&mut self, partition: &TopicPartition, records: Vec<Fetched>, graph: &Graph, settings: &Settings, stats: &mut Stats) -> Result<()> {
+    fn handle_records(
+        &mut self,
+        partition: &TopicPartition,
+        records: Vec<Fetched>,
+        graph: &Graph,
+        settings: &Settings,
+        stats: &mut Stats,
+    ) -> Result<()> {
         if let Role::Running(task) = &mut self.role {
             find_input(&mut task.inputs, partition).extend(records);
             return Ok(());
