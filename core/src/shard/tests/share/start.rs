@@ -29,7 +29,7 @@ impl Group {
         self.change_metadata(&MetadataRecord::Partition(PartitionRecord {
             topic_id: Id::new(self.topic_id().0),
             replicas: vec![own],
-            isr: vec![own],
+            isr: if leader < 0 { Vec::new() } else { vec![leader] },
             leader,
             leader_epoch: epoch,
             partition_epoch: epoch,

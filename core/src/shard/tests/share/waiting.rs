@@ -170,6 +170,7 @@ fn a_group_gets_its_share_of_a_shard_that_another_has_filled() {
     group.wait(3000);
     group.last_row();
 
+    // Its half of the limit is divided between the topic's two partitions.
     let mut other = Group::join(group.world, "other", &["share.ordering=key"]);
-    assert_eq!(other.fetch("a", 9).len(), 4);
+    assert_eq!(other.fetch("a", 9).len(), 2);
 }
