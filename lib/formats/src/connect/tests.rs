@@ -70,7 +70,7 @@ fn a_column_that_changes_its_unit_is_incompatible_in_every_language() {
             let mut builder = SchemaBuilder::default();
             let row = builder.declare("shop.Value");
             builder.define(row, vec![Field::new("at", named(name, Kind::Int64))]);
-            let schema = builder.finish(Kind::Struct(row).into());
+            let schema = builder.finish(Kind::Struct(row));
             Encoding::derive(language, &schema, Options::default()).unwrap().target().clone()
         };
         let rules = |reader: &str, writer: &str| -> Vec<&'static str> {
