@@ -82,7 +82,7 @@ fn a_dropped_record_closes_the_windows_of_a_join() {
         let [left, right] = ["a", "b"].map(|name| it.stream::<i64, Option<i64>>(name));
         left.left_join("pairs", &right, JoinWindow::within(SECOND), |left, _| left).to("out");
     });
-    let mut driver = TestDriver::new(&topology.unwrap()).unwrap();
+    let mut driver = TestDriver::with_config(&topology.unwrap(), [("processing.exception.handler", "skip")]).unwrap();
     driver.pipe("a", 1_i64, Some(7_i64), 0).unwrap();
     driver.pipe("b", 2_i64, None::<i64>, 5_000).unwrap();
     assert_eq!(driver.read::<i64, i64>("out").unwrap(), [Record::new(1, 7, 0)]);

@@ -114,6 +114,18 @@ def an_unrecognized_copy_has_one_warning(it: Capture) -> None:
     it.expect_warnings("other", {"published public.brief.pin", "published public.people.code"})
 
 
+def a_filter_that_backtracks_too_much_publishes_nothing(it: Capture) -> None:
+    """The name counted as no match, so the excluded column was published."""
+    column = "a" * 50 + "cb"
+    it.sql(f"CREATE TABLE users (id int PRIMARY KEY, {column} text)")
+    it.start({"column.exclude.list": r"public.users.((a|aa)+\2b|a+cb)"})
+    it.sql("INSERT INTO users VALUES (1, 'hidden')")
+    wait_for("the error", lambda: "too much backtracking" in str(it.worker.status("db")))
+
+    it.start({"column.exclude.list": "public.users.a+cb"})
+    expect_hidden(it, "public.users")
+
+
 def a_key_that_can_lose_digits_has_a_warning(it: Capture) -> None:
     it.sql(f"""CREATE TABLE coarse (at timestamp(3) PRIMARY KEY); CREATE TABLE fine (at timestamp PRIMARY KEY);
                INSERT INTO coarse VALUES (now()); INSERT INTO fine VALUES (now()); {PUBLICATION}""")
@@ -225,4 +237,4 @@ CHECKS = [a_restored_table_keeps_its_key_and_exclusions, a_copy_keeps_the_exclus
           a_schema_that_returns_to_the_publication_needs_a_snapshot, a_restore_of_the_publications_fails_with_a_remedy,
           a_warning_names_the_latest_migration, a_prepared_slot_allows_excluding_a_future_column,
           a_reset_asks_for_a_replacement, an_unrecognized_copy_has_one_warning,
-          a_key_that_can_lose_digits_has_a_warning]
+          a_key_that_can_lose_digits_has_a_warning, a_filter_that_backtracks_too_much_publishes_nothing]

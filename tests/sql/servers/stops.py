@@ -88,6 +88,23 @@ def a_headless_server_continues_by_its_file_or_its_keys():
             expect_shares(server, 100, 50, 25)
 
 
+def a_query_follows_the_key_of_its_server():
+    """It kept the key of its creation, and went on skipping after that was removed."""
+    with Broker() as broker:
+        with SqlServer(broker, {"highwater.on.error": "skip"}) as server:
+            server.run(SCRIPT + "CREATE TABLE ratios AS SELECT shop, 100 / (SUM(n) - 3) r FROM sales GROUP BY shop;")
+            write(broker, good(1))
+            server.wait_for_rows("SELECT r FROM ratios WHERE shop = 'a';", [[-50]])
+            write(broker, FAILING, good(2))
+            expect_shares(server, 100, 50)
+            server.wait_for_rows("SELECT r FROM ratios WHERE shop = 'a';", [])
+
+        with SqlServer(broker) as server:
+            write(broker, FAILING)
+            stop_at(server, 3)
+            server.wait_for_rows("SELECT r FROM ratios WHERE shop = 'a';", [])
+
+
 def a_rejected_result_is_skipped_by_the_key_of_ksqldb():
     large = json.dumps({"shop": "x" * 600_000, "n": 1}).encode()
     script = declare("sales", "shop STRING, n INT") + "CREATE STREAM shares AS SELECT shop + shop, n share FROM sales;"
@@ -159,6 +176,7 @@ def a_large_dead_letter_is_whole_or_stops_the_query():
 def main():
     two_servers_stop_and_continue()
     a_headless_server_continues_by_its_file_or_its_keys()
+    a_query_follows_the_key_of_its_server()
     a_rejected_result_is_skipped_by_the_key_of_ksqldb()
     a_large_dead_letter_is_whole_or_stops_the_query()
     print("queries stopped before bad records, and continued")
