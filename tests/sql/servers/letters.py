@@ -4,7 +4,8 @@ import json
 
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
-from harness import Broker, consume, wait_for
+from harness import Broker, wait_for
+from servers import consume
 from sql_server import SqlServer, declare
 
 
@@ -32,8 +33,7 @@ def query_of(server, sink):
 def letters_of(broker, server, sink, count):
     def read():
         topic = query_of(server, sink)["deadLetterTopic"]
-        topics = AdminClient({"bootstrap.servers": broker.bootstrap}).list_topics(timeout=10).topics
-        letters = consume(broker.bootstrap, topic) if topic in topics else []
+        letters = consume(broker.bootstrap, topic) if topic else []
         return letters if len(letters) >= count else None
     return wait_for(f"{count} letters of {sink}", read, 60)
 
