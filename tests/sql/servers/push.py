@@ -9,6 +9,7 @@ from harness import Broker
 from sql_server import SqlServer, declare
 
 WINDOWS = 30
+MEMORY_BYTES = 4 << 20
 START_MS = (int(time.time()) - 3600) * 1000
 COUNTS = ("SELECT COUNT(*) FROM moved WINDOW TUMBLING (SIZE 1 SECOND, GRACE PERIOD 0 SECONDS) GROUP BY 1 "
           "EMIT FINAL LIMIT {};")
@@ -50,6 +51,27 @@ def disorder_and_a_paused_producer_make_no_row_late(broker: Broker, server: SqlS
     assert list(rows) == [[3], [1], [1]]
 
 
+def only_a_lookup_fails_if_its_source_cannot_be_sorted_in_memory(broker: Broker, server: SqlServer) -> None:
+    server.run(declare("loads", "who INT, padding STRING", 2))
+    server.run("""CREATE TABLE names (who INT PRIMARY KEY, name STRING) WITH (VALUE_FORMAT='JSON', PARTITIONS=2);
+                  CREATE STREAM loaded AS SELECT * FROM loads PARTITION BY who;""")
+
+    # The second partition's old record comes after all of the first, which is twice the memory.
+    producer = Producer({"bootstrap.servers": broker.bootstrap})
+    value = json.dumps({"who": 1, "padding": "x" * (MEMORY_BYTES // 100)})
+    for partition, times, total in [(0, range(1, 201), 200), (1, [0], 201)]:
+        for ms in times:
+            producer.produce("loads", value, partition=partition, timestamp=START_MS + ms)
+        assert producer.flush(60) == 0
+        server.wait_for_rows("SELECT COUNT(*) FROM loaded;", [[total]])
+
+    counts = "SELECT COUNT(*) FROM loaded WINDOW TUMBLING (SIZE 1 SECOND) GROUP BY who EMIT CHANGES LIMIT 201;"
+    assert list(start(server, counts, "earliest"))[-1] == [201]
+    lookup = "SELECT name FROM loaded l LEFT JOIN names n ON l.who = n.who EMIT CHANGES LIMIT 201;"
+    rows = list(start(server, lookup, "earliest"))
+    assert "too far out of order" in str(rows[-1]), rows[-1]
+
+
 def main() -> None:
     with Broker() as broker, SqlServer(broker) as server:
         disorder_and_a_paused_producer_make_no_row_late(broker, server)
@@ -68,6 +90,9 @@ def main() -> None:
         rows = list(start(server, COUNTS.format(WINDOWS + 4), "earliest"))
         expect_full_windows(rows[:-1], WINDOWS + 3)
         server.run("EXPLAIN ANALYZE " + COUNTS.format(1000))
+
+    with Broker() as broker, SqlServer(broker, {"highwater.query.memory.bytes": MEMORY_BYTES}) as server:
+        only_a_lookup_fails_if_its_source_cannot_be_sorted_in_memory(broker, server)
     print("push queries followed the progress of their sources")
 
 

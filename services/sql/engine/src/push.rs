@@ -29,7 +29,7 @@ use self::captured::CapturedRows;
 use self::merge::{Merge, Taken};
 use self::progress::Progress;
 use crate::chains::needs_order;
-use crate::plan::Operation;
+use crate::plan::{Operation, Step};
 use crate::planner::StreamingPlan;
 use crate::records::RecordError;
 use crate::source::KeyWindow;
@@ -174,7 +174,7 @@ impl<'a> PushQuery<'a> {
         let mut reservation = self.platform.reserve_memory();
         self.release_all()?;
         while self.rows_left > 0 {
-            self.review_progress(extent, memory_bytes, output)?;
+            self.review_progress(extent, memory_bytes)?;
             let has_processed = self.process_slice(output)?;
             if let Some(error) = self.unreadable.take_if(|_| !has_processed) {
                 return Err(error);
@@ -274,16 +274,18 @@ impl<'a> PushQuery<'a> {
     }
 
     /// Stops waiting for the writers at the query's end, or if the records that wait take too much memory.
-    fn review_progress(&mut self, extent: Extent, memory_bytes: usize, output: &mut dyn Output) -> Result<()> {
+    fn review_progress(&mut self, extent: Extent, memory_bytes: usize) -> Result<()> {
         let Some(progress) = &self.progress else { return Ok(()) };
         let is_at_end = extent == Extent::UpToNow
             && progress.inputs().all(|(index, sequencer)| self.merge.is_fetched(index) && !sequencer.lacks_report());
-        if progress.bytes() > memory_bytes {
-            output.warn(
-                "the source is too far out of order to sort in memory, so rows may be late; use a persistent query",
-            );
-        } else if !is_at_end {
+        if !is_at_end && progress.bytes() <= memory_bytes {
             return Ok(());
+        }
+
+        // Other operators correct their results, or stop at a late row. A lookup would just find the wrong row.
+        if !is_at_end && looks_rows_up(&self.planned.plan) {
+            let limit = memory_bytes >> 20;
+            fail!("the join's sources are too far out of order to sort in {limit} MiB; use a persistent query");
         }
 
         for index in 0..self.merge.input_count() {
@@ -509,6 +511,12 @@ fn scattered_tables(plan: &Plan, platform: &dyn Platform) -> Result<BTreeSet<Str
 /// Whether a plan stores the rows of the tables that it reads.
 fn keeps_tables(plan: &Plan) -> bool {
     !plan.root.steps().iter().all(|step| matches!(step.operation, Operation::Scan(..) | Operation::Project(_)))
+}
+
+/// Whether a plan joins a stream with a table.
+fn looks_rows_up(plan: &Plan) -> bool {
+    let is_lookup = |step: &Step| matches!(&step.operation, Operation::Join(join) if join.within.is_none());
+    plan.root.steps().into_iter().any(|step| is_lookup(step) && needs_order(step))
 }
 
 /// Whether a plan has a window or a join.
