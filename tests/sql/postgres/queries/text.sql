@@ -71,7 +71,7 @@ select regexp_replace(mail, '[aeiou]', '*'), regexp_replace(mail, '[AE]', '', 'g
 select regexp_replace('abc', 'b*', 'X', 'g'), regexp_replace(note, '', '-', 'g'), regexp_replace(note, '^\s+|\s+$', '', 'g') from events
 select regexp_replace('Mrs X', 'Mr|Mrs', ''), regexp_replace('<a><b>', '<.*?>', '')
 select regexp_match('ab', '(a?(?:ab)?)(b?)'), regexp_match('abcd', '(a|ab)(c|bcd)(d*)'), regexp_match('ab', '(?:(a)|(b))*'), regexp_match('ab', '(?=(a))a(b)')
-select regexp_replace('aaa', '(a+)+', '\1'), regexp_replace('aaa', '(a+)*', '\1'), regexp_replace('aaaa', '^(a+?){0,2}?$', '\1'), regexp_match('b', '(a*)*')
+select regexp_replace('aaa', '(a+)+', '\1'), regexp_replace('aaa', '(a+)*', '\1'), regexp_replace('aaaa', '^(a+?){0,2}?$', '\1'), regexp_match('b', '(a*)*'), regexp_match('b', '(^)??')
 select substring('ab' from '(?=a)(a?(?:ab)?)b?') -- refused
 select substring('1.5' from '\d+|\d+\.\d+') -- refused
 select substring('ab12c' from '.*?(\d+)') -- refused

@@ -49,7 +49,11 @@ impl Divider {
     pub fn new(source: &str, flags: String, is_lazy: bool) -> Result<Option<Self>> {
         let ast = Parser::new().parse(source).map_err(|error| invalid(error.kind()))?;
         let items = if let Ast::Concat(sequence) = &ast { &sequence.asts[..] } else { std::slice::from_ref(&ast) };
-        if parts(items).all(|part| part.iter().map(choices).sum::<usize>() < 2) {
+        let is_simple = parts(items).all(|part| part.iter().map(choices).sum::<usize>() < 2);
+
+        // PostgreSQL repeats an empty group once, even if the quantifier is non-greedy.
+        let may_skip_group = is_lazy && repeats_group(&ast);
+        if is_simple && !may_skip_group {
             return Ok(None);
         }
         Ok(Some(Self { source: source.to_owned(), flags, ast, is_lazy, automata: RefCell::default() }))
@@ -204,6 +208,16 @@ fn has_group(item: &Ast) -> bool {
         Ast::Concat(sequence) => sequence.asts.iter().any(has_group),
         Ast::Alternation(alternatives) => alternatives.asts.iter().any(has_group),
         Ast::Repetition(repetition) => bounds(repetition).1 != Some(0) && has_group(&repetition.ast),
+        _ => false,
+    }
+}
+
+fn repeats_group(item: &Ast) -> bool {
+    match item {
+        Ast::Group(group) => repeats_group(&group.ast),
+        Ast::Concat(sequence) => sequence.asts.iter().any(repeats_group),
+        Ast::Alternation(alternatives) => alternatives.asts.iter().any(repeats_group),
+        Ast::Repetition(_) => has_group(item),
         _ => false,
     }
 }
