@@ -92,7 +92,7 @@ impl PersistentQuery {
         };
         format!(
             "to write all its results again, run {statement}; and then the query's statement. Queries that read a \
-             dropped sink must be dropped first. In a queries file, give the query another name"
+             dropped sink must be dropped first. In a queries file, give the query another name and topic"
         )
     }
 

@@ -8,7 +8,7 @@ use highwater_sql_syntax::{Result, fail};
 
 use crate::explain::list;
 use crate::plan::{Operation, OverFunction, Step};
-use crate::source::{Column, Encoding};
+use crate::source::{Column, Encoding, Part};
 use crate::{PersistentQuery, Plan, Source};
 
 impl Plan {
@@ -21,20 +21,24 @@ impl Plan {
         (signatures.len() > scans).then(|| crc32fast::hash(signatures.join("\n").as_bytes()))
     }
 
-    /// A hash of how the rows of its sink are computed, if that is a table. It is stored like the hash of its state.
+    /// A hash of how the rows of its sink are computed and written, if that is a table. It is stored like the hash of
+    /// its state.
     pub(crate) fn result_hash(&self) -> Option<u32> {
-        self.sink.as_ref().filter(|sink| sink.source.kind == SourceKind::Table)?;
+        let sink = self.sink.as_ref().filter(|sink| sink.source.kind == SourceKind::Table)?;
         let steps = self.root.steps().into_iter().filter(|step| step.operation != Operation::Repartition);
         let columns = self.columns.iter().map(|(name, ty)| format!("{name} {ty}"));
 
         // A source that is only renamed gives the same rows.
         let describe = |step: &Step| match &step.operation {
             Operation::Scan(source, _) => {
-                format!("Scan {} {} ({})", source.kind.noun(), source.topic, list(column_names(step)))
+                let time = source.timestamp.iter().flat_map(|(column, pattern)| [Some(column), pattern.as_ref()]);
+                let time = list(time.flatten());
+                format!("Scan {} {} ({}) at ({time})", source.kind.noun(), source.topic, list(column_names(step)))
             }
             _ => step.to_string(),
         };
-        Some(crc32fast::hash(list(steps.map(describe).chain(columns)).as_bytes()))
+        let texts = steps.map(describe).chain(columns).chain([destination(&sink.source)]);
+        Some(crc32fast::hash(list(texts).as_bytes()))
     }
 }
 
@@ -123,6 +127,17 @@ fn sink_obstacle(old: &Source, new: &Source) -> Option<String> {
         (false, true) => Some("its values are one unwrapped column".to_owned()),
         (true, true) | (false, false) => None,
     }
+}
+
+/// Where a sink's rows are, and in which formats.
+fn destination(sink: &Source) -> String {
+    let formats = [Part::Key, Part::Value].map(|part| {
+        let format = sink.format(part);
+        let is_wrapped = format.is_wrapped(sink.columns_in(&part.role()).len());
+        let delimiter = if format.encoding == Encoding::Delimited { format.delimiter } else { ' ' };
+        format!("{} {is_wrapped} {delimiter}", format.encoding.name())
+    });
+    format!("Sink {} ({})", sink.topic, list(formats))
 }
 
 fn state_signatures(plan: &Plan) -> Vec<String> {

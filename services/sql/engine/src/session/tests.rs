@@ -103,6 +103,25 @@ fn a_queries_file_commits_the_definition_of_a_table_unless_the_user_accepts_two(
 }
 
 #[test]
+fn the_hash_of_a_table_covers_its_topic_its_formats_and_the_time_of_its_source() {
+    let hash = |time: &str, sink: &str| {
+        let mut fixture = Fixture::at(Venue::QueriesFile);
+        let with = format!("VALUE_FORMAT='JSON', PARTITIONS=1, TIMESTAMP='{time}'");
+        fixture.run(&format!("CREATE STREAM s (k STRING KEY, a BIGINT, b BIGINT) WITH ({with});"));
+        let select = "SELECT k, SUM(a + b) n FROM s WINDOW TUMBLING (SIZE 1 HOUR) GROUP BY k";
+        fixture.run(&format!("CREATE TABLE t WITH ({sink}) AS {select};"));
+        fixture.query_of("T").plan().unwrap().result_hash().unwrap()
+    };
+
+    let original = hash("a", "PARTITIONS=1");
+    assert_eq!(original, hash("a", "KAFKA_TOPIC='T', KEY_FORMAT='KAFKA'"));
+    assert_ne!(original, hash("b", "PARTITIONS=1"));
+    for sink in ["KAFKA_TOPIC='other'", "KEY_FORMAT='JSON'", "VALUE_FORMAT='AVRO'", "WRAP_SINGLE_VALUE=false"] {
+        assert_ne!(original, hash("a", sink), "{sink}");
+    }
+}
+
+#[test]
 fn a_removed_key_fails_the_statement_that_sets_it() {
     let error = Fixture::default().try_rows("SET 'highwater.drop.deletes.subjects' = 'false';").unwrap_err();
     assert!(error.contains("highwater.drop.deletes.subjects no longer exists"), "{error}");
