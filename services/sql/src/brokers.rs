@@ -5,6 +5,7 @@
 //! query.
 
 mod authority;
+mod choices;
 mod context;
 mod feed;
 mod groups;
@@ -23,12 +24,13 @@ use highwater_client_machine::{Position, Target, admin};
 use highwater_fair_pool::FairPool;
 use highwater_http_access::{DELETE, READ, Reporter, WRITE, may_use};
 use highwater_sql_engine::{
-    Access, Action, Authority, Catalog, Change, Error, Feed, LogEntry, NewTopic, Permission, Platform, QueryStatus,
-    Reservation, Result, ServerPlatform, Services, TopicInfo,
+    Access, Action, Authority, Catalog, Change, Error, Feed, FileChoices, LogEntry, NewTopic, Permission, Platform,
+    QueryStatus, Reservation, Result, ServerPlatform, Services, TopicInfo,
 };
 use highwater_sql_postgres::Caller;
 use highwater_streams_engine::{Deviations, Query, RawRecord, Rows};
 
+pub(crate) use self::choices::ChoiceLog;
 pub(crate) use self::context::Context;
 pub(crate) use self::groups::check_renamed_inserts;
 pub(crate) use self::identity::Identity;
@@ -48,6 +50,8 @@ pub(crate) struct Brokers {
     pub audit: Option<Reporter>,
     /// The memory of all statements, if callers authenticate.
     pub memory: Option<FairPool>,
+    /// Set while a queries file runs.
+    pub choices: Option<Box<ChoiceLog>>,
     services: Services,
     session: SessionCache,
     /// When a request for a query's counts has last timed out.
@@ -65,6 +69,7 @@ impl Brokers {
             identity,
             audit: None,
             memory: None,
+            choices: None,
             services,
             session: SessionCache::default(),
             timed_out_at: Cell::default(),
@@ -167,6 +172,11 @@ impl Platform for Brokers {
     fn server(&self) -> Option<&dyn ServerPlatform> {
         self.cluster.service_id()?;
         Some(self.as_server())
+    }
+
+    fn file_choices(&self) -> Option<&dyn FileChoices> {
+        let log: &ChoiceLog = self.choices.as_deref()?;
+        Some(log)
     }
 
     fn authority(&self) -> Option<&dyn Authority> {

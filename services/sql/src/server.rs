@@ -26,7 +26,7 @@ use http::Uri;
 use slog::{Logger, info, warn};
 use tokio::sync::watch;
 
-use crate::brokers::{Brokers, Context, Identity};
+use crate::brokers::{Brokers, ChoiceLog, Context, Identity};
 use crate::cluster::{Cluster as _, Launch, Local, Workers};
 use crate::config::{self, Config, Sources};
 use crate::{postgres, rest};
@@ -262,15 +262,19 @@ async fn run_file(path: &Path, config: &Config, context: &Arc<Context>) -> Resul
     let context = Arc::clone(context);
     let cluster = Arc::clone(&local);
     let service_id = config.service_id().to_owned();
+    let replicas: Option<i32> =
+        config.streams_keys().get("replication.factor").and_then(|text| text.trim().parse().ok());
     let run = move || {
-        let brokers = Brokers::new(&context, Arc::<Local>::clone(&cluster), context.own.clone());
+        let connect = || Brokers::new(&context, Arc::<Local>::clone(&cluster), context.own.clone());
+        let mut brokers = connect();
+        brokers.choices = Some(Box::new(ChoiceLog::open(connect(), &service_id, replicas)?));
         declare(&script, session, &brokers)?;
         crate::brokers::check_renamed_inserts(&brokers, &cluster.catalog(), &service_id)
     };
     if let Err(error) = tokio::task::spawn_blocking(run).await.map_err(Failure::failed)? {
         // The message may have several lines, and a failure is printed as one.
         eprintln!("{}", printable(&error.message));
-        return Err(Failure::failed(format_args!("{} has a statement that fails", path.display())));
+        return Err(Failure::failed(format_args!("cannot run {}", path.display())));
     }
 
     Ok(Catalog::clone(&local.catalog()))

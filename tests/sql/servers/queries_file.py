@@ -1,9 +1,13 @@
-"""An edited queries file ends in right results, or in an error whose advice works."""
+"""A queries file ends in right results across edits and restarts, or in an error whose advice works."""
 
+import json
+import struct
 import subprocess
 
+import requests
+from confluent_kafka.admin import AdminClient, NewTopic
 from harness import Broker, wait_for
-from servers import produce
+from servers import consume, produce
 from sql_server import SqlServer, declare
 
 SCRIPT = declare("ledger", "n INT") + """
@@ -18,6 +22,12 @@ def headless(broker: Broker, **edits: str) -> SqlServer:
     return SqlServer(broker, script=SCRIPT.format_map(original | edits))
 
 
+def failure_at_start(server: SqlServer) -> str:
+    ended = subprocess.run(server.command(), cwd=server.dir, capture_output=True, text=True, timeout=60, check=False)
+    assert ended.returncode != 0, ended.stderr
+    return ended.stderr
+
+
 def a_changed_aggregate_needs_another_name(broker: Broker) -> None:
     with headless(broker, amount="2 * n") as server:
         wait_for("the advice", lambda: "another name" in str(server.run("SHOW QUERIES;")), 60)
@@ -28,14 +38,98 @@ def a_changed_aggregate_needs_another_name(broker: Broker) -> None:
 
 def a_renamed_source_is_not_inserted_again(broker: Broker) -> None:
     advice = "WITH (QUERY_ID = 'INSERT_LEDGER_PAY')"
-    renamed = headless(broker, source="payments")
-    ended = subprocess.run(renamed.command(), cwd=renamed.dir, capture_output=True, text=True, timeout=60, check=False)
-    assert ended.returncode != 0 and advice in ended.stderr, ended.stderr
+    assert advice in failure_at_start(headless(broker, source="payments"))
 
     with headless(broker, source="payments", properties=advice) as server:
         produce(broker.bootstrap, "pay", [("a", '{"n": 2}')])
         server.wait_for_rows("SELECT n FROM ledger;", [[1], [2]])
         server.wait_for_rows("SELECT total FROM totals;", [[3]])
+
+
+def a_renamed_table_needs_another_topic(broker: Broker) -> None:
+    renamed = {"table": "sums WITH (KAFKA_TOPIC='TOTALS')", "amount": "-n"}
+    assert "set another KAFKA_TOPIC" in failure_at_start(headless(broker, **renamed))
+
+    with headless(broker, table="sums", amount="-n") as server:
+        server.wait_for_rows("SELECT total FROM sums;", [[-3]])
+
+
+def a_new_query_has_the_newest_layout_at_each_start(broker: Broker) -> None:
+    script = """
+    CREATE TABLE items (id INT PRIMARY KEY, g STRING) WITH (KAFKA_TOPIC='items', KEY_FORMAT='JSON',
+        VALUE_FORMAT='DEBEZIUM_JSON', PARTITIONS=1);
+    CREATE TABLE sizes AS SELECT g, SUM(1) AS n FROM items GROUP BY g;
+    """
+    sizes = "SELECT g, n FROM sizes WHERE n > 0 ORDER BY g;"
+
+    def created(number: int, group: str | None) -> tuple[str, str]:
+        return json.dumps({"id": number}), json.dumps({"op": "c", "after": {"id": number, "g": group}})
+
+    # The second server finds that the query has started.
+    with SqlServer(broker, script=script) as server, SqlServer(broker, script=script):
+        produce(broker.bootstrap, "items", [created(1, "a"), created(2, None)])
+        server.wait_for_rows(sizes, [["a", 1], [None, 1]])
+
+    with SqlServer(broker, script=script) as server:
+        produce(broker.bootstrap, "items", [(None, '{"op": "t"}'), created(3, None), created(4, None)])
+        server.wait_for_rows(sizes, [[None, 2]])
+
+        fields = server.run("DESCRIBE sizes;")[0]["sourceDescription"]["fields"]
+        assert fields[1]["schema"]["type"] == "INTEGER", fields
+
+
+def a_dead_letter_behind_a_repartition_is_the_source_record(broker: Broker) -> None:
+    script = declare("visits", "g STRING, n INT, unused INT") + """
+    SET 'highwater.on.error' = 'dead-letter';
+    CREATE TABLE shares AS SELECT g, SUM(10 / n) AS share FROM visits GROUP BY g;
+    """
+    record = b'{"g": "a", "n": 0, "unused": 7}'
+    with SqlServer(broker, script=script):
+        produce(broker.bootstrap, "visits", [(None, record)])
+        topic = "_highwater-sql-default_query_CTAS_SHARES-dead-letters"
+        wait_for("the letter", lambda: [it.value() for it in consume(broker.bootstrap, topic)] == [record], 60)
+
+
+def a_query_that_has_started_without_a_stored_layout_keeps_the_oldest(broker: Broker) -> None:
+    admin = AdminClient({"bootstrap.servers": broker.bootstrap})
+    log = NewTopic("_highwater-sql-default_query_CTAS_OLD-task-checkpoints", 1, config={"cleanup.policy": "compact"})
+    admin.create_topics([log])[log.topic].result()
+
+    script = declare("users", "k STRING PRIMARY KEY, g STRING", kind="TABLE")
+    with SqlServer(broker, script=script + "CREATE TABLE old AS SELECT g, COUNT(*) n FROM users GROUP BY g;") as server:
+        produce(broker.bootstrap, "users", [("a", '{"g": null}')])
+        wait_for("the advice", lambda: "another name and topic" in str(server.run("SHOW QUERIES;")), 60)
+
+    with SqlServer(broker, script=script + "CREATE TABLE new AS SELECT g, COUNT(*) n FROM users GROUP BY g;") as server:
+        server.wait_for_rows("SELECT g, n FROM new;", [[None, 1]])
+
+
+def queries_continue_after_a_compatible_change_of_a_schema(broker: Broker) -> None:
+    script = """
+    CREATE STREAM ticks (k STRING KEY) WITH (KAFKA_TOPIC='ticks', VALUE_FORMAT='AVRO', PARTITIONS=1);
+    CREATE TABLE lasts (k STRING PRIMARY KEY) WITH (KAFKA_TOPIC='ticks', VALUE_FORMAT='AVRO');
+    CREATE TABLE star AS SELECT * FROM lasts;
+    CREATE STREAM copied AS SELECT * FROM ticks;
+    CREATE TABLE counts AS SELECT k, COUNT(v) AS n FROM copied GROUP BY k;
+    """
+
+    def header(fields: list[dict]) -> bytes:
+        schema = json.dumps({"type": "record", "name": "Tick", "fields": fields})
+        response = requests.post(f"{broker.registry}/subjects/ticks-value/versions", json={"schema": schema}, timeout=60)
+        return struct.pack(">bi", 0, response.json()["id"])
+
+    first = header([{"name": "v", "type": "int"}])
+    with SqlServer(broker, script=script) as server:
+        produce(broker.bootstrap, "ticks", [("a", first + b"\x02")])
+        server.wait_for_rows("SELECT n FROM counts;", [[1]])
+        server.wait_for_rows("SELECT * FROM star;", [["a", 1]])
+
+    second = header([{"name": "v", "type": "long"}, {"name": "note", "type": "string", "default": ""}])
+    with SqlServer(broker, script=script) as server:
+        produce(broker.bootstrap, "ticks", [("a", second + b"\x04\x02x")])
+        server.wait_for_rows("SELECT n FROM counts;", [[2]])
+        server.wait_for_rows("SELECT * FROM star;", [["a", 2]])
+        server.wait_for_rows("SELECT note FROM copied WHERE v = 2;", [["x"]])
 
 
 def main() -> None:
@@ -47,7 +141,12 @@ def main() -> None:
 
         a_changed_aggregate_needs_another_name(broker)
         a_renamed_source_is_not_inserted_again(broker)
-    print("the advice for two edits of a queries file worked")
+        a_renamed_table_needs_another_topic(broker)
+        a_new_query_has_the_newest_layout_at_each_start(broker)
+        a_dead_letter_behind_a_repartition_is_the_source_record(broker)
+        a_query_that_has_started_without_a_stored_layout_keeps_the_oldest(broker)
+        queries_continue_after_a_compatible_change_of_a_schema(broker)
+    print("queries files gave right results across edits and restarts")
 
 
 if __name__ == "__main__":

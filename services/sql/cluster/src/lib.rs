@@ -122,6 +122,11 @@ pub fn command_topic(service_id: &str) -> String {
     format!("{}command_topic", prefix(service_id))
 }
 
+/// The topic that stores what headless servers have chosen for the queries of their file.
+pub fn choices_topic(service_id: &str) -> String {
+    format!("{}file_choices", prefix(service_id))
+}
+
 /// The topic of the processing log.
 pub fn log_topic(service_id: &str) -> String {
     format!("{service_id}ksql_processing_log")

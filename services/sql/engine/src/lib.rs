@@ -56,8 +56,8 @@ pub use self::on_error::{
 };
 pub use self::plan::Plan;
 pub use self::platform::{
-    Access, DEFAULT_RETENTION_MS, Feed, NewTopic, Output, Platform, Polled, QueryState, QueryStatus, ServerPlatform,
-    Services, TopicInfo,
+    Access, DEFAULT_RETENTION_MS, Feed, FileChoices, NewTopic, Output, Platform, Polled, QueryState, QueryStatus,
+    ServerPlatform, Services, TopicInfo,
 };
 pub use self::records::has_connector_config;
 pub use self::reservation::Reservation;

@@ -89,7 +89,8 @@ pub(crate) enum NullGroups {
     /// For the plans before version 4, whose state lacks the rows of those groups.
     #[default]
     Never,
-    /// For a queries file. It may have such a state, and would take rows out of it that were never added.
+    /// For an older query of a queries file. It may have such a state, and would take rows out of it that were never
+    /// added.
     OfStreams,
     Always,
 }
@@ -212,6 +213,40 @@ pub(crate) struct Join {
     pub within: Option<Within>,
     /// Whether the left input is a table that has another key.
     pub is_foreign: bool,
+}
+
+impl Layout {
+    /// That of a new query, before its session and its sources are considered.
+    pub fn newest() -> Self {
+        Self {
+            key_encoding: KeyEncoding::Canonical,
+            column_rules: ColumnRules::Revised,
+            widens_sums: true,
+            has_no_failed_rows: true,
+            null_groups: NullGroups::Always,
+            disorder_ms: DISORDER_MS,
+            keeps_outer_rows: true,
+            ..Self::default()
+        }
+    }
+
+    /// That of a new query in a queries file. A file's columns have the same types on every cluster, however old.
+    pub fn newest_of_file() -> Self {
+        Self {
+            column_rules: ColumnRules::Original,
+            widens_sums: false,
+            combines_rows: true,
+            keeps_captured_rows: true,
+            traces_sources: true,
+            ..Self::newest()
+        }
+    }
+
+    /// That of a query in a queries file that has run before layouts were stored. Tolerating more disorder does not
+    /// change its state.
+    pub fn oldest_of_file() -> Self {
+        Self { disorder_ms: DISORDER_MS, null_groups: NullGroups::OfStreams, ..Self::default() }
+    }
 }
 
 impl Plan {

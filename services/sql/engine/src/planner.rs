@@ -27,9 +27,8 @@ use highwater_sql_syntax::{Result, Span, Type, fail};
 pub(crate) use self::binder::Binder;
 pub(crate) use self::placement::Evidence;
 use self::relation::{Column, Placement, Relation};
-use crate::plan::{ColumnRules, DISORDER_MS, Layout, NullGroups, Operation, Plan, Step};
+use crate::plan::{ColumnRules, Layout, Operation, Plan, Step};
 use crate::source::KeyWindow;
-use crate::topology::KeyEncoding;
 use crate::{Catalog, Columns, Parameter, Platform, inference, information_schema};
 
 /// The most sources of a statement, counted at each use. It bounds the depth of plans, and the copies of `WITH`
@@ -118,16 +117,7 @@ impl<'a> Planner<'a> {
             subqueries: Vec::new(),
             scans: 0,
             depth: 0,
-            layout: Layout {
-                key_encoding: KeyEncoding::Canonical,
-                column_rules: ColumnRules::Revised,
-                widens_sums: true,
-                has_no_failed_rows: true,
-                null_groups: NullGroups::Always,
-                disorder_ms: DISORDER_MS,
-                keeps_outer_rows: true,
-                ..Layout::default()
-            },
+            layout: Layout::newest(),
             evidence: Evidence::Layout,
             synthetic_key: None,
             upper_bounds: over::UpperBounds::new(),

@@ -45,6 +45,10 @@ pub trait Platform {
     fn server(&self) -> Option<&dyn ServerPlatform> {
         None
     }
+    /// What earlier starts have chosen, while a headless server runs its queries file.
+    fn file_choices(&self) -> Option<&dyn FileChoices> {
+        None
+    }
 
     /// The brokers' authorizer, if they have identified the caller. Without it, nothing gets an owner.
     fn authority(&self) -> Option<&dyn Authority> {
@@ -100,6 +104,17 @@ pub trait ServerPlatform: Platform {
     /// # Errors
     /// The brokers do not describe it.
     fn topic_id(&self, topic: &str) -> Result<u128>;
+}
+
+/// The choices for a queries file that all servers and all later starts must share. The first for a key is final.
+#[expect(clippy::missing_errors_doc, reason = "each fails if the brokers are unavailable or reject the server")]
+pub trait FileChoices {
+    /// The choice for a key, if any server has made one.
+    fn find(&self, key: &str) -> Result<Option<String>>;
+    /// The choice for a key, which is the proposal unless another came first.
+    fn choose(&self, key: &str, proposal: &str) -> Result<String>;
+    /// Whether a server of any version has started a persistent query.
+    fn has_started(&self, query: &str) -> Result<bool>;
 }
 
 /// What functions and formats use, on any thread.

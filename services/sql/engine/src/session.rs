@@ -17,6 +17,7 @@ mod handling;
 mod insert;
 mod persistent;
 mod print;
+mod queries_file;
 mod replace;
 #[cfg(test)]
 mod tests;
@@ -214,7 +215,14 @@ impl Session {
             }
             _ => {
                 let catalog = platform.catalog();
-                let context = StatementContext { session: self, platform, catalog: &catalog, text: &text, parameters };
+                let context = StatementContext {
+                    session: self,
+                    platform,
+                    catalog: &catalog,
+                    text: &text,
+                    parameters,
+                    file_layout: None,
+                };
                 dispatch(context, &statement, output).map_err(with_advice_to_skip)
             }
         };

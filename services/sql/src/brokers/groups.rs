@@ -12,6 +12,7 @@ use highwater_streams_engine::Deviations;
 use highwater_wire::ErrorCode;
 use highwater_wire::offset_fetch::{OffsetFetchResponseGroup, OffsetFetchResponseTopics};
 
+use super::session::{Attempt, retry};
 use super::{Brokers, topics};
 
 /// A list of queries is needed most while the brokers are down, so it waits this long, and only once.
@@ -49,6 +50,16 @@ pub(crate) fn check_renamed_inserts(brokers: &Brokers, catalog: &Catalog, servic
         }
     }
     Ok(())
+}
+
+/// Whether a group has committed an offset.
+pub(super) fn has_offsets(brokers: &Brokers, group: &str) -> Result<bool> {
+    retry(&format!("cannot read the offsets of the group {group}"), || {
+        Ok(match offsets(brokers, group) {
+            Some(read) => Attempt::Done(read.topics.iter().any(|topic| !topic.partitions.is_empty())),
+            None => Attempt::Rejected(ErrorCode::CoordinatorNotAvailable, None),
+        })
+    })
 }
 
 /// How many records a query has dropped.

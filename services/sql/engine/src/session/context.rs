@@ -5,7 +5,7 @@ use highwater_sql_syntax::{Result, fail};
 
 use super::{LIST_LIMIT_PROPERTY, Parameter, SET_LIMIT_PROPERTY, Session, TTL_PROPERTY};
 use crate::partitioning::{Partitioning, REPARTITION_PROPERTY};
-use crate::plan::{DISORDER_MS, Layout, NullGroups};
+use crate::plan::Layout;
 use crate::planner::{CollectionLimits, Evidence, Mode, Planner};
 use crate::{Catalog, Plan, Platform, Source};
 
@@ -18,6 +18,8 @@ pub(super) struct StatementContext<'a> {
     /// The statement, with its variables replaced.
     pub text: &'a str,
     pub parameters: &'a [Parameter],
+    /// In a queries file: the layout that the statement's query starts from.
+    pub file_layout: Option<&'a Layout>,
 }
 
 impl<'a> StatementContext<'a> {
@@ -38,14 +40,7 @@ impl<'a> StatementContext<'a> {
 
     /// The planner for a persistent query, which may replace an `old` one.
     pub(super) fn persistent_planner(&self, mode: Mode, old: Option<&Plan>) -> Planner<'a> {
-        // A queries file is planned at every start and on every server, and must always find the same state.
-        // Tolerating more disorder does not change that state.
-        let of_file = self.session.is_queries_file().then(|| Layout {
-            disorder_ms: DISORDER_MS,
-            null_groups: NullGroups::OfStreams,
-            ..Layout::default()
-        });
-        let layout = old.map(|old| old.layout.clone()).or(of_file);
+        let layout = old.map(|old| &old.layout).or(self.file_layout).cloned();
 
         let evidence = match self.session.flag(REPARTITION_PROPERTY) {
             Some(true) => Evidence::Given(Partitioning::Scattered),

@@ -13,7 +13,7 @@ use super::context::StatementContext;
 use super::declare::SourceDefiner;
 use super::persistent::QueryDefiner;
 use super::transfer::Transfer;
-use super::{audit, handling};
+use super::{audit, handling, queries_file};
 use crate::access::Rule;
 use crate::explain::list;
 use crate::records::Writer;
@@ -132,7 +132,7 @@ impl<'a> Definer<'a> {
         match statement {
             Statement::Create(create) => self.create(create),
             Statement::InsertSelect { target, properties, query } => {
-                QueryDefiner::new(self.context).insert_select(target, properties, query)
+                self.query(&|context| QueryDefiner::new(context).insert_select(target, properties, query))
             }
             Statement::Alter { kind, name, columns } => SourceDefiner::new(self.context).alter(*kind, name, columns),
             Statement::Transfer { kind, name, user } => Transfer::new(self.context, user)?.define(*kind, name),
@@ -167,7 +167,7 @@ impl<'a> Definer<'a> {
         }
 
         let mut definition = match &create.query {
-            Some(query) => QueryDefiner::new(self.context).create_as(create, &with, query)?,
+            Some(query) => self.query(&|context| QueryDefiner::new(context).create_as(create, &with, query))?,
             None => SourceDefiner::new(self.context).declare(create, &with)?,
         };
         if let Some(checked) = checked
@@ -177,6 +177,14 @@ impl<'a> Definer<'a> {
             definition.warnings.extend(checked.warning);
         }
         Ok(definition)
+    }
+
+    fn query(&self, plan: queries_file::Planning<'_>) -> Result<Definition> {
+        if self.context.session.is_queries_file() {
+            queries_file::define(self.context, plan)
+        } else {
+            plan(self.context)
+        }
     }
 
     fn create_type(&self, name: &Name, ty: &Type, if_not_exists: bool) -> Result<Definition> {

@@ -150,16 +150,17 @@ impl<'a> QueryDefiner<'a> {
 
         planned.plan.coalesces_updates = session.flag(COALESCE_PROPERTY).unwrap_or(false);
         if old.is_none() {
-            // A query of a queries file may have rows in its repartition already.
-            planned.plan.layout.combines_rows = session.flag(COMBINE_PROPERTY).unwrap_or(!session.is_queries_file());
-            planned.plan.layout.traces_sources = !session.is_queries_file();
+            let of_file = self.context.file_layout;
+            planned.plan.layout.combines_rows =
+                session.flag(COMBINE_PROPERTY).unwrap_or(of_file.is_none_or(|layout| layout.combines_rows));
+            planned.plan.layout.traces_sources = of_file.is_none_or(|layout| layout.traces_sources);
             planned.plan.layout.combines_sums = session.flag(COMBINE_PROPERTY).unwrap_or(false);
             planned.plan.layout.scattered_tables = self.scattered_tables(&planned.plan)?;
 
-            // A store that a queries file gained would lack the rows that its query has read already.
             let has_events = planned.plan.root.sources().iter().any(|source| source.value.encoding.is_debezium());
+            let keeps_rows = of_file.is_none_or(|layout| layout.keeps_captured_rows);
             planned.plan.layout.keeps_captured_rows =
-                has_events && session.flag(CAPTURED_ROWS_PROPERTY).unwrap_or(!session.is_queries_file());
+                has_events && session.flag(CAPTURED_ROWS_PROPERTY).unwrap_or(keeps_rows);
         }
         Ok(planned)
     }

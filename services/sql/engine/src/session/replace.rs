@@ -18,7 +18,15 @@ impl Plan {
         let mut signatures = state_signatures(self);
         signatures.extend(self.root.recomputed().into_iter().map(Expr::to_string));
         let scans = self.root.steps().into_iter().filter(|step| step.inputs.is_empty()).count();
-        (signatures.len() > scans).then(|| crc32fast::hash(signatures.join("\n").as_bytes()))
+        if signatures.len() <= scans {
+            return None;
+        }
+
+        // A server that plans the same statement with the oldest layout must not continue from this state.
+        if self.layout.traces_sources {
+            signatures.push("rows that name their sources".to_owned());
+        }
+        Some(crc32fast::hash(signatures.join("\n").as_bytes()))
     }
 
     /// A hash of how the rows of its sink are computed and written, if that is a table. It is stored like the hash of

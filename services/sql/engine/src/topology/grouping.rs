@@ -69,7 +69,7 @@ impl Grouping {
         if !is_taken {
             fail!(
                 "the row's group is NULL, and the query's state may lack such rows because earlier versions dropped \
-                 them; filter them out, or create a new query, in a queries file with COALESCE"
+                 them; create the query anew, in a queries file with another name and topic"
             );
         }
         Ok(self.parts.key_encoding.row_key_of(&parts))

@@ -100,7 +100,7 @@ fn a_failure_behind_a_repartition_names_its_source_record_and_keeps_it() {
 }
 
 #[test]
-fn a_queries_file_keeps_the_format_of_its_repartitions() {
+fn an_older_query_of_a_queries_file_keeps_the_format_of_its_repartitions() {
     let statement = format!("CREATE TABLE r AS SELECT g, AVG(n) FROM a {WINDOW} GROUP BY g EMIT FINAL;");
     let found = letters(driver(Venue::QueriesFile, &statement), &[("A", 9000), ("A", 7)]);
     let rows: Vec<_> = found.iter().map(|letter| text(letter.value.as_ref())).collect();
